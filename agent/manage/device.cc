@@ -123,18 +123,25 @@ void Device::show(const std::string& source, std::optional<Problem> problem) {
 }
 
 void Device::report(manage::Report report) {
-  const bool bad = report.state == "failed" || report.state == "refused" ||
-                   report.state == "reverted" || report.state == "interrupted";
-  log::event(bad ? log::Level::warn : log::Level::info, "reported",
-             {{"kind", report.kind},
-              {"subject", report.subject},
-              {"state", report.state},
-              {"detail", report.detail}});
-  if (unwritten_.size() == kUnwrittenReportsMax) {
-    log::error("report_lost", {{"kind", unwritten_.front().kind}});
-    unwritten_.pop_front();
+  report_all({std::move(report)});
+}
+
+void Device::report_all(std::vector<manage::Report> reports) {
+  for (manage::Report& each : reports) {
+    const bool bad = each.state == "failed" || each.state == "refused" ||
+                     each.state == "reverted" || each.state == "interrupted";
+    log::event(bad ? log::Level::warn : log::Level::info, "reported",
+               {{"kind", each.kind},
+                {"subject", each.subject},
+                {"state", each.state},
+                {"detail", each.detail}});
+    if (unwritten_.size() == kUnwrittenReportsMax) store_reports();
+    if (unwritten_.size() == kUnwrittenReportsMax) {
+      log::error("report_lost", {{"kind", unwritten_.front().kind}});
+      unwritten_.pop_front();
+    }
+    unwritten_.push_back(std::move(each));
   }
-  unwritten_.push_back(std::move(report));
   store_reports();
 }
 

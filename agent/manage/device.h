@@ -75,6 +75,8 @@ class Device {
 
   // Writes a report to the log and waits for the disk. If that fails, keeps the report for later.
   void report(manage::Report report);
+  // Does the same for several reports, and waits for the disk once.
+  void report_all(std::vector<manage::Report> reports);
   // Tries again to write waiting reports. Returns whether all reports are on the disk.
   bool store_reports();
   // Returns whether a gateway has acknowledged all reports. After a new report, this proves that

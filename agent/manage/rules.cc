@@ -19,6 +19,9 @@ constexpr Duration kRulesRetry = std::chrono::seconds(10);
 constexpr Duration kReadingAgeMax = std::chrono::hours(1);
 // Converting a timestamp to monotonic time reads two clocks, so the result may be off by this much.
 constexpr Duration kConversionJitter = std::chrono::milliseconds(50);
+constexpr std::size_t kSeriesBytesMax = 2 << 20;  // for each rule
+// The device reports at most this many series at a time. The others follow a second later.
+constexpr std::size_t kSeriesReportsMax = 200;
 
 std::int64_t uptime_us() {
   return steady_now().time_since_epoch().count();
@@ -34,6 +37,25 @@ std::optional<manage::FieldValue> field_value(const Rows& rows, const Cell& cell
   return static_cast<double>(cell.integer) / std::pow(10, decimals);
 }
 
+// Calls `visit(key, series)` for the readings without tags, and then for each series with tags.
+void for_each_series(auto& running, auto visit) {
+  visit(std::string(), running.plain);
+  for (auto& each : running.tagged) visit(each.first, each.second);
+}
+
+// In the file `alert_states`, a line break parts the name of a rule from the key of a series. A
+// record with an empty key marks a rule that has seen tags, and holds the highest episode id.
+std::string stored_name(const manage::Rule& rule, const std::string& key) {
+  return key.empty() ? rule.name : rule.name + "\n" + key;
+}
+
+std::optional<Problem> crowding_problem(const std::string& rule, const std::string& crowding) {
+  if (crowding.empty()) return std::nullopt;
+  return Problem{Problem::Severity::warning, "rule_problem",
+                 "The rule " + rule + " has a problem: " + foreign_text(crowding, 300),
+                 "Store that tag as a field, or let the rule select fewer series."};
+}
+
 }  // namespace
 
 Rules::Rules(Device& device) : device_(device), outputs_(device.config().outputs) {
@@ -44,64 +66,92 @@ Rules::Rules(Device& device) : device_(device), outputs_(device.config().outputs
 // The file gets these durations only now, because a noisy sensor would otherwise wear out the disk.
 Rules::~Rules() {
   const std::lock_guard lock(mutex_);
-  Bytes bytes = stored_;
+  if (stored_.empty()) return;
+  Bytes bytes = encode();
   CborWriter w(bytes);
-  for (const Running& each : running_) {
-    if (!each.watch || !each.watch->due() || each.condition.is_missing()) continue;
-    w.array(3);
-    w.bytes(as_bytes(each.rule.name));
-    w.integer(uptime_us() - each.lag.count() - *each.watch->since());
-    w.bytes(as_bytes(manage::value_text(each.value)));
+  for (const Running& running : running_) {
+    if (!running.evaluated || running.condition.is_missing()) continue;
+    for_each_series(running, [&](const std::string& key, const Series& series) {
+      if (!series.watch.due()) return;
+      const std::string name = stored_name(running.rule, key);
+      w.array(3);
+      w.bytes(as_bytes(name));
+      w.integer(uptime_us() - series.lag.count() - *series.watch.since());
+      w.bytes(as_bytes(manage::value_text(series.value)));
+    });
   }
-  if (!stored_.empty() && bytes != stored_) store(std::move(bytes));
+  if (bytes != stored_) store(std::move(bytes));
 }
 
 std::int64_t Rules::new_id() const {
-  return std::max(revision_, utc_now());
+  return std::max({revision_, utc_now(), last_id_ + 1});
 }
 
-Rules::Running Rules::start(const manage::Rule& rule, const Stored* before) const {
-  Running running{rule};
-  running.alert_state.condition = rule.condition;
+Rules::Running Rules::start(const manage::Rule& rule, const StoredRule* before) {
+  const Result<manage::Condition> parsed = manage::Condition::parse(rule.condition);
+  const manage::Condition condition = parsed.ok() ? *parsed : manage::Condition();
+  const std::int64_t now = uptime_us();
+  Running running{rule, condition, {{manage::Watch(condition, now)}}, {condition, kSeriesBytesMax}};
+  manage::AlertState& whole = running.plain.alert_state;
+  whole.condition = rule.condition;
   // Start with a new episode id. If the device has forgotten an episode, the higher id tells the
   // gateways that the episode is over.
-  running.alert_state.episode.id = new_id();
-  const Result<manage::Condition> condition = manage::Condition::parse(rule.condition);
-  if (!condition.ok()) {
-    running.alert_state.state = "broken";
-    running.trouble = condition.error().context;
+  whole.episode.id = new_id();
+  if (!parsed.ok()) {
+    whole.state = "broken";
+    running.trouble = parsed.error().context;
     return running;
   }
-  running.condition = *condition;
   // The gateways raise the alerts for missing readings. So the device evaluates a `missing` rule
   // only if the rule switches one of its outputs.
-  if (condition->is_missing() && !outputs_.has(rule.output)) return running;
-  const bool goes_on = before != nullptr && before->alert_state.condition == rule.condition &&
-                       before->alert_state.state != "broken";
-  if (goes_on) running.alert_state = before->alert_state;
-  const std::int64_t now = uptime_us();
-  running.watch.emplace(*condition, now, running.alert_state.state == "firing");
-  if (goes_on && before->pending && running.alert_state.state != "firing") {
-    running.alert_state.state = "ok";
-    running.value = before->value;
-    if (running.watch->take(now - before->pending->count(), true, now)) note_change(running, now);
+  running.evaluated = !condition.is_missing() || outputs_.has(rule.output);
+  if (!running.evaluated || before == nullptr ||
+      before->plain.alert_state.condition != rule.condition ||
+      before->plain.alert_state.state == "broken")
+    return running;
+  resume(running, running.plain, before->plain);
+  running.had_tags = before->had_tags;
+  for (const auto& [key, stored] : before->tagged) {
+    Series* const series = running.tagged.hear(key, true, now);
+    if (series == nullptr) continue;
+    series->established = condition.is_missing();
+    resume(running, *series, stored);
+    series->unreported = series->alert_state.episode.count > 0;
   }
   return running;
 }
 
+void Rules::resume(const Running& running, Series& series, const Stored& stored) {
+  const std::int64_t now = uptime_us();
+  series.alert_state = stored.alert_state;
+  series.watch = manage::Watch(running.condition, now, stored.alert_state.state == "firing");
+  if (!stored.pending || series.watch.firing()) return;
+  series.alert_state.state = "ok";
+  series.value = stored.value;
+  if (series.watch.take(now - stored.pending->count(), true, now))
+    note_change(running, series, now);
+}
+
 void Rules::desire(const manage::DesiredMessage& desired) {
-  std::map<std::string, Stored> before;
+  const std::lock_guard lock(mutex_);
+  std::map<std::string, StoredRule> before;
   if (!std::exchange(desired_, true)) {
-    Result<std::map<std::string, Stored>> stored = read();
+    Result<std::map<std::string, StoredRule>> stored = read();
     if (stored.ok()) {
       before = *std::move(stored);
     } else if (stored.error().code != Errc::not_found) {
       log::error("stored_alert_states_ignored", {{"error", stored.error().message()}});
     }
   }
-  const std::lock_guard lock(mutex_);
   revision_ = std::max(revision_, desired.revision);
-  for (const Running& each : running_) before[each.rule.name] = {each.alert_state};
+  for (const Running& each : running_) {
+    StoredRule& kept = before[each.rule.name];
+    kept = {{each.plain.alert_state}, each.had_tags};
+    for (const auto& [key, series] : each.tagged) {
+      if (series.established || series.alert_state.episode.count > 0)
+        kept.tagged[key] = {series.alert_state};
+    }
+  }
   std::vector<Running> next;
   for (const manage::Rule& rule : desired.state.rules) {
     const auto same = std::ranges::find(running_, rule, &Running::rule);
@@ -109,85 +159,136 @@ void Rules::desire(const manage::DesiredMessage& desired) {
     next.push_back(same != running_.end() ? *same : start(rule, known ? &known.mapped() : nullptr));
     std::erase(removed_, rule.name);
   }
-  for (const auto& [name, alert_state] : before) removed_.push_back(name);
+  for (const auto& [name, stored] : before) removed_.push_back(name);
   running_ = std::move(next);
 }
 
 void Rules::take(const StreamSchema& schema, const Rows& rows, bool since_boot) {
   const std::lock_guard lock(mutex_);
   if (running_.empty() || !rows.complete() || rows.fields() != schema.fields.size()) return;
-  const std::int64_t now = uptime_us(), clock = since_boot ? now : utc_now();
   for (Running& running : running_) {
-    if (!running.watch || !running.condition.concerns(schema.name)) continue;
-    const auto seen_by_main_thread = [&] {
-      return std::tuple(running.alert_state.state, running.alert_state.episode.id, running.trouble,
-                        running.watch->due().has_value());
-    };
-    const auto before = seen_by_main_thread();
-    for (std::size_t i = 0; i < rows.fields(); ++i) {
-      if (!running.condition.concerns(schema.name, schema.fields[i].name)) continue;
-      for (std::size_t row = 0; row < rows.size(); ++row) {
-        const auto value = field_value(rows, rows.cell(row, i), schema.fields[i]);
-        const Duration age(clock - std::clamp(rows.time(row), -kLatestUtc, clock));
-        if (value) take_value(running, *value, age, now);
-      }
-    }
-    if (seen_by_main_thread() != before) device_.wake();
+    if (!running.evaluated || !running.condition.concerns(schema.name)) continue;
+    const auto before = std::tuple(running.trouble, running.had_tags, running.tagged.needs_room());
+    if (take_rows(running, schema, rows, since_boot) ||
+        before != std::tuple(running.trouble, running.had_tags, running.tagged.needs_room()))
+      device_.wake();
   }
 }
 
-void Rules::take_value(Running& running, const manage::FieldValue& value, Duration age,
-                       std::int64_t now) const {
+bool Rules::take_rows(Running& running, const StreamSchema& schema, const Rows& rows,
+                      bool since_boot) {
+  std::vector<std::size_t> tested;
+  for (std::size_t i = 0; i < rows.fields(); ++i) {
+    const Field& field = schema.fields[i];
+    const bool is_tag = field.type == FieldType::tag;
+    std::string misuse = running.condition.misuse_of(schema.name, field.name, is_tag);
+    if (!misuse.empty()) {
+      running.trouble = std::move(misuse);
+      return false;
+    }
+    if (!is_tag && running.condition.concerns(schema.name, field.name)) tested.push_back(i);
+  }
+  const std::int64_t now = uptime_us(), clock = since_boot ? now : utc_now();
+  bool changed = false;
+  for (std::size_t row = 0; row < rows.size() && !tested.empty(); ++row) {
+    const Tags tags = tags_of(schema.fields, rows, row);
+    if (!running.condition.selects(tags)) continue;
+    const Duration age(clock - std::clamp(rows.time(row), -kLatestUtc, clock));
+    for (const std::size_t i : tested) {
+      const auto value = field_value(rows, rows.cell(row, i), schema.fields[i]);
+      if (value && take_value(running, tags, *value, age, now)) changed = true;
+    }
+  }
+  return changed;
+}
+
+bool Rules::take_value(Running& running, const Tags& tags, const manage::FieldValue& value,
+                       Duration age, std::int64_t now) {
   const std::optional<bool> met = running.condition.is_met_by(value);
   if (age > kReadingAgeMax || !met) {
     running.trouble = met ? "the last reading was more than an hour old; check the clocks"
                           : "the last reading cannot be compared with the value of the condition";
-    return;
+    return false;
   }
   running.trouble.clear();
+  if (!tags.empty() && !running.had_tags) note_first_tags(running, now);
+  Series* const series =
+      tags.empty() ? &running.plain : running.tagged.hear(manage::series_key(tags), *met, now);
+  if (series == nullptr) return false;
+  manage::Watch& watch = series->watch;
+  const bool was_due = watch.due().has_value();
+  const bool first = series->alert_state.state == "waiting";
   std::int64_t time = running.condition.is_missing() ? now : now - age.count();
-  const std::int64_t newest = running.watch->newest().value_or(time);
+  const std::int64_t newest = watch.newest().value_or(time);
   if (time < newest && newest - time <= kConversionJitter.count()) time = newest;
-  running.value = value;
-  if (running.watch->take(time, *met, now)) note_change(running, time);
-  if (running.watch->newest() == time) running.lag = Duration(now - time);
-  if (running.alert_state.state == "waiting") running.alert_state.state = "ok";
+  series->value = value;
+  if (first) series->alert_state.state = "ok";
+  const bool changed = watch.take(time, *met, now);
+  if (changed) note_change(running, *series, time);
+  if (watch.newest() == time) series->lag = Duration(now - time);
+  return changed || was_due != watch.due().has_value() ||
+         (first && (tags.empty() || running.condition.is_missing()));
 }
 
-void Rules::note_change(Running& running, std::int64_t time) const {
-  manage::Episode& episode = running.alert_state.episode;
-  running.alert_state.value =
-      running.condition.is_missing() ? "" : manage::value_text(running.value);
-  if (running.watch->firing()) {
-    running.alert_state.state = "firing";
-    episode = {std::max(episode.id + 1, new_id()), episode.count + 1};
-    running.began = running.watch->since();
-    running.ended.reset();
-  } else {
-    running.alert_state.state = "ok";
-    running.ended = time;
+// If a stream gains tags, for example by an update of the agent, no more readings without tags may
+// come. Their silence must not fire the rule, and their episode from before a restart must end.
+void Rules::note_first_tags(Running& running, std::int64_t now) {
+  running.had_tags = true;
+  Series& plain = running.plain;
+  if (plain.watch.newest() && !running.condition.is_missing()) return;
+  const bool fired = plain.watch.firing();
+  plain.watch = manage::Watch(running.condition, now);
+  plain.value = std::string();
+  if (fired) note_change(running, plain, now);
+  if (running.condition.is_missing()) plain.alert_state.state = "waiting";
+}
+
+void Rules::note_change(const Running& running, Series& series, std::int64_t time) {
+  manage::Episode& episode = series.alert_state.episode;
+  series.alert_state.value = running.condition.is_missing() ? "" : manage::value_text(series.value);
+  series.unreported = true;
+  if (!series.watch.firing()) {
+    series.alert_state.state = "ok";
+    series.ended = time;
+    return;
   }
+  series.alert_state.state = "firing";
+  episode = {std::max(episode.id + 1, new_id()), episode.count + 1};
+  if (&series != &running.plain) {
+    // Gateways ignore the episodes of a series whose ids are below the first id of the rule.
+    episode.id = std::max(episode.id, running.plain.alert_state.episode.id);
+    last_id_ = episode.id;
+  }
+  series.began = series.watch.since();
+  series.ended.reset();
 }
 
 Duration Rules::evaluate(std::optional<UtcMicros> utc) {
-  const std::int64_t now = uptime_us();
   Duration pause = kIdle;
   std::set<std::string> on;
   std::unique_lock lock(mutex_);
+  const std::int64_t now = uptime_us();
   for (Running& running : running_) {
-    // Skip rules that still wait for their first reading. A stream that this device has never had
-    // must not count as missing.
-    if (!running.watch || running.alert_state.state == "waiting") continue;
-    const std::int64_t late = now - running.lag.count();
-    if (running.watch->pass(late)) note_change(running, late);
-    if (running.watch->firing()) on.insert(running.rule.output);
-    if (const auto due = running.watch->due()) pause = std::min(pause, Duration(*due - late));
-    const auto convert = [&](std::optional<std::int64_t>& time, UtcMicros& out) {
-      if (time && utc) out = *utc - (now - *std::exchange(time, std::nullopt));
-      if (time) pause = std::min(pause, kRulesRetry);
-    };
-    convert(running.began, running.alert_state.episode.began);
-    convert(running.ended, running.alert_state.episode.ended);
+    if (!running.evaluated) continue;
+    running.tagged.sweep(now);
+    if (running.tagged.needs_room()) pause = std::min(pause, kAlertStateSpacing);
+    for_each_series(running, [&](const std::string&, Series& series) {
+      // Skip rules that still wait for their first reading. A stream that this device has never had
+      // must not count as missing.
+      if (series.alert_state.state == "waiting") return;
+      const std::int64_t late = now - series.lag.count();
+      if (series.watch.pass(late)) note_change(running, series, late);
+      if (series.watch.firing()) on.insert(running.rule.output);
+      if (const auto due = series.watch.due()) pause = std::min(pause, Duration(*due - late));
+      const auto convert = [&](std::optional<std::int64_t>& time, UtcMicros& out) {
+        if (time && !utc) pause = std::min(pause, kRulesRetry);
+        if (!time || !utc) return;
+        out = *utc - (now - *std::exchange(time, std::nullopt));
+        series.unreported = true;
+      };
+      convert(series.began, series.alert_state.episode.began);
+      convert(series.ended, series.alert_state.episode.ended);
+    });
   }
   lock.unlock();
   return outputs_.set(on) ? pause : std::min(pause, kRulesRetry);
@@ -198,48 +299,92 @@ Duration Rules::work() {
   const Duration pause = evaluate(running_.empty() ? std::nullopt : device_.utc());
   if (running_.empty() && removed_.empty()) return pause;
   if (const Instant now = steady_now(); now < report_at_) return std::min(pause, report_at_ - now);
-  store_and_report();
-  return pause;
+  return store_and_report() ? pause : std::min(pause, kAlertStateSpacing);
 }
 
 void Rules::repeat_reports() {
   const std::lock_guard lock(mutex_);
-  for (Running& running : running_) running.reported.reset();
+  for (Running& running : running_) {
+    running.reported.reset();
+    for (auto& [key, series] : running.tagged) {
+      if (series.alert_state.episode.count > 0) series.unreported = true;
+    }
+  }
 }
 
-void Rules::store_and_report() {
+bool Rules::store_and_report() {
   std::vector<manage::Report> reports;
-  std::vector<std::pair<std::string, std::optional<Problem>>> shown;  // by rule
+  std::map<std::string, std::optional<Problem>> shown;  // by source
   for (const std::string& name : std::exchange(removed_, {})) {
     reports.push_back(manage::report_of(name, {"removed"}));
-    shown.emplace_back(name, std::nullopt);
+    shown["rule " + name] = shown["series of rule " + name] = std::nullopt;
   }
-  Bytes bytes;
-  CborWriter w(bytes);
+  // While the log takes no reports, the states of series wait here, where none gets lost.
+  std::size_t room = device_.store_reports() ? kSeriesReportsMax : 0;
+  bool complete = true;
   std::unique_lock lock(mutex_);
-  w.array(running_.size());
+  Bytes bytes = encode();
   for (Running& running : running_) {
-    manage::AlertState alert_state = running.alert_state;
-    manage::Report report = manage::report_of(running.rule.name, alert_state);
+    const std::string& name = running.rule.name;
+    manage::AlertState whole = running.plain.alert_state;
+    if (whole.state == "waiting" && running.had_tags) whole.state = "ok";
+    whole.problem = running.rule.output.empty() ? "" : outputs_.problem(running.rule.output);
+    if (whole.problem.empty() || whole.state == "broken") whole.problem = running.trouble;
+    if (whole.problem.empty()) whole.problem = running.tagged.problem();
+    if (std::exchange(running.reported, whole) != whole)
+      reports.push_back(manage::report_of(name, whole));
+    manage::SeriesStates firing{{"", whole}};
+    for (auto& [key, series] : running.tagged) {
+      if (running.condition.is_missing()) series.unreported = false;  // gateways raise these alerts
+      if (!series.unreported && !series.watch.firing()) continue;
+      manage::AlertState state = series.alert_state;
+      state.condition = running.rule.condition;
+      if (series.unreported && room > 0) {
+        reports.push_back(manage::report_of(name, key, state));
+        series.unreported = false;
+        --room;
+      }
+      complete = complete && !series.unreported;
+      if (series.watch.firing()) firing.emplace(key, std::move(state));
+    }
+    shown["rule " + name] = manage::firing_problem(name, firing);
+    shown["series of rule " + name] = crowding_problem(name, running.tagged.problem());
+  }
+  lock.unlock();
+  for (auto& [source, problem] : shown) device_.show(source, std::move(problem));
+  if (!reports.empty() || bytes != stored_) report_at_ = steady_now() + kAlertStateSpacing;
+  // Store the alert states first, so that a restart never reuses the id of a reported episode.
+  if (bytes != stored_) store(std::move(bytes));
+  if (!reports.empty()) device_.report_all(std::move(reports));
+  return complete;
+}
+
+Bytes Rules::encode() const {
+  Bytes records;
+  CborWriter w(records);
+  std::size_t count = 0;
+  const auto add = [&](const std::string& name, const manage::AlertState& alert_state) {
+    const manage::Report report = manage::report_of(name, alert_state);
     w.array(4);
-    w.bytes(as_bytes(report.subject));
+    w.bytes(as_bytes(name));
     w.text(report.state);
     w.integer(report.number);
     w.bytes(as_bytes(report.data));
-    alert_state.problem = running.rule.output.empty() ? "" : outputs_.problem(running.rule.output);
-    if (alert_state.problem.empty() || alert_state.state == "broken")
-      alert_state.problem = running.trouble;
-    report.detail = alert_state.problem;
-    shown.emplace_back(running.rule.name, manage::firing_problem(running.rule.name, alert_state));
-    if (std::exchange(running.reported, alert_state) != alert_state)
-      reports.push_back(std::move(report));
+    ++count;
+  };
+  for (const Running& running : running_) {
+    add(running.rule.name, running.plain.alert_state);
+    if (running.had_tags) add(running.rule.name + "\n", {.episode = {last_id_}});
+    for (const auto& [key, series] : running.tagged) {
+      if (running.condition.is_missing() ? series.established
+                                         : series.watch.firing() || series.unreported)
+        add(stored_name(running.rule, key), series.alert_state);
+    }
   }
-  lock.unlock();
-  for (auto& [name, problem] : shown) device_.show("rule " + name, std::move(problem));
-  // Store the alert states first, so that a restart never reuses the id of a reported episode.
-  if (bytes != stored_) store(std::move(bytes));
-  if (!reports.empty()) report_at_ = steady_now() + kAlertStateSpacing;
-  for (manage::Report& report : reports) device_.report(std::move(report));
+  Bytes bytes;
+  CborWriter(bytes).array(count);
+  bytes.insert(bytes.end(), records.begin(), records.end());
+  return bytes;
 }
 
 void Rules::store(Bytes bytes) {
@@ -249,10 +394,17 @@ void Rules::store(Bytes bytes) {
   if (!written.ok()) log::warn("alert_states_not_stored", {{"error", written.error().message()}});
 }
 
-Result<std::map<std::string, Rules::Stored>> Rules::read() const {
+Result<std::map<std::string, Rules::StoredRule>> Rules::read() {
   DUNLIN_ASSIGN(const std::string bytes, read_small_file(device_.file(kAlertStatesFile)));
   CborReader r(as_bytes(bytes));
-  std::map<std::string, Stored> alert_states;
+  std::map<std::string, StoredRule> rules;
+  const auto place_of = [&](std::string_view name) -> Stored& {
+    const std::size_t cut = name.find('\n');
+    StoredRule& rule = rules[std::string(name.substr(0, cut))];
+    if (cut == name.npos) return rule.plain;
+    rule.had_tags = true;
+    return rule.tagged[std::string(name.substr(cut + 1))];
+  };
   DUNLIN_ASSIGN(std::uint64_t left, r.array());
   for (; left > 0; --left) {
     manage::Report report;
@@ -262,18 +414,22 @@ Result<std::map<std::string, Rules::Stored>> Rules::read() const {
     DUNLIN_ASSIGN(report.number, r.integer());
     DUNLIN_ASSIGN(const ByteView data, r.bytes());
     report.data = as_text(data);
-    alert_states[std::string(as_text(name))] = {manage::alert_state_from(report)};
+    place_of(as_text(name)) = {manage::alert_state_from(report)};
   }
   while (!r.at_end()) {
     DUNLIN_TRY(r.array_of(3));
     DUNLIN_ASSIGN(const ByteView name, r.bytes());
     DUNLIN_ASSIGN(const std::int64_t pending, r.integer());
     DUNLIN_ASSIGN(const ByteView value, r.bytes());
-    Stored& stored = alert_states[std::string(as_text(name))];
+    Stored& stored = place_of(as_text(name));
     stored.pending = Duration(std::clamp<std::int64_t>(pending, 0, kLatestUtc));
     stored.value = as_text(value);
   }
-  return alert_states;
+  for (auto& [name, rule] : rules) {
+    if (const auto mark = rule.tagged.extract(""))
+      last_id_ = std::max(last_id_, std::min(mark.mapped().alert_state.episode.id, kLatestUtc));
+  }
+  return rules;
 }
 
 }  // namespace dunlin::agent

@@ -41,6 +41,7 @@ dunlin set --cell north track.samples.flush_interval=1min log.level=
 dunlin diff
 dunlin diff greenhouse-7
 dunlin rule add warm "freezer.temperature > -15 for 10m" --notify ops --switch siren
+dunlin rule add left "freezer.temperature{unit=left} > -15" --notify ops
 dunlin rule add silent "freezer missing for 10m" --notify ops,mail --cell north
 dunlin rule remove warm
 dunlin rule list

@@ -116,8 +116,9 @@ void add_rule_commands(CLI::App& app, Command& chosen) {
       [given](const NodeArguments& args) { return add_rule(args, *given); });
   add.app->add_option("name", given->name, "Name of the rule")->required();
   add.app
-      ->add_option("condition", given->condition,
-                   "Such as \"freezer.temperature > -15 for 10m\" or \"freezer missing for 10m\"")
+      ->add_option(
+          "condition", given->condition,
+          "Such as \"freezer.temperature > -15 for 10m\" or \"freezer{unit=left} missing for 10m\"")
       ->required();
   add.app->add_option("--notify", given->channels, "Notify these [[channel]]s of the gateways")
       ->delimiter(',')

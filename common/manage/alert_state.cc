@@ -7,6 +7,15 @@
 
 namespace dunlin::manage {
 
+std::string series_key(const Tags& tags) {
+  return tags.empty() ? "" : tags_json(tags);
+}
+
+Tags tags_of_series(std::string_view key) {
+  Result<Tags> tags = tags_from_json(key);
+  return tags.ok() ? *std::move(tags) : Tags();
+}
+
 Report report_of(const std::string& rule, const AlertState& alert_state) {
   const Episode& episode = alert_state.episode;
   return {"rule",
@@ -33,6 +42,23 @@ AlertState alert_state_from(const Report& report) {
   return alert_state;
 }
 
+Report report_of(const std::string& rule, const std::string& series,
+                 const AlertState& alert_state) {
+  Report report = report_of(rule, alert_state);
+  report.kind = "alert";
+  report.data = series + "\n" + report.data;
+  return report;
+}
+
+std::optional<std::pair<std::string, AlertState>> series_state_from(Report report) {
+  const std::size_t end = report.data.find('\n');
+  if (end > kSeriesKeyBytesMax) return std::nullopt;
+  std::string key = report.data.substr(0, end);
+  if (key.empty() || series_key(tags_of_series(key)) != key) return std::nullopt;
+  report.data.erase(0, end + 1);
+  return std::pair(std::move(key), alert_state_from(report));
+}
+
 std::optional<Alert> withdrawal(const Alert* notified) {
   if (notified == nullptr || notified->state != "firing") return std::nullopt;
   return Alert{"withdrawn", notified->condition, notified->evaluator, notified->episode};
@@ -45,6 +71,9 @@ std::optional<Alert> next_alert(const AlertState& alert_state, const std::string
     if (notified->state == "firing") return withdrawal(notified);
     notified = nullptr;
   }
+  if (alert_state.state == "removed" && notified != nullptr &&
+      alert_state.episode.id >= notified->episode.id)
+    return withdrawal(notified);
   const bool firing = alert_state.state == "firing";
   if (!firing && alert_state.state != "ok") return std::nullopt;
   Alert alert{alert_state.state, alert_state.condition, evaluator, alert_state.episode,

@@ -1,14 +1,24 @@
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
 
 #include "common/base/time.h"
+#include "common/log/tags.h"
 #include "common/manage/report.h"
 
 namespace dunlin::manage {
 
-// An episode is one period in which a rule fires on one device.
+// Rules skip a series whose key is longer than this.
+inline constexpr std::size_t kSeriesKeyBytesMax = 4096;
+// Returns the key that tells the series of one rule and device apart: tags_json(), or "" if there
+// are no tags.
+std::string series_key(const Tags& tags);
+// Reverses series_key(). Returns no tags for a damaged key.
+Tags tags_of_series(std::string_view key);
+
+// An episode is one period in which a rule fires for one series.
 struct Episode {
   std::int64_t id = 0;     // grows with each episode
   std::int64_t count = 0;  // the number of episodes so far, including this one; 0 before the first
@@ -17,11 +27,11 @@ struct Episode {
   bool operator==(const Episode&) const = default;
 };
 
-// The state of one rule on one device, as its evaluator sees it. The evaluator is the device or a
+// The state of one rule for one series, as its evaluator sees it. The evaluator is the device or a
 // gateway.
 struct AlertState {
   // "waiting" before the first reading, then "ok" or "firing". A device may also say "broken" if it
-  // cannot understand the condition, and "removed" when it no longer has the rule.
+  // cannot understand the condition, and "removed" when it no longer has the rule or the series.
   std::string state = "waiting";
   std::string condition = {};
   Episode episode = {};      // the present or the last episode
@@ -31,13 +41,20 @@ struct AlertState {
   UtcMicros well_at = 0;
   bool operator==(const AlertState&) const = default;
 };
-// These two convert between a device's alert state and its report of the kind "rule".
+using SeriesStates = std::map<std::string, AlertState>;  // by series_key()
+
+// These two convert between a device's alert state and its report of the kind "rule". Such a report
+// is about the rule as a whole, and about the readings without tags.
 // alert_state_from() accepts any report, even a malformed one.
 Report report_of(const std::string& rule, const AlertState& alert_state);
 AlertState alert_state_from(const Report& report);
+// These two do the same for a series with tags, whose reports have the kind "alert".
+// series_state_from() returns the key and the state, or nothing if the key is invalid.
+Report report_of(const std::string& rule, const std::string& series, const AlertState& alert_state);
+std::optional<std::pair<std::string, AlertState>> series_state_from(Report report);
 
 // A message about a rule to a channel, such as a webhook or a mail address. The table fleet_alerts
-// keeps the last one for each rule, device and channel.
+// keeps the last one for each rule, series and channel.
 struct Alert {
   std::string state;  // "firing", "ok", or "withdrawn" if the rule no longer applies while it fires
   std::string condition;

@@ -17,6 +17,8 @@ using Test = Condition::Test;
 
 constexpr std::size_t kConditionBytesMax = 512, kValueTextBytesMax = 80;
 constexpr Duration kHoldMax = std::chrono::days(366);
+constexpr char kSelectorAdvice[] =
+    "select series by tag like \"freezer.temperature{unit=left, shop!='Main Street'} > -15\"";
 
 Error bad_condition(const std::string& why) {
   return {Errc::invalid_argument, why};
@@ -36,9 +38,13 @@ Result<Duration> parse_hold(std::string_view text) {
   if (text.empty()) return Duration();
   if (!text.starts_with("for "))
     return bad_condition("cannot understand \"" + std::string(text) +
-                         "\"; a condition may only end with a duration, such as \"for 10m\"");
+                         "\"; a condition may only end with a duration, such as \"for 10m\"; " +
+                         kSelectorAdvice);
   const Result<Duration> hold = parse_duration(without_spaces(text.substr(4)));
   if (hold.ok() && *hold <= kHoldMax) return hold;
+  if (text.find(" by ") != text.npos)
+    return bad_condition("leave out \"by\"; a rule always watches each series on its own");
+  if (text.find('=') != text.npos) return bad_condition(kSelectorAdvice);
   return bad_condition("write the duration like 30s, 10m, 2h or 1d, and at most 366d");
 }
 
@@ -75,6 +81,61 @@ Result<Condition> parse_missing(std::string_view text) {
   return Condition{std::string(without_spaces(text.substr(0, at))), Test::missing, {}, hold};
 }
 
+// Reads a condition without a selector.
+Result<Condition> parse_plain(std::string_view text) {
+  constexpr std::pair<std::string_view, Test> kSigns[] = {
+      {"<", Test::less},    {"<=", Test::less_or_equal}, {"==", Test::equal},
+      {"=", Test::equal},   {">", Test::greater},        {">=", Test::greater_or_equal},
+      {"!=", Test::unequal}};
+  text = without_spaces(text);
+  const std::size_t at = text.find_first_of("<>=!");
+  if (at == text.npos) return parse_missing(text);
+  const std::string_view subject = without_spaces(text.substr(0, at));
+  if (subject.size() < 3 || subject.find('.', 1) >= subject.size() - 1)
+    return bad_condition("name a stream and a field first, such as freezer.temperature");
+  if (subject.find(" missing for ") != subject.npos) return bad_condition(kSelectorAdvice);
+  const std::string_view sign = text.substr(at, text.find_first_not_of("<>=!", at) - at);
+  const auto known = std::ranges::find(kSigns, sign, [](const auto& each) { return each.first; });
+  if (known == std::end(kSigns)) return bad_condition("compare with <, <=, >, >=, == or !=");
+  std::string_view rest = without_spaces(text.substr(at + sign.size()));
+  DUNLIN_ASSIGN(FieldValue value, parse_value(rest));
+  const Test test = known->second;
+  if (std::holds_alternative<std::string>(value) && test != Test::equal && test != Test::unequal)
+    return bad_condition("compare a text with == or != only");
+  DUNLIN_ASSIGN(const Duration hold, parse_hold(without_spaces(rest)));
+  return Condition{std::string(subject), test, std::move(value), hold};
+}
+
+// Reads tests such as `unit=left, floor!="1 a"}` at the start of `rest`, and removes them from
+// there.
+Result<std::vector<Condition::TagTest>> parse_selector(std::string_view& rest) {
+  std::vector<Condition::TagTest> tests;
+  while (true) {
+    const std::size_t sign = rest.find_first_of("<>=!,}");
+    if (sign == rest.npos) return bad_condition(kSelectorAdvice);
+    Condition::TagTest& test = tests.emplace_back();
+    test.key = without_spaces(rest.substr(0, sign));
+    rest.remove_prefix(sign);
+    const bool two_signs = rest.starts_with("!=") || rest.starts_with("==");
+    if (test.key.empty() || (!two_signs && rest[0] != '=')) return bad_condition(kSelectorAdvice);
+    test.equal = rest[0] == '=';
+    rest = without_spaces(rest.substr(two_signs ? 2 : 1));
+    if (rest.starts_with('"') || rest.starts_with('\'')) {
+      DUNLIN_ASSIGN(const FieldValue quoted, parse_value(rest));
+      test.value = std::get<std::string>(quoted);
+    } else {
+      test.value = rest.substr(0, rest.find_first_of(" ,}<>=!~|*"));
+      if (test.value.empty()) return bad_condition(kSelectorAdvice);
+      rest.remove_prefix(test.value.size());
+    }
+    rest = without_spaces(rest);
+    const bool last = rest.starts_with('}');
+    if (!last && !rest.starts_with(',')) return bad_condition(kSelectorAdvice);
+    rest.remove_prefix(1);
+    if (last) return tests;
+  }
+}
+
 }  // namespace
 
 std::string value_text(const FieldValue& value) {
@@ -95,28 +156,20 @@ std::string value_text(const FieldValue& value) {
 }
 
 Result<Condition> Condition::parse(std::string_view text) {
-  constexpr std::pair<std::string_view, Test> kSigns[] = {
-      {"<", Test::less},    {"<=", Test::less_or_equal}, {"==", Test::equal},
-      {"=", Test::equal},   {">", Test::greater},        {">=", Test::greater_or_equal},
-      {"!=", Test::unequal}};
   if (text.size() > kConditionBytesMax || !is_utf8(text) || std::ranges::any_of(text, is_control))
     return bad_condition("a condition is one line of at most 512 bytes of UTF-8");
-  text = without_spaces(text);
-  const std::size_t at = text.find_first_of("<>=!");
-  if (at == text.npos) return parse_missing(text);
-  const std::string_view subject = without_spaces(text.substr(0, at));
-  if (subject.size() < 3 || subject.find('.', 1) >= subject.size() - 1)
-    return bad_condition("name a stream and a field first, such as freezer.temperature");
-  const std::string_view sign = text.substr(at, text.find_first_not_of("<>=!", at) - at);
-  const auto known = std::ranges::find(kSigns, sign, [](const auto& each) { return each.first; });
-  if (known == std::end(kSigns)) return bad_condition("compare with <, <=, >, >=, == or !=");
-  std::string_view rest = without_spaces(text.substr(at + sign.size()));
-  DUNLIN_ASSIGN(FieldValue value, parse_value(rest));
-  const Test test = known->second;
-  if (std::holds_alternative<std::string>(value) && test != Test::equal && test != Test::unequal)
-    return bad_condition("compare a text with == or != only");
-  DUNLIN_ASSIGN(const Duration hold, parse_hold(without_spaces(rest)));
-  return Condition{std::string(subject), test, std::move(value), hold};
+  // A brace begins a selector if it is still open at the first sign. Otherwise it is part of a
+  // name.
+  const std::size_t sign = text.find_first_of("<>=!");
+  const std::size_t brace = text.find_last_of("{}", sign);
+  if (sign == text.npos || brace == text.npos || text[brace] == '}') return parse_plain(text);
+  std::string_view rest = text.substr(brace + 1);
+  DUNLIN_ASSIGN(std::vector<TagTest> tests, parse_selector(rest));
+  const std::string_view name = without_spaces(text.substr(0, brace));
+  DUNLIN_ASSIGN(Condition condition, parse_plain(std::string(name) + " " + std::string(rest)));
+  if (condition.subject != name) return bad_condition(kSelectorAdvice);
+  condition.selector = std::move(tests);
+  return condition;
 }
 
 bool Condition::concerns(std::string_view stream) const {
@@ -127,6 +180,21 @@ bool Condition::concerns(std::string_view stream) const {
 bool Condition::concerns(std::string_view stream, std::string_view field) const {
   return concerns(stream) && (subject.size() == stream.size() ||
                               std::string_view(subject).substr(stream.size() + 1) == field);
+}
+
+bool Condition::selects(const Tags& tags) const {
+  return std::ranges::all_of(selector, [&](const TagTest& each) {
+    return (tag_value(tags, each.key) == each.value) == each.equal;
+  });
+}
+
+std::string Condition::misuse_of(std::string_view stream, const std::string& name,
+                                 bool is_tag) const {
+  if (is_tag && subject.size() > stream.size() && concerns(stream, name))
+    return name + " is a tag, so the rule cannot test it; select by it like {" + name + "=VALUE}";
+  if (!is_tag && std::ranges::count(selector, name, &TagTest::key) > 0)
+    return name + " is a field and not a tag, so the rule cannot select by it";
+  return "";
 }
 
 std::optional<bool> Condition::is_met_by(const FieldValue& reading) const {

@@ -112,7 +112,9 @@ Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir) {
       "value,"
       " time FROM fleet_alerts",
       [&](const PlanRow& row) {
-        notified[{row.text(0), row.text(1), row.text(2)}] = {
+        const std::string node = row.text(2);
+        const std::size_t tags = std::min(node.find('{'), node.size());
+        notified[{row.text(0), row.text(1), node.substr(0, tags), node.substr(tags)}] = {
             row.text(3),  row.text(4),
             row.text(5),  {row.select.integer(6), row.time(7), row.time(8), row.time(9)},
             row.text(10), row.time(11)};
@@ -126,8 +128,15 @@ Result<void> record_alert(SharedTables& tables, const AlertKey& key, const Alert
   DUNLIN_TRY(tables.write(
       "REPLACE INTO fleet_alerts(channel, rule, node, state, condition, evaluator, episode, count,"
       " began, ended, value, gateway, time) VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-      {key.channel, key.rule, key.node, alert.state, alert.condition, alert.evaluator, episode.id,
-       episode.count, episode.began, episode.ended, alert.value, gateway, alert.recorded}));
+      {key.channel, key.rule, key.node + key.series, alert.state, alert.condition, alert.evaluator,
+       episode.id, episode.count, episode.began, episode.ended, alert.value, gateway,
+       alert.recorded}));
+  return {};
+}
+
+Result<void> forget_alert(SharedTables& tables, const AlertKey& key) {
+  DUNLIN_TRY(tables.write("DELETE FROM fleet_alerts WHERE channel = ? AND rule = ? AND node = ?",
+                          {key.channel, key.rule, key.node + key.series}));
   return {};
 }
 

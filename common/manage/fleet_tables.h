@@ -17,6 +17,8 @@ Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before);
 
 struct AlertKey {
   std::string channel, rule, node;
+  std::string series =
+      {};  // see series_key(); in the table, it follows the id in the column `node`
   auto operator<=>(const AlertKey&) const = default;
 };
 using NotifiedAlerts = std::map<AlertKey, Alert>;
@@ -26,6 +28,8 @@ Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir);
 // Records that `gateway` has delivered an alert.
 Result<void> record_alert(SharedTables& tables, const AlertKey& key, const Alert& alert,
                           const std::string& gateway);
+// Deletes the row about a series that has ended.
+Result<void> forget_alert(SharedTables& tables, const AlertKey& key);
 // Stops a rollout for a reason, unless it has stopped before. Returns whether it was running.
 Result<bool> halt_rollout(SharedTables& tables, const std::string& id, const std::string& reason);
 

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "common/manage/alert_state.h"
 #include "common/manage/desired_state.h"
 #include "common/manage/report.h"
 
@@ -26,15 +27,29 @@ struct Device {
     Report report;
     UtcMicros logged = 0;  // when the device made the report, by its logical clock
     Instant at = {};       // when this gateway first read a report with this state and number
+    // Of a rule: the device knows nothing about episodes with lower ids, because it began anew.
+    std::int64_t first_episode = 0;
   };
   // The newest report for each pair of kind and subject.
   std::map<std::pair<std::string, std::string>, Heard> reports = {};
+
+  struct SeriesAlert {
+    AlertState alert_state;
+    UtcMicros logged = 0;
+  };
+  // The newest report of the kind "alert" for each pair of rule and series_key(), in at most 8 MiB.
+  std::map<std::pair<std::string, std::string>, SeriesAlert> alerts = {};
+  std::size_t alert_bytes = 0;
+  bool alerts_refused = false;  // the last new series has found no room
 
   // Returns the newest report of a kind and subject, or null.
   const Heard* heard(const std::string& kind, const std::string& subject = {}) const;
   // Keeps a report unless a newer one is known. `order` is query::Reading::logged. Keeps at most
   // 256 reports, and drops the output of commands.
   void hear(Report report, std::uint64_t order, const Moment& now);
+
+  // Returns the alert states that the device has reported for the series with tags of a rule.
+  SeriesStates series_states(const Rule& rule) const;
 
   // Returns the scopes that include this device, from the widest to the narrowest: "fleet",
   // "class:NAME", "cell:NAME", "device:NAME", the inherited scopes and "device:ID".

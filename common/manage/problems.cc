@@ -4,7 +4,7 @@ namespace dunlin::manage {
 
 namespace {
 
-constexpr std::size_t kShownDetailBytesMax = 300;
+constexpr std::size_t kShownDetailBytesMax = 300, kShownSeriesMax = 5;
 
 std::string shown_detail(const std::string& detail) {
   return foreign_text(detail, kShownDetailBytesMax);
@@ -26,15 +26,31 @@ Problem signer_problem() {
           "those of its tables."};
 }
 
-std::optional<Problem> firing_problem(const std::string& rule, const AlertState& alert_state) {
-  if (alert_state.state != "firing") return std::nullopt;
-  return Problem{
-      Problem::Severity::critical, "rule_firing",
-      "The rule " + rule + " fires: " + alert_state.condition + "." +
-          (alert_state.value.empty() ? ""
-                                     : " The value was " + foreign_text(alert_state.value) + "."),
-      "Look at what the device measures. `dunlin rule list` shows all rules.",
-      alert_state.episode.began};
+std::optional<Problem> firing_problem(const std::string& rule, const SeriesStates& series) {
+  const AlertState* first = nullptr;
+  std::size_t count = 0;
+  std::string names;
+  UtcMicros since = 0;
+  for (const auto& [key, state] : series) {
+    if (state.state != "firing") continue;
+    if (first == nullptr) first = &state;
+    const UtcMicros began = state.episode.began;
+    if (began != 0 && (since == 0 || began < since)) since = began;
+    if (++count > kShownSeriesMax) continue;
+    names += count == 1 ? " for " : ", ";
+    names += key.empty() ? "the readings without tags"
+                         : foreign_text(tags_text(tags_of_series(key)), kShownDetailBytesMax);
+  }
+  if (first == nullptr) return std::nullopt;
+  if (count > kShownSeriesMax)
+    names += " and " + std::to_string(count - kShownSeriesMax) + " more series";
+  if (count == 1 && series.begin()->first.empty() && first == &series.begin()->second)
+    names.clear();
+  std::string cause = "The rule " + rule + " fires" + names + ": " + first->condition + ".";
+  if (count == 1 && !first->value.empty())
+    cause += " The value was " + foreign_text(first->value) + ".";
+  return Problem{Problem::Severity::critical, "rule_firing", std::move(cause),
+                 "Look at what the device measures. `dunlin rule list` shows all rules.", since};
 }
 
 std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const RolloutStep& step) {

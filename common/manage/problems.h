@@ -12,8 +12,8 @@ namespace dunlin::manage {
 std::optional<Problem> settings_problem(const std::string& state, const std::string& detail);
 // Returns the problem of a device whose desired state has a revoked signer.
 Problem signer_problem();
-// Returns a problem if the rule fires.
-std::optional<Problem> firing_problem(const std::string& rule, const AlertState& alert_state);
+// Returns a problem if the rule fires for any series of a device. It names the first few.
+std::optional<Problem> firing_problem(const std::string& rule, const SeriesStates& series);
 // Returns a problem if the rollout has stopped. It is a notice if no device has failed.
 std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const RolloutStep& step);
 // Returns the parts of the plan that a device has not carried out. Each problem names the device.

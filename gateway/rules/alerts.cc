@@ -17,6 +17,11 @@ constexpr Duration kLearnFirst = std::chrono::seconds(2);
 // A time in the table fleet_alerts may be this far ahead of the clocks of all gateways.
 constexpr Duration kAheadAtMost = std::chrono::minutes(5);
 constexpr std::size_t kNamesMax = 10;
+// After a connect, a gateway waits this long for the readings of a series that it does not know.
+constexpr Duration kHearSeriesWithin = std::chrono::hours(1);
+// The table fleet_alerts keeps this many rows about ended series, and all rows of the last day.
+constexpr std::size_t kEndedRowsMax = 1000, kPrunedAtOnceMax = 200;
+constexpr Duration kPruneEvery = std::chrono::minutes(1);
 
 bool has_channel(const NodeStatus& node, const std::string& channel) {
   return node.role == Role::gateway && !node.revoked && node.speaks != nullptr &&
@@ -47,10 +52,11 @@ UtcMicros horizon_of(const node::NodeReport& report) {
 // it names another evaluator (device or gateway), or withdraws the device's present episode. Only a
 // gateway that hears the device may overrule such an alert. Otherwise two gateways would keep
 // overruling each other.
-bool contradicts(const AlertInstance& mine, const manage::Alert& notified) {
+bool contradicts(const AlertInstance& mine, const manage::AlertState& alert_state,
+                 const manage::Alert& notified) {
   return notified.evaluator != mine.evaluator ||
          (notified.state == "withdrawn" && mine.evaluator == "device" &&
-          notified.episode.id >= mine.alert_state.episode.id);
+          notified.episode.id >= alert_state.episode.id);
 }
 
 std::string some_of(std::vector<std::string> names) {
@@ -143,7 +149,9 @@ Result<void> Alerts::pass(bool rules_changed, bool notified_changed) {
     return recorded;
   for (auto& [name, notifier] : notifiers_)
     notifier.offer(notifications_for(name), rank_in(report, name), now);
-  return recorded;
+  if (!recorded.ok() || now < prune_at_) return recorded;
+  prune_at_ = now + kPruneEvery;
+  return prune();
 }
 
 Result<void> Alerts::reread_notified(Instant now) {
@@ -161,10 +169,9 @@ Result<void> Alerts::reread_notified(Instant now) {
 Result<void> Alerts::record(Instant now) {
   for (auto& [channel, notifier] : notifiers_) {
     for (const auto& [key, notification] : notifier.collect(now)) {
-      const manage::AlertKey row{channel, key.first, key.second};
       manage::Alert alert = notification.alert;
       alert.recorded = utc_now();
-      notified_[row] = unrecorded_[row] = alert;
+      notified_[key] = unrecorded_[key] = alert;
     }
   }
   for (; !unrecorded_.empty(); unrecorded_.erase(unrecorded_.begin())) {
@@ -174,10 +181,46 @@ Result<void> Alerts::record(Instant now) {
   return {};
 }
 
+Result<void> Alerts::prune() {
+  std::vector<std::pair<UtcMicros, manage::AlertKey>> ended;
+  for (const auto& [key, notified] : notified_) {
+    if (key.series.empty() || notified.state == "firing") continue;
+    if (const auto rule = manager_.rules().find(key.rule); rule != manager_.rules().end()) {
+      // Leave the row to a gateway that knows the device.
+      const Result<NodeId> node = NodeId::from_string(key.node);
+      const auto& instances = rule->second.instances;
+      const auto instance = node.ok() ? instances.find(*node) : instances.end();
+      if (instance == instances.end() || instance->second.series.contains(key.series)) continue;
+    }
+    ended.emplace_back(notified.recorded, key);
+  }
+  if (ended.size() <= kEndedRowsMax) return {};
+  std::ranges::sort(ended);
+  ended.resize(std::min(ended.size() - kEndedRowsMax, kPrunedAtOnceMax));
+  for (const auto& [recorded, key] : ended) {
+    if (recorded > utc_now() - kUtcDay) break;
+    DUNLIN_TRY(manage::forget_alert(tables_, key));
+    notified_.erase(key);
+  }
+  return {};
+}
+
+bool Alerts::is_forgotten(const ManagedRule& rule, const AlertInstance& instance,
+                          const manage::Alert& notified) const {
+  if (notified.condition != rule.rule.rule.condition) return true;
+  if (notified.evaluator != instance.evaluator) return instance.heard;
+  if (instance.evaluator == "device") return notified.episode.id < instance.first_episode;
+  // This gateway may have started after the last reading of the series, so it waits.
+  const Moment& now = manager_.nodes().now;
+  return now.mono >= connected_at_ + kHearSeriesWithin && notified.recorded < now.utc - kUtcDay;
+}
+
 Notifier::Notifications Alerts::notifications_for(const std::string& channel) const {
   Notifier::Notifications notifications;
-  const auto add = [&](Subject subject, const manage::Alert& alert, const manage::Alert* notified) {
-    notifications[{subject.rule, subject.node}] = {alert, message_of(subject, alert, notified)};
+  const auto add = [&](const manage::AlertKey& key, const std::string& device,
+                       const manage::Alert& alert, const manage::Alert* notified) {
+    const Subject subject{options_.fleet, key.rule, key.node, device, key.series};
+    notifications[key] = {alert, message_of(subject, alert, notified)};
   };
   const UtcMicros horizon = horizon_of(manager_.nodes());
   const auto notifies = [&](const ManagedRule& rule) {
@@ -186,17 +229,22 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
   for (const auto& [name, rule] : manager_.rules()) {
     if (!notifies(rule)) continue;
     for (const auto& [node, each] : rule.instances) {
-      const auto found = notified_.find({channel, name, node.to_string()});
-      const manage::Alert* const notified = found == notified_.end() ? nullptr : &found->second;
-      if (notified != nullptr && !each.heard && contradicts(each, *notified)) continue;
-      const auto alert = manage::next_alert(each.alert_state, each.evaluator, rule.condition->hold,
-                                            notified, horizon);
-      if (!alert) continue;
-      // Send a channel no first message about an episode that ended before the rule was last
-      // written, for example to add this channel.
-      const UtcMicros ended = alert->episode.ended;
-      if (notified == nullptr && ended != 0 && ended < rule.rule.time) continue;
-      add({options_.fleet, name, node.to_string(), each.device}, *alert, notified);
+      manage::AlertKey key{channel, name, node.to_string()};
+      for (const auto& [series, alert_state] : each.series) {
+        key.series = series;
+        const auto found = notified_.find(key);
+        const manage::Alert* const notified = found == notified_.end() ? nullptr : &found->second;
+        if (notified != nullptr && !each.heard && contradicts(each, alert_state, *notified))
+          continue;
+        const auto alert = manage::next_alert(alert_state, each.evaluator, rule.condition->hold,
+                                              notified, horizon);
+        if (!alert) continue;
+        // Send a channel no first message about an episode that ended before the rule was last
+        // written, for example to add this channel.
+        const UtcMicros ended = alert->episode.ended;
+        if (notified == nullptr && ended != 0 && ended < rule.rule.time) continue;
+        add(key, each.device, *alert, notified);
+      }
     }
   }
   std::map<NodeId, const NodeStatus*> nodes;
@@ -207,11 +255,15 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
     if (!alert || !node.ok()) continue;
     const auto rule = manager_.rules().find(key.rule);
     const bool in_force = rule != manager_.rules().end() && notifies(rule->second);
-    if (in_force && rule->second.instances.contains(*node)) continue;
+    if (in_force && rule->second.instances.contains(*node)) {
+      const AlertInstance& each = rule->second.instances.at(*node);
+      if (!each.series.contains(key.series) && is_forgotten(rule->second, each, notified))
+        add(key, each.device, *alert, &notified);
+      continue;
+    }
     const NodeStatus* const status = nodes[*node];
     if (!in_force || rule->second.excluded.contains(*node) || (status && status->revoked))
-      add({options_.fleet, key.rule, key.node, status ? manager_.name_of(*status) : key.node},
-          *alert, &notified);
+      add(key, status ? manager_.name_of(*status) : key.node, *alert, &notified);
   }
   return notifications;
 }
@@ -230,7 +282,7 @@ std::vector<std::string> Alerts::problems_of(const ManagedRule& rule) const {
   }
   std::map<std::string, std::vector<std::string>> devices;  // by problem
   for (const auto& [node, each] : rule.instances) {
-    if (!each.alert_state.problem.empty()) devices[each.alert_state.problem].push_back(each.device);
+    if (!each.problem().empty()) devices[each.problem()].push_back(each.device);
   }
   for (const auto& [problem, names] : devices) {
     if (problems.size() < kNamesMax) problems.push_back(some_of(names) + ": " + problem);
@@ -248,7 +300,7 @@ void Alerts::show_problems(const Result<void>& last_pass) {
                      "Check the gateway's disk and its log."});
   for (const auto& [name, rule] : manager_.rules()) {
     for (const auto& [node, each] : rule.instances) {
-      std::optional<Problem> firing = manage::firing_problem(name, each.alert_state);
+      std::optional<Problem> firing = manage::firing_problem(name, each.series);
       if (!firing) continue;
       firing->node = node;
       shown.push_back(*std::move(firing));
@@ -274,8 +326,13 @@ Result<SqlResult> Alerts::list() {
     std::vector<std::string> firing;
     std::int64_t watched = 0;
     for (const auto& [node, each] : rule.instances) {
-      if (each.alert_state.state == "firing") firing.push_back(each.device);
-      if (each.alert_state.state == "firing" || each.alert_state.state == "ok") ++watched;
+      bool any = false;
+      for (const auto& [series, alert_state] : each.series) {
+        if (alert_state.state == "firing")
+          firing.push_back(query::printable(sensor_name(each.device, series)));
+        any = any || alert_state.state == "firing" || alert_state.state == "ok";
+      }
+      if (any) ++watched;
     }
     const char* const state = !rule.condition.ok() ? "broken"
                               : !firing.empty()    ? "firing"

@@ -26,7 +26,12 @@ class Alerts {
   Result<void> reread_notified(Instant now);
   // Writes the deliveries of this gateway into the table.
   Result<void> record(Instant now);
+  // Deletes the oldest rows about series that have ended, if the table has many of them.
+  Result<void> prune();
   Notifier::Notifications notifications_for(const std::string& channel) const;
+  // Returns whether the evaluator has forgotten a series whose last message was `notified`.
+  bool is_forgotten(const ManagedRule& rule, const AlertInstance& instance,
+                    const manage::Alert& notified) const;
   std::vector<std::string> problems_of(const ManagedRule& rule) const;
   // Lists the firing rules, and the problems of rules, in the node's status.
   void show_problems(const Result<void>& last_pass);
@@ -42,7 +47,7 @@ class Alerts {
   manage::NotifiedAlerts notified_;            // the last delivered alerts, including `unrecorded_`
   manage::NotifiedAlerts unrecorded_;          // delivered alerts that are not in the table yet
   std::uint64_t connects_ = 0;
-  Instant connected_at_{};
+  Instant connected_at_{}, prune_at_{};
   TableWait table_wait_{true};  // only gateways write the table fleet_alerts
   RateLimit warnings_;
 

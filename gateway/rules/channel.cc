@@ -18,7 +18,7 @@ std::string title_of(const Subject& subject, const manage::Alert& alert) {
   const std::string state = alert.state == "firing" ? "FIRING "
                             : alert.state == "ok"   ? "OK "
                                                     : "WITHDRAWN ";
-  return state + subject.rule + " on " + subject.device;
+  return state + subject.rule + " on " + sensor_name(subject.device, subject.series);
 }
 
 std::string sentence_of(const Subject& subject, const manage::Alert& alert,
@@ -37,15 +37,22 @@ std::string sentence_of(const Subject& subject, const manage::Alert& alert,
 
 }  // namespace
 
+std::string sensor_name(const std::string& device, const std::string& series) {
+  if (series.empty()) return device;
+  return device + " (" + tags_text(manage::tags_of_series(series)) + ")";
+}
+
 Message message_of(const Subject& subject, const manage::Alert& alert,
                    const manage::Alert* notified) {
   using nlohmann::json;
   const std::int64_t unnotified =
       std::max<std::int64_t>(alert.episode.count - 1 - (notified ? notified->episode.count : 0), 0);
-  const std::string identity = subject.rule + "\n" + subject.node + "\n" + alert.condition + "\n" +
-                               std::to_string(alert.episode.id);
+  const std::string identity = subject.rule + "\n" + subject.node + subject.series + "\n" +
+                               alert.condition + "\n" + std::to_string(alert.episode.id);
   const std::string episode = to_hex(sha256(as_bytes(identity))).substr(0, 24);
   const auto time = [](UtcMicros utc) { return utc == 0 ? json() : json(utc_text(utc)); };
+  json tags = json::object();
+  for (const auto& [key, value] : manage::tags_of_series(subject.series)) tags[key] = value;
   Message message{episode + "-" + alert.state,
                   sentence_of(subject, alert, unnotified),
                   {},
@@ -64,6 +71,7 @@ Message message_of(const Subject& subject, const manage::Alert& alert,
       {"condition", alert.condition},
       {"device", subject.device},
       {"node", subject.node},
+      {"tags", tags},
       {"value", alert.value.empty() ? json() : json(alert.value)},
       {"began", time(alert.episode.began)},
       {"ended", time(alert.episode.ended)},

@@ -15,13 +15,16 @@ struct Message {
   std::string id;          // the same on every gateway and in every attempt
   std::string text;        // one human-readable line
   std::string json;        // all facts, including `id` and `text`
-  std::string title = {};  // the beginning of `text`, such as "FIRING warm on pond"
+  std::string title = {};  // the beginning of `text`, such as "FIRING warm on pond (unit=a)"
 };
 
 struct Subject {
   std::string fleet, rule, node, device;
+  std::string series = {};  // see manage::series_key()
 };
-// Formats an alert. `notified` is the channel's last message about this rule and device, or null.
+// Names a series for people, such as "pond (unit=a)", or "pond" if it has no tags.
+std::string sensor_name(const std::string& device, const std::string& series);
+// Formats an alert. `notified` is the channel's last message about this rule and series, or null.
 Message message_of(const Subject& subject, const manage::Alert& alert,
                    const manage::Alert* notified);
 

@@ -39,7 +39,7 @@ Notifier::Notifications Notifier::collect(Instant now) {
     waiting_[key].failed = true;
     waiting_[key].tried_at = now;
     log::warn("alert_not_notified", {{"channel", name_},
-                                     {"rule", key.first},
+                                     {"rule", key.rule},
                                      {"error", error.message()},
                                      {"waiting", waiting_.size()},
                                      {"again_in_seconds", back_off_ / std::chrono::seconds(1)}});
@@ -92,7 +92,7 @@ void Notifier::offer(const Notifications& notifications, std::size_t rank, Insta
 
 std::string Notifier::problem(const std::string& rule) const {
   const auto failed = std::ranges::any_of(waiting_, [&](const auto& each) {
-    return each.first.first == rule && (each.second.failed || back_off_ > Duration());
+    return each.first.rule == rule && (each.second.failed || back_off_ > Duration());
   });
   return failed ? "the channel " + name_ + " fails, and the gateway keeps trying: " + error_ : "";
 }

@@ -5,6 +5,7 @@
 
 #include <thread>
 
+#include "common/manage/fleet_tables.h"
 #include "gateway/rules/channel.h"
 
 namespace dunlin::gateway {
@@ -16,7 +17,7 @@ namespace dunlin::gateway {
 // waiting message (a Notification) when another gateway records that it has delivered the message.
 class Notifier {
  public:
-  using Key = std::pair<std::string, std::string>;  // the rule's name and the device's id
+  using Key = manage::AlertKey;
   struct Notification {
     manage::Alert alert;
     Message message;

@@ -14,6 +14,10 @@ constexpr Duration kReadAtMost = std::chrono::seconds(2);
 constexpr Duration kStreamsEvery = std::chrono::minutes(1);
 // Readings of a device without an evaluator stay unread for one or two of these periods.
 constexpr Duration kSkipEvery = std::chrono::seconds(30);
+// A `missing` rule that begins to run expects the series with readings in this period.
+constexpr Duration kExpectedWithin = std::chrono::days(7);
+// Once the series of all rules take this much memory, each rule keeps only a few for each device.
+constexpr std::size_t kAllSeriesBytesMax = 64 << 20, kFewSeriesBytes = 16 << 10;
 
 std::vector<std::string> channels_in(const std::string& notify) {
   std::vector<std::string> names;
@@ -33,16 +37,26 @@ std::optional<AlertInstance> instance_of(const ManagedRule& managed, const manag
       report ? manage::alert_state_from(report->report) : manage::AlertState();
   const bool runs = said.condition == rule.condition;
   if (!runs) said = {.condition = rule.condition};
-  AlertInstance out{device.name, "gateway", std::move(said), !device.version.empty()};
+  if (said.state == "broken" && !managed.condition->selector.empty())
+    said.problem = "the agent is too old to select series by tag; update it";
+  AlertInstance out{
+      .device = device.name, .evaluator = "gateway", .heard = !device.version.empty()};
+  if (runs) {
+    out.series = device.series_states(rule);
+    out.first_episode = report != nullptr ? report->first_episode : 0;
+  }
+  out.series[""] = std::move(said);
+  if (device.alerts_refused && out.problem().empty())
+    out.problem() = "rules fire for too many series, so the gateway skips some";
   if (!managed.condition->is_missing() && (out.heard ? device.managed : runs))
     out.evaluator = "device";
   // A gateway knows neither cell nor class of a device that it does not hear, but gets its reports.
   const bool by_report = out.evaluator == "device" && !out.heard && !device.replaced;
   if (!by_report && !device.is_in(managed.rule.scope)) return std::nullopt;
   if (out.evaluator == "device" && !runs)
-    out.alert_state.problem = "the device has not confirmed the rule yet";
+    out.problem() = "the device has not confirmed the rule yet";
   if (out.heard && !device.managed) {
-    out.alert_state.problem =
+    out.problem() =
         rule.output.empty() ? "" : "the device accepts no rules, so it cannot switch an output";
   }
   return out;
@@ -109,9 +123,9 @@ Result<void> RuleManager::update(bool fresh) {
   for (auto& [name, rule] : rules_) {
     for (auto& [node, each] : rule.instances) {
       if (each.evaluator != "gateway") continue;
-      const std::string of_device = each.alert_state.problem;
-      each.alert_state = evaluators_.at(node).alert_state(rule.rule.rule.condition);
-      if (!of_device.empty()) each.alert_state.problem = of_device;
+      const std::string of_device = each.problem();
+      each.series = evaluators_.at(node).alert_states(rule.rule.rule.condition);
+      if (!of_device.empty()) each.problem() = of_device;
     }
   }
   return {};
@@ -119,6 +133,7 @@ Result<void> RuleManager::update(bool fresh) {
 
 Result<void> RuleManager::evaluate(const Moment& now) {
   DUNLIN_TRY(follow_evaluated(now.mono));
+  limit_series();
   if (evaluators_.empty()) streams_at_ = {};
   if (!evaluators_.empty() && now.mono >= streams_at_) DUNLIN_TRY(read_streams());
   // The report shows any gap before the readings so far. The second read then gets the backlog that
@@ -165,12 +180,53 @@ Result<void> RuleManager::read_streams() {
   DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(database_.path()));
   DUNLIN_ASSIGN(storage::Statement select,
                 db.prepare("SELECT DISTINCT lower(hex(node)), name FROM streams"));
+  std::map<std::string, Beginners> beginners;  // by stream
   DUNLIN_FOR_EACH_ROW(select) {
     const auto node = NodeId::from_string(replacements_.present(std::string(select.text(0))));
-    if (node.ok() && evaluators_.contains(*node)) evaluators_.at(*node).expect(select.text(1));
+    if (!node.ok() || !evaluators_.contains(*node)) continue;
+    const std::string stream(select.text(1));
+    evaluators_.at(*node).expect(stream);
+    for (std::string& condition : evaluators_.at(*node).begin_stream(stream))
+      beginners[stream][*node].push_back(std::move(condition));
+  }
+  for (const auto& [stream, devices] : beginners) {
+    // After a failure, the rules still watch the stream as a whole, and each series that reports.
+    if (const Result<void> read = read_series(stream, devices); !read.ok())
+      log::warn("rule_series_not_read", {{"stream", stream}, {"error", read.error().message()}});
   }
   streams_at_ = steady_now() + kStreamsEvery;
   return {};
+}
+
+Result<void> RuleManager::read_series(const std::string& stream, const Beginners& beginners) {
+  const Moment now = node::Node::now();
+  query::SeriesRequest request{.stream = stream};
+  for (const auto& [node, conditions] : beginners) request.nodes.push_back(node.to_string());
+  request.time_min = (now.utc - kExpectedWithin.count()) / kUtcDay * kUtcDay + kUtcDay;
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(database_.path()));
+  DUNLIN_ASSIGN(query::Table table, reader.series(request));
+  // If room is short, the series with most readings get it.
+  std::ranges::sort(table.rows,
+                    [](const SqlValues& a, const SqlValues& b) { return a.at(4) > b.at(4); });
+  for (const SqlValues& row : table.rows) {
+    const auto node = NodeId::from_string(query::plain_text(row.at(1)));
+    const auto* const count = std::get_if<std::int64_t>(&row.at(4));
+    if (!node.ok() || !beginners.contains(*node) || count == nullptr) continue;
+    const RuleEvaluator::StoredSeries stored{stream, query::plain_text(row.at(3)),
+                                             manage::tags_of_series(query::plain_text(row.at(11))),
+                                             *count};
+    for (const std::string& condition : beginners.at(*node))
+      evaluators_.at(*node).expect_series(condition, stored, now);
+  }
+  return {};
+}
+
+void RuleManager::limit_series() {
+  std::size_t bytes = 0;
+  for (const auto& [node, evaluator] : evaluators_) bytes += evaluator.series_bytes();
+  for (auto& [node, evaluator] : evaluators_)
+    evaluator.limit_series(bytes < kAllSeriesBytesMax ? RuleEvaluator::kSeriesBytesMax
+                                                      : kFewSeriesBytes);
 }
 
 }  // namespace dunlin::gateway

@@ -10,8 +10,13 @@ namespace dunlin::gateway {
 struct AlertInstance {
   std::string device;     // the name
   std::string evaluator;  // "device" or "gateway"
-  manage::AlertState alert_state = {};
+  // The key "" is always there. It is about the readings without tags, and has the rule's problem.
+  manage::SeriesStates series = {};
+  std::int64_t first_episode = 0;  // the device has forgotten all episodes with lower ids
   bool heard = false;  // this gateway hears the device itself, so it knows who has to evaluate
+
+  std::string& problem() { return series[""].problem; }
+  const std::string& problem() const { return series.at("").problem; }
 };
 
 struct ManagedRule {
@@ -22,7 +27,7 @@ struct ManagedRule {
   std::set<NodeId> excluded = {};  // devices to which the rule certainly does not apply
 };
 
-// Finds the state of every rule on every device. It takes a device's own alert state if the device
+// Finds the state of every rule for every series. It takes a device's own alert state if the device
 // runs the rule, and evaluates the readings itself otherwise. Not thread-safe.
 class RuleManager {
  public:
@@ -43,6 +48,10 @@ class RuleManager {
   // Returns whether it has read all stored readings.
   Result<bool> read_readings();
   Result<void> read_streams();
+  // Tells `missing` conditions which series a stream has had of late. Maps devices to conditions.
+  using Beginners = std::map<NodeId, std::vector<std::string>>;
+  Result<void> read_series(const std::string& stream, const Beginners& beginners);
+  void limit_series();
   Result<void> evaluate(const Moment& now);
 
   Database& database_;

@@ -17,6 +17,10 @@ void take(ByteView input) {
   const manage::AlertState alert_state =
       manage::alert_state_from({"rule", "name", "ok", "", 1, text});
   DUNLIN_CHECK(manage::alert_state_from(manage::report_of("name", alert_state)) == alert_state);
+  if (const auto series = manage::series_state_from({"alert", "name", "ok", "", 1, text})) {
+    const manage::Report report = manage::report_of("name", series->first, series->second);
+    DUNLIN_CHECK(manage::series_state_from(report) == series);
+  }
 }
 
 }  // namespace dunlin::fuzz

@@ -36,12 +36,15 @@ class Webhook {
     const std::lock_guard lock(mutex_);
     return alerts_;
   }
-  // Returns the alerts so far, in the form "warm firing on pond; ".
+  // Returns the alerts so far, in the form "warm firing on pond; ". The values of tags follow the
+  // device, as in "pond/left".
   std::string heard() const {
     std::string text;
     for (const nlohmann::json& alert : alerts()) {
       text += alert.value("rule", "") + " " + alert.value("state", "") + " on " +
-              alert.value("device", "") + "; ";
+              alert.value("device", "");
+      for (const auto& value : alert.at("tags")) text += "/" + value.get<std::string>();
+      text += "; ";
     }
     return text;
   }

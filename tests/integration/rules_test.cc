@@ -96,6 +96,42 @@ TEST(Rules, NotifyByWebhookMailAndMqttDespiteASlowChannel) {
   EXPECT_THAT(desk.gateway.log(), testing::Not(testing::ContainsRegex("secret-path|open-sesame")));
 }
 
+TEST(Rules, WatchEachFreezerOnItsOwn) {
+  DUNLIN_FLEET(fleet);
+  const Webhook webhook, silence;
+  const Desk desk(fleet);
+  add_sections(desk.gateway, webhook.channel("ops") + silence.channel("silence"));
+  Member& agent = fleet.add_agent("shop");
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.t > -15 for 1s", "--notify", "ops"}));
+  ASSERT_TRUE(has_reported(agent, "waiting"));
+  ASSERT_TRUE(agent.say("freezer,unit=left t=-5\nfreezer,unit=right t=-20\n"));
+  DUNLIN_HEARS(webhook, "warm firing on shop/left; ");
+  EXPECT_TRUE(desk.sees({"rule", "list"}, "firing,1,shop (unit=left),"));
+  EXPECT_THAT(desk.gateway.dunlin({"status"}).text, HasSubstr("fires for \"unit=left\""));
+
+  // The left freezer has sent nothing since the gateway started, and since the rule exists.
+  ASSERT_EQ(desk.gateway.stop(), 0);
+  ASSERT_EQ(agent.stop(), 0);
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.does(
+      {"rule", "add", "silent", "freezer{unit!=right} missing for 1s", "--notify", "silence"}));
+  DUNLIN_HEARS(silence, "silent firing on shop/left; ");
+  ASSERT_TRUE(desk.does({"rule", "remove", "silent"}));
+
+  ASSERT_TRUE(agent.say("freezer,unit=right t=-1\n"));
+  std::string heard = "warm firing on shop/left; warm firing on shop/right; ";
+  DUNLIN_HEARS(webhook, heard);
+  ASSERT_TRUE(agent.say("freezer,unit=left t=-20\n"));
+  heard += "warm ok on shop/left; ";
+  DUNLIN_HEARS(webhook, heard);
+
+  ASSERT_EQ(agent.stop(), 0);
+  ASSERT_TRUE(std::filesystem::remove(agent.data_dir() + "/alert_states"));
+  DUNLIN_ASSERT_OK(agent.start());
+  DUNLIN_HEARS(webhook, heard + "warm withdrawn on shop/right; ");
+}
+
 TEST(Rules, TwoGatewaysNotifyOnceAndOneTakesOver) {
   DUNLIN_FLEET(fleet);
   Webhook webhook;

@@ -1,6 +1,7 @@
 #include "agent/manage/rules.h"
 
 #include "common/base/wall_clock.h"
+#include "common/security/private_file.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/agent/manage/managed_device.h"
 
@@ -19,10 +20,18 @@ class DeviceRules : public ManagedDevice {
     rows.add_real(temperature);
     device_->sampler().on_readings()({"freezer", {{"t", FieldType::float64}}}, rows, false);
   }
-  bool reports(const std::string& states) {
+  void measure(const std::string& unit, double temperature) {
+    Rows rows(2);
+    rows.begin_row(utc_now());
+    rows.add_text(unit);
+    rows.add_real(temperature);
+    device_->sampler().on_readings()(
+        {"freezer", {{"unit", FieldType::tag}, {"t", FieldType::float64}}}, rows, false);
+  }
+  bool reports(const std::string& states, const std::string& kind = "rule") {
     return test::eventually([&] {
       rules_->work();
-      return reported("rule") == states;
+      return reported(kind) == states;
     });
   }
 
@@ -37,6 +46,36 @@ TEST_F(DeviceRules, AnEpisodeGoesOnAfterARestartUntilAReadingEndsIt) {
   EXPECT_TRUE(reports("firing firing")) << reported("rule");
   measure(-20);
   EXPECT_TRUE(reports("firing firing ok")) << reported("rule");
+}
+
+TEST_F(DeviceRules, EachSeriesHasItsOwnDurationAndEpisodeAcrossRestarts) {
+  const std::string condition = "freezer.t{unit!=oven} > -15 for 200ms";
+  start(condition);
+  ASSERT_TRUE(reports("waiting"));
+  measure("left", -3);
+  measure("oven", 200);
+  measure("right", -20);
+  start(condition);
+  EXPECT_TRUE(reports("firing", "alert")) << reported("alert");
+  start(condition);
+  measure("right", -20);
+  EXPECT_TRUE(reports("firing firing", "alert")) << reported("alert");
+  measure("left", -20);
+  EXPECT_TRUE(reports("firing firing ok", "alert")) << reported("alert");
+}
+
+TEST_F(DeviceRules, AnEpisodeFromBeforeTagsLoadsAndEndsWhenTheStreamGainsTags) {
+  // The file of an agent without tags: one rule, whose episode 7 is its first and still fires.
+  const std::string file(
+      "\x81\x84\x44warm\x66"
+      "firing\x07\x58\x18"
+      "1 5 0\n-3\nfreezer.t > -15");
+  ASSERT_TRUE(security::write_private_file(device_->file("alert_states"), file).ok());
+  start("freezer.t > -15");
+  EXPECT_TRUE(reports("firing")) << reported("rule");
+  measure("left", -3);
+  EXPECT_TRUE(reports("firing ok")) << reported("rule");
+  EXPECT_EQ(reported("alert"), "firing");
 }
 
 TEST_F(DeviceRules, AConditionThatTheDeviceCannotReadIsReported) {

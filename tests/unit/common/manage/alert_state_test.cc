@@ -17,6 +17,15 @@ TEST(AlertState, SurvivesItsReport) {
   EXPECT_EQ(alert_state_from({"rule", "warm", "ok", "", -1, "-5 x"}).episode, Episode());
 }
 
+TEST(AlertState, OfASeriesSurvivesItsReportAndIsWithdrawnWhenTheSeriesEnds) {
+  const std::pair<std::string, AlertState> series{series_key({{"unit", "a\n\"b"}}),
+                                                  {"removed", "c", {7, 1}}};
+  EXPECT_EQ(series_state_from(report_of("warm", series.first, series.second)), series);
+  EXPECT_FALSE(series_state_from(report_of("warm", "{junk}", series.second)));
+  EXPECT_EQ(news(series.second, {"firing", "c", "device", {7}}), "withdrawn 7");
+  EXPECT_EQ(news(series.second, {"firing", "c", "device", {8}}), "");
+}
+
 TEST(AlertState, ADevicesAlertStatesAreAnnouncedOnceAndInOrder) {
   const Alert firing{"firing", "c", "device", {7}}, ok{"ok", "c", "device", {7, 1}};
   EXPECT_FALSE(next_alert({"ok", "c"}, "device", {}, nullptr));

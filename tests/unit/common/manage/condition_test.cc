@@ -42,6 +42,27 @@ TEST(Condition, AllowsDotsAndSlashesInNames) {
   EXPECT_FALSE(condition_of("air2 missing for 1s").concerns("air"));
 }
 
+TEST(Condition, SelectsSeriesByTag) {
+  const Condition warm = condition_of("a.t{unit=1, shop != 'x}, y>'}>-15 for 10m");
+  EXPECT_TRUE(warm.concerns("a", "t"));
+  EXPECT_EQ(warm.is_met_by(0.0), true);
+  EXPECT_TRUE(warm.selects({{"unit", "1"}}));
+  EXPECT_FALSE(warm.selects({{"shop", "x}, y>"}, {"unit", "1"}}));
+  EXPECT_FALSE(warm.selects({}));
+  EXPECT_TRUE(condition_of("a{unit=''} missing for 1s").selects({{"shop", "x"}}));
+  EXPECT_TRUE(condition_of("a{b}.c > 1").concerns("a{b}", "c"));
+  EXPECT_THAT(warm.misuse_of("a", "t", true), testing::HasSubstr("t is a tag"));
+  EXPECT_THAT(warm.misuse_of("a", "unit", false), testing::HasSubstr("unit is a field"));
+  EXPECT_EQ(warm.misuse_of("a", "unit", true) + warm.misuse_of("a", "t", false), "");
+  for (const char* text : {"a{u=1}.t > 1", "a.t{u=1 > 1", "a.t{u>1} > 1", "a.t{=1} > 1",
+                           "a.t{u=} > 1", "a.t{u=~x} > 1", "a.t{u=x|y} > 1",
+                           "a.t > 1 for 1s where u=1", "a.t missing for 1s where u=1"}) {
+    const Result<Condition> parsed = Condition::parse(text);
+    EXPECT_THAT(parsed.ok() ? "" : parsed.error().context, testing::HasSubstr("by tag like"))
+        << text;
+  }
+}
+
 TEST(Condition, ExplainsErrors) {
   const std::pair<const char*, const char*> instances[] = {
       {"", "write a condition like"},     {"freezer > 1", "a stream and a field"},

@@ -50,6 +50,11 @@ TEST(Channel, AMessageKeepsItsIdAndHasOneLine) {
   const Message message = message_of({"f", "warm", "01", "pond\r\nBcc: x"}, alert, nullptr);
   EXPECT_EQ(message.id, message_of({"f", "warm", "01", "renamed"}, alert, nullptr).id);
   EXPECT_NE(message.id, message_of({"f", "warm", "02", "pond"}, alert, nullptr).id);
+  const Message left =
+      message_of({"f", "warm", "01", "pond", R"({"unit":"left"})"}, alert, nullptr);
+  EXPECT_NE(left.id, message.id);
+  EXPECT_EQ(left.title, "FIRING warm on pond (unit=left)");
+  EXPECT_THAT(left.json, testing::HasSubstr(R"("tags":{"unit":"left"})"));
   EXPECT_EQ(message.text.find_first_of("\r\n"), std::string::npos);
 }
 
@@ -71,7 +76,8 @@ TEST(Notifier, ALaterGatewayBeginsWithTheLastNotificationAndReportsItsOutcome) {
   const auto recorder = std::make_shared<Recorder>();
   std::promise<void> ended;
   Notifier notifier("ops", {recorder, {}}, [&] { ended.set_value(); });
-  notifier.offer({{{"r", "1"}, {{}, {"a", "", ""}}}, {{"r", "2"}, {{}, {"b", "", ""}}}}, 1, {});
+  notifier.offer(
+      {{{"ops", "r", "1"}, {{}, {"a", "", ""}}}, {{"ops", "r", "2"}, {{}, {"b", "", ""}}}}, 1, {});
   ASSERT_EQ(ended.get_future().wait_for(std::chrono::minutes(1)), std::future_status::ready);
   EXPECT_THAT(recorder->ids, testing::StartsWith("b"));
   EXPECT_FALSE(notifier.collect({}).empty());

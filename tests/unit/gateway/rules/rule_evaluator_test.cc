@@ -22,9 +22,25 @@ class RuleEvaluatorTest : public testing::Test {
                     RuleEvaluator::Observation observed = {.up = true, .listening = true}) {
     observed.now = at(now);
     evaluator_.decide(observed);
-    return evaluator_.alert_state(condition_).state;
+    return evaluator_.alert_states(condition_).at("").state;
   }
-  const manage::Episode& episode() { return evaluator_.alert_state(condition_).episode; }
+  manage::Episode episode() { return evaluator_.alert_states(condition_).at("").episode; }
+
+  void arrives_from(const std::string& room, int now, double value) {
+    const std::uint64_t logged = static_cast<std::uint64_t>(at(now).utc / 1000) << 16;
+    evaluator_.take({at(now).utc, "air", "", "", {{"t", value}}, logged, {{"room", room}}}, {},
+                    at(now));
+  }
+  // Returns the rooms for which the rule fires, and "all" for the stream as a whole.
+  std::string firing(int now) {
+    state(now);
+    std::string rooms;
+    for (const auto& [key, each] : evaluator_.alert_states(condition_)) {
+      if (each.state == "firing")
+        rooms += key.empty() ? "all" : manage::tags_of_series(key)[0].second;
+    }
+    return rooms;
+  }
 
   RuleEvaluator evaluator_;
   std::string condition_;
@@ -42,6 +58,39 @@ TEST_F(RuleEvaluatorTest, WaitsForTheBacklogBeforeItBridgesAnOutage) {
   EXPECT_EQ(episode().count, 0);
   EXPECT_EQ(state(71), "firing") << "the last reading of a connected device still counts";
   EXPECT_EQ(episode().began, at(60).utc);
+}
+
+TEST_F(RuleEvaluatorTest, EachSelectedSeriesHasItsOwnEpisode) {
+  follow("air.t{room!=sauna} > 5 for 10m");
+  for (const int minute : {1, 6, 11}) {
+    arrives_from("hall", minute, 9);
+    arrives_from("sauna", minute, 90);
+    arrives_from("cellar", minute, 0);
+    EXPECT_EQ(firing(minute), minute == 11 ? "hall" : "");
+  }
+  arrives_from("hall", 12, 0);
+  EXPECT_EQ(firing(12), "");
+}
+
+TEST_F(RuleEvaluatorTest, MissesStoredSeriesAndRaisesNoSecondAlertForTheirStream) {
+  follow("air missing for 10m");
+  evaluator_.expect("air");
+  EXPECT_EQ(evaluator_.begin_stream("air"), std::vector{condition_});
+  EXPECT_TRUE(evaluator_.begin_stream("air").empty());
+  evaluator_.expect_series(condition_, {"air", "t", {{"room", "attic"}}, 50}, at(0));
+  arrives_from("hall", 5, 0);
+  EXPECT_EQ(firing(5), "");
+  EXPECT_EQ(firing(10), "attic");
+  EXPECT_EQ(firing(15), "attichall");
+  arrives_from("attic", 16, 0);
+  EXPECT_EQ(firing(16), "hall");
+}
+
+TEST_F(RuleEvaluatorTest, SaysSoIfAnOldAgentSendsATagAsAField) {
+  follow("air.x{t!=1} > 5");
+  arrives(1, 1, 9);
+  EXPECT_EQ(state(1), "waiting");
+  EXPECT_NE(evaluator_.alert_states(condition_).at("").problem, "");
 }
 
 TEST_F(RuleEvaluatorTest, DoesNotBridgeAGapThatStays) {
@@ -109,10 +158,10 @@ TEST_F(RuleEvaluatorTest, EvaluatesNothingWithoutAClockAndBeginsAnewWhenTheClock
   follow("air missing for 10m");
   evaluator_.expect("air");
   evaluator_.decide({.now = {at(20).mono, 0, false}, .listening = true});
-  EXPECT_EQ(evaluator_.alert_state(condition_).state, "waiting");
+  EXPECT_EQ(evaluator_.alert_states(condition_).at("").state, "waiting");
   EXPECT_EQ(state(20), "firing");
   evaluator_.follow({condition_}, {at(21).mono, at(5).utc});
-  EXPECT_EQ(evaluator_.alert_state(condition_).state, "waiting");
+  EXPECT_EQ(evaluator_.alert_states(condition_).at("").state, "waiting");
 }
 
 }  // namespace
