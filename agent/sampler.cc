@@ -7,6 +7,7 @@
 #include <thread>
 #include <utility>
 
+#include "agent/silent_series.h"
 #include "common/base/backoff.h"
 #include "common/node/node.h"
 #include "common/telemetry/log.h"
@@ -40,6 +41,7 @@ struct Sampler::Books {
   std::mutex mutex;
   InputCounts counts;
   OnReadings on_readings;  // used only while the gate is open, and without the mutex
+  SilentSeries series;
 };
 
 // An input with its thread. The thread keeps the Runner alive.
@@ -128,7 +130,7 @@ Stamp Sampler::Runner::now() {
 
 Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool since_boot) {
   return store(schema, rows.size(), [&](Database& database) {
-    if (books_->on_readings) books_->on_readings(schema, rows, since_boot);
+    books_->on_readings(schema, rows, since_boot);
     return since_boot ? database.append_since_boot(schema, std::move(rows), stop_.get_token())
                       : database.append(schema, std::move(rows), stop_.get_token());
   });
@@ -136,7 +138,7 @@ Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool
 
 Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) {
   return store(schema, rows.size(), [&](Database& database) -> Result<void> {
-    if (books_->on_readings) books_->on_readings(schema, rows, false);
+    books_->on_readings(schema, rows, false);
     DUNLIN_TRY(database.append_new(schema, std::move(rows), stop_.get_token()));
     return {};
   });
@@ -355,10 +357,16 @@ void Sampler::Runner::finish(Clock::time_point deadline) {
   thread_.detach();
 }
 
-Sampler::Sampler(DatabaseGate& gate) : gate_(gate), books_(std::make_shared<Books>()) {}
+Sampler::Sampler(DatabaseGate& gate) : gate_(gate), books_(std::make_shared<Books>()) {
+  on_readings({});
+}
 
 void Sampler::on_readings(OnReadings callback) {
-  books_->on_readings = std::move(callback);
+  books_->on_readings = [&series = books_->series, next = std::move(callback)](
+                            const StreamSchema& schema, const Rows& rows, bool since_boot) {
+    series.take(schema, rows, node::Node::now().mono);
+    if (next) next(schema, rows, since_boot);
+  };
 }
 
 const Sampler::OnReadings& Sampler::on_readings() const {
@@ -387,7 +395,7 @@ void Sampler::supervise() {
   for (const auto& [type, inputs] : counts().down) {
     if (inputs > 0) failing.push_back(type);
   }
-  std::vector<Problem> problems;
+  std::vector<Problem> problems = books_->series.check(node::Node::now().mono);
   {
     const std::lock_guard lock(mutex_);
     for (const auto& runner : runners_) {

@@ -46,7 +46,8 @@ class Sampler {
   void on_readings(OnReadings callback);
   const OnReadings& on_readings() const;
 
-  // Logs inputs that hang, and reports failing inputs to the node. Call it every few seconds.
+  // Logs inputs that hang, and reports failing inputs and silent series to the node. Call it every
+  // few seconds.
   void supervise();
 
   // Stops all inputs. Waits up to `timeout` for them and then abandons the threads of hanging

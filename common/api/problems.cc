@@ -87,7 +87,8 @@ void check_running(const NodeStatus& node, const Moment& now, Problems& out) {
 // as quotations, with our own advice, and never as critical.
 void add_reported(const NodeStatus& node, Problems& out) {
   for (const replication::Vector::Problem& said : node.inputs.problems) {
-    const bool of_input = said.code == "input_failing" || said.code == "readings_refused";
+    const bool of_input = said.code == "input_failing" || said.code == "readings_refused" ||
+                          said.code == "series_silent";
     out.push_back(
         {said.warning ? warning : notice, of_input ? said.code : "reported",
          "The node reports: " + foreign_text(said.cause, replication::kProblemCauseBytesMax),
