@@ -17,6 +17,7 @@
 #include "tests/bench/query.h"
 #include "tests/bench/replicate.h"
 #include "tests/bench/security.h"
+#include "tests/bench/series.h"
 #include "tests/bench/sinks.h"
 #include "tests/bench/tables.h"
 
@@ -142,10 +143,31 @@ int main(int argc, char** argv) {
       ->check(CLI::PositiveNumber);
   run_query->add_option("--against", query.against, "rivals to compare, comma-separated")
       ->delimiter(',')
-      ->check(CLI::IsMember({"sqlite", "victoria-metrics"}));
+      ->check(CLI::IsMember({"sqlite"}));
   std::uint64_t beside_seconds = 0;
   run_query->add_option("--live", beside_seconds,
                         "instead, measure live replication beside queries for this many seconds");
+
+  SeriesOptions series;
+  CLI::App* run_tagged = app.add_subcommand("series", "measure the tagged readings of many trucks");
+  run_tagged->add_option("--series", series.series, "numbers of trucks, comma-separated")
+      ->delimiter(',')
+      ->check(CLI::PositiveNumber);
+  run_tagged->add_option("--hours", series.hours, "hours of readings, comma-separated")
+      ->delimiter(',')
+      ->check(CLI::PositiveNumber);
+  run_tagged->add_option("--interval", series.interval_seconds, "seconds between two readings")
+      ->check(CLI::Range(1, 3600));
+  run_tagged->add_flag("--disorder", series.disorder,
+                       "lose and delay rows; leave out fields and tags");
+  run_tagged
+      ->add_option("--shapes", series.shapes,
+                   "one agent for all trucks, or a fleet (default: both)")
+      ->delimiter(',')
+      ->check(CLI::IsMember({"agent", "fleet"}));
+  run_tagged->add_option("--against", series.against, "rivals, comma-separated (default: both)")
+      ->delimiter(',')
+      ->check(CLI::IsMember({"sqlite", "victoria-metrics", "none"}));
 
   const CLI::App* security = app.add_subcommand(
       "security", "measure signature checks, TLS handshakes and the overhead of TLS");
@@ -245,6 +267,11 @@ int main(int argc, char** argv) {
   }
   if (run_query->parsed()) {
     return print_all(beside_seconds > 0 ? run_beside_queries(beside_seconds) : run_queries(query));
+  }
+  if (run_tagged->parsed()) {
+    series.against.erase("none");
+    const Result<void> done = run_series(series);
+    return done.ok() ? 0 : fail(done.error());
   }
   if (agreed->parsed()) return print_all(run_agreed());
   if (manage->parsed()) return print_all(run_manage());

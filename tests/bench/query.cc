@@ -12,9 +12,6 @@
 #include "common/security/keys.h"
 #include "common/storage/log_store.h"
 #include "dunlin/database.h"
-#include "tests/support/eventually.h"
-#include "tests/support/http_client.h"
-#include "tests/support/mosquitto.h"
 #include "tests/support/packing.h"
 #include "tests/support/process.h"
 #include "tests/support/segment_maker.h"
@@ -259,69 +256,6 @@ Result<void> measure_sqlite(const QueryOptions& options, Figures& out) {
   return {};
 }
 
-Result<void> measure_victoria_metrics(const QueryOptions& options, Figures& out) {
-  test::TempDir folder;
-  const std::uint16_t port = test::free_port();
-  DUNLIN_ASSIGN(
-      test::ChildProcess server,
-      test::ChildProcess::start(
-          {.program = "victoria-metrics",
-           .args = {"-storageDataPath=" + folder.file("data"),
-                    "-httpListenAddr=127.0.0.1:" + std::to_string(port), "-retentionPeriod=100y",
-                    "-search.disableCache", "-search.maxPointsPerTimeseries=1000000"},
-           .output_file = folder.file("log")}));
-  const auto ask = [&](const std::string& path) -> Result<void> {
-    DUNLIN_ASSIGN(const test::HttpReply reply, test::http_get(port, path));
-    if (reply.status / 100 == 2) return {};
-    return {Errc::io, path + ": " + reply.body.substr(0, 200)};
-  };
-  if (!test::eventually([&] { return ask("/health").ok(); }))
-    return {Errc::timeout, "victoria-metrics does not answer"};
-
-  constexpr std::size_t kPerImport = 20'000;
-  std::string values[3], times;
-  std::size_t pending = 0;
-  const auto import = [&]() -> Result<void> {
-    std::string body;
-    const char* const names[] = {"temperature", "humidity", "pressure"};
-    for (int i = 0; i < 3; ++i)
-      body += std::string("{\"metric\":{\"__name__\":\"") + names[i] + "\"},\"values\":[" +
-              std::exchange(values[i], "") + "],\"timestamps\":[" + times + "]}\n";
-    times.clear();
-    pending = 0;
-    DUNLIN_ASSIGN(const test::HttpReply reply, test::http_post(port, "/api/v1/import", body));
-    if (reply.status / 100 == 2) return {};
-    return {Errc::io, "victoria-metrics refused an import: " + reply.body};
-  };
-  DUNLIN_TRY(each_reading(options.readings, [&](std::int64_t time, const Weather& weather) {
-    const char* const comma = pending++ == 0 ? "" : ",";
-    times += comma + std::to_string(time / 1000);
-    values[0] += comma + std::to_string(static_cast<double>(weather.temperature) / 100);
-    values[1] += comma + std::to_string(static_cast<double>(weather.humidity) / 10);
-    values[2] += comma + std::to_string(weather.pressure);
-    return pending < kPerImport ? Result<void>{} : import();
-  }));
-  if (pending > 0) DUNLIN_TRY(import());
-  DUNLIN_TRY(ask("/internal/force_flush"));
-  DUNLIN_TRY(ask("/internal/force_merge"));
-
-  const std::int64_t end = kFirstTime / 1'000'000 + static_cast<std::int64_t>(options.readings);
-  const std::string all = std::to_string(options.readings) + "s",
-                    at = "&time=" + std::to_string(end);
-  const std::string middle =
-      "&time=" + std::to_string(end - static_cast<std::int64_t>(options.readings / 2));
-  DUNLIN_TRY(time_questions(
-      {{"newest_reading", "/api/v1/query?query=temperature" + at},
-       {"mean_of_all", "/api/v1/query?query=avg_over_time(temperature%5B" + all + "%5D)" + at},
-       {"mean_by_hour",
-        "/api/v1/query_range?query=avg_over_time(temperature%5B1h%5D)&step=1h&start=" +
-            std::to_string(kFirstTime / 1'000'000) + "&end=" + std::to_string(end)},
-       {"one_hour", "/api/v1/query?query=avg_over_time(temperature%5B1h%5D)" + middle}},
-      "victoria-metrics", ask, out));
-  out.push_back(size_of(bytes_in(folder.file("data")), options, "victoria-metrics"));
-  return {};
-}
-
 }  // namespace
 
 Result<Figures> run_queries(const QueryOptions& options) {
@@ -329,8 +263,6 @@ Result<Figures> run_queries(const QueryOptions& options) {
   DUNLIN_TRY(measure_dunlin(options, out));
   DUNLIN_TRY(measure_fleet(out));
   if (options.against.contains("sqlite")) DUNLIN_TRY(measure_sqlite(options, out));
-  if (options.against.contains("victoria-metrics"))
-    DUNLIN_TRY(measure_victoria_metrics(options, out));
   return out;
 }
 
