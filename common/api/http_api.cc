@@ -89,7 +89,7 @@ class Serving final : public HttpApi {
     page.gauge("dunlin_queries_running", "Queries over HTTP that run now.").add(queries.running);
     page.gauge("dunlin_queries_waiting", "Queries over HTTP that wait for a reader.")
         .add(queries.waiting);
-    newest_.add_to(page, report.now.utc);
+    context_.problems().set("metrics", newest_.add_to(page, report.now.utc));
     context_.add_metrics(page);
     return {.content_type = Metrics::kContentType, .body = metrics_.render(std::move(page))};
   }

@@ -7,11 +7,15 @@
 #include <string>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/problem.h"
 #include "common/query/query.h"
 #include "common/telemetry/metrics_page.h"
 
 namespace dunlin::api {
+
+// Returns the name of a tag's label. It is valid in Prometheus, and differs from the labels of
+// other tags, from those that each reading has, and from those that a scrape adds.
+std::string scraped_label_of(const std::string& tag);
 
 // Finds the newest values of configured fields for /metrics (docs/reference/metrics.md,
 // "Readings"). Has its own connection to the database, so it never waits for a user's query.
@@ -27,8 +31,8 @@ class Readings {
       : path_(std::move(database)), fields_(std::move(fields)) {}
 
   // Adds the newest values to a page, and counts those that are left out. Takes at most two
-  // seconds. Logs once which fields are missing.
-  void add_to(telemetry::MetricsPage& page, UtcMicros now);
+  // seconds. Logs once which fields are missing. Returns a problem if there are too many values.
+  std::vector<Problem> add_to(telemetry::MetricsPage& page, UtcMicros now);
 
  private:
   class Collection;
@@ -41,6 +45,7 @@ class Readings {
   std::mutex mutex_;
   std::optional<query::Reader> reader_;  // the reader is opened on first use
   std::set<std::string> missing_;        // fields already logged as missing
+  std::set<std::size_t> listed_;  // hashes of the series on the last page; they keep their places
 };
 
 }  // namespace dunlin::api

@@ -106,10 +106,11 @@ TEST_F(Dashboards, EveryQueryGivesValues) {
           });
         };
         EXPECT_TRUE(eventually(has_values)) << panel["title"] << ": " << query << "\n" << answer;
-        // Every label used in a legend must exist.
+        // Every label used in a legend must exist. Only readings with tags have the label `tags`.
         const std::string legend = target["legendFormat"];
         static const std::regex kLabel(R"(\{\{(\w+)\}\})");
         for (std::sregex_iterator at(legend.begin(), legend.end(), kLabel), end; at != end; ++at) {
+          if ((*at)[1] == "tags") continue;
           for (const json& series : answer)
             EXPECT_TRUE(series["metric"].contains((*at)[1].str())) << query << series;
         }

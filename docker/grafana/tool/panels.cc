@@ -35,7 +35,7 @@ std::vector<Matcher> matchers(Table table) {
   return out;
 }
 
-// Parses "max by node, name" or "max".
+// Parses "max by node, name", "max without instance" or "max".
 std::optional<Step> step_of(const std::string& text) {
   static const std::vector<std::string> kNames = {"sum", "max", "min", "median"};
   std::istringstream words(text);
@@ -44,7 +44,8 @@ std::optional<Step> step_of(const std::string& text) {
   const auto name = std::ranges::find(kNames, word);
   if (name == kNames.end()) return std::nullopt;
   Step step{static_cast<Step::Op>(name - kNames.begin()), {}};
-  if (words >> word && word != "by") return std::nullopt;
+  if (words >> word && word != "by" && word != "without") return std::nullopt;
+  step.without = word == "without";
   while (words >> word) {
     if (word.ends_with(',')) word.pop_back();
     step.by.push_back(word);

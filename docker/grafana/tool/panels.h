@@ -22,10 +22,12 @@ struct Matcher {
   bool differs = false;
 };
 
-// Aggregates the series that agree in the labels `by`, like "max by (node)" in PromQL.
+// Aggregates the series that agree in the labels `by`, like "max by (node)" in PromQL. With
+// `without`, they agree in all other labels.
 struct Step {
   enum class Op : std::uint8_t { sum, max, min, median } op;
   std::vector<std::string> by;
+  bool without = false;
 };
 
 struct Series {

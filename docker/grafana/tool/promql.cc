@@ -62,7 +62,8 @@ std::string formed(const Series& series) {
 
 std::string combined(const Step& step, const std::string& of) {
   static constexpr const char* kNames[] = {"sum", "max", "min", "quantile"};
-  const std::string by = step.by.empty() ? "" : " by (" + list(step.by) + ") ";
+  const std::string by =
+      step.by.empty() ? "" : (step.without ? " without (" : " by (") + list(step.by) + ") ";
   const std::string first = step.op == Step::Op::median ? "0.5, " : "";
   return kNames[static_cast<std::size_t>(step.op)] + by + "(" + first + of + ")";
 }

@@ -85,6 +85,53 @@ TEST_F(ReadingsTest, ShowAtMostAThousandValues) {
   EXPECT_EQ(left_out_, "too_many 1500 ");
 }
 
+TEST_F(ReadingsTest, HaveTagsAsLabelsAndKeepTheirPlacesAmongPassingCars) {
+  Origin origin(*store_, 1);
+  origin.define(
+      1, 1,
+      {"road", {{"name", FieldType::tag}, {"lane-1", FieldType::tag}, {"v", FieldType::int64}}});
+  const auto write_series = [&](const std::string& prefix, int count) {
+    Samples samples{.stream = 1, .boot = {}, .base = kStart, .rows = Rows(3)};
+    for (int i = 0; i < count; ++i) {
+      samples.rows.begin_row(kStart);
+      samples.rows.add_text(prefix + std::to_string(i));
+      samples.rows.add_text("x");
+      samples.rows.add_integer(7);
+    }
+    origin.append({samples});
+    origin.flush();
+  };
+  Readings readings(path_, {{"road", {"*"}}});
+  write_series("sensor", 1);
+  telemetry::MetricsPage before, after;
+  EXPECT_TRUE(readings.add_to(before, kStart).empty());
+  ASSERT_EQ(before.families.front().samples.size(), 1U);
+  const auto sensor = before.families.front().samples[0];
+  using testing::Pair;
+  EXPECT_THAT(sensor.second,
+              ElementsAre(Pair("stream", "road"), Pair("field", "v"), testing::_, testing::_,
+                          Pair("tag__lane_2d1", "x"), Pair("name__tag", "sensor0"),
+                          Pair("tags", "lane-1=x, name=sensor0")));
+  write_series("bus", 600);
+  write_series("car", 600);
+  const std::vector<Problem> problems = readings.add_to(after, kStart);
+  EXPECT_EQ(after.families.front().samples.size(), Readings::kShownMax);
+  EXPECT_THAT(after.families.front().samples, testing::Contains(sensor));
+  ASSERT_EQ(problems.size(), 1U);
+  EXPECT_THAT(problems[0].cause, testing::HasSubstr("\"road\" has the most, and its tag \"name\""));
+}
+
+TEST(ScrapedLabels, AreValidAndDiffer) {
+  std::set<std::string> labels{"stream", "field", "node", "name", "tags", "job", "instance"};
+  for (const char* tag : {"device", "name", "node", "stream", "field", "job", "instance", "tags",
+                          "job__tag", "__name__", "a-b", "a.b", "a_b", "a_2db", "1st", "\u00e4"}) {
+    const std::string label = scraped_label_of(tag);
+    EXPECT_THAT(label, testing::MatchesRegex("[a-z][a-z0-9_]*"));
+    EXPECT_TRUE(labels.insert(label).second) << tag;
+  }
+  EXPECT_EQ(scraped_label_of("device"), "device");
+}
+
 TEST_F(ReadingsTest, CountFieldsThatCouldNotBeRead) {
   path_ = folder_.file("missing.db");
   EXPECT_THAT(shown({{"air", {"t", "open"}}}), ElementsAre());

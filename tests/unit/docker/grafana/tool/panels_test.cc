@@ -56,6 +56,7 @@ TEST(Promql, TranslatesEachKindOfSeries) {
       {"{ metric = 'm', combine = ['max by node', 'median'] }", "quantile(0.5, max by (node) (m))"},
       {"{ metric = 'm_total', as = 'rate', combine = ['sum by direction, lane'] }",
        "sum by (direction, lane) (rate(m_total[$__rate_interval]))"},
+      {"{ metric = 'm', combine = ['max without job'] }", "max without (job) (m)"},
       {"{ metric = 'm_total', as = 'increase' }", "increase(m_total[$__range])"},
       {"{ metric = 'm', as = 'magnitude' }", "abs(m)"},
       {"{ metric = 'm', as = 'age', where = { node = '$node' }, combine = ['min'] }",
