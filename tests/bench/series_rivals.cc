@@ -54,12 +54,13 @@ Checksum checksum_of_prom(const std::string& answer, const std::string& key) {
 Result<void> fill_victoria(std::uint16_t port, const TruckOptions& trucks) {
   if (!test::eventually([&] { return request_of(port, "/health").ok(); }))
     return {Errc::timeout, "victoria-metrics does not answer"};
-  DUNLIN_TRY(for_each_batch(trucks, [&](const std::vector<TruckRow>& rows) -> Result<void> {
+  const auto store_batch = [&](const std::vector<TruckRow>& rows) -> Result<void> {
     std::string lines;
     for (const TruckRow& row : rows) row.add_to(lines);
     DUNLIN_TRY(request_of(port, "/write?precision=us", lines));
     return {};
-  }));
+  };
+  DUNLIN_TRY(for_each_batch(trucks, store_batch));
   for (int round = 0; round < 2; ++round) {  // new rows reach the files a moment after a flush
     DUNLIN_TRY(request_of(port, "/internal/force_flush"));
     std::this_thread::sleep_for(std::chrono::seconds(1));
@@ -86,7 +87,7 @@ Result<void> fill_sqlite(storage::Connection& db, const TruckOptions& trucks) {
                   db.prepare("INSERT INTO " + stream.name + " VALUES(" + places + ")"));
     inserts.push_back(std::move(insert));
   }
-  DUNLIN_TRY(for_each_batch(trucks, [&](const std::vector<TruckRow>& rows) -> Result<void> {
+  const auto store_batch = [&](const std::vector<TruckRow>& rows) -> Result<void> {
     for (const TruckRow& row : rows) {
       sqlite3_stmt* const insert = inserts[row.stream].raw();
       sqlite3_clear_bindings(insert);
@@ -102,7 +103,8 @@ Result<void> fill_sqlite(storage::Connection& db, const TruckOptions& trucks) {
       DUNLIN_TRY(inserts[row.stream].run());
     }
     return {};
-  }));
+  };
+  DUNLIN_TRY(for_each_batch(trucks, store_batch));
   return db.execute(
       "CREATE INDEX by_truck ON readings(truck, time);"
       " CREATE INDEX by_fleet ON diagnostics(fleet, time); ANALYZE; COMMIT");
