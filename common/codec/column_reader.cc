@@ -24,8 +24,10 @@ constexpr std::uint64_t kRealMore = 8;
 }  // namespace
 
 Result<void> ColumnReader::spend(std::uint64_t count, std::uint64_t each) {
-  if (count > budget_ / each) return in_.error(Errc::too_large, "decoded segment");
-  budget_ -= count * each;
+  std::uint64_t bytes = 0;
+  if (__builtin_mul_overflow(count, each, &bytes) || bytes > budget_)
+    return in_.error(Errc::too_large, "decoded segment");
+  budget_ -= bytes;
   return {};
 }
 
@@ -231,12 +233,14 @@ Result<void> ColumnReader::read_texts(CellColumn& out, std::size_t count) {
   }
   DUNLIN_TRY(read_below(out.texts, count, size, "dictionary index"));
   std::size_t used = 0;
+  std::uint64_t text_bytes = 0;
   for (const std::int64_t index : out.texts) {
     const auto entry = static_cast<std::size_t>(index);
     if (entry > used) return malformed("dictionary out of order");
     if (entry == used) ++used;
-    DUNLIN_TRY(spend(out.dictionary[entry].size(), 1));
+    text_bytes += out.dictionary[entry].size();
   }
+  DUNLIN_TRY(spend(text_bytes, 1));
   if (used != size) return malformed("a dictionary entry that is not used");
   return {};
 }

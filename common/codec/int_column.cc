@@ -218,9 +218,9 @@ Result<void> read_packed(PayloadReader& in, std::span<std::int64_t> out) {
       from = copy.data();
     }
     const std::uint64_t mask = (1ULL << width) - 1;
-    for (std::size_t k = 0, bit = 0; k < size; ++k, bit += width) {
-      out[i + k] = to_signed(load_le64(from + bit / 8) >> (bit % 8) & mask);
-    }
+    std::int64_t* const to = out.data() + i;
+    for (std::size_t k = 0, bit = 0; k < size; ++k, bit += width)
+      to[k] = to_signed(load_le64(from + bit / 8) >> (bit % 8) & mask);
   }
   return {};
 }

@@ -21,6 +21,26 @@ std::uint64_t number_at(const Rows& stripped, std::size_t row) {
   return row < stripped.size() ? to_unsigned(stripped.cell(row, 0).integer) : 0;
 }
 
+// Sorts by entry, and within an entry in the natural order.
+void sort_by_entry(ChunkRows& rows) {
+  std::vector<std::uint32_t> order(rows.times.size());
+  std::iota(order.begin(), order.end(), 0U);
+  std::ranges::stable_sort(order, {}, [&rows](std::uint32_t row) {
+    return std::pair(rows.entries[row], rows.times[row]);
+  });
+  const auto reorder = [&order]<typename Value>(std::vector<Value>& values) {
+    std::vector<Value> sorted(values.size());
+    for (std::size_t i = 0; i < order.size(); ++i) sorted[i] = values[order[i]];
+    values = std::move(sorted);
+  };
+  reorder(rows.times);
+  reorder(rows.entries);
+  for (ChunkRows::Column& column : rows.columns) {
+    reorder(column.tags);
+    reorder(column.values);
+  }
+}
+
 }  // namespace
 
 void strip_readings(Samples& op, std::span<const std::int64_t> places) {
@@ -87,27 +107,21 @@ Result<void> Rebuilder::fill(Entry& entry) {
     const Rows stripped = std::move(samples->rows);
     const auto found = readings_.find({samples->stream, samples->boot, number_at(stripped, 1)});
     if (found == readings_.end()) return misfit;
-    const ChunkRows& rows = found->second.rows;
-    std::vector<std::uint32_t>& order = found->second.order;
-    if (order.empty()) {
-      order.resize(rows.times.size());
-      std::iota(order.begin(), order.end(), 0U);
-      std::ranges::stable_sort(order, {}, [&rows](std::uint32_t row) {
-        return std::pair(rows.entries[row], rows.times[row]);
-      });
-    }
-    const auto entry_of = [&rows](std::uint32_t row) { return rows.entries[row]; };
-    const std::span of_entry(std::ranges::lower_bound(order, to_signed(entry.seq), {}, entry_of),
-                             std::ranges::upper_bound(order, to_signed(entry.seq), {}, entry_of));
+    ChunkRows& rows = found->second.rows;
+    if (!std::exchange(found->second.sorted, true)) sort_by_entry(rows);
+    const auto [begin, end] =
+        std::equal_range(rows.entries.begin(), rows.entries.end(), to_signed(entry.seq));
+    const auto first = static_cast<std::size_t>(begin - rows.entries.begin());
+    const auto of_entry = static_cast<std::size_t>(end - begin);
     const std::uint64_t count = number_at(stripped, 0);
-    if (count > of_entry.size()) return misfit;
+    if (count > of_entry) return misfit;
     samples->rows = Rows(rows.columns.size());
     samples->rows.reserve(static_cast<std::size_t>(count));
     std::uint64_t& next = filled[&found->second];
     for (std::size_t i = 0; i < count; ++i) {
       const std::uint64_t place = next++ + number_at(stripped, kFirstPlace + i);
-      if (place >= of_entry.size()) return misfit;
-      rows.copy_row(of_entry[static_cast<std::size_t>(place)], samples->rows);
+      if (place >= of_entry) return misfit;
+      rows.copy_row(first + static_cast<std::size_t>(place), samples->rows);
     }
   }
   return {};

@@ -37,7 +37,7 @@ class Rebuilder {
   struct Readings {
     explicit Readings(const ChunkShape& shape) : rows(shape) {}
     ChunkRows rows;
-    std::vector<std::uint32_t> order;  // by entry, then natural; empty until take() needs it
+    bool sorted = false;
   };
   Result<void> fill(Entry& entry);
 

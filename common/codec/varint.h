@@ -1,6 +1,7 @@
 #pragma once
 
 #include <bit>
+#include <cstring>
 #include <string>
 
 #include "dunlin/bytes.h"
@@ -40,14 +41,15 @@ void append_varint(auto& out, std::uint64_t value) {
   out.insert(out.end(), buffer, put_varint(buffer, value));
 }
 
-// Load and store eight bytes, little endian. Compilers turn each into one instruction if possible.
+// Load and store eight bytes, little endian.
 inline std::uint64_t load_le64(const std::uint8_t* from) {
   std::uint64_t value = 0;
-  for (unsigned i = 0; i < 8; ++i) value |= static_cast<std::uint64_t>(from[i]) << (8 * i);
-  return value;
+  std::memcpy(&value, from, sizeof value);
+  return std::endian::native == std::endian::little ? value : __builtin_bswap64(value);
 }
 inline void store_le64(std::uint8_t* to, std::uint64_t value) {
-  for (unsigned i = 0; i < 8; ++i) to[i] = static_cast<std::uint8_t>(value >> (8 * i));
+  if (std::endian::native != std::endian::little) value = __builtin_bswap64(value);
+  std::memcpy(to, &value, sizeof value);
 }
 
 // Reads a payload sequentially. Returns `truncated` if the input ends early and `malformed` for an

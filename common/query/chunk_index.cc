@@ -94,7 +94,7 @@ Result<void> ChunkIndex::find_loose() {
                   "SELECT DISTINCT log FROM log_blocks INDEXED BY log_blocks_unindexed"
                   " WHERE state = 0 AND unindexed > 0")}) {
     for (Log& log : logs_) log.*flag = false;
-    DUNLIN_ASSIGN(storage::Statement select, db_->prepare(sql));
+    DUNLIN_ASSIGN(storage::Statement select, db_->cached(sql));
     DUNLIN_FOR_EACH_ROW(select) {
       if (Log* const log = find(select.integer(0))) log->*flag = true;
     }
@@ -107,8 +107,8 @@ Result<IntervalSet> ChunkIndex::packed_entries(const Catalog::Log& log, Interval
   if (!packed_) return entries;
   if (!select_covering_.prepared()) {
     DUNLIN_ASSIGN(select_covering_,
-                  db_->prepare("SELECT first, last, state FROM log_blocks WHERE log = ?1"
-                               " AND first <= ?2 AND state < 3 ORDER BY first DESC"));
+                  db_->cached("SELECT first, last, state FROM log_blocks WHERE log = ?1"
+                              " AND first <= ?2 AND state < 3 ORDER BY first DESC"));
   }
   select_covering_.with(log.id, segment.last);
   DUNLIN_FOR_EACH_ROW(select_covering_) {
@@ -129,8 +129,8 @@ Result<const TagCondition*> ChunkIndex::best_condition(
     if (std::ranges::count(condition.values, "") > 0) continue;
     if (filter_.tags.size() == 1) return &condition;
     DUNLIN_ASSIGN(storage::Statement count,
-                  db_->prepare("SELECT count(*) FROM"
-                               " (SELECT 1 FROM series_tags WHERE key = ?1 LIMIT 2000)"));
+                  db_->cached("SELECT count(*) FROM"
+                              " (SELECT 1 FROM series_tags WHERE key = ?1 LIMIT 2000)"));
     std::int64_t series = 0;
     for (const std::string_view stream : streams) {
       for (const std::string& value : condition.values) {
@@ -159,11 +159,11 @@ Result<void> ChunkIndex::for_each_series(const std::function<Result<void>(const 
   const LongValues long_values(*db_);
   DUNLIN_ASSIGN(const TagCondition* const indexed, best_condition(streams));
   DUNLIN_ASSIGN(storage::Statement select,
-                db_->prepare(std::string("SELECT s.id, s.log, s.last, s.tags, s.newest FROM ") +
-                             (indexed != nullptr ? "series_tags t CROSS JOIN series_index s"
-                                                   " ON s.id = t.series WHERE t.key = ?1"
-                                                 : "series_index s WHERE s.log = ?1") +
-                             " AND s.stream = ?2 AND s.time_max >= ?3"));
+                db_->cached(std::string("SELECT s.id, s.log, s.last, s.tags, s.newest FROM ") +
+                            (indexed != nullptr ? "series_tags t CROSS JOIN series_index s"
+                                                  " ON s.id = t.series WHERE t.key = ?1"
+                                                : "series_index s WHERE s.log = ?1") +
+                            " AND s.stream = ?2 AND s.time_max >= ?3"));
   const auto read = [&](std::int64_t key, std::string_view stream) -> Result<void> {
     select.with(key, stream, filter_.time_min);
     DUNLIN_FOR_EACH_ROW(select) {
@@ -202,7 +202,7 @@ bool ChunkIndex::has_chunks(const Log& log) const {
 Result<std::vector<ChunkIndex::Block>> ChunkIndex::blocks(const Log& log, int limit,
                                                           const Block* after) {
   if (!select_blocks_.prepared()) {
-    DUNLIN_ASSIGN(select_blocks_, db_->prepare(R"sql(
+    DUNLIN_ASSIGN(select_blocks_, db_->cached(R"sql(
 SELECT id, first, last, time_min, time_max, state FROM log_blocks INDEXED BY log_blocks_by_time
 WHERE log = ?1 AND state < 3 AND time_max BETWEEN ?2 AND ?3 AND (time_max < ?3 OR id < ?4)
   AND time_min <= ?5 AND last >= ?6 AND first <= ?7 AND (state = 0 OR ?8)
@@ -273,7 +273,7 @@ Result<void> ChunkIndex::add_range(const Block& block, std::int64_t first, std::
                                    const std::function<bool(std::int64_t, std::uint64_t)>& wanted,
                                    std::vector<Chunk>& out) {
   if (!select_chunks_.prepared()) {
-    DUNLIN_ASSIGN(select_chunks_, db_->prepare(R"sql(
+    DUNLIN_ASSIGN(select_chunks_, db_->cached(R"sql(
 SELECT id, series, definition, time_min, time_max, last, part, start, size, iif(?6, hours, NULL)
 FROM log_chunks WHERE block = ?1 AND series BETWEEN ?2 AND ?3 AND time_max >= ?4 AND time_min <= ?5
 ORDER BY series, id)sql"));

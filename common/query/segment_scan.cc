@@ -24,7 +24,7 @@ Result<bool> has_stream(ByteView streams, const ChunkIndex::Log& log) {
 Result<void> SegmentLoader::load(std::int64_t id, const Catalog::Log& log, Interval entries,
                                  const WantedFields& wanted, SegmentRows& out) {
   if (!select_.prepared()) {
-    DUNLIN_ASSIGN(select_, db_->prepare("SELECT body, streams, log FROM segments WHERE id = ?1"));
+    DUNLIN_ASSIGN(select_, db_->cached("SELECT body, streams, log FROM segments WHERE id = ?1"));
   }
   DUNLIN_ASSIGN(const bool found, select_.with(id).step());
   if (!found) return {Errc::corrupt, "segment " + std::to_string(id) + " has no body"};
@@ -56,10 +56,10 @@ Result<void> SegmentScan::prepare() {
   const std::string newest =
       ", max(time_max, ifnull((SELECT max(a.time_max) FROM anchored_spans a"
       " WHERE a.segment = s.id), time_max))";
-  DUNLIN_ASSIGN(segments_, db_->prepare("SELECT id, first, last, streams" +
-                                        (enough_ ? newest : "") + " FROM segments s INDEXED BY " +
-                                        (index_.packed() ? "segments_loose" : "segments_by_log") +
-                                        " WHERE " + index_.loose() + R"sql(
+  DUNLIN_ASSIGN(segments_, db_->cached("SELECT id, first, last, streams" + (enough_ ? newest : "") +
+                                       " FROM segments s INDEXED BY " +
+                                       (index_.packed() ? "segments_loose" : "segments_by_log") +
+                                       " WHERE " + index_.loose() + R"sql(
   AND log = ?1 AND first BETWEEN ?2 AND ?3 AND last >= ?4
   AND (NOT ?5 OR (time_min <= time_max AND time_max >= ?6 AND time_min <= ?7) OR EXISTS
     (SELECT 1 FROM anchored_spans a WHERE a.segment = s.id AND a.time_max >= ?6 AND a.time_min <= ?7))

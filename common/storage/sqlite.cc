@@ -1,5 +1,9 @@
 #include "common/storage/sqlite.h"
 
+#include <map>
+
+#include "common/base/owned.h"
+
 namespace dunlin::storage {
 
 Error sqlite_error(sqlite3* db, std::string_view what) {
@@ -142,6 +146,33 @@ Result<Statement> Connection::prepare(std::string_view sql) {
     return sqlite_error(db_.get(), sql);
   }
   statement.stmt_.reset(stmt);
+  return statement;
+}
+
+struct Statement::Cache {
+  // The keys point into the statements.
+  std::map<std::string_view, Owned<sqlite3_stmt, sqlite3_finalize>> idle;
+};
+
+void Statement::Finalize::operator()(sqlite3_stmt* stmt) const {
+  Owned<sqlite3_stmt, sqlite3_finalize> owned(stmt);
+  const std::shared_ptr<Cache> kept = cache.lock();
+  if (kept == nullptr) return;
+  sqlite3_reset(stmt);
+  sqlite3_clear_bindings(stmt);
+  kept->idle.try_emplace(sqlite3_sql(stmt), std::move(owned));
+}
+
+Result<Statement> Connection::cached(std::string_view sql) {
+  if (cache_ == nullptr) cache_ = std::make_shared<Statement::Cache>();
+  Statement statement;
+  if (const auto idle = cache_->idle.find(sql); idle != cache_->idle.end()) {
+    statement.stmt_.reset(idle->second.release());
+    cache_->idle.erase(idle);
+  } else {
+    DUNLIN_ASSIGN(statement, prepare(sql));
+  }
+  statement.stmt_.get_deleter().cache = cache_;
   return statement;
 }
 

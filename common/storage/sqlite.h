@@ -73,8 +73,10 @@ class Statement {
       bind(index++, ByteView(value));
     }
   }
+  struct Cache;
   struct Finalize {
-    void operator()(sqlite3_stmt* stmt) const { sqlite3_finalize(stmt); }
+    void operator()(sqlite3_stmt* stmt) const;
+    std::weak_ptr<Cache> cache;  // if set, the statement returns there
   };
   std::unique_ptr<sqlite3_stmt, Finalize> stmt_;
 };
@@ -89,6 +91,9 @@ class Connection {
 
   Result<void> execute(const char* sql);
   Result<Statement> prepare(std::string_view sql);
+  // Like prepare(), but keeps the statement for the next call when it is destroyed. Use it only for
+  // a bounded set of texts.
+  Result<Statement> cached(std::string_view sql);
   // These functions bind the values as Statement::with() does.
   template <typename... Values>
   Result<Statement> prepare(std::string_view sql, const Values&... values) {
@@ -112,6 +117,7 @@ class Connection {
   std::unique_ptr<std::function<void()>>
       on_progress_;  // declared before db_, which calls this callback until it closes
   std::unique_ptr<sqlite3, Close> db_;
+  std::shared_ptr<Statement::Cache> cache_;
 };
 
 // A transaction that rolls back unless commit() succeeded.

@@ -1,6 +1,7 @@
 #include "gateway/blocks/packer.h"
 
 #include <gmock/gmock.h>
+#include <rapidcheck/gtest.h>
 
 #include <filesystem>
 #include <fstream>
@@ -8,6 +9,7 @@
 #include "common/codec/log_state_codec.h"
 #include "common/query/query.h"
 #include "common/query/summary.h"
+#include "tests/support/generators.h"
 #include "tests/support/packing.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
@@ -201,6 +203,53 @@ TEST_F(PackerTest, TooManySeriesAreStoredAndNamed) {
   EXPECT_THAT(packer.problems()[0].cause, testing::AllOf(HasSubstr("air"), HasSubstr("room")));
 }
 
+TEST_F(PackerTest, TagsMayHaveTheNamesOfColumns) {
+  StreamSchema schema{"disk", {{"used", FieldType::int64, "", 0}}};
+  Samples samples{.stream = 2, .boot = {}, .base = 0, .rows = Rows(5)};
+  samples.rows.begin_row(kStart);
+  samples.rows.add_integer(7);
+  for (const std::string name : {"device", "name", "time", "row"}) {
+    schema.fields.push_back({name, FieldType::tag, "", 0});
+    samples.rows.add_text("my " + name);
+  }
+  origin_.define(2, 1, schema);
+  origin_.append({samples});
+  origin_.flush();
+  pack();
+  EXPECT_EQ(answer("SELECT name FROM pragma_table_info('disk')"),
+            "time device device_tag name time_tag row used");
+  for (const std::string table : {"disk", "disk('latest')", "disk('1h', 'last')"}) {
+    EXPECT_EQ(answer("SELECT device || used FROM " + table + " WHERE device_tag = 'my device'"
+                     " AND name = 'my name' AND time_tag = 'my time' AND \"row\" = 'my row'"),
+              "node7");
+  }
+  EXPECT_EQ(answer("SELECT name || ', ' || name_2 FROM stream_disk"), "node, my name");
+}
+
+// An older agent stored the room as a text field.
+TEST_F(PackerTest, AConditionFindsANameAsTagAndAsField) {
+  origin_.define(2, 2, {"air", {{"t", FieldType::decimal, "Cel", 1}, {"room", FieldType::text, "", 0}}});
+  Samples old{.stream = 2, .boot = {}, .base = 0, .rows = Rows(2)};
+  old.rows.begin_row(1);
+  old.rows.add_integer(10);
+  old.rows.add_text("hall");
+  origin_.append({old});
+  append(2, 20, {"hall", "cellar"});
+  origin_.flush();
+  pack();
+  EXPECT_EQ(answer("SELECT t FROM air WHERE room = 'hall' ORDER BY t"), "1.0 2.0");
+  EXPECT_EQ(answer("SELECT t FROM air('latest') WHERE room = 'hall' ORDER BY t"), "1.0 2.0");
+}
+
+TEST_F(PackerTest, ATypedRequestNamesAnUnknownTag) {
+  write_day(1);
+  query::Reader reader = *query::Reader::open(path_);
+  EXPECT_EQ(reader.series({.stream = "air", .group_by = {{"rooms"}}}).error().context,
+            "the stream 'air' has no tag 'rooms'");
+  EXPECT_EQ(reader.series({.stream = "air", .bucket = kHourMicros}, {.rows_max = 23}).error().code,
+            Errc::too_large);
+}
+
 TEST_F(PackerTest, ARevocationEndsInsideABlock) {
   write_blocks(1, 3);
   pack();
@@ -221,6 +270,32 @@ TEST_F(PackerTest, AFollowerGetsPackedSegments) {
   const std::vector<Entry> entries = *(*follower.next(log, taken))->entries();
   ASSERT_EQ(entries.size(), 24U);
   EXPECT_EQ(std::get<Samples>(entries[0].ops[0]).rows.time(0), 2 * kDayMicros);
+}
+
+// A member may sign anything: cells that contradict their definition, or times at the very ends.
+TEST_F(PackerTest, AnyEntriesComeBackBitForBit) {
+  Seq last = 0;
+  EXPECT_TRUE(rc::check([&] {
+    for (Entry& entry : test::any_entries(1)) {
+      for (Op& op : entry.ops) {
+        auto* samples = std::get_if<Samples>(&op);
+        if (samples != nullptr && test::one_in(2)) samples->stream = 1;
+      }
+      last = origin_.append(std::move(entry.ops));
+    }
+    origin_.flush();
+    if (last % 16 == 0) pack();
+  }));
+  pack();
+  EXPECT_EQ(answer("SELECT count(*) FROM segments WHERE readings > 0 AND streams <> x''"), "0");
+  const std::vector<StoredSegment> segments = *store_->read(origin_.log(), {1, last}, ~0ULL);
+  ASSERT_FALSE(segments.empty());
+  for (const StoredSegment& segment : segments) {
+    EXPECT_EQ(decode_segment(*parse_segment(segment.bytes))->info.after,
+              origin_.hash_of(segment.interval.last));
+  }
+  EXPECT_EQ(answer("SELECT sum(t) FROM air('1h', 'count')"),
+            answer("SELECT count(t) FROM air WHERE time IS NOT NULL"));
 }
 
 TEST_F(PackerTest, ADamagedSegmentStaysLoose) {

@@ -1,0 +1,89 @@
+// Many tagged sensors behind one agent, with real programs. A plain SQLite table has the answers.
+#include <gtest/gtest.h>
+
+#include "common/base/random.h"
+#include "common/storage/sqlite.h"
+#include "tests/support/eventually.h"
+#include "tests/support/fleet.h"
+
+namespace dunlin {
+namespace {
+
+using test::Member;
+
+// Returns readings of 40 rooms as line protocol, and adds them to the table `air`. Some come late or
+// twice, and some lack a field or a tag.
+std::string readings_of_rooms(storage::Connection& plain, std::int64_t first, std::int64_t last) {
+  Random random(static_cast<std::uint64_t>(first));
+  std::string lines, values;
+  for (std::int64_t tick = first; tick <= last; ++tick) {
+    for (int number = 0; number < 40; ++number) {
+      const std::int64_t seconds = 1'700'000'000 + 60 * tick - (random.below(9) == 0 ? 600 : 0);
+      const std::string room = "room" + std::to_string(number), time = std::to_string(seconds) + "000000";
+      const std::string t = std::to_string(random.below(500)), h = std::to_string(random.below(99));
+      const bool has_floor = random.below(50) != 0, has_h = random.below(10) != 0;
+      lines += "air,room=" + room + (has_floor ? ",floor=1" : "") + " t=" + t + "i" +
+               (has_h ? ",h=" + h + "i " : " ") + time + "\n";
+      values += ",(" + time + ",'" + room + "'," + (has_floor ? "'1'," : "NULL,") + t + "," +
+                (has_h ? h : "NULL") + ")";
+    }
+  }
+  EXPECT_TRUE(plain.execute(("INSERT INTO air VALUES " + values.substr(1)).c_str()).ok());
+  return lines;
+}
+
+// Returns the first question that the member answers differently, or "".
+std::string wrong_answer(const Member& member, storage::Connection& plain) {
+  const std::string sums = "count(*) || ' ' || sum(t * (time / 1000000 % 1009)) || ' ' || sum(h)";
+  const std::pair<std::string, std::string> questions[] = {
+      {"SELECT " + sums + " FROM air", ""},
+      {"SELECT " + sums + " FROM air WHERE room = 'room7' AND floor = '1'", ""},
+      {"SELECT " + sums + " FROM (SELECT time, CAST(t AS INTEGER) AS t, CAST(h AS INTEGER) AS h FROM air('1h', 'max'))",
+       "SELECT " + sums + " FROM (SELECT time / 3600000000 * 3600000000 AS time, max(t) AS t, max(h) AS h"
+       " FROM air GROUP BY 1, room, floor)"},
+      {"SELECT count(*) || ' ' || sum(time) FROM air('latest')",
+       "SELECT count(*) || ' ' || sum(time) FROM (SELECT max(time) AS time FROM air GROUP BY room, floor)"}};
+  for (const auto& [ours, theirs] : questions) {
+    const std::vector<SqlValues> wanted{{*plain.query_text(theirs.empty() ? ours : theirs)}};
+    if (member.sql(ours).rows != wanted) return ours;
+  }
+  return "";
+}
+
+TEST(Series, APackedGatewaySurvivesKillsAndFillsANewOne) {
+  DUNLIN_FLEET(fleet);
+  storage::Connection plain = *storage::Connection::open(":memory:", SQLITE_OPEN_READWRITE);
+  DUNLIN_ASSERT_OK(plain.execute("CREATE TABLE air(time, room, floor, t, h)"));
+  Member& gateway = fleet.add_gateway();
+  Member& agent = fleet.add_agent("house");
+  DUNLIN_ASSERT_OK(fleet.start());
+  const auto count = [&](const std::string& rows) {
+    return gateway.sql_integer("SELECT count(*) FROM " + rows);
+  };
+  ASSERT_TRUE(agent.say(readings_of_rooms(plain, 1, 500)));
+  ASSERT_TRUE(test::after_replication([&] { return gateway.readings() == 20'000; }));
+  EXPECT_EQ(wrong_answer(gateway, plain), "");
+  EXPECT_EQ(wrong_answer(agent, plain), "");
+
+  // The series are the first thing that the packer writes.
+  ASSERT_TRUE(test::eventually([&] { return count("series_index") > 0; }));
+  gateway.kill();
+  EXPECT_EQ(wrong_answer(gateway, plain), "");
+  ASSERT_TRUE(agent.say(readings_of_rooms(plain, 501, 600)));
+  DUNLIN_ASSERT_OK(gateway.start());
+  ASSERT_TRUE(test::after_replication([&] { return gateway.readings() == 24'000; }));
+  ASSERT_TRUE(test::eventually(
+      [&] { return count("segments WHERE readings > 0 AND streams <> x''") == 0; },
+      std::chrono::minutes(2)));
+  EXPECT_EQ(wrong_answer(gateway, plain), "");
+
+  ASSERT_EQ(agent.stop(), 0);
+  Member& second = fleet.add_gateway({.name = "second"});
+  DUNLIN_ASSERT_OK(second.start());
+  ASSERT_TRUE(test::after_replication([&] { return second.readings() == 24'000; }));
+  EXPECT_EQ(wrong_answer(second, plain), "");
+  EXPECT_EQ(second.sql_integer("SELECT count(*) FROM quarantine"), 0);
+}
+
+}  // namespace
+}  // namespace dunlin
