@@ -70,8 +70,12 @@ Result<void> Rebuilder::add_skeleton(ByteView skeleton) {
   for (const Entry& entry : entries) {
     for (const Op& op : entry.ops) {
       const auto* samples = std::get_if<Samples>(&op);
-      const Rows* rows = samples == nullptr ? nullptr : &samples->rows;
-      cells_ += 16 + (rows == nullptr ? 0 : number_at(*rows, 0) * (number_at(*rows, 1) + 2));
+      cells_ += 16;
+      if (samples == nullptr || samples->rows.empty()) continue;
+      const ChunkShape shape{samples->stream, samples->boot, number_at(samples->rows, 1)};
+      if (shape.fields > kFieldsMax) return {Errc::malformed, "a skeleton has too many fields"};
+      const bool fresh = readings_.try_emplace(shape, shape).second;
+      cells_ += (number_at(samples->rows, 0) + (fresh ? 16 : 0)) * (shape.fields + 2);
     }
   }
   segments_[header.first] = std::move(entries);
@@ -86,8 +90,9 @@ Result<void> Rebuilder::add_chunk(ByteView chunk) {
   if (segments_.empty()) return {};
   DUNLIN_ASSIGN(const ChunkReader reader, ChunkReader::open(chunk));
   const Interval wanted{segments_.begin()->first, segments_.rbegin()->second.back().seq};
-  Readings& readings = readings_.try_emplace(reader.shape(), reader.shape()).first->second;
-  return readings.rows.add_chunk(reader, wanted);
+  const auto readings = readings_.find(reader.shape());
+  if (readings == readings_.end()) return {};
+  return readings->second.rows.add_chunk(reader, wanted);
 }
 
 Result<std::vector<Entry>> Rebuilder::take(Seq first) {

@@ -9,6 +9,8 @@ namespace dunlin::query {
 
 namespace {
 
+constexpr std::size_t kNewestBytesMax = 64 << 20;
+
 // Returns a - b, clamped to the int64 range.
 std::int64_t saturating_sub(std::int64_t a, std::int64_t b) {
   std::int64_t out = 0;
@@ -121,8 +123,10 @@ Result<void> SeriesScan::start() {
     if (!request_.where.empty() && std::ranges::count(group->indexed, series.id, &Indexed::id) > 0)
       return {};
     Indexed& indexed = group->indexed.emplace_back(Indexed{series.log, series.id, {}});
-    if (latest_ && series.last <= series.log->log->last)
-      indexed.newest.assign(series.newest.begin(), series.newest.end());
+    if (!latest_ || series.last > series.log->log->last || newest_bytes_ > kNewestBytesMax)
+      return {};
+    indexed.newest.assign(series.newest.begin(), series.newest.end());
+    newest_bytes_ += series.newest.size();
     return {};
   }));
   DUNLIN_TRY(read_unsorted());
@@ -293,15 +297,16 @@ Result<std::size_t> SeriesScan::bucket_of(Group& group, UtcMicros start) {
 Result<void> SeriesScan::read_batch() {
   constexpr std::size_t kBatchTotals = 32 * 1024, kBatchMax = 4096;
   const std::size_t held_before = held_;
-  std::map<const ChunkIndex::Log*, std::map<std::int64_t, Group*>> wanted;
+  struct Pending {
+    Group* group;
+    UtcMicros from;  // earlier chunks do not matter
+  };
+  std::map<const ChunkIndex::Log*, std::map<std::int64_t, Pending>> wanted;
   for (std::size_t taken = 0; taken < batch_ && complete_ < groups_.size(); ++taken) {
     Group& group = groups_[complete_++];
     for (const Indexed& series : group.indexed) {
-      if (series.newest.empty()) {
-        wanted[series.log][series.id] = &group;
-      } else {
-        DUNLIN_TRY(add_newest(group, series));
-      }
+      DUNLIN_ASSIGN(const std::optional<UtcMicros> from, add_newest(group, series));
+      if (from) wanted[series.log][series.id] = {&group, *from};
     }
   }
   // Keep the blocks of a log only while consecutive batches need them.
@@ -311,13 +316,20 @@ Result<void> SeriesScan::read_batch() {
       DUNLIN_ASSIGN(blocks_[log], scan_.index().blocks(*log));
     }
     std::vector<std::int64_t> series;
-    for (const auto& [id, group] : groups) series.push_back(id);
+    UtcMicros earliest = ScanFilter::kHighest;
+    for (const auto& [id, pending] : groups) {
+      series.push_back(id);
+      earliest = std::min(earliest, pending.from);
+    }
     const std::vector<ChunkIndex::Block>& newest_first = blocks_[log];
     for (auto block = newest_first.rbegin(); block != newest_first.rend(); ++block) {
+      if (block->time_max < earliest) continue;
       DUNLIN_TRY(check_time());
       DUNLIN_ASSIGN(const auto chunks, scan_.index().chunks(*block, series));
-      for (const ChunkIndex::Chunk& chunk : chunks)
-        DUNLIN_TRY(add_chunk(*groups.at(chunk.series), chunk));
+      for (const ChunkIndex::Chunk& chunk : chunks) {
+        const Pending& pending = groups.at(chunk.series);
+        if (chunk.time_max >= pending.from) DUNLIN_TRY(add_chunk(*pending.group, chunk));
+      }
     }
     if (wanted.size() > 1) blocks_.erase(log);
   }
@@ -327,19 +339,27 @@ Result<void> SeriesScan::read_batch() {
   return {};
 }
 
-Result<void> SeriesScan::add_newest(Group& group, const Indexed& series) {
+// Adds the newest values that the index has. Returns the time from which chunks must be read, if
+// any.
+Result<std::optional<UtcMicros>> SeriesScan::add_newest(Group& group, const Indexed& series) {
+  if (series.newest.empty()) return std::optional(ScanFilter::kLowest);
+  std::optional<UtcMicros> from;
   const Catalog::Log& log = *series.log->log;
   DUNLIN_ASSIGN(std::vector<Newest> values, decode_newest(series.newest, log));
   for (Newest& newest : values) {
     const auto shape = log.definitions->find(newest.definition);
     for (std::size_t i = 0; i < fields_.columns.size() && shape != log.definitions->end(); ++i) {
       if (field_in(*shape->second, i) != static_cast<int>(newest.field)) continue;
+      if (std::holds_alternative<std::monostate>(newest.point.value)) {
+        from = std::min(from.value_or(newest.point.time), newest.point.time);
+        continue;
+      }
       DUNLIN_TRY(bucket_of(group, 0));
       Point& known = group.values.last[i];
       if (known.log == nullptr || known.order() < newest.point.order()) known = newest.point;
     }
   }
-  return {};
+  return from;
 }
 
 Result<void> SeriesScan::add_chunk(Group& group, const ChunkIndex::Chunk& chunk) {

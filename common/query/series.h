@@ -75,7 +75,7 @@ class SeriesScan {
   Result<void> start();
   Result<void> read_unsorted();
   Result<void> read_batch();
-  Result<void> add_newest(Group& group, const Indexed& series);
+  Result<std::optional<UtcMicros>> add_newest(Group& group, const Indexed& series);
   Result<void> add_chunk(Group& group, const ChunkIndex::Chunk& chunk);
   Result<void> add_hours(Group& group, const ChunkIndex::Chunk& chunk);
   Result<void> add_sorting(const Run& run);
@@ -101,6 +101,7 @@ class SeriesScan {
   std::map<std::string_view, std::unordered_map<std::string_view, Group*>> by_node_;
   std::unordered_map<std::string, Group*> by_cells_;  // null for a series that does not match
   std::string cells_;
+  std::size_t newest_bytes_ = 0;
   std::size_t held_ = 0;  // the number of totals in memory
 
   std::size_t next_ = 0, complete_ = 0;  // the groups in between are complete, and not yet returned

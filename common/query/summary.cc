@@ -166,7 +166,8 @@ Result<std::pair<std::int64_t, DayTotals>> read_day(PayloadReader& in) {
   return std::pair(unzigzag(day), totals);
 }
 
-enum class NewestKind : std::uint8_t { integer, real, text };
+enum class NewestKind : std::uint8_t { integer, real, text, long_text };
+constexpr std::size_t kNewestTextBytesMax = 64;
 
 Result<Newest> read_newest(PayloadReader& in, Point point) {
   std::uint64_t head[4];
@@ -182,7 +183,7 @@ Result<Newest> read_newest(PayloadReader& in, Point point) {
   } else if (kind == NewestKind::real) {
     DUNLIN_ASSIGN(const ByteView bits, in.bytes(8));
     point.value = std::bit_cast<double>(load_le64(bits.data()));
-  } else {
+  } else if (kind == NewestKind::text) {
     DUNLIN_ASSIGN(const ByteView text, read_sized(in));
     point.value = std::string(as_text(text));
   }
@@ -263,9 +264,12 @@ Bytes encode_newest(const std::vector<Newest>& values) {
   for (const auto& [definition, field, point] : values) {
     const auto* integer = std::get_if<std::int64_t>(&point.value);
     const auto* real = std::get_if<double>(&point.value);
+    const auto* text = std::get_if<std::string>(&point.value);
+    const bool short_text = text != nullptr && text->size() <= kNewestTextBytesMax;
     const NewestKind kind = integer != nullptr ? NewestKind::integer
                             : real != nullptr  ? NewestKind::real
-                                               : NewestKind::text;
+                            : short_text       ? NewestKind::text
+                                               : NewestKind::long_text;
     append_varint(out, definition);
     append_varint(out, field * 4 + static_cast<std::size_t>(kind));
     append_varint(out, zigzag(wrapping_sub(point.time, std::exchange(before.time, point.time))));
@@ -275,8 +279,8 @@ Bytes encode_newest(const std::vector<Newest>& values) {
     } else if (real != nullptr) {
       out.resize(out.size() + 8);
       store_le64(out.data() + out.size() - 8, std::bit_cast<std::uint64_t>(*real));
-    } else {
-      append_sized(out, as_bytes(std::get<std::string>(point.value)));
+    } else if (short_text) {
+      append_sized(out, as_bytes(*text));
     }
   }
   return out;

@@ -32,7 +32,8 @@ Bytes encode_hours(std::size_t field, std::int64_t day, ByteView totals);
 using TakeHour = std::function<Result<void>(UtcMicros hour, const Totals& totals)>;
 Result<void> read_hours(ByteView hours, std::size_t field, const TakeHour& take);
 
-// The newest value of one field of a series.
+// The newest value of one field of a series. Of a long text only the time and the entry are kept,
+// so its value is NULL after decoding.
 struct Newest {
   std::uint64_t definition = 0;
   std::size_t field = 0;

@@ -75,19 +75,18 @@ Result<std::vector<std::int64_t>> keys_of(std::int64_t log, std::string_view str
 }
 
 Result<Block> block_with(Connection& db, std::int64_t log, Seq seq) {
-  DUNLIN_ASSIGN(Statement select,
-                db.prepare("SELECT id, first, last, readings, bytes, arrived, state FROM log_blocks"
-                           " WHERE log = ?1 AND first <= ?2 AND state < 3"
-                           " ORDER BY first DESC LIMIT 1",
-                           log, seq));
+  DUNLIN_ASSIGN(
+      Statement select,
+      db.prepare("SELECT id, first, last, readings, bytes, arrived, state, began FROM log_blocks"
+                 " WHERE log = ?1 AND first <= ?2 AND state < 3"
+                 " ORDER BY first DESC LIMIT 1",
+                 log, seq));
   DUNLIN_ASSIGN(const bool found, select.step());
   if (!found || loaded(select.integer(2)) < seq || select.integer(6) != 0)
     return {Errc::corrupt, "no block has the packed entry " + std::to_string(seq)};
-  return Block{select.integer(0),
-               {loaded(select.integer(1)), loaded(select.integer(2))},
-               loaded(select.integer(3)),
-               loaded(select.integer(4)),
-               select.integer(5)};
+  return Block{select.integer(0),         {loaded(select.integer(1)), loaded(select.integer(2))},
+               loaded(select.integer(3)), loaded(select.integer(4)),
+               select.integer(5),         select.integer(7)};
 }
 
 Result<SegmentHeader> header_in(const Statement& row, int body_column) {

@@ -48,7 +48,7 @@ struct Block {
   std::int64_t id = 0;
   Interval entries;
   std::uint64_t readings = 0, bytes = 0;
-  std::int64_t arrived = 0;  // the greatest id of its segments
+  std::int64_t arrived = 0, began = 0;  // the greatest and the least id of its segments
 };
 // Returns the live block with an entry of a log, or `corrupt` if there is none.
 Result<Block> block_with(Connection& db, std::int64_t log, Seq seq);

@@ -116,14 +116,17 @@ Result<void> LogStore::prepare() {
                           " ORDER BY first"));
   // A block counts as one segment, which arrived when its last segment did.
   const std::string of_track =
-      " s CROSS JOIN logs l ON l.id = s.log WHERE l.track NOT IN (0, 2)"
-      " AND (?1 < 0 OR l.track = ?1)";
-  const std::string blocks =
-      " UNION ALL SELECT s.log, s.bytes, s.arrived FROM log_blocks" + of_track + " AND s.state = 0";
-  DUNLIN_TRY(
-      prepare_into(select_first_arrived_, "SELECT s.log, length(s.body), s.id FROM segments" +
-                                              of_track + " AND +s.streams <> x''" +
-                                              (has_blocks_ ? blocks : "") + " ORDER BY 3"));
+      " CROSS JOIN logs l ON l.id = s.log WHERE l.track NOT IN (0, 2) AND (?1 < 0 OR l.track = ?1)";
+  std::string arrived = "SELECT s.log, length(s.body), s.id FROM segments s";
+  if (has_blocks_) {
+    arrived +=
+        " INDEXED BY segments_by_arrival" + of_track +
+        " AND s.streams <> x'' UNION ALL SELECT s.log, s.bytes, s.arrived FROM log_blocks s" +
+        of_track + " AND s.state = 0";
+  } else {
+    arrived += of_track;
+  }
+  DUNLIN_TRY(prepare_into(select_first_arrived_, arrived + " ORDER BY 3"));
   DUNLIN_TRY(prepare_into(delete_boot_spans_, "DELETE FROM boot_spans WHERE segment = ?1"));
   DUNLIN_TRY(prepare_into(delete_one_, "DELETE FROM segments WHERE id = ?1"));
   DUNLIN_TRY(prepare_into(update_segment_,
@@ -686,6 +689,12 @@ Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, cons
     if (const Hash* after = row.state.hash_after(interval.last)) item.release.after = *after;
     total += item.bytes;
     found.push_back(std::move(item));
+  }
+  // A peer's segment may overlap the end of a block, which must expire nevertheless.
+  for (OldSegment& old : found) {
+    if (!has_blocks_ || old.release.after != Hash{}) continue;
+    DUNLIN_ASSIGN(const std::optional<Hash> after, hash_at(row, old.release.interval.last));
+    old.release.after = after.value_or(Hash{});
   }
   // Leave out segments whose last hash we did not find, which can happen where segments overlap.
   // The request to delete a segment needs that hash.

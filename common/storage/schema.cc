@@ -71,7 +71,8 @@ CREATE TABLE sightings(node BLOB PRIMARY KEY, at INTEGER NOT NULL) WITHOUT ROWID
 CREATE TABLE log_blocks(
   id INTEGER PRIMARY KEY AUTOINCREMENT, log INTEGER NOT NULL, state INTEGER NOT NULL,
   first INTEGER, last INTEGER, time_min INTEGER, time_max INTEGER, readings INTEGER,
-  unindexed INTEGER, chunks INTEGER, bytes INTEGER, arrived INTEGER);
+  unindexed INTEGER, chunks INTEGER, bytes INTEGER, began INTEGER, arrived INTEGER);
+CREATE INDEX log_blocks_by_arrival ON log_blocks(arrived) WHERE state = 0;
 CREATE INDEX log_blocks_by_entry ON log_blocks(log, first) WHERE state < 3;
 CREATE INDEX log_blocks_by_time ON log_blocks(log, time_max) WHERE state < 3;
 CREATE INDEX log_blocks_unindexed ON log_blocks(log) WHERE state = 0 AND unindexed > 0;
@@ -90,6 +91,7 @@ CREATE INDEX series_by_log ON series_index(log, stream);
 CREATE TABLE series_tags(key INTEGER, series INTEGER, PRIMARY KEY(key, series)) WITHOUT ROWID;
 DROP INDEX IF EXISTS segments_by_time;
 CREATE INDEX segments_by_time ON segments(time_max) WHERE streams <> x'';
+CREATE INDEX segments_by_arrival ON segments(id) WHERE streams <> x'';
 CREATE INDEX segments_loose ON segments(log, first, last) WHERE streams <> x'';
 )sql",
 };

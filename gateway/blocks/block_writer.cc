@@ -68,9 +68,9 @@ Result<void> make_chunks(const query::Catalog::Log& log, std::int64_t series, co
   return {};
 }
 
-Result<void> decode_fields(const query::Catalog::Log& log, ByteView chunk,
-                           query::SegmentRows& out) {
-  return out.decode_chunk(Bytes(chunk.begin(), chunk.end()), log, std::nullopt,
+Result<void> decode_fields(const query::Catalog::Log& log, ByteView chunk, query::SegmentRows& out,
+                           std::optional<Seq> cut) {
+  return out.decode_chunk(Bytes(chunk.begin(), chunk.end()), log, cut,
                           {.stream = {}, .columns = {}, .entries = true, .no_tags = true});
 }
 
@@ -212,16 +212,16 @@ Result<void> BlockWriter::write(Connection& db) {
   return db.run("UPDATE log_blocks SET bytes = ?2 WHERE id = ?1", id_, bytes_);
 }
 
-Result<void> BlockWriter::publish(storage::BlockState state, Interval entries, std::int64_t arrived,
+Result<void> BlockWriter::publish(storage::BlockState state, const storage::Block& place,
                                   const storage::LogStore::BlockChange& replace) {
   const auto change = [&](Connection& db) -> Result<std::int64_t> {
     DUNLIN_ASSIGN(const std::int64_t growth, replace(db));
     DUNLIN_TRY(write(db));
     DUNLIN_TRY(db.run(
         "UPDATE log_blocks SET state = ?2, first = ?3, last = ?4, time_min = ?5, time_max = ?6,"
-        " readings = ?7, unindexed = ?8, chunks = ?9, arrived = ?10 WHERE id = ?1",
-        id_, state, entries.first, entries.last, time_min_, time_max_, readings_, unindexed_,
-        chunks_, arrived));
+        " readings = ?7, unindexed = ?8, chunks = ?9, began = ?10, arrived = ?11 WHERE id = ?1",
+        id_, state, place.entries.first, place.entries.last, time_min_, time_max_, readings_,
+        unindexed_, chunks_, place.began, place.arrived));
     return growth + (state == storage::BlockState::live ? bytes_ : 0);
   };
   return job_.change(change, true);

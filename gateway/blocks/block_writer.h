@@ -29,7 +29,8 @@ Result<void> make_chunks(const query::Catalog::Log& log, std::int64_t series, co
                          std::span<const std::uint32_t> order, const TakeChunk& take);
 
 // Decodes the times and fields of a chunk, but not its tags.
-Result<void> decode_fields(const query::Catalog::Log& log, ByteView chunk, query::SegmentRows& out);
+Result<void> decode_fields(const query::Catalog::Log& log, ByteView chunk, query::SegmentRows& out,
+                           std::optional<Seq> cut = {});
 
 // A row of `series_index`.
 struct IndexedSeries {
@@ -78,9 +79,10 @@ class BlockWriter {
   // Chunks must come in the order of their series.
   Result<void> add(NewChunk chunk);
   std::uint64_t readings() const { return readings_; }
-  // Makes the block visible. `replace` runs in the same transaction, and removes what the block
-  // replaces. It returns by how many bytes the log has grown through that.
-  Result<void> publish(storage::BlockState state, Interval entries, std::int64_t arrived,
+  // Makes the block visible, with the entries and segment ids of `place`. `replace` runs in the
+  // same transaction, and removes what the block replaces. It returns by how many bytes the log has
+  // grown through that.
+  Result<void> publish(storage::BlockState state, const storage::Block& place,
                        const storage::LogStore::BlockChange& replace);
 
  private:

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "common/storage/row_values.h"
+#include "common/telemetry/log.h"
 #include "gateway/blocks/block_writer.h"
 
 namespace dunlin::gateway::blocks {
@@ -68,12 +69,13 @@ Result<void> add_hours(Job& job, std::int64_t block) {
 
 // Removes the newest values that came from the block, for up to 2000 of its series after `after`.
 Result<bool> forget_newest(Job& job, Connection& db, std::int64_t block, std::int64_t& after) {
-  DUNLIN_ASSIGN(Statement select,
-                db.prepare("SELECT s.id, s.newest, b.first, b.last FROM (SELECT DISTINCT series"
-                           " FROM log_chunks WHERE block = ?1 AND series > ?2 ORDER BY series"
-                           " LIMIT 2000) c CROSS JOIN series_index s ON s.id = c.series"
-                           " CROSS JOIN log_blocks b ON b.id = ?1",
-                           block, after));
+  DUNLIN_ASSIGN(
+      Statement select,
+      db.prepare("SELECT s.id, s.newest, b.first, b.last, s.last FROM (SELECT DISTINCT series"
+                 " FROM log_chunks WHERE block = ?1 AND series > ?2 ORDER BY series"
+                 " LIMIT 2000) c CROSS JOIN series_index s ON s.id = c.series"
+                 " CROSS JOIN log_blocks b ON b.id = ?1",
+                 block, after));
   std::vector<std::pair<std::int64_t, Bytes>> changed;
   const std::int64_t before = after;
   DUNLIN_FOR_EACH_ROW(select) {
@@ -83,8 +85,10 @@ Result<bool> forget_newest(Job& job, Connection& db, std::int64_t block, std::in
       return value.point.seq >= loaded(select.integer(2)) &&
              value.point.seq <= loaded(select.integer(3));
     };
-    if (values.ok() && std::erase_if(*values, released) > 0)
-      changed.emplace_back(select.integer(0), query::encode_newest(*values));
+    if (!values.ok() || std::erase_if(*values, released) == 0) continue;
+    // Later blocks may have values of the same fields with earlier times.
+    const bool goes_on = select.integer(4) > select.integer(3);
+    changed.emplace_back(select.integer(0), goes_on ? Bytes() : query::encode_newest(*values));
   }
   for (const auto& [id, newest] : changed)
     DUNLIN_TRY(db.run("UPDATE series_index SET newest = ?2 WHERE id = ?1", id, newest));
@@ -115,16 +119,23 @@ RETURNING id, stream, tags)sql",
 Result<void> summarise_block(Job& job, std::int64_t block) {
   std::int64_t after = 0;
   DUNLIN_TRY(repeat(job, [&](Connection& db) { return forget_newest(job, db, block, after); }));
-  DUNLIN_TRY(add_hours(job, block));
+  // On a full disk, the room of the readings matters more than their summaries.
+  if (const Result<void> added = add_hours(job, block); !added.ok()) {
+    if (added.error().code != Errc::storage_full) return added;
+    log::warn("summaries_lost", {{"log", job.log.log.to_string()}});
+  }
   return repeat(job, [block](Connection& db) -> Result<bool> {
     // Unindexed readings get no summary, so they end here.
-    DUNLIN_TRY(db.run("DELETE FROM log_chunks WHERE block = ?1 AND series = 0", block));
+    DUNLIN_TRY(db.run("DELETE FROM log_chunks WHERE block = ?1 AND length(hours) = 0", block));
     DUNLIN_ASSIGN(const bool more, delete_some(db, "log_parts", block, 64));
     if (more) return true;
-    DUNLIN_TRY(db.run(
-        "UPDATE log_blocks SET state = 2, bytes = (SELECT ?2 + ifnull(sum(length(hours) + ?2), 0)"
-        " FROM log_chunks WHERE block = ?1) WHERE id = ?1 AND state = 1",
-        block, kChunkRowBytes));
+    // A series that ends here stays in the index only for these summaries, so it counts too.
+    DUNLIN_TRY(db.run(R"sql(
+UPDATE log_blocks AS b SET state = 2, bytes = ?2 + ifnull((
+  SELECT sum(length(hours) + ?2 + iif(s.last <= b.last, 2 * ?2 + 2 * length(s.tags), 0))
+  FROM log_chunks c CROSS JOIN series_index s ON s.id = c.series WHERE c.block = ?1), 0)
+WHERE id = ?1 AND state = 1)sql",
+                      block, kChunkRowBytes));
     return false;
   });
 }

@@ -65,19 +65,21 @@ class ChunkCursor {
 // Returns the blocks to merge. No block may outweigh the others by much, or its readings would be
 // written again for every small addition.
 Result<std::vector<storage::Block>> choose_blocks(Job& job, bool eagerly) {
-  DUNLIN_ASSIGN(Statement select,
-                job.db.prepare("SELECT id, first, last, readings, bytes, arrived FROM log_blocks"
-                               " WHERE log = ?1 AND state < 3 AND state = 0"
-                               " AND readings <= chunks * ?2 AND bytes <= max(chunks, 1) * ?3"
-                               " ORDER BY first",
-                               job.log.id, kDenseReadings, kDenseBytes));
+  DUNLIN_ASSIGN(
+      Statement select,
+      job.db.prepare("SELECT id, first, last, readings, bytes, arrived, began FROM log_blocks"
+                     " WHERE log = ?1 AND state < 3 AND state = 0"
+                     " AND readings <= chunks * ?2 AND bytes <= max(chunks, 1) * ?3"
+                     " ORDER BY first",
+                     job.log.id, kDenseReadings, kDenseBytes));
   std::vector<storage::Block> all;
   DUNLIN_FOR_EACH_ROW(select) {
     all.push_back({select.integer(0),
                    {loaded(select.integer(1)), loaded(select.integer(2))},
                    loaded(select.integer(3)),
                    loaded(select.integer(4)),
-                   select.integer(5)});
+                   select.integer(5),
+                   select.integer(6)});
   }
   for (auto begin = all.begin(); begin != all.end(); ++begin) {
     auto best = begin;
@@ -87,6 +89,7 @@ Result<std::vector<storage::Block>> choose_blocks(Job& job, bool eagerly) {
       bytes += next->bytes;
       largest = std::max(largest, next->readings);
       if (readings > kBlockReadingsMax || bytes > job.limits.block_bytes ||
+          job.period_of(next->began) != job.period_of(begin->arrived) ||
           job.period_of(next->arrived) != job.period_of(begin->arrived) ||
           (next != begin && next->entries.first != (next - 1)->entries.last + 1))
         break;
@@ -168,9 +171,11 @@ Result<bool> merge_blocks(Job& job, bool eagerly) {
     }
     return growth;
   };
-  DUNLIN_TRY(writer.publish(
-      storage::BlockState::live, {merged.front().entries.first, merged.back().entries.last},
-      std::ranges::max_element(merged, {}, &storage::Block::arrived)->arrived, replace));
+  const storage::Block place{
+      .entries = {merged.front().entries.first, merged.back().entries.last},
+      .arrived = std::ranges::max_element(merged, {}, &storage::Block::arrived)->arrived,
+      .began = std::ranges::min_element(merged, {}, &storage::Block::began)->began};
+  DUNLIN_TRY(writer.publish(storage::BlockState::live, place, replace));
   return true;
 }
 

@@ -118,7 +118,7 @@ Result<void> write_days(Job& job, std::vector<NewChunk>& days, Seq entry) {
   std::ranges::stable_sort(chunks, {}, &NewChunk::series);
   BlockWriter writer(job);
   for (NewChunk& chunk : chunks) DUNLIN_TRY(writer.add(std::move(chunk)));
-  return writer.publish(storage::BlockState::summary, {entry, entry}, 0,
+  return writer.publish(storage::BlockState::summary, {.entries = {entry, entry}},
                         [](storage::Connection&) -> Result<std::int64_t> { return 0; });
 }
 

@@ -120,7 +120,8 @@ class Sorter {
   Result<std::uint32_t> group_of(Shaped& shaped, const Rows& rows, std::size_t row);
   Result<IndexedSeries*> series_of(const query::Catalog::Shape& schema, const Tags& tags);
   Result<std::uint64_t> room_for(const std::string& stream);
-  Result<void> note_chunk(IndexedSeries& series, const NewChunk& chunk);
+  Result<void> note_newest(IndexedSeries& series, ByteView chunk, std::optional<Seq> cut);
+  Result<void> find_newest_again(IndexedSeries& series);
 
   Job& job_;
   SeriesFinder finder_;
@@ -191,7 +192,8 @@ Result<IndexedSeries*> Sorter::series_of(const query::Catalog::Shape& schema, co
   if (!found) *stream.room -= 1;
   IndexedSeries& series =
       series_.emplace_back(found ? *std::move(found) : finder_.make(name, std::move(json)));
-  memory_ += 2 * sizeof(IndexedSeries) + series.tags.size();
+  // Count the newest values too, which come later.
+  memory_ += sizeof(IndexedSeries) + series.tags.size() + 16 * schema.fields.size();
   stream.known.emplace(series.tags, &series);
   return &series;
 }
@@ -263,8 +265,12 @@ Result<std::vector<NewChunk>> Sorter::chunks() {
       return std::pair(series[row], shaped.rows.times[row]);
     });
     const auto take = [&](NewChunk chunk, std::span<const std::uint32_t> rows) -> Result<void> {
-      if (IndexedSeries* const indexed = shaped.series[shaped.rows.groups[rows.front()]])
-        DUNLIN_TRY(note_chunk(*indexed, chunk));
+      if (IndexedSeries* const indexed = shaped.series[shaped.rows.groups[rows.front()]]) {
+        indexed->last = std::max(indexed->last, chunk.last);
+        indexed->time_max = std::max(indexed->time_max, chunk.time_max);
+        if (indexed->newest.empty()) DUNLIN_TRY(find_newest_again(*indexed));
+        DUNLIN_TRY(note_newest(*indexed, chunk.bytes, std::nullopt));
+      }
       all.push_back(std::move(chunk));
       return {};
     };
@@ -278,26 +284,42 @@ Result<std::vector<NewChunk>> Sorter::chunks() {
   return all;
 }
 
-// Updates what the index says about a series.
-Result<void> Sorter::note_chunk(IndexedSeries& series, const NewChunk& chunk) {
-  series.last = std::max(series.last, chunk.last);
-  series.time_max = std::max(series.time_max, chunk.time_max);
-  if (series.newest.empty()) return {};  // a rollback has made it unknown
+// Reads all chunks of a series, because a rollback or retention has taken one of its newest values.
+Result<void> Sorter::find_newest_again(IndexedSeries& series) {
+  series.newest = query::encode_newest({});
+  DUNLIN_ASSIGN(Statement select,
+                job_.db.prepare("SELECT c.part, c.start, c.size, b.last FROM log_blocks b"
+                                " CROSS JOIN log_chunks c ON c.block = b.id AND c.series = ?2"
+                                " WHERE b.log = ?1 AND b.state < 3 AND b.state = 0"
+                                " ORDER BY b.first, c.id",
+                                job_.log.id, series.id));
+  PartReader parts;
+  DUNLIN_FOR_EACH_ROW(select) {
+    DUNLIN_ASSIGN(const ByteView chunk,
+                  parts.read(job_.db, select.integer(0), select.integer(1), select.integer(2)));
+    DUNLIN_TRY(note_newest(series, chunk, loaded(select.integer(3))));
+  }
+  return {};
+}
+
+Result<void> Sorter::note_newest(IndexedSeries& series, ByteView chunk, std::optional<Seq> cut) {
   DUNLIN_ASSIGN(std::vector<query::Newest> values, query::decode_newest(series.newest, job_.log));
-  DUNLIN_TRY(decode_fields(job_.log, chunk.bytes, decoded_));
-  const query::SegmentRows::Part& part = decoded_.parts().front();
+  DUNLIN_ASSIGN(const ChunkReader head, ChunkReader::open(chunk));
+  DUNLIN_TRY(decode_fields(job_.log, chunk, decoded_, cut));
+  if (decoded_.parts().empty()) return {};
+  const query::SegmentRows::Columns& columns = *decoded_.parts().front().columns;
   const auto name_of = [this](const query::Newest& value) -> std::string_view {
     const auto shape = job_.log.definitions->find(value.definition);
     if (shape == job_.log.definitions->end() || value.field >= shape->second->fields.size())
       return {};
     return shape->second->fields[value.field].name;
   };
-  const std::size_t fields =
-      std::min(part.columns->fields.size(), part.columns->shape->fields.size());
+  const std::size_t fields = std::min(columns.fields.size(), columns.shape->fields.size());
   for (std::size_t field = 0; field < fields; ++field) {
-    if (!part.columns->fields[field].decoded()) continue;
-    query::Newest fresh{chunk.definition, field, {}};
-    fresh.point.take_latest({job_.log, part, field, part.begin, part.end});
+    if (!columns.fields[field].decoded()) continue;
+    query::Newest fresh{head.shape().stream, field, {}};
+    for (const query::SegmentRows::Part& part : decoded_.parts())
+      fresh.point.take_latest({job_.log, part, field, part.begin, part.end});
     if (fresh.point.log == nullptr) continue;
     const auto known = std::ranges::find_if(values, [&](const query::Newest& value) {
       return value.definition == fresh.definition ? value.field == field
@@ -338,11 +360,12 @@ std::vector<Crowded> Sorter::crowded() const {
 // Reads the segments of a run into the sorter, and shortens the run to those that were read.
 // Returns the hash of their last entry.
 Result<std::optional<Hash>> read_run(Job& job, std::vector<Source>& run, std::uint64_t full,
-                                     Sorter& sorter) {
+                                     std::size_t& sound, Sorter& sorter) {
   DUNLIN_ASSIGN(std::optional<Hash> end, hash_after(job, run.back().entries.last));
   DUNLIN_ASSIGN(Statement select, job.db.prepare("SELECT body FROM segments WHERE id = ?1"));
   std::uint64_t readings = 0;
   for (std::size_t i = 0; i < run.size(); ++i) {
+    sound = i;
     Source& source = run[i];
     DUNLIN_ASSIGN(const bool found, select.with(source.id).step());
     if (!found) return log_changed();
@@ -371,7 +394,7 @@ Result<std::optional<Hash>> read_run(Job& job, std::vector<Source>& run, std::ui
 
 // Rebuilds the entries as a Fetch will, and checks that their hashes lead to `end`.
 Result<void> verify(const std::vector<Source>& run, const std::vector<NewChunk>& chunks,
-                    const Hash& end) {
+                    const Hash& end, std::size_t& sound) {
   Bytes scratch;
   for (std::size_t begin = 0, next = 0; begin < run.size(); begin = next) {
     Rebuilder rebuilder;
@@ -379,6 +402,7 @@ Result<void> verify(const std::vector<Source>& run, const std::vector<NewChunk>&
       DUNLIN_TRY(rebuilder.add_skeleton(run[next].skeleton));
     for (const NewChunk& chunk : chunks) DUNLIN_TRY(rebuilder.add_chunk(chunk.bytes));
     for (std::size_t i = begin; i < next; ++i) {
+      sound = i;
       DUNLIN_ASSIGN(const std::vector<Entry> entries, rebuilder.take(run[i].entries.first));
       Hash hash = run[i].before;
       for (const Entry& entry : entries) hash = chain_next(hash, entry_digest(entry, scratch));
@@ -424,24 +448,27 @@ Result<std::int64_t> put_skeletons(Connection& db, std::int64_t log,
   return growth;
 }
 
-Result<void> pack_run(Job& job, std::vector<Source>& run, std::uint64_t full, Packed& packed) {
+// Packs the first segments of a run, and shortens the run to them. After an error that one segment
+// has caused, `sound` is the number of segments before it.
+Result<void> pack_run(Job& job, std::vector<Source>& run, std::uint64_t full, std::size_t& sound,
+                      Packed& packed) {
   DUNLIN_ASSIGN(SeriesFinder finder, SeriesFinder::open(job));
   std::optional<Sorter> sorter(std::in_place, job, std::move(finder));
-  packed.next = run.front().entries.last + 1;
-  DUNLIN_ASSIGN(const std::optional<Hash> end, read_run(job, run, full, *sorter));
+  DUNLIN_ASSIGN(const std::optional<Hash> end, read_run(job, run, full, sound, *sorter));
   if (run.empty()) return {};
-  packed.next = run.back().entries.last + 1;
   packed.crowded = sorter->crowded();
   DUNLIN_ASSIGN(std::vector<NewChunk> chunks, sorter->chunks());
   const std::deque<IndexedSeries> series = sorter->take_series();
   sorter.reset();
-  DUNLIN_TRY(verify(run, chunks, *end));
+  DUNLIN_TRY(verify(run, chunks, *end, sound));
   DUNLIN_TRY(write_series(job, series));
   BlockWriter writer(job);
   for (NewChunk& chunk : chunks) DUNLIN_TRY(writer.add(std::move(chunk)));
-  return writer.publish(storage::BlockState::live,
-                        {run.front().entries.first, run.back().entries.last},
-                        std::ranges::max_element(run, {}, &Source::id)->id,
+  const auto [first, last] = std::ranges::minmax_element(run, {}, &Source::id);
+  const storage::Block place{.entries = {run.front().entries.first, run.back().entries.last},
+                             .arrived = last->id,
+                             .began = first->id};
+  return writer.publish(storage::BlockState::live, place,
                         [&](Connection& db) { return put_skeletons(db, job.log.id, run); });
 }
 
@@ -450,15 +477,21 @@ Result<void> pack_run(Job& job, std::vector<Source>& run, std::uint64_t full, Pa
 Result<Packed> pack_segments(Job& job, const Loose& loose) {
   DUNLIN_ASSIGN(std::vector<Source> run, next_run(job, loose));
   Packed packed;
-  if (run.empty()) return packed;
-  const Result<void> done = pack_run(job, run, loose.readings_full, packed);
-  if (done.ok()) return packed;
-  // Damaged segments stay loose, and must not keep the later ones from being packed.
-  const Errc code = done.error().code;
-  if (code != Errc::malformed && code != Errc::truncated && code != Errc::bad_hash &&
-      code != Errc::too_large)
-    return done.error();
-  packed.failure = done.error();
+  if (!run.empty()) packed.next = run.front().entries.last + 1;
+  // A damaged segment stays loose. The segments before it get another try without it.
+  for (std::size_t sound = 0; !run.empty(); run.resize(std::min(sound, run.size() - 1))) {
+    sound = 0;
+    const Result<void> done = pack_run(job, run, loose.readings_full, sound, packed);
+    if (done.ok()) {
+      if (!run.empty()) packed.next = run.back().entries.last + 1;
+      break;
+    }
+    const Errc code = done.error().code;
+    if (code != Errc::malformed && code != Errc::truncated && code != Errc::bad_hash &&
+        code != Errc::too_large && code != Errc::unsupported)
+      return done.error();
+    packed.failure = done.error();
+  }
   return packed;
 }
 

@@ -78,11 +78,11 @@ Result<void> Packer::count_arrivals(std::int64_t up_to) {
   if (up_to <= counted_) return {};
   DUNLIN_ASSIGN(
       Statement select,
-      follower_.db().prepare(std::string("SELECT log, sum(readings), min(id) FROM segments ") +
-                                 (counted_ == 0 ? "INDEXED BY segments_loose" : "NOT INDEXED") +
-                                 " WHERE streams <> x'' AND id > ?1 AND id <= ?2"
-                                 " AND readings > 0 GROUP BY log",
-                             counted_, up_to));
+      follower_.db().prepare(
+          "SELECT log, sum(readings), min(id) FROM segments INDEXED BY segments_by_arrival"
+          " WHERE streams <> x'' AND id > ?1 AND id <= ?2"
+          " AND readings > 0 GROUP BY log",
+          counted_, up_to));
   DUNLIN_FOR_EACH_ROW(select) {
     Log& log = logs_[select.integer(0)];
     if (log.loose == 0) log.oldest = select.integer(2);
@@ -163,6 +163,7 @@ Result<void> Packer::work_on(const Catalog::Log& known, Log& log, bool all, bool
       }
       if (!packed.next) break;
       loose.from = *packed.next;
+      DUNLIN_TRY(clean_up());  // retention counts on it, and a first packing takes long
     }
     for (bool merged = true; merged;) {
       DUNLIN_ASSIGN(merged, merge_blocks(job, eagerly));

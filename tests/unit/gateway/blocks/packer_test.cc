@@ -173,6 +173,60 @@ TEST_F(PackerTest, RetentionLeavesABlockOfWhichItNamesOnlyAPart) {
   EXPECT_EQ(release(), (Interval{1, 48}));
 }
 
+TEST_F(PackerTest, ABlockExpiresAlthoughASegmentOverlapsItsEnd) {
+  write_blocks(1, 1);
+  origin_.store(20, append(2 * kDayMicros, 20, {"hall"}));
+  pack();
+  EXPECT_EQ(days(), "1:24:1 2:1:2");
+  EXPECT_EQ(release(), (Interval{1, 24}));
+  EXPECT_EQ(days(), "1:24:1 2:1:2");
+  EXPECT_EQ(release(), (Interval{20, 25}));
+  EXPECT_EQ(answer("SELECT count(*) FROM air"), "0");
+}
+
+TEST_F(PackerTest, TheNewestValueReturnsWhenOneFromTheFutureExpires) {
+  write_blocks(900, 900);
+  write_blocks(2, 2);
+  EXPECT_EQ(answer("SELECT t FROM air('latest')"), "900.0");
+  release();
+  pack({.block_bytes = 1});
+  EXPECT_EQ(answer("SELECT t FROM air('latest')"), "2.0");
+  write_blocks(1, 1);
+  EXPECT_EQ(answer("SELECT t FROM air('latest')"), "2.0");
+  EXPECT_EQ(decoded_, 0U);
+}
+
+TEST_F(PackerTest, ALongTextStaysOutOfTheIndex) {
+  origin_.define(2, 1, {"notes", {{"text", FieldType::text, "", 0}}});
+  for (std::size_t day = 1; day <= 3; ++day) {
+    Samples samples{.stream = 2, .boot = {}, .base = 0, .rows = Rows(1)};
+    samples.rows.begin_row(static_cast<std::int64_t>(day) * kDayMicros);
+    samples.rows.add_text(std::string(1000 * day, 'x'));
+    origin_.append({samples});
+    origin_.flush();
+    pack({.block_bytes = 1});
+  }
+  EXPECT_EQ(answer("SELECT length(newest) < 50 FROM series_index"), "1");
+  EXPECT_EQ(answer("SELECT length(text) FROM notes('latest')"), "3000");
+  EXPECT_EQ(decoded_, 1U);
+}
+
+TEST_F(PackerTest, AFullDiskStillDeletesReleasedReadings) {
+  write_blocks(1, 1);
+  release();
+  bool full = true;
+  int transactions = 0;
+  const auto use_store = [&](const Packer::Task& task, bool) -> Result<void> {
+    // Only the transaction that adds summaries fails. It is the third.
+    if (++transactions == 3 && std::exchange(full, false)) return {Errc::storage_full, "full"};
+    return task(*store_);
+  };
+  ASSERT_TRUE(Packer::open(path_, {}, use_store)->pack_everything().ok());
+  EXPECT_FALSE(full);
+  EXPECT_EQ(answer("SELECT count(*) FROM log_parts"), "0");
+  EXPECT_EQ(days(), "");
+}
+
 TEST_F(PackerTest, SeriesThatHaveEndedExpire) {
   write_day(1, {"hall", "car"});
   pack({.block_bytes = 1});
@@ -219,7 +273,8 @@ TEST_F(PackerTest, TagsMayHaveTheNamesOfColumns) {
   EXPECT_EQ(answer("SELECT name FROM pragma_table_info('disk')"),
             "time device device_tag name time_tag row used");
   for (const std::string table : {"disk", "disk('latest')", "disk('1h', 'last')"}) {
-    EXPECT_EQ(answer("SELECT device || used FROM " + table + " WHERE device_tag = 'my device'"
+    EXPECT_EQ(answer("SELECT device || used FROM " + table +
+                     " WHERE device_tag = 'my device'"
                      " AND name = 'my name' AND time_tag = 'my time' AND \"row\" = 'my row'"),
               "node7");
   }
@@ -228,7 +283,8 @@ TEST_F(PackerTest, TagsMayHaveTheNamesOfColumns) {
 
 // An older agent stored the room as a text field.
 TEST_F(PackerTest, AConditionFindsANameAsTagAndAsField) {
-  origin_.define(2, 2, {"air", {{"t", FieldType::decimal, "Cel", 1}, {"room", FieldType::text, "", 0}}});
+  origin_.define(2, 2,
+                 {"air", {{"t", FieldType::decimal, "Cel", 1}, {"room", FieldType::text, "", 0}}});
   Samples old{.stream = 2, .boot = {}, .base = 0, .rows = Rows(2)};
   old.rows.begin_row(1);
   old.rows.add_integer(10);
@@ -299,14 +355,18 @@ TEST_F(PackerTest, AnyEntriesComeBackBitForBit) {
 }
 
 TEST_F(PackerTest, ADamagedSegmentStaysLoose) {
-  write_day(1);
+  // These segments have too many entries to be merged.
+  for (std::int64_t day = 1; day <= 3; ++day) {
+    for (std::int64_t i = 0; i < 1100; ++i) append(day * kDayMicros + i, i, {"hall"});
+    origin_.flush();
+  }
   // The last byte before the signature belongs to the clocks, which only the hash protects.
   tamper(
       "UPDATE segments SET body = CAST(substr(body, 1, length(body) - 67) || x'02' ||"
-      " substr(body, -66) AS BLOB) WHERE readings > 0");
+      " substr(body, -66) AS BLOB) WHERE first = 1101");
   Packer packer = *test::open_packer(*store_);
   EXPECT_EQ(packer.pack_everything().error().code, Errc::bad_hash);
-  EXPECT_EQ(blocks(), "");
+  EXPECT_EQ(blocks(), "1-1100 2201-3300");
 }
 
 TEST_F(PackerTest, SalvageKeepsTheSoundBlocksAndLeavesTheRestToPeers) {
