@@ -35,7 +35,7 @@ constexpr std::string_view kAllowedFunctions =
     " dunlin_expect dunlin_id dunlin_null_id dunlin_touch ";
 
 constexpr std::string_view kLogTables =
-    " log_blocks log_chunks log_parts series_index series_tags"
+    " log_blocks log_chunks log_parts series_index series_tags sqlite_sequence"
     " anchored_spans anchors boot_spans forks logs meta nodes quarantine revocations segments"
     " sightings streams ";
 constexpr std::string_view kVirtualTables = " samples latest series json_each json_tree ";

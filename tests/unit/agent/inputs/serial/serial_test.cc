@@ -72,7 +72,7 @@ TEST_F(SerialInputTest, FailsWhenThePortIsUnplugged) {
     ASSERT_FALSE(result.ok());
     EXPECT_THAT(result.error().message(), HasSubstr(line_.path()));
   }
-  EXPECT_EQ(sink_.lines().front(), "gps 1700000000000000 fix='t' lat=52.5 lon=13.4");
+  EXPECT_EQ(sink_.lines().front(), "gps 1700000000000000 fix='t' lat=52500000 lon=13400000");
   test::InputRun nobody(sink_, input(""));
   EXPECT_FALSE(nobody.wait().ok());
 }

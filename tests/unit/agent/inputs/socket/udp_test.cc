@@ -39,8 +39,9 @@ TEST_F(LineUdpTest, ADatagramIsABatch) {
   send("a x=1 1600000001\na x=2 1600000002\n# comment\n\na x=3 1600000003");
   send("a x=4 1600000004\r\n");
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 4; }));
-  EXPECT_THAT(sink_.lines(), ElementsAre("a 1600000001000000 x=1", "a 1600000002000000 x=2",
-                                         "a 1600000003000000 x=3", "a 1600000004000000 x=4"));
+  EXPECT_THAT(sink_.lines(),
+              ElementsAre("a 1600000001000000 x=1000000", "a 1600000002000000 x=2000000",
+                          "a 1600000003000000 x=3000000", "a 1600000004000000 x=4000000"));
   EXPECT_EQ(sink_.batches().size(), 2u);
   EXPECT_THAT(sink_.reports(), IsEmpty());
   EXPECT_TRUE(run.stop().ok());

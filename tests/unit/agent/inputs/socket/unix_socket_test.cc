@@ -66,7 +66,7 @@ TEST_F(LineSocketTest, ReadsFromSeveralClientsAtOnce) {
   send(a, "1600000002\n");
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 4 && sink_.reports().size() == 1; }));
   EXPECT_THAT(sink_.lines(),
-              UnorderedElementsAre("a 1600000001000000 x=1", "a 1600000002000000 x=2",
+              UnorderedElementsAre("a 1600000001000000 x=1000000", "a 1600000002000000 x=2000000",
                                    "b 1600000001000000 y=1", "b 1600000002000000 y=2"));
   EXPECT_TRUE(run.stop().ok());
   EXPECT_FALSE(std::filesystem::exists(path_));

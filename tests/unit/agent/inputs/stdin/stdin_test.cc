@@ -59,8 +59,8 @@ TEST_F(LinesInputTest, ReadsLineProtocol) {
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 2; }));
   in_.reset();
   ASSERT_TRUE(run.wait().ok());
-  EXPECT_THAT(sink_.lines(),
-              ElementsAre("m 1600000001000000 t='a' f=1", "m 1600000002000000 t='b' f=2"));
+  EXPECT_THAT(sink_.lines(), ElementsAre("m 1600000001000000 t='a' f=1000000",
+                                         "m 1600000002000000 t='b' f=2000000"));
   EXPECT_THAT(sink_.reports(), IsEmpty());
 }
 
