@@ -5,6 +5,7 @@
 #include "common/formats/field_spec.h"
 #include "common/formats/text.h"
 #include "common/log/limits.h"
+#include "common/node/new_rows.h"
 #include "common/node/node.h"
 
 namespace dunlin::agent {
@@ -38,6 +39,8 @@ Result<std::size_t> store_posted(Database& database, const DatabaseOptions& opti
     return {Errc::invalid_argument,
             "a stream cannot have this name; use " + stream_name_from(posted.schema.name)};
   for (const Field& field : posted.schema.fields) DUNLIN_TRY(check_field_name(field.name));
+  DUNLIN_ASSIGN(const NodeId self, NodeId::from_string(database.node_id()));
+  DUNLIN_TRY(node::check_tags(database.path(), self, posted.schema));
   Rows& rows = posted.rows;
   std::size_t stored = rows.size();
   const Moment now = node::Node::now();

@@ -16,6 +16,23 @@ struct RuleArguments {
   std::vector<std::string> channels;
 };
 
+// Warns of the tags in a condition that a stream does not have.
+void check_tags(const SqlResult& fields, const std::string& stream,
+                const manage::Condition& condition) {
+  std::vector<std::string> tags;
+  for (const SqlValues& row : fields.rows) {
+    if (query::plain_text(row.at(0)) == stream && query::plain_text(row.at(2)) == "tag")
+      tags.push_back(query::plain_text(row.at(1)));
+  }
+  for (const manage::Condition::TagTest& test : condition.selector) {
+    if (std::ranges::count(tags, test.key) > 0) continue;
+    const std::string hint = config::did_you_mean(test.key, tags);
+    const std::string note = "No reading of " + stream + " has had the tag " + test.key + " yet";
+    std::puts(
+        coloured(Colour::yellow, query::printable(note + (hint.empty() ? "." : hint))).c_str());
+  }
+}
+
 // Warns if no device has sent the stream or field of a condition, which may be a typing mistake.
 void check_subject(const NodeArguments& args, const manage::Condition& condition) {
   const Result<SqlResult> fields = ask_gateway(args, "/v1/fields");
@@ -23,7 +40,7 @@ void check_subject(const NodeArguments& args, const manage::Condition& condition
   std::vector<std::string> known;
   for (const SqlValues& row : fields->rows) {
     const std::string stream = query::plain_text(row.at(0)), field = query::plain_text(row.at(1));
-    if (condition.concerns(stream, field)) return;
+    if (condition.concerns(stream, field)) return check_tags(*fields, stream, condition);
     known.push_back(stream + "." + field);
     if (condition.is_missing()) known.push_back(stream);
   }

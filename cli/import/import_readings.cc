@@ -108,6 +108,13 @@ class Counter final : public agent::InputSink {
       if (seen.texts > 0 && seen.numbers > 0)
         std::printf("    SQL sorts texts such as %s above all numbers.\n", seen.first_text.c_str());
     }
+    std::vector<std::int64_t> distinct = times;
+    std::ranges::sort(distinct);
+    distinct.erase(std::unique(distinct.begin(), distinct.end()), distinct.end());
+    const auto is_tag = [](const auto& each) { return each.second.unit == "(a tag)"; };
+    if (3 * distinct.size() <= 2 * times.size() && std::ranges::none_of(fields_, is_tag))
+      std::puts(
+          "  Many rows share their time. If a column tells sensors apart, name it with --tag.");
     if (problems > 0) {
       std::printf("  %s invalid. The first: %s\n",
                   count_of(problems, "row or value is", "rows or values are").c_str(),

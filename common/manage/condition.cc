@@ -130,7 +130,9 @@ Result<std::vector<Condition::TagTest>> parse_selector(std::string_view& rest) {
     }
     rest = without_spaces(rest);
     const bool last = rest.starts_with('}');
-    if (!last && !rest.starts_with(',')) return bad_condition(kSelectorAdvice);
+    if (!last && !rest.starts_with(','))
+      return bad_condition("a tag's value is one word, or a text in quotes, and never a pattern; " +
+                           std::string(kSelectorAdvice));
     rest.remove_prefix(1);
     if (last) return tests;
   }
@@ -184,7 +186,11 @@ bool Condition::concerns(std::string_view stream, std::string_view field) const 
 
 bool Condition::selects(const Tags& tags) const {
   return std::ranges::all_of(selector, [&](const TagTest& each) {
-    return (tag_value(tags, each.key) == each.value) == each.equal;
+    const std::string_view present = tag_value(tags, each.key);
+    if (!each.equal) return present != each.value;
+    return std::ranges::any_of(selector, [&](const TagTest& other) {
+      return other.equal && other.key == each.key && other.value == present;
+    });
   });
 }
 

@@ -7,8 +7,10 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "common/codec/entry_codec.h"
 #include "common/log/tags.h"
 #include "common/query/query.h"
+#include "common/storage/log_file.h"
 
 namespace dunlin::node {
 
@@ -86,7 +88,8 @@ Result<Readings> stored_readings(const std::string& path, const NodeId& node,
     for (const std::vector<query::Value>& row : part.rows) {
       if (!std::ranges::binary_search(times, std::get<std::int64_t>(row[3]))) continue;
       // Each reading lists all its fields, so the next one begins when the first field returns.
-      if (place.empty() || !std::equal(row.begin(), row.begin() + 4, place.begin()) || row[4] == place[4]) {
+      if (place.empty() || !std::equal(row.begin(), row.begin() + 4, place.begin()) ||
+          row[4] == place[4]) {
         end_reading();
         place.assign(row.begin(), row.begin() + 5);
         reading.first = std::get<std::int64_t>(row[3]);
@@ -118,6 +121,27 @@ std::size_t hash_of_values(const StreamSchema& schema, const Rows& rows, std::si
   for (const auto& [field, value] : values_of_row(schema, rows, row))
     text += field + '\0' + value + '\0';
   return std::hash<std::string>()(text);
+}
+
+Result<void> check_tags(const std::string& path, const NodeId& node, const StreamSchema& schema) {
+  DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(path));
+  DUNLIN_ASSIGN(storage::Statement select,
+                db.prepare("SELECT definition FROM streams WHERE node = ?1 AND name = ?2"
+                           " ORDER BY version DESC LIMIT 1",
+                           node.bytes, schema.name));
+  DUNLIN_ASSIGN(const bool found, select.step());
+  if (!found) return {};
+  DUNLIN_ASSIGN(const Op op, decode_op(select.blob(0)));
+  const auto* const known = std::get_if<Define>(&op);
+  for (std::size_t i = 0; known != nullptr && i < known->schema.fields.size(); ++i) {
+    const Field& tag = known->schema.fields[i];
+    const auto field = std::ranges::find(schema.fields, tag.name, &Field::name);
+    if (tag.type != FieldType::tag || field == schema.fields.end() || field->type == FieldType::tag)
+      continue;
+    return {Errc::invalid_argument, tag.name + " is a tag of the stream " + schema.name +
+                                        R"(; name it with --tag, or in "tags" of a request)"};
+  }
+  return {};
 }
 
 Result<Rows> new_rows(const std::string& path, const NodeId& node, const StreamSchema& schema,

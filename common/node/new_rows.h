@@ -18,4 +18,8 @@ Result<Rows> new_rows(const std::string& path, const NodeId& node, const StreamS
 // Returns a hash of a row's values. Rows that new_rows() takes for equal have the same hash.
 std::size_t hash_of_values(const StreamSchema& schema, const Rows& rows, std::size_t row);
 
+// Returns `invalid_argument` if `schema` has a field that is a tag in the node's stream. A client
+// that forgets a tag would split one sensor into two series, or merge all sensors into one.
+Result<void> check_tags(const std::string& path, const NodeId& node, const StreamSchema& schema);
+
 }  // namespace dunlin::node

@@ -146,10 +146,9 @@ int connect_samples(sqlite3* db, void* context, int, const char* const*, sqlite3
   return declare(db, std::move(table), out);
 }
 
-// Returns the names of a stream's columns in the table that has the stream's own name. There, only
-// `time` and `device` are taken. Adds all names to `taken`, in lower case.
+// Returns the names of a stream's columns in the table that has the stream's own name. Adds them to
+// `taken`, in lower case, which has the names that they cannot have.
 std::vector<std::string> plain_names(const Catalog::Stream& stream, std::set<std::string>& taken) {
-  taken = {"time", "device", "$bucket", "$aggregate"};
   std::vector<std::string> names;
   for (const Catalog::Column& column : stream.columns)
     names.push_back(taken.insert(lower(column.name)).second ? column.name : "");
@@ -192,11 +191,15 @@ int connect_stream(sqlite3* db, void* context, int, const char* const* arguments
     for (std::size_t i = 0; i < columns.size(); ++i) add_column(i, columns[i].name);
     return declare(db, std::move(table), out);
   }
-  std::set<std::string> taken;
+  // Telegraf calls a disk `device`, and its users expect to find it under that name.
+  const bool device_is_tag = std::ranges::any_of(
+      columns, [](const auto& column) { return column.is_tag && lower(column.name) == "device"; });
+  std::set<std::string> taken{"time", device_is_tag ? "device_name" : "device", "$bucket",
+                              "$aggregate"};
   const std::vector<std::string> names = plain_names(table.columns(), taken);
   add_places(table, true, taken);
   table.add(kTime, "time", "INTEGER");
-  table.add(kName, "device", "TEXT");
+  table.add(kName, device_is_tag ? "device_name" : "device", "TEXT");
   for (const bool tags : {true, false}) {
     for (std::size_t i = 0; i < columns.size(); ++i) {
       if (columns[i].is_tag == tags) add_column(i, names[i]);

@@ -13,7 +13,7 @@ dunlin::Result<void> run() {
   rows.add_real(21.5);
   DUNLIN_TRY(database->append(air, std::move(rows)));
   DUNLIN_TRY(database->flush(5s));
-  DUNLIN_ASSIGN(auto result, database->query("SELECT name, temperature FROM stream_air"));
+  DUNLIN_ASSIGN(auto result, database->query("SELECT device, temperature FROM air"));
   for (const auto& row : result.rows)
     std::cout << std::get<std::string>(row[0]) << ' ' << std::get<double>(row[1]) << '\n';
   return {};

@@ -3,7 +3,7 @@
 // programs and a mosquitto with ACLs.
 #include <map>
 
-#include "common/storage/sqlite.h"
+#include "common/storage/blocks.h"
 #include "tests/integration/three_gateways.h"
 
 namespace dunlin {
@@ -42,7 +42,22 @@ TEST(Gateways, EachGatewayStoresTheReadingsOfAllCells) {
 void make_older(const std::string& database) {
   auto db = storage::Connection::open(database, SQLITE_OPEN_READWRITE);
   ASSERT_TRUE(db.ok()) << db.error().message();
-  DUNLIN_ASSERT_OK(db->execute("DROP TABLE sightings; PRAGMA user_version = 3"));
+  std::map<std::int64_t, Bytes> rebuilt;
+  storage::Unpacker unpacker;
+  auto packed = *db->prepare("SELECT id, body, streams, log FROM segments WHERE streams = x''");
+  while (*packed.step()) {
+    const ByteView body = *unpacker.body(*db, packed, 1);
+    rebuilt[packed.integer(0)].assign(body.begin(), body.end());
+  }
+  // Each agent of this test has defined one stream, so the list of streams is [1].
+  for (const auto& [id, body] : rebuilt)
+    DUNLIN_ASSERT_OK(
+        db->run("UPDATE segments SET body = ?2, streams = x'8101' WHERE id = ?1", id, body));
+  DUNLIN_ASSERT_OK(
+      db->execute("DROP TABLE sightings; DROP TABLE log_blocks; DROP TABLE log_parts;"
+                  "DROP TABLE log_chunks; DROP TABLE series_index; DROP TABLE series_tags; DROP "
+                  "INDEX segments_loose;"
+                  "DROP INDEX segments_by_arrival; PRAGMA user_version = 3"));
 }
 
 TEST(Gateways, ARollingUpgradeLosesAndDoublesNothing) {

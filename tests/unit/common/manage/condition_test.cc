@@ -49,6 +49,8 @@ TEST(Condition, SelectsSeriesByTag) {
   EXPECT_TRUE(warm.selects({{"unit", "1"}}));
   EXPECT_FALSE(warm.selects({{"shop", "x}, y>"}, {"unit", "1"}}));
   EXPECT_FALSE(warm.selects({}));
+  EXPECT_TRUE(condition_of("a.t{unit=1, unit=2} > 1").selects({{"unit", "2"}}));
+  EXPECT_FALSE(condition_of("a.t{unit=1, unit=2} > 1").selects({{"unit", "3"}}));
   EXPECT_TRUE(condition_of("a{unit=''} missing for 1s").selects({{"shop", "x"}}));
   EXPECT_TRUE(condition_of("a{b}.c > 1").concerns("a{b}", "c"));
   EXPECT_THAT(warm.misuse_of("a", "t", true), testing::HasSubstr("t is a tag"));

@@ -28,8 +28,9 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
     open_as_gateway();
     // A reading moves from `written` to `air` when the gateway stores it.
     for (const std::string table : {"air", "written"})
-    run("CREATE TABLE " + table + "(n INTEGER PRIMARY KEY AUTOINCREMENT, node TEXT, seq INTEGER, boot INTEGER,"
-        " time INTEGER, room TEXT, device_tag TEXT, t REAL, h REAL, s TEXT)");
+      run("CREATE TABLE " + table +
+          "(n INTEGER PRIMARY KEY AUTOINCREMENT, node TEXT, seq INTEGER, boot INTEGER,"
+          " time INTEGER, room TEXT, device TEXT, t REAL, h REAL, s TEXT)");
     for (std::uint64_t epoch = 10; epoch < 12; ++epoch) {
       Origin& origin = devices_.emplace_back(Device{Origin(*store_, epoch)}).origin;
       StreamSchema schema{"air",
@@ -107,7 +108,8 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
 
   void store(Device& device, Seq first, Seq last) {
     device.origin.store(first, last);
-    const std::string rows = " FROM written WHERE seq BETWEEN " + std::to_string(first) + " AND " + std::to_string(last);
+    const std::string rows =
+        " FROM written WHERE seq BETWEEN " + std::to_string(first) + " AND " + std::to_string(last);
     run("INSERT INTO air SELECT *" + rows + "; DELETE" + rows);
   }
 
@@ -191,8 +193,8 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
                                       "room = 'hall'",
                                       "room IN ('cellar', 'a\"b\\', 'none')",
                                       "room IS NULL",
-                                      "room = 'cellar' AND device_tag = 'x'",
-                                      "(room = 'cellar' OR device_tag = 'y')",
+                                      "room = 'cellar' AND device = 'x'",
+                                      "(room = 'cellar' OR device = 'y')",
                                       "room = ''",
                                       "node = '" + devices_[0].origin.node() + "'"};
     return conditions[below(std::ssize(conditions))];
@@ -209,7 +211,7 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
     const std::int64_t from = always ? 0 : some_time(),
                        to = always ? 2 * kStart : from + below(2000) * step();
     const std::string where = " WHERE " + series + " AND " + some_times("time", from, to);
-    const std::string key = "node, room, device_tag";
+    const std::string key = "node, room, device";
     const auto both = [&](const std::string& sql) { expect_same(sql, sql); };
     const std::pair<std::string, std::int64_t> buckets[] = {
         {"7m", 420}, {"1h", 3600}, {"1d", 86'400}};
@@ -254,7 +256,8 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
             "SELECT " + key + ", t FROM (" + ranked("t", key, " DESC") + ") WHERE nth = 1 AND " +
                 series);
       case 6:
-        expect_same("SELECT DISTINCT node FROM latest('air', 'h') WHERE name = 'node' OR node = ''", "SELECT DISTINCT node FROM air WHERE time IS NOT NULL");
+        expect_same("SELECT DISTINCT node FROM latest('air', 'h') WHERE name = 'node' OR node = ''",
+                    "SELECT DISTINCT node FROM air WHERE time IS NOT NULL");
         return expect_same(
             "SELECT time, node, tags->>'room', tags->>'device', value FROM latest('air', 's')",
             "SELECT time, " + key + ", s FROM (" + ranked("s", key, " DESC") + ") WHERE nth = 1");
@@ -302,7 +305,7 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
         testing::UnorderedElementsAreArray(
             plain("SELECT " + start +
                   ", count(t), avg(t), iif(room IS NULL, '{}', json_object('room', room)) FROM air"
-                  " WHERE ifnull(device_tag, 'x') = 'x' AND " +
+                  " WHERE ifnull(device, 'x') = 'x' AND " +
                   some_times("time", from, to) + " GROUP BY 1, room HAVING count(t) > 0")));
   }
 

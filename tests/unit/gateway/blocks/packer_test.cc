@@ -271,10 +271,10 @@ TEST_F(PackerTest, TagsMayHaveTheNamesOfColumns) {
   origin_.flush();
   pack();
   EXPECT_EQ(answer("SELECT name FROM pragma_table_info('disk')"),
-            "time device device_tag name time_tag row used");
+            "time device_name device name time_tag row used");
   for (const std::string table : {"disk", "disk('latest')", "disk('1h', 'last')"}) {
-    EXPECT_EQ(answer("SELECT device || used FROM " + table +
-                     " WHERE device_tag = 'my device'"
+    EXPECT_EQ(answer("SELECT device_name || used FROM " + table +
+                     " WHERE device = 'my device'"
                      " AND name = 'my name' AND time_tag = 'my time' AND \"row\" = 'my row'"),
               "node7");
   }
