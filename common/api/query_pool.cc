@@ -161,6 +161,11 @@ void QueryPool::serve(Worker& worker) {
     lock.unlock();
     run(worker);
     lock.lock();
+    if (worker.is_long) {  // it may have used much memory
+      lock.unlock();
+      ::malloc_trim(0);
+      lock.lock();
+    }
     worker.job.reset();
     worker.since = Clock::now();
     worker.has_reader = worker.reader.has_value();

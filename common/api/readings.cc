@@ -154,9 +154,13 @@ class Readings::Collection {
                                                  {"too_long", 0}, {"too_many", 0}, {"unknown", 0}};
 };
 
+// Bounds the memory of a scrape when a tag differs in every reading.
+constexpr std::size_t kScrapedSeriesMax = 10'000;
+
 Result<void> Readings::ask(const std::string& stream, const std::string& fields, Collection& out) {
   if (!reader_) {
     DUNLIN_ASSIGN(reader_, query::Reader::open(path_));
+    reader_->limit_series(kScrapedSeriesMax);
   }
   const Value arguments[] = {stream, fields};
   return reader_->export_rows(
@@ -181,6 +185,7 @@ void Readings::add_stream(const std::string& stream, const std::vector<std::stri
   }
   const std::string name = stream + "." + all;
   if (done.ok()) {
+    if (reader_->has_cut_series()) out.leave_out("too_many", 1);
     missing_.erase(name);
     return;
   }

@@ -18,8 +18,8 @@ namespace dunlin::query {
 namespace {
 
 // The columns that every stream table has. A field with one of these names is renamed in SQL.
-constexpr const char* kFixedColumns[] = {"node", "name", "epoch",   "seq",
-                                         "row",  "time", "$bucket", "$aggregate"};
+constexpr const char* kFixedColumns[] = {"node", "name",    "epoch",      "seq",     "row",
+                                         "time", "$bucket", "$aggregate", "$surplus"};
 
 constexpr std::size_t kRepeatedDefinitionCost = 32;  // of a schema that the node has had before
 

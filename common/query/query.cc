@@ -455,6 +455,7 @@ Result<Table> Reader::Impl::run(const std::string& sql, std::span<const Value> p
 
 void Reader::Impl::start_clock(const QueryLimits& limits) {
   context.failure.reset();
+  context.cut = false;
   timed_out = false;
   began = Clock::now();
   used_before = processor_time();
@@ -567,6 +568,14 @@ Result<Table> Reader::series(const SeriesRequest& request, const QueryLimits& li
   impl_->end();
   if (impl_->stop.stop_requested()) return {Errc::closed, "the program is stopping"};
   return table;
+}
+
+void Reader::limit_series(std::size_t series_max) {
+  impl_->context.series_max = series_max;
+}
+
+bool Reader::has_cut_series() const {
+  return impl_->context.cut;
 }
 
 void Reader::stop_at(std::stop_token stop) {

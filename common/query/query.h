@@ -80,8 +80,14 @@ class Reader {
   // Answers a request with the columns time, node, name, field, count, mean, min, max, sum, first,
   // last and tags, as series() does in SQL (series_table.h). `tags` is a JSON object; in a group it
   // has only the tags of `group_by`. `node` and `name` are NULL in a group that spans devices.
-  // Errors: those of query(), also for an unknown tag, and `too_large` for more than `rows_max` rows.
+  // Errors: those of query(), also for an unknown tag, and `too_large` for more than `rows_max`
+  // rows.
   Result<Table> series(const SeriesRequest& request, const QueryLimits& limits = {});
+
+  // Makes latest() and the other questions by series keep only the first series that they find,
+  // which are the established ones. has_cut_series() says whether the last query left any out.
+  void limit_series(std::size_t series_max);
+  bool has_cut_series() const;
 
   // Makes running and later queries fail with `closed` once `stop` is requested.
   void stop_at(std::stop_token stop);

@@ -180,6 +180,7 @@ int connect_stream(sqlite3* db, void* context, int, const char* const* arguments
   const std::vector<Catalog::Column>& columns = table.columns().columns;
   table.add(kBucket, "$bucket", "", true);
   table.add(kAggregate, "$aggregate", "", true);
+  table.add(kAggregate, "$surplus", "", true);  // turns a third argument into an error
   const auto add_column = [&](std::size_t i, const std::string& shown) {
     table.add(kOfStream + static_cast<int>(i), shown, columns[i].type);
   };
@@ -195,7 +196,7 @@ int connect_stream(sqlite3* db, void* context, int, const char* const* arguments
   const bool device_is_tag = std::ranges::any_of(
       columns, [](const auto& column) { return column.is_tag && lower(column.name) == "device"; });
   std::set<std::string> taken{"time", device_is_tag ? "device_name" : "device", "$bucket",
-                              "$aggregate"};
+                              "$aggregate", "$surplus"};
   const std::vector<std::string> names = plain_names(table.columns(), taken);
   add_places(table, true, taken);
   table.add(kTime, "time", "INTEGER");
@@ -319,7 +320,8 @@ void constrain(const ReadingsTable& table, int key, char op, sqlite3_value* valu
   ScanFilter& filter = out.filter;
   bool possible = true;
   if (key == kBucket || key == kAggregate) {
-    (key == kBucket ? out.bucket : out.aggregate) = text_of(value);
+    std::optional<std::string>& argument = key == kBucket ? out.bucket : out.aggregate;
+    argument = argument ? *argument + "', '" + text_of(value) : text_of(value);
   } else if (key >= kOfStream) {
     std::optional<std::string> tag;
     possible = equal_text(tag, value);
@@ -435,10 +437,12 @@ Result<void> start_buckets(ReadingsCursor& cursor, const Question& question) {
     if (std::ranges::any_of(columns, also_field)) condition.values.emplace_back();
   }
   for (const bool all : {latest, true}) {
+    fields.columns.clear();
     for (std::size_t i = 0; i < columns.size(); ++i) {
       if (columns[i].is_field && (all || question.used[kOfStream + i])) fields.columns.push_back(i);
     }
-    if (!fields.columns.empty()) break;
+    if (std::ranges::any_of(fields.columns, [&](std::size_t i) { return !columns[i].is_tag; }))
+      break;
   }
   cursor.buckets.emplace(*table.context, request, std::move(fields), shown);
   return next_bucket(cursor);
@@ -481,9 +485,15 @@ Result<void> show_bucket(BucketRows& rows, int key, const ShowValue& out) {
     }
   }
   const auto& chosen = rows.fields.columns;
-  if (const auto at = std::ranges::lower_bound(chosen, index); at != chosen.end() && *at == index)
-    std::visit(out, aggregate_of(
-                        rows, rows.bucket->second + static_cast<std::size_t>(at - chosen.begin())));
+  const auto found = std::ranges::lower_bound(chosen, index);
+  if (found == chosen.end() || *found != index) return {};
+  const std::size_t at = rows.bucket->second + static_cast<std::size_t>(found - chosen.begin());
+  // An older agent stored this tag as a text field. One of its texts would mislabel the series.
+  const bool is_text = rows.shown == Shown::latest
+                           ? std::holds_alternative<std::string>(series.last[at].value)
+                           : series.totals[at].numbers == 0;
+  if (!is_text || !rows.fields.stream->columns[index].is_tag)
+    std::visit(out, aggregate_of(rows, at));
   return {};
 }
 

@@ -113,12 +113,15 @@ Result<void> SeriesScan::check_time() const {
 
 Result<void> SeriesScan::start() {
   SegmentScan::Enough enough;
-  if (latest_) enough = std::bind_front(&SeriesScan::knows_latest, this);
+  // Only without tags can a log's newest segments tell that no other series exists.
+  if (latest_ && std::ranges::none_of(fields_.stream->columns, &Catalog::Column::is_tag))
+    enough = std::bind_front(&SeriesScan::knows_latest, this);
   DUNLIN_TRY(scan_.start(*context_.catalog, filter(), enough));
   of_chunks_ = scan_.index().filter().wanted;
   of_chunks_.tags = false;
   DUNLIN_TRY(scan_.index().for_each_series([this](const auto& series) -> Result<void> {
     DUNLIN_ASSIGN(Group* const group, group_of(*series.log->log, series.tags));
+    if (group == nullptr) return {};
     // The index may find a series twice, because keys of tags are not unique.
     if (!request_.where.empty() && std::ranges::count(group->indexed, series.id, &Indexed::id) > 0)
       return {};
@@ -143,7 +146,7 @@ int SeriesScan::field_in(const Catalog::Shape& shape, std::size_t chosen) const 
                                                                                             : -1;
 }
 
-// Returns whether a log has just one series, of which all fields have values after `up_to`.
+// Returns whether all fields of a log's only series have values after `up_to`.
 bool SeriesScan::knows_latest(const ChunkIndex::Log& log, UtcMicros up_to) const {
   const auto node = by_node_.find(log.log->node);
   if (node == by_node_.end()) return false;
@@ -155,7 +158,7 @@ bool SeriesScan::knows_latest(const ChunkIndex::Log& log, UtcMicros up_to) const
       const Point& known = group->second->values.last[i];
       if (field_in(shape, i) >= 0 && (known.log == nullptr || known.time <= up_to)) return false;
     }
-    return std::ranges::count(shape.fields, FieldType::tag, &Field::type) == 0;
+    return true;
   });
 }
 
@@ -175,6 +178,10 @@ Result<SeriesScan::Group*> SeriesScan::group_of(const Catalog::Log& log, std::st
   const bool by_device = !request_.group_by || request_.by_device;
   auto& of_node = by_node_[by_device ? std::string_view(log.node) : ""];
   if (const auto found = of_node.find(json); found != of_node.end()) return found->second;
+  if (context_.series_max > 0 && groups_.size() == context_.series_max) {
+    context_.cut = true;
+    return nullptr;
+  }
   if (groups_.size() == kSeriesLinesMax / 2)
     return {Errc::too_large, "the result has too many series; select some by their tags or time"};
   Group& group = groups_.emplace_back(Group{{by_device ? &log : nullptr, std::string(json)}});
@@ -199,7 +206,7 @@ Result<SeriesScan::Group*> SeriesScan::group_of(const Run& run, std::span<const 
   if (const Tags found = columns.tags(row); matches(found, request_.where)) {
     DUNLIN_ASSIGN(group, group_of(run.log, tags_json(found)));
   }
-  if (by_cells_.size() < kRememberedMax) by_cells_.emplace(cells_, group);
+  if (by_cells_.size() < kRememberedMax && !context_.cut) by_cells_.emplace(cells_, group);
   return group;
 }
 
@@ -345,8 +352,9 @@ Result<std::optional<UtcMicros>> SeriesScan::add_newest(Group& group, const Inde
   if (series.newest.empty()) return std::optional(ScanFilter::kLowest);
   std::optional<UtcMicros> from;
   const Catalog::Log& log = *series.log->log;
-  DUNLIN_ASSIGN(std::vector<Newest> values, decode_newest(series.newest, log));
-  for (Newest& newest : values) {
+  const Result<std::vector<Newest>> values = decode_newest(series.newest, log);
+  if (!values.ok()) return std::optional(ScanFilter::kLowest);  // damaged
+  for (const Newest& newest : *values) {
     const auto shape = log.definitions->find(newest.definition);
     for (std::size_t i = 0; i < fields_.columns.size() && shape != log.definitions->end(); ++i) {
       if (field_in(*shape->second, i) != static_cast<int>(newest.field)) continue;
@@ -371,7 +379,11 @@ Result<void> SeriesScan::add_chunk(Group& group, const ChunkIndex::Chunk& chunk)
       (request_.bucket > 0 && request_.time_max % kHourMicros == kHourMicros - 1);
   const bool usable = summarises && begins_whole && ends_whole && !chunk.cut;
   // A released chunk keeps its readings until its summary is written.
-  if (!chunk.hours.empty() && (usable || chunk.released)) return add_hours(group, chunk);
+  if (!chunk.hours.empty() && (usable || chunk.released)) {
+    const Result<ByteView> hours = storage::short_checked(chunk.hours);
+    if (hours.ok()) return add_hours(group, chunk, *hours);
+    if (chunk.released) return hours.error();
+  }
   if (chunk.part == 0) return {};
   DUNLIN_TRY(scan_.index().decode(chunk, of_chunks_, rows_));
   context_.segments_decoded += 1;
@@ -381,7 +393,7 @@ Result<void> SeriesScan::add_chunk(Group& group, const ChunkIndex::Chunk& chunk)
   return {};
 }
 
-Result<void> SeriesScan::add_hours(Group& group, const ChunkIndex::Chunk& chunk) {
+Result<void> SeriesScan::add_hours(Group& group, const ChunkIndex::Chunk& chunk, ByteView hours) {
   group.values.first_time = std::min(group.values.first_time, chunk.time_min);
   const UtcMicros earliest = saturating_sub(request_.time_min, kHourMicros - 1);
   for (std::size_t i = 0; i < fields_.columns.size(); ++i) {
@@ -393,7 +405,7 @@ Result<void> SeriesScan::add_hours(Group& group, const ChunkIndex::Chunk& chunk)
       group.values.totals[bucket + i].add(totals);
       return {};
     };
-    DUNLIN_TRY(read_hours(chunk.hours, static_cast<std::size_t>(field), take));
+    DUNLIN_TRY(read_hours(hours, static_cast<std::size_t>(field), take));
   }
   return {};
 }

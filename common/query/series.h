@@ -77,7 +77,7 @@ class SeriesScan {
   Result<void> read_batch();
   Result<std::optional<UtcMicros>> add_newest(Group& group, const Indexed& series);
   Result<void> add_chunk(Group& group, const ChunkIndex::Chunk& chunk);
-  Result<void> add_hours(Group& group, const ChunkIndex::Chunk& chunk);
+  Result<void> add_hours(Group& group, const ChunkIndex::Chunk& chunk, ByteView hours);
   Result<void> add_sorting(const Run& run);
   Result<void> add(Group& group, const Run& run);
   Result<Group*> group_of(const Catalog::Log& log, std::string_view json);

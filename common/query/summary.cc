@@ -6,6 +6,7 @@
 
 #include "common/codec/int_column.h"
 #include "common/codec/wrapping.h"
+#include "common/storage/blocks.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {
@@ -230,6 +231,7 @@ Bytes encode_hours(const SegmentRows& chunk) {
     append_varint(out, i);
     append_sized(out, of_field);
   }
+  storage::append_short_checksum(out);
   return out;
 }
 
@@ -239,6 +241,7 @@ Bytes encode_hours(std::size_t field, std::int64_t day, ByteView totals) {
   append_sized(of_field, totals);
   append_varint(out, field);
   append_sized(out, of_field);
+  storage::append_short_checksum(out);
   return out;
 }
 
@@ -283,11 +286,13 @@ Bytes encode_newest(const std::vector<Newest>& values) {
       append_sized(out, as_bytes(*text));
     }
   }
+  storage::append_short_checksum(out);
   return out;
 }
 
 Result<std::vector<Newest>> decode_newest(ByteView bytes, const Catalog::Log& log) {
-  PayloadReader in(bytes);
+  DUNLIN_ASSIGN(const ByteView contents, storage::short_checked(bytes));
+  PayloadReader in(contents);
   const Result<std::uint64_t> count = in.varint();
   if (!count.ok()) return storage::as_corrupt(count.error());
   std::vector<Newest> values;

@@ -28,7 +28,8 @@ Result<DayTotals> decode_day(ByteView bytes);
 Bytes encode_hours(const SegmentRows& chunk);
 // Returns that column for one day of one field, from the output of encode_day().
 Bytes encode_hours(std::size_t field, std::int64_t day, ByteView totals);
-// Calls `take` for each hour in which a field has values. Returns `corrupt` for invalid input.
+// Calls `take` for each hour in which a field has values. `hours` is the column without its
+// checksum. Returns `corrupt` for invalid input.
 using TakeHour = std::function<Result<void>(UtcMicros hour, const Totals& totals)>;
 Result<void> read_hours(ByteView hours, std::size_t field, const TakeHour& take);
 

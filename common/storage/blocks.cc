@@ -13,7 +13,7 @@ namespace dunlin::storage {
 
 namespace {
 
-constexpr std::size_t kChecksumBytes = 8;
+constexpr std::size_t kChecksumBytes = 8, kShortChecksumBytes = 4;
 
 ByteView without_checksum(ByteView bytes) {
   return bytes.first(bytes.size() - std::min(bytes.size(), kChecksumBytes));
@@ -47,6 +47,28 @@ Result<ByteView> checked(ByteView bytes) {
   if (!std::ranges::equal(bytes.subspan(contents.size()), std::span(hash).first(kChecksumBytes)))
     return {Errc::corrupt, "a checksum of a block is wrong"};
   return contents;
+}
+
+void append_short_checksum(Bytes& bytes) {
+  std::uint8_t sum[8];
+  store_le64(sum, loaded(key_of_texts({as_text(bytes)})));
+  bytes.insert(bytes.end(), sum, sum + kShortChecksumBytes);
+}
+
+Result<ByteView> short_checked(ByteView bytes) {
+  const ByteView contents = bytes.first(bytes.size() - std::min(bytes.size(), kShortChecksumBytes));
+  std::uint8_t sum[8];
+  store_le64(sum, loaded(key_of_texts({as_text(contents)})));
+  if (!std::ranges::equal(bytes.subspan(contents.size()),
+                          std::span(sum).first(kShortChecksumBytes)))
+    return {Errc::corrupt, "a checksum of a summary is wrong"};
+  return contents;
+}
+
+std::int64_t checksum_of(std::initializer_list<std::int64_t> numbers) {
+  std::string bytes;
+  for (const std::int64_t number : numbers) append_varint(bytes, loaded(number));
+  return key_of_texts({bytes});
 }
 
 Result<void> for_each_chunk(ByteView part, const std::function<Result<void>(ByteView)>& take) {

@@ -34,6 +34,13 @@ Result<bool> has_blocks(Connection& db);
 void append_checksum(Bytes& bytes);
 Result<ByteView> checked(ByteView bytes);
 
+// The same with a short and fast checksum, for values that queries verify whenever they read them.
+void append_short_checksum(Bytes& bytes);
+Result<ByteView> short_checked(ByteView bytes);
+// Returns the column `checksum` of `log_chunks` for the columns from `block` to `size`, without
+// `part`, or that of `series_index` for `id`, `last`, `time_max` and series_key().
+std::int64_t checksum_of(std::initializer_list<std::int64_t> numbers);
+
 // Calls `take` for each chunk in a row of `log_parts`. Does not verify the checksum.
 Result<void> for_each_chunk(ByteView part, const std::function<Result<void>(ByteView)>& take);
 

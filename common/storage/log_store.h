@@ -178,7 +178,7 @@ class LogStore {
   };
   Result<IdleBytes> idle_block_bytes();
   Result<std::uint64_t> compact(const LogId& log, bool eagerly);
-  Result<void> scrub_parts(std::uint64_t bytes_max);
+  Result<void> scrub_blocks(std::uint64_t bytes_max);
   Result<void> delete_segments(const Release& release, std::map<LogId, LogRow>& changed);
   Result<void> allocate();
   Result<std::vector<StoredSegment>> read_row(std::int64_t row, Interval wanted, std::uint64_t max);
@@ -206,7 +206,7 @@ class LogStore {
   Arrivals arrivals_;
   std::int64_t last_segment_ = 0;  // the greatest segment id ever used
   std::int64_t scrubbed_ = 0;      // id of the segment that scrub() read last
-  std::int64_t scrubbed_part_ = 0;
+  std::int64_t scrubbed_part_ = 0, scrubbed_chunk_ = 0, scrubbed_series_ = 0;
   Compactor compactor_;
   bool has_blocks_ = false;
   std::optional<IdleBytes> idle_block_bytes_;  // empty after a change

@@ -82,11 +82,11 @@ CREATE INDEX log_parts_by_block ON log_parts(block);
 CREATE TABLE log_chunks(
   id INTEGER PRIMARY KEY, block INTEGER, series INTEGER, definition INTEGER,
   time_min INTEGER, time_max INTEGER, last INTEGER, readings INTEGER,
-  part INTEGER, start INTEGER, size INTEGER, hours BLOB);
+  part INTEGER, start INTEGER, size INTEGER, checksum INTEGER, hours BLOB);
 CREATE INDEX log_chunks_by_series ON log_chunks(block, series);
 CREATE TABLE series_index(
   id INTEGER PRIMARY KEY AUTOINCREMENT, log INTEGER, stream TEXT, last INTEGER, time_max INTEGER,
-  tags TEXT, newest BLOB);
+  checksum INTEGER, tags TEXT, newest BLOB);
 CREATE INDEX series_by_log ON series_index(log, stream);
 CREATE TABLE series_tags(key INTEGER, series INTEGER, PRIMARY KEY(key, series)) WITHOUT ROWID;
 DROP INDEX IF EXISTS segments_by_time;

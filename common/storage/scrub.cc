@@ -1,26 +1,68 @@
+#include <tuple>
+
 #include "common/codec/segment_codec.h"
 #include "common/storage/log_store.h"
 
 namespace dunlin::storage {
 
-Result<void> LogStore::scrub_parts(std::uint64_t bytes_max) {
-  DUNLIN_ASSIGN(Statement select,
-                db_.prepare("SELECT id, block, body FROM log_parts WHERE id > ?1 ORDER BY id",
-                            scrubbed_part_));
-  for (std::uint64_t bytes = 0; bytes < bytes_max; bytes += select.blob(2).size()) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    scrubbed_part_ = more ? select.integer(0) : 0;
+namespace {
+
+// Checks about `bytes_max` bytes of the rows after the id `after`, and moves `after` on. The first
+// column of `columns` is the table's blob. Returns whether all rows were sound.
+Result<bool> scrub_rows(Connection& db, const std::string& table, const std::string& columns,
+                        std::int64_t& after, std::uint64_t bytes_max,
+                        bool (*is_sound)(const Statement&)) {
+  constexpr std::uint64_t kRowBytes = 100;
+  DUNLIN_ASSIGN(
+      Statement row,
+      db.prepare("SELECT id, " + columns + " FROM " + table + " WHERE id > ?1 ORDER BY id", after));
+  for (std::uint64_t bytes = 0; bytes < bytes_max; bytes += kRowBytes + row.blob(1).size()) {
+    DUNLIN_ASSIGN(const bool more, row.step());
+    after = more ? row.integer(0) : 0;
     if (!more) break;
-    if (!checked(select.blob(2)).ok()) {
+    if (!is_sound(row)) return false;
+  }
+  return true;
+}
+
+bool is_sound_part(const Statement& row) {
+  return checked(row.blob(1)).ok();
+}
+
+bool is_sound_chunk(const Statement& row) {
+  const auto at = [&row](int column) { return row.integer(column); };
+  return (row.blob(1).empty() || short_checked(row.blob(1)).ok()) &&
+         at(2) == checksum_of({at(3), at(4), at(5), at(6), at(7), at(8), at(9), at(10), at(11)});
+}
+
+bool is_sound_series(const Statement& row) {
+  const std::int64_t key = series_key(row.integer(5), row.text(6), row.text(7));
+  return (row.blob(1).empty() || short_checked(row.blob(1)).ok()) &&
+         row.integer(2) == checksum_of({row.integer(0), row.integer(3), row.integer(4), key});
+}
+
+}  // namespace
+
+Result<void> LogStore::scrub_blocks(std::uint64_t bytes_max) {
+  for (const auto& [table, columns, after, is_sound] :
+       {std::tuple("log_parts", "body", &scrubbed_part_, &is_sound_part),
+        std::tuple("log_chunks",
+                   "hours, checksum, block, series, definition, time_min, time_max, last, readings,"
+                   " start, size",
+                   &scrubbed_chunk_, &is_sound_chunk),
+        std::tuple("series_index", "newest, checksum, last, time_max, log, stream, tags",
+                   &scrubbed_series_, &is_sound_series)}) {
+    DUNLIN_ASSIGN(const bool sound, scrub_rows(db_, table, columns, *after, bytes_max, is_sound));
+    if (!sound) {
       return {Errc::corrupt,
-              options_.path + ": block " + std::to_string(select.integer(1)) + " is damaged"};
+              options_.path + ": row " + std::to_string(*after) + " of " + table + " is damaged"};
     }
   }
   return {};
 }
 
 Result<void> LogStore::scrub(std::uint64_t bytes_max) {
-  if (has_blocks_) DUNLIN_TRY(scrub_parts(bytes_max));
+  if (has_blocks_) DUNLIN_TRY(scrub_blocks(bytes_max));
   DUNLIN_ASSIGN(Statement select,
                 db_.prepare("SELECT id, log, first, last, body, streams FROM segments"
                             " WHERE id > ?1 ORDER BY id"));

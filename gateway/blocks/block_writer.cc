@@ -119,18 +119,22 @@ Result<void> write_series(Job& job, const std::deque<IndexedSeries>& all) {
     const auto write = [&](Connection& db) -> Result<std::int64_t> {
       DUNLIN_ASSIGN(Statement insert,
                     db.prepare("INSERT INTO series_index(id, last, time_max, newest, log, stream,"
-                               " tags) VALUES(?1, ?2, ?3, ?4, ?5, ?6, ?7)"));
-      DUNLIN_ASSIGN(Statement update, db.prepare("UPDATE series_index SET last = ?2,"
-                                                 " time_max = ?3, newest = ?4 WHERE id = ?1"));
+                               " tags, checksum) VALUES(?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)"));
+      DUNLIN_ASSIGN(Statement update,
+                    db.prepare("UPDATE series_index SET last = ?2,"
+                               " time_max = ?3, newest = ?4, checksum = ?5 WHERE id = ?1"));
       DUNLIN_ASSIGN(Statement tag, db.prepare("INSERT OR IGNORE INTO series_tags VALUES(?1, ?2)"));
       for (std::size_t i = begin; i < std::min(begin + kTransactionSeries, all.size()); ++i) {
         const IndexedSeries& series = all[i];
+        const std::int64_t checksum =
+            storage::checksum_of({series.id, storage::stored(series.last), series.time_max,
+                                  storage::series_key(job.log.id, series.stream, series.tags)});
         if (!series.is_new) {
-          DUNLIN_TRY(update.run(series.id, series.last, series.time_max, series.newest));
+          DUNLIN_TRY(update.run(series.id, series.last, series.time_max, series.newest, checksum));
           continue;
         }
         DUNLIN_TRY(insert.run(series.id, series.last, series.time_max, series.newest, job.log.id,
-                              series.stream, series.tags));
+                              series.stream, series.tags, checksum));
         DUNLIN_ASSIGN(const auto keys, storage::keys_of(job.log.id, series.stream, series.tags));
         for (const std::int64_t key : keys) DUNLIN_TRY(tag.run(key, series.id));
       }
@@ -184,8 +188,8 @@ Result<void> BlockWriter::write(Connection& db) {
                 db.prepare("INSERT INTO log_parts(block, body) VALUES(?1, ?2)"));
   DUNLIN_ASSIGN(Statement insert_chunk,
                 db.prepare("INSERT INTO log_chunks(block, series, definition, time_min, time_max,"
-                           " last, readings, part, start, size, hours)"
-                           " VALUES(?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11)"));
+                           " last, readings, part, start, size, hours, checksum)"
+                           " VALUES(?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12)"));
   for (std::size_t begin = 0, end = 0; begin < waiting_.size(); begin = end) {
     Bytes part;
     std::vector<std::size_t> starts;
@@ -203,8 +207,13 @@ Result<void> BlockWriter::write(Connection& db) {
     }
     for (std::size_t i = begin; i < end; ++i) {
       const NewChunk& c = waiting_[i];
+      const std::int64_t checksum =
+          storage::checksum_of({id_, c.series, storage::stored(c.definition), c.time_min,
+                                c.time_max, storage::stored(c.last), storage::stored(c.readings),
+                                storage::stored(starts[i - begin]), std::ssize(c.bytes)});
       DUNLIN_TRY(insert_chunk.run(id_, c.series, c.definition, c.time_min, c.time_max, c.last,
-                                  c.readings, part_id, starts[i - begin], c.bytes.size(), c.hours));
+                                  c.readings, part_id, starts[i - begin], c.bytes.size(), c.hours,
+                                  checksum));
     }
   }
   waiting_.clear();

@@ -12,16 +12,12 @@ namespace dunlin::gateway {
 
 namespace {
 
-// Retention deletes whole blocks, so a block may have only a share of each limit.
 blocks::Limits limits_of(const DatabaseOptions& options) {
-  constexpr int kBytesShare = 32, kAgeShare = 8;
+  constexpr int kAgeShare = 8;
   blocks::Limits limits;
-  const auto bound = [&limits](std::uint64_t bytes) {
-    if (bytes > 0) limits.block_bytes = std::min(limits.block_bytes, bytes / kBytesShare);
-  };
-  bound(options.bytes_max);
+  limits.bound_to(options.bytes_max);
   for (const TrackOptions& track : options.tracks) {
-    bound(track.bytes_max);
+    limits.bound_to(track.bytes_max);
     if (track.age_max.count() > 0)
       limits.span[replication::track_of(track.name)] = track.age_max / kAgeShare;
   }

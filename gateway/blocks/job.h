@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <functional>
 #include <map>
 #include <optional>
@@ -27,6 +28,18 @@ struct Limits {
   // For each track with an age limit, the longest time in which a block's segments may have
   // arrived.
   std::map<Track, Duration> span = {};
+  std::uint64_t retained_bytes = 0;  // the smallest size limit of retention; 0: none
+
+  // Lowers the limits for a size limit of retention, unless that is 0. A block may take only a 32nd
+  // of it. Its chunks must still be long enough to pay for their rows, and the index must stay
+  // small.
+  void bound_to(std::uint64_t bytes) {
+    if (bytes == 0) return;
+    retained_bytes = retained_bytes == 0 ? bytes : std::min(retained_bytes, bytes);
+    block_bytes = std::min(block_bytes, bytes / 32);
+    stream_series = std::min(stream_series, std::max<std::uint64_t>(bytes / 32 / 512, 100));
+    all_series = std::min(all_series, bytes / 8 / 320);
+  }
 };
 
 struct Job {

@@ -268,7 +268,7 @@ Result<std::vector<NewChunk>> Sorter::chunks() {
       if (IndexedSeries* const indexed = shaped.series[shaped.rows.groups[rows.front()]]) {
         indexed->last = std::max(indexed->last, chunk.last);
         indexed->time_max = std::max(indexed->time_max, chunk.time_max);
-        if (indexed->newest.empty()) DUNLIN_TRY(find_newest_again(*indexed));
+        if (!storage::short_checked(indexed->newest).ok()) DUNLIN_TRY(find_newest_again(*indexed));
         DUNLIN_TRY(note_newest(*indexed, chunk.bytes, std::nullopt));
       }
       all.push_back(std::move(chunk));

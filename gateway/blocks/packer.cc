@@ -69,6 +69,15 @@ Result<void> Packer::refresh() {
   DUNLIN_ASSIGN(const std::int64_t newest,
                 follower_.db().query_integer("SELECT ifnull(max(id), 0) FROM segments"));
   newest_.emplace_back(now_, newest);
+  if (limits_.retained_bytes > 0) {
+    // Near a size limit, the older half of the segments is next to go.
+    DUNLIN_ASSIGN(Statement older, follower_.db().prepare(R"sql(
+SELECT (?1 + ifnull((SELECT began FROM log_blocks WHERE state = 0 ORDER BY arrived LIMIT 1), ?1)) / 2
+WHERE (SELECT sum(bytes) FROM logs) > ?2 / 2)sql",
+                                                          newest, limits_.retained_bytes));
+    DUNLIN_ASSIGN(const bool near, older.step());
+    pressed_ = near ? older.integer(0) : 0;
+  }
   return import_old_summaries();
 }
 
@@ -128,7 +137,7 @@ bool Packer::is_overdue(const Catalog::Log& known, const Log& log) const {
   const auto span = limits_.span.find(known.log.track);
   const Duration age =
       span == limits_.span.end() ? kLooseMax : std::min(kLooseMax, span->second / 2);
-  return log.loose > 0 && log.oldest <= arrivals_.held_for(age);
+  return log.loose > 0 && log.oldest <= std::max(arrivals_.held_for(age), pressed_);
 }
 
 Result<void> Packer::work_on(const Catalog::Log& known, Log& log, bool all, bool eagerly) {
@@ -158,8 +167,9 @@ Result<void> Packer::work_on(const Catalog::Log& known, Log& log, bool all, bool
              "The stream " + foreign_text(stream) +
                  " has too many series, most of all through its tag " + foreign_text(tag) +
                  ". Its new series are stored, but are slow to query and get no summaries.",
-             "Make that tag a field in the device's [[input]], or leave it out.", 0,
-             known.log.node}};
+             std::string("Make that tag a field in the device's [[input]], or leave it out.") +
+                 (limits_.retained_bytes > 0 ? " A higher max_bytes also allows more series." : ""),
+             0, known.log.node}};
       }
       if (!packed.next) break;
       loose.from = *packed.next;

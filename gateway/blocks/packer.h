@@ -69,7 +69,8 @@ class Packer {
   storage::Arrivals arrivals_;
   std::deque<std::pair<Instant, std::int64_t>> newest_;  // the greatest segment id at recent times
   std::int64_t counted_ = 0;                             // segments up to this id are in `logs_`
-  std::map<std::int64_t, Log> logs_;                     // by row id
+  std::int64_t pressed_ = 0;          // a size limit will soon take the segments up to this id
+  std::map<std::int64_t, Log> logs_;  // by row id
   bool imported_ = false, freed_ = false, expired_ = true;
   std::optional<Problem> import_failure_;
 };

@@ -115,7 +115,7 @@ TEST(Series, RealMotesBehindOneAgentStayApart) {
   output_of(telosb + R"('{print (NR == 1 ? "time" : 1700000000 + 5 * $1) "," $0}' > )" + file);
   Member& gateway = fleet.add_gateway();
   Member& agent = fleet.add_agent(
-      "lab", {.more = "[[input]]\ntype = \"csv\"\nstream = \"telosb\"\npath = \"" + file +
+      "lab", {.more = "[[input]]\ntype = \"csv\"\nstream = \"telosb\"\nfile = \"" + file +
                       "\"\ntime = \"time\"\ntags = [\"mote_id\", \"indoor\"]\n"});
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(agent.say(output_of(intel + R"('{for (i = 1; i <= NF; i++)

@@ -257,6 +257,57 @@ TEST_F(PackerTest, TooManySeriesAreStoredAndNamed) {
   EXPECT_THAT(packer.problems()[0].cause, testing::AllOf(HasSubstr("air"), HasSubstr("room")));
 }
 
+TEST_F(PackerTest, ManySeriesDoNotOutgrowASizeLimit) {
+  constexpr std::uint64_t kBound = 1 << 20;
+  for (int car = 0; car < 10'000; car += 1000) append(car, 5, numbered("car", car, 1000));
+  origin_.flush();
+  Limits limits;
+  limits.bound_to(kBound);
+  pack(limits);
+  EXPECT_LT(*store_->used_bytes(), kBound / 3);
+  EXPECT_EQ(answer("SELECT count(*) FROM air('latest')"), "10000");
+  query::Reader reader = *query::Reader::open(path_);
+  reader.limit_series(150);
+  EXPECT_EQ(reader.query("SELECT * FROM latest('air')")->rows.size(), 150U);
+  EXPECT_TRUE(reader.has_cut_series());
+}
+
+TEST_F(PackerTest, NearASizeLimitTheOlderSegmentsArePackedAtOnce) {
+  write_blocks(1, 1);
+  Packer packer = *test::open_packer(*store_, {.retained_bytes = 100});
+  write_day(2);
+  for (int segment = 0; segment < 4; ++segment)
+    origin_.store(append(0, 0, {"hall"}), 49 + static_cast<Seq>(segment));
+  for (int i = 0; i < 8; ++i) ASSERT_TRUE(packer.tick(Instant(seconds(i))).ok());
+  EXPECT_EQ(answer("SELECT sum(readings) FROM log_blocks"), "52");
+}
+
+TEST_F(PackerTest, DamageToTheIndexIsFoundAndFalsifiesNoValue) {
+  for (std::int64_t i = 0; i < 400; ++i) append(i * kSecond, i, {"hall"});
+  origin_.flush();
+  pack();
+  const auto flipped = [](const std::string& column) {
+    return column + " = CAST(substr(" + column + ", 1, 12) || x'07' || substr(" + column +
+           ", 14) AS BLOB)";
+  };
+  for (const std::string& damage :
+       {"log_chunks SET " + flipped("hours"), "series_index SET " + flipped("newest")}) {
+    tamper("UPDATE " + damage);
+    EXPECT_EQ(answer("SELECT t FROM air('1h', 'sum') UNION ALL SELECT t FROM air('latest')"),
+              "7980.0 39.9");
+  }
+  tamper("UPDATE log_chunks SET hours = x''; UPDATE series_index SET newest = x''");
+  ASSERT_TRUE(store_->scrub(~0ULL).ok());
+  for (const auto& [damage, repair] :
+       {std::pair("log_chunks SET time_max = time_max - 1",
+                  "log_chunks SET time_max = time_max + 1"),
+        std::pair("series_index SET tags = upper(tags)", "series_index SET tags = lower(tags)")}) {
+    tamper(std::string("UPDATE ") + damage);
+    EXPECT_EQ(store_->scrub(~0ULL).error().code, Errc::corrupt) << damage;
+    tamper(std::string("UPDATE ") + repair);
+  }
+}
+
 TEST_F(PackerTest, TagsMayHaveTheNamesOfColumns) {
   StreamSchema schema{"disk", {{"used", FieldType::int64, "", 0}}};
   Samples samples{.stream = 2, .boot = {}, .base = 0, .rows = Rows(5)};
@@ -294,7 +345,12 @@ TEST_F(PackerTest, AConditionFindsANameAsTagAndAsField) {
   origin_.flush();
   pack();
   EXPECT_EQ(answer("SELECT t FROM air WHERE room = 'hall' ORDER BY t"), "1.0 2.0");
-  EXPECT_EQ(answer("SELECT t FROM air('latest') WHERE room = 'hall' ORDER BY t"), "1.0 2.0");
+  // The old readings form one series without tags, whichever rooms they are from.
+  EXPECT_EQ(answer("SELECT ifnull(room, '-') || t FROM air('latest') ORDER BY 1"),
+            "-1.0 cellar2.0 hall2.0");
+  EXPECT_EQ(answer("SELECT ifnull(room, '-') FROM air('all', 'count') ORDER BY 1"),
+            "- cellar hall");
+  EXPECT_THAT(answer("SELECT t FROM air('all', 'min', 'max')"), HasSubstr("not an aggregate"));
 }
 
 TEST_F(PackerTest, ATypedRequestNamesAnUnknownTag) {
