@@ -85,7 +85,8 @@ Result<void> add_lines(const SeriesRequest& request, SeriesValues& series, std::
                        SeriesLine line, std::size_t lines_max, std::vector<SeriesLine>& out) {
   const auto add = [&]() -> Result<void> {
     if (out.size() == lines_max) {
-      const std::string many = lines_max == kSeriesLinesMax ? "a million" : std::to_string(lines_max);
+      const std::string many =
+          lines_max == kSeriesLinesMax ? "a million" : std::to_string(lines_max);
       return {Errc::too_large, "the result has more than " + many + " lines; use a longer bucket"};
     }
     out.push_back(line);
@@ -112,7 +113,8 @@ Result<void> add_lines(const SeriesRequest& request, SeriesValues& series, std::
   return {};
 }
 
-Result<std::vector<SeriesLine>> series_lines(SamplesContext& context, SeriesRequest request, std::size_t lines_max) {
+Result<std::vector<SeriesLine>> series_lines(SamplesContext& context, SeriesRequest request,
+                                             std::size_t lines_max) {
   request.ends = request.ends || request.fill == SeriesRequest::Fill::previous;
   DUNLIN_ASSIGN(const ChosenFields fields,
                 choose_fields(*context.catalog, request.stream, request.fields));
@@ -210,7 +212,8 @@ Result<std::int64_t> bucket_length(std::string_view text) {
           "'" + std::string(text) + "' is not a duration such as '15m' or '1h'"};
 }
 
-Result<Table> series_table(SamplesContext& context, const SeriesRequest& request, std::size_t rows_max) {
+Result<Table> series_table(SamplesContext& context, const SeriesRequest& request,
+                           std::size_t rows_max) {
   // A misspelt tag would match nothing, or put all sensors into one group.
   std::vector<std::string> tags = request.group_by.value_or(std::vector<std::string>());
   for (const TagCondition& condition : request.where) tags.push_back(condition.key);

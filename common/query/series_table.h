@@ -26,7 +26,8 @@ namespace dunlin::query {
 // kSeriesLinesMax rows.
 
 // Returns the same rows for a typed request; see Reader::series().
-Result<Table> series_table(SamplesContext& context, const SeriesRequest& request, std::size_t rows_max);
+Result<Table> series_table(SamplesContext& context, const SeriesRequest& request,
+                           std::size_t rows_max);
 
 // Parses a duration such as "15m" into microseconds.
 Result<std::int64_t> bucket_length(std::string_view text);

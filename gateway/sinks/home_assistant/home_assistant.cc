@@ -103,7 +103,8 @@ nlohmann::ordered_json home_value(const query::Value& value, FieldType type) {
 void describe_number(const Field& field, nlohmann::ordered_json& config) {
   config["state_class"] = "measurement";
   // Line protocol declares six decimals, whatever the sensor resolves.
-  if (field.type == FieldType::decimal && field.decimals < 6) config["suggested_display_precision"] = field.decimals;
+  if (field.type == FieldType::decimal && field.decimals < 6)
+    config["suggested_display_precision"] = field.decimals;
   if (!field.unit.empty()) config["unit_of_measurement"] = field.unit;
   for (const HomeUnit& known : kHomeUnits) {
     if ((field.unit != known.ucum && field.unit != known.unit) ||

@@ -31,6 +31,9 @@ void append_number(std::string& out, Number value) {
 }
 
 void append_decimal(std::string& out, std::int64_t mantissa, std::size_t decimals) {
+  // Line protocol declares six decimals, and a numeric column would show all their zeros.
+  for (const bool trims = decimals >= 6; trims && decimals > 0 && mantissa % 10 == 0; --decimals)
+    mantissa /= 10;
   const std::size_t begin = out.size() + (mantissa < 0 ? 1 : 0);
   append_number(out, mantissa);
   if (decimals == 0) return;
