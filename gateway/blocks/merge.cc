@@ -18,6 +18,9 @@ constexpr std::uint64_t kBlockReadingsMax = 8'000'000;
 constexpr std::ptrdiff_t kMergedMin = 8, kMergedMax = 40;
 // A block whose chunks have this many readings or bytes on average gains nothing by a merge.
 constexpr std::uint64_t kDenseReadings = 3000, kDenseBytes = 64 * 1024;
+// Shorter chunks are mostly tags and headers, which a merge saves. So the blocks that go into such
+// a merge may be larger than the block that comes out, as far as a size limit of retention allows.
+constexpr std::uint64_t kShortChunkBytes = 512, kShortChunksShrink = 16;
 constexpr std::size_t kMergeTextBytes = 4 << 20;
 
 // Reads the chunks of one block by series. It holds no statement open, so the WAL can be reused.
@@ -65,14 +68,21 @@ class ChunkCursor {
 // Returns the blocks to merge. No block may outweigh the others by much, or its readings would be
 // written again for every small addition.
 Result<std::vector<storage::Block>> choose_blocks(Job& job, bool eagerly) {
-  DUNLIN_ASSIGN(
-      Statement select,
-      job.db.prepare("SELECT id, first, last, readings, bytes, arrived, began FROM log_blocks"
-                     " WHERE log = ?1 AND state < 3 AND state = 0"
-                     " AND readings <= chunks * ?2 AND bytes <= max(chunks, 1) * ?3"
-                     " ORDER BY first",
-                     job.log.id, kDenseReadings, kDenseBytes));
+  DUNLIN_ASSIGN(Statement select,
+                job.db.prepare("SELECT id, first, last, readings, bytes, arrived, began, bytes < "
+                               "chunks * ?4 FROM log_blocks"
+                               " WHERE log = ?1 AND state < 3 AND state = 0"
+                               " AND readings <= chunks * ?2 AND bytes <= max(chunks, 1) * ?3"
+                               " ORDER BY first",
+                               job.log.id, kDenseReadings, kDenseBytes, kShortChunkBytes));
   std::vector<storage::Block> all;
+  std::vector<std::uint64_t> merged_bytes;
+  const std::uint64_t retained = job.limits.retained_bytes;
+  const std::uint64_t shrink =
+      retained == 0 ? kShortChunksShrink
+                    : std::clamp<std::uint64_t>(
+                          retained / 32 / std::max<std::uint64_t>(job.limits.block_bytes, 1), 1,
+                          kShortChunksShrink);
   DUNLIN_FOR_EACH_ROW(select) {
     all.push_back({select.integer(0),
                    {loaded(select.integer(1)), loaded(select.integer(2))},
@@ -80,13 +90,14 @@ Result<std::vector<storage::Block>> choose_blocks(Job& job, bool eagerly) {
                    loaded(select.integer(4)),
                    select.integer(5),
                    select.integer(6)});
+    merged_bytes.push_back(all.back().bytes / (select.integer(7) != 0 ? shrink : 1));
   }
   for (auto begin = all.begin(); begin != all.end(); ++begin) {
     auto best = begin;
     std::uint64_t readings = 0, bytes = 0, largest = 0;
     for (auto next = begin; next != all.end() && next - begin < kMergedMax; ++next) {
       readings += next->readings;
-      bytes += next->bytes;
+      bytes += merged_bytes[static_cast<std::size_t>(next - all.begin())];
       largest = std::max(largest, next->readings);
       if (readings > kBlockReadingsMax || bytes > job.limits.block_bytes ||
           job.period_of(next->began) != job.period_of(begin->arrived) ||

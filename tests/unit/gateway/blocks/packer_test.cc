@@ -257,6 +257,18 @@ TEST_F(PackerTest, TooManySeriesAreStoredAndNamed) {
   EXPECT_THAT(packer.problems()[0].cause, testing::AllOf(HasSubstr("air"), HasSubstr("room")));
 }
 
+TEST_F(PackerTest, BlocksOfShortChunksMergeBeyondTheSizeOfABlock) {
+  for (std::int64_t time = 0; time < 4; ++time) {
+    append(time, 5, numbered("room", 0, 100));
+    origin_.flush();
+    pack({.block_bytes = 1});
+  }
+  ASSERT_EQ(answer("SELECT sum(bytes) > 30000 FROM log_blocks"), "1");
+  pack({.block_bytes = 15'000});
+  EXPECT_EQ(blocks(), "1-4");
+  EXPECT_EQ(answer("SELECT bytes < 15000 FROM log_blocks"), "1");
+}
+
 TEST_F(PackerTest, ManySeriesDoNotOutgrowASizeLimit) {
   constexpr std::uint64_t kBound = 1 << 20;
   for (int car = 0; car < 10'000; car += 1000) append(car, 5, numbered("car", car, 1000));
