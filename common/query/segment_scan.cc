@@ -51,6 +51,13 @@ Result<void> SegmentScan::start(const Catalog& catalog, ScanFilter filter, Enoug
 }
 
 Result<void> SegmentScan::prepare() {
+  // Without readings that are timed since boot, an index has the newest segments first.
+  if (enough_ && index_.packed() && log().boots->empty()) {
+    DUNLIN_ASSIGN(segments_, db_->cached("SELECT id, first, last, streams, time_max FROM segments"
+                                         " INDEXED BY segments_newest WHERE streams <> x''"
+                                         " AND log = ?1 ORDER BY time_max DESC"));
+    return {};
+  }
   // This query selects a log's segments that overlap both a range of entries and a range of time.
   // For readings timed since boot, it takes the UTC range from the view `anchored_spans`.
   const std::string newest =
@@ -123,6 +130,7 @@ Result<bool> SegmentScan::next_log() {
   if (!log_->loose) return true;
   const ScanFilter& filter = index_.filter();
   const auto longest = static_cast<std::int64_t>(kSegmentEntriesMax);
+  if (enough_) segments_ = {};  // the statement depends on the log
   if (!segments_.prepared()) DUNLIN_TRY(prepare());
   segments_.with(log().id, std::max(filter.seq_min, longest) - longest, filter.seq_max,
                  filter.seq_min, filter.timed, filter.time_min, filter.time_max, filter.untimed);

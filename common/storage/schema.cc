@@ -92,6 +92,7 @@ CREATE TABLE series_tags(key INTEGER, series INTEGER, PRIMARY KEY(key, series)) 
 DROP INDEX IF EXISTS segments_by_time;
 CREATE INDEX segments_by_time ON segments(time_max) WHERE streams <> x'';
 CREATE INDEX segments_by_arrival ON segments(id) WHERE streams <> x'';
+CREATE INDEX segments_newest ON segments(log, time_max) WHERE streams <> x'';
 CREATE INDEX segments_loose ON segments(log, first, last) WHERE streams <> x'';
 )sql",
 };

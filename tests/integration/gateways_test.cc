@@ -53,11 +53,11 @@ void make_older(const std::string& database) {
   for (const auto& [id, body] : rebuilt)
     DUNLIN_ASSERT_OK(
         db->run("UPDATE segments SET body = ?2, streams = x'8101' WHERE id = ?1", id, body));
-  DUNLIN_ASSERT_OK(
-      db->execute("DROP TABLE sightings; DROP TABLE log_blocks; DROP TABLE log_parts;"
-                  "DROP TABLE log_chunks; DROP TABLE series_index; DROP TABLE series_tags; DROP "
-                  "INDEX segments_loose;"
-                  "DROP INDEX segments_by_arrival; PRAGMA user_version = 3"));
+  DUNLIN_ASSERT_OK(db->execute(
+      "DROP TABLE sightings; DROP TABLE log_blocks; DROP TABLE log_parts;"
+      "DROP TABLE log_chunks; DROP TABLE series_index; DROP TABLE series_tags; DROP "
+      "INDEX segments_loose;"
+      "DROP INDEX segments_by_arrival; DROP INDEX segments_newest; PRAGMA user_version = 3"));
 }
 
 TEST(Gateways, ARollingUpgradeLosesAndDoublesNothing) {
