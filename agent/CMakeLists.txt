@@ -1,9 +1,8 @@
-add_subdirectory(inputs)
 add_subdirectory(updater)
 dunlin_library(agent COLD
   SOURCES
-    agent.cc agent_config.cc database_gate.cc footprint.cc modules.cc
-    posted.cc sampler.cc silent_series.cc
+    agent.cc agent_config.cc footprint.cc modules.cc
+    posted.cc
     manage/commands.cc manage/device.cc manage/diagnosis.cc manage/reconciler.cc manage/settings.cc
     manage/outputs.cc manage/rules.cc manage/updates.cc
   DEPS dunlin::feature dunlin::inputs dunlin::manage dunlin::daemon dunlin::update

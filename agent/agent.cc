@@ -12,8 +12,8 @@
 #include "agent/manage/updates.h"
 #include "agent/modules.h"
 #include "agent/posted.h"
-#include "agent/sampler.h"
 #include "common/base/version.h"
+#include "common/inputs/sampler.h"
 #include "common/node/node.h"
 #include "common/telemetry/log.h"
 
@@ -21,18 +21,12 @@ namespace dunlin::agent {
 
 namespace {
 
-void attach_inputs(feature::Context& context, Sampler& sampler, const std::stop_token& stop) {
+void attach_inputs(feature::Context& context, inputs::Sampler& sampler,
+                   const std::stop_token& stop) {
   context.append =
       std::bind_front(store_posted, std::ref(context.database()),
                       std::cref(context.config().database), sampler.on_readings(), stop);
-  context.on_metrics([&sampler](telemetry::MetricsPage& page) {
-    const InputCounts counts = sampler.counts();
-    page.counter("dunlin_input_errors_total", "Errors while reading inputs, by input.")
-        .add_all("input", counts.errors);
-    page.gauge("dunlin_inputs_down",
-               "Inputs that hang, or wait to be started again after a failure, by input.")
-        .add_all("input", counts.down);
-  });
+  context.on_metrics(std::bind_front(&inputs::Sampler::add_metrics, &sampler));
 }
 
 // Serves HTTP, tables and the desired state while the database is open. Returns when the program
@@ -100,7 +94,7 @@ Result<void> serve(Device& device, Reconciler& reconciler, const std::stop_token
   return {};
 }
 
-int run(AgentConfig config, RunningInputs& inputs, const std::stop_token& stop) {
+int run(AgentConfig config, inputs::RunningInputs& inputs, const std::stop_token& stop) {
   keep_heap_small();
   Device device(std::move(config), inputs);
   RemoteSettings settings(device);
@@ -126,17 +120,17 @@ int run(AgentConfig config, RunningInputs& inputs, const std::stop_token& stop) 
 }  // namespace
 
 daemon::Program program() {
-  return {
-      "dunlin-agent",
-      Role::agent,
-      [inputs = std::make_shared<RunningInputs>()](config::Table& root) -> daemon::Program::Run {
-        const auto own = std::make_shared<AgentConfig>(read_agent_config(root));
-        return [own, inputs](const daemon::NodeConfig& config, std::stop_token stop) {
-          own->node = config;
-          return run(std::move(*own), *inputs, stop);
-        };
-      },
-      {{"import", "dunlin import"}, {"stream", "dunlin streams` or `dunlin widen"}}};
+  return {"dunlin-agent",
+          Role::agent,
+          [inputs = std::make_shared<inputs::RunningInputs>()](
+              config::Table& root) -> daemon::Program::Run {
+            const auto own = std::make_shared<AgentConfig>(read_agent_config(root));
+            return [own, inputs](const daemon::NodeConfig& config, std::stop_token stop) {
+              own->node = config;
+              return run(std::move(*own), *inputs, stop);
+            };
+          },
+          {{"import", "dunlin import"}, {"stream", "dunlin streams` or `dunlin widen"}}};
 }
 
 }  // namespace dunlin::agent

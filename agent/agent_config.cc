@@ -8,18 +8,6 @@ namespace dunlin::agent {
 
 namespace {
 
-void read_inputs(config::Table& root, AgentConfig& out) {
-  for (config::Table& table : root.tables("input")) {
-    const std::string type = table.required_text("type"), id = table.text("id", type);
-    if (table.has("id") && (!node::is_topic_level(id) || id.find('.') != id.npos))
-      table.add_error("id", "should have 1 to 64 letters, digits, '_' or '-'");
-    std::string contents = table.contents();
-    Result<std::unique_ptr<Input>> input = make_input(table);
-    if (input.ok()) out.inputs.push_back({type, id, *std::move(input), std::move(contents)});
-    if (!input.ok()) table.add_error(input.error());
-  }
-}
-
 void read_programs(config::Table& root, AgentConfig& out) {
   for (config::Table& table : root.tables("program")) {
     AgentConfig::AllowedProgram program{table.required_text("name"), table.texts("command"),
@@ -49,7 +37,7 @@ void read_outputs(config::Table& root, AgentConfig& out) {
 
 AgentConfig read_agent_config(config::Table& root) {
   AgentConfig out;
-  read_inputs(root, out);
+  out.inputs = inputs::read_inputs(root);
   read_programs(root, out);
   read_outputs(root, out);
   config::Table manage = root.table("manage");

@@ -4,20 +4,14 @@
 #include <string>
 #include <vector>
 
-#include "agent/inputs/input.h"
 #include "common/daemon/node_config.h"
+#include "common/inputs/input.h"
 #include "common/manage/desired_state.h"
 
 namespace dunlin::agent {
 
 // The agent's whole configuration, with inputs that have not started yet.
 struct AgentConfig {
-  struct ConfiguredInput {
-    std::string type;
-    std::string id;  // the input's name in settings and commands; defaults to its type
-    std::unique_ptr<Input> input;
-    std::string contents = {};  // all keys and values; equal for inputs that do the same
-  };
   // A program that `dunlin run` may start on this device.
   struct AllowedProgram {
     std::string name;
@@ -31,7 +25,7 @@ struct AgentConfig {
   };
 
   daemon::NodeConfig node;
-  std::vector<ConfiguredInput> inputs;
+  std::vector<inputs::ConfiguredInput> inputs;
   bool managed = true;        // accept settings, rules, commands and updates from gateways
   std::string device_class;   // such as "raspberrypi-arm64"; may be empty
   Duration rollback_after{};  // revert new settings if no gateway answers within this time

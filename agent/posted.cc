@@ -33,8 +33,8 @@ bool is_half_full(const node::NodeReport& report, const DatabaseOptions& options
 }  // namespace
 
 Result<std::size_t> store_posted(Database& database, const DatabaseOptions& options,
-                                 const Sampler::OnReadings& on_readings, std::stop_token stop,
-                                 feature::PostedReadings posted) {
+                                 const inputs::Sampler::OnReadings& on_readings,
+                                 std::stop_token stop, feature::PostedReadings posted) {
   if (stream_name_from(posted.schema.name) != posted.schema.name)
     return {Errc::invalid_argument,
             "a stream cannot have this name; use " + stream_name_from(posted.schema.name)};

@@ -1,7 +1,7 @@
 #pragma once
 
-#include "agent/sampler.h"
 #include "common/feature/context.h"
+#include "common/inputs/sampler.h"
 #include "dunlin/database.h"
 
 namespace dunlin::agent {
@@ -10,7 +10,7 @@ namespace dunlin::agent {
 // new. Refuses an import with `storage_full` while the log is half full of readings that no gateway
 // has. After `timeout` or `closed` the readings may still be stored.
 Result<std::size_t> store_posted(Database& database, const DatabaseOptions& options,
-                                 const Sampler::OnReadings& on_readings, std::stop_token stop,
-                                 feature::PostedReadings posted);
+                                 const inputs::Sampler::OnReadings& on_readings,
+                                 std::stop_token stop, feature::PostedReadings posted);
 
 }  // namespace dunlin::agent

@@ -27,7 +27,7 @@ std::set<std::string> changed_keys(const manage::Settings& a, const manage::Sett
 
 }  // namespace
 
-Device::Device(AgentConfig config, RunningInputs& inputs)
+Device::Device(AgentConfig config, inputs::RunningInputs& inputs)
     : config_(std::move(config)),
       topic_root_(node::topic_root(config_.node.database.fleet, config_.node.database.cells[0])),
       gate_(inputs.gate),
@@ -69,22 +69,9 @@ void Device::close() {
   database_.reset();
 }
 
-// An input remembers how far it has read into a database, so another database needs a new input.
-std::string Device::identity_of(const AgentConfig::ConfiguredInput& input) const {
-  return input.contents + config_.node.database.data_dir;
-}
-
 void Device::apply_inputs() {
-  std::multiset<std::string> wanted;
-  for (const AgentConfig::ConfiguredInput& each : config_.inputs) wanted.insert(identity_of(each));
   // A reload also gives the inputs that hang, have failed or have ended a new start.
-  std::multiset<std::string> missing = sampler_.keep_only(std::move(wanted), !opened_before_);
-  for (AgentConfig::ConfiguredInput& each : config_.inputs) {
-    std::unique_ptr<Input> input = std::move(each.input);
-    const std::string identity = identity_of(each);
-    if (!missing.extract(identity).empty())
-      sampler_.start(each.type, std::move(input), each.id, identity);
-  }
+  sampler_.apply(config_.inputs, config_.node.database.data_dir, !opened_before_);
   inputs_applied_ = true;
 }
 
@@ -105,12 +92,12 @@ void Device::configure(AgentConfig next, const manage::Settings& settings) {
 Result<void> Device::restart_input(const std::string& id) {
   DUNLIN_ASSIGN(AgentConfig fresh, load_agent_config(config_.node.file, settings_));
   std::vector<std::string> ids;
-  for (const AgentConfig::ConfiguredInput& each : fresh.inputs) ids.push_back(each.id);
+  for (const inputs::ConfiguredInput& each : fresh.inputs) ids.push_back(each.id);
   if (std::ranges::count(ids, id) == 0)
     return {Errc::not_found, "no input is called \"" + id + "\"" + config::did_you_mean(id, ids)};
   sampler_.stop_input(id);
-  for (AgentConfig::ConfiguredInput& each : fresh.inputs) {
-    if (each.id == id) sampler_.start(each.type, std::move(each.input), id, identity_of(each));
+  for (inputs::ConfiguredInput& each : fresh.inputs) {
+    if (each.id == id) sampler_.start(each, config_.node.database.data_dir);
   }
   return {};
 }

@@ -4,8 +4,8 @@
 #include <map>
 
 #include "agent/agent_config.h"
-#include "agent/sampler.h"
 #include "common/base/file_descriptor.h"
+#include "common/inputs/sampler.h"
 #include "common/manage/report.h"
 #include "common/node/node.h"
 
@@ -28,20 +28,14 @@ class Handler {
   virtual void repeat_reports() {}
 };
 
-// The agent's inputs. They outlive a Device, so that a reload does not interrupt them.
-struct RunningInputs {
-  DatabaseGate gate;
-  Sampler sampler{gate};
-};
-
 // The running agent, as each Handler sees it. The object lives on while the database closes and
 // reopens. Use it on the main thread only, unless a comment says otherwise.
 class Device {
  public:
-  Device(AgentConfig config, RunningInputs& inputs);
+  Device(AgentConfig config, inputs::RunningInputs& inputs);
 
   const AgentConfig& config() const { return config_; }
-  Sampler& sampler() { return sampler_; }
+  inputs::Sampler& sampler() { return sampler_; }
   Database& database() { return *database_; }  // exists only between open() and close()
   // Shows a problem in this agent's own status, or removes it if there is none. Gateways learn of
   // such a problem from the reports.
@@ -95,14 +89,13 @@ class Device {
  private:
   // Makes the sampler run the configured inputs, and leaves unchanged ones running.
   void apply_inputs();
-  std::string identity_of(const AgentConfig::ConfiguredInput& input) const;
 
   AgentConfig config_;
   manage::Settings settings_;
   const std::string topic_root_;
   std::unique_ptr<Database> database_;
-  DatabaseGate& gate_;
-  Sampler& sampler_;
+  inputs::DatabaseGate& gate_;
+  inputs::Sampler& sampler_;
   bool inputs_applied_ = false;  // the sampler runs the inputs of `config_`
   bool opened_before_ = false;
   std::stop_source session_;

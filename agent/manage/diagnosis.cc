@@ -22,7 +22,7 @@ std::string diagnosis_of(Device& device) {
   line("store", report.disk.writable ? "writable" : "not writable");
   line("database bytes", std::to_string(report.disk.database_bytes));
   line("free bytes", std::to_string(report.disk.disk_free));
-  InputCounts inputs = device.sampler().counts();
+  inputs::InputCounts inputs = device.sampler().counts();
   for (const auto& [type, down] : inputs.down) {
     line("input " + type,
          (down > 0 ? "failing, " : "running, ") + std::to_string(inputs.errors[type]) + " errors");

@@ -1,6 +1,6 @@
 #include "agent/manage/outputs.h"
 
-#include "agent/inputs/gpio/gpio_line.h"
+#include "common/inputs/gpio/gpio_line.h"
 #include "common/telemetry/log.h"
 
 namespace dunlin::agent {
@@ -15,9 +15,10 @@ Outputs::~Outputs() {
 }
 
 Result<void> Outputs::drive(Line& line, bool on) {
-  if (line.held.get() >= 0) return set_gpio_output(line.held, on);
+  if (line.held.get() >= 0) return inputs::set_gpio_output(line.held, on);
   const AgentConfig::Output& output = line.output;
-  DUNLIN_ASSIGN(line.held, request_gpio_output({output.chip, output.line}, output.active_low, on));
+  DUNLIN_ASSIGN(line.held,
+                inputs::request_gpio_output({output.chip, output.line}, output.active_low, on));
   return {};
 }
 

@@ -231,7 +231,7 @@ Duration Updates::switch_over(const update::Status& status) {
 // Returns why the device is not healthy now, or "".
 std::string Updates::ailment() {
   const std::map<std::string, Duration> working = device_.sampler().working();
-  for (const AgentConfig::ConfiguredInput& input : device_.config().inputs) {
+  for (const inputs::ConfiguredInput& input : device_.config().inputs) {
     if (has_worked(input.id) && !working.contains(input.id))
       return "the input " + input.id + " delivers no readings";
   }

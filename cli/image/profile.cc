@@ -4,9 +4,9 @@
 #include <filesystem>
 #include <set>
 
-#include "agent/inputs/input.h"
 #include "common/config/nearest.h"
 #include "common/config/table.h"
+#include "common/inputs/input.h"
 
 namespace dunlin::image {
 
@@ -73,7 +73,7 @@ std::vector<std::string> sensors(Table& table) {
   if (missing(table, "sensors")) return {};
   std::vector<std::string> types = table.texts("sensors");
   std::set<std::string> seen;
-  const std::vector<std::string> known = agent::input_types();
+  const std::vector<std::string> known = inputs::input_types();
   for (const std::string& type : types) {
     if (std::ranges::find(known, type) == known.end()) {
       table.add_error("sensors",

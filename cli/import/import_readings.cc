@@ -9,18 +9,18 @@
 #include <memory>
 #include <optional>
 
-#include "agent/inputs/input.h"
 #include "cli/import/time_column.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/formats/text.h"
+#include "common/inputs/input.h"
 #include "common/node/new_rows.h"
 
 namespace dunlin::cli {
 
 namespace {
 
-using agent::Input;
+using inputs::Input;
 
 std::string toml_text(std::string_view text) {
   std::string out = "\"";
@@ -51,17 +51,17 @@ Result<std::unique_ptr<Input>> make_input(const ImportOptions& wanted) {
             toml_text(column.substr(std::min(cut + 1, column.size()))) + "\n";
   }
   DUNLIN_ASSIGN(config::Document document, config::Document::parse(toml, "options", {}));
-  Result<std::unique_ptr<Input>> input = agent::make_input(document.root());
+  Result<std::unique_ptr<Input>> input = inputs::make_input(document.root());
   const std::vector<std::string> errors = document.errors();
   if (errors.empty()) return input;
   return Error{Errc::invalid_argument, errors.front()};
 }
 
 // Counts the readings, and passes them to `store` if that is set.
-class Counter final : public agent::InputSink {
+class Counter final : public inputs::InputSink {
  public:
   explicit Counter(StoreNew store = {}) : store_(std::move(store)) {}
-  agent::Stamp now() override { return {utc_now(), false}; }
+  inputs::Stamp now() override { return {utc_now(), false}; }
   Result<void> append(const StreamSchema& schema, Rows rows, bool) override {
     for (std::size_t row = 0; row < rows.size(); ++row) {
       first_us = std::min(first_us, rows.time(row));

@@ -8,7 +8,7 @@
 #include <thread>
 #include <utility>
 
-#include "agent/inputs/model/greenhouse.h"
+#include "common/inputs/model/greenhouse.h"
 #include "common/log/limits.h"
 #include "common/log/log_id.h"
 #include "common/storage/sqlite.h"
@@ -21,7 +21,7 @@ namespace dunlin::bench {
 
 namespace {
 
-using agent::Greenhouse;
+using inputs::Greenhouse;
 using std::chrono::milliseconds;
 
 // We measure the size of unmerged segments after this many flushes, before compaction merges them.

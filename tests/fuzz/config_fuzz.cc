@@ -1,7 +1,7 @@
 // Parses arbitrary bytes as a configuration file and constructs its sensor inputs. Every error must
 // have a message, and syntax errors must also have a position.
-#include "agent/inputs/input.h"
 #include "common/config/table.h"
+#include "common/inputs/input.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace dunlin::fuzz {
@@ -21,7 +21,7 @@ void ask_everything(config::Table& root) {
   root.table("broker").text_pairs();
   for (config::Table& input : root.tables("input")) {
     // Skip `mqtt` inputs: constructing one may read files at paths that the fuzzer chose.
-    if (input.text("type") != "mqtt") (void)agent::make_input(input);
+    if (input.text("type") != "mqtt") (void)inputs::make_input(input);
   }
 }
 

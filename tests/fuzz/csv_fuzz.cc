@@ -3,7 +3,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "agent/inputs/input.h"
+#include "common/inputs/input.h"
 #include "tests/fuzz/reading_sink.h"
 
 namespace dunlin::fuzz {
@@ -37,7 +37,7 @@ void take(ByteView input) {
       "type = 'csv'\nfile = \"" + file_of(input.subspan(1)) + "\"\n" + std::string(keys),
       "fuzz.toml", {});
   DUNLIN_CHECK(document.ok());
-  const auto csv = agent::make_input(document->root());
+  const auto csv = inputs::make_input(document->root());
   DUNLIN_CHECK(csv.ok() && document->errors().empty());
   ReadingSink sink;
   const Result<void> read = (*csv)->run(sink, {});

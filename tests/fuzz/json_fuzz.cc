@@ -5,7 +5,7 @@
 namespace dunlin::fuzz {
 
 void take(ByteView input) {
-  static const agent::InputFormat kFormats[] = {
+  static const inputs::InputFormat kFormats[] = {
       input_format("ignore = [\"a\"]\n"),
       input_format("time_format = \"unix\"\n[fields]\n"
                    "t = \"temperature:decimal(2):Cel\"\n\"b.volts\" = \"battery:decimal(3):V\"\n"

@@ -2,7 +2,7 @@
 #include "tests/fuzz/reading_sink.h"
 
 void dunlin::fuzz::take(ByteView input) {
-  static const agent::InputFormat kFormat =
+  static const inputs::InputFormat kFormat =
       input_format("format = 'line_protocol'\nprecision = 's'");
   take_lines(kFormat, as_text(input));
 }

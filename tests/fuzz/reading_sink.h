@@ -1,7 +1,7 @@
 #pragma once
 
-#include "agent/inputs/intake.h"
 #include "common/codec/entry_codec.h"
+#include "common/inputs/intake.h"
 #include "common/log/limits.h"
 #include "common/replication/stream_mapping.h"
 #include "tests/fuzz/fuzz.h"
@@ -9,9 +9,9 @@
 namespace dunlin::fuzz {
 
 // Checks that readings match their stream's schema and survive an encode/decode round trip.
-class ReadingSink final : public agent::InputSink {
+class ReadingSink final : public inputs::InputSink {
  public:
-  agent::Stamp now() override { return {1'700'000'000'000'000, false}; }
+  inputs::Stamp now() override { return {1'700'000'000'000'000, false}; }
 
   Result<void> append(const StreamSchema& schema, Rows rows, bool) override {
     DUNLIN_CHECK(!rows.empty());
@@ -39,20 +39,20 @@ class ReadingSink final : public agent::InputSink {
   }
 };
 
-inline agent::InputFormat input_format(std::string_view keys) {
+inline inputs::InputFormat input_format(std::string_view keys) {
   auto document = config::Document::parse(keys, "fuzz.toml", {});
   DUNLIN_CHECK(document.ok());
   config::Table& table = document->root();
-  const auto format = agent::InputFormat::from(table, agent::format_key(table), "stream");
+  const auto format = inputs::InputFormat::from(table, inputs::format_key(table), "stream");
   DUNLIN_CHECK(document->errors().empty());
   return format;
 }
 
 // Parses a text in two chunks, as if it came from a connection.
-inline void take_lines(const agent::InputFormat& format, std::string_view text) {
+inline void take_lines(const inputs::InputFormat& format, std::string_view text) {
   ReadingSink sink;
-  agent::SelfDefiningStreams streams;
-  agent::Intake intake(format, "fuzz", streams, sink);
+  inputs::SelfDefiningStreams streams;
+  inputs::Intake intake(format, "fuzz", streams, sink);
   DUNLIN_CHECK(intake.feed(text.substr(0, text.size() / 2)).ok());
   DUNLIN_CHECK(intake.feed(text.substr(text.size() / 2)).ok());
   DUNLIN_CHECK(intake.finish().ok() && streams.flush(sink).ok());

@@ -2,9 +2,9 @@
 // numbers. The first byte selects the format.
 #include <cmath>
 
-#include "agent/inputs/iio/iio.h"
-#include "agent/inputs/modbus/modbus_register.h"
-#include "agent/inputs/w1/w1.h"
+#include "common/inputs/iio/iio.h"
+#include "common/inputs/modbus/modbus_register.h"
+#include "common/inputs/w1/w1.h"
 #include "tests/fuzz/reading_sink.h"
 
 namespace dunlin::fuzz {
@@ -34,7 +34,7 @@ void scale(std::string_view text) {
   const auto factor = parse_decimal(next_line(text));
   if (!raw || !offset || !factor) return;
   const auto mantissa =
-      agent::to_mantissa(agent::IioValue{*raw, *offset, *factor, shift}, decimals);
+      inputs::to_mantissa(inputs::IioValue{*raw, *offset, *factor, shift}, decimals);
   if (!mantissa) return;
   const long double size =
       (std::fabs(real(*raw)) + std::fabs(real(*offset))) * std::fabs(real(*factor));
@@ -45,7 +45,7 @@ void scale(std::string_view text) {
 }
 
 void decode(ByteView bytes) {
-  using Register = agent::ModbusRegister;
+  using Register = inputs::ModbusRegister;
   if (bytes.size() < 2) return;
   Register reg;
   reg.type = static_cast<Register::Type>(bytes[0] % 9);
@@ -59,11 +59,11 @@ void decode(ByteView bytes) {
   }
   Rows rows(1);
   rows.resize(1);
-  (void)agent::set_value(reg, words, rows, 0);
+  (void)inputs::set_value(reg, words, rows, 0);
 }
 
 void take_numbers(std::string_view text) {
-  static const agent::InputFormat kFormat =
+  static const inputs::InputFormat kFormat =
       input_format("format = 'number'\nfield = 'x:decimal(3):V'");
   take_lines(kFormat, text);
 }
@@ -75,7 +75,7 @@ void take(ByteView input) {
   const std::string_view text = as_text(input.subspan(1));
   switch (input[0] % 4) {
     case 0:
-      (void)agent::parse_w1_slave(text);
+      (void)inputs::parse_w1_slave(text);
       break;
     case 1:
       scale(text);

@@ -1,6 +1,6 @@
 // Parses MQTT topics, filters, stream templates, broker URLs and field specifications.
-#include "agent/inputs/mqtt/mqtt.h"
 #include "common/formats/field_spec.h"
+#include "common/inputs/mqtt/mqtt.h"
 #include "common/node/topics.h"
 #include "common/transport/mqtt/broker_url.h"
 #include "common/transport/topic_filter.h"
@@ -24,7 +24,7 @@ void take(ByteView input) {
     DUNLIN_CHECK(first != "#" || matches == !topic.starts_with('$'));
     DUNLIN_CHECK(first != topic || matches);
   }
-  if (const auto names = agent::StreamTemplate::from(first); names.ok()) {
+  if (const auto names = inputs::StreamTemplate::from(first); names.ok()) {
     const auto name = names->name(topic);
     DUNLIN_CHECK(!name.ok() || name->size() <= 128);
   }

@@ -145,8 +145,8 @@ sections_of() {
 # sections do not both show and explain, and the agent must call them all unknown.
 every_input_key_is_documented() {
   local keys types type key shown explained others said
-  keys=$(cat agent/inputs/*.cc agent/inputs/*/*.cc common/formats/*.cc common/daemon/broker_access.cc | grep -zoP '\btable\.\w+\(\s*"\K\w+(?=")' | tr '\0' '\n' | sort -u)
-  types=$(find agent/inputs -mindepth 1 -type d -printf '%f\n')
+  keys=$(cat common/inputs/*.cc common/inputs/*/*.cc common/formats/*.cc common/daemon/broker_access.cc | grep -zoP '\btable\.\w+\(\s*"\K\w+(?=")' | tr '\0' '\n' | sort -u)
+  types=$(find common/inputs -mindepth 1 -type d -printf '%f\n')
   said=$(comm -3 <(echo "$keys") <(example_keys <docs/guides/inputs.md | sort -u))
   [[ -z $said ]] || fail "the examples and the code differ in these keys: $said"
   for type in $types; do

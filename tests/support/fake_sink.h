@@ -10,14 +10,14 @@
 #include <utility>
 #include <vector>
 
-#include "agent/inputs/input.h"
 #include "common/config/table.h"
+#include "common/inputs/input.h"
 #include "dunlin/result.h"
 
 namespace dunlin::test {
 
 // Stores the readings of drivers. Set `refuse` to make append() return an error.
-class FakeSink final : public agent::InputSink {
+class FakeSink final : public inputs::InputSink {
  public:
   struct Batch {
     StreamSchema schema;
@@ -30,7 +30,7 @@ class FakeSink final : public agent::InputSink {
     std::uint64_t times = 1;
   };
 
-  agent::Stamp now() override {
+  inputs::Stamp now() override {
     const std::lock_guard lock(mutex_);
     return stamp_;
   }
@@ -68,7 +68,7 @@ class FakeSink final : public agent::InputSink {
   }
   void waiting(std::optional<std::chrono::microseconds>) override {}
 
-  void set_now(agent::Stamp stamp) {
+  void set_now(inputs::Stamp stamp) {
     const std::lock_guard lock(mutex_);
     stamp_ = stamp;
   }
@@ -140,7 +140,7 @@ class FakeSink final : public agent::InputSink {
   }
 
   mutable std::mutex mutex_;
-  agent::Stamp stamp_{1'700'000'000'000'000, false};
+  inputs::Stamp stamp_{1'700'000'000'000'000, false};
   std::function<Result<void>(const StreamSchema&)> refuse_;
   std::vector<Batch> batches_;
   std::map<std::string, SourcePosition> positions_;
@@ -151,7 +151,7 @@ class FakeSink final : public agent::InputSink {
 // called.
 class InputRun {
  public:
-  InputRun(FakeSink& sink, std::unique_ptr<agent::Input> input) : input_(std::move(input)) {
+  InputRun(FakeSink& sink, std::unique_ptr<inputs::Input> input) : input_(std::move(input)) {
     thread_ = std::jthread(
         [this, &sink](std::stop_token stop) { result_ = input_->run(sink, std::move(stop)); });
   }
@@ -166,7 +166,7 @@ class InputRun {
   }
 
  private:
-  std::unique_ptr<agent::Input> input_;
+  std::unique_ptr<inputs::Input> input_;
   Result<void> result_;
   std::jthread thread_;
 };
@@ -174,7 +174,7 @@ class InputRun {
 // The result of parsing an [[input]]: either the input, or the configuration errors that `check`
 // reports.
 struct MadeInput {
-  std::unique_ptr<agent::Input> input;
+  std::unique_ptr<inputs::Input> input;
   std::vector<std::string> errors;
 };
 inline MadeInput make_input(const std::string& body) {
@@ -182,7 +182,7 @@ inline MadeInput make_input(const std::string& body) {
   if (!document.ok()) return {nullptr, {document.error().message()}};
   MadeInput made;
   auto tables = document->root().tables("input");
-  auto input = agent::make_input(tables.at(0));
+  auto input = inputs::make_input(tables.at(0));
   if (input.ok()) made.input = std::move(input).value();
   made.errors = document->errors();
   return made;

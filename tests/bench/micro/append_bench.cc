@@ -19,14 +19,14 @@ void replica_append(benchmark::State& state) {
   Replica replica({}, Nonce{1}, *signer, *verifier);
   Moment now{Instant(std::chrono::hours(1)), kEarliestPlausibleUtc, true};
   if (!replica.start(now, {}).ok()) return state.SkipWithError("does not start");
-  agent::Greenhouse greenhouse({});
+  inputs::Greenhouse greenhouse({});
   Rows rows(4);
   greenhouse.next(batch, rows);
   Ticket ticket = 0, durable = 0;
   for (auto _ : state) {
     // Advance the simulated clock far enough for the replica to start its next write.
     now.mono += std::chrono::milliseconds(3);
-    const Append append{agent::Greenhouse::schema(), rows, false, ++ticket};
+    const Append append{inputs::Greenhouse::schema(), rows, false, ++ticket};
     if (!replica.step(now, append).ok()) return state.SkipWithError("refused");
     if (!replica.step(now, Flush{}).ok()) return state.SkipWithError("not flushed");
     while (const std::optional<Output> output = replica.poll()) {

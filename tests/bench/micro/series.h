@@ -2,8 +2,8 @@
 
 #include <vector>
 
-#include "agent/inputs/model/greenhouse.h"
 #include "common/codec/segment_codec.h"
+#include "common/inputs/model/greenhouse.h"
 #include "common/log/chain.h"
 #include "tests/simulation/keys.h"
 
@@ -32,7 +32,7 @@ class Series {
 
  private:
   std::size_t readings_;
-  agent::Greenhouse greenhouse_{{}};
+  inputs::Greenhouse greenhouse_{{}};
   std::unique_ptr<Signer> signer_ = simulation::light_key(1);
   LogId log_{signer_->node(), Epoch{1}, kSamplesTrack};
   Hash hash_ = chain_start(log_);

@@ -10,7 +10,7 @@
 #include <thread>
 #include <vector>
 
-#include "agent/inputs/model/greenhouse.h"
+#include "common/inputs/model/greenhouse.h"
 #include "tests/bench/pipe/link.h"
 #include "tests/bench/pipe/message.h"
 #include "tests/bench/pipe/reading_table.h"
@@ -59,7 +59,7 @@ class Source final : private LinkEvents {
   const Clock::time_point end_ = Clock::now() + options_.time_limit;
   const bool trickle_ = options_.mode == PipeSourceOptions::Mode::trickle;
   Report report_;
-  agent::Greenhouse greenhouse_{{.seed = options_.seed}};
+  inputs::Greenhouse greenhouse_{{.seed = options_.seed}};
   Rows rows_{kUnits.size()};
   std::vector<Reading> readings_;
   ReadingTable outbox_;       // the main thread's database connection

@@ -37,7 +37,7 @@ class ManagedDevice : public testing::Test {
   const std::string file_ =
       folder_.write("agent.toml", "node.data_dir = '" + folder_.file("data") +
                                       "'\nbroker.url = 'mqtt://127.0.0.1:1'\n");
-  RunningInputs inputs_;
+  inputs::RunningInputs inputs_;
   std::optional<Device> device_;
 };
 

@@ -5,7 +5,7 @@
 
 #include <filesystem>
 
-#include "agent/inputs/input.h"
+#include "common/inputs/input.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::image {
@@ -196,7 +196,7 @@ TEST(Profile, TheErrorForAnUnknownClassListsTheKnownClasses) {
 }
 
 TEST(Profile, EveryTypeOfInputMayBeNamed) {
-  for (const std::string& type : agent::input_types()) {
+  for (const std::string& type : inputs::input_types()) {
     const Profiles profiles(with("\"csv\"", "\"" + type + "\", \"nonsense\""));
     EXPECT_THAT(profiles.errors(), Not(HasSubstr("the type \"" + type + "\""))) << type;
     EXPECT_THAT(profiles.errors(), HasSubstr("the type \"nonsense\""));

@@ -2,9 +2,9 @@
 // effect.
 #include "common/storage/compactor.h"
 
-#include "agent/inputs/model/greenhouse.h"
 #include "common/base/random.h"
 #include "common/formats/format_table.h"
+#include "common/inputs/model/greenhouse.h"
 #include "common/log/limits.h"
 #include "tests/simulation/keys.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
@@ -195,7 +195,7 @@ TEST_F(CompactorTest, SingleReadingsCompactToAboutTheSizeOfBatches) {
     const auto key = simulation::light_key(device);
     Signer& signer = *key;
     const LogId log{signer.node(), Epoch{5}, kSamplesTrack};
-    agent::Greenhouse greenhouse({});
+    inputs::Greenhouse greenhouse({});
     Hash hash = chain_start(log);
     std::vector<SegmentRecord> waiting;
     for (Seq seq = 1; seq <= 20'000 / rows; ++seq) {

@@ -1,0 +1,27 @@
+# The types of [[input]]. Each has a folder of this name (CONTRIBUTING.md, "Add an input").
+dunlin_drivers(INPUT drivers
+  csv
+  exec
+  file
+  gpio
+  host
+  hwmon
+  iio
+  line_protocol
+  modbus
+  model
+  mqtt
+  serial
+  socket
+  stdin
+  thermal
+  w1
+)
+
+dunlin_library(inputs COLD
+  SOURCES
+    database_gate.cc fixed_tags.cc intake.cc registry.cc sampler.cc schedule.cc sensors.cc
+    serial_port.cc silent_series.cc streams.cc sysfs.cc ${drivers}
+  DEPS dunlin::formats dunlin::daemon dunlin::manage Threads::Threads
+  PRIVATE_DEPS dunlin_modbus)
+dunlin_hot_sources(streams.cc)

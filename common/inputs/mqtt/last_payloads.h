@@ -1,0 +1,33 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+
+#include "dunlin/result.h"
+
+namespace dunlin::inputs {
+
+// Remembers a hash of the last payload on each MQTT topic. With it, an input recognises a retained
+// message that it has stored before. For one thread.
+class LastPayloads {
+ public:
+  static constexpr std::size_t kTopicsMax = 16'384;  // further topics are not remembered
+
+  // Loads the file and deletes it. After a crash nothing is known, because an outdated file could
+  // make the input skip a message that it has not stored.
+  void take_from(const std::string& path);
+  Result<void> save_to(const std::string& path) const;
+
+  // Notes a payload. Returns false if it equals the last one on its topic.
+  bool note(std::string_view topic, std::string_view payload);
+
+ private:
+  std::unordered_map<std::uint64_t, std::uint64_t> hashes_;  // by the hash of the topic
+};
+
+// Returns 64 bits of the SHA-256 of a text.
+std::uint64_t short_hash(std::string_view text);
+
+}  // namespace dunlin::inputs

@@ -1,0 +1,480 @@
+#include "common/inputs/sampler.h"
+
+#include <algorithm>
+#include <atomic>
+#include <condition_variable>
+#include <functional>
+#include <thread>
+#include <utility>
+
+#include "common/base/backoff.h"
+#include "common/inputs/silent_series.h"
+#include "common/node/node.h"
+#include "common/telemetry/log.h"
+#include "common/telemetry/rate_limit.h"
+
+namespace dunlin::inputs {
+
+namespace {
+
+using Clock = std::chrono::steady_clock;
+
+// An input rate-limits its warnings separately for each source, such as a file. This is the most
+// sources that it keeps apart.
+constexpr std::size_t kPlacesMax = 64;
+constexpr Backoff kRestart{std::chrono::seconds(1), std::chrono::seconds(300)};
+// Before an input resumes a file, it waits this long for its earlier readings to reach the disk.
+constexpr auto kStoredWithin = std::chrono::seconds(5);
+// An input that ran this long before it failed restarts with the shortest delay again.
+constexpr auto kRanWell = std::chrono::minutes(1);
+// An input counts as failing after this many errors without a reading in between.
+constexpr std::uint64_t kErrorsInARowMax = 3;
+
+std::int64_t seconds_since(Clock::time_point since) {
+  return std::chrono::duration_cast<std::chrono::seconds>(Clock::now() - since).count();
+}
+
+// An input remembers how far it has read into a database, so another database needs a new input.
+std::string settings_of(const ConfiguredInput& input, const std::string& data_dir) {
+  return input.contents + data_dir;
+}
+
+}  // namespace
+
+// Counters of all inputs. Shared, because a hanging input may outlive the sampler.
+struct Sampler::Books {
+  std::mutex mutex;
+  InputCounts counts;
+  OnReadings on_readings;  // used only while the gate is open, and without the mutex
+  SilentSeries series;
+};
+
+// An input with its thread. The thread keeps the Runner alive.
+class Sampler::Runner final : public InputSink {
+ public:
+  Runner(std::string type, std::string id, std::string settings, std::unique_ptr<Input> input,
+         DatabaseGate& gate, std::shared_ptr<Books> books)
+      : type_(std::move(type)),
+        id_(id.empty() ? type_ : std::move(id)),
+        settings_(std::move(settings)),
+        input_(std::move(input)),
+        gate_(gate),
+        books_(std::move(books)) {}
+
+  static void start(const std::shared_ptr<Runner>& self) {
+    self->thread_ = std::thread([self] { self->run(); });
+  }
+  void request_stop() { stop_.request_stop(); }
+  void finish(Clock::time_point deadline);
+
+  const std::string& type() const { return type_; }
+  const std::string& id() const { return id_; }
+  const std::string& settings() const { return settings_; }
+  void check_for_hang();
+  bool runs();
+  bool down();
+  // Returns what a person should know about this input, for the node's status.
+  std::optional<Problem> problem();
+  std::optional<Clock::time_point> stored_at();
+
+  Stamp now() override;
+  Result<void> append(const StreamSchema& schema, Rows rows, bool since_boot) override;
+  Result<void> append_new(const StreamSchema& schema, Rows rows) override;
+  Result<SourcePosition> position(const std::string& source) override;
+  Result<Home> home() override;
+  void recovered() override;
+  void report(const std::string& where, const Error& error, std::uint64_t times) override;
+  void waiting(std::optional<std::chrono::microseconds> timeout) override;
+
+ private:
+  void run();
+  // Calls `append` on this thread to write to the database, unless the agent has stopped.
+  // `readings` is the number of readings to report as refused if `append` fails.
+  Result<void> store(const StreamSchema& schema, std::size_t readings,
+                     const DatabaseGate::Use& append);
+  // Notes an error for problem().
+  void note(const std::string& what);
+  bool hangs() const { return timeout_ && !storing_ && Clock::now() - since_ > *timeout_; }
+  void refused(const StreamSchema& schema, const Error& error, std::size_t readings);
+  // Limits warnings to one a minute for each source (such as a file) and kind of error. Returns
+  // nullopt to suppress this warning, else the number of warnings suppressed before it.
+  std::optional<std::uint64_t> may_warn(std::string_view place, const Error& error);
+
+  const std::string type_, id_, settings_;
+  const std::unique_ptr<Input> input_;
+  // Do not use the database after the agent has abandoned this input as hanging (cut_off_).
+  DatabaseGate& gate_;
+  const std::shared_ptr<Books> books_;
+  RateLimit warnings_{std::chrono::minutes(1), kPlacesMax};
+  std::stop_source stop_;
+  std::thread thread_;
+  bool first_ = true;                       // no reading was stored yet
+  std::atomic<std::uint64_t> refused_ = 0;  // all refused lines, rows and values
+
+  std::mutex mutex_;
+  std::condition_variable changed_;
+  std::optional<std::chrono::microseconds> timeout_;  // set while the input waits for its sensor
+  Clock::time_point since_;                           // when the input began to wait for its sensor
+  bool told_ = false;                                 // the hang was logged
+  bool failed_ = false;                               // the input failed and waits for its restart
+  std::optional<Clock::time_point> stored_at_;        // when the latest reading was stored
+  // The first error of all, and the first since the latest stored reading. Later errors do not
+  // replace them, because each change of a problem costs a message to the gateways.
+  std::string first_error_, present_error_;
+  std::uint64_t errors_in_a_row_ = 0;
+  bool storing_ = false;
+  bool ended_ = false;
+  bool cut_off_ = false;
+};
+
+Stamp Sampler::Runner::now() {
+  const Moment moment = node::Node::now();
+  if (moment.synchronised) return {moment.utc, false};
+  return {std::chrono::duration_cast<Duration>(moment.mono.time_since_epoch()).count(), true};
+}
+
+Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool since_boot) {
+  return store(schema, rows.size(), [&](Database& database) {
+    books_->on_readings(schema, rows, since_boot);
+    return since_boot ? database.append_since_boot(schema, std::move(rows), stop_.get_token())
+                      : database.append(schema, std::move(rows), stop_.get_token());
+  });
+}
+
+Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) {
+  return store(schema, rows.size(), [&](Database& database) -> Result<void> {
+    books_->on_readings(schema, rows, false);
+    DUNLIN_TRY(database.append_new(schema, std::move(rows), stop_.get_token()));
+    return {};
+  });
+}
+
+Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t readings,
+                                    const DatabaseGate::Use& append) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (cut_off_) return {Errc::closed, "the program has stopped"};
+    storing_ = true;
+  }
+  Result<void> result = gate_.use(stop_.get_token(), [&](Database& database) -> Result<void> {
+    DUNLIN_TRY(append(database));
+    // Flush the first reading at once, so that the person who installs the device sees that it
+    // works. Do not wait for the flush: while this thread blocks, it could miss the sensor's next
+    // readings.
+    if (std::exchange(first_, false)) (void)database.flush(std::chrono::milliseconds(0));
+    return {};
+  });
+  // Inputs end for good on `closed`. But if only the database reopens, this input must go on.
+  if (!result.ok() && result.error().code == Errc::closed && !stop_.stop_requested())
+    result = {Errc::io, "the database closed while these readings waited for the disk"};
+  if (!result.ok() && result.error().code != Errc::closed) {
+    refused(schema, result.error(), readings);
+  }
+  const std::lock_guard lock(mutex_);
+  storing_ = false;
+  since_ = Clock::now();
+  if (result.ok()) {
+    stored_at_ = since_;
+    errors_in_a_row_ = 0;
+    present_error_.clear();
+  }
+  changed_.notify_all();
+  return result;
+}
+
+// Returns the saved read position of a source, such as a file. Flushes the database first, so that
+// the position covers all readings that the input has already appended.
+Result<SourcePosition> Sampler::Runner::position(const std::string& source) {
+  SourcePosition reached;
+  const auto read = [&](Database& database) -> Result<void> {
+    DUNLIN_TRY(database.flush(kStoredWithin));
+    DUNLIN_ASSIGN(reached, database.position(source));
+    return {};
+  };
+  DUNLIN_TRY(gate_.use(stop_.get_token(), read));
+  return reached;
+}
+
+Result<InputSink::Home> Sampler::Runner::home() {
+  Home home;
+  DUNLIN_TRY(gate_.use(stop_.get_token(), [&](Database& database) -> Result<void> {
+    const std::string path = database.path();
+    home = {database.node_id(), path.substr(0, path.rfind('/'))};
+    return {};
+  }));
+  return home;
+}
+
+void Sampler::Runner::refused(const StreamSchema& schema, const Error& error,
+                              std::size_t readings) {
+  note(schema.name + ": " + error.context);
+  const auto repeated = may_warn(schema.name, error);
+  if (!repeated) return;
+  log::warn("readings_refused", {{"stream", schema.name},
+                                 {"error", error.message()},
+                                 {"readings", readings},
+                                 {"repeated", *repeated}});
+}
+
+std::optional<std::uint64_t> Sampler::Runner::may_warn(std::string_view place, const Error& error) {
+  const std::string key = std::string(to_string(error.code)) + " " + std::string(place);
+  return warnings_.pass(key, node::Node::now().mono);
+}
+
+void Sampler::Runner::report(const std::string& where, const Error& error, std::uint64_t times) {
+  refused_ += times;
+  note(where == type_ ? error.context : where + ": " + error.context);
+  {
+    const std::lock_guard lock(books_->mutex);
+    books_->counts.errors[type_] += times;
+  }
+  {
+    const std::lock_guard lock(mutex_);
+    const auto count = [&](Database& database) {
+      database.node().count_refused(times);
+      return Result<void>();
+    };
+    if (!cut_off_) (void)gate_.try_use(count);
+  }
+  // Strip the line number from "file:line", so that all errors in one file share a rate limit.
+  const std::size_t end = where.find_last_not_of("0123456789") + 1;
+  const bool line = end > 0 && where[end - 1] == ':';
+  const std::string_view place(where.data(), line ? end : where.size());
+  if (const auto repeated = may_warn(place, error)) {
+    log::warn(
+        "input_malformed",
+        {{"input", id_}, {"where", where}, {"error", error.message()}, {"repeated", *repeated}});
+  }
+}
+
+void Sampler::Runner::waiting(std::optional<std::chrono::microseconds> timeout) {
+  const std::lock_guard lock(mutex_);
+  if (told_) log::info("input_answers", {{"input", id_}, {"seconds", seconds_since(since_)}});
+  told_ = false;
+  timeout_ = timeout;
+  since_ = Clock::now();
+}
+
+void Sampler::Runner::check_for_hang() {
+  {
+    const std::lock_guard lock(mutex_);
+    if (told_ || !hangs()) return;
+    told_ = true;
+    log::warn("input_hangs", {{"input", id_}, {"seconds", seconds_since(since_)}});
+  }
+  const std::lock_guard lock(books_->mutex);
+  ++books_->counts.errors[type_];
+}
+
+bool Sampler::Runner::runs() {
+  const std::lock_guard lock(mutex_);
+  return !failed_ && !ended_ && !hangs();
+}
+
+bool Sampler::Runner::down() {
+  const std::lock_guard lock(mutex_);
+  return failed_ || hangs();
+}
+
+void Sampler::Runner::recovered() {
+  const std::lock_guard lock(mutex_);
+  errors_in_a_row_ = 0;
+  present_error_.clear();
+}
+
+void Sampler::Runner::note(const std::string& what) {
+  const std::lock_guard lock(mutex_);
+  if (first_error_.empty()) first_error_ = what;
+  if (errors_in_a_row_++ == 0) present_error_ = what;
+}
+
+std::optional<Problem> Sampler::Runner::problem() {
+  const std::lock_guard lock(mutex_);
+  const std::string input = "The input " + id_ + (id_ == type_ ? "" : " (" + type_ + ")");
+  const char* const advice =
+      "Check the sensor and its [[input]]. For all errors, run `sudo journalctl -u 'dunlin-*' -g "
+      "input_`.";
+  const bool only_errors = errors_in_a_row_ >= kErrorsInARowMax &&
+                           (!stored_at_ || Clock::now() > *stored_at_ + kRanWell);
+  if (failed_ || hangs() || only_errors) {
+    return Problem{Problem::Severity::warning, "input_failing",
+                   input + " fails: " +
+                       (present_error_.empty() ? "its sensor does not answer" : present_error_),
+                   advice};
+  }
+  if (first_error_.empty()) return std::nullopt;
+  return Problem{
+      Problem::Severity::notice, "readings_refused",
+      input + " could not read or store everything. Its first error was: " + first_error_, advice};
+}
+
+std::optional<Clock::time_point> Sampler::Runner::stored_at() {
+  const std::lock_guard lock(mutex_);
+  return stored_at_;
+}
+
+void Sampler::Runner::run() {
+  const std::stop_token stop = stop_.get_token();
+  Duration pause = kRestart.first;
+  while (!stop.stop_requested()) {
+    const Clock::time_point began = Clock::now();
+    const Result<void> result = input_->run(*this, stop);
+    if (stop.stop_requested()) break;
+    if (result.ok()) {
+      log::info("input_ended", {{"input", id_}});
+      break;
+    }
+    if (Clock::now() - began >= kRanWell) pause = kRestart.first;
+    log::warn("input_failed", {{"input", id_},
+                               {"error", result.error().message()},
+                               {"again_in_seconds", pause / std::chrono::seconds(1)}});
+    report(type_, result.error(), 1);
+    const auto set_failed = [&](bool failed) {
+      const std::lock_guard lock(mutex_);
+      failed_ = failed;
+      present_error_ = result.error().context;
+    };
+    set_failed(true);
+    if (!wait_for(stop, pause)) break;
+    set_failed(false);
+    recovered();
+    pause = kRestart.after(pause);
+  }
+  // Log the total of refused values, because the rate limit may have hidden their warnings.
+  if (refused_ > 0) log::warn("input_refused", {{"input", id_}, {"values", refused_.load()}});
+  const std::lock_guard lock(mutex_);
+  ended_ = true;
+  changed_.notify_all();
+}
+
+// Waits until the input ends or the deadline passes. A running append is awaited even after the
+// deadline, because it uses the database. It ends soon after a stop request.
+void Sampler::Runner::finish(Clock::time_point deadline) {
+  std::unique_lock lock(mutex_);
+  changed_.wait_until(lock, deadline, [&] { return ended_; });
+  changed_.wait(lock, [&] { return !storing_; });
+  if (ended_) {
+    lock.unlock();
+    return thread_.join();
+  }
+  cut_off_ = true;
+  log::warn("input_abandoned", {{"input", id_}, {"seconds", seconds_since(since_)}});
+  thread_.detach();
+}
+
+Sampler::Sampler(DatabaseGate& gate) : gate_(gate), books_(std::make_shared<Books>()) {
+  on_readings({});
+}
+
+void Sampler::on_readings(OnReadings callback) {
+  books_->on_readings = [&series = books_->series, next = std::move(callback)](
+                            const StreamSchema& schema, const Rows& rows, bool since_boot) {
+    series.take(schema, rows, node::Node::now().mono);
+    if (next) next(schema, rows, since_boot);
+  };
+}
+
+const Sampler::OnReadings& Sampler::on_readings() const {
+  return books_->on_readings;
+}
+
+void Sampler::apply(std::vector<ConfiguredInput>& wanted, const std::string& data_dir,
+                    bool revive) {
+  std::multiset<std::string> missing;
+  for (const ConfiguredInput& each : wanted) missing.insert(settings_of(each, data_dir));
+  const auto unwanted = [&](Runner& runner) {
+    return (revive && !runner.runs()) || missing.extract(runner.settings()).empty();
+  };
+  stop_where(unwanted, kStopTimeout);
+  for (ConfiguredInput& each : wanted) {
+    if (!missing.extract(settings_of(each, data_dir)).empty()) start(each, data_dir);
+    each.input.reset();
+  }
+}
+
+void Sampler::start(ConfiguredInput& input, const std::string& data_dir) {
+  start(input.type, std::move(input.input), input.id, settings_of(input, data_dir));
+}
+
+void Sampler::start(const std::string& type, std::unique_ptr<Input> input, const std::string& id,
+                    const std::string& settings) {
+  const auto runner = std::make_shared<Runner>(type, id, settings, std::move(input), gate_, books_);
+  const std::lock_guard lock(mutex_);
+  runners_.push_back(runner);
+  Runner::start(runner);
+}
+
+void Sampler::supervise() {
+  std::vector<std::string> failing;
+  for (const auto& [type, inputs] : counts().down) {
+    if (inputs > 0) failing.push_back(type);
+  }
+  std::vector<Problem> problems = books_->series.check(node::Node::now().mono);
+  {
+    const std::lock_guard lock(mutex_);
+    for (const auto& runner : runners_) {
+      runner->check_for_hang();
+      if (std::optional<Problem> problem = runner->problem())
+        problems.push_back(*std::move(problem));
+    }
+  }
+  (void)gate_.try_use([&](Database& database) -> Result<void> {
+    database.node().problems().set("inputs", std::move(problems));
+    database.node().set_failing(std::move(failing));
+    return {};
+  });
+}
+
+void Sampler::stop(std::chrono::milliseconds timeout) {
+  stop_where([](const Runner&) { return true; }, timeout);
+}
+
+void Sampler::stop_input(const std::string& id) {
+  stop_where([&](const Runner& runner) { return runner.id() == id; }, kStopTimeout);
+}
+
+void Sampler::stop_where(const std::function<bool(Runner&)>& chosen,
+                         std::chrono::milliseconds timeout) {
+  const std::lock_guard lock(mutex_);
+  std::vector<std::shared_ptr<Runner>> stopped;
+  for (const auto& runner : std::exchange(runners_, {}))
+    (chosen(*runner) ? stopped : runners_).push_back(runner);
+  for (const auto& runner : stopped) runner->request_stop();
+  const Clock::time_point deadline = Clock::now() + timeout;
+  for (const auto& runner : stopped) runner->finish(deadline);
+}
+
+std::map<std::string, std::chrono::microseconds> Sampler::working() const {
+  std::map<std::string, std::chrono::microseconds> ages;
+  const std::lock_guard lock(mutex_);
+  for (const auto& runner : runners_) {
+    const std::optional<Clock::time_point> stored = runner->stored_at();
+    if (!stored || runner->down()) continue;
+    const auto age = std::chrono::duration_cast<std::chrono::microseconds>(Clock::now() - *stored);
+    auto& youngest = ages.try_emplace(runner->id(), age).first->second;
+    youngest = std::min(youngest, age);
+  }
+  return ages;
+}
+
+InputCounts Sampler::counts() const {
+  InputCounts counts;
+  {
+    const std::lock_guard lock(books_->mutex);
+    counts = books_->counts;
+  }
+  const std::lock_guard lock(mutex_);
+  for (const auto& runner : runners_) counts.down[runner->type()] += runner->down() ? 1U : 0U;
+  return counts;
+}
+
+void Sampler::add_metrics(telemetry::MetricsPage& page) const {
+  const InputCounts all = counts();
+  page.counter("dunlin_input_errors_total", "Errors while reading inputs, by input.")
+      .add_all("input", all.errors);
+  page.gauge("dunlin_inputs_down",
+             "Inputs that hang, or wait to be started again after a failure, by input.")
+      .add_all("input", all.down);
+}
+
+}  // namespace dunlin::inputs
