@@ -17,6 +17,9 @@ struct BrokerState {
   // Number of disconnects and failed connection attempts since startup, keyed by error name.
   std::map<std::string, std::uint64_t> failures = {};
   std::uint64_t connects = 0;  // successful connection attempts since startup
+  bool configured = true;      // false: the node runs without a broker
+
+  bool missing() const { return configured && !connected; }
 };
 
 // Tracks the state of the broker connection. During an outage, logs the cause immediately, after a
@@ -24,6 +27,8 @@ struct BrokerState {
 // Thread-safe.
 class BrokerLink {
  public:
+  explicit BrokerLink(bool configured = true) { state_.configured = configured; }
+
   void up();
   void down(const Error& reason, Instant now);
   BrokerState state() const;

@@ -200,6 +200,7 @@ Result<node::NodeOptions> node_options(const DatabaseOptions& options) {
   replica.uplink.pushes = !gateway;
   replica.receiver.archives = gateway;
   replica.origin.name = options.name;
+  replica.origin.has_broker = !options.broker_url.empty();
   replica.origin.tracks = policies(options);
   replica.origin.stream_tracks = options.stream_tracks;
   if (!gateway) replica.interest = interest_of(options);

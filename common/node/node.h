@@ -167,7 +167,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
 
   std::mutex connection_mutex_;
   std::function<void()> on_connection_;  // guarded by connection_mutex_
-  BrokerLink link_;
+  BrokerLink link_{transport_ != nullptr};
   ProblemList problems_{[this] { report_problems(); }};
   std::atomic<std::uint64_t> messages_dropped_{0};
 

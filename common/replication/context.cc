@@ -28,11 +28,9 @@ Vector::Item describe(const LogId& log, const LogState& state, std::size_t& room
 
 bool Context::receives(const LogId& log) const {
   if (log.node != self()) return true;
-  // A gateway may fetch its own logs of table changes back from peers. This is safe, because it
-  // starts a new log after each restart and never appends to the old ones. It also fetches its old
-  // metadata logs, which hold the key that verifies those changes.
-  if (role == Role::gateway)
-    return holds_tables(log.track) || (log.track == kControlTrack && log.epoch != epoch);
+  // A gateway may fetch its own logs back from peers. This is safe, because it starts new logs
+  // before its first write after a restart, and never appends to the old ones.
+  if (role == Role::gateway) return holds_tables(log.track) || log.epoch != epoch;
   if (!holds_tables(log.track) || log.epoch == epoch) return false;
   const LogRecord* const record = table.find(log);
   const LogRecord* const control = table.find(log.control());

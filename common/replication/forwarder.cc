@@ -56,7 +56,7 @@ void Forwarder::written(const std::vector<SegmentRecord>& segments) {
   if (!c_.peers.any_beyond(kEveryCell)) return;
   std::vector<Waiting> changes;
   for (const SegmentRecord& segment : segments) {
-    if (!holds_tables(segment.info.log.track)) continue;
+    if (segment.info.log.track == kControlTrack) continue;  // receivers fetch what they need of it
     changes.push_back({.origin = c_.self(), .bytes = segment.bytes, .to = *c_.peers.backbone()});
   }
   forward(changes);

@@ -87,7 +87,14 @@ Result<void> Origin::start(const Moment& now, const std::vector<Define>& streams
     tracks_.emplace_back().policy = {.name = "tables", .track = track};
     open_track(tracks_.back());
   }
-  perhaps_copied_ = uplink_.confirmed() && control_.next_seq > 1;
+  const bool alone = !options_.has_broker && c_.table.nodes.size() <= 1;
+  perhaps_copied_ = uplink_.confirmed() && control_.next_seq > 1 && !alone;
+  // A gateway fetches only readings of its former epochs back, and a backup may lack some.
+  const auto has_readings = [](const OwnTrack& own) {
+    return !holds_tables(own.policy.track) && own.next_seq > 1;
+  };
+  if (c_.role == Role::gateway && std::ranges::any_of(tracks_, has_readings))
+    epoch_wanted_ = std::exchange(perhaps_copied_, false);
   defines_ = streams;
   for (const Define& define : streams) {
     defines_cost_ += definition_cost(define.schema);
@@ -171,6 +178,7 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
             "this node has used up its quota of streams and fields, so it cannot add to " +
                 append.schema.name};
   // All checks are done. From here on nothing fails.
+  if (c_.role == Role::gateway && std::exchange(perhaps_copied_, false)) epoch_wanted_ = true;
   if (fresh) {
     if (fresh->defines) {
       last_stream_id_ = fresh->latest.id;
@@ -354,10 +362,12 @@ void Origin::start_write(const Moment& now) {
 // Truncations of logs stay in the failed write, because that write copies the truncated entries.
 void Origin::start_relief() {
   const auto is_control = [&](const SegmentRecord& s) { return s.info.log == control_.log; };
+  // A gateway's retention declares nothing lost, and its full disk refuses even metadata.
+  const bool declares = c_.role == Role::agent;
   OwnWrite relief;
-  std::copy_if(write_->segments.begin(), write_->segments.end(),
-               std::back_inserter(relief.segments), is_control);
-  if (!control_.cut.empty()) {
+  if (declares)
+    std::ranges::copy_if(write_->segments, std::back_inserter(relief.segments), is_control);
+  if (declares && !control_.cut.empty()) {
     const LogState& state = c_.table.log(control_.log).state;
     const Hash before = !relief.segments.empty() ? relief.segments.back().info.after
                         : state.head() == 0      ? chain_start(control_.log)
@@ -368,9 +378,11 @@ void Origin::start_relief() {
     std::move(built->begin(), built->end(), std::back_inserter(relief.segments));
     take_cut(control_, relief);
   }
-  std::erase_if(write_->segments, is_control);
+  if (declares) {
+    std::erase_if(write_->segments, is_control);
+    relief.epoch = std::exchange(write_->epoch, {});
+  }
   relief.token = c_.next_token();
-  relief.epoch = std::exchange(write_->epoch, {});
   relief.releases = std::exchange(write_->releases, {});
   relief.releases.insert(relief.releases.end(), releases_.begin(), releases_.end());
   releases_.clear();

@@ -174,7 +174,7 @@ class Origin {
   Duration retry_after_{};
   bool epoch_wanted_ = false;
   // True on a gateway that started with an existing database, which might be a restored backup.
-  // Appending to the old logs could fork them, so the first table change starts new logs.
+  // Appending to the old logs could fork them, so its first change or reading starts new logs.
   bool perhaps_copied_ = false;
   std::optional<Epoch> fresh_epoch_;  // id of a new set of logs, which the next write must store
   std::vector<Rollback> rollbacks_;

@@ -37,6 +37,7 @@ struct OriginOptions {
   std::uint64_t disk_free_min = 0;
   // Appends must wait while more than this many uncompressed bytes are not yet on disk.
   std::size_t unwritten_bytes_max = 64 * 1024;
+  bool has_broker = true;  // without one, a node that knows no other node is alone with its logs
 };
 
 }  // namespace dunlin::replication

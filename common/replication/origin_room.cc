@@ -75,6 +75,8 @@ std::uint64_t Origin::held_by(const OwnTrack& track) const {
 }
 
 void Origin::enforce_bounds() {
+  // A gateway's retention treats its own readings like all others; see on_retire().
+  if (c_.role == Role::gateway) return;
   const std::uint64_t needed = excess();
   std::vector<const OwnTrack*> crowded;
   // Chooses which of this node's tracks (parallel logs) loses entries when the database is too
@@ -181,7 +183,10 @@ Origin::OwnTrack& Origin::owner_of(const LogId& log) {
 void Origin::on_retire(const Moment& now, const std::vector<OldSegment>& segments) {
   for (const OldSegment& old : segments) {
     const LogRecord* log = c_.table.find(old.release.log);
-    if (log != nullptr && log->state.acked().contains(old.release.interval)) (void)let_go(old);
+    if (log == nullptr) continue;
+    // Nobody acknowledges a gateway's readings, because the gateway is their archive.
+    if (c_.role == Role::gateway || log->state.acked().contains(old.release.interval))
+      (void)let_go(old);
   }
   start_write(now);
 }

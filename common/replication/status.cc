@@ -52,6 +52,13 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
 
 }  // namespace
 
+bool NodeStatus::is_device() const {
+  const auto has_readings = [](const LogStatus& each) {
+    return !is_kept_whole(each.log.track) && each.head > 0;
+  };
+  return role == Role::agent || std::ranges::any_of(logs, has_readings);
+}
+
 // Returns whether we store readings of a node outside our cells (groups of nodes). A node is inside
 // if we have heard it there. We cannot hear offline or revoked nodes, so a certificate for one of
 // our cells also counts.
@@ -132,7 +139,8 @@ std::vector<NodeStatus> Replica::status(const Moment& now, const NodeId* after,
                        : !status.revoked && context_.table_logs.exceeded_by(node, context_.members);
     status.certified_until = context_.members.certified_until(node);
     for (; log != context_.table.logs.end() && log->first.node == node; ++log) {
-      status.logs.push_back(status_of(now, log->first, log->second, node == self()));
+      const bool awaits_acks = node == self() && options_.role == Role::agent;
+      status.logs.push_back(status_of(now, log->first, log->second, awaits_acks));
       status.logs.back().forked = context_.table.forked.contains(log->first);
     }
   }

@@ -71,6 +71,9 @@ struct NodeStatus {
   bool tables_refused = false;
   bool authority = false;  // this is the fleet's certificate authority, not a peer
   std::vector<LogStatus> logs = {};
+
+  // Returns whether the node takes readings: it is an agent, or a gateway that has had some.
+  bool is_device() const;
 };
 
 }  // namespace dunlin::replication
