@@ -275,8 +275,16 @@ Result<Certificate> Fleet::admit(ByteView public_key, const Member& member, UtcM
 }
 
 Result<security::Bundle> Fleet::add(const Member& member, UtcMicros now, int days,
-                                    const std::vector<std::string>& hosts) {
-  DUNLIN_ASSIGN(const std::unique_ptr<NodeKey> key, NodeKey::generate());
+                                    const std::vector<std::string>& hosts,
+                                    const std::string& key_file) {
+  const auto key_of_member = [&]() -> Result<std::unique_ptr<NodeKey>> {
+    if (key_file.empty()) return NodeKey::generate();
+    DUNLIN_ASSIGN(const std::string pem, security::read_private_file(key_file));
+    return NodeKey::from_pem(pem);
+  };
+  DUNLIN_ASSIGN(const std::unique_ptr<NodeKey> key, key_of_member());
+  DUNLIN_ASSIGN(const auto revoked, revocations());
+  if (revoked.contains(key->node())) return {Errc::revoked, "the fleet has revoked " + key_file};
   DUNLIN_ASSIGN(std::string key_pem, key->to_pem());
   DUNLIN_ASSIGN(Certificate certificate, admit(key->public_key(), member, now, days, hosts));
   return security::Bundle{{std::move(certificate), authority(), addresses_}, std::move(key_pem)};

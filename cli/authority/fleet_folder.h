@@ -65,9 +65,11 @@ class Fleet {
   Result<security::Certificate> admit(ByteView public_key, const security::Member& member,
                                       UtcMicros now, int days,
                                       const std::vector<std::string>& hosts = {});
-  // Makes a key and a certificate for a new member; returns them as the bundle for the device.
+  // Makes a certificate for a new member, and a key unless the node has one in `key_file`. Returns
+  // both as the bundle for the device.
   Result<security::Bundle> add(const security::Member& member, UtcMicros now, int days,
-                               const std::vector<std::string>& hosts = {});
+                               const std::vector<std::string>& hosts = {},
+                               const std::string& key_file = {});
   // Reissues a member's certificate with a new validity period. Returns `not_found`, `revoked`, or
   // `expired` when the previous certificate has expired; the device then needs a token.
   Result<security::Certificate> renew(const NodeId& node, UtcMicros now, int days);

@@ -33,7 +33,8 @@ struct DeviceOptions {
   std::vector<std::string> hosts;
   int days = 825;
   std::string out;
-  std::string file;  // the certificate or bundle to renew
+  std::string key_file;  // the key that the node has already
+  std::string file;      // the certificate or bundle to renew
   std::string wifi_network;
   std::string wifi_passphrase_file;
   std::string gateway_url;
@@ -159,6 +160,9 @@ Result<std::set<std::string>> cells_of_gateways(Fleet& fleet) {
 }
 
 Result<int> add(const DeviceOptions& args) {
+  if (!args.key_file.empty() && args.role == "gateway" && !args.manages)
+    return {Errc::invalid_argument,
+            "add --manage, or the fleet would refuse the rules and settings that this gateway has"};
   std::optional<security::Wifi> wifi;
   if (!args.wifi_network.empty()) {
     DUNLIN_ASSIGN(wifi, security::read_wifi(args.wifi_network, args.wifi_passphrase_file));
@@ -169,7 +173,8 @@ Result<int> add(const DeviceOptions& args) {
     return {Errc::invalid_argument, "--backbone needs --reader or --mirror"};
   if (member.cell.empty() && !(args.backbone && args.role == "reader")) member.cell = "default";
   if (args.backbone) member.cell += (member.cell.empty() ? "" : ",") + std::string(kBackboneName);
-  DUNLIN_ASSIGN(security::Bundle bundle, fleet.add(member, utc_now(), args.days, args.hosts));
+  DUNLIN_ASSIGN(security::Bundle bundle,
+                fleet.add(member, utc_now(), args.days, args.hosts, args.key_file));
   bundle.wifi = std::move(wifi);
   const std::string path = args.out.empty() ? args.name + ".bundle" : args.out;
   DUNLIN_TRY(security::write_private_file(path, write_bundle(bundle)));
@@ -382,6 +387,9 @@ void add_device_commands(CLI::App& app, Command& chosen) {
       "--cell", args->cell,
       "Cell of the device (default: default). Gateways and readers may have several, separated by "
       "commas");
+  command->add_option("--key", args->key_file,
+                      "Certify this node.key of a node that has run already, so that it keeps its "
+                      "id and its data");
   command->add_flag("--backbone", args->backbone, "Let a reader or a mirror read all cells");
   add_roles(*command, args->role);
   constexpr const char* kManage =

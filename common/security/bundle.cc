@@ -132,10 +132,11 @@ Result<void> install(const Bundle& bundle, const std::string& data_dir) {
   if (there.ok()) {
     DUNLIN_ASSIGN(const std::unique_ptr<NodeKey> other, NodeKey::from_pem(*there));
     if (other->node() != key->node())
-      return {Errc::exists, data_dir + " belongs to node " + other->node().to_string() +
-                                ", but the bundle is for " + key->node().to_string() +
-                                "; export the readings and move the data away, as the guide to "
-                                "troubleshooting shows"};
+      return {Errc::exists,
+              data_dir + " belongs to node " + other->node().to_string() +
+                  ", but the bundle is for " + key->node().to_string() +
+                  "; certify its key with `dunlin device add --key`, or export the readings and "
+                  "move the data away, as the guide to troubleshooting shows"};
   }
   const Membership& membership = bundle.membership;
   DUNLIN_TRY(write_private_file(key_file(data_dir), bundle.key_pem));
