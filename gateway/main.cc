@@ -1,7 +1,13 @@
 #include <malloc.h>
+#include <unistd.h>
+
+#include <cstdio>
 
 #include "common/api/http_api.h"
+#include "common/base/data_files.h"
+#include "common/base/host_port.h"
 #include "common/daemon/program.h"
+#include "common/inputs/sampler.h"
 #include "common/node/node.h"
 #include "common/table/service/table_service.h"
 #include "gateway/feature.h"
@@ -14,34 +20,77 @@ DUNLIN_FOR_EACH_FEATURE(DUNLIN_DECLARE)
 
 namespace {
 
-// Replicates the agents' logs and runs the features until `stop` is requested.
-Result<void> serve(daemon::NodeConfig config, const std::vector<Feature>& features,
-                   const std::stop_token& stop) {
-  Setup setup{config.database};
-  for (const Feature& feature : features) {
-    if (feature.prepare) feature.prepare(setup);
-  }
-  DUNLIN_ASSIGN(const std::unique_ptr<Database> database, Database::open(config.database));
-  const auto tables =
-      table::TableService::start(database->node(), config.database.data_dir, setup.agreement);
-  Context context({database->node(), config, database->path(), tables.get(), database.get()});
-  for (const Feature& feature : features) DUNLIN_TRY(feature.start(context));
+// The parts of the configuration that only gateways have.
+struct GatewayConfig {
+  std::vector<Feature> features;
+  std::vector<inputs::ConfiguredInput> inputs;
+};
+
+// Tells a new user how to begin.
+void greet(const daemon::NodeConfig& config, int port) {
+  HostPort address = HostPort::parse(config.http_listen).value_or(HostPort());
+  if (address.host.empty() || address.host == "0.0.0.0" || address.host == "::")
+    address.host = "127.0.0.1";
+  const std::string url = "http://" + address.bracketed() + ":" + std::to_string(port);
+  std::printf(
+      "Dunlin keeps its data in %s.\nThe console is at %s/\nWrite a first reading:\n"
+      "  curl '%s/write?db=home' -d 'climate,room=kitchen temperature=21.5'\n",
+      config.database.data_dir.c_str(), url.c_str(), url.c_str());
+  if (config.http_exposed)
+    std::puts(
+        "From another machine or container, add -H 'Authorization: Token TOKEN'.\n"
+        "`dunlin token add NAME --write` prints such a token.");
+  std::fflush(stdout);
+}
+
+// Runs the features and the inputs until `stop` is requested.
+Result<void> serve(Database& database, const daemon::NodeConfig& config, GatewayConfig& own,
+                   const table::StartAgreement& agreement, inputs::Sampler& sampler,
+                   const std::stop_token& stop, bool is_new) {
+  const std::string& data_dir = config.database.data_dir;
+  const auto tables = table::TableService::start(database.node(), data_dir, agreement);
+  Context context({database.node(), config, database.path(), tables.get(), &database});
+  for (const Feature& feature : own.features) DUNLIN_TRY(feature.start(context));
+  context.on_metrics(std::bind_front(&inputs::Sampler::add_metrics, &sampler));
   DUNLIN_ASSIGN(api::HttpApi* const http, api::HttpApi::start(context));
   if (!config.http_listen.empty()) DUNLIN_TRY(http->listen(config.http_listen));
+  sampler.apply(own.inputs, data_dir, /*revive=*/true);
+  if (is_new && config.database.broker_url.empty() && http->port() != 0)
+    greet(config, http->port());
   const auto answer_commands = [&](FileDescriptor listener) {
     http->answer_commands(std::move(listener));
     return Result<void>();
   };
-  daemon::serve_until(stop, *database, config, {http->port(), http->https_port(), answer_commands});
+  daemon::serve_until(
+      stop, database, config,
+      {http->port(), http->https_port(), answer_commands, [&] { sampler.supervise(); }});
   return {};
 }
 
-daemon::Program::Run configure(config::Table& root) {
+Result<void> run(daemon::NodeConfig config, GatewayConfig& own, inputs::RunningInputs& running,
+                 const std::stop_token& stop) {
+  Setup setup{config.database};
+  for (const Feature& feature : own.features) {
+    if (feature.prepare) feature.prepare(setup);
+  }
+  const bool is_new = ::access(log_file_in(config.database.data_dir).c_str(), F_OK) != 0;
+  DUNLIN_ASSIGN(const std::unique_ptr<Database> database, Database::open(config.database));
+  running.gate.open(*database);
+  const Result<void> served =
+      serve(*database, config, own, setup.agreement, running.sampler, stop, is_new);
+  // During a reload, the inputs go on and wait at the gate.
+  if (!served.ok() || !config.reloading.stop_requested()) running.sampler.stop();
+  running.gate.close();
+  return served;
+}
+
+daemon::Program::Run configure(inputs::RunningInputs& running, config::Table& root) {
 #define DUNLIN_READ(name) name##_feature(root),
-  const std::vector<Feature> features{DUNLIN_FOR_EACH_FEATURE(DUNLIN_READ)};
-  return [features](const daemon::NodeConfig& config, const std::stop_token& stop) {
-    const Result<void> served = serve(config, features, stop);
-    return served.ok() ? 0 : daemon::fail_to_start(served.error());
+  const auto own = std::make_shared<GatewayConfig>(
+      GatewayConfig{{DUNLIN_FOR_EACH_FEATURE(DUNLIN_READ)}, inputs::read_inputs(root)});
+  return [own, &running](const daemon::NodeConfig& config, const std::stop_token& stop) {
+    const Result<void> ran = run(config, *own, running, stop);
+    return ran.ok() ? 0 : daemon::fail_to_start(ran.error());
   };
 }
 
@@ -54,6 +103,8 @@ int main(int argc, char** argv) {
   // its largest response needed.
   mallopt(M_MMAP_THRESHOLD, 256 * 1024);
   mallopt(M_TRIM_THRESHOLD, 256 * 1024);
-  const daemon::Program program{"dunlin-gateway", Role::gateway, gateway::configure};
+  inputs::RunningInputs running;
+  const daemon::Program program{"dunlin-gateway", Role::gateway,
+                                std::bind_front(gateway::configure, std::ref(running))};
   return daemon::run_program(program, argc, argv);
 }

@@ -37,10 +37,12 @@ Result<std::vector<Target>> at_url(const std::string& given) {
 }
 
 Result<std::vector<Target>> on_this_machine(std::optional<Role> only) {
+  std::vector<Role> roles{Role::gateway, Role::agent};
+  if (only == Role::agent) roles = {Role::agent, Role::gateway};
+  if (only == Role::gateway) roles = {Role::gateway};
   std::vector<Target> found;
   for (const bool installed : {false, true}) {
-    for (const Role role : {Role::gateway, Role::agent}) {
-      if (only && role != only) continue;
+    for (const Role role : roles) {
       const std::string config = daemon::default_config_paths(role)[installed];
       if (!installed && ::access(config.c_str(), F_OK) != 0) continue;
       DUNLIN_TRY(daemon::check_found_file(config));
@@ -53,6 +55,9 @@ Result<std::vector<Target>> on_this_machine(std::optional<Role> only) {
         found.push_back({.data_dir = usual, .config = may_exist(config) ? config : ""});
       } else if (::access(config.c_str(), R_OK) == 0) {
         return data_dir.error();
+      } else if (const std::string own = daemon::default_gateway_data_dir();
+                 installed && role == Role::gateway && may_exist(own)) {
+        found.push_back({.data_dir = own});
       }
     }
     if (!found.empty()) break;
@@ -64,8 +69,8 @@ Result<std::vector<Target>> on_this_machine(std::optional<Role> only) {
   if (!found.empty()) return found;
   if (only != Role::agent) return at_url("http://127.0.0.1:7380");
   return {Errc::not_found,
-          "this command needs an agent, but neither ./agent.toml nor /etc/dunlin/agent.toml "
-          "exists; name the agent's file with --config"};
+          "this command needs an agent or a gateway on this machine, but finds none; start "
+          "`dunlin-gateway`, or name a configuration with --config"};
 }
 
 std::filesystem::path contexts_file() {

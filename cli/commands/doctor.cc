@@ -32,6 +32,7 @@ ReadConfig read_config_as(const std::string& path, Role role) {
   if (!document.ok()) return {{}, {document.error().context}};
   daemon::NodeConfig config = daemon::read_node_config(document->root(), role);
   if (role == Role::agent) (void)agent::read_agent_config(document->root());
+  if (role == Role::gateway) (void)inputs::read_inputs(document->root());
   // Only `dunlin-gateway check` looks into these sections, because this program has no libcurl.
   for (const char* const section : {"channel", "sink", "consensus"})
     if (role == Role::gateway) (void)document->root().has(section);
@@ -90,6 +91,9 @@ class Examination {
   }
 
   void check_configuration() {
+    if (node_.config.empty() && node_.data_dir == daemon::default_gateway_data_dir() &&
+        node_.has_files())
+      return say("configuration", "skipped", "This command has found no file, and none is needed.");
     if (node_.config.empty() || !node_.has_files())
       return say("configuration", "skipped", "This command cannot read the node's files.",
                  node_.config.empty() ? "Run it on the node's machine with --config."
@@ -100,6 +104,7 @@ class Examination {
     if (!read.errors.empty()) return;
     say("configuration", "ok", "The file has no errors.");
     config_ = std::move(read.config);
+    alone_ = config_->database.broker_url.empty();
   }
 
   Result<void> ask_node() {
@@ -112,6 +117,7 @@ class Examination {
       problems_.emplace(problem.at("code"), problem);
     DUNLIN_ASSIGN(const json nodes, client->ask("/v1/nodes" + only));
     self_ = nodes.at("nodes").at(0);
+    alone_ = !fleet.value("has_broker", true);
     connected_ = client->ask("/readyz").ok() || problems_.contains("store_not_writable");
     for (const json& node : fleet.at("nodes"))
       has_gateway_ |= node.at(3) == "gateway" && node.at(4) != "offline";
@@ -138,7 +144,8 @@ class Examination {
   }
 
   void check_broker() {
-    if (say_problem("broker", "broker_not_connected")) return;
+    if (say_problem("broker", "broker_not_connected") || say_problem("broker", "no_broker")) return;
+    if (alone_) return say("broker", "ok", "The gateway runs without a broker.");
     if (connected_ && !has_gateway_)
       return say("broker", "warning", "The node is connected, but hears no gateway.",
                  "Start a gateway with the same broker, fleet and cell. If one runs, see in "
@@ -223,6 +230,8 @@ class Examination {
         config_ && stored.ok() && *stored)
       valid = (*stored)->certificate.validity();
     if (config_ && config_->bundle) valid = config_->bundle->membership.certificate.validity();
+    if (valid.until == 0 && alone_)
+      return say("certificate", "ok", "The gateway needs none without a broker.");
     if (valid.until == 0)
       return say("certificate", "warning",
                  "The node has none, so anyone who reaches the broker can join.",
@@ -243,6 +252,7 @@ class Examination {
   const Target& node_;
   SqlResult& findings_;
   std::optional<daemon::NodeConfig> config_;   // set if the file is valid
+  bool alone_ = false;                         // the node has no broker
   json self_;                                  // the running node's entry in /v1/nodes
   std::multimap<std::string, json> problems_;  // problems not printed yet, by code
   double ahead_seconds_ = 0;

@@ -17,7 +17,8 @@ struct NodeArguments {
 };
 
 // Says which node must be found before a command runs: any node, an agent, a gateway, or a node
-// whose files we may read. Use `nothing` for a command that finds its node by itself.
+// whose files we may read. A gateway of this machine stands in for a missing agent.
+// Use `nothing` for a command that finds its node by itself.
 enum class Needs { node, agent, gateway, files, nothing };
 Result<Target> find_node(const TargetOptions& named, Needs needs);
 

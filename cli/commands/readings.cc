@@ -211,7 +211,7 @@ void add_reading_commands(CLI::App& app, Command& chosen) {
   CLI::App* command =
       NodeCommand(
           app, chosen, "widen",
-          "Widen the type of a field of this machine's agent, or add its unit",
+          "Widen the type of a field of this machine's agent or gateway, or add its unit",
           [widen](const NodeArguments& args) { return widen_field(*widen, args); }, Needs::agent)
           .with("stream", &NodeArguments::stream, "Name of the stream")
           .app;
@@ -237,7 +237,8 @@ void add_reading_commands(CLI::App& app, Command& chosen) {
   const auto reading = std::make_shared<AppendOptions>();
   command = NodeCommand(
                 app, chosen, "append",
-                "Add one reading to the log of the agent on this machine. The command returns when "
+                "Add one reading to this machine's agent, or else to its gateway. The command "
+                "returns when "
                 "the reading is on the disk",
                 [reading](const NodeArguments& args) { return append_reading(*reading, args); },
                 Needs::agent)

@@ -33,8 +33,9 @@ std::string headline_of(const json& status) {
                      attention = status.at("attention");
   const std::string some = reporting == devices ? "" : std::to_string(reporting) + " of ";
   const std::string report =
-      devices == 0 ? "No device has reported yet"
-                   : some + count_of(devices, "device") + (reporting == 1 ? " reports" : " report");
+      devices == 0
+          ? (status.value("has_broker", true) ? "No device has reported yet" : "No readings yet")
+          : some + count_of(devices, "device") + (reporting == 1 ? " reports" : " report");
   if (attention == 0) return coloured(Colour::green, report + "; nothing needs attention.");
   return coloured(Colour::yellow, report + "; " + count_of(attention, "node") +
                                       (attention == 1 ? " needs" : " need") + " attention.");

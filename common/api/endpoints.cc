@@ -142,11 +142,12 @@ http::Response gaps(const NodeReport& report) {
 http::Response ready(NodeView& node) {
   const node::BrokerState broker = node.broker();
   const bool writable = node.disk_state().writable;
-  if (broker.connected && writable) return answer({{"ready", true}});
-  return http::problem(503, broker.connected ? "store_not_writable" : "broker_not_connected",
-                       "Not ready",
-                       broker.connected ? "the last write to the store failed"
-                                        : "the broker is not connected: " + broker.reason);
+  if (broker.missing())
+    return http::problem(503, "broker_not_connected", "Not ready",
+                         "the broker is not connected: " + broker.reason);
+  if (writable) return answer({{"ready", true}});
+  return http::problem(503, "store_not_writable", "Not ready",
+                       "the last write to the store failed");
 }
 
 // Releases or discards a quarantined segment, one that the node has refused and set aside. The

@@ -90,7 +90,7 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
     if (!node.revoked) add(problems_of(node, offline, report));
     if (const auto found = listed.find(node.node); found != listed.end() && !node.revoked)
       add(std::move(found->second));
-    if (node.role == Role::agent && !node.revoked) {
+    if (node.is_device() && !node.revoked) {
       devices += 1;
       reporting += up ? 1U : 0U;
     }
@@ -105,6 +105,7 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
                {"devices", devices},
                {"reporting", reporting},
                {"attention", attention},
+               {"has_broker", report.broker.configured},
                {"sinks", json::array()},
                {"problems_total", total},
                {"problems", most_urgent(std::move(all))}};

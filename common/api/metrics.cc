@@ -182,8 +182,9 @@ void add_traffic(MetricsPage& page, const node::NodeReport& report) {
       .add(stats.suppressed);
   page.counter("dunlin_signatures_verified_total", "Signatures of segments verified.")
       .add(stats.signatures_verified);
-  page.gauge("dunlin_broker_connected", "1 while connected to the broker.")
-      .add(report.broker.connected);
+  if (report.broker.configured)
+    page.gauge("dunlin_broker_connected", "1 while connected to the broker.")
+        .add(report.broker.connected);
   page.counter("dunlin_broker_failures_total",
                "Connections to the broker that ended and attempts that failed, by reason.")
       .add_all("reason", report.broker.failures);

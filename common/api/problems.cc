@@ -96,8 +96,10 @@ void add_reported(const NodeStatus& node, Problems& out) {
   }
 }
 
-void check_inputs(const NodeStatus& node, Problems& out) {
-  const auto has_details = [&](const char* code) {
+void check_inputs(const NodeStatus& node, const node::NodeReport& report, Problems& out) {
+  const auto has_details = [&](std::string_view code) {
+    const auto listed = [&](const Problem& each) { return each.code == code; };
+    if (node.node == report.self && std::ranges::any_of(report.problems, listed)) return true;
     return std::ranges::count(node.inputs.problems, code, &replication::Vector::Problem::code) > 0;
   };
   // Agents before protocol 1.3 report only the type of a failing input.
@@ -109,7 +111,8 @@ void check_inputs(const NodeStatus& node, Problems& out) {
   }
   if (node.inputs.refused > 0 && !has_details("readings_refused") && !has_details("input_failing"))
     out.push_back({notice, "readings_refused", "Some readings could not be read or stored.",
-                   "The node's log names the input: run `sudo journalctl -u dunlin-agent` there."});
+                   "The node's log names the input: run `sudo journalctl -u dunlin-" +
+                       std::string(name_of(node.role)) + "` there."});
   for (const auto& [stream, silent] : node.inputs.silent) {
     if (silent <= kSilentSecondsMax || is_internal_stream(stream)) continue;
     out.push_back(
@@ -132,6 +135,12 @@ Problems own_problems(const node::NodeReport& report) {
          report.broker.reason.find(" refused: ") != std::string::npos
              ? "Check the login in [broker], the node's certificate, and the broker's log."
              : "Check that the broker runs. Devices keep their readings meanwhile."});
+  // Before version 0.2, a gateway without [broker] used the broker on its machine.
+  const auto awaited = [&](const NodeStatus& node) { return is_awaited(node, report); };
+  if (!report.broker.configured && std::ranges::any_of(report.nodes, awaited))
+    out.push_back({warning, "no_broker",
+                   "The node has logs of other nodes, but no broker, so it hears none of them.",
+                   "Add the section [broker] with its `url` to the configuration, and reload."});
   if (report.disk.quarantined > 0)
     out.push_back(
         {warning, "quarantine",
@@ -152,7 +161,7 @@ Problems problems_of(const NodeStatus& node, bool offline, const node::NodeRepor
   if (!offline) {
     check_running(node, report.now, out);
     if (node.node != report.self) add_reported(node, out);
-    check_inputs(node, out);
+    check_inputs(node, report, out);
   }
   check_logs(node, node.node == report.self, out);
   return out;

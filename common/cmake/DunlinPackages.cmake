@@ -33,7 +33,7 @@ endfunction()
 
 dunlin_package(cli dunlin "The command line shows, queries and manages a fleet." dunlin-broker dunlin-issuer)
 dunlin_package(agent dunlin-agent "The agent stores a device's readings and replicates them." dunlin-agent)
-dunlin_package(gateway dunlin-gateway "The gateway stores the readings of a whole fleet." dunlin-gateway)
+dunlin_package(gateway dunlin-gateway "The gateway stores the readings of one machine or of a whole fleet." dunlin-gateway)
 dunlin_package(library libdunlin-dev "The shared library and its headers embed a node in a C++ program.")
 set(CPACK_DEBIAN_CLI_PACKAGE_DEPENDS "passwd, procps")  # groupadd, and kill for the units
 set(CPACK_DEBIAN_CLI_PACKAGE_SUGGESTS mosquitto)

@@ -20,7 +20,7 @@ export interface Sink {
 }
 export interface Status {
   self: string; time_us: number; devices: number; reporting: number; attention: number;
-  problems: Problem[]; problems_total: number; sinks: Sink[];
+  has_broker: boolean; problems: Problem[]; problems_total: number; sinks: Sink[];
   complete: boolean; nodes: [string, string, string, string, Condition, number][];
 }
 export interface Events {

@@ -12,6 +12,7 @@ namespace dunlin::daemon {
 namespace {
 
 constexpr std::size_t kReasonBytesMax = 1024;
+constexpr char kNoBroker = 2;  // in place of 0 or 1 for the connection
 
 }  // namespace
 
@@ -26,8 +27,9 @@ void HealthSocket::answer(node::NodeView& node, const std::string& warning) cons
   const node::NodeReport report = node.report();  // blocks if the node's event loop hangs
   std::uint64_t refused = 0;
   for (const auto& [reason, readings] : report.stats.readings_refused) refused += readings;
-  std::string answer{static_cast<char>(report.disk.writable),
-                     static_cast<char>(report.broker.connected)};
+  std::string answer{
+      static_cast<char>(report.disk.writable),
+      report.broker.configured ? static_cast<char>(report.broker.connected) : kNoBroker};
   const std::string& reason = report.broker.connected ? warning : report.broker.reason;
   answer += std::to_string(refused) + " " + reason.substr(0, kReasonBytesMax);
   (void)::send(asker.get(), answer.data(), answer.size(),
@@ -43,8 +45,8 @@ Result<Health> ask_health(const std::string& data_dir) {
   const std::size_t space = answer.find(' ', 2);
   if (space == std::string::npos)
     return {Errc::closed, "the program in " + data_dir + " closed the connection"};
-  return Health{answer[0] != 0, answer[1] != 0, answer.substr(space + 1),
-                std::strtoull(answer.c_str() + 2, nullptr, 10)};
+  return Health{answer[0] != 0, answer[1] == 1, answer.substr(space + 1),
+                std::strtoull(answer.c_str() + 2, nullptr, 10), answer[1] != kNoBroker};
 }
 
 }  // namespace dunlin::daemon

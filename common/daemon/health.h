@@ -30,6 +30,7 @@ struct Health {
   bool broker_connected = false;       // a node without a broker still counts as healthy
   std::string broker_reason = {};      // why the broker is not connected, or else a warning
   std::uint64_t readings_refused = 0;  // readings refused since the program started
+  bool broker_configured = true;
 };
 
 // Queries the health of the node that uses `data_dir`. Returns `closed` if it is not running, or

@@ -115,7 +115,12 @@ void read_interest(config::Table& root, config::Table& node, const security::Mem
 
 // Version 0.1 resolved a relative data_dir against the working directory, not the configuration
 // file. Check the old place, so that an upgraded node does not abandon its data and key.
-std::string read_data_dir(config::Table& node) {
+std::string read_data_dir(config::Table& node, Role role) {
+  if (role == Role::gateway && !node.has("data_dir")) {
+    const std::string usual = default_gateway_data_dir();
+    if (usual.empty()) node.add_error("data_dir", "is missing, and HOME is not set");
+    return usual;
+  }
   const std::string written = node.required_text("data_dir");
   if (written.empty()) return written;
   const std::string data_dir = node.path("data_dir");
@@ -131,7 +136,7 @@ std::string read_data_dir(config::Table& node) {
 void read_node(config::Table& root, Role role, NodeConfig& out) {
   config::Table node = root.table("node");
   DatabaseOptions& options = out.database;
-  options.data_dir = read_data_dir(node);
+  options.data_dir = read_data_dir(node, role);
   const std::optional<security::Membership> membership = read_membership(node, role, out);
   const security::Member* member = membership ? &*membership->certificate.member() : nullptr;
   const auto certified = [&](const char* key, const std::string& value, const std::string& by) {
@@ -272,6 +277,19 @@ std::vector<std::string> default_config_paths(Role role) {
   return {name, "/etc/dunlin/" + name};
 }
 
+std::string default_gateway_data_dir() {
+  if (::geteuid() == 0) return "/var/lib/dunlin-gateway";
+  const std::string data = environment_variable("XDG_DATA_HOME");
+  if (data.starts_with('/')) return data + "/dunlin-gateway";
+  const std::string home = environment_variable("HOME");
+  return home.empty() ? "" : home + "/.local/share/dunlin-gateway";
+}
+
+Result<config::Document> load_document(const std::string& path) {
+  if (path.empty()) return config::Document::parse("", "defaults", config::process_environment());
+  return config::Document::load({path, config::process_environment()});
+}
+
 Result<void> check_found_file(const std::string& path, const std::string& option) {
   struct stat file {
   }, folder{};
@@ -295,8 +313,10 @@ Result<void> check_found_file(const std::string& path, const std::string& option
 }
 
 Result<std::string> data_dir_of(const std::string& path) {
-  DUNLIN_ASSIGN(auto document, config::Document::load({path, config::process_environment()}));
-  const std::string data_dir = document.root().table("node").path("data_dir");
+  DUNLIN_ASSIGN(auto document, load_document(path));
+  config::Table node = document.root().table("node");
+  const bool by_default = !node.has("data_dir") && !path.ends_with("agent.toml");
+  const std::string data_dir = by_default ? default_gateway_data_dir() : node.path("data_dir");
   if (!data_dir.empty() && data_dir.find("${") == std::string::npos) return data_dir;
   return {Errc::config,
           path + ": data_dir in [node] is missing, or uses a variable that is not set here"};
@@ -307,7 +327,8 @@ NodeConfig read_node_config(config::Table& root, Role role) {
   DatabaseOptions& options = out.database;
   options.role = role;
   read_node(root, role, out);
-  read_broker(root.table("broker"), out);
+  if (role == Role::agent || root.has("broker") || !out.member_files.certificate.empty())
+    read_broker(root.table("broker"), out);
 
   config::Table storage = root.table("storage");
   options.bytes_max = storage.size("max_bytes", role == Role::gateway ? 0 : options.bytes_max);

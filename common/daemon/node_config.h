@@ -15,7 +15,7 @@ namespace dunlin::daemon {
 
 // Settings that agent and gateway share.
 struct NodeConfig {
-  std::string file;  // path of the main configuration file
+  std::string file;  // path of the main configuration file; "" if a gateway has none
   DatabaseOptions database;
   std::optional<security::Bundle> bundle;  // credentials to install in the data directory
   std::string bundle_file;                 // path of the credentials bundle
@@ -46,6 +46,14 @@ NodeConfig read_node_config(config::Table& root, Role role);
 // Returns the configuration files that programs try without --config, in this order: the one in the
 // working directory, and the one in /etc/dunlin.
 std::vector<std::string> default_config_paths(Role role);
+
+// Returns where a gateway keeps its data unless data_dir is set: /var/lib/dunlin-gateway for root,
+// and else dunlin-gateway in $XDG_DATA_HOME or ~/.local/share. Returns "" for a user without a
+// home.
+std::string default_gateway_data_dir();
+
+// Loads a configuration file with the overrides of the environment. The path "" stands for no file.
+Result<config::Document> load_document(const std::string& path);
 
 // Returns `untrusted` if another user could have put the relative `path` into the working
 // directory. Programs call it for files that they find by themselves, because a configuration can

@@ -56,15 +56,30 @@ std::function<void()> progress_reporter() {
   };
 }
 
-std::optional<Loaded> load(const Program& program, const std::string& path) {
-  Result<config::Document> document = config::Document::load({path, config::process_environment()});
+// Returns the file `named`, or else a default one. Returns "" for a gateway without a file.
+Result<std::string> find_config(Role role, const std::string& named) {
+  if (!named.empty()) return named;
+  const std::vector<std::string> paths = default_config_paths(role);
+  for (const std::string& path : paths) {
+    if (::access(path.c_str(), F_OK) != 0 && (errno != EACCES || !path.starts_with('/'))) continue;
+    DUNLIN_TRY(check_found_file(path));
+    return path;
+  }
+  if (role == Role::gateway) return std::string();
+  return {Errc::not_found, "found neither ./" + paths[0] + " nor " + paths[1] +
+                               "; create one of them, or name another file with --config"};
+}
+
+std::optional<Loaded> load(const Program& program, const std::string& named) {
+  const Result<std::string> path = find_config(program.role, named);
+  Result<config::Document> document = path.ok() ? load_document(*path) : path.error();
   if (!document.ok()) {
     std::fprintf(stderr, "%s\n", document.error().context.c_str());
     return std::nullopt;
   }
   Loaded loaded;
   loaded.config = read_node_config(document->root(), program.role);
-  loaded.config.file = path;
+  loaded.config.file = *path;
   loaded.config.database.on_progress = progress_reporter();
   loaded.run = program.configure(document->root());
   const std::vector<std::string> errors = document->errors();
@@ -73,17 +88,6 @@ std::optional<Loaded> load(const Program& program, const std::string& path) {
   log::set_level(loaded.config.log_level);
   log::set_format(loaded.config.log_format);
   return loaded;
-}
-
-Result<std::string> find_config(Role role) {
-  const std::vector<std::string> paths = default_config_paths(role);
-  for (const std::string& path : paths) {
-    if (::access(path.c_str(), F_OK) != 0 && (errno != EACCES || !path.starts_with('/'))) continue;
-    DUNLIN_TRY(check_found_file(path));
-    return path;
-  }
-  return {Errc::not_found, "found neither ./" + paths[0] + " nor " + paths[1] +
-                               "; create one of them, or name another file with --config"};
 }
 
 // Blocks the signals that we handle. A dedicated thread waits for them, so no handlers are needed.
@@ -178,6 +182,7 @@ std::string describe(const Health& health) {
   const std::string refused = health.readings_refused > 0
                                   ? count_of(health.readings_refused, "reading") + " refused, "
                                   : "";
+  if (!health.broker_configured) return refused + "no broker configured";
   return refused + (health.broker_connected ? "broker connected" : "broker not connected") +
          (health.broker_reason.empty() ? "" : ": " + query::printable(health.broker_reason));
 }
@@ -307,7 +312,7 @@ int run_program(const Program& program, int argc, char** argv) {
                                              "` while the agent runs"},
                 kUsage);
   CLI::App app(program.name);
-  app.require_subcommand(1);
+  app.require_subcommand(program.role == Role::gateway ? 0 : 1, 1);  // a gateway runs by default
   const std::string version = program.name + " " + kVersion + " (" + kRevision + ")";
   app.set_version_flag("--version", version, "Print the version");
   const std::vector<std::string> paths = default_config_paths(program.role);
@@ -350,11 +355,12 @@ int run_program(const Program& program, int argc, char** argv) {
   }
   // Docker reserves the exit code 2 of a health check.
   const int unusable = health_command->parsed() ? kFailure : kUsage;
-  const Result<std::string> found = path.empty() ? find_config(program.role) : path;
+  const Result<std::string> found = find_config(program.role, path);
   if (!found.ok()) return fail(found.error(), unusable);
+  // A gateway without a file looks for one again at each reload.
   path = *found;
   if (check_command->parsed()) return load(program, path) ? kOk : kUsage;
-  if (run_command->parsed()) {
+  if (run_command->parsed() || app.get_subcommands().empty()) {
     const int code = run(program, path);
     return code == Program::kRestart ? restart(argv) : code;
   }

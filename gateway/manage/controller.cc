@@ -239,7 +239,10 @@ void Controller::read_nodes(const Moment& now) {
   const node::NodeReport report = database_.node().report();
   nodes_at_ = now.mono;
   tables_behind_ = table_wait_.lasts(report);
+  view_.gateways.clear();
   for (const replication::NodeStatus& status : report.nodes) {
+    if (status.role == Role::gateway && status.is_device() && !status.revoked)
+      describe(status, view_.gateways[status.node]);
     if (status.role == Role::agent && !status.authority && !status.revoked) {
       describe(status, view_.devices[status.node]);
     } else {

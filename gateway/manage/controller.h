@@ -17,7 +17,8 @@ struct FleetView {
   bool manages = false;  // this gateway has the right to publish desired states
   manage::Plan plan;
   query::Replacements replacements;
-  std::map<NodeId, manage::Device> devices;             // all agents that are not revoked
+  std::map<NodeId, manage::Device> devices;   // all agents that are not revoked
+  std::map<NodeId, manage::Device> gateways;  // those with readings of their own, for rules
   std::map<std::string, manage::RolloutStep> rollouts;  // by id
   std::map<NodeId, std::string> unsent;                 // why a desired state cannot be published
 

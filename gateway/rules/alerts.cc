@@ -14,6 +14,8 @@ constexpr Duration kPassEvery = std::chrono::milliseconds(250);
 // After a connect, the gateway needs this long to learn which alerts the other gateways have
 // delivered meanwhile.
 constexpr Duration kLearnFirst = std::chrono::seconds(2);
+// If the broker is down at the start, alerts about the gateway's own readings wait only this long.
+constexpr Duration kAwaitBroker = std::chrono::minutes(1);
 // A time in the table fleet_alerts may be this far ahead of the clocks of all gateways.
 constexpr Duration kAheadAtMost = std::chrono::minutes(5);
 constexpr std::size_t kNamesMax = 10;
@@ -78,6 +80,7 @@ Alerts::Alerts(Database& database, SharedTables& tables, Controller& controller,
       options_(config.database),
       self_(database.node_id()),
       manager_(database, controller) {
+  connected_at_ = steady_now();
   const auto wake = [this] {
     const std::lock_guard lock(mutex_);
     delivered_ = true;
@@ -145,8 +148,10 @@ Result<void> Alerts::pass(bool rules_changed, bool notified_changed) {
   }
   if (std::exchange(connects_, report.broker.connects) != report.broker.connects)
     connected_at_ = now;
-  if (table_wait_.lasts(report) || connects_ == 0 || now < connected_at_ + kLearnFirst)
-    return recorded;
+  const Duration wait = !report.broker.configured ? Duration()
+                        : connects_ == 0          ? kAwaitBroker
+                                                  : kLearnFirst;
+  if (table_wait_.lasts(report) || now < connected_at_ + wait) return recorded;
   for (auto& [name, notifier] : notifiers_)
     notifier.offer(notifications_for(name), rank_in(report, name), now);
   if (!recorded.ok() || now < prune_at_) return recorded;

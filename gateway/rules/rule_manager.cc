@@ -71,8 +71,10 @@ void RuleManager::list_instances(const FleetView& view, const Moment& now) {
     rules_.emplace(each.rule.name, ManagedRule{each, manage::Condition::parse(each.rule.condition),
                                                channels_in(each.notify)});
   }
-  std::erase_if(evaluators_, [&](const auto& each) { return !view.devices.contains(each.first); });
-  for (const auto& [node, device] : view.devices) {
+  std::erase_if(evaluators_, [&](const auto& each) {
+    return !view.devices.contains(each.first) && !view.gateways.contains(each.first);
+  });
+  const auto add = [&](const NodeId& node, const manage::Device& device) {
     std::set<std::string> conditions;
     for (auto& [name, rule] : rules_) {
       std::optional<AlertInstance> found =
@@ -84,13 +86,15 @@ void RuleManager::list_instances(const FleetView& view, const Moment& now) {
     }
     if (conditions.empty()) evaluators_.erase(node);
     if (!conditions.empty()) evaluators_[node].follow(conditions, now);
-  }
+  };
+  for (const auto& [node, device] : view.devices) add(node, device);
+  for (const auto& [node, gateway] : view.gateways) add(node, gateway);
 }
 
 Result<void> RuleManager::follow_evaluated(Instant now) {
   if (readings_ == nullptr) {
     DUNLIN_ASSIGN(readings_, query::Tail::open_by_author(database_.path()));
-    connects_ = 0;  // we may have missed readings, as if we had lost the broker
+    connects_.reset();  // we may have missed readings, as if we had lost the broker
     streams_at_ = {};
   }
   std::set<NodeId> evaluated;
@@ -143,13 +147,14 @@ Result<void> RuleManager::evaluate(const Moment& now) {
   DUNLIN_ASSIGN(const bool read_all, read_readings());
   if (!read_all && warnings_.pass("behind", now.mono))
     log::warn("rules_behind", {{"error", "readings arrive faster than rules can test them"}});
-  const bool stayed = std::exchange(connects_, nodes_.broker.connects) == nodes_.broker.connects;
-  RuleEvaluator::Observation observed{.now = node::Node::now(),
-                                      .listening = nodes_.broker.connected && stayed,
-                                      .read_all = read_all};
+  const std::optional<std::uint64_t> connects = std::exchange(connects_, nodes_.broker.connects);
+  const bool stayed = nodes_.broker.connected && connects == nodes_.broker.connects;
+  RuleEvaluator::Observation observed{.now = node::Node::now(), .read_all = read_all};
   for (const replication::NodeStatus& node : nodes_.nodes) {
     if (!evaluators_.contains(node.node)) continue;
     skews_[node.node] = node.skew.value_or(Duration());
+    // The gateway's own readings do not pass the broker.
+    observed.listening = node.node == nodes_.self ? connects.has_value() : stayed;
     observed.up = node.state == replication::PeerState::up;
     observed.behind = !read_all || std::ranges::any_of(node.logs, [](const auto& log) {
       return log.missing_entries > 0;

@@ -66,7 +66,7 @@ class RuleManager {
   std::shared_ptr<query::Tail> readings_;
   Instant streams_at_{};  // when to ask again which devices have which streams
   Instant skip_at_{};     // when to skip the readings that wait for an evaluator in vain
-  std::uint64_t connects_ = 0;
+  std::optional<std::uint64_t> connects_;
   RateLimit warnings_;
 };
 

@@ -17,6 +17,7 @@ certified_fleet() { follow docs/guides/certificates.md "Give a person access"; }
 three_greenhouses() {
   local n
   installed gate-1 agent gateway
+  save "broker.url = 'mqtt://127.0.0.1'" /etc/dunlin/gateway.d/broker.toml
   inside systemctl start mosquitto dunlin-gateway
   for n in 1 2 3; do
     save "node = {name = 'greenhouse-$n', data_dir = '/srv/$n'}" /srv/$n.toml
@@ -46,7 +47,7 @@ subscribed() { inside mosquitto_pub -t "$1" -m '{"value": 1}' "${@:3}" && has_re
 
 # hears_room ROOM [OPTION...]: publishes for a Zigbee sensor, and looks for its tag.
 hears_room() {
-  inside mosquitto_pub -t "zigbee2mqtt/$1" -m '{"battery": 1}' "${@:2}" && agent_has climate "$1"
+  inside mosquitto_pub -t "zigbee2mqtt/$1" -m '{"battery": 1}' "${@:2}" && inside dunlin sql "SELECT * FROM climate" | grep -F "$1"
 }
 
 # agent_has TABLE TEXT

@@ -73,10 +73,12 @@ std::string Member::configuration() const {
     cells = options_.gateway ? "cells = " + toml(options_.cells) + "\n"
                              : "cell = \"" + options_.cells.front() + "\"\n";
   }
+  const std::string broker = options_.broker_url.empty()
+                                 ? ""
+                                 : "[broker]\nurl = " + toml(urls) + "\n" + options_.broker_keys;
   std::string text =
       "[node]\nname = \"" + options_.name + "\"\ndata_dir = \"" + options_.data_dir + "\"\n" +
-      cells + options_.node_keys + "[broker]\nurl = " + toml(urls) + "\n" + options_.broker_keys +
-      "[storage]\n" + options_.storage_keys +
+      cells + options_.node_keys + broker + "[storage]\n" + options_.storage_keys +
       "[http]\nlisten = \"127.0.0.1:0\"\nanonymous_writes = " +
       (options_.anonymous_writes ? "true" : "false") + "\n[log]\nformat = \"json\"\n" +
       "[[track]]\nname = \"samples\"\n" +

@@ -29,7 +29,8 @@ function sinkLine({ name, type, up, lag_seconds, replay_entries }: Sink) {
 
 function headline(remote: number) {
   const { devices, reporting, attention } = status;
-  const reports = devices ? count(reporting, "device reports", "devices report") : "No devices yet";
+  const reports = devices ? count(reporting, "device reports", "devices report")
+    : status.has_broker ? "No devices yet" : "No readings yet";
   if (attention) return `${reports}; ${count(attention, "needs", "need")} attention`;
   if (remote) return `${reports} here; ${number(remote)} elsewhere`;
   if (status.problems_total) return `${reports}; ${count(status.problems_total, "note")}`;
@@ -59,7 +60,10 @@ export function home(page: Page) {
       problemList(shown),
       hidden > 0 && (expanded ? muted(`${number(hidden)} more are less urgent.`)
         : button(`Show more (${number(hidden)})`, () => { expanded = true; show(); })),
-      !devices && placeholder("Waiting for the first device",
+      !devices && !status.has_broker && placeholder("Waiting for the first reading",
+        `Run \`curl '${location.origin}/write?db=home' -d 'climate,room=kitchen temperature=21.5'\` ` +
+        "on the gateway's machine, or point a program that writes to InfluxDB at this address."),
+      !devices && status.has_broker && placeholder("Waiting for the first device",
         "Start `dunlin-agent run --config agent.toml`. The agent needs this gateway's broker, " +
         `and one of its cells, such as \`${members.get(self)?.cell}\`.`));
   }
