@@ -23,10 +23,18 @@ interface Query extends DataQuery {
   format?: 'time_series' | 'table' | 'heatmap';
 }
 
+// A query of the InfluxDB plugin in InfluxQL. The package has no type for it, either.
+interface InfluxQuery extends DataQuery {
+  rawQuery: true;
+  query: string;
+  alias: string;
+  resultFormat: 'time_series' | 'table' | 'logs';
+}
+
 type Known<Type extends string, Options, Custom> = Omit<Plain<Panel>, 'type' | 'options' | 'targets' | 'fieldConfig'> & {
   type: Type;
   options: Plain<Options>;
-  targets: Plain<Query>[];
+  targets: Plain<Query>[] | Plain<InfluxQuery>[];
   fieldConfig: {
     defaults: Omit<NonNullable<Plain<Panel['fieldConfig']>>['defaults'], 'custom'> & { custom?: Custom };
     overrides: [];

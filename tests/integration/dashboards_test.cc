@@ -87,6 +87,7 @@ TEST_F(Dashboards, EveryQueryGivesValues) {
 
   std::size_t queries = 0;
   for (const std::string& file : files("docker/grafana/dashboards", ".json")) {
+    if (file.ends_with("history.json")) continue;
     const json dashboard = json::parse(read_file(file));
     // Set Grafana's variables. $node selects the node that is offline.
     std::map<std::string, std::string> words{{"$__rate_interval", "10s"},
@@ -137,6 +138,7 @@ TEST_F(Dashboards, EveryVariableOffersTheExistingValues) {
   std::map<std::string, std::set<std::string>> offered;
   static const std::regex kForm(R"((?:label_values\((.*), (\w+)\)|query_result\((.*)\)))");
   for (const std::string& file : files("docker/grafana/dashboards", ".json")) {
+    if (file.ends_with("history.json")) continue;
     const json dashboard = json::parse(read_file(file));
     for (const json& variable : dashboard["templating"]["list"]) {
       if (variable["type"] != "query") continue;

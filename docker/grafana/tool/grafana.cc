@@ -15,6 +15,7 @@ constexpr int kSchemaVersion = 39;  // Grafana 11; later versions migrate the sc
 constexpr std::uint64_t kColumns = 24;
 
 const ordered_json kSource = {{"type", "prometheus"}, {"uid", "${datasource}"}};
+const ordered_json kGateway = {{"type", "influxdb"}, {"uid", "${dunlin}"}};
 
 // Converts a series name to Grafana's legend syntax: "{label}" becomes "{{label}}".
 std::string legend(const Series& series) {
@@ -31,6 +32,15 @@ ordered_json targets(const Panel& panel) {
   ordered_json out = ordered_json::array();
   for (const Series& series : panel.series) {
     const std::string id(1, static_cast<char>('A' + out.size()));
+    if (!series.influxql.empty()) {
+      out.push_back({{"refId", id},
+                     {"datasource", kGateway},
+                     {"rawQuery", true},
+                     {"query", series.influxql},
+                     {"alias", series.name},
+                     {"resultFormat", "time_series"}});
+      continue;
+    }
     ordered_json target{{"refId", id},
                         {"datasource", kSource},
                         {"expr", promql(series)},
@@ -82,6 +92,8 @@ ordered_json defaults(const Panel& panel) {
     case Panel::Kind::lines:
       out["custom"] = {
           {"drawStyle", "line"}, {"lineWidth", 2}, {"fillOpacity", 0}, {"showPoints", "never"}};
+      // A single reading makes no line.
+      if (!panel.series.front().influxql.empty()) out["custom"]["showPoints"] = "auto";
       break;
     case Panel::Kind::stack:
       out["min"] = 0;
@@ -188,7 +200,7 @@ ordered_json panels(const Dashboard& dashboard) {
            {"type", kTypes[static_cast<std::size_t>(panel.kind)]},
            {"title", panel.title},
            {"description", panel.about},
-           {"datasource", kSource},
+           {"datasource", dashboard.variables.empty() ? kSource : kGateway},
            {"gridPos", place(x, y, panel.width, own)},
            {"targets", targets(panel)},
            {"fieldConfig", {{"defaults", defaults(panel)}, {"overrides", ordered_json::array()}}},
@@ -217,16 +229,29 @@ ordered_json variable(const Choice& choice) {
   return out;
 }
 
+ordered_json variable(const Variable& list) {
+  ordered_json out{{"name", list.name},      {"label", list.title},   {"type", "query"},
+                   {"datasource", kGateway}, {"refresh", 1},          {"sort", 1},
+                   {"query", list.influxql}, {"multi", list.several}, {"includeAll", list.several}};
+  if (list.several) {
+    out["allValue"] = ".*";
+    out["current"] = {{"text", "All"}, {"value", "$__all"}};
+  }
+  return out;
+}
+
 }  // namespace
 
 std::string grafana_json(const Dashboard& dashboard) {
-  ordered_json variables = ordered_json::array({{{"name", "datasource"},
-                                                 {"label", "Prometheus"},
+  const bool of_gateway = !dashboard.variables.empty();
+  ordered_json variables = ordered_json::array({{{"name", of_gateway ? "dunlin" : "datasource"},
+                                                 {"label", of_gateway ? "Gateway" : "Prometheus"},
                                                  {"type", "datasource"},
-                                                 {"query", "prometheus"},
+                                                 {"query", of_gateway ? "influxdb" : "prometheus"},
                                                  {"refresh", 1},
                                                  {"multi", false},
                                                  {"includeAll", false}}});
+  for (const Variable& list : dashboard.variables) variables.push_back(variable(list));
   if (dashboard.choice) variables.push_back(variable(*dashboard.choice));
   const ordered_json out{
       {"uid", "dunlin-" + dashboard.name},

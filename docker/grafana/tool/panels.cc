@@ -53,7 +53,9 @@ std::optional<Step> step_of(const std::string& text) {
   return step;
 }
 
-Series series_of(Table& table) {
+Series series_of(Table& table, bool of_gateway) {
+  if (of_gateway)
+    return {.name = table.required_text("name"), .influxql = table.required_text("influxql")};
   Series series{.metric = table.required_text("metric")};
   series.form = one_of<Form>(
       table, "as",
@@ -73,7 +75,7 @@ Series series_of(Table& table) {
   return series;
 }
 
-Panel panel_of(Table& table) {
+Panel panel_of(Table& table, bool of_gateway) {
   Panel panel;
   panel.kind = one_of<Panel::Kind>(table, "kind", {"number", "lines", "stack", "heatmap", "bars"});
   panel.unit = one_of<Panel::Unit>(
@@ -86,7 +88,7 @@ Panel panel_of(Table& table) {
   panel.warn_below = number(table, "warn_below");
   panel.bad_below = number(table, "bad_below");
   if (table.has("words")) panel.words = table.texts("words");
-  for (Table& each : table.tables("series")) panel.series.push_back(series_of(each));
+  for (Table& each : table.tables("series")) panel.series.push_back(series_of(each, of_gateway));
   if (panel.series.empty()) table.add_error("series", "missing");
   return panel;
 }
@@ -104,9 +106,14 @@ Dashboard dashboard_of(Table& table) {
         Series{.metric = choice.required_text("metric"), .where = matchers(choice.table("where"))},
         choice.required_text("value"), choice.required_text("text")};
   }
+  for (Table& each : table.tables("variable")) {
+    dashboard.variables.push_back({each.required_text("name"), each.required_text("title"),
+                                   each.required_text("influxql"), each.boolean("several", false)});
+  }
   for (Table& each : table.tables("row")) {
     Row row{each.required_text("title"), {}};
-    for (Table& panel : each.tables("panel")) row.panels.push_back(panel_of(panel));
+    for (Table& panel : each.tables("panel"))
+      row.panels.push_back(panel_of(panel, !dashboard.variables.empty()));
     dashboard.rows.push_back(std::move(row));
   }
   return dashboard;

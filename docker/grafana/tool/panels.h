@@ -31,7 +31,7 @@ struct Step {
 };
 
 struct Series {
-  std::string metric;
+  std::string metric;  // empty if the series has `influxql`
   Form form = Form::value;
   double quantile = 0;
   std::vector<Matcher> where = {};
@@ -40,6 +40,7 @@ struct Series {
   std::size_t top = 0;              // show only the N greatest series; 0 = all
   std::optional<double> none = {};  // value to show if the query returns no data
   std::string name = {};            // legend; "{label}" stands for that label's value
+  std::string influxql = {};        // a query for a gateway, which has the history of readings
 };
 
 struct Panel {
@@ -77,12 +78,22 @@ struct Choice {
   std::string text;
 };
 
+// A drop-down list with the values that an InfluxQL statement returns.
+struct Variable {
+  std::string name;
+  std::string title;
+  std::string influxql;
+  bool several = false;  // the user may choose several values, and begins with all
+};
+
+// A dashboard asks a gateway with InfluxQL if it has `variables`, and else Prometheus.
 struct Dashboard {
   std::string name;
   std::string title;
   std::string about;
   std::optional<Choice> choice;
   std::vector<Row> rows;
+  std::vector<Variable> variables = {};
 };
 
 // Parses dashboards. Returns `config` with all errors and their lines.

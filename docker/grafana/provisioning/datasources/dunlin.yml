@@ -7,3 +7,10 @@ datasources:
     url: http://prometheus:9090
     isDefault: true
     jsonData: {timeInterval: 15s}
+  # The gateway answers InfluxQL. Readings of inputs appear under every database name.
+  - name: Dunlin
+    uid: dunlin
+    type: influxdb
+    access: proxy
+    url: http://gateway-1:7380
+    jsonData: {dbName: dunlin, httpMode: GET, timeInterval: 1s}
