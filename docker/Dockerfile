@@ -50,15 +50,16 @@ RUN apt-get update -q && \
       libcurl4 libpq5 libsnappy1v5 && \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/cache/debconf/* /var/log/*
 USER 7380:7380
-COPY --from=binaries /dunlin/bin/dunlin-gateway /usr/bin/
+COPY --from=binaries /dunlin/bin/dunlin-gateway /dunlin/bin/dunlin /usr/bin/
+COPY docker/gateway /usr/bin/dunlin-start-gateway
 COPY docker/gateway.toml /etc/dunlin/
 LABEL org.opencontainers.image.title="dunlin-gateway" \
-      org.opencontainers.image.description="Keeps every log of its cells and answers for them over HTTP"
+      org.opencontainers.image.description="Stores readings, alone or for a fleet, and answers for them over HTTP"
 VOLUME /var/lib/dunlin
-EXPOSE 7443
+EXPOSE 7380 7443
 HEALTHCHECK --interval=30s --timeout=10s --start-period=30s \
   CMD ["dunlin-gateway", "healthcheck", "--config", "/etc/dunlin/gateway.toml"]
-ENTRYPOINT ["dunlin-gateway"]
+ENTRYPOINT ["dunlin-start-gateway"]
 CMD ["run", "--config", "/etc/dunlin/gateway.toml"]
 
 FROM runtime AS agent

@@ -95,6 +95,10 @@ services:
 
   gateway-1:
     <<: *gateway
+    environment:
+      DUNLIN_HTTP__READINGS: "greenhouse_model.*"
+      DUNLIN_HTTP__LISTEN: 0.0.0.0:7380  # for Grafana; the port stays in Docker's network
+      DUNLIN_HTTP__HOSTS: gateway-1
     ports: ["${DUNLIN_LISTEN:-127.0.0.1}:${DUNLIN_GATEWAY_1_PORT:-7443}:7443"]
     volumes: [gateway-1:/var/lib/dunlin]
   gateway-2:
