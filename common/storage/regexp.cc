@@ -14,6 +14,12 @@ constexpr int kGroupDepthMax = 50;
 // Limits instructions times text length, also on connections without a time limit.
 constexpr std::uint64_t kWorkMax = 300'000'000;
 
+// Returns whether a character is a letter whose other case differs in the bit 0x20.
+bool is_letter(char32_t c) {
+  const char32_t small = c | 0x20;
+  return (small >= 'a' && small <= 'z') || (small >= 0xc3a0 && small <= 0xc3be && small != 0xc3b7);
+}
+
 struct Step {
   enum class Kind { character, begin, end, jump, fork } kind = Kind::character;
   // The distance to the target instruction of a `jump` or `fork`. A `fork` continues both at the
@@ -21,12 +27,16 @@ struct Step {
   int offset = 0;
   std::u32string ranges = {};  // the character ranges to match: "az09" means [a-z0-9]
   bool negated = false;
+  bool any_case = false;
 
-  bool takes(char32_t c) const {
+  bool lists(char32_t c) const {
     for (std::size_t i = 0; i < ranges.size(); i += 2) {
-      if (ranges[i] <= c && c <= ranges[i + 1]) return !negated;
+      if (ranges[i] <= c && c <= ranges[i + 1]) return true;
     }
-    return negated;
+    return false;
+  }
+  bool takes(char32_t c) const {
+    return (lists(c) || (any_case && is_letter(c) && lists(c ^ 0x20))) != negated;
   }
 };
 using Steps = std::vector<Step>;
@@ -53,7 +63,8 @@ char32_t take_character(std::string_view& text) {
 
 class PatternParser {
  public:
-  explicit PatternParser(std::string_view pattern) : rest_(pattern) {}
+  // SQL must not accept (?i): a replicated table could use it, and older nodes would refuse that.
+  PatternParser(std::string_view pattern, bool for_sql) : rest_(pattern), for_sql_(for_sql) {}
 
   Result<Steps> parse() {
     if (rest_.size() > kStepsMax) return syntax_error("is too long");
@@ -63,8 +74,8 @@ class PatternParser {
   }
 
  private:
-  static Error syntax_error(const char* what) {
-    return {Errc::invalid_argument, std::string("the pattern of REGEXP ") + what};
+  Error syntax_error(const char* what) const {
+    return {Errc::invalid_argument, std::string(for_sql_ ? "the pattern of REGEXP " : "") + what};
   }
   bool eat(std::string_view word) {
     if (!rest_.starts_with(word)) return false;
@@ -130,9 +141,17 @@ class PatternParser {
   }
 
   Result<Steps> atom(int depth) {
-    if (eat("(?i")) return syntax_error("cannot ignore case; use lower(text) REGEXP ...");
-    if (eat("(?:") || eat("(")) {
+    if (for_sql_ && eat("(?i"))
+      return syntax_error("cannot ignore case; use lower(text) REGEXP ...");
+    if (eat("(?i)")) {
+      any_case_ = true;
+      return Steps();
+    }
+    const bool outer_case = any_case_;
+    any_case_ = any_case_ || rest_.starts_with("(?i:");
+    if (eat("(?i:") || eat("(?:") || eat("(")) {
       DUNLIN_ASSIGN(Steps steps, choice(depth + 1));
+      any_case_ = outer_case;
       if (!eat(")")) return syntax_error("lacks a )");
       return steps;
     }
@@ -142,6 +161,7 @@ class PatternParser {
     if (rest_.find_first_of("*+?{") == 0)
       return syntax_error("has *, +, ? or { with nothing to repeat");
     DUNLIN_ASSIGN(Step step, eat("[") ? set() : character());
+    step.any_case = any_case_;
     return Steps{std::move(step)};
   }
 
@@ -175,6 +195,8 @@ class PatternParser {
   }
 
   std::string_view rest_;
+  const bool for_sql_;
+  bool any_case_ = false;
 };
 
 std::optional<bool> matches(const Steps& steps, std::string_view text,
@@ -205,6 +227,22 @@ std::optional<bool> matches(const Steps& steps, std::string_view text,
 
 }  // namespace
 
+struct Regexp::Program {
+  Steps steps;
+};
+
+Result<Regexp> Regexp::compile(std::string_view pattern) {
+  DUNLIN_ASSIGN(Steps steps, PatternParser(pattern, false).parse());
+  Regexp regexp;
+  regexp.program_ = std::make_shared<const Program>(Program{std::move(steps)});
+  return regexp;
+}
+
+std::optional<bool> Regexp::search(std::string_view text,
+                                   const std::function<bool()>& expired) const {
+  return matches(program_->steps, text, expired);
+}
+
 void sql_regexp(sqlite3_context* context, sqlite3_value** arguments,
                 const std::function<bool()>& expired) {
   std::string_view texts[2];
@@ -216,7 +254,7 @@ void sql_regexp(sqlite3_context* context, sqlite3_value** arguments,
   auto* steps = static_cast<Steps*>(sqlite3_get_auxdata(context, 0));
   const bool fresh = steps == nullptr;
   if (fresh) {
-    Result<Steps> parsed = PatternParser(texts[0]).parse();
+    Result<Steps> parsed = PatternParser(texts[0], true).parse();
     if (!parsed.ok()) return sqlite3_result_error(context, parsed.error().context.c_str(), -1);
     steps = new Steps(*std::move(parsed));
   }

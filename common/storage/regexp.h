@@ -1,10 +1,26 @@
 #pragma once
 
 #include <functional>
+#include <memory>
+#include <optional>
 
 #include "common/storage/sqlite.h"
 
 namespace dunlin::storage {
+
+// A compiled regular expression, for callers other than SQL. Immutable and cheap to copy.
+class Regexp {
+ public:
+  // Takes the patterns of REGEXP, in which (?i) may also turn on that the letters of ASCII and
+  // Latin-1 match in both cases. Returns `invalid_argument` with a text such as "lacks a )".
+  static Result<Regexp> compile(std::string_view pattern);
+  // Returns whether the pattern matches anywhere, or nothing as soon as `expired` returns true.
+  std::optional<bool> search(std::string_view text, const std::function<bool()>& expired) const;
+
+ private:
+  struct Program;
+  std::shared_ptr<const Program> program_;
+};
 
 // Registers the SQL operator `text REGEXP pattern`, which is true if the pattern matches anywhere
 // in the text. It never backtracks, so its time is linear in the length of the text.
