@@ -248,9 +248,10 @@ Result<std::vector<ChunkIndex::Chunk>> ChunkIndex::chunks(const Block& block) {
 }
 
 Result<std::vector<ChunkIndex::Chunk>> ChunkIndex::chunks(const Block& block,
-                                                          std::span<const std::int64_t> series) {
+                                                          std::span<const std::int64_t> series,
+                                                          bool hours) {
   std::vector<Chunk> found;
-  DUNLIN_TRY(add_chunks(block, series, true, found));
+  DUNLIN_TRY(add_chunks(block, series, hours, found));
   return found;
 }
 

@@ -107,7 +107,8 @@ class ChunkIndex {
   // Returns the chunks of a block that may match the filter, by series.
   Result<std::vector<Chunk>> chunks(const Block& block);
   // Does the same for the given series, which must be in ascending order, and adds their `hours`.
-  Result<std::vector<Chunk>> chunks(const Block& block, std::span<const std::int64_t> series);
+  Result<std::vector<Chunk>> chunks(const Block& block, std::span<const std::int64_t> series,
+                                    bool hours = true);
   // Decodes the valid readings of a chunk that is not released.
   Result<void> decode(const Chunk& chunk, const WantedFields& wanted, SegmentRows& out);
 

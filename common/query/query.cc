@@ -560,14 +560,29 @@ SELECT min(time_min), max(time_max) FROM log_blocks b WHERE state > 0 AND state 
 }
 
 Result<Table> Reader::series(const SeriesRequest& request, const QueryLimits& limits) {
+  Table table;
+  DUNLIN_TRY(scan(limits.time_max, [&](SamplesContext& context) -> Result<void> {
+    DUNLIN_ASSIGN(table, series_table(context, request, limits.rows_max));
+    return {};
+  }));
+  return table;
+}
+
+Result<void> Reader::scan(std::chrono::milliseconds time_max,
+                          const std::function<Result<void>(SamplesContext&)>& read) {
   impl_->attach_tables();
   (void)impl_->read_replacements();  // as in query()
   DUNLIN_TRY(impl_->begin_current());
-  impl_->start_clock(limits);
-  Result<Table> table = series_table(impl_->context, request, limits.rows_max);
+  impl_->start_clock({.time_max = time_max});
+  const Result<void> done = read(impl_->context);
   impl_->end();
   if (impl_->stop.stop_requested()) return {Errc::closed, "the program is stopping"};
-  return table;
+  return done;
+}
+
+void Reader::restart_clock() {
+  impl_->began = Impl::Clock::now();
+  impl_->used_before = processor_time();
 }
 
 void Reader::limit_series(std::size_t series_max) {

@@ -28,6 +28,8 @@ inline constexpr const char* kSyntaxError = "syntax_error";
 using Value = SqlValue;
 using Table = SqlResult;
 
+struct SamplesContext;
+
 struct QueryLimits {
   std::size_t rows_max = 10'000;
   std::size_t bytes_max = 8 * 1024 * 1024;  // size of the values in memory
@@ -83,6 +85,12 @@ class Reader {
   // Errors: those of query(), also for an unknown tag, and `too_large` for more than `rows_max`
   // rows.
   Result<Table> series(const SeriesRequest& request, const QueryLimits& limits = {});
+
+  // Calls `read` with a snapshot, on which it may run any number of scans (series.h). They fail
+  // with `timeout` after `time_max`, which restart_clock() grants anew.
+  Result<void> scan(std::chrono::milliseconds time_max,
+                    const std::function<Result<void>(SamplesContext&)>& read);
+  void restart_clock();
 
   // Makes latest() and the other questions by series keep only the first series that they find,
   // which are the established ones. has_cut_series() says whether the last query left any out.

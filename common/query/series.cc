@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/log/points.h"
 #include "common/query/summary.h"
 #include "common/storage/row_values.h"
 
@@ -22,12 +23,53 @@ bool selects(const std::vector<std::string>& wanted, const std::string& name) {
   return wanted.empty() || std::ranges::count(wanted, name) > 0;
 }
 
+// Returns a remainder that is never negative.
+std::int64_t floor_mod(std::int64_t a, std::int64_t b) {
+  const std::int64_t rest = a % b;
+  return rest < 0 ? rest + b : rest;
+}
+
+constexpr std::int64_t kSecondMicros = 1'000'000;
+
+// Returns whether a time is close enough to 1970 that we may add buckets and offsets to it.
+bool is_near(UtcMicros time) {
+  constexpr UtcMicros kFar = UtcMicros{1} << 60;
+  return time > -kFar && time < kFar;
+}
+
+std::optional<std::size_t> nanos_column(const Catalog::Stream& stream) {
+  const auto found = std::ranges::find(stream.columns, kNanosField, &Catalog::Column::name);
+  if (found == stream.columns.end()) return std::nullopt;
+  return static_cast<std::size_t>(found - stream.columns.begin());
+}
+
 }  // namespace
 
+SeriesRequest::Bucket SeriesRequest::bucket_at(UtcMicros time) const {
+  if (!zone || !is_near(time)) {
+    std::int64_t rest = floor_mod(time, bucket);
+    if (offset != 0) rest = floor_mod(rest - offset, bucket);
+    return {saturating_sub(time, rest), saturating_sub(time, rest + 1 - bucket)};
+  }
+  const auto utc_of = [this](std::int64_t local) {
+    const std::int64_t micros = floor_mod(local, kSecondMicros);
+    return zone->to_utc((local - micros) / kSecondMicros) * kSecondMicros + micros + offset;
+  };
+  std::int64_t local = time - offset + zone->offset_at(time / kSecondMicros) * kSecondMicros;
+  local -= floor_mod(local, bucket);
+  // The guess may be wrong near a change of the clocks.
+  while (utc_of(local) > time) local -= bucket;
+  while (utc_of(local + bucket) <= time) local += bucket;
+  return {utc_of(local), utc_of(local + bucket) - 1};
+}
+
 std::int64_t SeriesRequest::start_of(UtcMicros time) const {
-  if (bucket == 0) return 0;
-  const std::int64_t rest = time % bucket;
-  return saturating_sub(time - rest, rest < 0 ? bucket : 0);
+  return bucket == 0 ? 0 : bucket_at(time).first;
+}
+
+bool SeriesRequest::has_whole_hours(UtcMicros time) const {
+  if (bucket % kHourMicros != 0 || offset % kHourMicros != 0) return false;
+  return !zone || (is_near(time) && zone->offset_at(time / kSecondMicros) % 3600 == 0);
 }
 
 bool select_buckets(SeriesRequest& request) {
@@ -72,6 +114,9 @@ SeriesScan::SeriesScan(SamplesContext& context, SeriesRequest request, ChosenFie
       request_(std::move(request)),
       fields_(std::move(fields)),
       latest_(wanted == Wanted::latest),
+      nanos_(nanos_column(*fields_.stream)),
+      whole_min_(saturating_sub(request_.time_min, nanos_ && request_.nanos_min > 0 ? -1 : 0)),
+      whole_max_(saturating_sub(request_.time_max, request_.nanos_max < 999 && nanos_ ? 1 : 0)),
       scan_(*context.db, context.segments_decoded) {}
 
 ScanFilter SeriesScan::filter() const {
@@ -80,6 +125,9 @@ ScanFilter SeriesScan::filter() const {
   filter.wanted.table = fields_.table;
   filter.wanted.columns.resize(fields_.stream->columns.size() + 1);
   for (const std::size_t column : fields_.columns) filter.wanted.columns[column] = true;
+  if (divert_ ? nanos_.has_value()
+              : whole_min_ != request_.time_min || whole_max_ != request_.time_max)
+    filter.wanted.columns[*nanos_] = true;
   filter.wanted.tags = true;
   filter.wanted.entries = latest_ || request_.ends;
   filter.logs = [this](const Catalog::Log& log) {
@@ -91,12 +139,15 @@ ScanFilter SeriesScan::filter() const {
   filter.time_max = request_.time_max;
   filter.only_unindexed = true;
   filter.summaries =
-      !filter.wanted.entries && request_.bucket > 0 && request_.bucket % kHourMicros == 0;
+      !filter.wanted.entries && request_.bucket > 0 && request_.has_whole_hours(request_.time_max);
   return filter;
 }
 
 Result<SeriesValues*> SeriesScan::next() {
-  if (!std::exchange(started_, true)) DUNLIN_TRY(start());
+  if (!std::exchange(started_, true)) {
+    DUNLIN_TRY(start());
+    finish_groups();
+  }
   if (next_ > 0) {
     held_ -= groups_[next_ - 1].values.buckets.size() * fields_.columns.size();
     groups_[next_ - 1] = {};
@@ -132,10 +183,30 @@ Result<void> SeriesScan::start() {
     newest_bytes_ += series.newest.size();
     return {};
   }));
-  DUNLIN_TRY(read_unsorted());
+  return read_unsorted(scan_);
+}
+
+void SeriesScan::finish_groups() {
   by_node_ = {};
   by_cells_ = {};
-  return {};
+  if (!request_.label) return;
+  const auto label = request_.apart ? &SeriesValues::label : &SeriesValues::tags;
+  std::vector<Group*> order;
+  for (Group& group : groups_) order.push_back(&group);
+  std::ranges::stable_sort(order, [&](const Group* a, const Group* b) {
+    return request_.reversed ? b->values.*label < a->values.*label
+                             : a->values.*label < b->values.*label;
+  });
+  std::deque<Group> sorted;
+  for (Group* const group : order) sorted.push_back(std::move(*group));
+  groups_ = std::move(sorted);
+}
+
+// Returns whether the nanoseconds of a reading put it outside the request's range.
+bool SeriesScan::cuts_off(const Run& run, std::size_t row, UtcMicros time) const {
+  const std::int64_t nanos = nanos_ ? nanos_at(*run.part.columns, *nanos_, row) : 0;
+  return (time == request_.time_min && nanos < request_.nanos_min) ||
+         (time == request_.time_max && nanos > request_.nanos_max);
 }
 
 // Returns the field of a schema that a chosen column shows, or -1.
@@ -166,7 +237,13 @@ bool SeriesScan::knows_latest(const ChunkIndex::Log& log, UtcMicros up_to) const
 
 Result<SeriesScan::Group*> SeriesScan::group_of(const Catalog::Log& log, std::string_view json) {
   std::string kept;
-  if (request_.group_by) {
+  if (stopped_) return nullptr;
+  if (request_.label) {
+    DUNLIN_ASSIGN(std::optional<std::string> label, request_.label({log.node, log.name, json}));
+    if (!label) return nullptr;
+    kept = *std::move(label);
+    if (!request_.apart) json = kept;
+  } else if (request_.group_by) {
     Result<Tags> tags = tags_from_json(json);
     if (!tags.ok()) return storage::as_corrupt(tags.error());
     std::erase_if(*tags, [this](const auto& tag) {
@@ -175,7 +252,7 @@ Result<SeriesScan::Group*> SeriesScan::group_of(const Catalog::Log& log, std::st
     kept = tags_json(*tags);
     json = kept;
   }
-  const bool by_device = !request_.group_by || request_.by_device;
+  const bool by_device = request_.label ? request_.apart : !request_.group_by || request_.by_device;
   auto& of_node = by_node_[by_device ? std::string_view(log.node) : ""];
   if (const auto found = of_node.find(json); found != of_node.end()) return found->second;
   if (context_.series_max > 0 && groups_.size() == context_.series_max) {
@@ -185,6 +262,7 @@ Result<SeriesScan::Group*> SeriesScan::group_of(const Catalog::Log& log, std::st
   if (groups_.size() == kSeriesLinesMax / 2)
     return {Errc::too_large, "the result has too many series; select some by their tags or time"};
   Group& group = groups_.emplace_back(Group{{by_device ? &log : nullptr, std::string(json)}});
+  if (request_.label && request_.apart) group.values.label = std::move(kept);
   of_node.emplace(group.values.tags, &group);
   return &group;
 }
@@ -212,14 +290,15 @@ Result<SeriesScan::Group*> SeriesScan::group_of(const Run& run, std::span<const 
 
 // ---- adding readings ----
 
-Result<void> SeriesScan::read_unsorted() {
-  for (std::int64_t source = 0;;) {
-    DUNLIN_ASSIGN(const bool found, scan_.next());
-    if (!found) return {};
-    if (std::exchange(source, scan_.source()) != scan_.source()) DUNLIN_TRY(check_time());
-    const SegmentRows::Part part = scan_.part();
-    DUNLIN_TRY(add_sorting({scan_.log(), part, part.begin, scan_.take_adjacent()}));
+Result<void> SeriesScan::read_unsorted(SegmentScan& scan) {
+  for (std::int64_t source = 0; !stopped_;) {
+    DUNLIN_ASSIGN(const bool found, scan.next());
+    if (!found) break;
+    if (std::exchange(source, scan.source()) != scan.source()) DUNLIN_TRY(check_time());
+    const SegmentRows::Part part = scan.part();
+    DUNLIN_TRY(add_sorting({scan.log(), part, part.begin, scan.take_adjacent()}));
   }
+  return {};
 }
 
 // Adds readings of any series.
@@ -246,6 +325,7 @@ Result<void> SeriesScan::add_sorting(const Run& run) {
 
 // Splits consecutive readings of one series at the bucket boundaries, and adds each piece.
 Result<void> SeriesScan::add(Group& group, const Run& run) {
+  if (divert_) return divert_(group, run);
   const SegmentRows::Columns& columns = *run.part.columns;
   const std::int64_t started = *run.part.started;
   SeriesValues& values = group.values;
@@ -253,12 +333,13 @@ Result<void> SeriesScan::add(Group& group, const Run& run) {
     end = begin + 1;
     const std::optional<UtcMicros> time = run.part.time(begin);
     if (!time || *time < request_.time_min || *time > request_.time_max) continue;
-    const std::int64_t start = request_.start_of(*time);
-    std::int64_t low = request_.time_min, high = request_.time_max;
+    if ((*time < whole_min_ || *time > whole_max_) && cuts_off(run, begin, *time)) continue;
+    std::int64_t start = 0, low = whole_min_, high = whole_max_;
     if (request_.bucket > 0) {
+      const SeriesRequest::Bucket around = request_.bucket_at(*time);
+      start = around.first;
       low = std::max(low, start);
-      if (std::int64_t last = 0; !__builtin_add_overflow(start, request_.bucket - 1, &last))
-        high = std::min(high, last);
+      high = std::min(high, around.last);
     }
     low = saturating_sub(low, started);
     high = saturating_sub(high, started);
@@ -358,6 +439,8 @@ Result<std::optional<UtcMicros>> SeriesScan::add_newest(Group& group, const Inde
     const auto shape = log.definitions->find(newest.definition);
     for (std::size_t i = 0; i < fields_.columns.size() && shape != log.definitions->end(); ++i) {
       if (field_in(*shape->second, i) != static_cast<int>(newest.field)) continue;
+      if (newest.point.time > request_.time_max) return std::optional(ScanFilter::kLowest);
+      if (newest.point.time < request_.time_min) continue;
       if (std::holds_alternative<std::monostate>(newest.point.value)) {
         from = std::min(from.value_or(newest.point.time), newest.point.time);
         continue;
@@ -371,12 +454,14 @@ Result<std::optional<UtcMicros>> SeriesScan::add_newest(Group& group, const Inde
 }
 
 Result<void> SeriesScan::add_chunk(Group& group, const ChunkIndex::Chunk& chunk) {
-  const bool summarises = request_.bucket % kHourMicros == 0 && !of_chunks_.entries;
-  const bool begins_whole = chunk.time_min >= request_.time_min ||
-                            (request_.bucket > 0 && request_.time_min % kHourMicros == 0);
+  const bool summarises = request_.has_whole_hours(chunk.time_min) &&
+                          request_.has_whole_hours(chunk.time_max) && !of_chunks_.entries;
+  const bool begins_whole =
+      chunk.time_min >= whole_min_ ||
+      (request_.bucket > 0 && whole_min_ == request_.time_min && whole_min_ % kHourMicros == 0);
   const bool ends_whole =
-      chunk.time_max <= request_.time_max ||
-      (request_.bucket > 0 && request_.time_max % kHourMicros == kHourMicros - 1);
+      chunk.time_max <= whole_max_ || (request_.bucket > 0 && whole_max_ == request_.time_max &&
+                                       whole_max_ % kHourMicros == kHourMicros - 1);
   const bool usable = summarises && begins_whole && ends_whole && !chunk.cut;
   // A released chunk keeps its readings until its summary is written.
   if (!chunk.hours.empty() && (usable || chunk.released)) {

@@ -6,6 +6,7 @@
 #include <unordered_map>
 
 #include "common/query/aggregate.h"
+#include "common/query/reading_buffer.h"
 #include "common/query/samples_table.h"
 #include "common/query/segment_scan.h"
 
@@ -27,7 +28,8 @@ bool select_buckets(SeriesRequest& request);
 // What one series, or one group of series, answers to a request.
 struct SeriesValues {
   const Catalog::Log* log = nullptr;  // identifies the device; null in a group that spans devices
-  std::string tags;                   // JSON
+  std::string tags;                   // JSON; the label in a group that a label has formed
+  std::string label = {};             // only if the request has a `label` and is `apart`
   UtcMicros first_time = ScanFilter::kHighest;  // of the earliest reading, if `bucket` is 0
   // Maps the start of each bucket to an index into the vectors below. From there on they have one
   // item for each chosen field. If the request has no `bucket`, the only start is 0.
@@ -54,8 +56,12 @@ class SeriesScan {
   // Returns the next series, or null at the end. The result is valid until the next call. Buckets
   // may have no value of any chosen field.
   Result<SeriesValues*> next();
+  // Makes the scan look for no further series. The request's `label` may call this function.
+  void stop() { stopped_ = true; }
 
  private:
+  friend class SeriesReadings;
+
   struct Indexed {
     const ChunkIndex::Log* log;
     std::int64_t id;
@@ -64,6 +70,7 @@ class SeriesScan {
   struct Group {
     SeriesValues values;
     std::vector<Indexed> indexed = {};
+    SeriesRank rank = {};  // SeriesReadings sets it
   };
   struct Run {
     const Catalog::Log& log;
@@ -73,7 +80,8 @@ class SeriesScan {
 
   ScanFilter filter() const;
   Result<void> start();
-  Result<void> read_unsorted();
+  Result<void> read_unsorted(SegmentScan& scan);
+  void finish_groups();
   Result<void> read_batch();
   Result<std::optional<UtcMicros>> add_newest(Group& group, const Indexed& series);
   Result<void> add_chunk(Group& group, const ChunkIndex::Chunk& chunk);
@@ -84,6 +92,7 @@ class SeriesScan {
   Result<Group*> group_of(const Run& run, std::span<const std::size_t> tags, std::size_t row);
   Result<std::size_t> bucket_of(Group& group, UtcMicros start);
   int field_in(const Catalog::Shape& shape, std::size_t chosen) const;
+  bool cuts_off(const Run& run, std::size_t row, UtcMicros time) const;
   bool knows_latest(const ChunkIndex::Log& log, UtcMicros up_to) const;
   Result<void> check_time() const;
 
@@ -91,11 +100,16 @@ class SeriesScan {
   const SeriesRequest request_;
   const ChosenFields fields_;
   const bool latest_;
+  const std::optional<std::size_t> nanos_;  // the column `_ns`
+  // The times whose readings count whatever their nanoseconds are, including both ends.
+  const UtcMicros whole_min_, whole_max_;
+  // If set, this function takes all readings, and the scan computes no totals.
+  std::function<Result<void>(Group&, const Run&)> divert_;
   SegmentScan scan_;
   WantedFields of_chunks_;  // what to decode of an indexed chunk, whose tags are known
   SegmentRows rows_;
 
-  bool started_ = false;
+  bool started_ = false, stopped_ = false;
   std::deque<Group> groups_;
   // These maps serve only while the groups are found. The keys of the first point into `groups_`.
   std::map<std::string_view, std::unordered_map<std::string_view, Group*>> by_node_;
