@@ -1,11 +1,11 @@
 dunlin_library(api COLD
   SOURCES
     change_streams.cc console.cc endpoints.cc event_stream.cc fleet_status.cc guard.cc http_api.cc
-    key_value_endpoints.cc metrics.cc node_state.cc problems.cc queries.cc query_pool.cc
+    influx_query.cc key_value_endpoints.cc metrics.cc node_state.cc problems.cc queries.cc query_pool.cc
     quota_watch.cc plan_endpoints.cc reading_endpoints.cc readings.cc replaced_nodes.cc
     result_stream.cc series_endpoint.cc sessions.cc
   DEPS dunlin::feature dunlin::http dunlin::replication
-  PRIVATE_DEPS dunlin::formats dunlin::manage dunlin::security dunlin::query dunlin::table_reading
+  PRIVATE_DEPS dunlin::formats dunlin::influxql dunlin::manage dunlin::security dunlin::query dunlin::table_reading
     dunlin_console nlohmann_json::nlohmann_json prometheus-cpp::core)
 target_include_directories(dunlin_api PRIVATE ${PROJECT_BINARY_DIR}/generated)
 # Compiled alone, so that a change of the console takes seconds to build.

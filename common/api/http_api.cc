@@ -3,6 +3,7 @@
 #include <atomic>
 
 #include "common/api/endpoints.h"
+#include "common/api/influx_query.h"
 #include "common/api/metrics.h"
 #include "common/api/queries.h"
 #include "common/api/reading_endpoints.h"
@@ -63,6 +64,7 @@ class Serving final : public HttpApi {
   void add_routes(http::Server& server) {
     guard_.serve(server, guard_.routes());
     guard_.serve(server, node_routes(context_, guard_, events_, queries_));
+    guard_.serve(server, influx_routes_);
     guard_.serve(server, readings_.routes());
     guard_.serve(server, {{"GET", "/metrics", feature::Permission::read,
                            [this](const http::Request&) { return scrape(); }}});
@@ -137,6 +139,7 @@ class Serving final : public HttpApi {
   const std::shared_ptr<Queries> queries_ =
       std::make_shared<Queries>(context_.log_path(), context_.history, context_.agreed_writes_max,
                                 context_.stopping(), pool_for(config_.database.role));
+  const std::vector<feature::Route> influx_routes_ = influx_query_routes(context_, queries_);
   const std::size_t threads_ = http::ServerOptions().threads + context_.agreed_writes_max;
   http::Server http_{
       {.threads = threads_, .guard = std::bind_front(&Guard::http_refusal, &guard_)}};

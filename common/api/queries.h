@@ -33,6 +33,10 @@ class Queries {
   using Ask = std::function<Result<query::Table>(query::Reader& reader)>;
   // Answers with a small table as JSON. `ask` runs later, on another thread.
   http::Response answer(Ask ask, QueryPool::Kind kind = QueryPool::Kind::other);
+  // Leaves the whole response to `work`.
+  http::Response submit(QueryPool::Kind kind, QueryPool::Work work) {
+    return pool_.submit(kind, std::move(work));
+  }
   // Runs a handler that writes to the tables, or answers `backpressure` if too many are running.
   // Writes can block on a full disk, and without this limit they could occupy all server threads.
   http::Response write(const std::function<http::Response()>& handler);

@@ -39,6 +39,8 @@ std::optional<std::string> decode(std::string_view text, bool plus_is_space) {
   return out;
 }
 
+}  // namespace
+
 bool read_query(std::string_view text, Request& to) {
   while (!text.empty()) {
     const std::string_view pair = text.substr(0, text.find('&'));
@@ -51,8 +53,6 @@ bool read_query(std::string_view text, Request& to) {
   }
   return true;
 }
-
-}  // namespace
 
 Response plain_problem(int status, std::string_view detail) {
   const std::string_view phrase = reason_phrase(status);

@@ -8,6 +8,9 @@
 
 namespace dunlin::http {
 
+// Adds the parameters of a URL or a posted form to `to.query`. Returns false for a bad `%`.
+bool read_query(std::string_view text, Request& to);
+
 // Reads one HTTP/1.1 request (RFC 9112) from a client's bytes as they arrive. To prevent request
 // smuggling, rejects a repeated Content-Length, Content-Length with chunked encoding, and folded
 // headers. For one thread.

@@ -1,0 +1,13 @@
+#pragma once
+
+#include "common/api/queries.h"
+#include "common/feature/context.h"
+
+namespace dunlin::api {
+
+// Returns the routes of /query, which answers InfluxQL (docs/reference/influxql.md), and of
+// /api/v2/query, which refuses Flux. `context` must outlive them.
+std::vector<feature::Route> influx_query_routes(const feature::Context& context,
+                                                const std::shared_ptr<Queries>& queries);
+
+}  // namespace dunlin::api

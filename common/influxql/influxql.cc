@@ -1,0 +1,53 @@
+#include "common/influxql/influxql.h"
+
+#include "common/influxql/session.h"
+
+namespace dunlin::influxql {
+
+namespace {
+
+Result<void> run_statement(const Statement& statement, Session& session) {
+  if (statement.kind == Statement::Kind::create_database) {
+    if (session.request.created == nullptr) return {};
+    return session.request.created->add(statement.database);
+  }
+  DUNLIN_TRY(statement.kind == Statement::Kind::select ? run_select(statement, session)
+                                                       : run_show(statement, session));
+  // A regular expression that ran out of time has given a void answer.
+  return session.check_time();
+}
+
+}  // namespace
+
+Result<void> CreatedDatabases::add(const std::string& name) {
+  constexpr std::size_t kNamesMax = 100, kBytesMax = 255;
+  if (name.empty() || name.size() > kBytesMax)
+    return invalid("the name of a database has 1 to 255 bytes");
+  const std::lock_guard lock(mutex_);
+  std::erase(names_, name);
+  if (names_.size() == kNamesMax) names_.erase(names_.begin());
+  names_.push_back(name);
+  return {};
+}
+
+std::vector<std::string> CreatedDatabases::names() const {
+  const std::lock_guard lock(mutex_);
+  return names_;
+}
+
+void run(std::span<const Statement> statements, const Request& request,
+         query::SamplesContext& context, Writer& out) {
+  bool expired = false, failed = false;
+  Session session{request, context, out, [&] {
+                    expired = expired || context.expired();
+                    return expired;
+                  }};
+  for (const Statement& statement : statements) {
+    out.begin_statement(statement.zone);
+    const Result<void> done = failed ? invalid("not executed") : run_statement(statement, session);
+    failed = !done.ok();
+    out.end_statement(failed ? done.error().context : "");
+  }
+}
+
+}  // namespace dunlin::influxql

@@ -1,0 +1,31 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/storage/regexp.h"
+
+namespace dunlin::influxql {
+
+// A regular expression of a query. It remembers recent answers, so it is for one thread.
+class Pattern {
+ public:
+  // `text` is what stands between the slashes. Returns `invalid_argument` for a bad pattern.
+  static Result<Pattern> compile(std::string_view text);
+
+  // Returns whether the pattern matches anywhere. The answer is void once `expired` returns true.
+  bool matches(std::string_view text, const std::function<bool()>& expired) const;
+  // Returns all texts that match, sorted, for a pattern such as ^(a|b)$. Grafana writes its
+  // variables so, and such a pattern may have any length. Returns null for other patterns.
+  const std::vector<std::string>* literals() const { return regexp_ ? nullptr : &literals_; }
+
+ private:
+  std::optional<storage::Regexp> regexp_;
+  std::vector<std::string> literals_;
+  mutable std::map<std::string, bool, std::less<>> known_;
+};
+
+}  // namespace dunlin::influxql
