@@ -11,7 +11,15 @@ namespace {
 using test::eventually;
 using test::Member;
 
-// Waits until each agent has this many readings of every agent.
+// Waits until a mirror has heard from all other agents. It gets a reading from before that time
+// only when the mirrors compare their logs, which may take 45 s.
+void await_peers(test::Fleet& fleet, const Member& mirror) {
+  EXPECT_TRUE(eventually([&] {
+    return mirror.events("peer_up").size() + 1 >= fleet.agents().size();
+  })) << mirror.log();
+}
+
+// Gives each agent this many readings, and returns their total.
 std::int64_t say(test::Fleet& fleet, int readings) {
   for (const auto& agent : fleet.agents()) {
     std::string lines;
@@ -26,6 +34,9 @@ TEST(Mirrors, HandOverEverythingWhenAGatewayComes) {
   for (const char* name : {"pump", "pond", "gone"}) fleet.add_agent(name, {.mirror = true});
   Member& other = fleet.add_agent("other");
   DUNLIN_ASSERT_OK(fleet.start());
+  for (const auto& agent : fleet.agents()) {
+    if (agent.get() != &other) await_peers(fleet, *agent);
+  }
   const std::int64_t all = say(fleet, 50);
   for (const auto& agent : fleet.agents()) {
     if (agent.get() == &other) continue;
@@ -52,6 +63,7 @@ TEST(Mirrors, MirrorConfirmsARestartedAgent) {
   Member& pump = fleet.add_agent("pump", {.mirror = true});
   Member& pond = fleet.add_agent("pond", {.mirror = true});
   DUNLIN_ASSERT_OK(fleet.start());
+  for (const Member* agent : {&pump, &pond}) await_peers(fleet, *agent);
   std::int64_t all = say(fleet, 5);
   EXPECT_TRUE(eventually([&] { return pond.readings() == all; }));
   pump.kill();
