@@ -5,6 +5,7 @@
 
 // Readings that clients of InfluxDB write are points (docs/decisions/0011). A point is an ordinary
 // reading with the tag `_db`. It replaces earlier points of its series and time, field by field.
+// Its stream has the exact name of its measurement, such as "%", which inputs would turn into "_".
 namespace dunlin {
 
 // The tag that names a point's database.

@@ -61,7 +61,7 @@ struct Point {
   Seq seq = 0;
   Value value = {};
 
-  auto order() const { return std::tuple(time, log, seq); }
+  auto order() const { return std::tuple(time, log == nullptr ? 0 : log->began, log, seq); }
   // These functions replace this point if one of the values is earlier, or later. The values of one
   // entry must come in their order.
   void take_earliest(const FieldValues& values);

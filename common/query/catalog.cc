@@ -9,6 +9,8 @@
 #include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/codec/entry_codec.h"
+#include "common/codec/segment_codec.h"
+#include "common/log/points.h"
 #include "common/log/stream_quota.h"
 #include "common/storage/blocks.h"
 #include "common/storage/row_values.h"
@@ -272,6 +274,30 @@ class Catalog::Builder {
     std::erase_if(catalog_.logs_, [](const Log& log) { return log.definitions == nullptr; });
   }
 
+  // Finds out when the epochs began, for the devices that have points in several logs.
+  Result<void> order_logs(storage::Connection& db) {
+    std::map<std::string_view, std::vector<Log*>> by_node;
+    for (Log& log : catalog_.logs_) {
+      const auto has_points = [](const auto& each) { return each.second->has_points(); };
+      if (!holds_tables(log.log.track) && std::ranges::any_of(*log.definitions, has_points))
+        by_node[log.node].push_back(&log);
+    }
+    std::erase_if(by_node, [](const auto& each) { return each.second.size() < 2; });
+    for (const auto& [node, logs] : by_node) {
+      for (Log* const log : logs) {
+        DUNLIN_ASSIGN(storage::Statement select,
+                      db.prepare("SELECT body FROM logs l JOIN segments s ON s.log = l.id WHERE"
+                                 " node = ?1 AND epoch = ?2 AND track = 0 ORDER BY first LIMIT 1",
+                                 log->log.node.bytes, log->log.epoch.value));
+        DUNLIN_ASSIGN(const bool found, select.step());
+        const Result<SegmentHeader> header = parse_segment(found ? select.blob(0) : ByteView());
+        const auto entries = header.ok() ? decode_entries(*header) : header.error();
+        if (entries.ok()) log->began = entries->front().hlc.value;
+      }
+    }
+    return {};
+  }
+
  private:
   // What the definitions of one node have cost so far.
   struct Account {
@@ -327,6 +353,12 @@ class Catalog::Builder {
     shape.stream = named(catalog_.streams_, schema.name);
     shape.table = named(catalog_.tables_, lower(sql_name_of("stream_" + schema.name)));
     shape.fields = schema.fields;
+    for (int i = 0; const Field& field : schema.fields) {
+      if (field.name == kDatabaseTag && field.type == FieldType::tag) shape.database_tag = i;
+      if (field.name == kNanosField && field.type == FieldType::int64) shape.nanos_field = i;
+      ++i;
+    }
+    if (!shape.has_points()) shape.nanos_field = -1;
     return &shape;
   }
 
@@ -352,6 +384,7 @@ Result<std::unique_ptr<const Catalog>> Catalog::load(storage::Connection& db,
   DUNLIN_TRY(builder.read_streams(db));
   DUNLIN_TRY(builder.read_anchors(db));
   builder.link_logs();
+  DUNLIN_TRY(builder.order_logs(db));
   DUNLIN_ASSIGN(catalog->has_blocks_, storage::has_blocks(db));
   return std::unique_ptr<const Catalog>(std::move(catalog));
 }

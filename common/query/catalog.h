@@ -60,7 +60,9 @@ class Catalog {
     const Stream *stream = nullptr, *table = nullptr;
     std::vector<Field> fields;
     Placement in_stream, in_table;
+    int database_tag = -1, nanos_field = -1;  // the places of `_db` and `_ns` (log/points.h), or -1
 
+    bool has_points() const { return database_tag >= 0; }
     int field_at(std::size_t column) const { return in_stream.field_at(column); }
   };
   // Maps the id of each stream definition to the schema that it declares.
@@ -80,6 +82,8 @@ class Catalog {
     const Boots* boots = nullptr;
     // If the node's certificate was revoked, queries ignore the entries after this one.
     Seq last = kSeqMax;
+    // Orders the logs of a device with points: the clock (Hlc) at which the epoch began. Else 0.
+    std::uint64_t began = 0;
     bool over_quota = false;  // some definitions of the node are ignored, and will stay unknown
   };
 

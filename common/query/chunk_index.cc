@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "common/query/point_merger.h"
 #include "common/storage/blocks.h"
 #include "common/storage/row_values.h"
 
@@ -43,7 +44,9 @@ bool matches(const Tags& tags, const std::vector<TagCondition>& conditions) {
 }
 
 Result<void> ChunkIndex::start(const Catalog& catalog, ScanFilter filter) {
+  catalog_ = &catalog;
   filter_ = std::move(filter);
+  if (points_ && !points_->serves(catalog, filter_.wanted)) points_.reset();
   packed_ = catalog.has_blocks() && !filter_.places;
   logs_.clear();
   by_id_.clear();
@@ -294,12 +297,36 @@ ORDER BY series, id)sql"));
     out.push_back({&log, shape->second, row.integer(0), row.integer(1), row.integer(3),
                    row.integer(4), cut ? std::optional(block.entries.last) : std::nullopt,
                    block.released, row.integer(6), row.integer(7), row.integer(8),
-                   Bytes(row.blob(9).begin(), row.blob(9).end())});
+                   Bytes(row.blob(9).begin(), row.blob(9).end()), definition});
   }
   return {};
 }
 
+PointMerger& ChunkIndex::points() {
+  if (!points_) points_ = std::make_shared<PointMerger>(*db_, *catalog_, filter_.wanted);
+  return *points_;
+}
+
+Result<bool> ChunkIndex::has_stale_hours(const Chunk& chunk) {
+  if (!chunk.shape->has_points() || chunk.part == 0) return false;
+  return points().has_rivals(chunk);
+}
+
+Result<void> ChunkIndex::merge_points(std::int64_t segment, const Catalog::Log& log,
+                                      Interval entries, SegmentRows& rows) {
+  const auto has_points = [](const auto& part) { return part.columns->shape->has_points(); };
+  if (filter_.as_written || std::ranges::none_of(rows.parts(), has_points)) return {};
+  return points().merge(segment, log, entries, rows);
+}
+
 Result<void> ChunkIndex::decode(const Chunk& chunk, const WantedFields& wanted, SegmentRows& out) {
+  DUNLIN_TRY(decode_as_written(chunk, wanted, out));
+  if (filter_.as_written || !chunk.shape->has_points()) return {};
+  return points().merge(chunk, out);
+}
+
+Result<void> ChunkIndex::decode_as_written(const Chunk& chunk, const WantedFields& wanted,
+                                           SegmentRows& out) {
   if (part_ != nullptr && part_id_ != chunk.part &&
       sqlite3_blob_reopen(part_.get(), chunk.part) != SQLITE_OK)
     part_.reset();

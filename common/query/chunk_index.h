@@ -35,7 +35,11 @@ struct ScanFilter {
   bool only_unindexed = false;
   // Set this to count released blocks, of which only summaries remain.
   bool summaries = false;
+  // Set this to get all writes of a point, also those that later ones replace (point_merger.h).
+  bool as_written = false;
 };
+
+class PointMerger;
 
 bool matches(const Tags& tags, const std::vector<TagCondition>& conditions);
 
@@ -72,13 +76,15 @@ class ChunkIndex {
   };
   struct Chunk {
     const Catalog::Log* log;
-    const Catalog::Shape* shape;
-    std::int64_t id, series;
-    UtcMicros time_min, time_max;
-    std::optional<Seq> cut;  // if set, the chunk has invalid readings of entries after this one
-    bool released;           // only `hours` remain
-    std::int64_t part, start, size;
-    Bytes hours;  // see summary.h; may be empty
+    const Catalog::Shape* shape = nullptr;
+    std::int64_t id = 0, series = 0;
+    UtcMicros time_min = 0, time_max = 0;
+    std::optional<Seq> cut =
+        {};                 // if set, the chunk has invalid readings of entries after this one
+    bool released = false;  // only `hours` remain
+    std::int64_t part = 0, start = 0, size = 0;
+    Bytes hours = {};  // see summary.h; may be empty
+    std::uint64_t definition = 0;
   };
 
   // `db` must outlive the index.
@@ -109,10 +115,17 @@ class ChunkIndex {
   // Does the same for the given series, which must be in ascending order, and adds their `hours`.
   Result<std::vector<Chunk>> chunks(const Block& block, std::span<const std::int64_t> series,
                                     bool hours = true);
-  // Decodes the valid readings of a chunk that is not released.
+  // Decodes the valid readings of a chunk that still has them, without replaced points.
   Result<void> decode(const Chunk& chunk, const WantedFields& wanted, SegmentRows& out);
+  Result<void> decode_as_written(const Chunk& chunk, const WantedFields& wanted, SegmentRows& out);
+  // Takes replaced points out of a decoded segment.
+  Result<void> merge_points(std::int64_t segment, const Catalog::Log& log, Interval entries,
+                            SegmentRows& rows);
+  // Returns whether the `hours` of a chunk may count points that are replaced or written twice.
+  Result<bool> has_stale_hours(const Chunk& chunk);
 
  private:
+  PointMerger& points();
   Result<void> find_loose();
   Result<const TagCondition*> best_condition(const std::vector<std::string_view>& streams);
   Result<void> add_chunks(const Block& block, std::span<const std::int64_t> series, bool hours,
@@ -122,6 +135,8 @@ class ChunkIndex {
                          std::vector<Chunk>& out);
 
   storage::Connection* db_;
+  const Catalog* catalog_ = nullptr;
+  std::shared_ptr<PointMerger> points_;  // null until the scan meets a point
   ScanFilter filter_;
   bool packed_ = false;
   std::vector<Log> logs_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "common/log/points.h"
 #include "common/codec/entry_codec.h"
 #include "common/codec/log_state_codec.h"
 #include "common/log/internal_stream.h"
@@ -71,6 +72,7 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
     if (define == nullptr) return Error{Errc::corrupt, "cannot read the definition of a stream"};
     if (is_internal_stream(define->schema.name)) continue;
     for (const Field& field : define->schema.fields) {
+      if (field.name == kNanosField) continue;
       std::string type(to_string(field.type));
       if (field.type == FieldType::decimal) type += "(" + std::to_string(field.decimals) + ")";
       std::vector<Value> line{define->schema.name, field.name, std::move(type), field.unit};

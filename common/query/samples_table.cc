@@ -541,7 +541,9 @@ Result<void> next_reading(ReadingsCursor& cursor) {
 // In the table `samples`, moves to the first field from `cursor.field` on that is not a tag.
 bool finds_field(ReadingsCursor& cursor) {
   const std::vector<Field>& fields = cursor.reading.part->columns->shape->fields;
-  while (cursor.field < cursor.fields && fields[cursor.field].type == FieldType::tag)
+  const int nanos = cursor.reading.part->columns->shape->nanos_field;
+  while (cursor.field < cursor.fields &&
+         (fields[cursor.field].type == FieldType::tag || static_cast<int>(cursor.field) == nanos))
     ++cursor.field;
   return cursor.field < cursor.fields;
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <map>
 
 #include "common/codec/chunk.h"
 #include "common/codec/segment_codec.h"
@@ -59,6 +60,7 @@ Tags SegmentRows::Columns::tags(std::size_t row) const {
 Result<void> SegmentRows::decode(ByteView body, const Catalog::Log& log, Seq first, Seq last,
                                  const WantedFields& wanted) {
   parts_.clear();
+  texts_.clear();
   const auto damaged = [&](const std::string& what) {
     return Error{Errc::corrupt, "segment " + std::to_string(first) + ".." + std::to_string(last) +
                                     " of log " + log.log.to_string() + ": " + what};
@@ -87,6 +89,7 @@ Result<void> SegmentRows::read(ByteView payload, const Catalog::Log& log, Seq fi
     const ColumnShape& shape = in.shapes()[i];
     DUNLIN_TRY(in.samples(i, common[i], wanted.times));
     columns_[i].times = std::move(common[i].times);
+    columns_[i].rows = common[i].rows;
     const auto defined = log.definitions->find(shape.stream);
     if (defined != log.definitions->end() && wanted.includes(*defined->second))
       columns_[i].shape = defined->second;
@@ -141,6 +144,7 @@ Result<void> SegmentRows::read_fields(ColumnReader& in, const WantedFields& want
 Result<void> SegmentRows::decode_chunk(Bytes chunk, const Catalog::Log& log, std::optional<Seq> cut,
                                        const WantedFields& wanted) {
   parts_.clear();
+  texts_.clear();
   payload_ = std::move(chunk);
   DUNLIN_ASSIGN(ChunkReader in, ChunkReader::open(payload_));
   const auto defined = log.definitions->find(in.shape().stream);
@@ -148,9 +152,10 @@ Result<void> SegmentRows::decode_chunk(Bytes chunk, const Catalog::Log& log, std
   columns_.resize(1);
   Columns& columns = columns_.front();
   columns.shape = defined->second;
+  columns.rows = in.rows();
   columns.times.clear();
   columns.entries.clear();
-  DUNLIN_TRY(wanted.times ? in.integers(columns.times) : in.skip());
+  DUNLIN_TRY(wanted.times || columns.shape->has_points() ? in.integers(columns.times) : in.skip());
   DUNLIN_TRY(wanted.entries || cut ? in.integers(columns.entries) : in.skip());
   columns.fields.resize(static_cast<std::size_t>(in.shape().fields));
   const std::vector<bool> needed = needed_fields(wanted, columns);
@@ -172,6 +177,67 @@ Result<void> SegmentRows::decode_chunk(Bytes chunk, const Catalog::Log& log, std
       parts_.push_back({&columns, begin, end, 0, started, 0, begin * (needed.size() + 1)});
   }
   return {};
+}
+
+bool SegmentRows::repeats_times() const {
+  if (parts_.empty()) return false;
+  const IntColumn& times = columns_.front().times;
+  return std::ranges::adjacent_find(times) != times.end();
+}
+
+void SegmentRows::change(std::vector<Change> changes) {
+  const auto place_of = [](const Change& change) { return std::pair(change.columns, change.row); };
+  std::ranges::sort(changes, {}, place_of);
+  // Maps the columns and a field to its new values, by row.
+  std::map<std::pair<std::size_t, std::size_t>, std::vector<std::pair<std::size_t, Value*>>> values;
+  for (Change& change : changes) {
+    if (change.drop) continue;
+    for (auto& [field, value] : change.values)
+      values[{change.columns, field}].emplace_back(change.row, &value);
+  }
+  for (const auto& [place, of_field] : values) {
+    FieldColumn& column = columns_[place.first].fields[place.second];
+    if (column.decoded_) set_values(column, columns_[place.first].rows, of_field);
+  }
+  for (Part part : std::exchange(parts_, {})) {
+    const std::size_t columns = index_of(*part.columns), end = part.end;
+    auto change = std::ranges::lower_bound(changes, std::pair(columns, part.begin), {}, place_of);
+    for (; change != changes.end() && place_of(*change) < std::pair(columns, end); ++change) {
+      if (!change->drop) continue;
+      part.end = change->row;
+      if (part.end > part.begin) parts_.push_back(part);
+      const std::size_t passed = change->row + 1 - part.begin;
+      part.row += passed;
+      part.cells += passed * (part.columns->fields.size() + 1);
+      part.begin += passed;
+    }
+    part.end = end;
+    if (part.end > part.begin) parts_.push_back(part);
+  }
+}
+
+void SegmentRows::set_values(FieldColumn& column, std::size_t rows,
+                             const std::vector<std::pair<std::size_t, Value*>>& values) {
+  CellColumn cells;
+  cells.dictionary = column.cells_.dictionary;
+  auto value = values.begin();
+  for (std::size_t row = 0; row < rows; ++row) {
+    Value* const fresh = value != values.end() && value->first == row ? value++->second : nullptr;
+    const CellTag tag = fresh != nullptr ? fresh->tag : column.tag(row);
+    cells.tags.push_back(tag);
+    if (tag == CellTag::integer) {
+      cells.integers.push_back(fresh != nullptr ? fresh->number : column.integer(row));
+    } else if (tag == CellTag::real) {
+      cells.reals.push_back(fresh != nullptr ? fresh->number : column.cells_.reals[column.place(row)]);
+    } else if (tag == CellTag::text && fresh == nullptr) {
+      cells.texts.push_back(column.cells_.texts[column.place(row)]);
+    } else if (tag == CellTag::text) {
+      cells.texts.push_back(std::ssize(cells.dictionary));
+      cells.dictionary.emplace_back(texts_.emplace_back(std::move(fresh->text)));
+    }
+  }
+  column.cells_ = std::move(cells);
+  column.index();
 }
 
 }  // namespace dunlin::query

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <array>
+#include <list>
 #include <optional>
 #include <string>
 #include <vector>
@@ -79,6 +80,7 @@ class SegmentRows {
   // The readings of one version of a stream.
   struct Columns {
     const Catalog::Shape* shape = nullptr;
+    std::size_t rows = 0;
     // Timestamps in microseconds, either UTC or since the device booted. Empty if the query needs
     // no times.
     IntColumn times;
@@ -87,6 +89,14 @@ class SegmentRows {
 
     // Returns the tags of a reading. Their columns must be decoded.
     Tags tags(std::size_t row) const;
+    // Returns the nanoseconds of a point (log/points.h); 0 if their field is not decoded.
+    std::int64_t nanos(std::size_t row) const {
+      const auto field = static_cast<std::size_t>(shape->nanos_field);
+      return field < fields.size() && fields[field].decoded() &&
+                     fields[field].tag(row) == CellTag::integer
+                 ? fields[field].integer(row)
+                 : 0;
+    }
   };
   // Describes one batch of readings that were appended together. They are the rows [begin, end) of
   // the decoded columns. In a chunk, a batch spans many entries, and has neither `seq` nor `row`.
@@ -122,14 +132,35 @@ class SegmentRows {
   Result<void> decode_chunk(Bytes chunk, const Catalog::Log& log, std::optional<Seq> cut,
                             const WantedFields& wanted);
   const std::vector<Part>& parts() const { return parts_; }  // returns the parts in log order
+  // Returns whether two readings of a chunk have the same time. The times must be decoded.
+  bool repeats_times() const;
+
+  struct Value {
+    CellTag tag = CellTag::missing;
+    std::int64_t number = 0;  // an integer, or the bits of a double
+    std::string text = {};
+  };
+  struct Change {
+    std::size_t columns, row;  // `columns` is from index_of()
+    bool drop;
+    std::vector<std::pair<std::size_t, Value>> values;  // by field
+  };
+  std::size_t index_of(const Columns& columns) const {
+    return static_cast<std::size_t>(&columns - columns_.data());
+  }
+  // Takes readings out of the parts, or gives them other values. Each may change only once.
+  void change(std::vector<Change> changes);
 
  private:
+  void set_values(FieldColumn& column, std::size_t rows,
+                  const std::vector<std::pair<std::size_t, Value*>>& values);
   Result<void> read(ByteView payload, const Catalog::Log& log, Seq first, std::size_t entries,
                     const WantedFields& wanted);
   Result<void> read_fields(ColumnReader& in, const WantedFields& wanted, std::size_t rows,
                            Columns& out);
 
   Bytes payload_;  // the fields' text values point into this buffer
+  std::list<std::string> texts_;  // or into these, after change()
   std::vector<Columns> columns_;
   std::vector<Part> parts_;
 };

@@ -93,7 +93,7 @@ Result<ChosenFields> choose_fields(const Catalog& catalog, const std::string& st
   const std::vector<Catalog::Column>& columns = found->second.columns;
   ChosenFields chosen{&found->second, {}};
   for (std::size_t i = 0; i < columns.size() && names.empty(); ++i) {
-    if (columns[i].is_field) chosen.columns.push_back(i);
+    if (columns[i].is_field && columns[i].name != kNanosField) chosen.columns.push_back(i);
   }
   for (const std::string& name : names) {
     const auto column = std::ranges::find(columns, name, &Catalog::Column::name);
@@ -138,6 +138,7 @@ ScanFilter SeriesScan::filter() const {
   filter.time_min = request_.time_min;
   filter.time_max = request_.time_max;
   filter.only_unindexed = true;
+  filter.as_written = latest_;  // the last write of a value wins anyway
   filter.summaries =
       !filter.wanted.entries && request_.bucket > 0 && request_.has_whole_hours(request_.time_max);
   return filter;
@@ -466,8 +467,9 @@ Result<void> SeriesScan::add_chunk(Group& group, const ChunkIndex::Chunk& chunk)
   // A released chunk keeps its readings until its summary is written.
   if (!chunk.hours.empty() && (usable || chunk.released)) {
     const Result<ByteView> hours = storage::short_checked(chunk.hours);
-    if (hours.ok()) return add_hours(group, chunk, *hours);
-    if (chunk.released) return hours.error();
+    DUNLIN_ASSIGN(const bool stale, scan_.index().has_stale_hours(chunk));
+    if (hours.ok() && !stale) return add_hours(group, chunk, *hours);
+    if (!hours.ok() && chunk.released) return hours.error();
   }
   if (chunk.part == 0) return {};
   DUNLIN_TRY(scan_.index().decode(chunk, of_chunks_, rows_));

@@ -145,6 +145,7 @@ Result<void> TimeScan::open(Source& source) {
   if (skipped.contains(entries)) return {};
   DUNLIN_TRY(
       loader_.load(opened->source, *opened->log, entries, index_.filter().wanted, opened->rows));
+  DUNLIN_TRY(index_.merge_points(opened->source, *opened->log, entries, opened->rows));
   *decoded_ += 1;
   list_readings(*opened, skipped);
   push(std::move(opened));

@@ -1,6 +1,7 @@
 // Deletes what retention has released and what merges have replaced.
 #include <algorithm>
 
+#include "common/query/point_merger.h"
 #include "common/storage/row_values.h"
 #include "common/telemetry/log.h"
 #include "gateway/blocks/block_writer.h"
@@ -33,37 +34,61 @@ Result<bool> delete_some(Connection& db, const std::string& table, std::int64_t 
   return sqlite3_changes(db.raw()) == limit;
 }
 
-// Returns the summary of a chunk, or no bytes if the chunk is damaged.
-Bytes hours_of(Job& job, PartReader& parts, const Statement& chunk) {
+// Returns the summary of a chunk without the points that later ones replace, or no bytes if the
+// chunk is damaged.
+Bytes hours_of(Job& job, PartReader& parts, query::PointMerger& points,
+               const query::ChunkIndex::Chunk& chunk) {
   query::SegmentRows rows;
-  const Result<ByteView> bytes =
-      parts.read(job.db, chunk.integer(1), chunk.integer(2), chunk.integer(3));
+  const Result<ByteView> bytes = parts.read(job.db, chunk.part, chunk.start, chunk.size);
   if (!bytes.ok() || !decode_fields(job.log, *bytes, rows).ok()) return {};
+  if (chunk.shape->has_points() && !points.merge(chunk, rows).ok()) return {};
   return query::encode_hours(rows);
 }
 
-// Gives a summary to each chunk that has none.
+// Gives a summary to each chunk that has none, or one with points that have been replaced since.
 Result<void> add_hours(Job& job, std::int64_t block) {
   PartReader parts;
-  for (std::int64_t after = 0;;) {
+  for (std::pair<std::int64_t, std::int64_t> after{1, 0};;) {
     std::vector<std::pair<std::int64_t, Bytes>> fresh;
-    DUNLIN_ASSIGN(Statement select,
-                  job.db.prepare("SELECT id, part, start, size, series FROM log_chunks"
-                                 " WHERE block = ?1 AND series >= max(?2, 1) AND part <> 0"
-                                 " AND length(hours) = 0 ORDER BY series LIMIT 256",
-                                 block, after));
-    DUNLIN_FOR_EACH_ROW(select) {
-      fresh.emplace_back(select.integer(0), hours_of(job, parts, select));
-      after = select.integer(4);
+    const auto before = after;
+    {
+      // The statement keeps the snapshot in which the merger works.
+      query::PointMerger points(job.db, job.catalog, {});
+      DUNLIN_ASSIGN(Statement select,
+                    job.db.prepare("SELECT id, series, time_min, time_max, part, start, size,"
+                                   " definition, length(hours) FROM log_chunks WHERE block = ?1"
+                                   " AND series >= ?2 AND (series > ?2 OR id > ?3) AND part <> 0"
+                                   " ORDER BY series, id LIMIT 256",
+                                   block, after.first, after.second));
+      DUNLIN_FOR_EACH_ROW(select) {
+        after = {select.integer(1), select.integer(0)};
+        const auto shape = job.log.definitions->find(loaded(select.integer(7)));
+        if (shape == job.log.definitions->end()) continue;
+        const query::ChunkIndex::Chunk chunk{.log = &job.log,
+                                             .shape = shape->second,
+                                             .id = select.integer(0),
+                                             .series = select.integer(1),
+                                             .time_min = select.integer(2),
+                                             .time_max = select.integer(3),
+                                             .released = true,
+                                             .part = select.integer(4),
+                                             .start = select.integer(5),
+                                             .size = select.integer(6),
+                                             .definition = shape->first};
+        if (select.integer(8) > 0) {
+          if (!chunk.shape->has_points()) continue;
+          if (const Result<bool> stale = points.has_rivals(chunk); !stale.ok() || !*stale) continue;
+        }
+        fresh.emplace_back(chunk.id, hours_of(job, parts, points, chunk));
+      }
     }
-    if (fresh.empty()) return {};
+    if (after == before) return {};
     const auto write = [&fresh](Connection& db) -> Result<bool> {
-      DUNLIN_ASSIGN(Statement update,
-                    db.prepare("UPDATE log_chunks SET hours = ?2, part = 0 WHERE id = ?1"));
+      DUNLIN_ASSIGN(Statement update, db.prepare("UPDATE log_chunks SET hours = ?2 WHERE id = ?1"));
       for (const auto& [id, hours] : fresh) DUNLIN_TRY(update.run(id, hours));
       return false;
     };
-    DUNLIN_TRY(repeat(job, write));
+    if (!fresh.empty()) DUNLIN_TRY(repeat(job, write));
   }
 }
 
@@ -127,6 +152,7 @@ Result<void> summarise_block(Job& job, std::int64_t block) {
   return repeat(job, [block](Connection& db) -> Result<bool> {
     // Unindexed readings get no summary, so they end here.
     DUNLIN_TRY(db.run("DELETE FROM log_chunks WHERE block = ?1 AND length(hours) = 0", block));
+    DUNLIN_TRY(db.run("UPDATE log_chunks SET part = 0 WHERE block = ?1 AND part <> 0", block));
     DUNLIN_ASSIGN(const bool more, delete_some(db, "log_parts", block, 64));
     if (more) return true;
     // A series that ends here stays in the index only for these summaries, so it counts too.

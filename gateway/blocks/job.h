@@ -44,6 +44,7 @@ struct Limits {
 
 struct Job {
   storage::Connection& db;
+  const query::Catalog& catalog;
   const query::Catalog::Log& log;
   const Limits& limits;
   // Runs a transaction. Returns `backpressure` if the log was rolled back since the job began, and

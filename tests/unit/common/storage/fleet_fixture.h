@@ -32,6 +32,7 @@ class Origin {
   // Starts a new epoch (a fresh set of logs), as a reflashed node does.
   void set_epoch(std::uint64_t epoch) {
     epoch_.value = epoch;
+    epochs_ += 1;
     append(kControlTrack, {Open{key_->public_key(), "node"}});
     flush(kControlTrack);
   }
@@ -45,7 +46,7 @@ class Origin {
     Log& log_state = logs_[log(track)];
     if (log_state.chain.empty()) log_state.hashes.push_back(chain_start(log(track)));
     const Seq seq = log_state.chain.entries.size() + 1;
-    Entry entry{seq, Hlc::of(1'700'000'000'000 + seq, 0), std::move(ops)};
+    Entry entry{seq, Hlc::of(1'700'000'000'000 + seq, epochs_), std::move(ops)};
     log_state.hashes.push_back(
         log_state.chain.add(std::move(entry), log_state.hashes.back()).value().after);
     return seq;
@@ -97,6 +98,7 @@ class Origin {
   LogStore& store_;
   std::unique_ptr<security::NodeKey> key_;
   Epoch epoch_;
+  std::uint16_t epochs_ = 0;  // makes the clock of a later epoch greater
   std::map<LogId, Log> logs_;
 };
 
