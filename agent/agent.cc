@@ -11,7 +11,6 @@
 #include "agent/manage/settings.h"
 #include "agent/manage/updates.h"
 #include "agent/modules.h"
-#include "agent/posted.h"
 #include "common/base/version.h"
 #include "common/inputs/sampler.h"
 #include "common/node/node.h"
@@ -23,9 +22,8 @@ namespace {
 
 void attach_inputs(feature::Context& context, inputs::Sampler& sampler,
                    const std::stop_token& stop) {
-  context.append =
-      std::bind_front(store_posted, std::ref(context.database()),
-                      std::cref(context.config().database), sampler.on_readings(), stop);
+  context.appender = feature::make_appender(context.database(), context.config().database,
+                                            sampler.on_readings(), stop);
   context.on_metrics(std::bind_front(&inputs::Sampler::add_metrics, &sampler));
 }
 

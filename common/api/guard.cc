@@ -202,7 +202,7 @@ void Guard::serve(http::Server& server, const std::vector<feature::Route>& route
       return refused ? *refused : handler(request);
     };
     server.route(route.method, route.path,
-                 route.permission == feature::Permission::write ? writes : route.handler);
+                 route.permission >= feature::Permission::append ? writes : route.handler);
   }
 }
 

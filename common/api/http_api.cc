@@ -9,6 +9,7 @@
 #include "common/api/reading_endpoints.h"
 #include "common/api/readings.h"
 #include "common/api/replaced_nodes.h"
+#include "common/api/write_endpoints.h"
 #include "common/table/service/table_endpoints.h"
 #include "common/telemetry/log.h"
 
@@ -66,6 +67,7 @@ class Serving final : public HttpApi {
     guard_.serve(server, node_routes(context_, guard_, events_, queries_));
     guard_.serve(server, influx_routes_);
     guard_.serve(server, readings_.routes());
+    guard_.serve(server, writes_.routes());
     guard_.serve(server, {{"GET", "/metrics", feature::Permission::read,
                            [this](const http::Request&) { return scrape(); }}});
     // An event may quote a refused write, so readers do not get events.
@@ -111,7 +113,7 @@ class Serving final : public HttpApi {
   }
 
   Result<void> start_https() {
-    http::ServerOptions members_only{.threads = threads_};
+    http::ServerOptions members_only{.threads = threads_, .is_upload = WriteEndpoints::is_upload};
     const auto& [certificate, key, authority] = config_.member_files;
     DUNLIN_ASSIGN(members_only.tls,
                   http::TlsContext::load({certificate, key, authority, config_.browser_certificate,
@@ -135,16 +137,18 @@ class Serving final : public HttpApi {
   // Set once the servers have started. Only then may other threads use the HTTPS server.
   std::atomic<bool> started_ = false;
   ReadingEndpoints readings_{context_};
+  WriteEndpoints writes_{context_};
   // All servers share the queries, so that their limits hold for the whole program.
   const std::shared_ptr<Queries> queries_ =
       std::make_shared<Queries>(context_.log_path(), context_.history, context_.agreed_writes_max,
                                 context_.stopping(), pool_for(config_.database.role));
   const std::vector<feature::Route> influx_routes_ = influx_query_routes(context_, queries_);
   const std::size_t threads_ = http::ServerOptions().threads + context_.agreed_writes_max;
-  http::Server http_{
-      {.threads = threads_, .guard = std::bind_front(&Guard::http_refusal, &guard_)}};
+  http::Server http_{{.threads = threads_,
+                      .guard = std::bind_front(&Guard::http_refusal, &guard_),
+                      .is_upload = WriteEndpoints::is_upload}};
   // This server needs no guard, because the Unix socket's permissions control access.
-  http::Server local_{{.threads = threads_}};
+  http::Server local_{{.threads = threads_, .is_upload = WriteEndpoints::is_upload}};
   std::unique_ptr<http::Server> https_;
   int port_ = 0, https_port_ = 0;
 };

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "common/daemon/node_config.h"
+#include "common/feature/appender.h"
 #include "common/http/router.h"
 #include "common/node/node_view.h"
 #include "common/query/follower.h"
@@ -23,6 +24,7 @@ namespace dunlin::feature {
 enum class Permission {
   anybody,  // nothing; over HTTPS, not even a certificate
   read,     // the right to read; plain HTTP grants it to every client
+  append,   // the right to write readings, and nothing else
   write,    // the right to write; the handler finds the client's name in Request::user
 };
 
@@ -37,16 +39,6 @@ struct Route {
 struct Status {
   std::vector<Problem> problems;
   std::map<std::string, std::string> members;  // further members of the answer, as JSON
-};
-
-// Readings that a client posted.
-struct PostedReadings {
-  StreamSchema schema;
-  Rows rows;
-  bool timed = false;       // false: the client sent no timestamps, so use the current time
-  bool skip_known = false;  // do not store readings that the log has already
-  // For each row, the number of identical rows in earlier batches; see Database::append_new().
-  std::vector<std::uint32_t> copies = {};
 };
 
 // The one place where features attach to a running node. The node publishes its events here, and
@@ -112,8 +104,7 @@ class Context {
 
   // A feature may set the next three members, which the HTTP API uses.
   query::History history;  // lets /v1/series ask a sink for older readings
-  // Stores readings durably, and returns how many were new.
-  std::function<Result<std::size_t>(PostedReadings)> append;
+  std::unique_ptr<Appender> appender;  // stores what clients post; null only in tests
   std::size_t agreed_writes_max = 0;  // this many writes may wait for etcd, on threads of their own
 
   // The HTTP API calls these functions.

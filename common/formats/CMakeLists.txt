@@ -15,3 +15,7 @@ dunlin_library(export_format
   SOURCES export_format.cc
   DEPS dunlin::format_table
   PRIVATE_DEPS ZLIB::ZLIB zstd::libzstd_static)
+dunlin_library(gunzip
+  SOURCES gunzip.cc
+  DEPS dunlin::base
+  PRIVATE_DEPS ZLIB::ZLIB)

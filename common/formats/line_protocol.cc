@@ -10,6 +10,7 @@
 #include "common/formats/field_spec.h"
 #include "common/formats/number.h"
 #include "common/formats/text.h"
+#include "common/log/points.h"
 
 namespace dunlin {
 
@@ -30,9 +31,12 @@ class LineScanner {
   LineScanner(std::string_view line, std::uint8_t decimals, Reading& out)
       : line_(line), decimals_(decimals), out_(out) {}
 
-  Result<void> run(TimeUnit precision) {
-    DUNLIN_TRY(measurement());
+  Result<void> run(TimeUnit precision, std::string_view database) {
+    out_.stream = name(", ");
+    if (out_.stream.empty()) return bad_name("the measurement");
+    if (!database.empty()) set_tag(add(kDatabaseTag), database);
     while (take(',')) DUNLIN_TRY(tag());
+    DUNLIN_TRY(check_measurement());
     if (!skip_blanks()) return fail("the fields are missing");
     do {
       DUNLIN_TRY(field());
@@ -87,26 +91,31 @@ class LineScanner {
     return fail(what + (at_ == name_start_ ? " is missing" : " is not UTF-8"));
   }
 
-  Result<void> measurement() {
-    const std::string_view text = name(", ");
-    if (text.empty()) return bad_name("the measurement");
-    out_.stream = stream_name_from(text);
-    return {};
+  Result<void> check_measurement() {
+    if (!is_point_) out_.stream = stream_name_from(out_.stream);
+    if (check_field_name(out_.stream).ok()) return {};
+    return {Errc::malformed, "a measurement has at most 128 bytes, and no control characters"};
   }
 
-  // Parses "name=", and adds a missing value of this name as value_.
-  Result<void> key(const char* what) {
-    const std::string_view text = name(",= ");
-    if (text.empty()) return bad_name(what);
-    if (!take('=')) return fail("an equals sign should follow the name " + excerpt(text));
+  // Adds a missing value as value_.
+  NamedValue& add(std::string_view name) {
     if (values_ == out_.values.size()) out_.values.emplace_back();
     value_ = &out_.values[values_++];
-    if (value_->field.name != text) value_->field.name = text;
+    if (value_->field.name != name) value_->field.name = name;
     value_->field.type = FieldType::text;
     value_->field.unit.clear();
     value_->field.decimals = 0;
     value_->cell = Cell();
     value_->text.clear();
+    return *value_;
+  }
+  // Parses "name=", and adds a value of this name.
+  Result<void> key(const char* what) {
+    const std::string_view text = name(",= ");
+    if (text.empty()) return bad_name(what);
+    if (!take('=')) return fail("an equals sign should follow the name " + excerpt(text));
+    if (is_point_ && text == kNanosField) return fail("the name _ns is reserved");
+    add(text);
     return {};
   }
   std::string quoted_key() const { return excerpt(value_->field.name); }
@@ -120,9 +129,13 @@ class LineScanner {
     DUNLIN_TRY(key("the name of a tag"));
     const std::string_view text = name(",= ");
     if (text.empty()) return bad_name("the value of the tag " + quoted_key());
-    set(FieldType::tag, Cell::Kind::text);
-    value_->text.append(text);
+    set_tag(*value_, text);
     return {};
+  }
+  void set_tag(NamedValue& tag, std::string_view text) {
+    set(FieldType::tag, Cell::Kind::text);
+    tag.text.append(text);
+    is_point_ = is_point_ || tag.field.name == kDatabaseTag;
   }
 
   Result<void> field() {
@@ -175,7 +188,11 @@ class LineScanner {
   Result<void> text() {
     buffer_.clear();
     for (;;) {
-      if (done()) return fail("the quote of the field " + quoted_key() + " is not closed");
+      if (done()) {
+        return Error{Errc::malformed,
+                fail("the quote of the field " + quoted_key() + " is not closed").context,
+                kOpenQuote};
+      }
       char c = line_[at_++];
       if (c == '"') break;
       if (c == '\\' && !done() && (line_[at_] == '"' || line_[at_] == '\\')) c = line_[at_++];
@@ -195,6 +212,11 @@ class LineScanner {
     const auto micros = micros_from({*ticks, 0}, precision);
     if (!micros.ok()) return fail(micros.error().context);
     out_.time_us = micros.value();
+    // Only a number of nanoseconds is so much larger than its microseconds.
+    const bool nanos = precision == TimeUnit::nanos ||
+                       (precision == TimeUnit::by_size && *ticks / 1000 == *micros);
+    if (const std::int64_t rest_ns = (*ticks % 1000 + 1000) % 1000; is_point_ && nanos && rest_ns > 0)
+      out_.add_integer(kNanosField, rest_ns);
     return {};
   }
 
@@ -204,13 +226,14 @@ class LineScanner {
   std::size_t at_ = 0, name_start_ = 0;
   std::size_t values_ = 0, fields_ = 0, left_out_ = 0;
   NamedValue* value_ = nullptr;  // the tag or field that is being parsed
+  bool is_point_ = false;
   std::string buffer_;
 };
 
 }  // namespace
 
 Result<bool> parse_line(std::string_view line, TimeUnit precision, Reading& out,
-                        std::uint8_t decimals) {
+                        std::uint8_t decimals, std::string_view database) {
   out.time_us.reset();
   out.reached.reset();
   out.complaint.reset();
@@ -220,8 +243,62 @@ Result<bool> parse_line(std::string_view line, TimeUnit precision, Reading& out,
   if (start > 0) {
     return Error{Errc::malformed, "column 1: a line must not start with a space"};
   }
-  DUNLIN_TRY(LineScanner(line, decimals, out).run(precision));
+  DUNLIN_TRY(LineScanner(line, decimals, out).run(precision, database));
   return true;
+}
+
+void LineProtocolReader::feed(std::string_view piece, bool last) {
+  if (skipping_) {
+    const std::size_t end = piece.find('\n');
+    if (end == std::string_view::npos) return;
+    piece.remove_prefix(end + 1);
+    skipping_ = false;
+  }
+  std::string_view text = rest_.empty() ? piece : rest_.append(piece);
+  while (const std::size_t size = text.empty() ? 0 : read(text, last)) text.remove_prefix(size);
+  rest_ = std::string(text);
+}
+
+Result<bool> LineProtocolReader::parse(std::string_view line) {
+  constexpr std::uint8_t kDecimals = 6;
+  line.remove_prefix(std::min(line.find_first_not_of(" \t"), line.size()));
+  return parse_line(line, precision_, reading_, kDecimals, database_);
+}
+
+std::size_t LineProtocolReader::read(std::string_view text, bool last) {
+  constexpr std::size_t kLineBytesMax = 64 * 1024;
+  constexpr int kJoinsMax = 16;  // texts with line feeds in one reading; bounds the work
+  const auto end_after = [text](std::size_t at) { return std::min(text.find('\n', at), text.size()); };
+  const auto may_grow = [&](std::size_t end) {
+    return end == text.size() && !last && end <= kLineBytesMax;
+  };
+  std::size_t end = end_after(0);
+  if (may_grow(end)) return 0;
+  skipping_ = end == text.size() && !last;
+  Result<bool> parsed = end > kLineBytesMax ? Error{Errc::too_large, "the line has more than 64 KiB"}
+                                            : parse(text.substr(0, end));
+  // Join the following lines while a text is open. If that fails, only the first line is bad.
+  std::size_t joined = end;
+  Result<bool> whole = parsed;
+  for (int n = 0; n < kJoinsMax && !whole.ok() && whole.error().reason == kOpenQuote; ++n) {
+    const std::string_view near = text.substr(0, kLineBytesMax + 1);
+    do {
+      joined = std::min(near.find('"', joined + 1), near.size());
+    } while (joined < near.size() && near[joined - 1] == '\\' && near[joined - 2] != '\\');
+    joined = end_after(joined);
+    if (may_grow(joined)) return 0;
+    if (joined > kLineBytesMax) break;
+    whole = parse(text.substr(0, joined));
+  }
+  const std::uint64_t line = line_++;
+  if (!parsed.ok() && whole.ok()) {
+    line_ += static_cast<std::uint64_t>(std::ranges::count(text.substr(0, joined), '\n'));
+    parsed = whole;
+    end = joined;
+  }
+  if (!parsed.ok()) take_(line, parsed.error());
+  if (parsed.ok() && *parsed) take_(line, &reading_);
+  return std::min(end + 1, text.size());
 }
 
 }  // namespace dunlin

@@ -21,6 +21,7 @@ constexpr milliseconds kStrangerTimeout{2'000};
 constexpr milliseconds kFarewell{500};
 // The producer of a deferred response has its own time limits. This one only guards against bugs.
 constexpr std::chrono::minutes kDeferredTimeout{15};
+constexpr std::size_t kUploadPieceBytes = 64 << 10;
 constexpr std::string_view kVersion = "HTTP/1.1 ";
 
 // How the client finds the end of a body.
@@ -36,7 +37,8 @@ std::string chunk_of(const std::string& part) {
   return chunk;
 }
 
-std::string format(const Response& response, Framing framing, bool with_body, bool last) {
+std::string format(const Response& response, Framing framing, bool with_body, bool last,
+                   milliseconds idle_timeout) {
   const bool empty = response.status == 204;
   std::string out = std::string(kVersion) + std::to_string(response.status) + " ";
   out += reason_phrase(response.status);
@@ -50,6 +52,8 @@ std::string format(const Response& response, Framing framing, bool with_body, bo
     add("Content-Length", std::to_string(response.body.size()));
   if (framing == Framing::chunks) add("Transfer-Encoding", "chunked");
   if (last) add("Connection", "close");
+  // Without this header, Node.js may reuse a connection just when the server closes it.
+  if (!last) add("Keep-Alive", "timeout=" + std::to_string(idle_timeout.count() / 1000));
   for (const auto& [name, value] : response.headers) add(name, value);
   out += "\r\n\r\n";
   if (with_body && !empty) out += response.body;
@@ -85,6 +89,7 @@ milliseconds Exchange::timeout_for_peer(milliseconds of_members) const {
 }
 
 std::size_t Exchange::body_bytes_max() const {
+  if (upload_) return SIZE_MAX / 2;
   return is_stranger() ? std::min(options_.body_bytes_max, kStrangersBodyBytesMax)
                        : options_.body_bytes_max;
 }
@@ -153,6 +158,7 @@ std::optional<Exchange::Next> Exchange::read_request() {
     }
     whole_ = state == RequestReader::State::complete;
     if (whole_ || (state == RequestReader::State::body && !admitted_)) return Next::handler;
+    if (upload_ && reader_.request().body.size() >= kUploadPieceBytes) return Next::handler;
     if (!may_read) return Next::client;
     const Result<std::size_t> count = connection_.read(input_);
     if (!count.ok()) return Next::over;
@@ -162,24 +168,52 @@ std::optional<Exchange::Next> Exchange::read_request() {
 
 void Exchange::handle(const Router& router) {
   if (phase_ == Phase::stream) return continue_stream();
-  Request& request = reader_.request();
-  if (!admitted_) {
-    request.client_certificate = certificate_;
-    request.client_address = address_;
-    request.client_user = user_of_peer(fd());
-    request.tls = options_.tls != nullptr;
-    if (auto refused = options_.guard ? options_.guard(request) : std::nullopt)
-      return answer(*std::move(refused), !whole_ || !reader_.keeps_alive());
-    admitted_ = true;
+  const bool begins = !admitted_;
+  if (begins) admit(router);
+  if (phase_ != Phase::request) return;
+  if (upload_) {
+    if (whole_ || !begins) pass_piece();
+  } else if (whole_) {
+    answer(router.dispatch(reader_.request()), !reader_.keeps_alive());
   }
-  if (whole_) return answer(router.dispatch(request), !reader_.keeps_alive());
-  enter(Phase::request, timeout_for_peer(options_.body_timeout));
-  // Ask a client that awaits "100 Continue" to send its body. One write is enough, because the
-  // socket's buffer is empty and the line is short.
+  if (phase_ == Phase::request) enter(Phase::request, timeout_for_peer(options_.body_timeout));
+}
+
+// Checks a request whose head is complete, and answers it if it is refused. Otherwise parses the
+// part of the body that has arrived with the head.
+void Exchange::admit(const Router& router) {
+  Request& request = reader_.request();
+  request.client_certificate = certificate_;
+  request.client_address = address_;
+  request.client_user = user_of_peer(fd());
+  request.tls = options_.tls != nullptr;
+  const bool last = !whole_ || !reader_.keeps_alive();
+  if (auto refused = options_.guard ? options_.guard(request) : std::nullopt)
+    return answer(*std::move(refused), last);
+  admitted_ = true;
+  if (options_.is_upload && options_.is_upload(request)) {
+    Response response = router.dispatch(request);
+    if (!response.upload) return answer(std::move(response), last);
+    upload_ = std::move(response.upload);
+  } else if (request.headers.contains("content-encoding")) {
+    return answer(plain_problem(415, "send the body uncompressed"), true);
+  }
+  const RequestReader::State state = reader_.read(input_, body_bytes_max());
+  if (state == RequestReader::State::refused) return answer(reader_.refusal(), true);
+  // One write is enough, because the socket's buffer is empty and the line is short.
   if (reader_.awaits_continue()) (void)connection_.write("HTTP/1.1 100 Continue\r\n\r\n");
+  whole_ = state == RequestReader::State::complete;
+}
+
+void Exchange::pass_piece() {
+  std::string& piece = reader_.request().body;
+  std::optional<Response> response = upload_(piece, whole_);
+  piece.clear();
+  if (response) answer(*std::move(response), !whole_ || !reader_.keeps_alive());
 }
 
 void Exchange::answer(Response response, bool last) {
+  upload_ = {};
   last_ = last || response.more;
   if (response.deferred) {
     deferred_ = std::move(response.deferred);
@@ -187,7 +221,7 @@ void Exchange::answer(Response response, bool last) {
     return enter(Phase::deferred, kDeferredTimeout);
   }
   const Framing framing = response.more ? Framing::close : Framing::length;
-  send(format(response, framing, !reader_.is_head(), last_));
+  send(format(response, framing, !reader_.is_head(), last_, options_.idle_timeout));
   if (!reader_.is_head()) more_ = std::move(response.more);
   awake_ = true;
 }
@@ -228,7 +262,8 @@ std::optional<Exchange::Next> Exchange::await_deferred() {
   std::string output;
   if (taken.head) {
     last_ = last_ || !chunks;
-    output = format(*taken.head, chunks ? Framing::chunks : Framing::close, false, last_);
+    output = format(*taken.head, chunks ? Framing::chunks : Framing::close, false, last_,
+                    options_.idle_timeout);
     // HTTP/1.0 has no chunks. There, only a reset tells the client that the body is incomplete.
     resets_ = !chunks;
     if (resets_) connection_.reset_on_close(true);

@@ -56,6 +56,8 @@ class Exchange {
 
   void enter(Phase phase, std::chrono::milliseconds timeout);
   void await_request();
+  void admit(const Router& router);
+  void pass_piece();
   void answer(Response response, bool last);
   void send(std::string output);
   void drop_deferred();
@@ -87,6 +89,7 @@ class Exchange {
   bool begun_ = false;     // the first byte of the request has arrived
   bool admitted_ = false;  // the request has passed the access check
   bool whole_ = false;     // the request is complete
+  decltype(Response::upload) upload_;  // set while a handler receives the body in pieces
   std::string output_;
   std::size_t written_ = 0;  // bytes of `output_` already sent
   bool last_ = false;        // the connection ends after this answer

@@ -52,6 +52,10 @@ struct Response {
   std::function<std::optional<std::string>(bool idle)> more{};
   // If set, another thread supplies the response (deferred.h), and the other members do not count.
   std::shared_ptr<Deferred> deferred{};
+  // Set by the handler of an upload (ServerOptions::is_upload) to receive the body in pieces; the
+  // other members then do not count. Returns the response, or nothing to get the next piece. Must
+  // return a response for the `last` piece. Runs on a handler thread and must not throw.
+  std::function<std::optional<Response>(std::string_view piece, bool last)> upload{};
 };
 
 // Creates an RFC 9457 error response: {"type":"about:blank","title","status","code","detail"}.

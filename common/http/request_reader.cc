@@ -79,7 +79,7 @@ RequestReader::State RequestReader::read(std::string& input, std::size_t body_by
     if (end == std::string::npos) return State::head;
     const State state = read_head(std::string_view(input).substr(0, end + kLineEnd.size()));
     input.erase(0, end + 2 * kLineEnd.size());
-    return state == State::body && left_ > body_bytes_max ? refuse_size(body_bytes_max) : state;
+    return state;
   }
   std::string& body = request_.body;
   std::string_view rest = input;
@@ -180,7 +180,6 @@ RequestReader::State RequestReader::read_framing() {
     return refuse(501, "the only supported transfer encoding is chunked");
   if (lower(request_.header("content-type")).starts_with("multipart/"))
     return refuse(415, "multipart bodies are not supported");
-  if (headers.contains("content-encoding")) return refuse(415, "send the body uncompressed");
   if (length != headers.end()) {
     const std::string& digits = length->second;
     if (digits.empty() || digits.find_first_not_of("0123456789") != std::string::npos)

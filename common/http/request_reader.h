@@ -26,7 +26,7 @@ class RequestReader {
   };
 
   // Removes parsed bytes from the front of `input`. Stops after the head; call it again to read the
-  // body, of at most `body_bytes_max` bytes.
+  // body, of at most `body_bytes_max` bytes. The caller may take bytes out of the request's body.
   State read(std::string& input, std::size_t body_bytes_max);
 
   // Returns the request as parsed so far. The parser does not set the client's address and

@@ -30,6 +30,10 @@ struct ServerOptions {
   // Called when a request's head is complete, before the body is read. Returns the answer to a
   // refused request, or nothing. Runs on the same threads as handlers.
   std::function<std::optional<Response>(const Request&)> guard = {};
+  // Says whether a request is an upload. Its handler runs before the body is read, and may ask for
+  // it (Response::upload). The body may have any size and a Content-Encoding, and `body_timeout`
+  // holds for each piece. Runs on the same threads as handlers.
+  std::function<bool(const Request&)> is_upload = {};
   // Called when a TLS handshake fails, with `untrusted`, `expired`, `malformed` or `timeout`. Must
   // not block, because it runs on the thread that serves all clients.
   std::function<void(const Error&)> on_no_handshake = {};
@@ -41,7 +45,7 @@ struct ServerOptions {
 //
 // Accepts 128 connections. Beyond that, the address with the most connections loses its oldest one.
 // Over TLS, a client without a certificate may send 16 KiB and has 2 s each for handshake, head and
-// body. Every error is a problem+json. No ranges, multipart or compression.
+// body. Every error is a problem+json. No ranges or multipart.
 //
 //   Server server;
 //   server.route("GET", "/healthz", [](const Request&) { return Response{.body = "{}"}; });

@@ -21,7 +21,10 @@ dunlin_drivers(INPUT drivers
 dunlin_library(inputs COLD
   SOURCES
     database_gate.cc fixed_tags.cc intake.cc registry.cc sampler.cc schedule.cc sensors.cc
-    serial_port.cc silent_series.cc streams.cc sysfs.cc ${drivers}
-  DEPS dunlin::formats dunlin::daemon dunlin::manage Threads::Threads
+    serial_port.cc silent_series.cc sysfs.cc ${drivers}
+  DEPS dunlin::input_streams dunlin::daemon dunlin::manage Threads::Threads
   PRIVATE_DEPS dunlin_modbus)
-dunlin_hot_sources(streams.cc)
+# The HTTP API uses this part without the drivers.
+dunlin_library(input_streams
+  SOURCES streams.cc
+  DEPS dunlin::formats dunlin::log)

@@ -7,6 +7,7 @@
 #include "common/formats/field_spec.h"
 #include "common/formats/text.h"
 #include "common/log/limits.h"
+#include "common/log/points.h"
 #include "common/log/stream_quota.h"
 
 namespace dunlin::inputs {
@@ -172,7 +173,13 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Inpu
   auto found = streams_.find(reading.stream);
   const bool unknown = found == streams_.end();
   if (unknown) {
-    if (reading.stream.empty() || stream_name_from(reading.stream) != reading.stream) {
+    // A point keeps the name of its measurement.
+    const auto is_database = [](const NamedValue& value) {
+      return value.field.name == kDatabaseTag;
+    };
+    if (std::ranges::any_of(reading.values, is_database)
+            ? !check_field_name(reading.stream).ok()
+            : reading.stream.empty() || stream_name_from(reading.stream) != reading.stream) {
       return {Errc::malformed, excerpt(reading.stream) + " cannot be the name of a stream"};
     }
     if (streams_.size() >= kStreamsMax) {

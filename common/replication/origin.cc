@@ -248,7 +248,7 @@ Result<void> Origin::change(const Moment& now, const Change& change) {
 
 void Origin::flush(const Moment& now) {
   for (OwnTrack& track : tracks_) cut_pending(now, track);
-  if (has_bulk(tracks_, defines_)) wrote_at_ = now.mono - kBulkWriteSpacing;  // the caller waits
+  wrote_at_ = now.mono - kBulkWriteSpacing;  // the caller waits
   start_write(now);
 }
 

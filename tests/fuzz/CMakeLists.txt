@@ -47,3 +47,4 @@ dunlin_program(fuzz-seeds SOURCES seeds.cc
   DEPS dunlin::authority dunlin::codec dunlin::security nlohmann_json::nlohmann_json GTest::gtest)
 target_compile_definitions(fuzz-seeds PRIVATE DUNLIN_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
 add_dependencies(fuzz_targets fuzz-seeds)
+dunlin_fuzz(write DEPS dunlin::api ZLIB::ZLIB)

@@ -172,8 +172,9 @@ TEST_F(CommandLine, AnAppendedReadingSurvivesACrashAndIsExported) {
               HasSubstr("2026-01-01 11:30:00,agent,22.5"));
   EXPECT_THAT(sh("dunlin export ari"), HasSubstr(R"(did you mean "air")"));
   EXPECT_THAT(sh("dunlin export air >/dev/full"), ContainsRegex("No space left.*exit 1"));
-  EXPECT_THAT(sh("dunlin append air t=1 --config gateway.toml"),
-              HasSubstr("send them to an agent"));
+  EXPECT_THAT(sh("dunlin append own t=7 --config gateway.toml &&"
+                 " dunlin export own --config gateway.toml"),
+              HasSubstr(",gateway,7"));
 }
 
 TEST_F(CommandLine, TailPrintsStoredAndNewReadingsAsExportDoes) {

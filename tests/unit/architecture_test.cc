@@ -98,7 +98,7 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
      {"common/feature", "common/formats", "common/base", "common/log", "common/replication",
       "common/security", "common/query", "common/node", "common/daemon", "common/table/service",
       "common/telemetry", "common/http", "common/storage", "common/console", "common/manage",
-      "common/influxql", "common/table"}},
+      "common/influxql", "common/inputs", "common/table"}},
     {"agent",
      {"common/feature", "common/formats", "common/update", "common/base", "common/codec",
       "common/security", "common/manage", "common/node", "common/daemon", "common/table/service",
@@ -117,7 +117,8 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
 
 // Headers that only have constants or plain values. The programs may include them, too.
 const std::set<std::string> kOpenHeaders = {"common/log/limits.h", "common/log/stream_quota.h",
-                                            "common/log/tags.h", "common/manage/fleet_schema.h"};
+                                            "common/log/tags.h", "common/log/points.h",
+                                            "common/manage/fleet_schema.h"};
 
 TEST(Architecture, IncludesPointInOneDirection) {
   const std::regex include("^\\s*#\\s*include\\s*\"([^\"]+)\"");

@@ -62,7 +62,6 @@ TEST(RequestReader, RefusesWhatCouldHideAnotherRequest) {
   EXPECT_EQ(status(post + "Transfer-Encoding: chunked\r\n\r\n1\r\nxy\r\n0\r\n\r\n"), 400);
   EXPECT_EQ(status(post + "Transfer-Encoding: chunked\r\n\r\n-1\r\n"), 400);
   EXPECT_EQ(status(post + "Transfer-Encoding: chunked\r\n\r\nffffffffffffffff\r\n"), 413);
-  EXPECT_EQ(status(post + "Content-Encoding: gzip\r\nContent-Length: 1\r\n\r\nx"), 415);
   EXPECT_EQ(status("GET /%4 HTTP/1.1\r\n\r\n"), 400);
   EXPECT_EQ(status("GET http://h/ HTTP/1.1\r\n\r\n"), 400);
   EXPECT_EQ(status("GET / HTTP/2.0\r\n\r\n"), 400);

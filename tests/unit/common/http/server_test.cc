@@ -266,6 +266,28 @@ TEST_F(HttpServer, TakesBodiesPlainChunkedAndEmpty) {
             std::string::npos);
 }
 
+TEST_F(HttpServer, OnlyAnUploadMayBeLargeOrEncoded) {
+  Server server(
+      {.body_bytes_max = 1000, .is_upload = [](const Request& r) { return r.path == "/up"; }});
+  server.route("POST", "/other", [](const Request&) { return Response(); });
+  server.route("POST", "/up", [](const Request&) {
+    return Response{.upload = [size = std::size_t{0}](std::string_view piece, bool last) mutable {
+      size += piece.size();
+      EXPECT_LT(piece.size(), 100'000U);
+      return last ? std::optional(Response{.body = std::to_string(size)}) : std::nullopt;
+    }};
+  });
+  const Client client(*server.start("127.0.0.1:0"));
+  const std::string head = " HTTP/1.1\r\nHost: h\r\nContent-Encoding: gzip\r\n";
+  client.send("POST /up" + head + "Content-Length: 1000000\r\n\r\n" + std::string(1'000'000, 'x'));
+  EXPECT_TRUE(client.answer().ends_with("\r\n1000000"));
+  client.send("POST /up" + head + "Transfer-Encoding: chunked\r\n\r\n40000\r\n" +
+              std::string(0x40000, 'x') + "\r\n1\r\nx\r\n0\r\n\r\n");
+  EXPECT_TRUE(client.answer().ends_with("\r\n262145"));
+  client.send("POST /other" + head + "Content-Length: 1\r\n\r\nx");
+  EXPECT_EQ(status_of(client.rest()), 415);
+}
+
 TEST_F(HttpServer, EveryErrorIsAProblem) {
   start({.body_bytes_max = 1000});
   const auto expect_problem = [](const std::string& answer, int status, const std::string& code) {

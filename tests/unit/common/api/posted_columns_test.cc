@@ -1,4 +1,4 @@
-#include "common/api/reading_endpoints.h"
+#include "common/api/posted_columns.h"
 
 #include <gtest/gtest.h>
 
@@ -8,12 +8,12 @@ namespace {
 // Returns the stored time of a posted one, or nothing if the body is refused.
 std::optional<UtcMicros> time_of_posted(const std::string& time, const std::string& unit = "") {
   const auto posted =
-      parse_posted_readings(R"({"stream": "air", "columns": ["time", "t"], "rows": [[)" + time +
-                            ", 1]]" + (unit.empty() ? "}" : R"(, "time_unit": ")" + unit + "\"}"));
-  return posted.ok() ? std::optional(posted->rows.time(0)) : std::nullopt;
+      parse_posted_columns(R"({"stream": "air", "columns": ["time", "t"], "rows": [[)" + time +
+                           ", 1]]" + (unit.empty() ? "}" : R"(, "time_unit": ")" + unit + "\"}"));
+  return posted.ok() ? std::optional(posted->readings.rows.time(0)) : std::nullopt;
 }
 
-TEST(PostedReadings, ATimeInAnotherUnitIsRefusedUnlessTheUnitIsNamed) {
+TEST(PostedColumns, ATimeInAnotherUnitIsRefusedUnlessTheUnitIsNamed) {
   constexpr UtcMicros kTime = 1'800'000'000'000'000;
   EXPECT_EQ(time_of_posted("1800000000000000"), kTime);
   for (const auto& [time, unit] : {std::pair("1800000000", "s"), std::pair("1800000000000", "ms"),
@@ -26,10 +26,11 @@ TEST(PostedReadings, ATimeInAnotherUnitIsRefusedUnlessTheUnitIsNamed) {
   EXPECT_EQ(time_of_posted("1800000000", "seconds"), std::nullopt);
 }
 
-TEST(PostedReadings, DeclaredTypesStayAndKeepAllDigits) {
-  const auto posted = parse_posted_readings(R"json({"stream": "air", "columns": ["a", "b", "c"],
+TEST(PostedColumns, DeclaredTypesStayAndKeepAllDigits) {
+  const auto posted = parse_posted_columns(R"json({"stream": "air", "columns": ["a", "b", "c"],
       "types": ["double", "decimal(3):Cel", "decimal(1)"], "rows": [[1.5, 2, 2.1234567]]})json")
-                          .value();
+                          .value()
+                          .readings;
   EXPECT_EQ(posted.schema.fields[0].type, FieldType::float64);
   EXPECT_EQ(posted.schema.fields[1], (Field{"b", FieldType::decimal, "Cel", 3}));
   EXPECT_EQ(posted.rows.cell(0, 0).real, 1.5);
@@ -39,12 +40,12 @@ TEST(PostedReadings, DeclaredTypesStayAndKeepAllDigits) {
   EXPECT_EQ(posted.rows.cell(0, 2).decimals, 6);
 }
 
-TEST(PostedReadings, ColumnsMayBeTags) {
+TEST(PostedColumns, ColumnsMayBeTags) {
   const auto post = [](const std::string& tags, const std::string& id) {
-    return parse_posted_readings(R"({"stream": "air", "columns": ["id", "t"], "tags": )" + tags +
-                                 R"(, "rows": [[)" + id + ", 1]]}");
+    return parse_posted_columns(R"({"stream": "air", "columns": ["id", "t"], "tags": )" + tags +
+                                R"(, "rows": [[)" + id + ", 1]]}");
   };
-  const auto posted = post(R"(["id"])", "18446744073709551615").value();
+  const auto posted = post(R"(["id"])", "18446744073709551615").value().readings;
   EXPECT_EQ(posted.schema.fields[0], (Field{"id", FieldType::tag}));
   EXPECT_EQ(posted.rows.text(posted.rows.cell(0, 0)), "18446744073709551615");
   EXPECT_FALSE(post(R"(["id"])", "1.10").ok());

@@ -1,0 +1,53 @@
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <memory>
+#include <stop_token>
+#include <vector>
+
+#include "dunlin/database.h"
+
+namespace dunlin::feature {
+
+// Readings that a client posted.
+struct PostedReadings {
+  StreamSchema schema;
+  Rows rows;
+  bool since_boot = false;  // the times count from the boot
+  bool skip_known = false;  // do not store readings that the log has already
+  // For each row, the number of identical rows in earlier batches; see Database::append_new().
+  std::vector<std::uint32_t> copies = {};
+};
+
+// Stores the readings that clients post in the node's own log. This is an interface because the
+// HTTP module of an agent has no code of the node. Thread-safe.
+class Appender {
+ public:
+  virtual ~Appender() = default;
+
+  struct Now {
+    std::int64_t time_us = 0;
+    bool since_boot = false;  // the clock is not set
+  };
+  // Returns the time for readings without one. No two calls return the same time.
+  virtual Now now() = 0;
+  // Returns `invalid_argument` if a field is a tag in the node's stream.
+  virtual Result<void> check_tags(const StreamSchema& schema) = 0;
+  // Returns `storage_full` if an import could push out readings that no gateway has yet.
+  virtual Result<void> check_room() = 0;
+  // Returns how many readings were new. They are not durable yet. Errors: those of
+  // Database::append(), and `backpressure` while another append is stuck.
+  virtual Result<std::size_t> append(PostedReadings posted) = 0;
+  // Waits until all appended readings are durable. Errors: `storage_full`, `timeout` after 20 s,
+  // and `closed`. The readings may still reach the disk then.
+  virtual Result<void> flush() = 0;
+};
+
+// `on_readings` may be empty. It sees the readings before they are stored. `database` and `options`
+// must outlive the result.
+using OnPosted = std::function<void(const StreamSchema&, const Rows&, bool since_boot)>;
+std::unique_ptr<Appender> make_appender(Database& database, const DatabaseOptions& options,
+                                        OnPosted on_readings, std::stop_token stop);
+
+}  // namespace dunlin::feature

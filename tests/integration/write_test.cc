@@ -1,0 +1,149 @@
+// Writes to real agents and gateways as the clients of InfluxDB do.
+#include <gmock/gmock.h>
+
+#include <atomic>
+#include <thread>
+
+#include "tests/support/eventually.h"
+#include "tests/support/fleet.h"
+#include "tests/support/small_disk.h"
+
+namespace dunlin {
+namespace {
+
+using test::eventually;
+using test::Member;
+using testing::HasSubstr;
+
+// The status is 0 without an answer.
+test::HttpReply post(const Member& member, const std::string& path, const std::string& body) {
+  const Result<test::HttpReply> reply = test::http_post(member.http_port(), path, body);
+  return reply.ok() ? *reply : test::HttpReply();
+}
+
+// Returns points of ten series, whose values compress badly.
+std::string points(std::int64_t first, std::int64_t count) {
+  std::string lines;
+  for (std::int64_t i = first; i < first + count; ++i) {
+    lines += "cpu,host=h" + std::to_string(i % 10) + " n=" + std::to_string(i) +
+             "i,noise=" + std::to_string(i * 7919 % 100'003 * (i % 9973)) + "i " +
+             std::to_string(1'700'000'000 + i / 10) + "\n";
+  }
+  return lines;
+}
+const std::string kSeconds = "/write?db=home&precision=s";
+
+TEST(Write, AnAgentBuffersPointsThatReplaceEachOtherOnItsGateway) {
+  DUNLIN_FLEET(fleet);
+  Member& agent = fleet.add_agent("mast");
+  DUNLIN_ASSERT_OK(fleet.start());
+  EXPECT_EQ(agent.get("/ping").status, 204);
+  EXPECT_EQ(agent.get_json("/health")["status"], "pass");
+  for (int again = 0; again < 2; ++again)
+    EXPECT_EQ(post(agent, kSeconds, points(0, 3000)).status, 204);
+  EXPECT_EQ(post(agent, "/api/v2/write?bucket=home&precision=ms", "cpu,host=h0 n=-5i 1700000000000")
+                .status,
+            204);
+  EXPECT_EQ(post(agent, "/write?db=other",
+                 "cpu,host=h0 n=1i 1700000000000000000\n"
+                 "cpu,host=h0 n=2i 1700000000000000001")
+                .status,
+            204);
+  agent.kill();
+  DUNLIN_ASSERT_OK(agent.start());
+  Member& gateway = fleet.add_gateway();
+  DUNLIN_ASSERT_OK(gateway.start());
+  for (const Member* member : {&agent, &gateway}) {
+    EXPECT_TRUE(eventually([&] {
+      return member->sql_integer("SELECT sum(n) FROM cpu") == 3000 * 2999 / 2 - 5 + 1 + 2;
+    }));
+    EXPECT_EQ(member->sql_integer("SELECT count(noise) FROM cpu WHERE _db = 'home'"), 3000);
+    EXPECT_EQ(member->sql_integer("SELECT CAST(sum(n) AS INTEGER) FROM cpu('1h', 'count')"), 3002);
+  }
+}
+
+TEST(Write, ABadLineIsNamedAndTheOthersAreStored) {
+  const test::TempDir folder;
+  Member gateway(folder, {.name = "home", .gateway = true});
+  DUNLIN_ASSERT_OK(gateway.start());
+  const test::HttpReply reply = post(gateway, "/write?db=home", "a v=1 1000\na v\na v=3 3000");
+  EXPECT_EQ(reply.status, 400);
+  EXPECT_THAT(reply.body, HasSubstr("partial write: unable to parse line 2, column 4"));
+  EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM a"), 2);
+  EXPECT_THAT(gateway.get("/v1/status").body, HasSubstr("lines_refused"));
+  EXPECT_EQ(post(gateway, "/write", "a v=1").status, 400);
+  EXPECT_EQ(post(gateway, "/write?db=home", "").status, 204);
+  EXPECT_EQ(post(gateway, "/v1/readings?stream=b", R"({"time": "2026-01-01", "v": 1})").status,
+            200);
+  EXPECT_EQ(gateway.sql_integer("SELECT time FROM b"), 1'767'225'600'000'000);
+}
+
+TEST(Write, ABodyOf25MbTakesLittleMemory) {
+  const test::TempDir folder;
+  Member agent(folder, {.name = "mast"});
+  DUNLIN_ASSERT_OK(agent.start());
+  ASSERT_EQ(post(agent, kSeconds, points(0, 5000)).status, 204);
+  const std::uint64_t before = agent.peak_rss();
+  std::string body;
+  std::int64_t count = 0;
+  for (; body.size() < 25'000'000; ++count)
+    body += "log text=\"" + std::string(1000, 'x') + "\" " + std::to_string(count) + "\n";
+  ASSERT_EQ(post(agent, kSeconds, body).status, 204);
+  EXPECT_LT(agent.peak_rss() - before, 8U << 20);
+  EXPECT_EQ(agent.sql_integer("SELECT count(*) FROM log"), count);
+}
+
+TEST(Write, AKillLosesNothingThatGotA204) {
+  const test::TempDir folder;
+  Member gateway(folder, {.name = "home", .gateway = true});
+  constexpr std::int64_t kClients = 4, kBatch = 7, kApart = 1'000'000;
+  std::atomic<std::int64_t> confirmed[kClients] = {};
+  for (std::int64_t round = 1; round <= 4; ++round) {
+    DUNLIN_ASSERT_OK(gateway.start());
+    std::vector<std::jthread> clients;
+    for (std::int64_t client = 0; client < kClients; ++client) {
+      // Like Telegraf, a client repeats the batch that got no answer.
+      clients.emplace_back([&, client] {
+        std::atomic<std::int64_t>& done = confirmed[client];
+        while (post(gateway, kSeconds, points(client * kApart + done, kBatch)).status == 204)
+          done += kBatch;
+      });
+    }
+    EXPECT_TRUE(eventually([&] { return confirmed[0] > round * 30 * kBatch; }));
+    gateway.kill();
+  }
+  DUNLIN_ASSERT_OK(gateway.start());
+  for (std::int64_t client = 0; client < kClients; ++client) {
+    EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM cpu WHERE n - " +
+                                  std::to_string(client * kApart) + " BETWEEN 0 AND " +
+                                  std::to_string(confirmed[client] - 1)),
+              confirmed[client]);
+  }
+}
+
+TEST(Write, AFullDiskIsAServerErrorUntilThereIsRoom) {
+  const test::TempDir folder;
+  DUNLIN_SMALL_DISK(disk, folder.file("disk"), 48 << 20);
+  Member gateway(folder, {.name = "home",
+                          .gateway = true,
+                          .storage_keys = "min_free_bytes = '1MiB'\n",
+                          .data_dir = folder.file("disk/data")});
+  DUNLIN_ASSERT_OK(gateway.start());
+  ASSERT_EQ(post(gateway, kSeconds, points(0, 1000)).status, 204);
+  disk.fill();
+  std::int64_t stored = 1000;
+  int status = 0;
+  while (stored < 1'000'000 &&
+         (status = post(gateway, kSeconds, points(stored, 1000)).status) == 204)
+    stored += 1000;
+  EXPECT_EQ(status, 507);
+  EXPECT_EQ(gateway.get("/health").status, 503);
+  disk.empty();
+  EXPECT_TRUE(
+      eventually([&] { return post(gateway, kSeconds, points(stored, 1000)).status == 204; },
+                 std::chrono::seconds(60)));
+  EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM cpu"), stored + 1000);
+}
+
+}  // namespace
+}  // namespace dunlin
