@@ -5,7 +5,6 @@
 #include <bit>
 #include <functional>
 #include <map>
-#include <queue>
 #include <string>
 
 #include "common/base/check.h"
@@ -26,20 +25,26 @@ constexpr std::size_t kBlockBytesMin = 1024;
 
 // Returns the size of `bytes` after Huffman coding, excluding the code table.
 std::size_t huffman_size(ByteView bytes) {
-  std::array<std::uint32_t, 256> counts{};
-  for (const std::uint8_t byte : bytes) ++counts[byte];
-  std::priority_queue<std::uint32_t, std::vector<std::uint32_t>, std::greater<>> nodes;
-  for (const std::uint32_t count : counts)
-    if (count > 0) nodes.push(count);
-  std::size_t bits = 0;
-  // Joining two nodes of the Huffman tree adds one bit to the code of every byte below them.
-  while (nodes.size() > 1) {
-    std::uint32_t node = nodes.top();
-    nodes.pop();
-    node += nodes.top();
-    nodes.pop();
-    nodes.push(node);
-    bits += node;
+  // With four tables, a run of equal bytes need not wait for one counter.
+  std::array<std::array<std::uint32_t, 256>, 4> counts{};
+  for (std::size_t i = 0; i < bytes.size(); ++i) ++counts[i % 4][bytes[i]];
+  std::array<std::uint32_t, 256> leaves, joined;
+  std::size_t size = 0;
+  for (std::size_t byte = 0; byte < 256; ++byte) {
+    leaves[size] = counts[0][byte] + counts[1][byte] + counts[2][byte] + counts[3][byte];
+    size += leaves[size] > 0 ? 1U : 0U;
+  }
+  std::sort(leaves.begin(), leaves.begin() + static_cast<std::ptrdiff_t>(size));
+  // Joining two nodes of the Huffman tree adds one bit to the code of every byte below them. The
+  // joined nodes come in ascending order, so the lightest node is at the front of either array.
+  std::size_t bits = 0, leaf = 0, begin = 0;
+  for (std::size_t end = 0; end + 1 < size; ++end) {
+    const auto lightest = [&] {
+      return begin == end || (leaf < size && leaves[leaf] <= joined[begin]) ? leaves[leaf++]
+                                                                            : joined[begin++];
+    };
+    const std::uint32_t first = lightest();
+    bits += joined[end] = first + lightest();
   }
   return bits / 8;
 }

@@ -21,7 +21,8 @@ constexpr milliseconds kStrangerTimeout{2'000};
 constexpr milliseconds kFarewell{500};
 // The producer of a deferred response has its own time limits. This one only guards against bugs.
 constexpr std::chrono::minutes kDeferredTimeout{15};
-constexpr std::size_t kUploadPieceBytes = 64 << 10;
+constexpr std::size_t kUploadPieceBytes = 100 << 10;
+constexpr int kUploadReads = 8;
 constexpr std::string_view kVersion = "HTTP/1.1 ";
 
 // How the client finds the end of a body.
@@ -146,7 +147,7 @@ std::optional<Exchange::Next> Exchange::shake_hands() {
 }
 
 std::optional<Exchange::Next> Exchange::read_request() {
-  for (bool may_read = true;; may_read = false) {
+  for (int reads = 0;; ++reads) {
     if (!begun_ && !input_.empty()) {
       begun_ = true;
       enter(Phase::request, timeout_for_peer(options_.head_timeout));
@@ -159,7 +160,7 @@ std::optional<Exchange::Next> Exchange::read_request() {
     whole_ = state == RequestReader::State::complete;
     if (whole_ || (state == RequestReader::State::body && !admitted_)) return Next::handler;
     if (upload_ && reader_.request().body.size() >= kUploadPieceBytes) return Next::handler;
-    if (!may_read) return Next::client;
+    if (reads == (upload_ ? kUploadReads : 1)) return Next::client;  // others want their turn
     const Result<std::size_t> count = connection_.read(input_);
     if (!count.ok()) return Next::over;
     if (*count == 0) return Next::client;

@@ -9,6 +9,7 @@
 
 #include "common/base/backoff.h"
 #include "common/inputs/silent_series.h"
+#include "common/log/points.h"
 #include "common/node/node.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/rate_limit.h"
@@ -369,7 +370,12 @@ Sampler::Sampler(DatabaseGate& gate) : gate_(gate), books_(std::make_shared<Book
 void Sampler::on_readings(OnReadings callback) {
   books_->on_readings = [&series = books_->series, next = std::move(callback)](
                             const StreamSchema& schema, const Rows& rows, bool since_boot) {
-    series.take(schema, rows, node::Node::now().mono);
+    const Moment now = node::Node::now();
+    // The sensors of imported history may be long gone, and would soon count as silent.
+    const auto is_old = [&](UtcMicros time) { return time < now.utc - SilentSeries::kSilentAfter.count(); };
+    if (since_boot || std::ranges::count(schema.fields, kDatabaseTag, &Field::name) == 0 ||
+        !std::ranges::all_of(rows.times(), is_old))
+      series.take(schema, rows, now.mono);
     if (next) next(schema, rows, since_boot);
   };
 }

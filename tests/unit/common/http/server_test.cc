@@ -273,7 +273,7 @@ TEST_F(HttpServer, OnlyAnUploadMayBeLargeOrEncoded) {
   server.route("POST", "/up", [](const Request&) {
     return Response{.upload = [size = std::size_t{0}](std::string_view piece, bool last) mutable {
       size += piece.size();
-      EXPECT_LT(piece.size(), 100'000U);
+      EXPECT_LT(piece.size(), 200'000U);
       return last ? std::optional(Response{.body = std::to_string(size)}) : std::nullopt;
     }};
   });
