@@ -25,7 +25,7 @@ Instant steady_now() {
 
 std::string utc_text(UtcMicros time) {
   const std::chrono::sys_time<std::chrono::milliseconds> moment(
-      std::chrono::milliseconds(time / 1000));
+      std::chrono::floor<std::chrono::milliseconds>(std::chrono::microseconds(time)));
   const auto midnight = std::chrono::floor<std::chrono::days>(moment);
   const std::chrono::year_month_day day(midnight);
   const std::chrono::hh_mm_ss clock(moment - midnight);
