@@ -11,6 +11,7 @@
 #include "common/codec/entry_codec.h"
 #include "common/config/nearest.h"
 #include "common/log/internal_stream.h"
+#include "common/log/points.h"
 
 namespace dunlin::cli {
 
@@ -53,14 +54,15 @@ std::string_view text_in(const ValueView& value) {
 }
 
 // Builds readings from rows that hold one value each, in any order. The columns are: time, node,
-// name, tags, the log entry, field and value.
+// name, tags, the log entry, field, value, and the nanoseconds of a point.
 class ValueJoiner {
  public:
   explicit ValueJoiner(const std::string& stream) : stream_(stream) {}
 
   Result<void> add(std::span<const ValueView> row) {
-    const std::string key =
-        std::string(text_in(row[1])) + std::string(text_in(row[3])) + std::string(text_in(row[4]));
+    const SqlValue nanos = query::copy_of(row[7]);
+    const std::string key = std::string(text_in(row[1])) + plain_text(nanos) +
+                            std::string(text_in(row[3])) + std::string(text_in(row[4]));
     Group& group = groups_[{query::copy_of(row[0]), key}];
     // One entry may have several readings with the same time and tags. Each has a row for each
     // field, even without a value. So the nth row of a field belongs to the nth reading.
@@ -74,6 +76,7 @@ class ValueJoiner {
                           .node = std::string(text_in(row[1])),
                           .name = std::string(text_in(row[2])),
                           .tags = std::move(tags)});
+      if (nanos.index() != 0) readings.back().fields.emplace_back(kNanosField, nanos);
       bytes += 512 + 4 * key.size();
     }
     if (row[6].index() != 0)
@@ -170,7 +173,7 @@ struct StreamReader::Source {
     ValueJoiner joiner(reader.stream_);
     Reading reading{.stream = reader.stream_};
     RowCallback sink([&](std::span<const ValueView> row) -> Result<void> {
-      const bool fits = row.size() == (wide ? 3 + reader.fields_.size() : 7);
+      const bool fits = row.size() == (wide ? 3 + reader.fields_.size() : 8);
       const auto* time = fits ? std::get_if<std::int64_t>(&row[0]) : nullptr;
       if (time == nullptr) return {Errc::malformed, "the node's answer has no readings"};
       page.first = std::min(page.first, *time);
@@ -273,12 +276,13 @@ StreamReader::Source StreamReader::source_of(Duration every,
     source.from = double_quoted("stream_" + stream_) + " WHERE true";
   } else if (every.count() == 0) {
     source.columns += std::string(tagged ? ", tags" : ", '{}'") + ", epoch || seq, field, value";
+    source.columns += has_tag(std::string(kDatabaseTag)) ? ", _ns" : ", NULL";
     source.from = "samples WHERE stream = " + source.bind(stream_);
   } else {
     // Round the means to 13 digits, so that a mean prints as 54.075 and not as 54.074999999999996.
     source.columns +=
         std::string(tagged ? ", tags" : ", '{}'") +
-        ", '', field, iif(abs(mean) < 1e9, CAST(printf('%.13g', mean) AS REAL), mean)";
+        ", '', field, iif(abs(mean) < 1e9, CAST(printf('%.13g', mean) AS REAL), mean), NULL";
     source.from = "series(" + source.bind(stream_) + ", '*', '" +
                   std::to_string(every.count() / 1000) + "ms') WHERE true";
   }

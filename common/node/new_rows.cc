@@ -8,6 +8,7 @@
 
 #include "common/base/text.h"
 #include "common/codec/entry_codec.h"
+#include "common/log/points.h"
 #include "common/log/tags.h"
 #include "common/query/query.h"
 #include "common/storage/log_file.h"
@@ -80,7 +81,7 @@ Result<Readings> stored_readings(const std::string& path, const NodeId& node,
     if (!place.empty()) ++found[std::exchange(reading, {})];
   };
   const std::string sql =
-      "SELECT epoch, seq, tags, time, field, value FROM samples WHERE stream = '" + stream +
+      "SELECT epoch, seq, tags, time, field, value, _ns FROM samples WHERE stream = '" + stream +
       "' AND node = '" + node.to_string() + "' AND time BETWEEN " + std::to_string(times.front()) +
       " AND " + std::to_string(times.back());
   const auto take = [&](const query::Table& part) -> Result<void> {
@@ -94,6 +95,7 @@ Result<Readings> stored_readings(const std::string& path, const NodeId& node,
         place.assign(row.begin(), row.begin() + 5);
         reading.first = std::get<std::int64_t>(row[3]);
         DUNLIN_TRY(add_tags(row[2], reading.second));
+        if (row[6].index() != 0) reading.second[std::string(kNanosField)] = text_of(row[6]);
       }
       std::string value = text_of(row[5]);
       if (!value.empty()) reading.second[std::get<std::string>(row[4])] = std::move(value);

@@ -30,6 +30,7 @@ enum Key : int {
   kField,
   kValue,
   kTags,
+  kNanos,
   kOfStream
 };
 
@@ -143,6 +144,7 @@ int connect_samples(sqlite3* db, void* context, int, const char* const*, sqlite3
   table.add(kValue, "value", "");
   table.add(kTags, "tags", "TEXT");
   table.add(kName, "device", "TEXT", true);
+  table.add(kNanos, "_ns", "INTEGER", true);
   return declare(db, std::move(table), out);
 }
 
@@ -354,7 +356,7 @@ Question question_of(const ReadingsTable& table, const char* plan, sqlite3_value
     const auto key = static_cast<int>(std::strtol(rest, &rest, 10));
     constrain(table, key, *rest, *values, question);
   }
-  if (!used[kValue]) wanted.columns.assign(used.begin() + kOfStream, used.end());
+  if (!used[kValue] && !used[kNanos]) wanted.columns.assign(used.begin() + kOfStream, used.end());
   while (wanted.columns.size() > 1 && !wanted.columns.back()) wanted.columns.pop_back();
   wanted.times = used[kTime];
   wanted.entries = used[kSeq];
@@ -701,6 +703,10 @@ int column(sqlite3_vtab_cursor* base, sqlite3_context* out, int number) {
       break;
     case kValue:
       result_cell(out, columns.fields[cursor.field], reading.at, fields[cursor.field]);
+      break;
+    case kNanos:
+      if (const auto at = static_cast<std::size_t>(columns.shape->nanos_field); at < cursor.fields)
+        result_cell(out, columns.fields[at], reading.at, fields[at]);
       break;
     case kTags:
       ShowValue{out}(tags_json(columns.tags(reading.at)));
