@@ -9,36 +9,27 @@
 
 #include "common/base/check.h"
 #include "common/base/wall_clock.h"
+#include "common/log/points.h"
 
 namespace dunlin::query {
 
 namespace {
 
-// Escapes backslashes and the characters of `special` for InfluxDB's line protocol, which cannot
-// hold line breaks.
-std::string escaped(const std::string& text, std::string_view special) {
+// In a name, a backslash is an ordinary character unless a delimiter follows. So the protocol
+// cannot hold one at the end, and we add an underscore. It cannot hold a line break either.
+std::string escaped_name(std::string_view text, std::string_view delimiters) {
   std::string out;
   for (const char c : text) {
-    if (c == '\n' || c == '\\' || special.find(c) != std::string_view::npos) out += '\\';
+    if (c == '\n' || std::ranges::find(delimiters, c) != delimiters.end()) out += '\\';
     out += c == '\n' ? 'n' : c;
   }
+  if (text.ends_with('\\')) out += '_';
   return out;
-}
-
-// In tags, a backslash is an ordinary character unless a delimiter follows. So the protocol cannot
-// hold one at the end of a tag, and we add an underscore.
-std::string escaped_tag(const std::string& text) {
-  std::string out;
-  for (const char c : text) {
-    if (c == '\n' || c == ',' || c == '=' || c == ' ') out += '\\';
-    out += c == '\n' ? 'n' : c;
-  }
-  return text.ends_with('\\') ? out + "_" : out;
 }
 
 std::string line_value(const SqlValue& value, FieldType type) {
   const std::string text = plain_text(value);
-  if (std::holds_alternative<std::string>(value)) return '"' + escaped(text, "\"") + '"';
+  if (std::holds_alternative<std::string>(value)) return quoted_line_text(text);
   if (std::holds_alternative<double>(value)) return text;
   if (type == FieldType::boolean) return text == "0" ? "false" : "true";
   return type == FieldType::int64 ? text + "i" : text;
@@ -83,11 +74,30 @@ std::string zstd_frame(std::string_view text) {
 
 }  // namespace
 
+std::string escaped_measurement(std::string_view name) {
+  // A line that begins with '#' would be a comment.
+  return (name.starts_with('#') ? "\\" : "") + escaped_name(name, ", ");
+}
+
+std::string escaped_line_key(std::string_view name) {
+  return escaped_name(name, ",= ");
+}
+
+std::string quoted_line_text(std::string_view text) {
+  std::string out = "\"";
+  for (const char c : text) {
+    if (c == '"' || c == '\\') out += '\\';
+    out += c;
+  }
+  return out + '"';
+}
+
 ExportFormat::ExportFormat(std::string format, std::vector<Field> fields,
                            std::optional<TimeZone> zone)
     : format_(std::move(format)), fields_(std::move(fields)), zone_(std::move(zone)) {
   for (const Field& field : fields_) positions_.emplace(field.name, positions_.size());
-  if (!has_field("name") || fields_[positions_.at("name")].type != FieldType::tag) return;
+  if (!has_field("name")) return;
+  if (format_ != "line" && fields_[positions_.at("name")].type != FieldType::tag) return;
   device_key_ = "device_name";
   while (has_field(device_key_)) device_key_ += "_2";
 }
@@ -151,22 +161,33 @@ std::string ExportFormat::csv(const Reading& reading) const {
 }
 
 std::string ExportFormat::line_protocol(const Reading& reading) const {
+  const bool is_point =
+      std::ranges::any_of(reading.tags, [](const auto& tag) { return tag.first == kDatabaseTag; });
   std::string values;
+  std::int64_t nanos = 0;
   for (const auto& [name, value] : reading.fields) {
+    if (is_point && name == kNanosField) {
+      if (const auto* rest = std::get_if<std::int64_t>(&value)) nanos = *rest;
+      continue;
+    }
     if (const auto* real = std::get_if<double>(&value); real != nullptr && !std::isfinite(*real))
       continue;
-    values += (values.empty() ? " " : ",") + escaped(name, ",= ") + "=" +
+    values += (values.empty() ? " " : ",") + escaped_line_key(name) + "=" +
               line_value(value, fields_[positions_.at(name)].type);
   }
   if (values.empty()) return "";
-  const std::string time = plain_text(reading.time);
-  std::string tags =
-      "," + device_key_ + "=" + escaped_tag(reading.name.empty() ? reading.node : reading.name);
+  std::string line = escaped_measurement(reading.stream) + "," + device_key_ + "=" +
+                     escaped_line_key(reading.name.empty() ? reading.node : reading.name);
   for (const auto& [key, value] : reading.tags)
-    tags += "," + escaped_tag(key) + "=" + escaped_tag(value);
-  // A line that begins with '#' would be a comment.
-  return (reading.stream.starts_with('#') ? "\\" : "") + escaped(reading.stream, ", ") + tags +
-         values + (time.empty() ? "" : " " + time + "000") + "\n";
+    line += "," + escaped_line_key(key) + "=" + escaped_line_key(value);
+  line += values;
+  if (const auto* micros = std::get_if<std::int64_t>(&reading.time)) {
+    std::int64_t time = 0;
+    const bool fits = !__builtin_mul_overflow(*micros, 1000, &time) &&
+                      !__builtin_add_overflow(time, nanos, &time);
+    line += " " + (fits ? std::to_string(time) : std::to_string(*micros) + "000");
+  }
+  return line + "\n";
 }
 
 std::string compressed(std::string_view text, const std::string& method) {

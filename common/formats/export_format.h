@@ -23,7 +23,7 @@ class ExportFormat {
   // Returns the first line of CSV, and "" for the other formats.
   std::string header() const;
   // Returns the line of a reading, all of whose tags and fields must be known. Line protocol gives
-  // "" for a reading without a finite value.
+  // "" for a reading without a finite value, and adds the `_ns` of a point to its time.
   std::string line(const Reading& reading) const;
 
  private:
@@ -38,6 +38,12 @@ class ExportFormat {
   std::string device_key_ = "name";
   std::map<std::string, std::size_t> positions_;  // field name -> index in `fields_`
 };
+
+// These functions escape the parts of line protocol. escaped_line_key() serves the names of tags
+// and fields, and the values of tags. Only quoted_line_text() keeps line breaks.
+std::string escaped_measurement(std::string_view name);
+std::string escaped_line_key(std::string_view name);
+std::string quoted_line_text(std::string_view text);
 
 // Compresses a text with "gzip", "zstd" or "none". Several results, one after the other, are again
 // a valid file.
