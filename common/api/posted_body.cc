@@ -1,6 +1,7 @@
 #include "common/api/posted_body.h"
 
 #include <algorithm>
+#include <bit>
 #include <nlohmann/json.hpp>
 
 #include "common/api/posted_columns.h"
@@ -82,7 +83,9 @@ PostedBody::PostedBody(feature::Appender& appender, Options options, TimeUnit un
     : appender_(appender),
       options_(std::move(options)),
       factor_(factor),
-      format_(!options_.json ? Format::lines : options_.lines ? Format::unknown : Format::json),
+      format_(!options_.json   ? Format::lines
+              : options_.lines ? Format::unknown
+                               : Format::json),
       lines_(unit, options_.database, std::bind_front(&PostedBody::take_line, this)) {
   if (options_.gzip) gunzip_.emplace();
 }
@@ -172,8 +175,40 @@ Result<void> PostedBody::take_columns(feature::PostedReadings posted, bool timed
   return {};
 }
 
+// Returns for each row how many equal ones this body has appended before, so that the log does not
+// take it for one of those. Remembers only the last time of each batch, because in an export equal
+// readings follow each other.
+std::vector<std::uint32_t> PostedBody::count_copies(const StreamSchema& schema, const Rows& rows) {
+  constexpr std::size_t kRememberedMax = 4096;
+  std::vector<std::uint32_t> copies(rows.size());
+  std::vector<Hash> last;
+  for (std::size_t row = 0; row < rows.size(); ++row) {
+    const bool is_last = rows.time(row) == rows.times().back();
+    if (!is_last && rows.time(row) != rows.time(0)) continue;
+    std::string text = schema.name + '\0' + std::to_string(rows.time(row));
+    for (std::size_t i = 0; i < rows.fields(); ++i) {
+      const Cell& cell = rows.cell(row, i);
+      if (cell.kind == Cell::Kind::missing) continue;
+      text += '\0' + schema.fields[i].name + '\0';
+      text += cell.kind == Cell::Kind::text      ? std::string(rows.text(cell))
+              : cell.kind == Cell::Kind::boolean ? std::to_string(cell.boolean ? 1 : 0)
+              : cell.kind == Cell::Kind::real
+                  ? std::to_string(std::bit_cast<std::int64_t>(cell.real))
+                  : std::to_string(cell.integer);
+    }
+    const Hash hash = sha256(as_bytes(text));
+    if (const auto found = copies_.find(hash); found != copies_.end()) copies[row] = found->second;
+    if (is_last) last.push_back(hash);
+  }
+  if (copies_.size() > kRememberedMax) copies_.clear();
+  for (const Hash& hash : last) ++copies_[hash];
+  return copies;
+}
+
 Result<void> PostedBody::store(const StreamSchema& schema, Rows rows, bool since_boot) {
-  const Result<std::size_t> stored = appender_.append({schema, std::move(rows), since_boot});
+  feature::PostedReadings posted{schema, std::move(rows), since_boot, options_.skip_known};
+  if (posted.skip_known) posted.copies = count_copies(schema, posted.rows);
+  const Result<std::size_t> stored = appender_.append(std::move(posted));
   if (stored.ok()) {
     counts_.stored += *stored;
     return {};

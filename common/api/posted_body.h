@@ -1,9 +1,11 @@
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "common/base/sha256.h"
 #include "common/feature/appender.h"
 #include "common/formats/gunzip.h"
 #include "common/formats/line_protocol.h"
@@ -21,6 +23,7 @@ class PostedBody final : private inputs::InputSink {
     bool lines = true, json = false;  // the accepted formats; JSON begins with a bracket
     std::string database = {};        // if not empty, the lines are points of it
     std::string precision = {};       // of the lines' times, as InfluxDB names it; empty: by size
+    bool skip_known = false;          // leave out the lines that the log has already
     decltype(http::Request::query) json_settings = {};  // the keys of an [[input]], and `stream`
   };
   struct Refusal {
@@ -52,6 +55,7 @@ class PostedBody final : private inputs::InputSink {
   Result<void> take_json();
   Result<void> take_columns(feature::PostedReadings posted, bool timed);
   Result<void> store(const StreamSchema& schema, Rows rows, bool since_boot);
+  std::vector<std::uint32_t> count_copies(const StreamSchema& schema, const Rows& rows);
   void refuse(std::uint64_t line, const std::string& error);
 
   inputs::Stamp now() override { return stamp_; }
@@ -70,6 +74,7 @@ class PostedBody final : private inputs::InputSink {
   inputs::SelfDefiningStreams streams_{inputs::SelfDefiningStreams::Times::believed};
   static constexpr std::size_t kRoomCheckBytes = 1 << 20;
   std::size_t unchecked_ = kRoomCheckBytes;  // bytes since Appender::check_room()
+  std::map<Hash, std::uint32_t> copies_;     // counts the recent readings, for `skip_known`
   Counts counts_;
   Result<void> state_;
 };

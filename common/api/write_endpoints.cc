@@ -23,7 +23,8 @@ http::Response as_influxdb(int status, const nlohmann::json& body = {}) {
 // Clients of version 1 show `error`, and those of version 2 `message`.
 http::Response influxdb_error(int status, const std::string& text) {
   return as_influxdb(
-      status, {{"error", text}, {"code", status < 500 ? "invalid" : "unavailable"}, {"message", text}});
+      status,
+      {{"error", text}, {"code", status < 500 ? "invalid" : "unavailable"}, {"message", text}});
 }
 
 http::Response influxdb_error(const Error& error) {
@@ -86,7 +87,8 @@ http::Response WriteEndpoints::write(const http::Request& request) {
   const Result<std::string> database = database_of(request);
   if (!database.ok()) return influxdb_error(database.error());
   if (database->empty())
-    return influxdb_error(400, request.path == "/write" ? "database is required" : "bucket is required");
+    return influxdb_error(400,
+                          request.path == "/write" ? "database is required" : "bucket is required");
   const std::string precision = request.parameter("precision").value_or("");
   return receive(Api::influx, request,
                  {.database = *database, .precision = precision.empty() ? "ns" : precision});
@@ -101,6 +103,7 @@ http::Response WriteEndpoints::post(const http::Request& request) {
                   .json = true,
                   .database = *database,
                   .precision = request.parameter("precision").value_or(""),
+                  .skip_known = request.parameter("skip_known") == "true",
                   .json_settings = request.query});
 }
 
@@ -167,7 +170,8 @@ void WriteEndpoints::commit(const std::stop_token& stop) {
     const Result<void> flushed = context_.appender->flush();
     for (auto& [api, response, deferred] : taken) {
       if (!flushed.ok())
-        response = api == Api::own ? http::problem(flushed.error()) : influxdb_error(flushed.error());
+        response =
+            api == Api::own ? http::problem(flushed.error()) : influxdb_error(flushed.error());
       std::string text = std::exchange(response.body, {});
       deferred->begin(std::move(response));
       deferred->end(std::move(text));
@@ -179,9 +183,10 @@ void WriteEndpoints::commit(const std::stop_token& stop) {
 void WriteEndpoints::add_problem(feature::Status& status) {
   const std::lock_guard lock(mutex_);
   if (refused_ == 0 || steady_now() - refused_at_ > std::chrono::minutes(15)) return;
-  status.problems.push_back({Problem::Severity::warning, "lines_refused",
-                             "A client of /write sends lines that cannot be stored: " + last_refusal_,
-                             "Correct the client. The other lines of its requests are stored."});
+  status.problems.push_back(
+      {Problem::Severity::warning, "lines_refused",
+       "A client of /write sends lines that cannot be stored: " + last_refusal_,
+       "Correct the client. The other lines of its requests are stored."});
 }
 
 }  // namespace dunlin::api
