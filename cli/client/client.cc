@@ -131,7 +131,9 @@ Result<client::Transport> network_transport(const Target& target) {
     sent.path = request.target;
     sent.headers = {request.headers.begin(), request.headers.end()};
     sent.body = request.body;
-    sent.set_header("Content-Type", "application/json");
+    if (!sent.has_header("Content-Type")) sent.set_header("Content-Type", "application/json");
+    if (const std::string token = environment_variable("DUNLIN_TOKEN"); !token.empty())
+      sent.set_header("Authorization", "Bearer " + token);
     const auto take_head = [&](const httplib::Response& head) {
       answer.status = head.status;
       for (const auto& [name, value] : head.headers) answer.headers[lower(name)] = value;

@@ -30,6 +30,7 @@ void add_context_commands(CLI::App& app, Command& chosen);
 void add_shell_commands(CLI::App& app, Command& chosen);
 void add_fleet_commands(CLI::App& app, Command& chosen);
 void add_device_commands(CLI::App& app, Command& chosen);
+void add_token_commands(CLI::App& app, Command& chosen);
 void add_enrol_commands(CLI::App& app, Command& chosen);
 void add_quarantine_commands(CLI::App& app, Command& chosen);
 void add_console_command(CLI::App& app, Command& chosen);

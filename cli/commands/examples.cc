@@ -70,6 +70,10 @@ dunlin device replace greenhouse-7 spare-3
 dunlin device replace greenhouse-7 --undo
 dunlin enrol --token-file greenhouse-7.token
 dunlin renew --now
+dunlin token add telegraf --write
+dunlin token add grafana --read > grafana.token
+dunlin token list
+dunlin token revoke telegraf
 dunlin image build raspberrypi-arm64 --bundle pond.bundle --out pond.img.xz
 dunlin image inspect pond.img.xz
 dunlin image write pond.img.xz /dev/sdX --expand

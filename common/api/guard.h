@@ -3,38 +3,32 @@
 #include <map>
 #include <mutex>
 #include <optional>
-#include <set>
 #include <string>
 #include <vector>
 
+#include "common/api/refused_writers.h"
 #include "common/api/sessions.h"
+#include "common/api/tokens.h"
 #include "common/feature/context.h"
 #include "common/http/server.h"
 #include "common/telemetry/rate_limit.h"
 
 namespace dunlin::api {
 
-// Decides who may read and write (docs/reference/http.md, "Access"). Over HTTPS, a client needs the
-// certificate of a reader or of the operator, or a session that such a client started. Plain HTTP
-// only reads, except in a session that a client of the Unix socket started. Web pages of other
-// sites are always refused. Counts refusals, and logs them once a minute for each reason.
-// Thread-safe.
+// Decides who may read and write (docs/reference/http.md, "Access"). A client has the rights of its
+// token, its certificate or its session, and those that the configuration gives to clients without
+// credentials. So invalid credentials do no harm where none are needed. Web pages of other sites
+// are always refused. Counts refusals, and logs them once a minute for each reason. Thread-safe.
 class Guard {
  public:
-  // `hosts`: names of this machine for plain HTTP, besides IP addresses and localhost.
-  // `anonymous_writes`: every client on this machine may write over plain HTTP.
-  Guard(node::NodeView& node, std::vector<std::string> cells, std::vector<std::string> hosts,
-        bool anonymous_writes = false)
-      : node_(node),
-        cells_(std::move(cells)),
-        hosts_(std::move(hosts)),
-        anonymous_writes_(anonymous_writes) {}
+  // Copies what it needs of `config`. `tokens_file` may be missing.
+  Guard(node::NodeView& node, const daemon::NodeConfig& config, std::string tokens_file);
 
-  // These functions return the error response, or nothing if the request is allowed.
-  std::optional<http::Response> https_refusal(const http::Request& request);
-  std::optional<http::Response> http_refusal(const http::Request& request);
+  // Checks the head of a request over HTTP or HTTPS against the permission of its route. Returns
+  // the error response, or nothing if the request may go on.
+  std::optional<http::Response> refusal(const http::Request& request);
   // Returns an error response if the client may not write. Check its right to read first, with
-  // http_refusal() or https_refusal().
+  // refusal().
   std::optional<http::Response> write_refusal(const http::Request& request);
   // Returns the name under which the node records the client's writes, or nothing if the client may
   // not write.
@@ -42,7 +36,7 @@ class Guard {
 
   // Sets the HOST:PORT on which plain HTTP listens, for `dunlin console`.
   void set_http_address(std::string address);
-  // Returns the routes for signing in and out.
+  // Returns the routes for signing in and out, and for managing tokens.
   std::vector<feature::Route> routes();
   // Adds routes to a server, and enforces their permissions. The guard must outlive the server.
   void serve(http::Server& server, const std::vector<feature::Route>& routes);
@@ -51,28 +45,46 @@ class Guard {
   // Returns the number of refused requests and failed handshakes for each reason, such as
   // "revoked".
   std::map<std::string, std::uint64_t> refused() const;
+  // Returns the problems for the status: refused writers, and a damaged file of tokens.
+  std::vector<Problem> problems() const;
 
  private:
+  struct Denial {
+    int status;
+    std::string code, detail;
+  };
+
+  feature::Permission permission_of(const http::Request& request) const;
+  std::optional<AccessToken> token_of(const http::Request& request) const;
+  std::optional<http::Response> access_refusal(const http::Request& request);
+  std::optional<Denial> denial(const http::Request& request, feature::Permission needed) const;
+  // These two functions judge a client without the help of a token.
+  std::optional<Denial> https_denial(const http::Request& request,
+                                     feature::Permission needed) const;
+  std::optional<Denial> http_denial(const http::Request& request, feature::Permission needed) const;
+  http::Response manage_tokens(const http::Request& request);
   // Returns the client's own identity, or that of its session; empty if it has neither.
   Identity identity_of(const http::Request& request) const;
   http::Response describe_session(const http::Request& request) const;
-  std::optional<http::Response> foreign_page(const http::Request& request);
   http::Response issue_ticket(const http::Request& request);
   http::Response sign_in(const http::Request& request);
   // Returns whether a certificate for `cell` (a group of nodes) may read all data of this node.
   bool covers(const std::string& cell) const;
   void note(const std::string& code, const std::string& detail);
-  http::Response refuse(int status, const std::string& code, const std::string& detail);
+  http::Response refuse(const http::Request& request, const Denial& why);
 
   node::NodeView& node_;
   const std::vector<std::string> cells_, hosts_;
-  const bool anonymous_writes_;
+  const bool plain_, anonymous_readings_, anonymous_writes_;
+  AccessTokens tokens_;
+  RefusedWriters refused_writers_;
   Sessions sessions_;
   RateLimit logged_;
   mutable std::mutex mutex_;
   std::map<std::string, std::uint64_t> refused_;
   std::string http_address_;
-  std::set<std::pair<std::string, std::string>> open_;  // methods and paths that anybody may use
+  // The permission of each route, by method and path.
+  std::map<std::pair<std::string, std::string>, feature::Permission> permissions_;
 };
 
 }  // namespace dunlin::api

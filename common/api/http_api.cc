@@ -1,6 +1,7 @@
 #include "common/api/http_api.h"
 
 #include <atomic>
+#include <filesystem>
 
 #include "common/api/endpoints.h"
 #include "common/api/influx_query.h"
@@ -10,6 +11,7 @@
 #include "common/api/readings.h"
 #include "common/api/replaced_nodes.h"
 #include "common/api/write_endpoints.h"
+#include "common/base/data_files.h"
 #include "common/table/service/table_endpoints.h"
 #include "common/telemetry/log.h"
 
@@ -25,6 +27,9 @@ QueryPool::Options pool_for(Role role) {
 class Serving final : public HttpApi {
  public:
   explicit Serving(feature::Context& context) : context_(context) {
+    context_.on_status([this](feature::Status& status) {
+      std::ranges::copy(guard_.problems(), std::back_inserter(status.problems));
+    });
     add_routes(http_);
     add_routes(local_);
   }
@@ -118,7 +123,7 @@ class Serving final : public HttpApi {
     DUNLIN_ASSIGN(members_only.tls,
                   http::TlsContext::load({certificate, key, authority, config_.browser_certificate,
                                           config_.browser_key}));
-    members_only.guard = std::bind_front(&Guard::https_refusal, &guard_);
+    members_only.guard = std::bind_front(&Guard::refusal, &guard_);
     members_only.on_no_handshake = std::bind_front(&Guard::note_no_handshake, &guard_);
     https_ = std::make_unique<http::Server>(std::move(members_only));
     add_routes(*https_);
@@ -128,8 +133,8 @@ class Serving final : public HttpApi {
 
   feature::Context& context_;
   const daemon::NodeConfig& config_ = context_.config();
-  Guard guard_{context_.node(), config_.database.cells, config_.http_hosts,
-               config_.http_anonymous_writes};
+  Guard guard_{context_.node(), config_,
+               std::filesystem::path(context_.log_path()).replace_filename(kTokensFile)};
   Metrics metrics_;
   table::EventBuffer table_events_;
   Readings newest_{context_.log_path(), config_.http_readings};
@@ -145,7 +150,7 @@ class Serving final : public HttpApi {
   const std::vector<feature::Route> influx_routes_ = influx_query_routes(context_, queries_);
   const std::size_t threads_ = http::ServerOptions().threads + context_.agreed_writes_max;
   http::Server http_{{.threads = threads_,
-                      .guard = std::bind_front(&Guard::http_refusal, &guard_),
+                      .guard = std::bind_front(&Guard::refusal, &guard_),
                       .is_upload = WriteEndpoints::is_upload}};
   // This server needs no guard, because the Unix socket's permissions control access.
   http::Server local_{{.threads = threads_, .is_upload = WriteEndpoints::is_upload}};

@@ -369,13 +369,12 @@ NodeConfig read_node_config(config::Table& root, Role role) {
 
   config::Table http = root.table("http");
   out.http_listen = http.text("listen", role == Role::gateway ? "127.0.0.1:7380" : "");
-  out.http_exposed = !out.http_listen.empty() && !is_loopback_address(out.http_listen);
-  if (!http.boolean("plain", false) && out.http_exposed)
-    http.add_error(
-        "listen",
-        "is open to other machines without encryption; use [https], or allow it with plain = true");
+  out.http_plain = http.boolean("plain", false);
+  out.http_exposed =
+      out.http_plain && !out.http_listen.empty() && !is_loopback_address(out.http_listen);
   out.http_hosts = http.texts("hosts");
   out.http_anonymous_writes = http.boolean("anonymous_writes", false);
+  out.http_anonymous_readings = out.http_anonymous_writes || !http.has("anonymous_writes");
   read_readings(http, out);
   if (role == Role::gateway) {
     read_https(root.table("https"), out);

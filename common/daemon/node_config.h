@@ -24,9 +24,12 @@ struct NodeConfig {
   };
   Files member_files;                   // paths of the installed credentials; "" if there are none
   std::string http_listen;              // address for plain HTTP; "" = no HTTP
-  bool http_exposed = false;            // allows plain HTTP to other machines
+  bool http_plain = false;              // other machines may read over plain HTTP without a token
+  bool http_exposed = false;            // `http_plain` is set, and they can reach `http_listen`
   std::vector<std::string> http_hosts;  // names of this machine that HTTP requests may use
-  bool http_anonymous_writes = false;   // plain HTTP takes writes from this machine
+  // What clients on this machine may write over plain HTTP without credentials.
+  bool http_anonymous_readings = true;  // readings
+  bool http_anonymous_writes = false;   // tables and everything else
   std::string https_listen;             // address for HTTPS, which needs a certificate; "" = none
   std::string browser_certificate, browser_key;  // PEM files for HTTPS; "" = none
   std::string issuer;  // http://HOST:PORT that serves /v1/enrol; "" = none

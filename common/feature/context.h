@@ -23,7 +23,7 @@ namespace dunlin::feature {
 // What a client needs to use a route. The HTTP API checks it before the handler runs.
 enum class Permission {
   anybody,  // nothing; over HTTPS, not even a certificate
-  read,     // the right to read; plain HTTP grants it to every client
+  read,     // the right to read
   append,   // the right to write readings, and nothing else
   write,    // the right to write; the handler finds the client's name in Request::user
 };
@@ -103,7 +103,7 @@ class Context {
   void on_status(std::function<void(Status&)> callback);
 
   // A feature may set the next three members, which the HTTP API uses.
-  query::History history;  // lets /v1/series ask a sink for older readings
+  query::History history;              // lets /v1/series ask a sink for older readings
   std::unique_ptr<Appender> appender;  // stores what clients post; null only in tests
   std::size_t agreed_writes_max = 0;  // this many writes may wait for etcd, on threads of their own
 

@@ -177,7 +177,8 @@ void Exchange::handle(const Router& router) {
   } else if (whole_) {
     answer(router.dispatch(reader_.request()), !reader_.keeps_alive());
   }
-  if (phase_ == Phase::request) enter(Phase::request, timeout_for_peer(options_.body_timeout));
+  if (phase_ != Phase::request) return;
+  enter(Phase::request, upload_ ? options_.body_timeout : timeout_for_peer(options_.body_timeout));
 }
 
 // Checks a request whose head is complete, and answers it if it is refused. Otherwise parses the
@@ -207,6 +208,9 @@ void Exchange::admit(const Router& router) {
 }
 
 void Exchange::pass_piece() {
+  // An upload may go on for ever, and its client may lose its rights meanwhile.
+  if (auto refused = options_.guard && !whole_ ? options_.guard(reader_.request()) : std::nullopt)
+    return answer(*std::move(refused), true);
   std::string& piece = reader_.request().body;
   std::optional<Response> response = upload_(piece, whole_);
   piece.clear();

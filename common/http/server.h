@@ -45,7 +45,8 @@ struct ServerOptions {
 //
 // Accepts 128 connections. Beyond that, the address with the most connections loses its oldest one.
 // Over TLS, a client without a certificate may send 16 KiB and has 2 s each for handshake, head and
-// body. Every error is a problem+json. No ranges or multipart.
+// body, except in an upload that the guard has admitted. Every error is a problem+json. No ranges
+// or multipart.
 //
 //   Server server;
 //   server.route("GET", "/healthz", [](const Request&) { return Response{.body = "{}"}; });

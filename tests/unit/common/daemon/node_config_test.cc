@@ -133,7 +133,7 @@ TEST(NodeConfig, ABrokerMayBeSparedQosOne) {
   EXPECT_THAT(ReadConfig("[broker]\nqos = 2\n").errors, ElementsAre(HasSubstr("qos")));
 }
 
-TEST(NodeConfig, PlainHttpForOtherMachinesNeedsAnExplicitSetting) {
+TEST(NodeConfig, ReadingWithoutATokenFromOtherMachinesNeedsAnExplicitSetting) {
   const auto errors = [](const std::string& text) {
     return ReadConfig(text, Role::gateway).errors;
   };
@@ -141,13 +141,22 @@ TEST(NodeConfig, PlainHttpForOtherMachinesNeedsAnExplicitSetting) {
     EXPECT_THAT(errors("[http]\nlisten = \"" + std::string(here) + "\"\n"), IsEmpty()) << here;
   for (const char* away : {"0.0.0.0:7380", "0.0.0.0:0", "10.0.0.1:80", "[::]:7380", ":7380"}) {
     const std::string listen = "[http]\nlisten = \"" + std::string(away) + "\"\n";
-    EXPECT_THAT(errors(listen),
-                ElementsAre(HasSubstr("is open to other machines without encryption")))
-        << away;
+    EXPECT_THAT(errors(listen), IsEmpty()) << away;
+    EXPECT_FALSE(ReadConfig(listen, Role::gateway).config.http_exposed) << away;
     const ReadConfig plain(listen + "plain = true\n", Role::gateway);
     EXPECT_THAT(plain.errors, IsEmpty()) << away;
     EXPECT_TRUE(plain.config.http_exposed) << away;
   }
+}
+
+TEST(NodeConfig, ThisMachineMayWriteOnlyReadingsByDefault) {
+  const auto may_write = [](const std::string& keys) {
+    const NodeConfig config = ReadConfig("[http]\n" + keys, Role::gateway).config;
+    return std::pair(config.http_anonymous_readings, config.http_anonymous_writes);
+  };
+  EXPECT_EQ(may_write(""), std::pair(true, false));
+  EXPECT_EQ(may_write("anonymous_writes = false\n"), std::pair(false, false));
+  EXPECT_EQ(may_write("anonymous_writes = true\n"), std::pair(true, true));
 }
 
 TEST(NodeConfig, NamesReadingsForMetrics) {
