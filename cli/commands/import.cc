@@ -1,5 +1,6 @@
-// The command import: puts a CSV file into a table or a stream.
+// The command import: puts a file into a table or into streams.
 #include <sqlite3.h>
+#include <unistd.h>
 
 #include <cmath>
 #include <cstdio>
@@ -8,11 +9,13 @@
 
 #include "cli/client/stream_reader.h"
 #include "cli/commands/node_command.h"
+#include "cli/import/import_lines.h"
 #include "cli/import/import_readings.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
 #include "common/formats/csv_layout.h"
+#include "common/formats/field_spec.h"
 
 namespace dunlin::cli {
 
@@ -153,7 +156,7 @@ nlohmann::json posted_value(const Rows& rows, const Cell& cell, const Field& fie
                      nullptr);
 }
 
-// Sends readings to the agent. Returns how many were new.
+// Sends readings to the node. Returns how many were new.
 Result<std::size_t> post_new(NodeClient& agent, const StreamSchema& schema, const Rows& rows,
                              const std::vector<std::uint32_t>& copies) {
   nlohmann::json body{{"stream", schema.name},
@@ -176,22 +179,164 @@ Result<std::size_t> post_new(NodeClient& agent, const StreamSchema& schema, cons
   return answer.at("stored").get<std::size_t>();
 }
 
-Result<int> import_to_agent(const NodeArguments& args, ImportOptions options) {
-  std::shared_ptr<NodeClient> agent;
-  std::size_t sent = 0;
+// Copies a pipe or a compressed file, because an import reads CSV twice.
+Result<TemporaryFile> plain_copy_of(InputFile& file) {
+  DUNLIN_ASSIGN(TemporaryFile copy, make_temporary_file());
+  while (true) {
+    DUNLIN_ASSIGN(const std::string_view text, file.peek());
+    if (text.empty()) return {std::move(copy)};
+    if (std::fwrite(text.data(), 1, text.size(), copy.get()) != text.size() ||
+        std::fflush(copy.get()) != 0)
+      return temporary_file_error();
+    file.skip(text.size());
+  }
+}
+
+Result<void> import_csv(const NodeArguments& args, InputFile& file, ImportOptions options) {
+  options.file = options.name = args.file;
+  TemporaryFile copy;
+  if (!file.is_plain_file()) {
+    DUNLIN_ASSIGN(copy, plain_copy_of(file));
+    options.file = "/proc/self/fd/" + std::to_string(::fileno(copy.get()));
+  }
+  std::optional<ProgressBar> bar(std::in_place);
+  options.on_progress = [&](double fraction, std::uint64_t readings) {
+    if (fraction >= 1) bar.reset();
+    if (bar) bar->draw(fraction, count_of(readings, "reading"));
+  };
+  std::shared_ptr<NodeClient> client;
   const auto store = [&](const StreamSchema& schema, const Rows& rows,
                          const std::vector<std::uint32_t>& copies) -> Result<std::size_t> {
-    if (!agent) {
+    if (!client) {
       DUNLIN_ASSIGN(const Target node, find_node(args.named, Needs::agent));
-      DUNLIN_ASSIGN(agent, open_node(node));
+      DUNLIN_ASSIGN(client, open_node(node));
     }
-    report_progress(count_of(sent += rows.size(), "reading"));
-    return post_new(*agent, schema, rows, copies);
+    return post_new(*client, schema, rows, copies);
   };
-  options.file = args.file;
-  pause_progress();
-  DUNLIN_TRY(import_readings(std::move(options), store));
-  return kOk;
+  return import_readings(std::move(options), store);
+}
+
+Result<LineCounts> post_lines(const NodeClient& node, const std::string& database,
+                              const std::string& body) {
+  // Points replace themselves, but the node must look for plain readings that it has already.
+  const std::string target =
+      "/v1/readings?precision=ns&" +
+      (database.empty() ? "skip_known=true" : "db=" + client::escaped(database));
+  DUNLIN_ASSIGN(const client::Answer sent,
+                node.send({"POST", target, body, {{"Content-Type", "text/plain"}}}));
+  const auto answer = nlohmann::json::parse(sent.body);
+  LineCounts counts{.stored = answer.at("stored").get<std::uint64_t>(),
+                    .refused = answer.at("refused").get<std::uint64_t>()};
+  for (const nlohmann::json& each : answer.at("errors"))
+    counts.name_error(each.at("line").get<std::uint64_t>(), each.at("error").get<std::string>());
+  return counts;
+}
+
+Result<Destination> destination_of(const NodeArguments& args, bool again) {
+  DUNLIN_ASSIGN(const Target target, find_node(args.named, Needs::node));
+  DUNLIN_ASSIGN(const std::shared_ptr<NodeClient> node, open_node(target));
+  // Fail before the work if the node does not take readings. An empty body tells that.
+  DUNLIN_TRY(post_lines(*node, "", "#\n"));
+  // A token for writing may not ask for the node's id.
+  const Result<nlohmann::json> status = node->ask("/v1/status");
+  const std::string state = environment_variable("XDG_STATE_HOME");
+  const std::string home = environment_variable("HOME");
+  return Destination{
+      .post = [node](const std::string& database,
+                     const std::string& body) { return post_lines(*node, database, body); },
+      .node_id = status.ok() ? status->value("self", "") : target.describe(),
+      .journal = state.starts_with('/') ? state + "/dunlin/imported"
+                 : home.empty()         ? ""
+                                        : home + "/.local/state/dunlin/imported",
+      .again = again};
+}
+
+void print_report(const std::string& file, const LineReport& report, bool dry_run) {
+  const auto say = [](std::FILE* to, const std::string& text) {
+    std::fprintf(to, "%s\n", query::printable(text).c_str());
+  };
+  const LineCounts& counts = report.counts;
+  for (const auto& [line, why] : counts.errors)
+    say(stderr, file + ":" + std::to_string(line) + ": " + why);
+  for (const auto& [name, found] : report.databases) {
+    say(stdout, file + ": " + count_of(found.readings, name.empty() ? "reading" : "point") +
+                    " with " + count_of(found.values, "value") +
+                    (name.empty() ? ", without a database" : " for the database " + name));
+    const std::string base = name.substr(0, name.find('/'));
+    if (!report.databases.contains(base))
+      say(stdout, "  If this is the default retention policy, import with --database " + base +
+                      "/autogen. Queries for " + base + " find the points only then.");
+    if (name.empty())
+      say(stdout, "  Data of InfluxDB needs --database, or it becomes plain readings.");
+  }
+  if (report.internal_lines > 0)
+    say(stdout, "Left out " + count_of(report.internal_lines, "line") +
+                    " of _internal, the statistics of InfluxDB itself.");
+  if (dry_run) return say(stdout, "Nothing was stored, because of --dry-run.");
+  say(stdout, count_of(counts.stored, "reading was", "readings were") + " stored, and " +
+                  count_of(counts.known + counts.resumed, "was", "were") + " already there");
+  if (counts.resumed > 0)
+    say(stdout, "An earlier import has sent " + std::to_string(counts.resumed) +
+                    " of them. If the node has lost them since, add --again.");
+}
+
+// The options that CSV does not have.
+struct LineArguments {
+  std::string precision;
+  bool again = false;
+};
+
+Result<void> import_line_file(const NodeArguments& args, InputFile& file, FileFormat format,
+                              const ImportOptions& options, const LineArguments& given) {
+  Destination destination{.post = [](const std::string&, const std::string&) {
+    return Result<LineCounts>(LineCounts());
+  }};
+  if (!options.dry_run) {
+    DUNLIN_ASSIGN(destination, destination_of(args, given.again));
+  }
+  LineReport report;
+  std::optional<ProgressBar> bar(std::in_place);
+  const auto draw = [&](std::optional<double> fraction, std::uint64_t values) {
+    bar->draw(fraction, count_of(values, "value"));
+  };
+  const Result<void> done = import_lines(file, {format, options.database, given.precision, draw},
+                                         std::move(destination), report);
+  bar.reset();
+  if (!done.ok() && done.error().code == Errc::invalid_argument && report.databases.empty())
+    return done;
+  print_report(args.file, report, options.dry_run);
+  if (!options.dry_run && !report.resumable)
+    std::fputs("Cannot note the progress in ~/.local/state/dunlin, so a repeat sends all again.\n",
+               stderr);
+  if (!done.ok() || report.counts.refused == 0) return done;
+  return {Errc::malformed, count_of(report.counts.refused, "line was", "lines were") +
+                               " refused, entirely or in part"};
+}
+
+Result<int> import_file(const NodeArguments& args, const ImportOptions& options,
+                        const LineArguments& given) {
+  if (args.file == "-" && ::isatty(STDIN_FILENO) != 0)
+    return {Errc::invalid_argument, "send the data through a pipe, or name a file"};
+  if (!options.database.empty() && !check_field_name(options.database).ok())
+    return {Errc::invalid_argument, "the name of a database has up to 128 printable bytes"};
+  DUNLIN_ASSIGN(const std::unique_ptr<InputFile> file, InputFile::open(args.file));
+  DUNLIN_ASSIGN(const std::string_view start, file->peek());
+  const FileFormat format = format_of_file(start);
+  if (format == FileFormat::csv && (given.again || !given.precision.empty()))
+    return {Errc::invalid_argument, "--precision and --again are not for CSV"};
+  if (format != FileFormat::csv &&
+      !(options.keys.empty() && options.columns.empty() && options.tags.empty()))
+    return {Errc::invalid_argument, args.file +
+                                        " names its streams, tags and times itself; leave out the "
+                                        "options for CSV"};
+  const Result<void> done = format == FileFormat::csv
+                                ? import_csv(args, *file, options)
+                                : import_line_file(args, *file, format, options, given);
+  if (done.ok()) return kOk;
+  if (done.error().code != Errc::storage_full) return done.error();
+  return {Errc::storage_full, done.error().context +
+                                  ". Import again when there is room, or when gateways have the "
+                                  "agent's readings: it continues there"};
 }
 
 constexpr std::pair<const char*, const char*> kReadingOptions[] = {
@@ -210,14 +355,16 @@ constexpr std::pair<const char*, const char*> kReadingOptions[] = {
 
 void add_import_command(CLI::App& app, Command& chosen) {
   const auto options = std::make_shared<ImportOptions>();
-  const auto run = [options](const NodeArguments& args) {
-    return args.table.empty() ? import_to_agent(args, *options) : import_rows(args);
+  const auto lines = std::make_shared<LineArguments>();
+  const auto run = [options, lines](const NodeArguments& args) {
+    return args.table.empty() ? import_file(args, *options, *lines) : import_rows(args);
   };
   NodeCommand command(app, chosen, "import",
-                      "Import a CSV file as readings, or as rows of a table. Readings go to the "
-                      "running agent, and the same import again doubles none of them",
+                      "Import readings from a file, or rows of a table. It reads CSV, line "
+                      "protocol, and the exports of InfluxDB and of Dunlin, also with gzip or "
+                      "zstd. The same import again resumes, and doubles nothing",
                       run, Needs::nothing);
-  command.with("file", &NodeArguments::file, "CSV file whose first line names the columns")
+  command.with("file", &NodeArguments::file, "File to import, or - for readings on standard input")
       .with("--table", &NodeArguments::table, "Insert or update rows of this table")
       .with_wait();
   CLI::Option* const table = command.app->get_option("--table");
@@ -235,12 +382,26 @@ void add_import_command(CLI::App& app, Command& chosen) {
       }
     };
     command.app->add_option(name)->description(help)->each(add)->take_all()->excludes(table)->group(
-        "Readings");
+        "Readings in CSV");
   }
+  command.app
+      ->add_option("--database", options->database,
+                   "Store points of this database or bucket, whichever the file names")
+      ->excludes(table)
+      ->group("Readings");
+  command.app
+      ->add_option("--precision", lines->precision,
+                   "Read the times of line protocol as s, ms, us or ns (default: ns)")
+      ->check(CLI::IsMember({"s", "ms", "us", "ns"}))
+      ->excludes(table)
+      ->group("Readings");
+  command.app->add_flag("--again", lines->again, "Also send what an earlier import has sent")
+      ->excludes(table)
+      ->group("Readings");
   command.app->add_flag("--dry-run", options->dry_run, "Show what the file has, and store nothing")
       ->excludes(table)
       ->group("Readings");
-  command.app->add_flag("--yes", options->yes, "Do not ask for confirmation")
+  command.app->add_flag("--yes", options->yes, "Do not ask for confirmation before storing CSV")
       ->excludes(table)
       ->group("Readings");
 }

@@ -6,6 +6,7 @@
 #include <termios.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cmath>
 #include <condition_variable>
 #include <cstdio>
@@ -123,6 +124,26 @@ void report_progress(std::string text) {
 void pause_progress() {
   const std::lock_guard lock(progress_mutex);
   progress_text.reset();
+}
+
+ProgressBar::~ProgressBar() {
+  if (drawn_) std::fputs("\r\x1b[K", stderr);
+}
+
+void ProgressBar::draw(std::optional<double> fraction, const std::string& text) {
+  constexpr std::size_t kWidth = 30;
+  const auto now = std::chrono::steady_clock::now();
+  if ((drawn_ && now - *drawn_ < std::chrono::milliseconds(100)) || ::isatty(STDERR_FILENO) == 0)
+    return;
+  drawn_ = now;
+  std::string bar;
+  if (fraction) {
+    const auto percent = static_cast<std::size_t>(std::clamp(*fraction, 0.0, 1.0) * 100);
+    const std::size_t filled = percent * kWidth / 100;
+    bar = "[" + std::string(filled, '#') + std::string(kWidth - filled, '.') + "] " +
+          std::to_string(percent) + "%  ";
+  }
+  std::fprintf(stderr, "\r%s%s\x1b[K", bar.c_str(), text.c_str());
 }
 
 std::function<Result<std::string>()> passphrase_from(const std::string& file) {

@@ -1,6 +1,8 @@
 #pragma once
 
+#include <chrono>
 #include <functional>
+#include <optional>
 #include <string>
 #include <thread>
 
@@ -25,6 +27,19 @@ std::jthread show_progress();
 void report_progress(std::string text = {});
 // Pauses the progress lines while the command waits for the user, or runs until Ctrl-C.
 void pause_progress();
+
+// Draws a progress bar in one line of standard error, if that is a terminal. It replaces the
+// progress lines. The destructor erases it.
+class ProgressBar {
+ public:
+  ProgressBar() { pause_progress(); }
+  ~ProgressBar();
+  // `fraction` is 0 to 1; without it, only the text appears. Draws at most ten times a second.
+  void draw(std::optional<double> fraction, const std::string& text);
+
+ private:
+  std::optional<std::chrono::steady_clock::time_point> drawn_;
+};
 
 // Returns the first line of a file, whose mode must be 0600 or stricter. Without a file, asks at
 // the terminal and hides the input. Returns `invalid_argument` if there is neither.

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <filesystem>
+#include <fstream>
 #include <map>
 #include <memory>
 #include <optional>
@@ -12,8 +13,10 @@
 #include "cli/import/time_column.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/formats/csv_layout.h"
 #include "common/formats/text.h"
 #include "common/inputs/input.h"
+#include "common/log/points.h"
 #include "common/node/new_rows.h"
 
 namespace dunlin::cli {
@@ -57,6 +60,28 @@ Result<std::unique_ptr<Input>> make_input(const ImportOptions& wanted) {
   return Error{Errc::invalid_argument, errors.front()};
 }
 
+// What tells the rows of a file apart.
+struct RowIdentity {
+  std::int64_t time = 0;
+  std::size_t hash = 0;  // of the tags, and of the nanoseconds of a point
+  bool is_point = false;
+  auto operator<=>(const RowIdentity&) const = default;
+};
+
+RowIdentity identity_of(const StreamSchema& schema, const Rows& rows, std::size_t row) {
+  RowIdentity identity{rows.time(row)};
+  for (std::size_t i = 0; i < schema.fields.size(); ++i) {
+    const Field& field = schema.fields[i];
+    const Cell& cell = rows.cell(row, i);
+    if (field.name == kNanosField && cell.kind == Cell::Kind::integer)
+      identity.hash += static_cast<std::size_t>(cell.integer);
+    if (field.type != FieldType::tag || cell.text_size == 0) continue;
+    identity.hash += std::hash<std::string>()(field.name + "=" + std::string(rows.text(cell)));
+    if (field.name == kDatabaseTag) identity.is_point = true;
+  }
+  return identity;
+}
+
 // Counts the readings, and passes them to `store` if that is set.
 class Counter final : public inputs::InputSink {
  public:
@@ -67,12 +92,10 @@ class Counter final : public inputs::InputSink {
       first_us = std::min(first_us, rows.time(row));
       last_us = std::max(last_us, rows.time(row));
       for (std::size_t i = 0; i < schema.fields.size(); ++i) count(schema.fields[i], rows, row, i);
+      if (!store_) identities.push_back(identity_of(schema, rows, row));
     }
     readings += rows.size();
-    if (!store_) {
-      times.insert(times.end(), rows.times().begin(), rows.times().end());
-      return {};
-    }
+    if (!store_) return {};
     // Split the rows into parts that are small enough for one request to a running agent.
     const std::size_t part_rows = std::min<std::size_t>(1000, 20'000 / (rows.fields() + 1));
     Rows part(rows.fields());
@@ -93,7 +116,7 @@ class Counter final : public inputs::InputSink {
   void waiting(std::optional<std::chrono::microseconds>) override {}
 
   void print(const ImportOptions& wanted) const {
-    std::printf("%s: %s for the stream %s", wanted.file.c_str(),
+    std::printf("%s: %s for the stream %s", wanted.name.c_str(),
                 count_of(readings, "reading").c_str(), wanted.keys.at("stream").c_str());
     if (readings > 0) {
       std::printf(", from %s to %s", utc_text(first_us).c_str(), utc_text(last_us).c_str());
@@ -108,11 +131,7 @@ class Counter final : public inputs::InputSink {
       if (seen.texts > 0 && seen.numbers > 0)
         std::printf("    SQL sorts texts such as %s above all numbers.\n", seen.first_text.c_str());
     }
-    std::vector<std::int64_t> distinct = times;
-    std::ranges::sort(distinct);
-    distinct.erase(std::unique(distinct.begin(), distinct.end()), distinct.end());
-    const auto is_tag = [](const auto& each) { return each.second.unit == "(a tag)"; };
-    if (3 * distinct.size() <= 2 * times.size() && std::ranges::none_of(fields_, is_tag))
+    if (readings > 0 && 3 * repeats() >= readings)
       std::puts(
           "  Many rows share their time. If a column tells sensors apart, name it with --tag.");
     if (problems > 0) {
@@ -122,11 +141,20 @@ class Counter final : public inputs::InputSink {
     }
   }
 
+  // Returns how many rows, or only points, have the identity of an earlier one.
+  std::uint64_t repeats(bool only_points = false) const {
+    std::uint64_t count = 0;
+    for (std::size_t i = 1; i < identities.size(); ++i) {
+      if (identities[i] == identities[i - 1] && (identities[i].is_point || !only_points)) ++count;
+    }
+    return count;
+  }
+
+  std::vector<RowIdentity> identities;  // of all rows of the preview; sort them for repeats()
   std::uint64_t readings = 0, problems = 0;
   std::uint64_t stored = 0;  // readings that were not in the database yet
   std::string first_problem;
-  // The timestamps of all rows of the file. The preview collects them. They must be sorted before
-  // the import stores any row.
+  // The sorted timestamps of all rows of the file. Set them before the import stores any row.
   std::vector<std::int64_t> times;
   std::int64_t first_us = INT64_MAX, last_us = INT64_MIN;
 
@@ -191,15 +219,43 @@ Result<bool> agrees() {
   return std::fgets(answer, sizeof answer, stdin) != nullptr && (answer[0] | 0x20) == 'y';
 }
 
+// Makes tags of the device and the database in a file of `dunlin export`, and adds --database.
+// Returns whether the file begins like an export.
+Result<bool> add_known_tags(ImportOptions& wanted) {
+  std::ifstream file(wanted.file);
+  std::string header;
+  std::getline(file, header);
+  if (header.ends_with('\r')) header.pop_back();
+  CsvRow row;
+  const bool is_export = row.split(header, ',').ok() && row.cells().size() > 2 &&
+                         row.cells()[0] == "time" && wanted.columns.empty() &&
+                         (row.cells()[1] == "name" || row.cells()[1].starts_with("device_name"));
+  const bool has_database = is_export && std::ranges::count(row.cells(), kDatabaseTag) > 0;
+  if (has_database && !wanted.database.empty())
+    return {Errc::invalid_argument,
+            "--database cannot replace the column _db of CSV; export with --format line"};
+  const auto add = [&](std::string_view tag) {
+    if (std::ranges::count(wanted.tags, std::string(tag)) == 0) wanted.tags.emplace_back(tag);
+  };
+  if (is_export) add(row.cells()[1]);
+  if (has_database) add(kDatabaseTag);
+  if (!wanted.database.empty())
+    add(std::string(kDatabaseTag) + "=" + database_name(wanted.database));
+  return is_export;
+}
+
 // Shows a preview of the file and asks the user whether to import it. Returns the sorted timestamps
 // of its readings, or an empty list if nothing is to be imported.
 Result<std::vector<std::int64_t>> preview(ImportOptions& wanted) {
   const std::vector<std::int64_t> nothing;
-  if (std::error_code missing; std::filesystem::is_other(wanted.file, missing))
-    return {Errc::invalid_argument,
-            "an import reads its file twice; save the data in a file first"};
+  DUNLIN_ASSIGN(const bool is_export, add_known_tags(wanted));
   if (!wanted.keys.contains("time")) {
-    DUNLIN_ASSIGN(const TimeColumn found, find_time_column(wanted.file));
+    const Result<TimeColumn> column = find_time_column(wanted.file);
+    if (is_export && !column.ok() && column.error().code == Errc::truncated) {
+      std::printf("%s has no readings\n", wanted.name.c_str());
+      return nothing;
+    }
+    DUNLIN_ASSIGN(const TimeColumn found, column);
     wanted.keys["time"] = found.time;
     wanted.keys.try_emplace("time_format", found.format);
     std::printf("time: %s, read as \"%s\"\n", found.time.c_str(),
@@ -208,7 +264,12 @@ Result<std::vector<std::int64_t>> preview(ImportOptions& wanted) {
   DUNLIN_ASSIGN(const std::unique_ptr<Input> input, make_input(wanted));
   Counter understood;
   DUNLIN_TRY(input->run(understood, {}));
+  std::ranges::sort(understood.identities);
   understood.print(wanted);
+  if (understood.repeats(true) > 0)
+    return {Errc::invalid_argument,
+            "nothing was stored, because points with the same time and tags would replace each "
+            "other; name the columns that tell sensors apart with --tag"};
   if (understood.readings == 0 && understood.problems > 0)
     return {Errc::malformed,
             "nothing was stored, because no row is valid; check --time and --time-format"};
@@ -220,30 +281,41 @@ Result<std::vector<std::int64_t>> preview(ImportOptions& wanted) {
     DUNLIN_ASSIGN(const bool agreed, agrees());
     if (!agreed) return nothing;
   }
-  std::ranges::sort(understood.times);
-  return std::move(understood.times);
+  std::vector<std::int64_t> times;
+  for (const RowIdentity& each : understood.identities) times.push_back(each.time);
+  return times;
 }
 
 }  // namespace
 
 Result<void> import_readings(ImportOptions options, const StoreNew& store) {
-  options.keys.try_emplace("stream",
-                           stream_name_from(std::filesystem::path(options.file).stem().string()));
-  Counter taken(store);
+  if (options.name.empty()) options.name = options.file;
+  if (options.name == "-" && !options.keys.contains("stream"))
+    return {Errc::invalid_argument, "name the stream for this CSV with --stream"};
+  std::filesystem::path path = options.name;
+  if (path.extension() == ".gz" || path.extension() == ".zst") path.replace_extension();
+  options.keys.try_emplace("stream", stream_name_from(path.stem().string()));
+  std::uint64_t readings = 0, sent = 0;
+  Counter taken(
+      [&](const StreamSchema& schema, Rows rows, const std::vector<std::uint32_t>& copies) {
+        if (options.on_progress)
+          options.on_progress(static_cast<double>(sent) / static_cast<double>(readings), sent);
+        sent += rows.size();
+        return store(schema, std::move(rows), copies);
+      });
   DUNLIN_ASSIGN(taken.times, preview(options));
-  const std::uint64_t readings = taken.times.size();
+  readings = taken.times.size();
   if (readings == 0) return {};
   DUNLIN_ASSIGN(const std::unique_ptr<Input> input, make_input(options));
   const Result<void> done = input->run(taken, {});
+  if (options.on_progress) options.on_progress(1, sent);
   const std::uint64_t before = readings - std::min(readings, taken.stored);
   std::printf("%s stored, and %s already there\n",
               count_of(taken.stored, "reading was", "readings were").c_str(),
               count_of(done.ok() ? before : 0, "was", "were").c_str());
-  if (done.ok() || done.error().code != Errc::storage_full) return done;
-  return {
-      Errc::storage_full,
-      done.error().context +
-          ". Wait until gateways have the stored readings, and import again: it continues there"};
+  if (!done.ok() || taken.problems == 0) return done;
+  return {Errc::malformed, count_of(taken.problems, "row or value is", "rows or values are") +
+                               " invalid. The first: " + taken.first_problem};
 }
 
 }  // namespace dunlin::cli

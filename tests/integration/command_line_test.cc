@@ -74,7 +74,7 @@ TEST_F(CommandLine, PlainHttpOnlyReadsAndTheNodeRecordsWhoAsked) {
   EXPECT_EQ(sh(setup + R"sh(write; status -X PUT -d 1 $url/v1/kv/a
     for path in readings quarantine release sinks/replay ticket; do status -d '' $url/v1/$path; done
     status -d '{"sql": "SELECT 1"}' $url/v1/sql)sh"),
-            "403 403 403 403 403 403 401 200 ");
+            "403 403 401 403 403 403 401 200 ");
   EXPECT_EQ(sh(setup + R"sh(ticket=$(dunlin console --config boss.toml 2>/dev/null)
     token=$(curl -s -d "${ticket#$url/#ticket=}" $url/v1/sign-in | jq -r .token)
     write -H "Authorization: Bearer $token"
@@ -90,6 +90,47 @@ TEST_F(CommandLine, PlainHttpOnlyReadsAndTheNodeRecordsWhoAsked) {
     sql "UPDATE fleet_rollouts SET stopped = 'stopped'" >/dev/null
     sql 'SELECT stopped FROM fleet_rollouts')sh"),
             "stopped by " + me);
+}
+
+TEST_F(CommandLine, TokensWorkInEveryFormSurviveARestoreAndCanBeRevoked) {
+  gateway_.configure([](Member::Options& options) { options.anonymous_writes = false; });
+  EXPECT_EQ(sh(R"(dunlin token add mast --write >w; dunlin token add charts --read >r
+                  dunlin token add local --write --config agent.toml | wc -l; cat w r | wc -lw)"),
+            "1\n      2       2\n");
+  EXPECT_THAT(sh("dunlin token add mast --read"), ContainsRegex("exists.*exit 1"));
+  EXPECT_THAT(sh("dunlin token add idle"), ContainsRegex("--read, --write.*exit 2"));
+  EXPECT_THAT(sh("dunlin token list"), ContainsRegex("\ncharts +read +20.*\nmast +write +20"));
+  EXPECT_THAT(sh("dunlin token add x --read --url " + http()), HasSubstr("exit 1"));
+  gateway_.stop();
+  const std::string data = gateway_.data_dir();
+  ASSERT_THAT(sh("dunlin snapshot save copy && rm -r " + data +
+                 " && dunlin snapshot restore copy --config gateway.toml"),
+              Not(HasSubstr("exit ")));
+  DUNLIN_ASSERT_OK(gateway_.start());
+  const std::string setup = "http=" + http() + " https=" + https() + R"sh( w=$(cat w) r=$(cat r)
+    status() { curl -sk -o /dev/null -w '%{http_code} ' "$@"; }
+    seq 5000 | sed 's/.*/air t=& &/' >lines
+    write() { status --data-binary @lines "$url/write?db=home&$1" "${@:2}"; }
+  )sh";
+  EXPECT_EQ(sh(setup + R"sh(for url in $http $https; do
+      write; write "u=a&p=hunter2"; write "p=$r"
+      write "u=a&p=$w"; write "" -u "anybody:$w"; write "" -H "Host: pi.local" -u ":$w"
+      for form in "Token $w" "Token a:$w" "Bearer $w"; do write "" -H "Authorization: $form"; done
+      status -u ":$w" $url/v1/sql -d '{"sql": "DELETE FROM kv"}'; echo
+    done)sh"),
+            "401 401 403 204 204 204 204 204 204 403 \n401 401 403 204 204 204 204 204 204 403 \n");
+  EXPECT_EQ(sh(setup + R"sh(query() { status "$https/query?db=home" -d "u=a&p=$1" -d "q=$2"; }
+      query "$r" SHOW+MEASUREMENTS; query "$w" SHOW+MEASUREMENTS; query hunter2 SHOW+DATABASES
+      query "$w" SHOW+DATABASES; query "$w" CREATE+DATABASE+home
+      status $https/ping; status $https/metrics; status -u ":$r" $https/metrics)sh"),
+            "200 403 401 200 200 204 401 200 ");
+  EXPECT_THAT(sh(setup + "DUNLIN_TOKEN=$w dunlin import lines --precision s --url $http"),
+              HasSubstr("5000 readings were stored"));
+  EXPECT_EQ(sh(setup + R"sh(dunlin token revoke mast; url=$http; write "p=$w")sh"),
+            "Revoked the token mast.\n401 ");
+  EXPECT_THAT(sh("dunlin status"), HasSubstr("1 write from this machine"));
+  folder_.write("seen.log", gateway_.log());
+  EXPECT_EQ(sh("grep -rlF -f w -f r -e hunter2 -D skip seen.log copy " + data), "exit 1");
 }
 
 TEST_F(CommandLine, TrustsNoRevokedGateway) {
@@ -318,7 +359,7 @@ TEST_F(CommandLine, ImportKeepsEqualRowsOfAFileAndContinuesAnEarlierImport) {
   EXPECT_THAT(sh(import + "all.csv"), HasSubstr("\n0 readings were stored"));
   EXPECT_EQ(agent_.readings(), 3000);
   EXPECT_THAT(sh(import + "all.csv --time time --time-format %d.%m.%Y"), HasSubstr("exit 1"));
-  EXPECT_THAT(sh(import + "<(cat half.csv)"), HasSubstr("save the data in a file"));
+  EXPECT_THAT(sh("gzip <half.csv | " + import + "-"), HasSubstr("and 1500 were already there"));
 }
 
 TEST_F(CommandLine, RefusesAConfigurationThatAnybodyCouldHavePlanted) {

@@ -1,0 +1,44 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+
+#include "cli/import/input_file.h"
+#include "cli/import/uploader.h"
+
+namespace dunlin::cli {
+
+// `line_protocol` includes the output of `influx_inspect export`, and `json_lines` is that of
+// `dunlin export`.
+enum class FileFormat { csv, line_protocol, annotated_csv, json_lines };
+// Recognises a format by the first bytes of a file.
+FileFormat format_of_file(std::string_view start);
+
+struct LineOptions {
+  FileFormat format = FileFormat::line_protocol;  // any but `csv`
+  // Replaces the database that the file names. The file's retention policy stays, unless this name
+  // has one, as in "home/autogen".
+  std::string database = {};
+  std::string precision = {};  // of line protocol: s, ms, us or ns; "" means ns, if that is likely
+  // Gets the share of the work that is done, if known, and the number of values that were read.
+  std::function<void(std::optional<double> fraction, std::uint64_t values)> on_progress = {};
+};
+
+struct LineReport {
+  struct Found {
+    std::uint64_t readings = 0, values = 0;
+  };
+  std::map<std::string, Found> databases;  // "" has the readings without a database
+  std::uint64_t internal_lines = 0;        // left out, because they are InfluxDB's own statistics
+  LineCounts counts;
+  bool resumable = false;  // the journal has all confirmed batches
+};
+
+// Sends a file to a node as line protocol. Joins the fields of points, and passes readings without
+// a database on as they are. Counts bad lines, and goes on. Fills `report` even after an error.
+Result<void> import_lines(InputFile& file, const LineOptions& options, Destination destination,
+                          LineReport& report);
+
+}  // namespace dunlin::cli
