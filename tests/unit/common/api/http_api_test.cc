@@ -204,7 +204,7 @@ TEST_F(HttpApiTest, ListsItsEndpoints) {
     EXPECT_EQ(answer->body.find("not_found"), std::string::npos) << line;
     ++endpoints;
   }
-  EXPECT_EQ(endpoints, 13);
+  EXPECT_EQ(endpoints, 14);
 }
 
 TEST_F(HttpApiTest, ReportsItsResourceUsage) {
