@@ -1,0 +1,774 @@
+openapi: 3.0.3
+info:
+  title: Dunlin
+  version: "1"
+  description: >
+    The HTTP API of gateways and agents. http.md beside this file explains access, limits and error
+    codes. HEAD works wherever GET does. Operations with the tag `gateway` exist only on gateways.
+    Times are UTC microseconds unless a description says otherwise.
+servers:
+  - url: http://127.0.0.1:7380
+security: [{}, {bearer: []}, {basic: []}]
+
+paths:
+  /v1/readings:
+    get:
+      operationId: followReadings
+      tags: [readings]
+      summary: Sends each reading that the node stores from now on, as one line. It has no end.
+      parameters:
+        - {name: stream, in: query, schema: {type: string}}
+        - $ref: "#/components/parameters/tags"
+      responses:
+        "200":
+          description: Empty lines keep the connection alive.
+          content: {application/x-ndjson: {schema: {$ref: "#/components/schemas/Reading"}}}
+        default: {$ref: "#/components/responses/Problem"}
+    post:
+      operationId: appendReadings
+      tags: [readings]
+      summary: Stores readings, and answers when they are durable.
+      description: >
+        The body is a table, plain JSON objects, or line protocol. For plain objects, the parameters
+        from `time` to `ignore` mean what the keys of an input mean.
+      parameters:
+        - {name: stream, in: query, description: The stream of plain objects., schema: {type: string}}
+        - {name: time, in: query, schema: {type: string, default: time}}
+        - {name: time_format, in: query, schema: {type: string}}
+        - {name: timezone, in: query, schema: {type: string}}
+        - {name: each, in: query, schema: {type: string}}
+        - {name: name, in: query, schema: {type: string}}
+        - {name: tags, in: query, explode: false, schema: {$ref: "#/components/schemas/Texts"}}
+        - {name: ignore, in: query, explode: false, schema: {$ref: "#/components/schemas/Texts"}}
+        - {name: db, in: query, description: Makes lines points of this database., schema: {type: string}}
+        - {name: skip_known, in: query, description: Leaves out lines that the log has., schema: {type: boolean}}
+        - $ref: "#/components/parameters/precision"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              anyOf:
+                - $ref: "#/components/schemas/PostedTable"
+                - {type: object}
+                - {type: array, items: {type: object}}
+            example: {stream: air, columns: [room, t], tags: [room], rows: [[hall, 21.5]]}
+          text/plain: {schema: {type: string}}
+      responses:
+        "200":
+          description: Refused readings do not keep the others from being stored.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [stored]
+                properties:
+                  stored: {type: integer}
+                  refused: {type: integer}
+                  errors:
+                    type: array
+                    items: {type: object, properties: {line: {type: integer}, error: {type: string}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/series:
+    get:
+      operationId: getSeries
+      tags: [readings]
+      summary: Summarises each field of each series in buckets of time.
+      parameters:
+        - {name: stream, in: query, required: true, schema: {type: string}, example: air}
+        - {name: fields, in: query, explode: false, schema: {$ref: "#/components/schemas/Texts"}}
+        - name: values
+          in: query
+          explode: false
+          schema: {type: array, items: {type: string, enum: [count, mean, min, max, sum, first, last]}}
+        - $ref: "#/components/parameters/from"
+        - {name: to, in: query, schema: {$ref: "#/components/schemas/Time"}}
+        - {name: bucket, in: query, schema: {type: string, default: 1h}}
+        - {name: points, in: query, schema: {type: integer, minimum: 2, maximum: 10000}}
+        - {name: node, in: query, schema: {$ref: "#/components/schemas/Texts"}}
+        - {name: name, in: query, schema: {$ref: "#/components/schemas/Texts"}}
+        - $ref: "#/components/parameters/tags"
+        - {name: group_by, in: query, explode: false, schema: {$ref: "#/components/schemas/Texts"}}
+        - {name: by_device, in: query, schema: {type: boolean, default: false}}
+        - {name: fill, in: query, schema: {type: string, enum: ["null", previous]}}
+        - $ref: "#/components/parameters/format"
+      responses:
+        "200":
+          description: The columns are time, node, name, field, the values, and tags.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Rows"}}
+            text/csv: {schema: {type: string}}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/fields:
+    get:
+      operationId: listFields
+      tags: [readings]
+      summary: Lists the tags and fields of all streams, with their types and units.
+      parameters: [{$ref: "#/components/parameters/node"}]
+      responses: &rows
+        "200": {$ref: "#/components/responses/Rows"}
+        default: {$ref: "#/components/responses/Problem"}
+
+  /v1/sql:
+    post:
+      operationId: runSql
+      tags: [sql]
+      summary: Runs a query, or changes replicated tables.
+      parameters:
+        - $ref: "#/components/parameters/format"
+        - {name: limit, in: query, description: The most rows., schema: {type: integer}}
+        - {name: write, in: query, description: Runs any SQL as a write., schema: {type: boolean}}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [sql]
+              properties:
+                sql: {type: string}
+                params: {type: array, items: {}}
+                dry_run: {type: boolean}
+                wait_gateways: {type: integer}
+                current: {type: boolean}
+            example: {sql: "SELECT ? + 1", params: [1]}
+      responses:
+        "200":
+          description: A large answer can still fail. Its last line is then the error.
+          content:
+            application/json:
+              schema:
+                anyOf: [{$ref: "#/components/schemas/Rows"}, {$ref: "#/components/schemas/Changed"}]
+            text/csv: {schema: {type: string}}
+        "202":
+          description: The write counts, but fewer than `wait_gateways` gateways have it yet.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Changed"}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/holders:
+    get:
+      operationId: countHolders
+      tags: [sql]
+      summary: Counts the gateways that store a write to the tables.
+      parameters:
+        - {name: epoch, in: query, required: true, description: From the header Dunlin-Epoch., schema: {type: string}}
+        - {name: track, in: query, required: true, description: From the header Dunlin-Track., schema: {type: string}}
+        - {name: entry, in: query, required: true, schema: {type: integer}}
+      responses:
+        "200":
+          description: The count.
+          content: {application/json: {schema: {type: object, properties: {gateways: {type: integer}}}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/changes:
+    get:
+      operationId: followChanges
+      tags: [sql]
+      summary: Sends each changed row of a replicated table.
+      parameters:
+        - {name: table, in: query, required: true, schema: {type: string}}
+        - {name: Last-Event-ID, in: header, schema: {type: string}}
+      responses: &events
+        "200":
+          description: Server-sent events, without an end.
+          content: {text/event-stream: {schema: {type: string}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/kv/{key}:
+    parameters:
+      - {name: key, in: path, required: true, description: It may contain slashes., schema: {type: string}}
+    get:
+      operationId: getValue
+      tags: [sql]
+      summary: Returns a value. A key that ends with a slash lists the keys that begin with it.
+      parameters: [{name: after, in: query, description: Continues a list., schema: {type: string}}]
+      responses:
+        "200":
+          description: The value, or the list.
+          headers: {ETag: {schema: {type: string}}}
+          content:
+            text/plain: {schema: {type: string}}
+            application/octet-stream: {schema: {type: string, format: binary}}
+            application/json:
+              schema:
+                type: object
+                properties: {keys: {$ref: "#/components/schemas/Texts"}, truncated: {type: boolean}}
+        default: {$ref: "#/components/responses/Problem"}
+    put:
+      operationId: putValue
+      tags: [sql]
+      summary: Sets a value for the whole fleet.
+      parameters: &conditions
+        - {name: If-Match, in: header, schema: {type: string}}
+        - {name: If-None-Match, in: header, schema: {type: string, enum: ["*"]}}
+      requestBody: &bytes
+        required: true
+        content: {application/octet-stream: {schema: {type: string, format: binary}}}
+      responses: &done
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Problem"}
+    delete:
+      operationId: deleteValue
+      tags: [sql]
+      summary: Removes a key, if it exists.
+      parameters: *conditions
+      responses: *done
+
+  /write:
+    post:
+      operationId: writeVersion1
+      tags: [influxdb]
+      summary: Stores points as InfluxDB 1 does.
+      parameters:
+        - {name: db, in: query, required: true, schema: {type: string}, example: home}
+        - {name: rp, in: query, schema: {type: string, default: autogen}}
+        - $ref: "#/components/parameters/precision"
+        - $ref: "#/components/parameters/password"
+      requestBody: &lines
+        description: Line protocol. It may have the Content-Encoding gzip.
+        content: {text/plain: {schema: {type: string}, example: "climate,room=hall t=21.5"}}
+      responses: &written
+        "204": {description: The points are durable.}
+        default: {$ref: "#/components/responses/InfluxError"}
+  /api/v2/write:
+    post:
+      operationId: writeVersion2
+      tags: [influxdb]
+      summary: Stores points as InfluxDB 2 does.
+      parameters:
+        - {name: bucket, in: query, required: true, schema: {type: string}, example: home}
+        - $ref: "#/components/parameters/precision"
+      requestBody: *lines
+      responses: *written
+  /query:
+    parameters:
+      - {name: db, in: query, schema: {type: string}, example: home}
+      - {name: rp, in: query, schema: {type: string}}
+      - {name: epoch, in: query, description: Gives times as numbers., schema: {type: string, enum: [ns, u, ms, s, m, h]}}
+      - {name: params, in: query, description: A JSON object with the values of $NAME., schema: {type: string}}
+      - {name: chunked, in: query, schema: {type: boolean}}
+      - $ref: "#/components/parameters/password"
+    get:
+      operationId: queryInfluxQl
+      tags: [influxdb]
+      summary: Answers InfluxQL; see influxql.md.
+      parameters:
+        - {name: q, in: query, required: true, schema: {type: string}, example: SELECT * FROM climate}
+      responses: &results
+        "200":
+          description: One result for each statement.
+          content: {application/json: {schema: {$ref: "#/components/schemas/InfluxResults"}}}
+        default: {$ref: "#/components/responses/InfluxError"}
+    post:
+      operationId: postInfluxQl
+      tags: [influxdb]
+      summary: Answers InfluxQL from a form.
+      requestBody:
+        content:
+          application/x-www-form-urlencoded:
+            schema: {type: object, properties: {q: {type: string}}}
+            example: {q: SHOW DATABASES}
+      responses: *results
+  /api/v2/query:
+    post:
+      operationId: refuseFlux
+      tags: [influxdb]
+      summary: Refuses Flux, and says what to use instead.
+      responses: {"400": {$ref: "#/components/responses/InfluxError"}}
+  /ping:
+    get:
+      operationId: ping
+      tags: [influxdb]
+      summary: Names a version of InfluxDB in the header X-Influxdb-Version.
+      parameters: [{name: verbose, in: query, schema: {type: boolean}}]
+      responses:
+        "204": {description: The node answers.}
+        "200": {$ref: "#/components/responses/Object"}
+  /health:
+    get:
+      operationId: getHealth
+      tags: [influxdb]
+      summary: Says in `status` whether the node can store readings.
+      responses:
+        "200": {$ref: "#/components/responses/Object"}
+        "503": {$ref: "#/components/responses/Object"}
+
+  /v1/status:
+    get:
+      operationId: getStatus
+      tags: [status]
+      summary: Says how the fleet is doing, and what needs attention.
+      parameters: [{$ref: "#/components/parameters/node"}]
+      responses:
+        "200":
+          description: The status.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Status"}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/stream:
+    get:
+      operationId: followStatus
+      tags: [status]
+      summary: Sends the events `nodes`, `readings`, `tables` and `alive`.
+      responses: *events
+  /v1/events:
+    get:
+      operationId: followEvents
+      tags: [status]
+      summary: Sends the events of peers and tables. It needs the right to write.
+      responses: *events
+  /v1/nodes:
+    get:
+      operationId: listNodes
+      tags: [status]
+      summary: Lists all known nodes with their logs.
+      parameters: [{$ref: "#/components/parameters/node"}]
+      responses:
+        "200":
+          description: The nodes.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [nodes]
+                properties: {nodes: {type: array, items: {$ref: "#/components/schemas/Node"}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/lag:
+    get:
+      operationId: getLag
+      tags: [status]
+      summary: Lists the worst lag of each cell in `cells`.
+      responses: &object
+        "200": {$ref: "#/components/responses/Object"}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/gaps:
+    get:
+      operationId: listGaps
+      tags: [status]
+      summary: Lists the entries that are known but missing here in `gaps`.
+      responses: *object
+  /metrics:
+    get:
+      operationId: getMetrics
+      tags: [status]
+      summary: Returns the metrics of metrics.md for Prometheus.
+      responses: &text
+        "200": {description: Text., content: {text/plain: {schema: {type: string}}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /healthz:
+    get: {operationId: isAlive, tags: [status], summary: Answers while the program runs., responses: *object}
+  /readyz:
+    get:
+      operationId: isReady
+      tags: [status]
+      summary: Says whether the node can store and replicate.
+      responses:
+        "200": {$ref: "#/components/responses/Object"}
+        "503": {$ref: "#/components/responses/Problem"}
+  /v1/quarantine:
+    post:
+      operationId: settleQuarantine
+      tags: [status]
+      summary: Releases or discards a segment that the node has refused.
+      parameters:
+        - {name: hash, in: query, required: true, schema: {type: string}}
+        - {name: action, in: query, required: true, schema: {type: string, enum: [release, discard]}}
+      responses: *done
+  /v1/segments:
+    post:
+      operationId: importSegment
+      tags: [status, gateway]
+      summary: Stores a segment that came without the broker. `stored` says whether it was new.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [segment]
+              properties: {segment: {type: string, description: hex}, certificate: {type: string, description: hex}}
+      responses: *object
+
+  /v1/sinks:
+    get: {operationId: listSinks, tags: [sinks, gateway], summary: Lists the sinks., responses: *rows}
+  /v1/sinks/check:
+    get:
+      operationId: checkSink
+      tags: [sinks, gateway]
+      summary: Counts each device's readings on the gateway and in the output.
+      parameters: [{$ref: "#/components/parameters/sink"}, {$ref: "#/components/parameters/from"}]
+      responses: *rows
+  /v1/sinks/replay:
+    post:
+      operationId: replaySink
+      tags: [sinks, gateway]
+      summary: Makes a sink send older readings.
+      parameters:
+        - $ref: "#/components/parameters/sink"
+        - $ref: "#/components/parameters/from"
+        - {name: again, in: query, description: Also sends delivered readings., schema: {type: boolean}}
+      responses: *rows
+
+  /v1/settings:
+    get:
+      operationId: listSettings
+      tags: [management, gateway]
+      summary: Lists the wanted and the reported settings of devices.
+      parameters: [{name: scope, in: query, schema: {type: string}}]
+      responses: *rows
+    post:
+      operationId: changeSettings
+      tags: [management]
+      summary: Changes settings of devices. The value null removes a setting.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [scopes, settings]
+              properties:
+                scopes: {$ref: "#/components/schemas/Texts"}
+                settings: {type: object, additionalProperties: {type: string, nullable: true}}
+            example: {scopes: ["cell:north"], settings: {log.level: debug}}
+      responses: *object
+  /v1/rules:
+    get: {operationId: listRules, tags: [management, gateway], summary: Lists the rules and their states., responses: *rows}
+  /v1/rules/{name}:
+    parameters: [{name: name, in: path, required: true, schema: {type: string}, example: warm}]
+    put:
+      operationId: putRule
+      tags: [management]
+      summary: Adds or replaces a rule. `replaced` has the earlier one.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [condition, scope]
+              properties:
+                condition: {type: string}
+                scope: {type: string}
+                notify: {type: string, description: "Channels, separated by commas."}
+                switch: {type: string}
+            example: {condition: freezer.temperature > -15 for 10m, scope: fleet}
+      responses: *object
+    delete: {operationId: deleteRule, tags: [management], summary: Removes a rule., responses: *object}
+  /v1/commands:
+    get:
+      operationId: listCommands
+      tags: [management]
+      summary: Lists the newest commands.
+      parameters: [{name: id, in: query, schema: {type: string}}]
+      responses: *rows
+    post:
+      operationId: sendCommand
+      tags: [management]
+      summary: Sends a command to devices, and answers with its `id`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [scopes, name]
+              properties:
+                scopes: {$ref: "#/components/schemas/Texts"}
+                name: {type: string}
+                argument: {type: string}
+                expires_seconds: {type: integer, default: 3600}
+      responses: *object
+  /v1/results:
+    get:
+      operationId: listResults
+      tags: [management, gateway]
+      summary: Lists the result of a command on each device.
+      parameters: &command [{name: id, in: query, required: true, schema: {type: string}}]
+      responses: *rows
+  /v1/outputs:
+    get:
+      operationId: listOutputs
+      tags: [management]
+      summary: Lists what a command wrote on each device.
+      parameters: *command
+      responses: *rows
+  /v1/rollouts:
+    get:
+      operationId: listRollouts
+      tags: [management, gateway]
+      summary: Lists the rollouts, or the devices in one of them.
+      parameters: [{name: id, in: query, schema: {type: string}}]
+      responses: *rows
+    post:
+      operationId: startRollout
+      tags: [management]
+      summary: Rolls out an uploaded release, and answers with the rollout's `id`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [scope]
+              properties:
+                scope: {type: string}
+                manifest: {type: string, description: Required unless dry_run is true.}
+                class: {type: string}
+                version: {type: string}
+                first_percent: {type: integer, default: 5}
+                failures_percent: {type: integer, default: 10}
+                healthy_for_seconds: {type: integer, default: 120}
+                rollback_after_seconds: {type: integer, default: 600}
+                dry_run: {type: boolean}
+      responses: *object
+  /v1/rollouts/stop:
+    post:
+      operationId: stopRollout
+      tags: [management]
+      summary: Stops a rollout.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, required: [id], properties: {id: {type: string}}}}}
+      responses: *object
+  /v1/release:
+    parameters:
+      - {name: blob, in: query, required: true, description: Its SHA-256., schema: {type: string}}
+      - {name: offset, in: query, required: true, schema: {type: integer}}
+    get:
+      operationId: downloadRelease
+      tags: [management, gateway]
+      summary: Returns up to 512 KiB of a file of a release.
+      responses:
+        "200":
+          description: The bytes.
+          content: {application/octet-stream: {schema: {type: string, format: binary}}}
+        default: {$ref: "#/components/responses/Problem"}
+    post:
+      operationId: uploadRelease
+      tags: [management, gateway]
+      summary: Appends to a file of a release, and answers with `complete` and `received`.
+      parameters: [{name: size, in: query, required: true, schema: {type: integer}}]
+      requestBody: *bytes
+      responses: *object
+  /v1/replacements/{node}:
+    parameters: [{name: node, in: path, required: true, schema: {type: string}}]
+    put:
+      operationId: replaceBoard
+      tags: [management]
+      summary: Lets a new board continue the device of this node.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [new_node, name]
+              properties: {new_node: {type: string}, name: {type: string}}
+      responses: *object
+    delete: {operationId: undoReplacement, tags: [management], summary: Takes a replacement back., responses: *object}
+
+  /v1/tokens:
+    get: {operationId: listTokens, tags: [access], summary: Lists the names and rights of the tokens., responses: *rows}
+    post:
+      operationId: addToken
+      tags: [access]
+      summary: Makes a token, and shows it once in `token`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [name]
+              properties: {name: {type: string}, read: {type: boolean}, write: {type: boolean}}
+            example: {name: grafana, read: true}
+      responses: *object
+  /v1/tokens/{name}:
+    parameters: [{name: name, in: path, required: true, schema: {type: string}, example: grafana}]
+    delete: {operationId: revokeToken, tags: [access], summary: Makes a token invalid., responses: *done}
+  /v1/ticket:
+    post:
+      operationId: issueTicket
+      tags: [access]
+      summary: Returns a ticket with which a browser signs in once.
+      responses: *text
+  /v1/sign-in:
+    post:
+      operationId: signIn
+      tags: [access]
+      summary: Exchanges a ticket for a session.
+      requestBody: {required: true, content: {text/plain: {schema: {type: string}}}}
+      responses:
+        "204": {description: Over HTTPS the session is a cookie.}
+        "200": {$ref: "#/components/responses/Object"}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/session:
+    get: {operationId: getSession, tags: [access], summary: Says who the client is and whether it `may_write`., responses: *object}
+    delete: {operationId: signOut, tags: [access], summary: Ends the session., responses: *done}
+  /v1/authority:
+    get:
+      operationId: getAuthority
+      tags: [access, gateway, enrolment]
+      summary: Returns the certificate of the fleet's authority. It needs HTTPS and `[enrol]`.
+      responses:
+        "200": {description: PEM., content: {"*/*": {schema: {type: string}}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/enrol:
+    post:
+      operationId: enrol
+      tags: [access, gateway, enrolment]
+      summary: Gives a device its certificate in `answer`. It needs HTTPS and `[enrol]`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [request]
+              properties: {request: {type: string}, token: {type: string}, proof: {type: string}}
+      responses: *object
+
+  /:
+    get: {operationId: getOverview, tags: [console], summary: Returns the console to browsers and else a list of endpoints., responses: &file {"200": {description: The file., content: {"*/*": {schema: {type: string}}}}}}
+  /console.js:
+    get: {operationId: getScript, tags: [console], summary: Returns the console's script., responses: *file}
+  /console.css:
+    get: {operationId: getStyle, tags: [console], summary: Returns the console's style., responses: *file}
+  /icon.svg:
+    get: {operationId: getIcon, tags: [console], summary: Returns the console's icon., responses: *file}
+
+components:
+  securitySchemes:
+    bearer: {type: http, scheme: bearer, description: A token of `dunlin token add`. The word Token works as well as Bearer.}
+    basic: {type: http, scheme: basic, description: Any user with a token as the password.}
+
+  parameters:
+    node: {name: node, in: query, description: Selects one node by its id., schema: {type: string}}
+    sink: {name: name, in: query, required: true, description: The sink., schema: {type: string}}
+    from: {name: from, in: query, schema: {$ref: "#/components/schemas/Time"}}
+    format: {name: format, in: query, schema: {type: string, enum: [json, csv], default: json}}
+    precision: {name: precision, in: query, description: The unit of the lines' times., schema: {type: string, enum: [ns, "n", us, u, ms, s, m, h]}}
+    password: {name: p, in: query, description: A token., schema: {type: string}}
+    tags:
+      name: tag conditions
+      in: query
+      description: Each parameter `tag.KEY=VALUE` selects the series with this tag.
+      schema: {type: object, additionalProperties: {type: string}}
+
+  responses:
+    Rows:
+      description: A table.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Rows"}}}
+    Object:
+      description: An object that http.md describes.
+      content: {application/json: {schema: {type: object}}}
+    Problem:
+      description: An error (RFC 9457).
+      content:
+        application/problem+json:
+          schema:
+            type: object
+            required: [status, code]
+            properties:
+              status: {type: integer}
+              title: {type: string}
+              code: {type: string, description: Stable; http.md lists the codes.}
+              reason: {type: string, description: Stable.}
+              detail: {type: string, description: Its wording may change.}
+    InfluxError:
+      description: An error. After a 400 about some lines, the other lines are stored.
+      content: {application/json: {schema: {type: object, required: [error], properties: {error: {type: string}}}}}
+
+  schemas:
+    Texts: {type: array, items: {type: string}}
+    Time: {type: string, description: "Microseconds, or a text such as 2026-11-22 10:30 in UTC."}
+    Values: {type: array, items: {type: array, items: {}}}
+    Rows:
+      type: object
+      required: [columns, rows]
+      properties:
+        columns: {$ref: "#/components/schemas/Texts"}
+        rows: {$ref: "#/components/schemas/Values"}
+        truncated: {type: boolean}
+        incomplete: {type: string, description: Why older readings may be missing.}
+    Changed:
+      type: object
+      required: [changed]
+      properties: {changed: {type: integer}, entry: {type: integer}}
+    PostedTable:
+      type: object
+      required: [stream, columns, rows]
+      properties:
+        stream: {type: string}
+        columns: {$ref: "#/components/schemas/Texts"}
+        rows: {$ref: "#/components/schemas/Values"}
+        tags: {$ref: "#/components/schemas/Texts"}
+        units: {type: object, additionalProperties: {type: string}}
+        types: {$ref: "#/components/schemas/Texts"}
+        time_unit: {type: string, enum: [s, ms, us, ns]}
+        skip_known: {type: boolean}
+        copies: {type: array, items: {type: integer}}
+    Reading:
+      type: object
+      properties:
+        time: {type: integer, format: int64, nullable: true}
+        stream: {type: string}
+        node: {type: string}
+        name: {type: string}
+        tags: {type: object, additionalProperties: {type: string}}
+        fields: {type: object}
+    InfluxResults:
+      type: object
+      required: [results]
+      properties:
+        results:
+          type: array
+          items:
+            type: object
+            properties:
+              statement_id: {type: integer}
+              error: {type: string}
+              series:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    name: {type: string}
+                    tags: {type: object, additionalProperties: {type: string}}
+                    columns: {$ref: "#/components/schemas/Texts"}
+                    values: {$ref: "#/components/schemas/Values"}
+    Status:
+      type: object
+      required: [self, devices, reporting, attention, problems, nodes]
+      properties:
+        self: {type: string}
+        time_us: {type: integer, format: int64}
+        devices: {type: integer}
+        reporting: {type: integer}
+        attention: {type: integer}
+        problems_total: {type: integer}
+        problems:
+          type: array
+          items:
+            type: object
+            properties:
+              node: {type: string}
+              name: {type: string}
+              severity: {type: string, enum: [critical, warning, notice]}
+              code: {type: string}
+              cause: {type: string}
+              advice: {type: string}
+              since_us: {type: integer, format: int64}
+        sinks: {type: array, items: {type: object}}
+        nodes: {$ref: "#/components/schemas/Values"}
+    Node:
+      type: object
+      required: [node, name, role, logs]
+      properties:
+        node: {type: string}
+        name: {type: string}
+        cell: {type: string}
+        role: {type: string, enum: [agent, gateway, authority]}
+        state: {type: string, nullable: true, description: "up, stale, down or remote"}
+        last_seen_us: {type: integer, format: int64}
+        revoked: {type: boolean}
+        lag_entries: {type: integer}
+        lag_seconds: {type: number}
+        logs: {type: array, items: {type: object}}
