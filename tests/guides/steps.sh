@@ -96,6 +96,26 @@ carry() {
   inside tar -xP </run/carried
 }
 
+# ---- docs/guides/influxdb.md ----
+
+# Starts InfluxDB with a day of temperatures, and with a point that is hard to export.
+influxdb_with_history() {
+  inside systemctl start influxdb
+  eventually inside influx -execute 'CREATE DATABASE home'
+  {
+    seq -f '°C,entity_id=kitchen value=21.5 %.0f000000000' 1780272000 60 1780358340
+    printf '%s\n' 'odd\ one,a\ b=c\,d n=9007199254740993i,whole=2,on=true,say\==" \"x\\" 1780272000000000007'
+  } | inside curl -fsS 'http://127.0.0.1:8086/write?db=home' --data-binary @-
+}
+
+has_the_history_of_influxdb() {
+  local port said=()
+  for port in 8086 7380; do
+    said+=("$(inside influx -port $port -database home -format csv -execute 'SELECT * FROM "odd one"; SHOW FIELD KEYS')")
+  done
+  [[ ${said[0]} == *9007199254740993* && ${said[0]} == "${said[1]}" ]] || fail "the servers differ: ${said[*]}"
+}
+
 # ---- docs/guides/inputs.md ----
 
 # Provides the files that the examples read, with sensors in /sys as the kernel shows them.
