@@ -9,13 +9,6 @@
 
 namespace dunlin::query {
 
-std::int64_t nanos_at(const SegmentRows::Columns& columns, std::size_t column, std::size_t row) {
-  const auto field = static_cast<std::size_t>(columns.shape->field_at(column));
-  if (field >= columns.fields.size() || columns.fields[field].tag(row) != CellTag::integer)
-    return 0;
-  return std::clamp<std::int64_t>(columns.fields[field].integer(row), 0, 999);
-}
-
 void ReadingBuffer::clear() {
   readings_.clear();
   values_.clear();
@@ -80,8 +73,9 @@ void ReadingBuffer::add(const SegmentRows::Part& part, std::size_t begin, std::s
       values_.resize(values_.size() - fields_.size());
       continue;
     }
-    readings_.push_back({flip(*time), &rank, static_cast<std::uint32_t>(readings_.size()),
-                         static_cast<std::uint32_t>(nanos_ ? nanos_at(columns, *nanos_, row) : 0)});
+    readings_.push_back(
+        {flip(*time), &rank, static_cast<std::uint32_t>(readings_.size()),
+         static_cast<std::uint32_t>(std::clamp<std::int64_t>(columns.nanos(row), 0, 999))});
   }
 }
 

@@ -35,10 +35,6 @@ struct Datum {
   std::string_view text() const { return {data, size}; }
 };
 
-// Returns the nanoseconds of a reading (log/points.h), from 0 to 999. `column` is that of `_ns` in
-// the stream, and must be decoded.
-std::int64_t nanos_at(const SegmentRows::Columns& columns, std::size_t column, std::size_t row);
-
 // The position of a series in an answer. Series with equal labels have the same `group`.
 struct SeriesRank {
   std::uint32_t group = 0, series = 0;
@@ -58,10 +54,9 @@ class ReadingBuffer {
     std::uint32_t number;  // counts the readings in the order of add()
     std::uint32_t nanos;
   };
-  // `columns` are those of the stream to keep, and `nanos` is its column `_ns`.
-  ReadingBuffer(std::vector<std::size_t> columns, std::optional<std::size_t> nanos,
-                bool newest_first)
-      : columns_(std::move(columns)), nanos_(nanos), newest_first_(newest_first) {}
+  // `columns` are those of the stream to keep.
+  ReadingBuffer(std::vector<std::size_t> columns, bool newest_first)
+      : columns_(std::move(columns)), newest_first_(newest_first) {}
 
   void clear();
   // Adds those of the readings [begin, end) of a batch that are within `keys` and have a value.
@@ -89,7 +84,6 @@ class ReadingBuffer {
   Datum copy(const FieldColumn& column, const Field& declared, std::size_t row);
 
   const std::vector<std::size_t> columns_;
-  const std::optional<std::size_t> nanos_;
   const bool newest_first_;
   std::vector<Reading> readings_;
   std::vector<Datum> values_;  // until sort(), a text has its offset in `texts_` as `integer`

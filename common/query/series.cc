@@ -205,7 +205,7 @@ void SeriesScan::finish_groups() {
 
 // Returns whether the nanoseconds of a reading put it outside the request's range.
 bool SeriesScan::cuts_off(const Run& run, std::size_t row, UtcMicros time) const {
-  const std::int64_t nanos = nanos_ ? nanos_at(*run.part.columns, *nanos_, row) : 0;
+  const std::int64_t nanos = run.part.columns->nanos(row);
   return (time == request_.time_min && nanos < request_.nanos_min) ||
          (time == request_.time_max && nanos > request_.nanos_max);
 }

@@ -18,8 +18,8 @@ SeriesReadings::SeriesReadings(SamplesContext& context, SeriesRequest request,
     : scan_(context, with_series_apart(std::move(request)), fields, SeriesScan::Wanted::buckets),
       bytes_max_(bytes_max),
       newest_first_(order == Order::newest_first),
-      loose_(fields.columns, scan_.nanos_, newest_first_),
-      window_(fields.columns, scan_.nanos_, newest_first_) {}
+      loose_(fields.columns, newest_first_),
+      window_(fields.columns, newest_first_) {}
 
 // Returns a negative number if the label `a` comes first, and 0 for equal labels.
 int SeriesReadings::compare(const std::string& a, const std::string& b) const {
@@ -122,7 +122,7 @@ Result<const std::string*> SeriesReadings::next_group() {
   keys_ = keys_of(scan_.request_.time_min, scan_.request_.time_max);
   // Begin with a small window, because many callers want only the first readings.
   window_bytes_ = bytes_max_ / 8;
-  blocks_found_ = false;
+  blocks_found_ = any_order_ = false;
   return &ranked_[begin_]->values.label;
 }
 
@@ -196,9 +196,27 @@ Result<void> SeriesReadings::read_chunks() {
   }
 }
 
+// Makes a whole chunk the window. Returns false if none is left.
+Result<bool> SeriesReadings::read_any_chunk() {
+  while (chunks_.empty() && !blocks_.empty()) DUNLIN_TRY(open_block());
+  if (chunks_.empty()) return false;
+  const ChunkIndex::Chunk chunk = std::move(chunks_.extract(chunks_.begin()).mapped());
+  scan_.divert_ = [this](Group& series, const SeriesScan::Run& run) -> Result<void> {
+    window_.add(run.part, run.begin, run.end, keys_, series.rank);
+    return {};
+  };
+  window_.clear();
+  DUNLIN_TRY(scan_.check_time());
+  DUNLIN_TRY(scan_.add_chunk(*by_id_.at(chunk.series), chunk));
+  window_.sort();
+  return true;
+}
+
 Result<const ReadingBuffer*> SeriesReadings::next_readings() {
   if (group_done_) return nullptr;
   if (!std::exchange(blocks_found_, true)) DUNLIN_TRY(find_blocks());
+  DUNLIN_ASSIGN(const bool has_chunk, any_order_ ? read_any_chunk() : false);
+  if (has_chunk) return &window_;
   const std::string& label = ranked_[begin_]->values.label;
   if (loose_to_) {
     const int order = compare(*loose_to_->label, label);

@@ -26,6 +26,10 @@ class SeriesReadings {
 
   // Moves to the next group, and returns its label, or null at the end.
   Result<const std::string*> next_group();
+  std::size_t series_in_group() const { return end_ - begin_; }
+  // Lets the readings of the current group come in any order. Then each chunk is decoded only once,
+  // which is much faster if the group has many series. Call it before next_readings().
+  void allow_any_order() { any_order_ = true; }
   // Returns the next readings of the group, which may be none, or null at the group's end. They are
   // valid until the next call. Readings of one microsecond come together.
   Result<const ReadingBuffer*> next_readings();
@@ -53,6 +57,7 @@ class SeriesReadings {
   Result<void> find_blocks();
   Result<void> open_block();
   Result<void> read_chunks();
+  Result<bool> read_any_chunk();
 
   SeriesScan scan_;
   const std::size_t bytes_max_;
@@ -68,7 +73,7 @@ class SeriesReadings {
 
   ReadingBuffer window_;
   ReadingBuffer::Keys keys_;  // of the window that is being read; later `low` is that of the next
-  bool group_done_ = true, blocks_found_ = false;
+  bool group_done_ = true, blocks_found_ = false, any_order_ = false;
   std::size_t window_bytes_ = 0;
   std::map<const ChunkIndex::Log*, std::vector<std::int64_t>> ids_;  // the group's indexed series
   std::map<std::int64_t, Group*> by_id_;
