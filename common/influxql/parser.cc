@@ -179,7 +179,8 @@ class Parser {
       if (word() == "with") return {Errc::unsupported, kNoPolicies};
       return {};
     }
-    if (!creates && take("drop")) return lacking().value_or(Error{Errc::unsupported, kNoDeleting});
+    const bool drops = !creates && take("drop");
+    if (drops && (word() == "measurement" || !lacking())) return {Errc::unsupported, kNoDeleting};
     if (!creates && !take("alter")) take("set");
     return lacking().value_or(expected(creates ? "DATABASE" : "SELECT, SHOW, CREATE"));
   }

@@ -344,8 +344,11 @@ class Planner {
   }
 
   static Result<Expr> name_in(const Expr& call, std::size_t argument) {
-    if (call.args[argument].kind == Expr::Kind::name) return call.args[argument];
-    return invalid("expected field argument in " + call.text + "()");
+    Expr name = call.args[argument];
+    if (name.kind != Expr::Kind::name)
+      return invalid("expected field argument in " + call.text + "()");
+    if (argument == 0 && name.cast == Cast::none) name.cast = Cast::field;
+    return name;
   }
 
   static Result<std::int64_t> count_in(const Expr& call, std::int64_t least) {

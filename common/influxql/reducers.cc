@@ -266,7 +266,8 @@ class Integral final : public Reducer {
       const double slope = (bucket.next->value.number() - value_) / span_to(bucket.next->time);
       move_to(bucket.end, value_ + slope * span_to(bucket.end));
     }
-    if (bucket.next != nullptr || time_ != bucket.start)
+    // The last bucket has no area if its only value is at its start.
+    if (bucket.next != nullptr || time_ != bucket.start || bucket.end == TimeRange::kOpenMax)
       out.push_back({bucket.start, Datum::of_real(area_)});
     area_ = 0;
     if (bucket.next == nullptr) time_.reset();

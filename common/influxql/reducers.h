@@ -48,7 +48,7 @@ class Reducer {
   virtual ~Reducer() = default;
 
   // Takes a value of a type that the call takes. It is valid only during this call. Values come by
-  // rising time, but first() and last() allow any order.
+  // rising time, or in any order for a function that does not depend on it.
   virtual void add(const Sample& sample) = 0;
   // Appends the results of a bucket that has values, and begins the next one. Selectors give the
   // times of their readings, and the other functions the start of the bucket.

@@ -7,14 +7,24 @@ namespace dunlin::influxql {
 
 namespace {
 
-// Returns the type of a track's values.
-Type result_type(const Track& track) {
+// Returns the type of a track's values before its steps.
+Type reduced_type(const Track& track) {
   using enum Reduce;
   const Reduce reduce = track.call.reduce;
   if (reduce == count || reduce == count_distinct) return Type::integer;
   if (reduce == mean || reduce == stddev || reduce == median || reduce == integral)
     return Type::real;
   return track.type;
+}
+
+Type result_type(const Track& track) {
+  Type type = reduced_type(track);
+  for (const Step& step : track.call.steps) {
+    if (step.kind == Step::Kind::elapsed) type = Type::integer;
+    if (step.kind == Step::Kind::derivative || step.kind == Step::Kind::moving_average)
+      type = Type::real;
+  }
+  return type;
 }
 
 // Answers a SELECT for one measurement, group by group.
@@ -126,10 +136,7 @@ class Selector {
   Result<Type> check_types(const Expr& expr) const {
     if (expr.kind == Expr::Kind::text) return Type::text;
     if (expr.kind == Expr::Kind::field) return type_of_field(expr, *slots_);
-    if (expr.kind == Expr::Kind::track) {
-      const Track& track = selection_.tracks[expr.slot];
-      return track.call.steps.empty() ? result_type(track) : Type::null;
-    }
+    if (expr.kind == Expr::Kind::track) return result_type(selection_.tracks[expr.slot]);
     const bool of_bits = expr.kind == Expr::Kind::operation && expr.op >= Op::bit_and;
     Type widest = expr.value.kind;
     for (const Expr& arg : expr.args) {
@@ -192,7 +199,7 @@ class Selector {
       const bool counts = reduce == Reduce::count || reduce == Reduce::count_distinct;
       fill_samples(track.samples, statement_.fill,
                    counts && statement_.fill == Fill::null ? Datum::of_integer(0)
-                                                           : number_for(result_type(track)));
+                                                           : number_for(reduced_type(track)));
     }
     for (Transform& transform : track.transforms) transform.apply(track.samples);
     return selection_.check_limits();
@@ -230,8 +237,7 @@ class Selector {
         if (!value.is_null()) {
           values_[i] = value;
         } else if (statement_.fill != Fill::previous) {
-          values_[i] =
-              number_for(tracks[i].call.steps.empty() ? result_type(tracks[i]) : Type::null);
+          values_[i] = number_for(result_type(tracks[i]));
         }
       }
       DUNLIN_TRY(write_row(first->time, row_beside(first->beside)));

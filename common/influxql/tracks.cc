@@ -27,6 +27,14 @@ std::int64_t start_of(TimeRange range) {
   return range.min == TimeRange::kOpenMin ? 0 : range.min;
 }
 
+// Moves the current bucket of a track, if it has one, to the waiting ones.
+void park(Track& track) {
+  if (!track.bucket) return;
+  track.parked_bytes += track.reducer->bytes();
+  track.parked[track.bucket->start] = {track.bucket->end, std::move(track.reducer)};
+  track.bucket.reset();
+}
+
 bool has_fields(const Selection& selection) {
   if (!selection.plan.where.rest) return false;
   Expr condition = *selection.plan.where.rest;
@@ -39,6 +47,7 @@ bool has_fields(const Selection& selection) {
 
 std::size_t Track::bytes() const {
   std::size_t total = samples.capacity() * sizeof(Sample) + (reducer ? reducer->bytes() : 0);
+  total += parked_bytes;
   for (const Transform& transform : transforms) total += transform.bytes();
   return total;
 }
@@ -98,9 +107,37 @@ Pass::Pass(Selection& selection, Mode mode, TimeRange range)
 
 void Pass::add(Track& track) {
   bind(track.call.input);
-  track.call.input.args.clear();  // a function never takes the tag of the same name
   for (Expr& name : track.call.among) bind(name);
   tracks_.push_back(&track);
+}
+
+std::unique_ptr<Reducer> Pass::make_reducer(const Track& track) const {
+  const std::size_t fields = slots_.fields.columns.size();
+  return Reducer::make({track.call, selection_.store, selection_.session.expired, fields,
+                        fields + slots_.tags.size()});
+}
+
+// Returns whether all buckets of all tracks can be open at once.
+bool Pass::allows_any_order() const {
+  constexpr std::int64_t kOpenBucketsMax = 20'000;
+  const auto is_small = [](const Track* track) {
+    using enum Reduce;
+    const Reduce reduce = track->call.reduce;
+    return (reduce >= count && reduce <= stddev) || (reduce >= first && reduce != percentile);
+  };
+  if (tracks_.empty() || !std::ranges::all_of(tracks_, is_small)) return false;
+  const std::int64_t bucket = selection_.plan.buckets.bucket;
+  if (bucket == 0) return !can_end_early();
+  return (micros_of(range_.max) - micros_of(range_.min)) / bucket <
+         kOpenBucketsMax / std::ssize(tracks_);
+}
+
+// Returns whether all tracks are first() or last() of the whole range, and the scan begins there.
+bool Pass::can_end_early() const {
+  const Reduce ending = mode_ == Mode::newest_first ? Reduce::last : Reduce::first;
+  return !tracks_.empty() && selection_.plan.interval == 0 &&
+         std::ranges::all_of(tracks_,
+                             [ending](const Track* track) { return track->call.reduce == ending; });
 }
 
 void Pass::start() {
@@ -109,11 +146,9 @@ void Pass::start() {
       range_, condition_ ? &*condition_ : nullptr, slots_,
       [&plan](const auto&, const SeriesTags& tags) { return label_of(plan.group_by, tags); });
   request.reversed = selection_.statement.reverses_series();
-  const std::size_t fields = slots_.fields.columns.size();
   for (Track* const track : tracks_) {
-    if (track->call.reduce == Reduce::none || mode_ == Mode::totals) continue;
-    track->reducer = Reducer::make({track->call, selection_.store, selection_.session.expired,
-                                    fields, fields + slots_.tags.size()});
+    if (track->call.reduce != Reduce::none && mode_ != Mode::totals)
+      track->reducer = make_reducer(*track);
   }
   query::SamplesContext& context = selection_.session.context;
   if (mode_ == Mode::totals) {
@@ -136,6 +171,8 @@ Result<void> Pass::next_group() {
   if (ordered_) {
     series_.clear();
     DUNLIN_ASSIGN(label_, ordered_->next_group());
+    any_order_ = ordered_->series_in_group() > 2 && allows_any_order();
+    if (any_order_) ordered_->allow_any_order();
     return {};
   }
   if (!std::exchange(is_ahead_, false)) {
@@ -200,15 +237,38 @@ void Pass::finish_bucket(Track& track, const Sample* next) const {
   track.bucket.reset();
 }
 
-inline void Pass::reduce(Track& track, const Sample& sample) const {
-  if (!track.bucket || sample.time >= track.bucket->end) {
-    finish_bucket(track, &sample);
-    track.bucket = {start_of(range_), TimeRange::kOpenMax};
-    if (selection_.plan.interval > 0) {
-      const auto [first, last] = selection_.plan.buckets.bucket_at(micros_of(sample.time));
-      track.bucket = {nanos_of(first), nanos_of(last + 1)};
-    }
+void Pass::finish_track(Track& track) const {
+  park(track);
+  for (auto& [start, parked] : track.parked) {
+    track.bucket = {start, parked.end};
+    track.reducer = std::move(parked.reducer);
+    finish_bucket(track, nullptr);
   }
+  track.parked.clear();
+  track.parked_bytes = 0;
+}
+
+void Pass::enter_bucket(Track& track, const Sample& sample) const {
+  if (any_order_) {
+    park(track);
+  } else {
+    finish_bucket(track, &sample);
+  }
+  track.bucket = {start_of(range_), TimeRange::kOpenMax};
+  if (selection_.plan.interval > 0) {
+    const auto [first, last] = selection_.plan.buckets.bucket_at(micros_of(sample.time));
+    track.bucket = {nanos_of(first), nanos_of(last + 1)};
+  }
+  if (track.reducer) return;
+  track.reducer = std::move(track.parked[track.bucket->start].reducer);
+  if (track.reducer) track.parked_bytes -= track.reducer->bytes();
+  if (!track.reducer) track.reducer = make_reducer(track);
+}
+
+inline void Pass::reduce(Track& track, const Sample& sample) const {
+  if (!track.bucket || sample.time >= track.bucket->end ||
+      (sample.time < track.bucket->start && selection_.plan.interval > 0))
+    enter_bucket(track, sample);
   track.reducer->add(sample);
 }
 
@@ -279,18 +339,14 @@ Result<bool> Pass::read_more() {
     return false;
   }
   if (mode_ == Mode::latest) DUNLIN_TRY(add_latest());
-  // first() and last() of the whole range need no further readings once they have one.
-  const Reduce ending = mode_ == Mode::newest_first ? Reduce::last : Reduce::first;
-  const bool enough = !tracks_.empty() && selection_.plan.interval == 0 &&
-                      std::ranges::all_of(tracks_, [ending](const Track* track) {
-                        return track->call.reduce == ending && track->bucket;
-                      });
+  const auto has_value = [](const Track* track) { return track->bucket.has_value(); };
+  const bool enough = can_end_early() && std::ranges::all_of(tracks_, has_value);
   const query::ReadingBuffer* buffer = nullptr;
   if (ordered_ && !enough) {
     DUNLIN_ASSIGN(buffer, ordered_->next_readings());
   }
   if (buffer == nullptr) {
-    for (Track* const track : tracks_) finish_bucket(*track, nullptr);
+    for (Track* const track : tracks_) finish_track(*track);
     return false;
   }
   DUNLIN_TRY(select_readings(*buffer));

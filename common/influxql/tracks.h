@@ -15,6 +15,13 @@ struct Track {
   std::vector<Transform> transforms = {};
   std::unique_ptr<Reducer> reducer = {};
   std::optional<Reducer::Bucket> bucket = {};  // the bucket that `reducer` has values of
+  // While readings come in any order, the other buckets wait here, by their start.
+  struct Parked {
+    std::int64_t end = 0;
+    std::unique_ptr<Reducer> reducer = {};
+  };
+  std::map<std::int64_t, Parked> parked = {};
+  std::size_t parked_bytes = 0;
 
   std::size_t bytes() const;
 };
@@ -72,12 +79,17 @@ class Pass {
   };
 
   void start();
+  std::unique_ptr<Reducer> make_reducer(const Track& track) const;
+  bool allows_any_order() const;
+  bool can_end_early() const;
   void add_totals(Track& track) const;
   Result<void> add_latest();
   Result<void> select_readings(const query::ReadingBuffer& buffer);
   Result<void> add_readings(Track& track);
   void reduce(Track& track, const Sample& sample) const;
+  void enter_bucket(Track& track, const Sample& sample) const;
   void finish_bucket(Track& track, const Sample* next) const;
+  void finish_track(Track& track) const;
 
   Selection& selection_;
   const Mode mode_;
@@ -90,6 +102,7 @@ class Pass {
   query::SeriesValues* values_ = nullptr;
   bool is_ahead_ = false;  // `values_` belongs to the next group
   std::optional<query::SeriesReadings> ordered_;
+  bool any_order_ = false;  // the readings of the current group do not come by time
   std::string own_label_;
   const std::string* label_ = nullptr;
 

@@ -129,8 +129,9 @@ void write_seeds() {
   write_columns();
   write_operations();
   write_fleet();
-  for (const char* target : {"csv", "engine_answer", "etcd", "http", "json", "line_protocol",
-                             "posted", "rule", "sensor", "time", "topic", "write"}) {
+  for (const char* target :
+       {"csv", "engine_answer", "etcd", "http", "influxql", "json", "line_protocol", "posted",
+        "rule", "sensor", "time", "topic", "write"}) {
     write_text(target, source / "tests/fuzz/seeds" / (std::string(target) + ".txt"));
   }
   write_text("config", source / "agent/packaging/agent.example.toml");
