@@ -205,6 +205,8 @@ void Measurement::bind(Expr& expr, Slots& slots, bool only_tags) const {
   }
   if (is_field && may_be_tag && stream_->columns[*column].is_tag)
     expr.args.push_back({.kind = Expr::Kind::tag, .slot = slot_for(slots.tags, expr.text)});
+  // All unknown names share a slot, so that a hostile query cannot make each series large.
+  if (!column && expr.text != device_key_) expr.text.clear();
   expr.kind = is_field ? Expr::Kind::field : Expr::Kind::tag;
   expr.slot = is_field ? slot_for(slots.fields.columns, *column) : slot_for(slots.tags, expr.text);
 }

@@ -13,22 +13,20 @@ namespace {
 
 constexpr std::size_t kPartBytes = 64 << 10;
 
-void append_integer(std::string& out, std::int64_t value) {
-  char digits[24];
-  out.append(digits,
-             static_cast<std::size_t>(std::to_chars(digits, digits + 24, value).ptr - digits));
-}
+constexpr std::ptrdiff_t kNumberBytesMax = 32;
 
-// Writes a finite number as InfluxDB does, which has an exponent only for extreme sizes.
-void append_real(std::string& out, double value) {
-  const double size = std::fabs(value);
-  if (size < 1e15 && value == static_cast<double>(static_cast<std::int64_t>(value)))
-    return append_integer(out, static_cast<std::int64_t>(value));
-  char digits[48];
-  const auto style =
-      size < 1e-6 || size >= 1e21 ? std::chars_format::scientific : std::chars_format::fixed;
-  out.append(digits, static_cast<std::size_t>(std::to_chars(digits, digits + 48, value, style).ptr -
-                                              digits));
+// Writes a finite number as InfluxDB does, which has an exponent only for extreme sizes. Returns
+// the end of its text.
+char* put_number(char* at, const Datum& value) {
+  char* const end = at + kNumberBytesMax;
+  if (value.kind == Type::integer) return std::to_chars(at, end, value.integer).ptr;
+  const double size = std::fabs(value.real);
+  if (size < 1e15 && value.real == static_cast<double>(static_cast<std::int64_t>(value.real)))
+    return std::to_chars(at, end, static_cast<std::int64_t>(value.real)).ptr;
+  const bool extreme = size < 1e-6 || size >= 1e21;
+  return std::to_chars(at, end, value.real,
+                       extreme ? std::chars_format::scientific : std::chars_format::fixed)
+      .ptr;
 }
 
 void append_digits(std::string& out, char before, std::int64_t value, std::size_t width) {
@@ -40,7 +38,7 @@ void append_digits(std::string& out, char before, std::int64_t value, std::size_
 
 void append_rfc3339(std::string& out, std::int64_t time, const std::optional<TimeZone>& zone) {
   using namespace std::chrono;
-  const std::int64_t utc = floor<seconds>(nanoseconds(time)).count();
+  const std::int64_t utc = time / 1'000'000'000 - (time % 1'000'000'000 < 0 ? 1 : 0);
   const std::int64_t fraction = (time % 1'000'000'000 + 1'000'000'000) % 1'000'000'000;
   const std::int64_t east = zone ? zone->offset_at(utc) / 60 : 0;  // in minutes
   const sys_seconds local{seconds(utc + 60 * east)};
@@ -136,17 +134,9 @@ void Writer::open_series() {
   rows_ = 0;
 }
 
-void Writer::add_time(std::int64_t time) {
-  if (format_.epoch == 0 && !format_.csv) return append_rfc3339(out_, time, zone_);
-  append_integer(out_, format_.epoch > 1 ? time / format_.epoch : time);
-}
-
-void Writer::add_value(const Datum& value) {
-  if (value.kind == Type::real && std::isfinite(value.real)) {
-    append_real(out_, value.real);
-  } else if (value.kind == Type::integer) {
-    append_integer(out_, value.integer);
-  } else if (value.kind == Type::boolean) {
+// Writes a value that is no finite number.
+void Writer::add_other(const Datum& value) {
+  if (value.kind == Type::boolean) {
     out_ += value.integer != 0 ? "true" : "false";
   } else if (format_.csv) {
     if (value.kind == Type::text) append_cell(out_, value.text());
@@ -159,16 +149,31 @@ void Writer::add_value(const Datum& value) {
 
 Result<void> Writer::add_row(std::optional<std::int64_t> time, std::span<const Datum> values) {
   if (rows_ == 0 || rows_ == format_.chunk_rows) open_series();
+  // Most rows have only numbers, and reach `out_` in one piece.
+  char piece[8 * kNumberBytesMax];
+  char* at = piece;
+  const auto flush = [&] {
+    out_.append(piece, static_cast<std::size_t>(std::exchange(at, piece) - piece));
+  };
   if (format_.csv) out_ += head_;
-  if (format_.csv || rows_ > 0) out_ += ',';
-  if (!format_.csv) out_ += '[';
+  if (format_.csv || rows_ > 0) *at++ = ',';
+  if (!format_.csv) *at++ = '[';
   rows_ += 1;
-  if (time) add_time(*time);
-  for (const Datum& value : values) {
-    if (time || &value != &values.front()) out_ += ',';
-    add_value(value);
+  if (time && format_.epoch == 0 && !format_.csv) {
+    flush();
+    append_rfc3339(out_, *time, zone_);
+  } else if (time) {
+    at = put_number(at, Datum::of_integer(format_.epoch > 1 ? *time / format_.epoch : *time));
   }
-  out_ += format_.csv ? '\n' : ']';
+  for (const Datum& value : values) {
+    if (time || &value != &values.front()) *at++ = ',';
+    const bool is_number = value.is_number() && std::isfinite(value.number());
+    if (is_number) at = put_number(at, value);
+    if (!is_number || std::end(piece) - at < kNumberBytesMax + 2) flush();
+    if (!is_number) add_other(value);
+  }
+  *at++ = format_.csv ? '\n' : ']';
+  flush();
   if (out_.size() < kPartBytes || !write_) return {};
   std::string part = take_text();
   out_.reserve(kPartBytes + kPartBytes / 16);

@@ -40,8 +40,7 @@ class Writer {
  private:
   void open_result();
   void open_series();
-  void add_time(std::int64_t time);
-  void add_value(const Datum& value);
+  void add_other(const Datum& value);
   std::string take_text();
 
   const Format format_;

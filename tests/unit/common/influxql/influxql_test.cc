@@ -3,6 +3,8 @@
 
 #include <gmock/gmock.h>
 
+#include <cmath>
+
 #include "common/query/query.h"
 #include "tests/support/packing.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
@@ -175,6 +177,24 @@ TEST_F(InfluxQl, SaysWhenAResultWouldBeTooLargeOrTakeTooLong) {
       HasSubstr("more than 40 MB"));
   EXPECT_THAT(ask("SELECT t FROM air", "home", std::chrono::milliseconds(0)),
               HasSubstr("too long"));
+}
+
+TEST(InfluxQlWriter, WritesExtremeValuesAsValidJson) {
+  Writer out({});
+  out.begin_statement();
+  out.begin_series("m", {{"k", "\xff"}}, std::vector<std::string>{"time"});
+  std::vector<Datum> row(20, Datum::of_real(-1.2345678901234567e-6));
+  for (const double value : {1e21, 1e-7, 1e15, HUGE_VAL}) row.push_back(Datum::of_real(value));
+  ASSERT_TRUE(out.add_row(std::numeric_limits<std::int64_t>::min(), row).ok());
+  out.end_statement("cut");
+  std::string small;
+  for (int i = 0; i < 20; ++i) small += "-0.0000012345678901234567,";
+  EXPECT_EQ(out.finish(), R"({"results":[{"statement_id":0,"series":[{"name":"m","tags":{"k":")"
+                          "\uFFFD"
+                          R"("},"columns":["time"],"values":[["1677-09-21T00:12:43.145224192Z",)" +
+                              small +
+                              R"(1e+21,1e-07,1000000000000000,null]]}],"error":"cut"}]})"
+                              "\n");
 }
 
 TEST_F(InfluxQl, RefusesStatementsThatMakeNoSense) {
