@@ -5,6 +5,8 @@
 #include <filesystem>
 #include <utility>
 
+#include "common/base/openssl_sha256.h"
+
 namespace dunlin::cli {
 
 namespace {
@@ -23,6 +25,7 @@ Uploader::Uploader(Destination destination, LineCounts& counts)
     : destination_(std::move(destination)),
       counts_(counts),
       chain_(sha256(as_bytes(destination_.node_id))) {
+  use_openssl_sha256();
   if (!destination_.journal.empty()) open_journal();
 }
 
