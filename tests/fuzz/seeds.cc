@@ -130,8 +130,8 @@ void write_seeds() {
   write_operations();
   write_fleet();
   for (const char* target :
-       {"csv", "engine_answer", "etcd", "http", "influxql", "json", "line_protocol", "posted",
-        "rule", "sensor", "time", "topic", "write"}) {
+       {"csv", "engine_answer", "etcd", "http", "import", "influxql", "json", "line_protocol",
+        "posted", "rule", "sensor", "time", "topic", "write"}) {
     write_text(target, source / "tests/fuzz/seeds" / (std::string(target) + ".txt"));
   }
   write_text("config", source / "agent/packaging/agent.example.toml");
