@@ -24,6 +24,9 @@ namespace dunlin::query {
 
 namespace {
 
+// The size of the page cache also says how much memory a sort may use before it spills to a
+// temporary file. A scan without SQL sorts nothing, and reads most pages only once.
+constexpr int kSqlCacheKibibytes = 8000, kScanCacheKibibytes = 512;
 // The query timeout cannot interrupt a single SQLite operation (storage/slow_functions.h). So we
 // limit the size of values and statements. This also limits the memory that one row needs.
 constexpr int kValueBytesMax = 256 * 1024;  // size limit for a text or blob in a query
@@ -231,7 +234,8 @@ struct Reader::Impl {
   Result<Counts> count();
   Result<bool> catalog_is_current();
   Result<void> reload_catalog();
-  Result<void> begin_current();
+  Result<void> begin_current(int kibibytes);
+  int cache_kibibytes = 0;
   void end();
   Result<void> show_names(bool shown);
   Result<void> collect(sqlite3_stmt* stmt, const QueryLimits& limits, Table& table,
@@ -273,8 +277,7 @@ Result<void> Reader::Impl::configure() {
                            " (SELECT count(*) FROM anchors),"
                            " (SELECT value FROM meta WHERE key = 'redefined')"));
   DUNLIN_ASSIGN(select_names, db.prepare("SELECT node || name FROM nodes ORDER BY node"));
-  // cache_size also sets how much memory a sort may use before it spills to a temporary file.
-  return db.execute("PRAGMA cache_size = -8000; PRAGMA query_only = ON");
+  return db.execute("PRAGMA query_only = ON");
 }
 
 // Attaches tables.db, or reattaches it if the file was replaced since the last query. If log.db and
@@ -356,7 +359,9 @@ Result<void> Reader::Impl::reload_catalog() {
 }
 
 // Begins a read transaction, reloading the catalog until it matches the transaction's snapshot.
-Result<void> Reader::Impl::begin_current() {
+Result<void> Reader::Impl::begin_current(int kibibytes) {
+  if (std::exchange(cache_kibibytes, kibibytes) != kibibytes)
+    DUNLIN_TRY(db.execute(("PRAGMA cache_size = -" + std::to_string(kibibytes)).c_str()));
   // Limit the attempts. While many nodes join, each reload may already be out of date when it ends.
   constexpr int kAttempts = 8;
   for (int attempt = 0; attempt < kAttempts; ++attempt) {
@@ -506,7 +511,7 @@ Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value>
   }
   // A damaged tables.db must not hide the readings. The next query tries again.
   (void)read_replacements();
-  DUNLIN_TRY(begin_current());
+  DUNLIN_TRY(begin_current(kSqlCacheKibibytes));
   access.trusted = false;
   Result<Table> table = run(sql, parameters, limits, take);
   access.trusted = true;
@@ -572,7 +577,7 @@ Result<void> Reader::scan(std::chrono::milliseconds time_max,
                           const std::function<Result<void>(SamplesContext&)>& read) {
   impl_->attach_tables();
   (void)impl_->read_replacements();  // as in query()
-  DUNLIN_TRY(impl_->begin_current());
+  DUNLIN_TRY(impl_->begin_current(kScanCacheKibibytes));
   impl_->start_clock({.time_max = time_max});
   const Result<void> done = read(impl_->context);
   impl_->end();

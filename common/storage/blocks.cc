@@ -207,7 +207,10 @@ Result<bool> LogStore::shrink() {
   DUNLIN_ASSIGN(const std::int64_t mode, db_.query_integer("PRAGMA auto_vacuum"));
   DUNLIN_ASSIGN(const std::int64_t pages, db_.query_integer("PRAGMA page_count"));
   DUNLIN_ASSIGN(const std::int64_t spare, db_.query_integer("PRAGMA freelist_count"));
-  if (mode == 0 || spare <= pages / kSpareShare) return false;
+  if (mode == 0 || spare <= pages / kSpareShare) {
+    sqlite3_db_release_memory(db_.raw());  // packing has filled the cache with pages of blocks
+    return false;
+  }
   DUNLIN_TRY(db_.execute("PRAGMA incremental_vacuum(512)"));
   DUNLIN_TRY(db_.query_integer("PRAGMA wal_checkpoint(PASSIVE)"));
   return true;

@@ -1,5 +1,7 @@
 #include "gateway/blocks/packer.h"
 
+#include <malloc.h>
+
 #include <algorithm>
 #include <filesystem>
 
@@ -300,7 +302,9 @@ ORDER BY b.arrived, b.time_max LIMIT 1)sql",
   }
 }
 
+// Gives back the disk space and the memory that packing has needed.
 Result<void> Packer::shrink() {
+  if (!freed_) return {};
   while (freed_ && !stop_.stop_requested()) {
     const auto step = [this](LogStore& store) -> Result<void> {
       DUNLIN_ASSIGN(freed_, store.shrink());
@@ -308,6 +312,8 @@ Result<void> Packer::shrink() {
     };
     DUNLIN_TRY(use_store_(step, false));
   }
+  sqlite3_db_release_memory(follower_.db().raw());
+  ::malloc_trim(0);
   return {};
 }
 

@@ -224,8 +224,8 @@ def memory(options):
                 server.write(body)
             server.settle()
             print(f"{name}: {server.peak_megabytes():.0f} MB while it took the year")
-            server.stop()
-            server.start()
+            with open(f"/proc/{server.process.pid}/clear_refs", "w") as file:
+                file.write("5")  # the peak counts from now on
             began = time.monotonic()
             with concurrent.futures.ThreadPoolExecutor(len(panels)) as browser:
                 for refresh in range(20):
