@@ -7,6 +7,7 @@
 #include <set>
 
 #include "common/codec/entry_codec.h"
+#include "common/log/points.h"
 
 namespace dunlin::query {
 
@@ -198,6 +199,7 @@ Result<std::optional<SeriesRequest>> request_for_outputs(SeriesRequest request, 
   DUNLIN_ASSIGN(DeclaredNames declared, declared_names(reader, request.stream));
   if (!request.fields.empty())
     declared.fields = std::set<std::string>(request.fields.begin(), request.fields.end());
+  declared.fields.erase(std::string(kNanosField));
   if (request.group_by)
     declared.tags = std::set<std::string>(request.group_by->begin(), request.group_by->end());
   request.fields.assign(declared.fields.begin(), declared.fields.end());

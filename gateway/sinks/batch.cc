@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/sha256.h"
+#include "common/log/points.h"
 
 namespace dunlin::gateway {
 
@@ -22,6 +23,18 @@ std::string identifier_with_hash(std::string_view name) {
 }
 
 }  // namespace
+
+std::int64_t Block::nanos(std::size_t at) const {
+  const auto field = std::ranges::find(fields(), kNanosField, &Field::name);
+  if (field == fields().end()) return 0;
+  const query::FieldColumn* const cells =
+      values(static_cast<std::size_t>(field - fields().begin()));
+  return cells != nullptr && cells->tag(at) == CellTag::integer ? cells->integer(at) : 0;
+}
+
+bool is_measured(const Field& field) {
+  return field.type != FieldType::tag && field.name != kNanosField;
+}
 
 // A name with "__" gets a hash, too. So a device cannot choose a name that collides with a name
 // that we generate, because those all contain "__".

@@ -3,6 +3,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <tuple>
 #include <vector>
 
 #include "common/log/interval_set.h"
@@ -28,6 +29,10 @@ struct RefusedReadings {
 struct Block {
   const query::Catalog::Log* log = nullptr;
   query::SegmentRows::Part part;
+  // The next two members are set only if the schema has the tag that makes readings points.
+  const query::FieldColumn* databases = nullptr;  // the values of that tag
+  std::int64_t logged =
+      0;  // when the device logged the entry, by its logical clock in milliseconds
 
   // Returns the tags and fields. A tag has the type FieldType::tag.
   const std::vector<Field>& fields() const { return part.columns->shape->fields; }
@@ -39,6 +44,15 @@ struct Block {
   std::uint64_t row(std::size_t at) const { return part.row + (at - part.begin); }
   // Returns the tags of a reading. With the device and the stream, they identify its series.
   Tags tags(std::size_t at) const { return part.columns->tags(at); }
+
+  // Returns whether a reading is a point (common/log/points.h). Of two points with the same series,
+  // time and nanos(), the one with the greater write_order() replaces the other, field by field.
+  bool is_point(std::size_t at) const {
+    return databases != nullptr && !databases->tag_value(at).empty();
+  }
+  std::int64_t nanos(std::size_t at) const;
+  using WriteOrder = std::tuple<std::int64_t, LogId, Seq, std::uint64_t>;
+  WriteOrder write_order(std::size_t at) const { return {logged, log->log, part.seq, row(at)}; }
 };
 
 // Whole log entries on their way to an output. Devices chose the names, texts and times in a batch,
@@ -83,5 +97,10 @@ inline constexpr char kTagsColumn[] = "dunlin__tags";
 // Returns the text of kTagsColumn for a schema, such as "floor room", or "" if it has no tags. The
 // words are results of column_of_field().
 std::string tag_list(const std::vector<Field>& fields);
+// This column has Block::logged for a point, and NULL for any other reading.
+inline constexpr char kLoggedColumn[] = "dunlin__logged";
+
+// Returns whether a field holds measured values. Tags and the nanoseconds of a time do not.
+bool is_measured(const Field& field);
 
 }  // namespace dunlin::gateway

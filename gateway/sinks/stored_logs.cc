@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/wall_clock.h"
+#include "common/log/points.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::gateway {
@@ -24,6 +25,25 @@ std::size_t text_bytes_of(const query::SegmentRows::Part& part) {
       bytes += values.tag(at) == CellTag::text ? values.text(at).size() : 0;
   }
   return bytes;
+}
+
+// Returns the values of the tag that makes readings points, or null if they have no such tag.
+const query::FieldColumn* databases_of(const query::SegmentRows::Columns& columns) {
+  for (std::size_t i = 0; i < std::min(columns.fields.size(), columns.shape->fields.size()); ++i) {
+    const Field& field = columns.shape->fields[i];
+    if (field.type == FieldType::tag && field.name == kDatabaseTag) return &columns.fields[i];
+  }
+  return nullptr;
+}
+
+// Returns the logical time of each unprocessed entry in milliseconds. Only this time orders the
+// writes of different epochs.
+Result<std::map<Seq, std::int64_t>> logged_times(const query::FollowedSegment& segment) {
+  DUNLIN_ASSIGN(const std::vector<Entry> entries, segment.entries());
+  std::map<Seq, std::int64_t> times;
+  for (const Entry& entry : entries)
+    times[entry.seq] = static_cast<std::int64_t>(entry.hlc.millis());
+  return times;
 }
 
 }  // namespace
@@ -82,6 +102,16 @@ std::optional<std::size_t> StoredLogs::add(const query::FollowedSegment& segment
   if (overdue && defined < segment.readings)
     out.damage = "readings of log " + request.log.log.to_string() + ": their stream is not defined";
   if (defined < segment.readings || (!timed && !overdue)) return std::nullopt;
+  const auto has_points = [](const auto& part) { return databases_of(*part.columns) != nullptr; };
+  std::map<Seq, std::int64_t> logged;
+  if (request.values && std::ranges::any_of(rows->parts(), has_points)) {
+    Result<std::map<Seq, std::int64_t>> times = logged_times(segment);
+    if (!times.ok()) {
+      out.damage = times.error().context;
+      return std::nullopt;
+    }
+    logged = *std::move(times);
+  }
   std::size_t weight = kSegmentWeight;
   const query::SegmentRows::Columns* columns = nullptr;
   std::vector<Block>* blocks = nullptr;
@@ -96,6 +126,10 @@ std::optional<std::size_t> StoredLogs::add(const query::FollowedSegment& segment
     }
     if (blocks == nullptr) continue;
     blocks->push_back({log, part});
+    if (!logged.empty()) {
+      blocks->back().databases = databases_of(*part.columns);
+      blocks->back().logged = logged[part.seq];
+    }
     batch.readings += part.end - part.begin;
   }
   batch.segments.push_back(std::move(rows));

@@ -35,6 +35,10 @@ class FedByGateway : public testing::Test {
     const HttpReply posted = http_post(agent_->http_port(), "/v1/readings", body.dump()).value();
     ASSERT_EQ(posted.status, 200) << posted.body;
   }
+  // Writes points of the database `home`, with times in nanoseconds.
+  bool write(const std::string& lines) const {
+    return http_post(agent_->http_port(), "/write?db=home", lines).value().status == 204;
+  }
   bool await_metric(const std::string& metric, double least) const {
     return eventually([&] { return sink_metric(*gateway_, metric) >= least; },
                       std::chrono::seconds(60));

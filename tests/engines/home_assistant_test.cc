@@ -136,6 +136,27 @@ TEST_F(HomeAssistantSink, ShowsOnlyTheNewestValueAlsoAfterRestarts) {
   EXPECT_EQ(state("n"), "9");
 }
 
+TEST_F(HomeAssistantSink, ShowsTheCorrectionOfTheNewestPoint) {
+  start();
+  const auto point = [&](int value, int nanos) {
+    return write("air n=" + std::to_string(value) + "i " +
+                 std::to_string(hour_ago_ * 1'000'000'000 + nanos));
+  };
+  const auto shown = [&] {
+    const auto json = nlohmann::json::parse(retained("dunlin/home/+/air/n/+"), nullptr, false);
+    return json.contains("value") ? json["value"].dump() : "";
+  };
+  ASSERT_TRUE(point(215, 5));
+  EXPECT_SOON(shown(), "215");
+  ASSERT_TRUE(point(21, 5) && point(7, 4) && await_metric("readings_total", 3));
+  EXPECT_EQ(shown(), "21");
+  EXPECT_EQ(configs("sensor").size(), 1U);
+  ASSERT_EQ(gateway_->stop(), 0);
+  DUNLIN_ASSERT_OK(gateway_->start());
+  ASSERT_TRUE(point(22, 5));
+  EXPECT_SOON(shown(), "22");
+}
+
 TEST_F(HomeAssistantSink, StaysAvailableWhileOneGatewayLives) {
   start();
   Member& second =

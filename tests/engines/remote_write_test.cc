@@ -161,6 +161,26 @@ TEST_F(RemoteWriteSink, RefusesOnlyTheBadSamplesAndBoundsTheSeriesOfADevice) {
   EXPECT_THAT(check.text, testing::HasSubstr("refused 310 readings"));
 }
 
+TEST_F(RemoteWriteSink, TakesRepeatedPointsAndGoesOnAfterManyRefusedCorrections) {
+  DUNLIN_START_ENGINE(server_);
+  start_fleet(server_.sink_keys());
+  const auto rooms = [&](const std::string& fields) {
+    std::string lines;
+    for (int i = 0; i < 300; ++i)
+      lines += "air,_db=home,room=" + std::to_string(i) + " " + fields + at(-9);
+    return lines;
+  };
+  const std::string time = std::to_string(hour_ago_ + 3600) + "000000005\n";
+  ASSERT_TRUE(write("sea n=1i " + time + "sea n=2i " + time));
+  EXPECT_SOON(values("dunlin_reading{stream='sea'}"), "2 ");
+  ASSERT_TRUE(agent_->say(rooms("n=1i")) && await_metric("readings_total", 302));
+  ASSERT_TRUE(agent_->say(rooms("n=1i")) && await_metric("readings_total", 602));
+  EXPECT_EQ(sink_metric(*gateway_, "refused_readings_total"), 0);
+  ASSERT_TRUE(agent_->say(rooms("n=2i")) && await_metric("refused_readings_total", 300));
+  ASSERT_TRUE(agent_->say("air,_db=home,room=7 n=3i" + at(0)));
+  EXPECT_SOON(values("dunlin_reading{room='7'}"), "1 3 ");
+}
+
 TEST_F(RemoteWriteSink, OldReadingsWaitUntilPrometheusTakesSamplesOutOfOrder) {
   server_.options.window = "0s";
   DUNLIN_START_ENGINE(server_);

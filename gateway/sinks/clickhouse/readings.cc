@@ -4,6 +4,7 @@
 #include <future>
 
 #include "common/base/wall_clock.h"
+#include "common/log/points.h"
 #include "common/query/aggregate.h"
 #include "gateway/sinks/clickhouse/cursors.h"
 
@@ -76,6 +77,12 @@ class ReadingsBlock {
       places[i]->end = native.rows + part.end - part.begin;
     }
     add_tag_list(block);
+    for (std::size_t at = part.begin; at < part.end && block.databases != nullptr; ++at) {
+      if (!block.is_point(at)) continue;
+      column(logged_place_, false)
+          .at(native.rows + at - part.begin)
+          .add(static_cast<double>(block.logged));
+    }
     native.rows += part.end - part.begin;
     return std::ranges::count(places, nullptr) == 0;
   }
@@ -168,7 +175,7 @@ class ReadingsBlock {
   std::map<std::string, Place> places_;
   std::map<const query::Catalog::Shape*, std::vector<Place*>> places_of_shape_;
   std::map<const query::Catalog::Shape*, std::string> tag_lists_;
-  Place tags_place_{kTagsColumn};
+  Place tags_place_{kTagsColumn}, logged_place_{kLoggedColumn};
   NativeBlock::Column &time_ = native.add("time", "DateTime"),
                       &micros_ = native.add("time__us", "Nullable(Int64)"),
                       &odd_ = native.add("time__odd", "UInt8"),
@@ -197,15 +204,15 @@ std::vector<std::string> conditions_of(const Entries& entries) {
   return conditions;
 }
 
-// Returns SQL for the value of a tag, which is '' in a row without that tag. `columns` are those of
-// the table. Returns nothing if no row can have the tag.
-std::optional<std::string> tag_sql(const std::string& tag, const std::set<std::string>& columns) {
-  const std::string texts = number_column(tag) + kTextSuffix;
+// Returns SQL for the value of a tag, which is '' in a row without that tag. `plain` is the result
+// of column_of_field(), and `columns` are those of the table. Returns nothing if no row can have
+// the tag.
+std::optional<std::string> tag_sql(const std::string& plain, const std::set<std::string>& columns) {
+  const std::string texts = safe_column(plain) + kTextSuffix;
   const std::string list = std::string(kTagsColumn) + kTextSuffix;
   if (!columns.contains(texts) || !columns.contains(list)) return std::nullopt;
-  return "if(position(concat(' ', ifNull(" + list + ", ''), ' '), " +
-         literal(" " + column_of_field(tag) + " ") + ") > 0, ifNull(" + sql_name(texts) +
-         ", ''), '')";
+  return "if(position(concat(' ', ifNull(" + list + ", ''), ' '), " + literal(" " + plain + " ") +
+         ") > 0, ifNull(" + sql_name(texts) + ", ''), '')";
 }
 
 std::string is_one_of(const std::string& value, const std::vector<std::string>& texts) {
@@ -229,7 +236,7 @@ std::optional<std::string> selection_of(const query::SeriesRequest& request,
   std::vector<std::string> early;
   for (const query::TagCondition& condition : request.where) {
     const bool needs_tag = std::ranges::count(condition.values, std::string()) == 0;
-    if (const std::optional<std::string> tag = tag_sql(condition.key, columns)) {
+    if (const std::optional<std::string> tag = tag_sql(column_of_field(condition.key), columns)) {
       wanted.push_back(is_one_of(*tag, condition.values));
       const std::string texts = sql_name(number_column(condition.key) + kTextSuffix);
       if (needs_tag) early.push_back(is_one_of("ifNull(" + texts + ", '')", condition.values));
@@ -239,6 +246,42 @@ std::optional<std::string> selection_of(const query::SeriesRequest& request,
   }
   return (early.empty() ? "" : " PREWHERE " + joined(early, " AND ")) + " WHERE " +
          joined(wanted, " AND ");
+}
+
+// Returns SQL for a key that only the writes of one point share, among the rows of a node and time.
+std::string point_key_sql(const std::set<std::string>& columns) {
+  std::vector<std::string> parts{"if(isNull(" + std::string(kLoggedColumn) +
+                                 "), toString((epoch, track, seq, row)), '')"};
+  if (const std::string nanos = number_column(std::string(kNanosField)); columns.contains(nanos))
+    parts.push_back("toString(ifNull(" + nanos + ", 0))");
+  for (const std::string& column : columns) {
+    if (!column.ends_with(kTextSuffix)) continue;
+    const std::string plain =
+        plain_column(column.substr(0, column.size() - (sizeof kTextSuffix - 1)));
+    if (const auto tag = tag_sql(plain, columns)) parts.push_back("hex(" + *tag + ")");
+  }
+  return "sipHash128(arrayStringConcat([" + joined(parts) + "], ','))";
+}
+
+// Returns a query with one row for each number of a field: time__, node, name__, value__, and the
+// tags as tag__0 and so on. `from` is the table with its conditions. Of a point, only the last
+// write of the field counts, even if that was a text.
+std::string values_sql(const std::string& from, const std::string& column,
+                       const std::vector<std::string>& tags, const std::set<std::string>& columns) {
+  std::string cells = "SELECT assumeNotNull(time__us) AS time__, node", groups = "time__, node";
+  for (std::size_t i = 0; i < tags.size(); ++i) {
+    cells += ", " + *tag_sql(column_of_field(tags[i]), columns) + " AS tag__" + std::to_string(i);
+    groups += ", tag__" + std::to_string(i);
+  }
+  const std::string value = "ifNull(" + sql_name(column) + ", nan)";
+  std::string present = "isNotNull(" + sql_name(column) + ")";
+  if (!columns.contains(kLoggedColumn))
+    return cells + ", name AS name__, " + value + " AS value__ FROM " + from + " AND " + present;
+  if (columns.contains(column + kTextSuffix))
+    present += " OR isNotNull(" + sql_name(column + kTextSuffix) + ")";
+  return cells + ", any(name) AS name__, argMax(" + value + ", (ifNull(" + kLoggedColumn +
+         ", 0), epoch, track, seq, row)) AS value__ FROM " + from + " AND (" + present +
+         ") GROUP BY " + groups + ", " + point_key_sql(columns);
 }
 
 constexpr std::size_t kFirstTagCell = 7;  // in a row of the answer to series()
@@ -384,30 +427,27 @@ Result<std::vector<Output::Line>> Readings::series(const query::SeriesRequest& r
   if (table == schema_.streams().end()) return lines;
   const std::optional<std::string> wanted = selection_of(request, table->second);
   if (!wanted) return lines;
-  const std::string time = "assumeNotNull(time__us)",
-                    bucket = "toInt64(" + std::to_string(request.bucket) + ")";
+  const std::string bucket = "toInt64(" + std::to_string(request.bucket) + ")";
   std::vector<std::string> tags;
   std::string tag_cells, groups = "bucket__, node";
   for (const std::string& tag : *request.group_by) {
-    const std::optional<std::string> value = tag_sql(tag, table->second);
-    if (!value) continue;
+    if (!tag_sql(column_of_field(tag), table->second)) continue;
     const std::string alias = "tag__" + std::to_string(tags.size());
-    tag_cells += ", hex(" + *value + " AS " + alias + ")";
+    tag_cells += ", hex(" + alias + ")";
     groups += ", " + alias;
     tags.push_back(tag);
   }
   for (const std::string& field : request.fields) {
     const std::string column = number_column(field);
     if (!table->second.contains(column) || lines.size() >= query::kHistoryLinesMax) continue;
-    const std::string value = "assumeNotNull(" + sql_name(column) + ")";
+    const std::string from = client_.table(schema_.all(table->first)) + " FINAL" + *wanted;
     DUNLIN_ASSIGN(
         const std::vector<Row> rows,
-        client_.select("SELECT " + time + " - (" + time + " % " + bucket + " + " + bucket + ") % " +
-                           bucket + " AS bucket__, node, hex(argMax(name, time)), count(), min(" +
-                           value + "), max(" + value + "), sum(" + value + ")" + tag_cells +
-                           " FROM " + client_.table(schema_.all(table->first)) + " FINAL" +
-                           *wanted + " AND isNotNull(" + sql_name(column) + ") AND NOT isNaN(" +
-                           value + ") GROUP BY " + groups + " LIMIT " +
+        client_.select("SELECT time__ - (time__ % " + bucket + " + " + bucket + ") % " + bucket +
+                           " AS bucket__, node, hex(argMax(name__, time__)), count(), min(value__),"
+                           " max(value__), sum(value__)" +
+                           tag_cells + " FROM (" + values_sql(from, column, tags, table->second) +
+                           ") WHERE NOT isNaN(value__) GROUP BY " + groups + " LIMIT " +
                            std::to_string(query::kHistoryLinesMax - lines.size()),
                        kFirstTagCell + tags.size()));
     for (const Row& row : rows) {

@@ -127,6 +127,12 @@ std::string safe_column(std::string plain) {
   return safe ? plain : "field__" + plain + "__";
 }
 
+std::string plain_column(std::string safe) {
+  constexpr std::string_view kBefore = "field__", kAfter = "__";
+  if (!safe.starts_with(kBefore) || !safe.ends_with(kAfter)) return safe;
+  return safe.substr(kBefore.size(), safe.size() - kBefore.size() - kAfter.size());
+}
+
 Client Schema::client_of(std::size_t server) const {
   RemoteServer one = options_.server;
   one.keep_only_url(server);

@@ -22,6 +22,8 @@ struct Options {
 // Returns the name of the column for a field, or for a column of a replicated table. `plain` is the
 // result of column_of_field() or identifier().
 std::string safe_column(std::string plain);
+// Reverses safe_column().
+std::string plain_column(std::string safe);
 
 // Creates and extends the tables on each server. For each NAME it keeps these objects:
 //

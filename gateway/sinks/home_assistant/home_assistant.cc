@@ -45,9 +45,19 @@ constexpr HomeUnit kHomeUnits[] = {
     // clang-format on
 };
 
+// Orders the values of an entity. The nanoseconds and the order of writes are zero except in
+// points.
+struct Recency {
+  UtcMicros time = 0;
+  std::int64_t nanos = 0;
+  Block::WriteOrder written = {};
+  auto operator<=>(const Recency&) const = default;
+};
+
 // One field of one series.
 struct Entity {
-  UtcMicros time = 0;
+  Recency newest;
+  bool replaces = false;  // `state` is of a point, and replaces a state with the same time
   std::string state, config_topic, config;
   Field field = {};              // the field that `config` describes
   std::string device_name = {};  // the name that `config` has
@@ -164,7 +174,7 @@ class HomeAssistant final : public Output, private TransportEvents {
     bool fits = true;
     for (std::size_t i = 0; i < block.fields().size() && block.values(i) != nullptr; ++i) {
       const Field& field = block.fields()[i];
-      if (field.type != FieldType::tag)
+      if (is_measured(field))
         fits &= take_newest(block, series, i, begin + identifier(field.name) + end, latest);
     }
     for (const std::size_t at : series.rows) {
@@ -182,18 +192,22 @@ class HomeAssistant final : public Output, private TransportEvents {
     const Field& field = block.fields()[index];
     HomeOptions::Entities& entities = *options_.entities;
     const auto known = entities.find(topic);
-    UtcMicros newest = known == entities.end() ? 0 : known->second.time;
+    Recency newest = known == entities.end() ? Recency() : known->second.newest;
     nlohmann::ordered_json value;
     // Go backwards. The newest readings are usually last, and the older ones are then skipped
     // cheaply.
     for (std::size_t i = series.rows.size(); i-- > 0;) {
       const std::size_t at = series.rows[i];
       const UtcMicros time = block.part.time(at).value_or(0);
-      if (time <= newest || time > latest) continue;
+      if (time < newest.time || time > latest) continue;
+      const Recency recency = block.is_point(at)
+                                  ? Recency{time, block.nanos(at), block.write_order(at)}
+                                  : Recency{time};
+      if (recency <= newest) continue;
       auto found = home_value(query::value_of(*block.values(index), at, field), field.type);
       if (!found.is_null()) {
         value = std::move(found);
-        newest = time;
+        newest = recency;
       }
     }
     if (value.is_null()) return true;
@@ -202,8 +216,10 @@ class HomeAssistant final : public Output, private TransportEvents {
                                topic.substr(options_.topic.size())))
       return false;
     Entity& entity = entities[topic];
-    entity.time = newest;
-    entity.state = home_json({{"time", newest}, {"value", value}});
+    std::string state = home_json({{"time", newest.time}, {"value", value}});
+    if (state != entity.state) entity.replaces = block.is_point(series.rows.front());
+    entity.newest = newest;
+    entity.state = std::move(state);
     if (entity.config.empty() || entity.field != field || entity.device_name != block.log->name)
       describe(block, series.tags, field, topic, entity);
     return true;
@@ -254,7 +270,7 @@ class HomeAssistant final : public Output, private TransportEvents {
     // gateway's last will sets the shared status to "offline".
     if (must_announce()) DUNLIN_TRY(publish(status_topic_, "online"));
     DUNLIN_TRY(await_echoes(0));
-    for (const auto& [topic, entity] : *options_.entities) {
+    for (auto& [topic, entity] : *options_.entities) {
       Entity& sent = configs_sent_[topic];
       if (sent.config != entity.config || sent.config_topic != entity.config_topic) {
         // A field that changes to or from boolean becomes another kind of entity. Remove the old
@@ -264,9 +280,13 @@ class HomeAssistant final : public Output, private TransportEvents {
         DUNLIN_TRY(publish(entity.config_topic, entity.config));
         sent = entity;
       }
-      if (time_on_broker(topic) < entity.time) DUNLIN_TRY(publish(topic, entity.state));
+      const UtcMicros shown = time_on_broker(topic);
+      if (shown < entity.newest.time || (shown == entity.newest.time && entity.replaces))
+        DUNLIN_TRY(publish(topic, entity.state));
     }
-    return await_echoes(0);
+    DUNLIN_TRY(await_echoes(0));
+    for (auto& [topic, entity] : *options_.entities) entity.replaces = false;
+    return {};
   }
 
   bool must_announce() {

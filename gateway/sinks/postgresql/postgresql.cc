@@ -25,6 +25,9 @@ CREATE TABLE IF NOT EXISTS @dunlin_feeders (
 CREATE TABLE IF NOT EXISTS @dunlin_fields (
   stream text, field text, unit text, table_name text NOT NULL, column_name text NOT NULL,
   PRIMARY KEY (stream, field, unit));
+CREATE TABLE IF NOT EXISTS @dunlin_replaced (
+  node text, epoch text, track bigint, seq bigint, readings bigint NOT NULL,
+  PRIMARY KEY (node, epoch, track, seq));
 )sql";
 
 // Returns the values of the columns node, epoch and track.
@@ -105,8 +108,9 @@ Result<void> Postgres::create_bookkeeping() {
 // was restored from a backup, even if the connection has survived the restore.
 Result<Output::Heartbeat> Postgres::heartbeat(bool behind) {
   if (!heartbeats_) {
-    DUNLIN_ASSIGN(const auto found, db_->run("SELECT 1 WHERE to_regclass(" +
-                                             pg_literal(table("dunlin_fields")) + ") IS NOT NULL"));
+    DUNLIN_ASSIGN(const auto found,
+                  db_->run("SELECT 1 WHERE to_regclass(" + pg_literal(table("dunlin_replaced")) +
+                           ") IS NOT NULL"));
     if (found.empty()) DUNLIN_TRY(create_bookkeeping());
   }
   const std::string feeders = table("dunlin_feeders"), self = pg_literal(user_.writer);
@@ -205,7 +209,8 @@ Result<std::vector<std::string>> Postgres::stream_tables() {
 }
 
 Result<void> Postgres::erase(const Entries& entries) {
-  DUNLIN_ASSIGN(const std::vector<std::string> tables, stream_tables());
+  DUNLIN_ASSIGN(std::vector<std::string> tables, stream_tables());
+  tables.push_back(table("dunlin_replaced"));
   const std::string gone = " (" + pg_values(entries) +
                            ") v (node, epoch, track, entries) WHERE"
                            " (t.node, t.epoch, t.track) = (v.node, v.epoch, v.track)";
@@ -220,15 +225,17 @@ Result<void> Postgres::erase(const Entries& entries) {
 }
 
 Result<std::optional<Output::Counts>> Postgres::count(const Entries& entries) {
-  DUNLIN_ASSIGN(const std::vector<std::string> tables, stream_tables());
+  DUNLIN_ASSIGN(std::vector<std::string> tables, stream_tables());
+  const std::string replaced = table("dunlin_replaced");
+  tables.push_back(replaced);
   Counts counts;
   for (const std::string& each : entries.empty() ? std::vector<std::string>() : tables) {
-    DUNLIN_ASSIGN(
-        const auto rows,
-        db_->run("SET LOCAL statement_timeout = '60s'; SELECT node, epoch, track, count(*) FROM " +
-                 each + " t JOIN (" + pg_values(entries) +
-                 ") v (node, epoch, track, dunlin__entries) USING (node, epoch, track)"
-                 " WHERE dunlin__entries @> t.seq GROUP BY 1, 2, 3"));
+    DUNLIN_ASSIGN(const auto rows,
+                  db_->run("SET LOCAL statement_timeout = '60s'; SELECT node, epoch, track, " +
+                           std::string(each == replaced ? "sum(readings)" : "count(*)") + " FROM " +
+                           each + " t JOIN (" + pg_values(entries) +
+                           ") v (node, epoch, track, dunlin__entries) USING (node, epoch, track)"
+                           " WHERE dunlin__entries @> t.seq GROUP BY 1, 2, 3"));
     for (const auto& row : rows) {
       DUNLIN_ASSIGN(const LogId log, log_of_row(row));
       counts[log] += std::strtoull(row.at(3).c_str(), nullptr, 10);

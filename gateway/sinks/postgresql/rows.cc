@@ -176,6 +176,7 @@ TableNeeds needs_of(const std::vector<Block>& blocks) {
         needs.tags = needs.tags || field.type == FieldType::tag;
       }
     }
+    needs.points = needs.points || block.databases != nullptr;
     for (std::size_t i = 0; i < kinds.size(); ++i)
       note_kinds(*kinds[i], source_at(block, i), block.part);
     for (std::size_t at = block.part.begin; at < block.part.end; ++at) {
@@ -192,8 +193,35 @@ TableNeeds needs_of(const std::vector<Block>& blocks) {
   return needs;
 }
 
-Result<void> format_copy(const std::vector<Block>& blocks, const std::vector<CopyColumn>& columns,
-                         bool tags, const std::function<Result<void>(std::string_view)>& send) {
+std::string point_times_sql(const std::vector<Block>& blocks) {
+  std::map<std::string, std::set<UtcMicros>> by_node;
+  for (const Block& block : blocks) {
+    std::set<UtcMicros>& times = by_node[block.log->node];
+    for (std::size_t at = block.part.begin; at < block.part.end; ++at) {
+      const std::optional<UtcMicros> time = block.part.time(at);
+      if (time && block.is_point(at)) times.insert(times.end(), *time);
+    }
+  }
+  std::string node_list, time_list;
+  TimeFormatter formatter;
+  for (const auto& [node, times] : by_node) {
+    for (const UtcMicros time : times) {
+      if (!date_of(day_number(time))) continue;
+      if (!node_list.empty()) {
+        node_list += ',';
+        time_list += ',';
+      }
+      node_list += node;
+      formatter.append(time_list, time);
+    }
+  }
+  return "unnest('{" + node_list + "}'::text[], '{" + time_list +
+         "}'::timestamptz[]) written (node, time)";
+}
+
+Result<void> format_copy(const std::vector<Block>& blocks, const CopyLayout& layout,
+                         const std::function<Result<void>(std::string_view)>& send) {
+  const std::vector<CopyColumn>& columns = layout.columns;
   std::string out, origin, ending = "\n";
   TimeFormatter times;
   std::vector<Source> sources;
@@ -206,7 +234,7 @@ Result<void> format_copy(const std::vector<Block>& blocks, const std::vector<Cop
       append_copy_text(origin, block.log->name);
       origin += '\t' + block.log->epoch + '\t' +
                 std::to_string(storage::stored(block.log->log.track.value)) + '\t';
-      if (tags) {
+      if (layout.tags) {
         const std::string list = tag_list(block.fields());
         ending = '\t' + (list.empty() ? "\\N" : list) + '\n';
       }
@@ -222,6 +250,7 @@ Result<void> format_copy(const std::vector<Block>& blocks, const std::vector<Cop
         out += '\t';
         append_value(out, sources[i], at, columns[i]);
       }
+      if (layout.points) out += block.is_point(at) ? '\t' + std::to_string(block.logged) : "\t\\N";
       out += ending;
       if (out.size() < kCopyPieceBytes) continue;
       DUNLIN_TRY(send(out));

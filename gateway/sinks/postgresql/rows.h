@@ -20,7 +20,8 @@ struct ValueKinds {
 struct TableNeeds {
   std::map<std::string, ValueKinds> fields;  // the tags and fields that have a value
   bool tags = false;                         // a schema has tags, so the table needs kTagsColumn
-  std::set<int> months;                      // as year * 12 + month - 1
+  bool points = false;   // a schema is that of points, so the table needs kLoggedColumn
+  std::set<int> months;  // as year * 12 + month - 1
 };
 TableNeeds needs_of(const std::vector<Block>& blocks);
 
@@ -44,10 +45,16 @@ struct CopyColumn {
   NumberRange range = NumberRange::none, other_range = NumberRange::none;
   TextRange texts = TextRange::none;
 };
-// Formats readings for COPY: node, name, epoch, track, seq, row, time, `columns`, and kTagsColumn
-// if `tags` is set. Passes the text to `send` in pieces, so that the server works meanwhile. A time
-// outside the years 1 to 9999 becomes NULL.
-Result<void> format_copy(const std::vector<Block>& blocks, const std::vector<CopyColumn>& columns,
-                         bool tags, const std::function<Result<void>(std::string_view)>& send);
+// The columns of a COPY that follow node, name, epoch, track, seq, row and time.
+struct CopyLayout {
+  std::vector<CopyColumn> columns;
+  bool points = false, tags = false;  // kLoggedColumn and kTagsColumn follow, in this order
+};
+// Formats readings for COPY. Passes the text to `send` in pieces, so that the server works
+// meanwhile. A time outside the years 1 to 9999 becomes NULL.
+Result<void> format_copy(const std::vector<Block>& blocks, const CopyLayout& layout,
+                         const std::function<Result<void>(std::string_view)>& send);
+// Returns SQL for a table with the columns node and time. It has each pair that a point has once.
+std::string point_times_sql(const std::vector<Block>& blocks);
 
 }  // namespace dunlin::gateway

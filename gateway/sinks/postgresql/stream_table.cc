@@ -4,6 +4,7 @@
 #include <cstdlib>
 
 #include "common/base/wall_clock.h"
+#include "common/log/points.h"
 #include "common/telemetry/log.h"
 
 namespace dunlin::gateway {
@@ -16,6 +17,50 @@ constexpr char kWideSuffix[] = "__wide";
 constexpr char kLongSuffix[] = "__long";
 // Each index slows down every insert. This number includes the index on the node.
 constexpr std::size_t kIndexesMax = 9;
+
+// Removes the values that later writes of the same point replace, and the rows that keep no value.
+// Rows are never merged, so each value keeps the entry that wrote it. The result is then the same
+// in any order of arrival. `has` and `later` have one bit for each field: whether the row has a
+// value, and whether a later write has one. The settings keep the planner from reading whole
+// partitions.
+constexpr char kReplacePoints[] = R"sql(
+SET LOCAL enable_hashjoin = off; SET LOCAL enable_mergejoin = off; SET LOCAL enable_seqscan = off;
+SET LOCAL jit = off;
+WITH writes AS MATERIALIZED (
+  SELECT t.tableoid AS part, t.ctid AS place, t.node, t.time, t.dunlin__logged, t.epoch, t.track,
+    t.seq, t."row", ARRAY[{series}] COLLATE "C" AS series,
+    array_to_string(ARRAY[{has}], '')::varbit AS has
+  FROM {times}, LATERAL (
+    SELECT tableoid, ctid, * FROM {table}
+    WHERE node = written.node AND time = written.time AND dunlin__logged IS NOT NULL OFFSET 0) t),
+ranked AS (
+  SELECT part, place, time, has, bit_or(has) OVER (
+    PARTITION BY time, node, series
+    ORDER BY dunlin__logged DESC, epoch DESC, track DESC, seq DESC, "row" DESC
+    ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS later
+  FROM writes),
+cleared AS (
+  UPDATE {table} t SET {clear} FROM ranked r
+  WHERE (t.time, t.tableoid, t.ctid) = (r.time, r.part, r.place)
+    AND bit_count(r.has & r.later) BETWEEN 1 AND bit_count(r.has) - 1),
+deleted AS (
+  DELETE FROM {table} t USING ranked r
+  WHERE (t.time, t.tableoid, t.ctid) = (r.time, r.part, r.place) AND r.has & r.later = r.has
+  RETURNING t.node, t.epoch, t.track, t.seq)
+INSERT INTO {schema}.dunlin_replaced AS d SELECT *, count(*) FROM deleted GROUP BY 1, 2, 3, 4
+ON CONFLICT (node, epoch, track, seq) DO UPDATE SET readings = d.readings + excluded.readings
+)sql";
+
+// Replaces each {name} in a text with its part.
+std::string filled_in(std::string_view text, const std::map<std::string_view, std::string>& parts) {
+  std::string out;
+  for (std::size_t open = text.find('{'); open != text.npos; open = text.find('{')) {
+    const std::size_t close = text.find('}');
+    out.append(text.substr(0, open)).append(parts.at(text.substr(open + 1, close - open - 1)));
+    text.remove_prefix(close + 1);
+  }
+  return out.append(text);
+}
 
 NumberRange range_of_type(const std::string& type) {
   if (type == "boolean") return NumberRange::booleans;
@@ -57,6 +102,15 @@ std::string pg_list(const std::vector<std::string>& texts) {
   std::string list;
   for (const std::string& text : texts) list += (list.empty() ? "(" : ", ") + pg_literal(text);
   return list + ")";
+}
+
+void append_to_list(std::string& list, const std::string& item) {
+  list += (list.empty() ? "" : ", ") + item;
+}
+
+// Returns SQL that says whether this column holds a tag in the row `t`.
+std::string is_tag_sql(const std::string& column) {
+  return "strpos(' ' || t." + pg_name(kTagsColumn) + " || ' ', ' " + column + " ') > 0";
 }
 
 }  // namespace
@@ -186,6 +240,8 @@ Result<void> PgStreamTable::change(const TableNeeds& needs) {
   }
   if (needs.tags && !types_.contains(kTagsColumn))
     sql += "ALTER TABLE " + quoted() + " ADD " + kTagsColumn + " text;";
+  if (needs.points && !types_.contains(kLoggedColumn))
+    sql += "ALTER TABLE " + quoted() + " ADD " + kLoggedColumn + " bigint;";
   for (const int month : needs.months) {
     if (months_.contains(month)) continue;
     std::string suffix = "__" + month_text(month);
@@ -243,6 +299,7 @@ Result<void> PgStreamTable::prepare(const std::vector<Block>& blocks) {
   if (steady_now() >= next_look_ && !problem().empty()) DUNLIN_TRY(read_columns());
   const bool fits = !types_.empty() && std::ranges::includes(months_, needs.months) &&
                     (!needs.tags || types_.contains(kTagsColumn)) &&
+                    (!needs.points || types_.contains(kLoggedColumn)) &&
                     std::ranges::all_of(needs.fields, [&](const auto& field) {
                       return column_changes(field.first, field.second, false).empty();
                     });
@@ -261,7 +318,7 @@ Result<void> PgStreamTable::prepare(const std::vector<Block>& blocks) {
 }
 
 void PgStreamTable::plan_copy(const TableNeeds& needs) {
-  copy_columns_.clear();
+  copy_.columns.clear();
   copy_names_ = "node, name, epoch, track, seq, \"row\", time";
   for (const auto& [field, kinds] : needs.fields) {
     const std::string column = column_of_field(field);
@@ -272,45 +329,91 @@ void PgStreamTable::plan_copy(const TableNeeds& needs) {
                                          : NumberRange::all;
     const bool splits = kinds.long_texts && indexed_.contains(text_column(field));
     const TextRange texts = splits ? TextRange::indexed : TextRange::all;
-    copy_columns_.push_back(
+    copy_.columns.push_back(
         {.field = field, .range = range, .texts = text ? texts : TextRange::none});
     copy_names_ += ", " + pg_name(column);
     if (has_wide) {
-      copy_columns_.push_back({.field = field, .range = NumberRange::all, .other_range = range});
+      copy_.columns.push_back({.field = field, .range = NumberRange::all, .other_range = range});
       copy_names_ += ", " + pg_name(column + kWideSuffix);
     }
     if (splits) {
-      copy_columns_.push_back({.field = field, .texts = TextRange::longer});
+      copy_.columns.push_back({.field = field, .texts = TextRange::longer});
       copy_names_ += ", " + pg_name(column + kLongSuffix);
     }
     if (text || !kinds.texts) continue;
-    copy_columns_.push_back({.field = field, .texts = texts});
+    copy_.columns.push_back({.field = field, .texts = texts});
     copy_names_ += ", " + pg_name(column + kTextSuffix);
   }
-  copy_tags_ = needs.tags;
-  if (copy_tags_) copy_names_ += ", " + pg_name(kTagsColumn);
+  copy_.points = needs.points;
+  copy_.tags = needs.tags;
+  if (copy_.points) copy_names_ += ", " + pg_name(kLoggedColumn);
+  if (copy_.tags) copy_names_ += ", " + pg_name(kTagsColumn);
 }
 
 Result<void> PgStreamTable::copy(const std::vector<Block>& blocks, const std::string& before) {
   DUNLIN_TRY(db_.run(before + "COPY " + quoted() + " (" + copy_names_ + ") FROM STDIN"));
-  DUNLIN_TRY(
-      format_copy(blocks, copy_columns_, copy_tags_, std::bind_front(&PgConnection::copy, &db_)));
-  return db_.end_copy();
+  DUNLIN_TRY(format_copy(blocks, copy_, std::bind_front(&PgConnection::copy, &db_)));
+  DUNLIN_TRY(db_.end_copy());
+  return copy_.points ? replace_points(blocks) : Result<void>();
 }
 
-std::string PgStreamTable::tag_sql(const std::string& tag) const {
-  const std::string column = column_of_field(tag), texts = text_column(tag);
+std::vector<std::string> PgStreamTable::columns_beside(const std::string& column) const {
+  std::vector<std::string> columns;
+  for (const char* const suffix : {"", kTextSuffix, kWideSuffix, kLongSuffix}) {
+    if (types_.contains(column + suffix)) columns.push_back(pg_name(column + suffix));
+  }
+  return columns;
+}
+
+Result<void> PgStreamTable::replace_points(const std::vector<Block>& blocks) {
+  // The lock makes gateways take turns, so that each sees the rows of the others.
+  DUNLIN_TRY(db_.run("SELECT pg_advisory_xact_lock(hashtext(" + pg_literal(quoted()) + "), 1)"));
+  // Another gateway may have added tags. Without them we would take different series for one.
+  DUNLIN_ASSIGN(const auto fields, db_.run("SELECT DISTINCT column_name FROM " + schema_ +
+                                           ".dunlin_fields WHERE stream = " + pg_literal(stream_)));
+  DUNLIN_TRY(read_columns());
+  std::string series = "NULL::text", has = "0", clear;
+  std::size_t bit = 0;
+  for (const auto& field : fields) {
+    const std::string& column = field.at(0);
+    const std::vector<std::string> columns = columns_beside(column);
+    if (columns.empty() || column == kNanosField) continue;
+    append_to_list(series, tag_sql(column));
+    ++bit;
+    std::string values;
+    for (const std::string& name : columns) {
+      append_to_list(values, "t." + name);
+      append_to_list(clear, name + " = CASE WHEN get_bit(r.has & r.later, " + std::to_string(bit) +
+                                ") = 0 THEN t." + name + " END");
+    }
+    append_to_list(has,
+                   "(num_nonnulls(" + values + ") > 0 AND NOT " + is_tag_sql(column) + ")::int");
+  }
+  if (clear.empty()) return {};
+  const std::string nanos(kNanosField);
+  if (types_.contains(nanos)) append_to_list(series, "t." + nanos + "::text");
+  DUNLIN_TRY(db_.run(filled_in(kReplacePoints, {{"table", quoted()},
+                                                {"schema", schema_},
+                                                {"times", point_times_sql(blocks)},
+                                                {"series", series},
+                                                {"has", has},
+                                                {"clear", clear}})));
+  return {};
+}
+
+std::string PgStreamTable::tag_sql(const std::string& column) const {
+  const std::string texts = type_of(column) == "text" ? column : column + kTextSuffix;
   if (!types_.contains(texts) || !types_.contains(kTagsColumn)) return "NULL::text";
   std::string value = "t." + pg_name(texts);
   if (types_.contains(column + kLongSuffix))
     value = "coalesce(" + value + ", t." + pg_name(column + kLongSuffix) + ")";
-  return "CASE WHEN strpos(' ' || t." + pg_name(kTagsColumn) + " || ' ', ' " + column +
-         " ') > 0 THEN " + value + " END";
+  return "CASE WHEN " + is_tag_sql(column) + " THEN " + value + " END";
 }
 
 std::string PgStreamTable::condition_sql(const query::TagCondition& condition) const {
   const std::string column = text_column(condition.key), values = pg_list(condition.values);
-  const std::string exact = " AND coalesce(" + tag_sql(condition.key) + ", '') IN " + values;
+  const std::string exact =
+      " AND coalesce(" + tag_sql(column_of_field(condition.key)) + ", '') IN " + values;
   const auto is_in_index = [](const std::string& value) {
     return !value.empty() && value.size() <= kIndexedTextMax;
   };
@@ -341,7 +444,7 @@ Result<std::vector<query::HistoryLine>> PgStreamTable::series(const query::Serie
   const std::vector<std::string>& tags = *request.group_by;
   std::string tag_values, groups = "1, 2, 4";
   for (std::size_t i = 0; i < tags.size(); ++i) {
-    tag_values += ", " + tag_sql(tags[i]);
+    tag_values += ", " + tag_sql(column_of_field(tags[i]));
     groups += ", " + std::to_string(kFirstTag + i + 1);
   }
   // Set a timeout, so that the server does not go on with a query that the gateway has given up.

@@ -21,7 +21,8 @@ class PgStreamTable {
   void forget();
   // Says which numbers are in a second column because theirs cannot be widened; "" if none are.
   std::string problem() const;
-  // Inserts blocks with COPY. Pass the same blocks to prepare() first. Runs the SQL `before` first.
+  // Inserts blocks with COPY, and removes the values that later points replace. Pass the same
+  // blocks to prepare() first. Runs the SQL `before` first, and must run in a transaction.
   Result<void> copy(const std::vector<Block>& blocks, const std::string& before);
   Result<std::vector<query::HistoryLine>> series(const query::SeriesRequest& request);
 
@@ -42,8 +43,12 @@ class PgStreamTable {
   Result<void> index_tags(const TableNeeds& needs);
   Result<void> add_index(const std::string& column);
   void plan_copy(const TableNeeds& needs);
-  // Returns SQL for the value of a tag in the row `t`; NULL if the row has no such tag.
-  std::string tag_sql(const std::string& tag) const;
+  Result<void> replace_points(const std::vector<Block>& blocks);
+  // Returns the existing columns that hold the values of the field with this column.
+  std::vector<std::string> columns_beside(const std::string& column) const;
+  // Returns SQL for the value of a tag in the row `t`; NULL if the row has no such tag. `column` is
+  // the result of column_of_field().
+  std::string tag_sql(const std::string& column) const;
   std::string condition_sql(const query::TagCondition& condition) const;
 
   PgConnection& db_;
@@ -52,9 +57,8 @@ class PgStreamTable {
   std::map<std::string, std::string> types_;
   std::set<int> months_;
   std::set<std::pair<std::string, std::string>> units_;  // field and unit in dunlin_fields
-  std::vector<CopyColumn> copy_columns_;
+  CopyLayout copy_;
   std::string copy_names_;
-  bool copy_tags_ = false;
   std::set<std::string> indexed_;  // the first column of each index
   std::set<std::string> pinned_;   // the columns whose type a user's view or the like depends on
   Instant next_look_{};            // when to look again whether such a view has gone

@@ -133,7 +133,10 @@ class RemoteWrite final : public Output {
       samples.refuse(part[0].reading, *objection);
       return says("too old") || says("too-old");
     }
-    if (--requests_left_ < 0) return {Errc::invalid_argument, *objection};
+    // A batch may correct any number of points, and the server refuses these each time. If the
+    // search gave up, the device's other readings would wait for ever.
+    if (!says("duplicate sample") && --requests_left_ < 0)
+      return {Errc::invalid_argument, *objection};
     std::ranges::stable_sort(part, {}, &Sample::millis);
     const std::span<Sample> older = part.first(part.size() / 2);
     DUNLIN_ASSIGN(const bool too_old, deliver(part.subspan(older.size()), samples));

@@ -102,15 +102,25 @@ Samples::Samples(const Batch& batch, SeriesLimit& limit, Times times)
   for (const Sample& sample : samples_) {
     if (kept == 0 || by_series_and_time(samples_[kept - 1], sample)) {
       samples_[kept++] = sample;
-    } else if (samples_[kept - 1].value != sample.value) {
-      refuse(sample.reading, "a series can have only one value in each millisecond");
+    } else {
+      choose(samples_[kept - 1], sample);
     }
   }
   samples_.resize(kept);
 }
 
+void Samples::choose(Sample& kept, const Sample& other) {
+  const Source &a = readings_[kept.reading], &b = readings_[other.reading];
+  if (a.block->is_point(a.at) && a.block->part.time(a.at) == b.block->part.time(b.at) &&
+      a.block->nanos(a.at) == b.block->nanos(b.at)) {
+    if (b.block->write_order(b.at) > a.block->write_order(a.at)) kept = other;
+  } else if (kept.value != other.value) {
+    refuse(other.reading, "a series can have only one value in each millisecond");
+  }
+}
+
 void Samples::refuse(std::size_t reading, std::string_view reason) {
-  if (refused_.insert(reading).second) refusals_.add(*readings_[reading], 1, reason);
+  if (refused_.insert(reading).second) refusals_.add(*readings_[reading].block, 1, reason);
 }
 
 const std::string* Samples::series_of(const Block& block, const Tags& tags, const Field* field) {
@@ -143,7 +153,7 @@ const std::string* Samples::series_of(const Block& block, const Tags& tags, cons
 void Samples::add(const Block& block) {
   for (std::size_t at = block.part.begin; at < block.part.end; ++at) {
     const std::size_t reading = readings_.size();
-    readings_.push_back(&block);
+    readings_.push_back({&block, at});
     const UtcMicros time = block.part.time(at).value_or(0);
     // Refuse a reading without a time, or from the future. After a sample from the far future,
     // Prometheus would refuse all others as too old.
@@ -168,7 +178,7 @@ void Samples::add(const Block& block) {
     };
     const std::size_t before = samples_.size();
     for (std::size_t i = 0; i < fields.size() && block.values(i) != nullptr; ++i) {
-      if (fields[i].type == FieldType::tag) continue;
+      if (!is_measured(fields[i])) continue;
       const auto value = sample_value(query::value_of(*block.values(i), at, fields[i]));
       if (!value) continue;
       if (const std::string* const series = labels_of(i)) {

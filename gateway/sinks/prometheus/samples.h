@@ -50,13 +50,19 @@ class Samples {
   // series. If `field` is null, returns the labels of the series dunlin_reading_late.
   const std::string* series_of(const Block& block, const Tags& tags, const Field* field);
   void add(const Block& block);
+  // Decides between two samples with the same series and millisecond, and keeps one in `kept`.
+  void choose(Sample& kept, const Sample& other);
 
   SeriesLimit& limit_;
   const Times times_;
   std::set<std::string> series_;
   std::map<std::tuple<const void*, const void*, Tags>, Labels> found_;  // by log, schema and tags
   std::vector<Sample> samples_;
-  std::vector<const Block*> readings_;  // the block of each reading
+  struct Source {
+    const Block* block = nullptr;
+    std::size_t at = 0;
+  };
+  std::vector<Source> readings_;
   std::set<std::size_t> refused_;
   Output::Refused refusals_;
 };
