@@ -4,6 +4,7 @@
 
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
+#include "common/log/points.h"
 #include "common/manage/problems.h"
 #include "common/security/private_file.h"
 #include "common/telemetry/log.h"
@@ -19,6 +20,8 @@ constexpr Duration kRulesRetry = std::chrono::seconds(10);
 constexpr Duration kReadingAgeMax = std::chrono::hours(1);
 // Converting a timestamp to monotonic time reads two clocks, so the result may be off by this much.
 constexpr Duration kConversionJitter = std::chrono::milliseconds(50);
+// A point keeps its time if the writer's clock is at most this far ahead of ours.
+constexpr Duration kWriterLeadMax = std::chrono::minutes(1);
 constexpr std::size_t kSeriesBytesMax = 2 << 20;  // for each rule
 // The device reports at most this many series at a time. The others follow a second later.
 constexpr std::size_t kSeriesReportsMax = 200;
@@ -35,6 +38,21 @@ std::optional<manage::FieldValue> field_value(const Rows& rows, const Cell& cell
   if (cell.kind == Cell::Kind::real) return cell.real;
   const int decimals = cell.decimals + (field.type == FieldType::decimal ? field.decimals : 0);
   return static_cast<double>(cell.integer) / std::pow(10, decimals);
+}
+
+// Returns a flag for each row, which is set if a later row replaces this field of the same point.
+std::vector<bool> replaced_rows(const StreamSchema& schema, const Rows& rows, std::size_t field) {
+  std::vector<bool> replaced(rows.size());
+  if (std::ranges::count(schema.fields, kDatabaseTag, &Field::name) == 0) return replaced;
+  std::set<std::pair<UtcMicros, std::size_t>> later;  // the times, and the hashes of the series
+  for (std::size_t row = rows.size(); row-- > 0;) {
+    const Tags tags = tags_of(schema.fields, rows, row);
+    if (rows.cell(row, field).kind == Cell::Kind::missing || tag_value(tags, kDatabaseTag).empty())
+      continue;
+    const std::size_t series = std::hash<std::string>()(manage::series_key(tags));
+    replaced[row] = !later.emplace(rows.time(row), series).second;
+  }
+  return replaced;
 }
 
 // Calls `visit(key, series)` for the readings without tags, and then for each series with tags.
@@ -124,6 +142,9 @@ Rules::Running Rules::start(const manage::Rule& rule, const StoredRule* before) 
 void Rules::resume(const Running& running, Series& series, const Stored& stored) {
   const std::int64_t now = uptime_us();
   series.alert_state = stored.alert_state;
+  series.newest_point =
+      std::max(stored.alert_state.episode.began, stored.alert_state.episode.ended) -
+      kConversionJitter.count();
   series.watch = manage::Watch(running.condition, now, stored.alert_state.state == "firing");
   if (!stored.pending || series.watch.firing()) return;
   series.alert_state.state = "ok";
@@ -189,21 +210,27 @@ bool Rules::take_rows(Running& running, const StreamSchema& schema, const Rows& 
     if (!is_tag && running.condition.concerns(schema.name, field.name)) tested.push_back(i);
   }
   const std::int64_t now = uptime_us(), clock = since_boot ? now : utc_now();
+  // A `missing` rule may test many fields, but any reading is a sign of life to it.
+  const std::vector<bool> replaced = tested.empty() || running.condition.is_missing()
+                                         ? std::vector<bool>(rows.size())
+                                         : replaced_rows(schema, rows, tested[0]);
   bool changed = false;
   for (std::size_t row = 0; row < rows.size() && !tested.empty(); ++row) {
     const Tags tags = tags_of(schema.fields, rows, row);
-    if (!running.condition.selects(tags)) continue;
+    if (replaced[row] || !running.condition.selects(tags)) continue;
+    std::optional<UtcMicros> point;
+    if (!since_boot && !tag_value(tags, kDatabaseTag).empty()) point = rows.time(row);
     const Duration age(clock - std::clamp(rows.time(row), -kLatestUtc, clock));
     for (const std::size_t i : tested) {
       const auto value = field_value(rows, rows.cell(row, i), schema.fields[i]);
-      if (value && take_value(running, tags, *value, age, now)) changed = true;
+      if (value && take_value(running, tags, *value, age, point, now)) changed = true;
     }
   }
   return changed;
 }
 
 bool Rules::take_value(Running& running, const Tags& tags, const manage::FieldValue& value,
-                       Duration age, std::int64_t now) {
+                       Duration age, std::optional<UtcMicros> point, std::int64_t now) {
   const std::optional<bool> met = running.condition.is_met_by(value);
   if (age > kReadingAgeMax || !met) {
     running.trouble = met ? "the last reading was more than an hour old; check the clocks"
@@ -215,6 +242,12 @@ bool Rules::take_value(Running& running, const Tags& tags, const manage::FieldVa
   Series* const series =
       tags.empty() ? &running.plain : running.tagged.hear(manage::series_key(tags), *met, now);
   if (series == nullptr) return false;
+  // Writers repeat their batches, so points need an exact order. Monotonic times are too rough.
+  if (point && !running.condition.is_missing()) {
+    const UtcMicros horizon = utc_now() + kWriterLeadMax.count();
+    if (*point < series->newest_point && series->newest_point <= horizon) return false;
+    if (*point <= horizon) series->newest_point = *point;
+  }
   manage::Watch& watch = series->watch;
   const bool was_due = watch.due().has_value();
   const bool first = series->alert_state.state == "waiting";

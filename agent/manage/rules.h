@@ -32,6 +32,7 @@ class Rules final : public Handler {
     // When the episode began and ended, on the monotonic clock. evaluate() converts these times to
     // UTC and clears them as soon as the device knows the time.
     std::optional<std::int64_t> began = {}, ended = {};
+    UtcMicros newest_point = 0;  // the rule ignores points that are older
   };
 
   struct Running {
@@ -65,8 +66,9 @@ class Rules final : public Handler {
   void take(const StreamSchema& schema, const Rows& rows, bool since_boot);
   // These two functions return whether the main thread has work to do.
   bool take_rows(Running& running, const StreamSchema& schema, const Rows& rows, bool since_boot);
+  // `point` is the reading's time if the reading is a point.
   bool take_value(Running& running, const Tags& tags, const manage::FieldValue& value, Duration age,
-                  std::int64_t now);
+                  std::optional<UtcMicros> point, std::int64_t now);
   void note_first_tags(Running& running, std::int64_t now);
   void note_change(const Running& running, Series& series, std::int64_t time);
   // Brings the alert states and outputs up to date. Returns the pause until that is due again.

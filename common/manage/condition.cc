@@ -8,6 +8,7 @@
 
 #include "common/base/units.h"
 #include "common/base/utf8.h"
+#include "common/log/points.h"
 
 namespace dunlin::manage {
 
@@ -196,7 +197,10 @@ bool Condition::selects(const Tags& tags) const {
 
 std::string Condition::misuse_of(std::string_view stream, const std::string& name,
                                  bool is_tag) const {
-  if (is_tag && subject.size() > stream.size() && concerns(stream, name))
+  const bool is_tested = subject.size() > stream.size() && concerns(stream, name);
+  if (is_tested && name == kNanosField)
+    return name + " is a part of the time and not a measured value, so the rule cannot test it";
+  if (is_tested && is_tag)
     return name + " is a tag, so the rule cannot test it; select by it like {" + name + "=VALUE}";
   if (!is_tag && std::ranges::count(selector, name, &TagTest::key) > 0)
     return name + " is a field and not a tag, so the rule cannot select by it";

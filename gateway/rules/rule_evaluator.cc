@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "common/log/points.h"
+
 namespace dunlin::gateway {
 
 namespace {
@@ -101,9 +103,12 @@ void RuleEvaluator::take(const query::Reading& reading, Duration skew, const Mom
   const auto by_device = static_cast<UtcMicros>(reading.logged >> 16) * 1000;
   const UtcMicros logged = stamp == nullptr ? now.utc : std::min(by_device - skew.count(), now.utc);
   const Duration lag(std::max<UtcMicros>(logged - time, 0));
+  const bool is_point = !tag_value(reading.tags, kDatabaseTag).empty();
   for (auto& [text, followed] : followed_) {
     const manage::Condition& condition = followed.condition;
     if (!condition.concerns(reading.stream)) continue;
+    // Imported history has series that ended long ago. They must not count as missing from now on.
+    if (is_point && condition.is_missing() && lag > std::max(kLagMax, condition.hold)) continue;
     if (std::string misuse = misuse_in(condition, reading); !misuse.empty()) {
       followed.problem = std::move(misuse);
       continue;
@@ -112,7 +117,7 @@ void RuleEvaluator::take(const query::Reading& reading, Duration skew, const Mom
     followed.expected = true;
     for (const auto& [field, value] : reading.fields) {
       if (!condition.concerns(reading.stream, field)) continue;
-      Sample sample{condition.is_missing() ? logged : time, field_value_of(value), lag};
+      Sample sample{condition.is_missing() ? logged : time, field_value_of(value), lag, is_point};
       if (!condition.is_met_by(sample.value).has_value()) {
         followed.problem = "a reading cannot be compared with the value of the condition";
       } else if (!condition.is_missing() && lag > kLagMax) {
@@ -195,7 +200,10 @@ void RuleEvaluator::decide_comparison(const manage::Condition& condition, Series
                                       const Observation& observed) const {
   manage::Watch& watch = series.watch;
   std::ranges::stable_sort(series.waiting, {}, &Sample::time);
-  for (Sample& sample : std::exchange(series.waiting, {})) {
+  std::vector<Sample> samples = std::exchange(series.waiting, {});
+  for (std::size_t i = 0; i < samples.size(); ++i) {
+    Sample& sample = samples[i];
+    if (sample.is_point && i + 1 < samples.size() && samples[i + 1].time == sample.time) continue;
     const bool met = *condition.is_met_by(sample.value);
     // If readings are still missing, restart the time for which the condition has been met. The
     // missing readings may not have met the condition.

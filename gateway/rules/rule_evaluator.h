@@ -59,7 +59,8 @@ class RuleEvaluator {
   struct Sample {
     UtcMicros time = 0;
     manage::FieldValue value;
-    Duration lag{};  // how old the reading was when the device logged it
+    Duration lag{};         // how old the reading was when the device logged it
+    bool is_point = false;  // a later sample with the same time replaces this one
   };
   // The watch uses monotonic time for `missing`, and UTC otherwise. While no new reading arrives,
   // the rule fires later by the `lag`, because the next reading may be equally late.

@@ -28,6 +28,17 @@ class DeviceRules : public ManagedDevice {
     device_->sampler().on_readings()(
         {"freezer", {{"unit", FieldType::tag}, {"t", FieldType::float64}}}, rows, false);
   }
+  // Writes one batch of points, each with its time and temperature.
+  void write(const std::vector<std::pair<UtcMicros, double>>& points) {
+    Rows rows(2);
+    for (const auto& [time, temperature] : points) {
+      rows.begin_row(time);
+      rows.add_text("home");
+      rows.add_real(temperature);
+    }
+    device_->sampler().on_readings()(
+        {"freezer", {{"_db", FieldType::tag}, {"t", FieldType::float64}}}, rows, false);
+  }
   bool reports(const std::string& states, const std::string& kind = "rule") {
     return test::eventually([&] {
       rules_->work();
@@ -76,6 +87,26 @@ TEST_F(DeviceRules, AnEpisodeFromBeforeTagsLoadsAndEndsWhenTheStreamGainsTags) {
   measure("left", -3);
   EXPECT_TRUE(reports("firing ok")) << reported("rule");
   EXPECT_EQ(reported("alert"), "firing");
+}
+
+TEST_F(DeviceRules, RepeatedAndReplacedPointsBeginNoEpisode) {
+  const UtcMicros time = utc_now() - 60'000'000;
+  const auto episodes = [&] {
+    auto reader = query::Reader::open(device_->database().path()).value();
+    const auto rows = reader.query(
+        R"(SELECT data FROM "stream_@reports" WHERE kind = 'alert' ORDER BY time DESC LIMIT 1)",
+        {});
+    const std::string data = query::plain_text(rows.value().rows.at(0).at(0));
+    return manage::series_state_from({.data = data})->second.episode.count;
+  };
+  start("freezer.t > -15");
+  for (int i = 0; i < 2; ++i) write({{time, -3}, {time + 1000, -2}, {time + 1000, -20}});
+  write({{time - kUtcDay, -3}});
+  ASSERT_TRUE(reports("ok", "alert")) << reported("alert");
+  EXPECT_EQ(episodes(), 1);
+  write({{time + 1000, -1}});
+  EXPECT_TRUE(reports("ok firing", "alert")) << "a correction counts";
+  EXPECT_EQ(episodes(), 2);
 }
 
 TEST_F(DeviceRules, AConditionThatTheDeviceCannotReadIsReported) {

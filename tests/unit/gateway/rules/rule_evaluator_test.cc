@@ -31,6 +31,12 @@ class RuleEvaluatorTest : public testing::Test {
     evaluator_.take({at(now).utc, "air", "", "", {{"t", value}}, logged, {{"room", room}}}, {},
                     at(now));
   }
+  void point_arrives(int now, int made, double value) {
+    const std::uint64_t logged = static_cast<std::uint64_t>(at(now).utc / 1000) << 16;
+    evaluator_.take(
+        {at(made).utc, "air", "", "", {{"t", value}, {"_ns", 7.0}}, logged, {{"_db", "home"}}}, {},
+        at(now));
+  }
   // Returns the rooms for which the rule fires, and "all" for the stream as a whole.
   std::string firing(int now) {
     state(now);
@@ -70,6 +76,35 @@ TEST_F(RuleEvaluatorTest, EachSelectedSeriesHasItsOwnEpisode) {
   }
   arrives_from("hall", 12, 0);
   EXPECT_EQ(firing(12), "");
+}
+
+TEST_F(RuleEvaluatorTest, RepeatedAndReplacedPointsBeginNoEpisode) {
+  follow("air.t > 5");
+  for (const int now : {100, 101}) {
+    point_arrives(now, 10, 9);
+    point_arrives(now, 98, 9);
+    point_arrives(now, 99, 9);
+    point_arrives(now, 99, 0);
+    EXPECT_EQ(firing(now), "");
+  }
+  EXPECT_EQ(evaluator_.alert_states(condition_).at(R"({"_db":"home"})").episode.count, 1);
+  point_arrives(102, 99, 9);
+  EXPECT_EQ(firing(102), "home") << "a correction counts";
+}
+
+TEST_F(RuleEvaluatorTest, DoesNotMissTheSeriesOfImportedHistory) {
+  follow("air missing for 10m");
+  arrives_from("hall", 1000, 0);
+  point_arrives(1000, 1, 0);
+  arrives_from("hall", 1009, 0);
+  EXPECT_EQ(firing(1011), "");
+}
+
+TEST_F(RuleEvaluatorTest, RefusesToTestTheNanosecondsOfPoints) {
+  follow("air._ns > 5");
+  point_arrives(1, 1, 0);
+  EXPECT_EQ(firing(1), "");
+  EXPECT_NE(evaluator_.alert_states(condition_).at("").problem, "");
 }
 
 TEST_F(RuleEvaluatorTest, MissesStoredSeriesAndRaisesNoSecondAlertForTheirStream) {
