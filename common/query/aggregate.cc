@@ -175,7 +175,7 @@ void take_best(Point& point, const FieldValues& values, Wins wins) {
   const FieldColumn& column = columns.fields[values.field];
   if (column.cells().only == CellTag::missing) return;
   const auto order = [&](std::size_t row) {
-    return std::pair(columns.times[row], values.part.seq_at(row));
+    return std::tuple(columns.times[row], columns.nanos(row), values.part.seq_at(row));
   };
   std::optional<std::size_t> best;
   for (std::size_t row = values.begin; row < values.end; ++row) {
@@ -183,7 +183,7 @@ void take_best(Point& point, const FieldValues& values, Wins wins) {
   }
   const std::optional<UtcMicros> time = best ? values.part.time(*best) : std::nullopt;
   if (!time) return;
-  Point found{*time, &values.log, values.part.seq_at(*best)};
+  Point found{*time, &values.log, values.part.seq_at(*best), {}, columns.nanos(*best)};
   if (point.log != nullptr && !wins(found.order(), point.order())) return;
   found.value = value_of(column, *best, columns.shape->fields[values.field]);
   point = std::move(found);

@@ -60,8 +60,9 @@ struct Point {
   const Catalog::Log* log = nullptr;  // null while there is no value
   Seq seq = 0;
   Value value = {};
+  std::int64_t nanos = 0;  // of a point; the index of newest values lacks them
 
-  auto order() const { return std::tuple(time, log == nullptr ? 0 : log->began, log, seq); }
+  auto order() const { return std::tuple(time, nanos, log == nullptr ? 0 : log->began, log, seq); }
   // These functions replace this point if one of the values is earlier, or later. The values of one
   // entry must come in their order.
   void take_earliest(const FieldValues& values);

@@ -119,11 +119,11 @@ class Corrections {
     const Catalog::Log* log;
     std::uint64_t definition;
     std::int64_t key;  // Source::key()
+    bool released;
   };
 
-  // With `moves`, the latest duplicate takes the values that it lacks from earlier ones.
-  Corrections(const SegmentRows& rows, Origin origin, bool moves)
-      : rows_(rows), origin_(origin), moves_(moves), own_(writes_in(rows, *origin.log)) {
+  Corrections(const SegmentRows& rows, Origin origin)
+      : rows_(rows), origin_(origin), moves_(!origin.released), own_(writes_in(rows, *origin.log)) {
     for (const Write& write : own_) times_.push_back(write.time);
     std::ranges::sort(times_);
     if (std::ranges::adjacent_find(own_, {}, &Write::point) != own_.end()) compare(own_, origin);
@@ -215,7 +215,7 @@ class Corrections {
       const FieldColumn* const column =
           place < fields_in(*other.columns) ? &other.columns->fields[place] : nullptr;
       const bool other_has = column != nullptr && column->tag(other.row) != CellTag::missing;
-      slot.replaced = later && (moves_ ? column != nullptr : other_has);
+      slot.replaced = moves_ ? later && column != nullptr : other_has && (later || !from.released);
       survives = survives || (!slot.replaced && (moves_ || has));
       if (later || !moves_ || has || !other_has || (slot.taken && *slot.taken > order)) continue;
       slot.taken = order;
@@ -230,7 +230,7 @@ class Corrections {
 
   const SegmentRows& rows_;
   const Origin origin_;
-  const bool moves_;
+  const bool moves_;  // the latest duplicate takes the values that it lacks from earlier ones
   const std::vector<Write> own_;
   std::vector<UtcMicros> times_;  // of `own_`, sorted
   // Has the writes with duplicates, by their index in `own_`. No slots mean that a write is gone.
@@ -501,11 +501,12 @@ Result<void> PointMerger::correct(const Source& own, bool repeats, SegmentRows& 
   DUNLIN_ASSIGN(const std::vector<Source> rivals, rivals_of(own));
   if (rivals.empty() && !repeats) return {};
   const auto origin_of = [](const Source& source) {
-    return Corrections::Origin{source.chunk.log, source.chunk.definition, source.key()};
+    return Corrections::Origin{source.chunk.log, source.chunk.definition, source.key(),
+                               source.chunk.released};
   };
   SegmentRows whole, other;
   DUNLIN_TRY(decode(own, all_, whole));
-  Corrections corrections(whole, origin_of(own), !own.chunk.released);
+  Corrections corrections(whole, origin_of(own));
   for (const Source& rival : rivals) {
     if (!corrections.has_survivors()) break;
     DUNLIN_TRY(decode(rival, all_, other));

@@ -23,7 +23,7 @@ class PointMerger {
   // Returns whether other chunks or segments may have duplicates of the chunk's points.
   Result<bool> has_rivals(const ChunkIndex::Chunk& chunk);
   // Corrects the decoded readings of a chunk, whose times must be decoded. In a released chunk no
-  // values move: it only loses those that a later duplicate replaces.
+  // values move: it only loses those that a later duplicate has, or one that outlives it.
   Result<void> merge(const ChunkIndex::Chunk& chunk, SegmentRows& rows);
   // Corrects the decoded readings of a segment.
   Result<void> merge(std::int64_t segment, const Catalog::Log& log, Interval entries,
@@ -64,7 +64,7 @@ class PointMerger {
   };
   struct Series {
     std::string_view stream;
-    std::string tags;                             // JSON
+    std::string tags;                               // JSON
     std::map<std::int64_t, std::int64_t> ids = {};  // in the index of each log; 0 if it has none
   };
 

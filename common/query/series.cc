@@ -125,8 +125,9 @@ ScanFilter SeriesScan::filter() const {
   filter.wanted.table = fields_.table;
   filter.wanted.columns.resize(fields_.stream->columns.size() + 1);
   for (const std::size_t column : fields_.columns) filter.wanted.columns[column] = true;
-  if (divert_ ? nanos_.has_value()
-              : whole_min_ != request_.time_min || whole_max_ != request_.time_max)
+  if (divert_ || latest_ || request_.ends
+          ? nanos_.has_value()
+          : whole_min_ != request_.time_min || whole_max_ != request_.time_max)
     filter.wanted.columns[*nanos_] = true;
   filter.wanted.tags = true;
   filter.wanted.entries = latest_ || request_.ends;

@@ -36,12 +36,14 @@ Result<bool> delete_some(Connection& db, const std::string& table, std::int64_t 
 
 // Returns the summary of a chunk without the points that later ones replace, or no bytes if the
 // chunk is damaged.
-Bytes hours_of(Job& job, PartReader& parts, query::PointMerger& points,
-               const query::ChunkIndex::Chunk& chunk) {
+Result<Bytes> hours_of(Job& job, PartReader& parts, query::PointMerger& points,
+                       const query::ChunkIndex::Chunk& chunk) {
   query::SegmentRows rows;
   const Result<ByteView> bytes = parts.read(job.db, chunk.part, chunk.start, chunk.size);
-  if (!bytes.ok() || !decode_fields(job.log, *bytes, rows).ok()) return {};
-  if (chunk.shape->has_points() && !points.merge(chunk, rows).ok()) return {};
+  if (!bytes.ok() || !decode_fields(job.log, *bytes, rows).ok()) return Bytes();
+  // Damage to other readings must not cost the summary, or stop retention.
+  const Result<void> merged = chunk.shape->has_points() ? points.merge(chunk, rows) : Result<void>();
+  if (!merged.ok() && merged.error().code != Errc::corrupt) return merged.error();
   return query::encode_hours(rows);
 }
 
@@ -79,7 +81,8 @@ Result<void> add_hours(Job& job, std::int64_t block) {
           if (!chunk.shape->has_points()) continue;
           if (const Result<bool> stale = points.has_rivals(chunk); !stale.ok() || !*stale) continue;
         }
-        fresh.emplace_back(chunk.id, hours_of(job, parts, points, chunk));
+        DUNLIN_ASSIGN(Bytes hours, hours_of(job, parts, points, chunk));
+        fresh.emplace_back(chunk.id, std::move(hours));
       }
     }
     if (after == before) return {};

@@ -264,12 +264,13 @@ Result<void> Packer::clean_up() {
   const query::Catalog::Definitions no_definitions;
   const query::Catalog::Boots no_boots;
   while (true) {
-    // The oldest comes first, because its summaries depend on the points that replace its own.
+    // The earliest block comes first, because its summaries depend on the points that replace its
+    // own.
     DUNLIN_ASSIGN(
         Statement next,
         db.prepare("SELECT b.id, b.state, l.id, l.node, l.epoch, l.track FROM log_blocks b"
                    " CROSS JOIN logs l ON l.id = b.log"
-                   " WHERE b.state > 0 AND b.state IN (1, 3) ORDER BY b.arrived LIMIT 1"));
+                   " WHERE b.state > 0 AND b.state IN (1, 3) ORDER BY b.log, b.first LIMIT 1"));
     DUNLIN_ASSIGN(bool found, next.step());
     const bool trims = !found && std::exchange(expired_, false);
     if (trims) {
