@@ -114,7 +114,12 @@ Result<std::vector<Measurement>> Measurement::find(const Statement& statement, S
     };
     if (source.pattern == nullptr && !statement.sources.empty()) {
       auto stream = streams.find(source.name);
-      if (stream == streams.end()) stream = streams.find(stream_name_from(source.name));
+      if (stream == streams.end()) {  // an input may have changed the name, but a point keeps it
+        stream = streams.find(stream_name_from(source.name));
+        if (stream != streams.end() &&
+            std::ranges::count(stream->second.columns, kDatabaseTag, &Catalog::Column::name) > 0)
+          continue;
+      }
       if (stream != streams.end()) DUNLIN_TRY(add(stream->second, source.name));
       continue;
     }

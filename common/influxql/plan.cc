@@ -9,6 +9,11 @@ namespace dunlin::influxql {
 
 namespace {
 
+// Only conditions may write the time in any case, because a field may be called "Time".
+bool is_time_column(const Expr& expr) {
+  return is_time(expr) && expr.text == "time";
+}
+
 constexpr std::size_t kColumnsMax = 2000;
 constexpr std::int64_t kNanosPerSecond = 1'000'000'000;
 
@@ -89,7 +94,7 @@ class Planner {
     plan_.group_by.assign(group_by_.begin(), group_by_.end());
     plan_.names = {"time"};
     for (const Column& column : statement_.columns) DUNLIN_TRY(expand(column));
-    if (std::ranges::all_of(statement_.columns, is_time, &Column::expr))
+    if (std::ranges::all_of(statement_.columns, is_time_column, &Column::expr))
       return invalid("at least 1 non-time field must be queried");
     name_columns();
     for (Column& column : columns_) {
@@ -146,7 +151,7 @@ class Planner {
   }
 
   Result<void> expand(const Column& column) {
-    if (is_time(column.expr)) {
+    if (is_time_column(column.expr)) {
       if (!column.alias.empty()) plan_.names[0] = column.alias;
       return {};
     }
@@ -158,7 +163,7 @@ class Planner {
       if (!groups_by_wild_ && !group_by_.contains(name)) keys.emplace(name, Cast::tag);
     }
     for (const auto& [name, cast] : keys) {
-      if (fits(column.expr, name, cast))
+      if (name != "time" && fits(column.expr, name, cast))
         DUNLIN_TRY(add_column({{.kind = Expr::Kind::name, .cast = cast, .text = name}}));
     }
     return {};
@@ -206,7 +211,7 @@ class Planner {
   // ---- GROUP BY ----
 
   Result<void> add_dimension(const Expr& dimension) {
-    if (is_time(dimension))
+    if (is_time_column(dimension))
       return invalid("time() is a function and expects at least one argument");
     if (dimension.kind == Expr::Kind::name) {
       group_by_.insert(dimension.text);
@@ -260,7 +265,7 @@ class Planner {
     if (is_wild(expr)) return invalid("a wildcard must be the first argument of a function");
     if (expr.kind == Expr::Kind::operation && expr.op >= Op::equal)
       return invalid("a comparison, AND and OR belong into WHERE");
-    if (is_time(expr) || expr.kind == Expr::Kind::duration)
+    if (is_time_column(expr) || expr.kind == Expr::Kind::duration)
       return invalid("InfluxQL cannot calculate with times; SQL at POST /v1/sql can");
     if (expr.kind == Expr::Kind::call) DUNLIN_TRY(resolve_math(expr));
     if (expr.kind != Expr::Kind::call) {
