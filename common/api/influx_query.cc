@@ -87,9 +87,11 @@ Result<std::int64_t> epoch_unit(const std::string& name) {
 
 Result<InfluxQuery> read_influx_query(const http::Request& request) {
   http::Request form;
-  if (request.header("content-type").starts_with("application/x-www-form-urlencoded") &&
+  // The guard checks a GET before its body has arrived, so such a body must not count.
+  if (request.method == "POST" &&
+      request.header("content-type").starts_with("application/x-www-form-urlencoded") &&
       !http::read_query(request.body, form))
-    return {Errc::invalid_argument, "the form has a % without two hex digits"};
+    return {Errc::invalid_argument, "the form has a % without two hex digits, or too many parameters"};
   const auto value = [&](const std::string& name) {
     return form.parameter(name).value_or(request.parameter(name).value_or(""));
   };

@@ -111,6 +111,25 @@ std::string tag_text(const Json& json) {
   return text;
 }
 
+// The JSON library copies nested values by recursion, and searches an object for each new member.
+Result<void> check_size(std::string_view json) {
+  constexpr std::size_t kNestingMax = 100, kMembersMax = 10'000;
+  std::vector<std::size_t> members;  // of each open object or array
+  bool quoted = false;
+  for (std::size_t i = 0; i < json.size(); ++i) {
+    const char c = json[i];
+    if (quoted && c == '\\') ++i;
+    if (c == '"') quoted = !quoted;
+    if (quoted) continue;
+    if (c == '{' || c == '[') members.push_back(0);
+    if ((c == '}' || c == ']') && !members.empty()) members.pop_back();
+    if (members.size() > kNestingMax) return {Errc::malformed, "the JSON is nested too deeply"};
+    if (c == ':' && !members.empty() && ++members.back() > kMembersMax)
+      return {Errc::too_large, "a JSON object has more than 10000 members"};
+  }
+  return {};
+}
+
 Json parse(std::string_view text) {
   Json document = Json::parse(text.begin(), text.end(), nullptr, false);
   if (!document.is_discarded()) return document;
@@ -374,6 +393,7 @@ JsonReader JsonReader::from(config::Table& table, const std::string& time_defaul
 
 Result<void> JsonReader::read(std::string_view json, const std::string& stream, bool wrapped,
                               std::vector<Reading>& out) const {
+  DUNLIN_TRY(check_size(json));
   const std::size_t before = out.size();
   Result<void> read;
   try {

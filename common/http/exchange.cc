@@ -212,7 +212,8 @@ void Exchange::pass_piece() {
   if (auto refused = options_.guard && !whole_ ? options_.guard(reader_.request()) : std::nullopt)
     return answer(*std::move(refused), true);
   std::string& piece = reader_.request().body;
-  std::optional<Response> response = upload_(piece, whole_);
+  std::optional<Response> response =
+      catching(reader_.request(), [&] { return upload_(piece, whole_); });
   piece.clear();
   if (response) answer(*std::move(response), !whole_ || !reader_.keeps_alive());
 }

@@ -2,6 +2,7 @@
 
 #include <arpa/inet.h>
 #include <strings.h>
+#include <unistd.h>
 
 #include <algorithm>
 
@@ -22,6 +23,8 @@ bool is_own_host(std::string_view host, const std::vector<std::string>& names) {
   const auto is_name = [&](const std::string& each) {
     return ::strcasecmp(each.c_str(), name.c_str()) == 0;
   };
+  char own[256] = {};
+  if (::gethostname(own, sizeof own - 1) == 0 && is_name(own)) return true;
   return is_name("localhost") || std::ranges::any_of(names, is_name);
 }
 

@@ -54,7 +54,7 @@ struct Response {
   std::shared_ptr<Deferred> deferred{};
   // Set by the handler of an upload (ServerOptions::is_upload) to receive the body in pieces; the
   // other members then do not count. Returns the response, or nothing to get the next piece. Must
-  // return a response for the `last` piece. Runs on a handler thread and must not throw.
+  // return a response for the `last` piece. Runs on a handler thread.
   std::function<std::optional<Response>(std::string_view piece, bool last)> upload{};
 };
 

@@ -42,7 +42,9 @@ std::optional<std::string> decode(std::string_view text, bool plus_is_space) {
 }  // namespace
 
 bool read_query(std::string_view text, Request& to) {
-  while (!text.empty()) {
+  constexpr int kParametersMax = 1000;
+  for (int pairs = 0; !text.empty(); ++pairs) {
+    if (pairs == kParametersMax) return false;
     const std::string_view pair = text.substr(0, text.find('&'));
     text.remove_prefix(std::min(text.size(), pair.size() + 1));
     const std::size_t equals = std::min(pair.find('='), pair.size());

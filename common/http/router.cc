@@ -14,6 +14,18 @@ void Router::add(const std::string& method, const std::string& path, Handler han
   handlers_[path].emplace(method, std::move(handler));
 }
 
+std::optional<Response> catching(const Request& request,
+                                 const std::function<std::optional<Response>()>& handle) {
+  try {
+    return handle();
+  } catch (const std::exception& e) {
+    log::error("http_handler_failed",
+               {{"method", request.method}, {"path", request.path}, {"what", e.what()}});
+    return problem(500, "internal", reason_phrase(500),
+                   "an internal error occurred; see the log of this program");
+  }
+}
+
 Response Router::dispatch(const Request& request) const {
   auto found = handlers_.find(request.path);
   if (found == handlers_.end()) {
@@ -25,16 +37,8 @@ Response Router::dispatch(const Request& request) const {
   if (found == handlers_.end())
     return problem({Errc::not_found, "not found: " + request.path, kNoRoute});
   const auto& methods = found->second;
-  if (const auto handler = methods.find(request.method); handler != methods.end()) {
-    try {
-      return handler->second(request);
-    } catch (const std::exception& e) {
-      log::error("http_handler_failed",
-                 {{"method", request.method}, {"path", request.path}, {"what", e.what()}});
-      return problem(500, "internal", reason_phrase(500),
-                     "an internal error occurred; see the log of this program");
-    }
-  }
+  if (const auto handler = methods.find(request.method); handler != methods.end())
+    return *catching(request, [&] { return handler->second(request); });
   std::string allow;
   for (const auto& [method, handler] : methods)
     allow += (allow.empty() ? "" : ", ") + (method == "GET" ? "GET, HEAD" : method);

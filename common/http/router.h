@@ -10,6 +10,10 @@ namespace dunlin::http {
 
 using Handler = std::function<Response(const Request&)>;
 
+// Runs `handle`, and responds with 500 if it throws. Logs the exception and does not send its text.
+std::optional<Response> catching(const Request& request,
+                                 const std::function<std::optional<Response>()>& handle);
+
 // Finds the handler of a request by its path and method.
 class Router {
  public:
@@ -17,7 +21,7 @@ class Router {
   void add(const std::string& method, const std::string& path, Handler handler);
 
   // Runs the handler and returns its response. Responds with 404 or 405 (with Allow) if there is no
-  // handler, 500 if the handler throws. Logs the exception and does not send its text.
+  // handler, 500 if the handler throws.
   Response dispatch(const Request& request) const;
 
  private:

@@ -361,6 +361,14 @@ class GatewayWithTokens(Version1Clients, Version2Clients, Server):
                                   auth=self.basic(token), headers=self.reader_headers)
             self.assertEqual(answer.status_code, status)
 
+    def test_a_writer_cannot_hide_a_query_in_the_body(self):
+        self.python(self.write_token).write_points(["secret t=1"], protocol="line")
+        for method in "GET", "POST":
+            answer = requests.request(method, f"{self.url}/query?db=home&q=SHOW+DATABASES",
+                                      data={"q": "SELECT * FROM /./"},
+                                      auth=self.basic(self.write_token), headers=self.reader_headers)
+            self.assertNotIn("secret", answer.text)
+
 
 class SecondSite(Server):
     def test_a_device_that_was_offline_for_a_week_fills_its_gap(self):
