@@ -103,6 +103,14 @@ Result<void> Origin::start(const Moment& now, const std::vector<Define>& streams
     StreamMapping& known = streams_[define.schema.name];
     if (define.version > known.latest.version || known.latest.id == 0) known.latest = define;
   }
+  // The new epoch repeats the definitions, and they count against our quota on every node.
+  if (epoch_wanted_) {
+    std::erase_if(defines_, [this](const Define& define) {
+      const bool former = define.id != streams_[define.schema.name].latest.id;
+      if (former) defines_cost_ -= definition_cost(define.schema);
+      return former;
+    });
+  }
   const bool renamed =
       std::exchange(c_.table.nodes[c_.self()], {c_.signer.public_key(), options_.name}).name !=
       options_.name;
