@@ -219,7 +219,11 @@ Result<StreamReader> StreamReader::open(const RowSource& node, const std::string
                "SELECT lower(hex(definition)), name FROM streams WHERE name = ? COLLATE NOCASE"
                " AND present_definition(node, epoch, id) GROUP BY 1 ORDER BY version, 1",
                {stream}));
+  DUNLIN_ASSIGN(
+      const auto devices,
+      all_rows(node, "SELECT DISTINCT hex(node) FROM streams WHERE name = ? LIMIT 2", {stream}));
   StreamReader reader(node, stream);
+  reader.has_one_device_ = devices.size() == 1;
   std::set<std::string> columns{"node", "name", "epoch",   "seq",
                                 "row",  "time", "$bucket", "$aggregate"};
   bool found = false;

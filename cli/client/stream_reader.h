@@ -19,6 +19,7 @@ class StreamReader {
   // Returns each tag and field that any device has declared, with the tags first. Fields with
   // several types count as doubles. A name that is a tag and a field appears once, as a tag.
   const std::vector<Field>& fields() const { return fields_; }
+  bool has_one_device() const { return has_one_device_; }
   bool has_tag(const std::string& key) const;
 
   struct Selection {
@@ -52,6 +53,7 @@ class StreamReader {
   // Whether the table stream_NAME has exactly this stream, and a column of the same name for each
   // tag and field. Otherwise we read `samples`, which is several times slower.
   bool has_plain_table_ = true;
+  bool has_one_device_ = false;
 };
 
 // Returns the error of an export that has met a tag or field that it did not know.

@@ -74,8 +74,9 @@ Result<int> export_readings(const ExportOptions& options, const NodeArguments& a
   if (zone && selection.every.count() > 0 &&
       zone->offset_at(utc_now() / 1'000'000) * 1'000'000 % selection.every.count() != 0)
     std::fputs("The periods begin at the full hours and days of UTC, not of your zone.\n", stderr);
-  const query::ExportFormat format(args.format == "json" ? "jsonl" : options.format,
-                                   reader.fields(), zone);
+  query::ExportFormat format(args.format == "json" ? "jsonl" : options.format, reader.fields(),
+                             zone);
+  if (reader.has_one_device()) format.omit_device_of_points();
   std::string text = format.header();  // not printed yet; compression works better on large parts
   std::int64_t rows = 0;
   const auto line_of = [&](const query::Reading& reading) -> Result<std::string> {

@@ -321,6 +321,8 @@ Result<int> import_file(const NodeArguments& args, const ImportOptions& options,
     return {Errc::invalid_argument, "the name of a database has up to 128 printable bytes"};
   DUNLIN_ASSIGN(const std::unique_ptr<InputFile> file, InputFile::open(args.file));
   DUNLIN_ASSIGN(const std::string_view start, file->peek());
+  if (start.empty() && !options.database.empty())
+    return {Errc::invalid_argument, args.file + " is empty; check whether the export has failed"};
   const FileFormat format = format_of_file(start);
   if (format == FileFormat::csv && (given.again || !given.precision.empty()))
     return {Errc::invalid_argument, "--precision and --again are not for CSV"};

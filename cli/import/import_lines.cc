@@ -44,14 +44,16 @@ Result<bool> convert_json_line(std::string_view text, std::string& line) try {
   const auto is_taken = [&](const std::string& key) {
     return tags.contains(key) || fields.contains(key);
   };
-  std::string device_key = is_taken("name") ? "device_name" : "name";
+  // The points of a series must all get the same tag, although only some have a field `name`.
+  const bool is_point = tags.contains(std::string(kDatabaseTag));
+  std::string device_key = is_point || is_taken("name") ? "device_name" : "name";
   while (is_taken(device_key)) device_key += "_2";
   if (!device.empty()) line += "," + device_key + "=" + query::escaped_line_key(device);
   for (const auto& [key, value] : tags)
     line += "," + query::escaped_line_key(key) + "=" + query::escaped_line_key(value);
   char separator = ' ';
   for (const auto& [key, value] : fields.items()) {
-    if (key == kNanosField && tags.contains(std::string(kDatabaseTag))) {
+    if (key == kNanosField && is_point) {
       if (value.is_number_integer()) time += value.get<std::int64_t>() % 1000;
       continue;
     }

@@ -176,8 +176,10 @@ std::string ExportFormat::line_protocol(const Reading& reading) const {
               line_value(value, fields_[positions_.at(name)].type);
   }
   if (values.empty()) return "";
-  std::string line = escaped_measurement(reading.stream) + "," + device_key_ + "=" +
-                     escaped_line_key(reading.name.empty() ? reading.node : reading.name);
+  std::string line = escaped_measurement(reading.stream);
+  if (names_points_ || !is_point)
+    line += "," + device_key_ + "=" +
+            escaped_line_key(reading.name.empty() ? reading.node : reading.name);
   for (const auto& [key, value] : reading.tags)
     line += "," + escaped_line_key(key) + "=" + escaped_line_key(value);
   line += values;

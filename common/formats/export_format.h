@@ -18,6 +18,9 @@ class ExportFormat {
   // understand. CSV and line protocol call the device `name`, or `device_name` if a tag is `name`.
   ExportFormat(std::string format, std::vector<Field> fields, std::optional<TimeZone> zone = {});
 
+  // Makes line protocol leave out the device of points, so that they can return to their series.
+  void omit_device_of_points() { names_points_ = false; }
+
   bool has_field(const std::string& name) const { return positions_.contains(name); }
   bool has_all_of(const Reading& reading) const;  // whether all its tags and fields are known
   // Returns the first line of CSV, and "" for the other formats.
@@ -36,6 +39,7 @@ class ExportFormat {
   std::vector<Field> fields_;
   std::optional<TimeZone> zone_;
   std::string device_key_ = "name";
+  bool names_points_ = true;
   std::map<std::string, std::size_t> positions_;  // field name -> index in `fields_`
 };
 
