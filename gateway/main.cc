@@ -49,6 +49,8 @@ Result<void> serve(Database& database, const daemon::NodeConfig& config, Gateway
                    const std::stop_token& stop, bool is_new) {
   const std::string& data_dir = config.database.data_dir;
   const auto tables = table::TableService::start(database.node(), data_dir, agreement);
+  // A write waits until the built-in tables exist, which the first command may need at once.
+  if (is_new) (void)tables->dry_run("DELETE FROM kv WHERE 0");
   Context context({database.node(), config, database.path(), tables.get(), &database});
   for (const Feature& feature : own.features) DUNLIN_TRY(feature.start(context));
   context.on_metrics(std::bind_front(&inputs::Sampler::add_metrics, &sampler));
