@@ -92,10 +92,16 @@ PostedBody::PostedBody(feature::Appender& appender, Options options, TimeUnit un
 
 Result<void> PostedBody::feed(std::string_view piece, bool last) {
   if (gunzip_) {
-    DUNLIN_TRY(gunzip_->feed(std::exchange(piece, {}), last, [this](std::string_view text) {
-      take(text, false);
-      return state_.ok();
-    }));
+    const Result<void> fed =
+        gunzip_->feed(std::exchange(piece, {}), last, [this](std::string_view text) {
+          take(text, false);
+          return state_.ok();
+        });
+    // The checksum comes last. A server error makes the client send the right values again.
+    if (!fed.ok() && counts_.stored > 0)
+      return {Errc::corrupt,
+              fed.error().context + ", and its first lines are stored; send it again"};
+    DUNLIN_TRY(fed);
   }
   if (state_.ok()) take(piece, last);
   return state_;

@@ -158,8 +158,8 @@ Result<PostedColumns> posted_in(const json& body) {
       DUNLIN_TRY(add_value(row[first + i], declared[i], fields[i], posted.rows));
   }
   if (!types.empty()) fields = declared;
-  if (!is_point(posted.schema)) DUNLIN_TRY(check_stream_name(posted.schema.name));
-  DUNLIN_TRY(check_field_name(posted.schema.name));
+  const std::string& name = posted.schema.name;
+  DUNLIN_TRY(is_point(posted.schema) ? check_measurement(name) : check_stream_name(name));
   for (const Field& field : fields) DUNLIN_TRY(check_field_name(field.name));
   return PostedColumns{std::move(posted), timed};
 }
@@ -176,9 +176,7 @@ Result<PostedColumns> parse_posted_columns(const std::string& body) {
 }
 
 bool is_posted_columns(const std::string& body) {
-  // Keep only the outer keys.
-  const auto is_outer = [](int depth, json::parse_event_t, const json&) { return depth < 2; };
-  const json outer = json::parse(body, is_outer, false);
+  const json outer = json::parse(body, nullptr, false);
   return outer.is_discarded() || outer.contains("columns") || outer.contains("rows");
 }
 

@@ -179,14 +179,25 @@ void WriteEndpoints::commit(const std::stop_token& stop) {
   }
 }
 
-// Many clients drop refused lines without a word.
+// Warns before writes fail for lack of room. Also, many clients drop refused lines without a word.
 void WriteEndpoints::add_problem(feature::Status& status) {
+  constexpr std::uint64_t kMarginBytes = 128 << 20;
+  const DatabaseOptions& options = context_.config().database;
+  const node::DiskState disk = context_.node().disk_state();
+  if (options.role == Role::gateway && disk.disk_free > 0 &&
+      disk.disk_free < options.disk_free_min + std::min(options.disk_free_min, kMarginBytes)) {
+    status.problems.push_back({Problem::Severity::warning, "disk_low",
+                               "The disk has " + std::to_string(disk.disk_free >> 20) +
+                                   " MiB free, and the gateway keeps " +
+                                   std::to_string(options.disk_free_min >> 20) + " MiB of it free.",
+                               "Make room, or lower `min_free_bytes` in [storage]."});
+  }
   const std::lock_guard lock(mutex_);
   if (refused_ == 0 || steady_now() - refused_at_ > std::chrono::minutes(15)) return;
   status.problems.push_back(
       {Problem::Severity::warning, "lines_refused",
        "A client of /write sends lines that cannot be stored: " + last_refusal_,
-       "Correct the client. The other lines of its requests are stored."});
+       "Check what the client sends. The other lines of its requests are stored."});
 }
 
 }  // namespace dunlin::api

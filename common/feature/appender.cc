@@ -59,7 +59,8 @@ class OwnLog final : public Appender {
     // An append waits for the disk. So only one thread of a server may get stuck here.
     const auto deadline = std::chrono::system_clock::now() + std::chrono::seconds(3);
     const std::unique_lock turn(append_mutex_, deadline);
-    if (!turn.owns_lock()) return Error{Errc::backpressure, "the disk is behind; try again", "busy"};
+    if (!turn.owns_lock())
+      return Error{Errc::backpressure, "the disk is behind; try again", "busy"};
     if (options_.role == Role::gateway && !writable()) return no_room();
     if (on_readings_) on_readings_(posted.schema, posted.rows, posted.since_boot);
     const std::size_t count = posted.rows.size();
@@ -87,7 +88,9 @@ class OwnLog final : public Appender {
 
  private:
   bool writable() const { return database_.node().disk_state().writable; }
-  static Error no_room() { return {Errc::storage_full, "the disk is full, or cannot be written"}; }
+  static Error no_room() {
+    return {Errc::storage_full, "the disk is full up to min_free_bytes, or cannot be written"};
+  }
 
   Database& database_;
   const DatabaseOptions& options_;

@@ -52,6 +52,11 @@ Result<void> check_field_name(std::string_view name) {
   return {};
 }
 
+Result<void> check_measurement(std::string_view name) {
+  if (!name.starts_with('@') && check_field_name(name).ok()) return {};
+  return {Errc::malformed, "a measurement has 1 to 128 printable bytes, and does not begin with @"};
+}
+
 Result<FieldSpec> parse_field_spec(std::string_view text) {
   FieldSpec spec;
   const std::size_t first = text.find(':');

@@ -21,6 +21,9 @@ Result<FieldSpec> parse_field_spec(std::string_view text);
 
 // Checks a field name: 1 to 128 bytes of UTF-8 without control characters.
 Result<void> check_field_name(std::string_view name);
+// Checks the name of a point's stream. It is like that of a field, but must not look like one of
+// Dunlin's own streams.
+Result<void> check_measurement(std::string_view name);
 
 // Reads the key `tags` of an [[input]], which names the parts of the source that say which sensor
 // measured. If the source offers only the tags `allowed`, any other name is a configuration error.

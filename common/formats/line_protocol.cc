@@ -34,9 +34,11 @@ class LineScanner {
   Result<void> run(TimeUnit precision, std::string_view database) {
     out_.stream = name(", ");
     if (out_.stream.empty()) return bad_name("the measurement");
+    database_ = database;
     if (!database.empty()) set_tag(add(kDatabaseTag), database);
     while (take(',')) DUNLIN_TRY(tag());
-    DUNLIN_TRY(check_measurement());
+    if (!is_point_) out_.stream = stream_name_from(out_.stream);
+    if (is_point_) DUNLIN_TRY(check_measurement(out_.stream));
     if (!skip_blanks()) return fail("the fields are missing");
     do {
       DUNLIN_TRY(field());
@@ -91,12 +93,6 @@ class LineScanner {
     return fail(what + (at_ == name_start_ ? " is missing" : " is not UTF-8"));
   }
 
-  Result<void> check_measurement() {
-    if (!is_point_) out_.stream = stream_name_from(out_.stream);
-    if (check_field_name(out_.stream).ok()) return {};
-    return {Errc::malformed, "a measurement has at most 128 bytes, and no control characters"};
-  }
-
   // Adds a missing value as value_.
   NamedValue& add(std::string_view name) {
     if (values_ == out_.values.size()) out_.values.emplace_back();
@@ -129,6 +125,8 @@ class LineScanner {
     DUNLIN_TRY(key("the name of a tag"));
     const std::string_view text = name(",= ");
     if (text.empty()) return bad_name("the value of the tag " + quoted_key());
+    if (!database_.empty() && value_->field.name == kDatabaseTag && text != database_)
+      return fail("the tag _db names another database than the request");
     set_tag(*value_, text);
     return {};
   }
@@ -159,7 +157,7 @@ class LineScanner {
       set_float(*real);
     } else if (const auto boolean = parse_boolean(value); boolean.ok()) {
       set(FieldType::boolean, Cell::Kind::boolean).boolean = boolean.value();
-    } else if (!is_missing(value)) {
+    } else if (is_point_ || !is_missing(value)) {
       leave_out(excerpt(value) + " is not a finite number, boolean or text in quotes");
     }
     at_ = end;
@@ -190,8 +188,8 @@ class LineScanner {
     for (;;) {
       if (done()) {
         return Error{Errc::malformed,
-                fail("the quote of the field " + quoted_key() + " is not closed").context,
-                kOpenQuote};
+                     fail("the quote of the field " + quoted_key() + " is not closed").context,
+                     kOpenQuote};
       }
       char c = line_[at_++];
       if (c == '"') break;
@@ -215,12 +213,13 @@ class LineScanner {
     // Only a number of nanoseconds is so much larger than its microseconds.
     const bool nanos = precision == TimeUnit::nanos ||
                        (precision == TimeUnit::by_size && *ticks / 1000 == *micros);
-    if (const std::int64_t rest_ns = (*ticks % 1000 + 1000) % 1000; is_point_ && nanos && rest_ns > 0)
+    if (const std::int64_t rest_ns = (*ticks % 1000 + 1000) % 1000;
+        is_point_ && nanos && rest_ns > 0)
       out_.add_integer(kNanosField, rest_ns);
     return {};
   }
 
-  std::string_view line_;
+  std::string_view line_, database_;
   const std::uint8_t decimals_;
   Reading& out_;
   std::size_t at_ = 0, name_start_ = 0;
@@ -268,15 +267,18 @@ Result<bool> LineProtocolReader::parse(std::string_view line) {
 std::size_t LineProtocolReader::read(std::string_view text, bool last) {
   constexpr std::size_t kLineBytesMax = 64 * 1024;
   constexpr int kJoinsMax = 16;  // texts with line feeds in one reading; bounds the work
-  const auto end_after = [text](std::size_t at) { return std::min(text.find('\n', at), text.size()); };
+  const auto end_after = [text](std::size_t at) {
+    return std::min(text.find('\n', at), text.size());
+  };
   const auto may_grow = [&](std::size_t end) {
     return end == text.size() && !last && end <= kLineBytesMax;
   };
   std::size_t end = end_after(0);
   if (may_grow(end)) return 0;
   skipping_ = end == text.size() && !last;
-  Result<bool> parsed = end > kLineBytesMax ? Error{Errc::too_large, "the line has more than 64 KiB"}
-                                            : parse(text.substr(0, end));
+  Result<bool> parsed = end > kLineBytesMax
+                            ? Error{Errc::too_large, "the line has more than 64 KiB"}
+                            : parse(text.substr(0, end));
   // Join the following lines while a text is open. If that fails, only the first line is bad.
   std::size_t joined = end;
   Result<bool> whole = parsed;

@@ -12,6 +12,27 @@
 
 namespace dunlin::inputs {
 
+namespace {
+
+bool is_point(const Reading& reading) {
+  return std::ranges::any_of(reading.values, [](const NamedValue& value) {
+    return value.is_tag() && value.field.name == kDatabaseTag;
+  });
+}
+
+// Returns the rows with missing values in further fields.
+Rows widened(const Rows& rows, std::size_t fields) {
+  Rows wide(fields);
+  for (std::size_t row = 0; row < rows.size(); ++row) {
+    wide.begin_row(rows.time(row));
+    for (std::size_t i = 0; i < fields; ++i)
+      i < rows.fields() ? wide.add_cell(rows, rows.cell(row, i)) : wide.add_missing();
+  }
+  return wide;
+}
+
+}  // namespace
+
 Result<void> hand_over(InputSink& sink, const StreamSchema& schema, Rows rows, bool since_boot,
                        const std::string& where) {
   if (rows.empty()) return {};
@@ -39,7 +60,6 @@ bool SelfDefiningStreams::fits_in_order(const Stream& stream, const Reading& rea
 // Looks up the stream's field for each value of a reading. Stores the field's index in positions_,
 // or kNowhere if the value is unusable. The stream itself does not change.
 Result<void> SelfDefiningStreams::place(const Stream& stream, Reading& reading, Changes& changes) {
-  if (fits_in_order(stream, reading)) return {};
   positions_.assign(reading.values.size(), kNowhere);
   std::size_t text_bytes = 0, fields = 0;
   for (const bool tags : {true, false}) {
@@ -68,6 +88,18 @@ Result<void> SelfDefiningStreams::place(const Stream& stream, Reading& reading, 
   if (fields > 0) return {};
   return std::exchange(reading.complaint, std::nullopt)
       .value_or(Error{Errc::malformed, "the reading has no field"});
+}
+
+// Returns whether a field of the reading is a tag of the stream, but not of the reading.
+bool SelfDefiningStreams::has_tag_as_field(const Stream& stream, const Reading& reading) {
+  return std::ranges::any_of(reading.values, [&](const NamedValue& value) {
+    const auto known = stream.index.find(value.field.name);
+    const auto is_twin = [&](const NamedValue& other) {
+      return other.is_tag() && other.field.name == value.field.name;
+    };
+    return known != stream.index.end() && stream.schema.fields[known->second].type == FieldType::tag &&
+           std::ranges::none_of(reading.values, is_twin);
+  });
 }
 
 // Gives a field a suffix such as "_1" if the stream or the reading has a tag of its name.
@@ -173,13 +205,8 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Inpu
   auto found = streams_.find(reading.stream);
   const bool unknown = found == streams_.end();
   if (unknown) {
-    // A point keeps the name of its measurement.
-    const auto is_database = [](const NamedValue& value) {
-      return value.field.name == kDatabaseTag;
-    };
-    if (std::ranges::any_of(reading.values, is_database)
-            ? !check_field_name(reading.stream).ok()
-            : reading.stream.empty() || stream_name_from(reading.stream) != reading.stream) {
+    if (is_point(reading) ? !check_measurement(reading.stream).ok()
+                          : reading.stream.empty() || stream_name_from(reading.stream) != reading.stream) {
       return {Errc::malformed, excerpt(reading.stream) + " cannot be the name of a stream"};
     }
     if (streams_.size() >= kStreamsMax) {
@@ -191,8 +218,17 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Inpu
   }
   Stream& stream = found->second;
   Changes changes;
-  Result<void> placed = place(stream, reading, changes);
-  if (placed.ok() && !changes.empty()) placed = charge(stream, changes);
+  Result<void> placed;
+  bool joins = false;  // new fields join the version of the waiting rows
+  if (!fits_in_order(stream, reading)) {
+    if (is_point(reading) && has_tag_as_field(stream, reading)) {
+      DUNLIN_TRY(flush(stream, sink));
+      stream = {.schema = {reading.stream, {}}, .queued = stream.queued};
+    }
+    placed = place(stream, reading, changes);
+    joins = is_point(reading) && source_.empty() && changes.tagged.empty() && !stream.rows.empty();
+  }
+  if (placed.ok() && !changes.empty() && !joins) placed = charge(stream, changes);
   if (!placed.ok()) {
     if (unknown) streams_.erase(found);
     return placed;
@@ -200,7 +236,7 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Inpu
 
   const bool since_boot = !reading.time_us && stamp.since_boot;
   const bool full = stream.rows.size() >= kBatchRowsMax || stream.text_bytes >= kBatchTextBytesMax;
-  if (!changes.empty() || full || since_boot != stream.since_boot) {
+  if ((!changes.empty() && !joins) || full || since_boot != stream.since_boot) {
     DUNLIN_TRY(flush(stream, sink));
     stream.since_boot = since_boot;
   }
@@ -213,7 +249,7 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Inpu
     stream.schema.fields.push_back(std::move(field));
   }
   if (stream.rows.fields() != stream.schema.fields.size()) {
-    stream.rows = Rows(stream.schema.fields.size());
+    stream.rows = widened(stream.rows, stream.schema.fields.size());
   }
 
   append_row(stream, reading, reading.time_us.value_or(stamp.time_us));

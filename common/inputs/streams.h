@@ -15,7 +15,8 @@ namespace dunlin::inputs {
 // field may change its type. The same holds for tags, in any order. Keeps nothing for each series.
 // For one thread.
 //
-// A tag keeps its name. Once a stream has had the tag `x`, a field `x` is stored as `x_1`.
+// A tag keeps its name. Once a stream has had the tag `x`, a field `x` is stored as `x_1`. In a
+// point (log/points.h) that happens only beside such a tag, so that it does not depend on batches.
 //
 // If the source's clock is evidently not set, a reading gets the current time instead. Its field
 // `device_time` keeps the source's time, in microseconds since 1970. This applies to times more
@@ -52,8 +53,8 @@ class SelfDefiningStreams {
  private:
   struct Stream {
     StreamSchema schema;
-    std::unordered_map<std::string, std::size_t> index;  // field name -> position
-    Rows rows;
+    std::unordered_map<std::string, std::size_t> index = {};  // field name -> position
+    Rows rows = {};
     std::size_t text_bytes = 0;
     bool since_boot = false;
     bool queued = false;  // whether this stream is in the list of streams to flush
@@ -72,6 +73,7 @@ class SelfDefiningStreams {
   bool fits_in_order(const Stream& stream, const Reading& reading);
   Result<void> place(const Stream& stream, Reading& reading, Changes& changes);
   static Result<std::size_t> place(const Stream& stream, const Field& field, Changes& changes);
+  static bool has_tag_as_field(const Stream& stream, const Reading& reading);
   static Field renamed_beside_tags(const Stream& stream, const Reading& reading, Field field);
   Result<void> charge(const Stream& stream, const Changes& changes);
   void append_row(Stream& stream, const Reading& reading, std::int64_t time_us);

@@ -22,6 +22,7 @@ struct ListingAppender final : feature::Appender {
       if (field.name == "surplus") return {Errc::invalid_argument, "too many fields"};
     }
     const Rows& rows = posted.rows;
+    batches += 1;
     for (std::size_t row = 0; row < rows.size(); ++row) {
       std::string line = name + "@" + std::to_string(rows.time(row));
       std::map<std::string, std::string> values;
@@ -52,6 +53,7 @@ struct ListingAppender final : feature::Appender {
   }
 
   std::map<std::string, std::string> streams;
+  int batches = 0;
   Result<void> failure, room;
 };
 

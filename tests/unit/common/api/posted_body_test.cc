@@ -48,14 +48,50 @@ TEST(PostedBody, PiecesAndGzipChangeNothing) {
   EXPECT_THAT(outcome(bytes.substr(0, bytes.size() - 12), compressed), HasSubstr("incomplete"));
   EXPECT_THAT(outcome(bytes.substr(0, bytes.size() - 12), compressed),
               testing::Not(HasSubstr("t=2")));
-  EXPECT_THAT(outcome("a t=1", compressed), HasSubstr("damaged"));
+  EXPECT_THAT(outcome("a t=1", compressed), StartsWith("malformed"));
+  std::string damaged = bytes;
+  damaged[damaged.size() - 6] ^= 1;  // the checksum
+  EXPECT_THAT(outcome(damaged, compressed, 4), HasSubstr("corrupt: the gzip data is damaged"));
 }
 
 TEST(PostedBody, PointsKeepTheirNanosecondsAndTheNameOfTheirMeasurement) {
-  EXPECT_EQ(outcome("% v=1 1001\n% v=2 -1\nW\\ h,_db=own v=3 1000\n% _ns=1i 5"),
-            "%@1 _db=d _ns=1 v=1\n%@-1 _db=d _ns=999 v=2\nW h@1 _db=own v=3\n!4");
+  EXPECT_EQ(outcome("% v=1 1001\n% v=2 -1\nW\\ h,_db=d v=3 1000\n% _ns=1i 5\n%,_db=e v=1\n% v=NaN"),
+            "%@1 _db=d _ns=1 v=1\n%@-1 _db=d _ns=999 v=2\nW h@1 _db=d v=3\n!4!5!6");
   EXPECT_EQ(outcome("% v=1 1001", {.precision = "ns"}), "_@1 v=1\n");
   EXPECT_EQ(outcome(std::string(129, 'm') + " v=1"), "!1");
+}
+
+TEST(PostedBody, NobodyCanWriteTheReportsOfADevice) {
+  EXPECT_EQ(outcome("@reports kind=\"update\""), "!1");
+  EXPECT_THAT(outcome(R"({"stream": "@reports", "columns": ["_db", "kind"], "tags": ["_db"],
+                          "rows": [["d", "update"]]})",
+                      {.json = true}),
+              HasSubstr("does not begin with @"));
+}
+
+TEST(PostedBody, TheNameOfAFieldDoesNotDependOnTheOtherLines) {
+  EXPECT_EQ(outcome("k,x=a v=1 1000\nk x=2 2000\nk,x=a x=3 3000"),
+            "k@1 _db=d v=1 x=a\nk@2 _db=d x=2\nk@3 _db=d x=a x_1=3\n");
+}
+
+TEST(PostedBody, TheNewFieldsOfOneBodyShareADefinition) {
+  std::string text;
+  for (int i = 0; i < 3 * 250; ++i)
+    text += "m" + std::to_string(i % 3) + " f" + std::to_string(i) + "=1 1000\n";
+  test::ListingAppender appender;
+  const auto body = *PostedBody::open(appender, kWrite);
+  ASSERT_TRUE(body->feed(text, true).ok());
+  EXPECT_EQ(body->counts().stored, 750U);
+  EXPECT_EQ(appender.batches, 3);
+}
+
+TEST(PostedBody, RefusesJsonThatWouldTakeTheStackOrMuchTime) {
+  const PostedBody::Options options{.json = true, .json_settings = {{"stream", "j"}}};
+  const std::string deep = std::string(400'000, '[') + std::string(400'000, ']');
+  EXPECT_THAT(outcome(R"({"a":)" + deep + R"(,"b":1,"c":2})", options), HasSubstr("nested"));
+  std::string wide = "{";
+  for (int i = 0; i < 20'000; ++i) wide += '"' + std::to_string(i) + "\":1,";
+  EXPECT_THAT(outcome(wide + R"("a":1})", options), HasSubstr("members"));
 }
 
 TEST(PostedBody, ThePrecisionHoldsForThePresentTimeToo) {
