@@ -115,8 +115,8 @@ TEST(PostedBody, AFullDiskIsAnErrorOfTheRequest) {
 }
 
 TEST(PostedBody, TakesPlainJsonWithTheKeysOfAnInput) {
-  const auto post = [](const std::string& json, decltype(http::Request::query) settings) {
-    return outcome(json, {.json = true, .json_settings = std::move(settings)}, 5);
+  const auto post = [](const std::string& text, decltype(http::Request::query) settings) {
+    return outcome(text, {.json = true, .json_settings = std::move(settings)}, 5);
   };
   EXPECT_EQ(
       post(R"( [{"time": "2026-01-01T01:00:00+01:00", "t": 1}, {"time": 1767225601, "t": 2}])",
