@@ -158,16 +158,22 @@ http::Response WriteEndpoints::finish(Api api, const PostedBody& body, const Res
   if (!committer_.joinable())
     committer_ = std::jthread([this](const std::stop_token& stop) { commit(stop); });
   waiting_.push_back({api, std::move(response), deferred});
-  wake_.notify_one();
+  if (waiting_.size() == 1 || waiting_.size() == expected_) wake_.notify_one();
   return {.deferred = deferred};
 }
 
 void WriteEndpoints::commit(const std::stop_token& stop) {
   for (std::unique_lock lock(mutex_); wake_.wait(lock, stop, [this] { return !waiting_.empty(); });
        lock.lock()) {
+    // A commit costs far more than a request. So wait a moment for most of the busy clients.
+    wake_.wait_for(lock, stop, std::chrono::milliseconds(1),
+                   [this] { return waiting_.size() >= expected_; });
     std::vector<Waiting> taken = std::exchange(waiting_, {});
     lock.unlock();
     const Result<void> flushed = context_.appender->flush();
+    lock.lock();
+    expected_ = (taken.size() + waiting_.size()) * 3 / 4;
+    lock.unlock();
     for (auto& [api, response, deferred] : taken) {
       if (!flushed.ok())
         response =

@@ -10,9 +10,9 @@
 namespace dunlin::api {
 
 // Takes readings: POST /v1/readings, and InfluxDB's /write and /api/v2/write with /ping and /health
-// (docs/reference/http.md, "Writing readings"). Answers when the readings are durable. Requests wait
-// for that without a thread, and share their commits. Thread-safe. This object must outlive the
-// servers.
+// (docs/reference/http.md, "Writing readings"). Answers when the readings are durable. Requests
+// wait for that without a thread, and share their commits. Thread-safe. This object must outlive
+// the servers.
 class WriteEndpoints {
  public:
   explicit WriteEndpoints(feature::Context& context);
@@ -39,6 +39,7 @@ class WriteEndpoints {
   std::mutex mutex_;
   std::condition_variable_any wake_;
   std::vector<Waiting> waiting_;
+  std::size_t expected_ = 0;   // how many requests the next commit should have
   std::uint64_t refused_ = 0;  // lines since the start
   std::string last_refusal_;
   Instant refused_at_;

@@ -219,7 +219,7 @@ void Exchange::pass_piece() {
 }
 
 void Exchange::answer(Response response, bool last) {
-  upload_ = {};
+  uploaded_ = std::exchange(upload_, {}) != nullptr;
   last_ = last || response.more;
   if (response.deferred) {
     deferred_ = std::move(response.deferred);

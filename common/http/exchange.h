@@ -43,6 +43,9 @@ class Exchange {
   // Returns whether a deferred response has output, so that the server should call advance().
   bool has_output() const { return phase_ == Phase::deferred && deferred_->has_output(); }
 
+  // Returns whether an upload waits for a deferred response, whose output will call `wake`.
+  bool awaits_commit() const { return uploaded_ && phase_ == Phase::deferred && !has_output(); }
+
   int fd() const { return connection_.fd(); }
   short events() const { return connection_.events(); }
   Clock::time_point deadline() const { return deadline_; }
@@ -86,9 +89,9 @@ class Exchange {
   Clock::time_point since_, deadline_;
   std::string input_;  // unparsed input
   RequestReader reader_;
-  bool begun_ = false;     // the first byte of the request has arrived
-  bool admitted_ = false;  // the request has passed the access check
-  bool whole_ = false;     // the request is complete
+  bool begun_ = false;                 // the first byte of the request has arrived
+  bool admitted_ = false;              // the request has passed the access check
+  bool whole_ = false;                 // the request is complete
   decltype(Response::upload) upload_;  // set while a handler receives the body in pieces
   std::string output_;
   std::size_t written_ = 0;  // bytes of `output_` already sent
@@ -100,7 +103,8 @@ class Exchange {
   bool head_sent_ = false;              // we have begun to send the deferred response
   bool probed_ = false;                 // client_left() has sent the beginning of the status line
   bool resets_ = false;                 // closing the socket resets the connection
-  bool broken_ = false;                 // the body is incomplete
+  bool uploaded_ = false;
+  bool broken_ = false;  // the body is incomplete
 };
 
 }  // namespace dunlin::http

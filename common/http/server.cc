@@ -122,7 +122,8 @@ struct Server::Impl {
                     client.exchange.handle(router);
                     const std::lock_guard lock(mutex);
                     handled.push_back(&client);
-                    ::eventfd_write(wake.get(), 1);
+                    // Waking a thread is most of the cost of a small write.
+                    if (!client.exchange.awaits_commit()) ::eventfd_write(wake.get(), 1);
                   }});
   }
 

@@ -243,11 +243,13 @@ void Node::report_problems() {
 Result<void> Node::flush(std::chrono::milliseconds timeout) {
   std::unique_lock lock(mutex_);
   const Ticket ticket = last_ticket_;
-  tasks_.push_back([this](const Moment& now) {
-    flush_wanted_ = !parked_.empty();  // also flush appends that still wait for room
-    step(now, Flush{});
-  });
-  wake_.notify_one();
+  if (!stopping_) {
+    run_or_post(std::move(lock), [this](const Moment& now) {
+      flush_wanted_ = !parked_.empty();  // also flush appends that still wait for room
+      step(now, Flush{});
+    });
+    lock = std::unique_lock(mutex_);
+  }
   const bool done = durable_changed_.wait_for(
       lock, timeout, [&] { return durable_ticket_ >= ticket || stopping_; });
   if (!done) return {Errc::timeout, "readings are not on the disk yet"};
