@@ -41,12 +41,12 @@ Result<bool> convert_json_line(std::string_view text, std::string& line) try {
   line = query::escaped_measurement(reading.at("stream").get<std::string>());
   std::string device = reading.value("name", "");
   if (device.empty()) device = reading.value("node", "");
-  const auto is_taken = [&](const std::string& key) {
-    return tags.contains(key) || fields.contains(key);
-  };
-  // The points of a series must all get the same tag, although only some have a field `name`.
+  // The points of a series must all get the same tag, also if only some have a field of its name.
   const bool is_point = tags.contains(std::string(kDatabaseTag));
-  std::string device_key = is_point || is_taken("name") ? "device_name" : "name";
+  const auto is_taken = [&](const std::string& key) {
+    return tags.contains(key) || (!is_point && fields.contains(key));
+  };
+  std::string device_key = is_taken("name") ? "device_name" : "name";
   while (is_taken(device_key)) device_key += "_2";
   if (!device.empty()) line += "," + device_key + "=" + query::escaped_line_key(device);
   for (const auto& [key, value] : tags)
