@@ -91,7 +91,8 @@ Result<InfluxQuery> read_influx_query(const http::Request& request) {
   if (request.method == "POST" &&
       request.header("content-type").starts_with("application/x-www-form-urlencoded") &&
       !http::read_query(request.body, form))
-    return {Errc::invalid_argument, "the form has a % without two hex digits, or too many parameters"};
+    return {Errc::invalid_argument,
+            "the form has a % without two hex digits, or too many parameters"};
   const auto value = [&](const std::string& name) {
     return form.parameter(name).value_or(request.parameter(name).value_or(""));
   };

@@ -151,8 +151,7 @@ Result<PostedColumns> posted_in(const json& body) {
   for (const json& row : rows) {
     if (!row.is_array() || row.size() != columns.size())
       return {Errc::invalid_argument, "each row must have one value for each column"};
-    DUNLIN_ASSIGN(const UtcMicros time,
-                  timed ? posted_time(row[0], unit) : Result<UtcMicros>(0));
+    DUNLIN_ASSIGN(const UtcMicros time, timed ? posted_time(row[0], unit) : Result<UtcMicros>(0));
     posted.rows.begin_row(time);
     for (std::size_t i = 0; i < fields.size(); ++i)
       DUNLIN_TRY(add_value(row[first + i], declared[i], fields[i], posted.rows));

@@ -372,7 +372,9 @@ void Sampler::on_readings(OnReadings callback) {
                             const StreamSchema& schema, const Rows& rows, bool since_boot) {
     const Moment now = node::Node::now();
     // The sensors of imported history may be long gone, and would soon count as silent.
-    const auto is_old = [&](UtcMicros time) { return time < now.utc - SilentSeries::kSilentAfter.count(); };
+    const auto is_old = [&](UtcMicros time) {
+      return time < now.utc - SilentSeries::kSilentAfter.count();
+    };
     if (since_boot || std::ranges::count(schema.fields, kDatabaseTag, &Field::name) == 0 ||
         !std::ranges::all_of(rows.times(), is_old))
       series.take(schema, rows, now.mono);

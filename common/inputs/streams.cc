@@ -97,7 +97,8 @@ bool SelfDefiningStreams::has_tag_as_field(const Stream& stream, const Reading& 
     const auto is_twin = [&](const NamedValue& other) {
       return other.is_tag() && other.field.name == value.field.name;
     };
-    return known != stream.index.end() && stream.schema.fields[known->second].type == FieldType::tag &&
+    return known != stream.index.end() &&
+           stream.schema.fields[known->second].type == FieldType::tag &&
            std::ranges::none_of(reading.values, is_twin);
   });
 }
@@ -205,8 +206,9 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Inpu
   auto found = streams_.find(reading.stream);
   const bool unknown = found == streams_.end();
   if (unknown) {
-    if (is_point(reading) ? !check_measurement(reading.stream).ok()
-                          : reading.stream.empty() || stream_name_from(reading.stream) != reading.stream) {
+    if (is_point(reading)
+            ? !check_measurement(reading.stream).ok()
+            : reading.stream.empty() || stream_name_from(reading.stream) != reading.stream) {
       return {Errc::malformed, excerpt(reading.stream) + " cannot be the name of a stream"};
     }
     if (streams_.size() >= kStreamsMax) {

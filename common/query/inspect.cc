@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <set>
 
-#include "common/log/points.h"
 #include "common/codec/entry_codec.h"
 #include "common/codec/log_state_codec.h"
 #include "common/log/internal_stream.h"
+#include "common/log/points.h"
 
 namespace dunlin::query {
 

@@ -228,7 +228,8 @@ void SegmentRows::set_values(FieldColumn& column, std::size_t rows,
     if (tag == CellTag::integer) {
       cells.integers.push_back(fresh != nullptr ? fresh->number : column.integer(row));
     } else if (tag == CellTag::real) {
-      cells.reals.push_back(fresh != nullptr ? fresh->number : column.cells_.reals[column.place(row)]);
+      cells.reals.push_back(fresh != nullptr ? fresh->number
+                                             : column.cells_.reals[column.place(row)]);
     } else if (tag == CellTag::text && fresh == nullptr) {
       cells.texts.push_back(column.cells_.texts[column.place(row)]);
     } else if (tag == CellTag::text) {

@@ -159,7 +159,7 @@ class SegmentRows {
   Result<void> read_fields(ColumnReader& in, const WantedFields& wanted, std::size_t rows,
                            Columns& out);
 
-  Bytes payload_;  // the fields' text values point into this buffer
+  Bytes payload_;                 // the fields' text values point into this buffer
   std::list<std::string> texts_;  // or into these, after change()
   std::vector<Columns> columns_;
   std::vector<Part> parts_;

@@ -42,7 +42,8 @@ Result<Bytes> hours_of(Job& job, PartReader& parts, query::PointMerger& points,
   const Result<ByteView> bytes = parts.read(job.db, chunk.part, chunk.start, chunk.size);
   if (!bytes.ok() || !decode_fields(job.log, *bytes, rows).ok()) return Bytes();
   // Damage to other readings must not cost the summary, or stop retention.
-  const Result<void> merged = chunk.shape->has_points() ? points.merge(chunk, rows) : Result<void>();
+  const Result<void> merged =
+      chunk.shape->has_points() ? points.merge(chunk, rows) : Result<void>();
   if (!merged.ok() && merged.error().code != Errc::corrupt) return merged.error();
   return query::encode_hours(rows);
 }
