@@ -167,6 +167,7 @@ sections_of() {
 every_input_key_is_documented() {
   local keys types type key shown explained others said
   keys=$(cat common/inputs/*.cc common/inputs/*/*.cc common/formats/*.cc common/daemon/broker_access.cc | grep -zoP '\btable\.\w+\(\s*"\K\w+(?=")' | tr '\0' '\n' | sort -u)
+  keys=$(grep -vx id <<<"$keys")  # all types have it, and the introduction explains it
   types=$(find common/inputs -mindepth 1 -type d -printf '%f\n')
   said=$(comm -3 <(echo "$keys") <(example_keys <docs/guides/inputs.md | sort -u))
   [[ -z $said ]] || fail "the examples and the code differ in these keys: $said"
