@@ -12,10 +12,11 @@ class PointsInSink : public FedByGateway {
 
   // Writes random points, of which most have the series and time of an earlier one.
   void write_points(int count) {
-    std::string lines;
+    std::map<std::string, std::string> lines;  // by database
     for (int i = 0; i < count; ++i) {
-      const std::string series = std::string("air,_db=") + (pick(2) == 0 ? "home" : "shop") +
-                                 (pick(2) == 0 ? "" : ",room=r" + std::to_string(pick(2)));
+      const std::string database = pick(2) == 0 ? "home" : "shop";
+      const std::string series =
+          "air,_db=" + database + (pick(2) == 0 ? "" : ",room=r" + std::to_string(pick(2)));
       const int second = pick(5), nanos = pick(2) * 7, fields = 1 + pick(3);
       std::string values;
       for (const int field : {0, 1}) {
@@ -25,11 +26,13 @@ class PointsInSink : public FedByGateway {
         values += "," + name + "=" + std::to_string(value) + "i";
         values_[name][series + " " + std::to_string(second * 1000 + nanos)] = value;
       }
-      lines += series + " " + values.substr(1) + " " + std::to_string(kFirstSecond + second) +
-               "00000000" + std::to_string(nanos) + "\n";
+      lines[database] += series + " " + values.substr(1) + " " +
+                         std::to_string(kFirstSecond + second) + "00000000" +
+                         std::to_string(nanos) + "\n";
     }
+    for (const auto& [database, text] : lines)
+      ASSERT_EQ(http_post(agent_->http_port(), "/write?db=" + database, text).value().status, 204);
     // Readings that are not points all stay.
-    ASSERT_TRUE(write(lines));
     post({{"stream", "air"},
           {"columns", {"time", "t"}},
           {"rows", nlohmann::json::array({{kFirstSecond * 1'000'000, 1}})}});
