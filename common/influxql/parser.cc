@@ -48,7 +48,7 @@ constexpr const char* kNoDeleting =
 constexpr const char* kNoInsight =
     "Dunlin does not have this statement; use `dunlin status`, /metrics, or SQL at POST /v1/sql";
 
-// Maps a word near the start of a statement that we lack to what users can do instead.
+// Maps the keyword of an unsupported statement to the advice in its error message.
 constexpr std::pair<std::string_view, const char*> kInstead[] = {
     {"retention", kNoPolicies},
     {"continuous", kNoContinuousQueries},
