@@ -177,7 +177,16 @@ void apply_settings(Tree& root, const std::map<std::string, std::string>& settin
   for (const auto& [key, value] : settings) {
     const std::string origin = "setting " + key;
     std::vector<std::string> path(1);
-    for (const char c : key) c == '.' ? (void)path.emplace_back() : path.back().push_back(c);
+    bool quoted = false;
+    for (const char c : key) {
+      if (c == '"') {
+        quoted = !quoted;
+      } else if (c == '.' && !quoted) {
+        path.emplace_back();
+      } else {
+        path.back().push_back(c);
+      }
+    }
     Tree* node = &root;
     if (path.size() > 2 && (path[0] == "input" || path[0] == "track" || path[0] == "stream")) {
       const auto sends_there = [&](const auto& each) {

@@ -293,6 +293,29 @@ std::vector<std::string> Table::text_or_texts(std::string_view key) {
   return one ? std::vector<std::string>{value->text} : texts(key);
 }
 
+std::vector<std::string> Table::scalars(std::string_view key) {
+  const Tree* value = ask(key);
+  if (value == nullptr) return {};
+  if (value->from_environment) return split_commas(value->text);
+  std::vector<std::string> out;
+  const auto take = [&](const Tree& item) {
+    if (item.kind == Tree::Kind::text) return out.push_back(item.text);
+    if (item.kind == Tree::Kind::integer) return out.push_back(std::to_string(item.integer));
+    if (item.kind == Tree::Kind::real) return out.push_back(shown(item.real));
+    wrong(key, "a text or a number", item);
+  };
+  if (value->kind != Tree::Kind::array) take(*value);
+  for (const Tree& item : value->items) take(item);
+  return out;
+}
+
+std::vector<std::string> Table::keys() const {
+  std::vector<std::string> out;
+  if (tree_ == nullptr) return out;
+  for (const Tree::Member& member : tree_->members) out.push_back(member.key);
+  return out;
+}
+
 bool Table::has(std::string_view key) const {
   return ask(key) != nullptr;
 }

@@ -49,6 +49,9 @@ class Table {
   std::vector<std::string> texts(std::string_view key);
   // Like texts(), but also accepts a single text in place of the array.
   std::vector<std::string> text_or_texts(std::string_view key);
+  // Reads one text or number, or an array of them, and returns each as text. In an environment
+  // variable, commas separate them.
+  std::vector<std::string> scalars(std::string_view key);
   // Returns whether the key is present. Afterwards the key is no longer reported as unknown.
   bool has(std::string_view key) const;
 
@@ -56,6 +59,7 @@ class Table {
   std::vector<Table> tables(std::string_view key);  // reads an array of tables, written [[key]]
   // Returns the key-value pairs of a free-form table, such as a column mapping, in file order.
   std::vector<std::pair<std::string, std::string>> text_pairs();
+  std::vector<std::string> keys() const;  // in file order
 
   // Returns all keys and values as one text, to tell whether two tables say the same. The text may
   // contain secrets.

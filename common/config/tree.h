@@ -62,6 +62,7 @@ void apply_overrides(Tree& root, const Environment& environment, std::vector<std
 
 // Sets a.b for every setting "a.b". In [[input]], the second part of a key selects the table by its
 // `id`, or else by its `type`. In [[track]] and [[stream]], it selects the table by its `name`.
+// A part in double quotes may contain dots, as in TOML.
 // Adds such a table if none matches. To catch typos, a new [[input]] needs a setting for its
 // `type`, and a new [[track]] other than "samples" needs a setting that sends a stream there.
 void apply_settings(Tree& root, const std::map<std::string, std::string>& settings,

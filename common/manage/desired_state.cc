@@ -172,12 +172,20 @@ Result<void> check_setting_key(std::string_view key) {
   const auto refuse = [&](const char* why) {
     return Error{Errc::invalid_argument, "cannot set " + std::string(key) + ": " + why};
   };
-  const auto forbidden = [](unsigned char c) { return c <= ' ' || c == '=' || c == '@'; };
-  if (key.ends_with('.') || key.find("..") != key.npos || std::ranges::any_of(key, forbidden))
+  // A part in quotes, such as the name of a field, may have dots and blanks.
+  std::string parts;
+  bool quoted = false, forbidden = false;
+  for (const char c : key) {
+    quoted = quoted != (c == '"');
+    forbidden = forbidden || static_cast<unsigned char>(c) < ' ' || c == '=' || c == '@' ||
+                (c == ' ' && !quoted);
+    if (c != '"') parts += c;
+  }
+  parts += '.';
+  if (forbidden || quoted || parts.find("..") != parts.npos)
     return refuse("write a key like input.host.interval");
   if (std::ranges::none_of(kSections, [&](auto section) { return key.starts_with(section); }))
     return refuse("a key begins with input, track, stream, storage, archive, log or broker");
-  const std::string parts = std::string(key) + ".";
   if (key.starts_with("input.") && parts.find(".command.", 6) != parts.npos)
     return refuse("only the device's own configuration may name a program");
   return {};
