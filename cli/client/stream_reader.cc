@@ -224,6 +224,10 @@ Result<StreamReader> StreamReader::open(const RowSource& node, const std::string
       all_rows(node, "SELECT DISTINCT hex(node) FROM streams WHERE name = ? LIMIT 2", {stream}));
   StreamReader reader(node, stream);
   reader.has_one_device_ = devices.size() == 1;
+  DUNLIN_ASSIGN(const auto forms,
+                all_rows(node, "SELECT 1 FROM pragma_table_xinfo('samples') WHERE name = ?",
+                         {std::string("$form")}));
+  if (!forms.empty()) reader.as_stored_ = "('stored')";
   std::set<std::string> columns{"node", "name", "epoch",   "seq",
                                 "row",  "time", "$bucket", "$aggregate"};
   bool found = false;
@@ -277,11 +281,11 @@ StreamReader::Source StreamReader::source_of(Duration every,
   const bool tagged = !fields_.empty() && fields_.front().type == FieldType::tag;
   if (source.wide) {
     for (const Field& field : fields_) source.columns += ", " + double_quoted(field.name);
-    source.from = double_quoted("stream_" + stream_) + " WHERE true";
+    source.from = double_quoted("stream_" + stream_) + as_stored_ + " WHERE true";
   } else if (every.count() == 0) {
     source.columns += std::string(tagged ? ", tags" : ", '{}'") + ", epoch || seq, field, value";
     source.columns += has_tag(std::string(kDatabaseTag)) ? ", _ns" : ", NULL";
-    source.from = "samples WHERE stream = " + source.bind(stream_);
+    source.from = "samples" + as_stored_ + " WHERE stream = " + source.bind(stream_);
   } else {
     // Round the means to 13 digits, so that a mean prints as 54.075 and not as 54.074999999999996.
     source.columns +=

@@ -129,7 +129,8 @@ class Counter final : public inputs::InputSink {
                   static_cast<unsigned long long>(readings - seen.numbers - seen.texts),
                   seen.example.c_str(), seen.unit.c_str());
       if (seen.texts > 0 && seen.numbers > 0)
-        std::printf("    SQL sorts texts such as %s above all numbers.\n", seen.first_text.c_str());
+        std::printf("    SQL shows words such as %s among numbers as NULL.\n",
+                    seen.first_text.c_str());
     }
     if (readings > 0 && 3 * repeats() >= readings)
       std::puts(

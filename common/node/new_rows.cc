@@ -81,9 +81,9 @@ Result<Readings> stored_readings(const std::string& path, const NodeId& node,
     if (!place.empty()) ++found[std::exchange(reading, {})];
   };
   const std::string sql =
-      "SELECT epoch, seq, tags, time, field, value, _ns FROM samples WHERE stream = '" + stream +
-      "' AND node = '" + node.to_string() + "' AND time BETWEEN " + std::to_string(times.front()) +
-      " AND " + std::to_string(times.back());
+      "SELECT epoch, seq, tags, time, field, value, _ns FROM samples('stored') WHERE stream = '" +
+      stream + "' AND node = '" + node.to_string() + "' AND time BETWEEN " +
+      std::to_string(times.front()) + " AND " + std::to_string(times.back());
   const auto take = [&](const query::Table& part) -> Result<void> {
     if (stop.stop_requested()) return {Errc::closed, "the program is stopping"};
     for (const std::vector<query::Value>& row : part.rows) {

@@ -1,8 +1,9 @@
 #include "common/query/aggregate.h"
 
 #include <algorithm>
-#include <charconv>
 #include <cmath>
+
+#include "common/query/stored_text.h"
 
 namespace dunlin::query {
 
@@ -30,12 +31,7 @@ constexpr std::int64_t kPowers[] = {1,
 
 // Parses a decimal that was stored as text because it has too many digits for its field.
 std::optional<double> number_in(std::string_view text, const Field& declared) {
-  const char* const end = text.data() + text.size();
-  double number = 0;
-  if (declared.type != FieldType::decimal || std::from_chars(text.data(), end, number).ptr != end ||
-      !std::isfinite(number))
-    return std::nullopt;
-  return number;
+  return declared.type == FieldType::decimal ? number_in_text(text) : std::nullopt;
 }
 
 }  // namespace
@@ -157,8 +153,9 @@ void Totals::add(const FieldColumn& column, const Field& declared, std::size_t b
       sum.add(std::int64_t{tag == CellTag::yes}, 0);
       add_number(tag == CellTag::yes ? 1 : 0);
     } else {
+      if (declared.type == FieldType::tag) continue;
       const std::optional<double> number =
-          tag == CellTag::real ? column.real(row) : number_in(column.text(row), declared);
+          tag == CellTag::real ? column.real(row) : number_in_text(column.text(row));
       if (!number) continue;
       sum.add(*number);
       add_number(*number);

@@ -126,6 +126,7 @@ class ColumnLayout {
         Catalog::Column& column = out.columns[at->second];
         column.same_name = column.same_name && column.declared == field.name;
         (field.type == FieldType::tag ? column.is_tag : column.is_field) = true;
+        column.has_numbers = column.has_numbers || field.type <= FieldType::decimal;
         column.name = std::max(column.name, own[i].shown);  // prefers lower case
         // Two nodes or schema versions give this field different types. Declare the SQL column as
         // NUMERIC, so that its numbers still compare as numbers.

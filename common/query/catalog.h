@@ -28,6 +28,7 @@ class Catalog {
     bool same_name = true;  // all schemas have declared it under that name
     // A column is both if versions or nodes disagree.
     bool is_tag = false, is_field = false;
+    bool has_numbers = false;  // some version or node declares it as int64, double or decimal
   };
 
   // The readings of all nodes under one name. Either a stream, whose columns are its fields, or a

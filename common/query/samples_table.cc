@@ -1,7 +1,5 @@
 #include "common/query/samples_table.h"
 
-#include <charconv>
-#include <cmath>
 #include <cstring>
 #include <set>
 
@@ -9,6 +7,7 @@
 #include "common/query/constraints.h"
 #include "common/query/series.h"
 #include "common/query/series_table.h"
+#include "common/query/stored_text.h"
 #include "common/query/table_function.h"
 #include "common/query/time_scan.h"
 
@@ -35,6 +34,7 @@ enum Key : int {
 };
 
 constexpr std::string_view kTablePrefix = "stream_";
+constexpr std::string_view kAsStored = "stored";  // the argument that shows words among numbers
 constexpr std::string_view kAggregates[] = {"mean", "min", "max", "sum", "count", "first", "last"};
 enum class Shown { mean, min, max, sum, count, first, last, latest };
 
@@ -93,6 +93,7 @@ struct ReadingsCursor : sqlite3_vtab_cursor {
   TimeScan by_time;
   std::optional<BucketRows> buckets;
   bool ordered = false;  // whether to return the readings in time order
+  bool as_stored = false;
   bool at_end = true;
   // Rows outside of this range cannot match.
   std::int64_t time_min = ScanFilter::kLowest, time_max = ScanFilter::kHighest;
@@ -137,6 +138,7 @@ void add_places(ReadingsTable& table, bool hidden, const std::set<std::string>& 
 int connect_samples(sqlite3* db, void* context, int, const char* const*, sqlite3_vtab** out,
                     char**) {
   ReadingsTable table{{}, static_cast<SamplesContext*>(context)};
+  table.add(kBucket, "$form", "", true);
   table.add(kStream, "stream", "TEXT");
   add_places(table, false);
   table.add(kTime, "time", "INTEGER");
@@ -249,13 +251,29 @@ double share_left(const ReadingsTable& table, int key, char op) {
   }
 }
 
+// Returns whether the statement gives the table the literal argument 'stored'.
+bool plans_as_stored([[maybe_unused]] const ReadingsTable& table,
+                     [[maybe_unused]] const sqlite3_index_info* info) {
+#ifdef SQLITE_INDEX_CONSTRAINT_LIMIT
+  for (int i = 0; i < info->nConstraint; ++i) {
+    sqlite3_value* value = nullptr;
+    if (operator_of(info->aConstraint[i].op) == '=' &&
+        table.key_of(info->aConstraint[i].iColumn) == kBucket &&
+        sqlite3_vtab_rhs_value(const_cast<sqlite3_index_info*>(info), i, &value) == SQLITE_OK &&
+        value != nullptr && text_of(value) == kAsStored)
+      return true;
+  }
+#endif
+  return false;
+}
+
 // Chooses the order in which the scan returns rows. The scan handles ORDER BY time itself only if
 // that needs little memory: the statement has a small LIMIT or reads no field, like max(time).
 int order_of(const ReadingsTable& table, const sqlite3_index_info* info) {
   constexpr int kLimitMax = 256;
   if (info->nOrderBy != 1 || table.key_of(info->aOrderBy[0].iColumn) != kTime) return kByLog;
   const std::vector<bool> used = table.keys_in(info->colUsed);
-  if (used[kBucket]) return kByLog;
+  if (used[kBucket] && !plans_as_stored(table, info)) return kByLog;
   bool small = std::count(used.begin() + kField, used.end(), true) == 0;
 #ifdef SQLITE_INDEX_CONSTRAINT_LIMIT
   for (int i = 0; i < info->nConstraint; ++i) {
@@ -491,9 +509,10 @@ Result<void> show_bucket(BucketRows& rows, int key, const ShowValue& out) {
   if (found == chosen.end() || *found != index) return {};
   const std::size_t at = rows.bucket->second + static_cast<std::size_t>(found - chosen.begin());
   // An older agent stored this tag as a text field. One of its texts would mislabel the series.
-  const bool is_text = rows.shown == Shown::latest
-                           ? std::holds_alternative<std::string>(series.last[at].value)
-                           : series.totals[at].numbers == 0;
+  const bool is_text =
+      !rows.fields.stream->columns[index].has_numbers ||
+      (rows.shown == Shown::latest ? std::holds_alternative<std::string>(series.last[at].value)
+                                   : series.totals[at].numbers == 0);
   if (!is_text || !rows.fields.stream->columns[index].is_tag)
     std::visit(out, aggregate_of(rows, at));
   return {};
@@ -563,6 +582,10 @@ Result<void> next_line(ReadingsCursor& cursor) {
 }
 
 Result<void> start(ReadingsCursor& cursor, int order, Question question) {
+  cursor.as_stored = question.bucket == kAsStored && !question.aggregate;
+  if (cursor.as_stored) question.bucket.reset();
+  if (question.bucket && cursor.table().is_samples())
+    return {Errc::invalid_argument, "the only argument of samples is 'stored'"};
   if (question.bucket || question.aggregate) return start_buckets(cursor, question);
   if (!question.possible) return {};
   ScanFilter& filter = question.filter;
@@ -630,18 +653,42 @@ void result_static(sqlite3_context* out, const std::string& text) {
   sqlite3_result_text(out, text.data(), static_cast<int>(text.size()), SQLITE_STATIC);
 }
 
-void result_text(sqlite3_context* out, std::string_view text, const Field& declared) {
-  const char* const end = text.data() + text.size();
-  double number = 0;
+// Returns whether a field of the current reading shows in a column of numbers. `key` is that of the
+// SQL column.
+bool is_among_numbers(const ReadingsCursor& cursor, int key, std::size_t field) {
+  const Catalog::Shape& shape = *cursor.reading.part->columns->shape;
+  const auto is_numeric = [](const Catalog::Column& of) { return of.has_numbers && !of.is_tag; };
+  if (key >= kOfStream)
+    return is_numeric(shape.table->columns[static_cast<std::size_t>(key - kOfStream)]);
+  const std::vector<Catalog::Column>& columns = shape.stream->columns;
+  for (std::size_t i = 0; i < columns.size(); ++i) {
+    const std::size_t at = (field + i) % columns.size();  // the first try nearly always fits
+    if (shape.field_at(at) == static_cast<int>(field)) return is_numeric(columns[at]);
+  }
+  return shape.fields[field].type <= FieldType::decimal;
+}
+
+// SQLite sorts a text above all numbers, and sums it as 0. So among numbers, "9.5" becomes a number
+// and a word becomes NULL. An id stays text if a number would lose its digits or leading zeros.
+void result_text(sqlite3_context* out, std::string_view text, const Field& declared,
+                 bool among_numbers) {
+  const bool decimal = declared.type == FieldType::decimal;
+  const std::optional<double> number =
+      among_numbers || decimal ? number_in_text(text) : std::nullopt;
+  if (among_numbers && !number) return;
   // A decimal with more digits than its field allows was stored as text.
-  if (declared.type == FieldType::decimal && std::from_chars(text.data(), end, number).ptr == end &&
-      std::isfinite(number))
-    return sqlite3_result_double(out, number);
+  if (number && (decimal || text.find_first_not_of("-0123456789") != text.npos))
+    return sqlite3_result_double(out, *number);
+  const auto whole = number ? number_from<std::int64_t>(text) : std::nullopt;
+  if (whole && (text.size() == 1 || text[0] != '0')) return sqlite3_result_int64(out, *whole);
   sqlite3_result_text(out, text.data(), static_cast<int>(text.size()), SQLITE_TRANSIENT);
 }
 
-void result_cell(sqlite3_context* out, const FieldColumn& column, std::size_t row,
-                 const Field& declared) {
+void result_cell(sqlite3_context* out, const ReadingsCursor& cursor, int key, std::size_t field) {
+  const SegmentRows::Columns& columns = *cursor.reading.part->columns;
+  const FieldColumn& column = columns.fields[field];
+  const Field& declared = columns.shape->fields[field];
+  const std::size_t row = cursor.reading.at;
   if (declared.type == FieldType::tag && column.tag_value(row).empty()) return;
   switch (column.tag(row)) {
     case CellTag::missing:
@@ -657,7 +704,8 @@ void result_cell(sqlite3_context* out, const FieldColumn& column, std::size_t ro
     case CellTag::yes:
       return sqlite3_result_int(out, column.tag(row) == CellTag::yes ? 1 : 0);
     case CellTag::text:
-      return result_text(out, column.text(row), declared);
+      return result_text(out, column.text(row), declared,
+                         !cursor.as_stored && is_among_numbers(cursor, key, field));
   }
 }
 
@@ -672,8 +720,7 @@ int column(sqlite3_vtab_cursor* base, sqlite3_context* out, int number) {
   if (key >= kOfStream) {
     const int field = columns.shape->in_table.field_at(static_cast<std::size_t>(key - kOfStream));
     const auto at = static_cast<std::size_t>(field);
-    if (field >= 0 && at < cursor.fields)
-      result_cell(out, columns.fields[at], reading.at, fields[at]);
+    if (field >= 0 && at < cursor.fields) result_cell(out, cursor, key, at);
     return SQLITE_OK;
   }
   switch (key) {
@@ -702,11 +749,11 @@ int column(sqlite3_vtab_cursor* base, sqlite3_context* out, int number) {
       result_static(out, fields[cursor.field].name);
       break;
     case kValue:
-      result_cell(out, columns.fields[cursor.field], reading.at, fields[cursor.field]);
+      result_cell(out, cursor, key, cursor.field);
       break;
     case kNanos:
       if (const auto at = static_cast<std::size_t>(columns.shape->nanos_field); at < cursor.fields)
-        result_cell(out, columns.fields[at], reading.at, fields[at]);
+        result_cell(out, cursor, key, at);
       break;
     case kTags:
       ShowValue{out}(tags_json(columns.tags(reading.at)));

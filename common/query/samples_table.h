@@ -21,7 +21,11 @@ namespace dunlin::query {
 // recorded only its uptime and the time of that boot is still unknown. Decimals are REAL, booleans
 // are 0 or 1, and missing values and tags are NULL.
 //
-// With arguments, the first two tables have a row for each series and bucket, in the same columns:
+// In a field that has or had numbers, a stored text such as "9.5" is a number and a word is NULL.
+// With the argument 'stored', all three tables show these texts as they are.
+//
+// With other arguments, the first two tables have a row for each series and bucket, in the same
+// columns:
 //
 //   <name>('latest')                 the newest value of each field; `time` is that of the newest
 //   <name>(bucket [, aggregate])     `bucket` is 'all' or as in series(); `aggregate` is mean (the

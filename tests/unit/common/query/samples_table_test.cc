@@ -82,6 +82,41 @@ TEST_F(SamplesTableTest, EveryTypeReadsAsItsSqlValue) {
   EXPECT_EQ(lines("SELECT count(*), count(value) FROM samples"), Lines{"10,5"});
 }
 
+TEST_F(SamplesTableTest, AWordAmongNumbersIsNullAndAStoredTextIsANumber) {
+  Origin origin(*store_, 0xabd);
+  const auto append_texts = [&](std::uint64_t stream, const Lines& texts) {
+    Samples samples{.stream = stream, .boot = {}, .base = kStart, .rows = Rows(1)};
+    for (const std::string& text : texts) {
+      samples.rows.begin_row(kStart + std::ssize(samples.rows.times()));
+      samples.rows.add_text(text);
+    }
+    origin.append({samples});
+  };
+  origin.define(1, 1, {"fan", {{"humidity", FieldType::text, "", 0}}});
+  append_texts(1, {"not available", "9.5", "48"});
+  origin.flush();
+  EXPECT_EQ(lines("SELECT max(humidity) FROM fan"), Lines{"not available"}) << "only texts so far";
+
+  origin.define(2, 2, {"fan", {{"humidity", FieldType::int64, "", 0}}});
+  origin.append({integers(2, {{kStart + 9, {52}}})});
+  append_texts(2, {"error"});
+  origin.define(3, 1, {"radio", {{"id", FieldType::float64, "", 0}}});
+  append_texts(3, {"16000000000000000125", "007", "8000000000000000123"});
+  origin.flush();
+  EXPECT_EQ(
+      lines("SELECT min(humidity), max(humidity), avg(humidity), sum(humidity > 70) FROM fan"),
+      Lines{"9.5,52,36.5,0"});
+  EXPECT_EQ(lines("SELECT max(value), avg(value) FROM samples WHERE stream = 'fan'"),
+            Lines{"52,36.5"});
+  EXPECT_EQ(lines("SELECT mean, max FROM series('fan', 'humidity', '')"), Lines{"36.5,52.0"});
+  EXPECT_EQ(
+      lines("SELECT humidity FROM fan('stored') WHERE time < ? ORDER BY seq, time", {kStart + 2}),
+      (Lines{"not available", "9.5", "error"}));
+  EXPECT_EQ(lines("SELECT count(value) FROM samples('stored') WHERE stream = 'fan'"), Lines{"5"});
+  EXPECT_EQ(lines("SELECT id FROM radio ORDER BY time"),
+            (Lines{"16000000000000000125", "007", "8000000000000000123"}));
+}
+
 TEST_F(SamplesTableTest, DecimalsAreRoundedOnce) {
   Origin origin(*store_, 2);
   origin.define(1, 1,
@@ -129,7 +164,7 @@ TEST_F(SamplesTableTest, ColumnsAreTheUnionOfVersionsAndNodes) {
   second.append({samples});
   second.flush();
   EXPECT_EQ(lines("SELECT temperature, humidity, co2 FROM stream_air ORDER BY time"),
-            (Lines{"21.0,,", "21.001,60,", ",damp,400"}));
+            (Lines{"21.0,,", "21.001,60,", ",,400"}));
   EXPECT_EQ(lines("SELECT type FROM pragma_table_info('stream_air') WHERE name = 'humidity'"),
             Lines{"NUMERIC"});
   EXPECT_EQ(lines("SELECT count(*) FROM samples WHERE stream = 'air'"), Lines{"5"});
