@@ -39,7 +39,7 @@ Result<JsonReader> json_reader_for(const decltype(http::Request::query)& paramet
   const auto quoted = [](const std::string& text) {
     return nlohmann::json(text).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
   };
-  for (const std::string key : {"time", "time_format", "timezone", "each", "name"}) {
+  for (const std::string key : {"time", "time_format", "timezone", "each", "name", "root"}) {
     if (const auto found = parameters.find(key); found != parameters.end())
       toml += key + " = " + quoted(found->second) + "\n";
   }

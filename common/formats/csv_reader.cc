@@ -207,7 +207,9 @@ void CsvReader::read_values(Reading& out) {
     const std::string_view raw = cell(columns_[i].cell);
     const std::string_view text = spec.field.type == FieldType::tag ? raw : number(raw);
     if (spec.inferred) {
-      guess_value(text, value);
+      const bool quoted = !raw.empty() && row_.is_quoted(columns_[i].cell);
+      quoted ? guess_quoted_value(text, value) : guess_value(text, value);
+      if (value.cell.kind == Cell::Kind::text) value.text = raw;
       continue;
     }
     value.field.type = spec.field.type;

@@ -18,8 +18,9 @@ bool any_of(std::string_view text, const std::array<std::string_view, N>& words)
   return std::find(words.begin(), words.end(), text) != words.end();
 }
 
-// Parses a type, such as "decimal(2)", into the field.
-Result<void> parse_type(std::string_view text, Field& field) {
+}  // namespace
+
+Result<void> parse_field_type(std::string_view text, Field& field) {
   if (text.starts_with("decimal(") && text.ends_with(')')) {
     const auto decimals = parse_integer(text.substr(8, text.size() - 9));
     if (!decimals || *decimals < 0 || *decimals > 18) {
@@ -35,8 +36,6 @@ Result<void> parse_type(std::string_view text, Field& field) {
   }
   return {};
 }
-
-}  // namespace
 
 Result<void> check_field_name(std::string_view name) {
   if (name.empty()) return {Errc::malformed, "a field has no name"};
@@ -66,7 +65,7 @@ Result<FieldSpec> parse_field_spec(std::string_view text) {
   if (spec.inferred) return spec;
   text.remove_prefix(first + 1);
   const std::size_t second = text.find(':');
-  DUNLIN_TRY(parse_type(text.substr(0, second), spec.field));
+  DUNLIN_TRY(parse_field_type(text.substr(0, second), spec.field));
   if (second != std::string_view::npos) spec.field.unit = text.substr(second + 1);
   if (spec.field.type == FieldType::tag && !spec.field.unit.empty())
     return Error{Errc::invalid_argument, "a tag has no unit"};
@@ -132,6 +131,14 @@ void set_real(NamedValue& value, double real) {
 void set_text(NamedValue& value, std::string_view text) {
   value.cell.kind = Cell::Kind::text;
   value.text = text;
+}
+
+// Returns the digits of a number without sign, point, exponent, and the zeros at both ends.
+std::string significant_digits(std::string_view number) {
+  std::string digits(number.substr(0, number.find_first_of("eE")));
+  std::erase_if(digits, [](char c) { return c < '0' || c > '9'; });
+  digits.erase(0, digits.find_first_not_of('0'));
+  return digits.erase(digits.find_last_not_of('0') + 1);
 }
 
 std::optional<std::int64_t> mantissa_of(std::string_view text, const Field& field) {
@@ -207,7 +214,7 @@ void guess_value(std::string_view text, NamedValue& value) {
   if (is_missing(text)) return;
   const auto number = parse_decimal(text);
   // Keep an integer that exceeds int64 as text. It is an identifier, such as a SIM card's number.
-  const bool named = !number && text.find_first_not_of("0123456789") == std::string_view::npos;
+  const bool named = !number && text.find_first_not_of("-0123456789") == std::string_view::npos;
   const bool exact = number && number->decimals <= kDecimalsMax;
   const auto real = exact || named ? std::nullopt : parse_real(text);
   if (real) {
@@ -218,8 +225,25 @@ void guess_value(std::string_view text, NamedValue& value) {
     set_integer(value, number->mantissa);
     value.cell.decimals = static_cast<std::int8_t>(number->decimals);
   } else {
-    set_text(value, text);
+    value.cell.kind = Cell::Kind::text;
   }
+  value.text = text;
+}
+
+void guess_quoted_value(std::string_view text, NamedValue& value) {
+  guess_value(text, value);
+  if (value.cell.kind != Cell::Kind::integer && value.cell.kind != Cell::Kind::real) return;
+  const std::string_view digits = text.substr(text[0] == '-' || text[0] == '+' ? 1 : 0);
+  const bool padded = digits.size() > 1 && digits[0] == '0' && digits[1] >= '0' && digits[1] <= '9';
+  const bool is_id = digits.find_first_of(".+-") == digits.npos &&
+                     (text[0] == '+' || digits.find_first_of("eE") != digits.npos);
+  const bool rounded =
+      value.cell.kind == Cell::Kind::real &&
+      significant_digits(digits) != significant_digits(shortest_text(value.cell.real));
+  if (!padded && !is_id && !rounded) return;
+  value.field.type = FieldType::text;
+  value.cell = Cell();
+  value.cell.kind = Cell::Kind::text;
 }
 
 }  // namespace dunlin

@@ -18,6 +18,8 @@ struct FieldSpec {
   bool inferred = false;  // the user gave no type, so the driver guesses it from the values
 };
 Result<FieldSpec> parse_field_spec(std::string_view text);
+// Parses a type, such as "decimal(2)", into the field.
+Result<void> parse_field_type(std::string_view text, Field& field);
 
 // Checks a field name: 1 to 128 bytes of UTF-8 without control characters.
 Result<void> check_field_name(std::string_view name);
@@ -44,6 +46,11 @@ Result<void> read_value(std::string_view text, NamedValue& value);
 // A number with up to nine digits after the point stays exact: "21.5" becomes the int64 215 with
 // cell.decimals = 1. Words such as "NA" become a missing value.
 void guess_value(std::string_view text, NamedValue& value);
+
+// Parses a text that its source has put in quotes. It becomes a number of the type that
+// guess_value() chooses, unless that would lose digits or leading zeros, as with "007". It also
+// stays text if it looks like a phone number or a hexadecimal id, such as "+4930" or "12e3".
+void guess_quoted_value(std::string_view text, NamedValue& value);
 
 // Parses a boolean: t, T, true, True, TRUE, 1, or the same spellings of false.
 Result<bool> parse_boolean(std::string_view text);

@@ -154,13 +154,22 @@ void add_natural(const std::string& name, const Json& json, Reading& out) {
   if (json.is_null()) out.add_missing(name);
   if (json.is_boolean()) out.add_boolean(name, json.get<bool>());
   if (json.is_string()) {
-    std::string text = json.get<std::string>();
-    is_missing(text) ? out.add_missing(name) : out.add_text(name, std::move(text));
+    NamedValue& value = out.add(name, FieldType::text);
+    guess_quoted_value(json.get_ref<const std::string&>(), value);
+    // A number in quotes gets the type that it would have without them, unless that loses digits.
+    constexpr std::int64_t kDigitsKept = 1'000'000'000'000'000;
+    const Cell cell = value.cell;
+    const std::int64_t limit = cell.decimals == 0 ? kExact : kDigitsKept;
+    if (cell.kind != Cell::Kind::integer) return;
+    const bool is_long = cell.integer > limit || cell.integer < -limit;
+    if (is_long && (cell.decimals == 0 || shortest_text(*parse_real(value.text)) != value.text))
+      return;
+    value.field.type = FieldType::float64;
+    value.cell = Cell();
+    value.cell.kind = Cell::Kind::real;
+    value.cell.real = parse_real(value.text).value_or(0);
   }
   if (!json.is_number()) return;
-  if (json.is_number_unsigned() && json.get<std::uint64_t>() > INT64_MAX)
-    // Store an integer that exceeds int64 as text, because it is probably an identifier.
-    return out.add_text(name, json.dump());
   const auto whole = json.is_number_integer() ? parse_integer(json.dump()) : std::nullopt;
   if (whole && (*whole > kExact || *whole < -kExact)) {
     out.add_integer(name, *whole);
@@ -207,6 +216,14 @@ struct JsonReader::Access {
   bool ignored(const std::string& name, const Json& json) const {
     const auto names = [&](const Key& key) { return name == key.text || name == key.dotted; };
     if (name.empty()) return false;
+    const auto names_from_outside = [&](const Key& key) {
+      return key.dotted == reader.root_.dotted + "." + name;
+    };
+    if (!reader.root_.text.empty() &&
+        (std::ranges::any_of(reader.ignore_, names_from_outside) ||
+         std::ranges::any_of(reader.tags_, names_from_outside) ||
+         names_from_outside(reader.time_) || names_from_outside(reader.name_)))
+      return true;
     return std::ranges::any_of(reader.ignore_, names) || std::ranges::any_of(reader.tags_, names) ||
            (!json.is_structured() && (names(reader.time_) || names(reader.name_)));
   }
@@ -236,11 +253,13 @@ struct JsonReader::Access {
     return {};
   }
 
-  void map(const Json& json, Reading& to) {
+  // `around` is the object that contains `json` as its `root`, or null.
+  void map(const Json& json, const Json* around, Reading& to) {
     for (const Mapping& mapping : reader.mappings_) {
       const bool plain = !json.is_structured() && mapping.key.text == "value";
       const Json* value = plain ? &json : find(json, mapping.key);
       if (plain) *mapping.key.seen = true;
+      if (value == nullptr && around != nullptr) value = find(*around, mapping.key);
       if (value == nullptr && outer != nullptr) value = find(*outer, mapping.key);
       if (value == nullptr) continue;
       if (value->is_structured()) {
@@ -268,7 +287,8 @@ struct JsonReader::Access {
       if (value == nullptr && outer != nullptr) value = find(*outer, key);
       if (value != nullptr) DUNLIN_TRY(add_tag(key.dotted, *value, to));
     }
-    if (&json == &values || !json.contains("tags") || !json["tags"].is_object()) return {};
+    if (&json == &values || !reader.root_.text.empty()) return {};
+    if (!json.contains("tags") || !json["tags"].is_object()) return {};
     for (const auto& [name, value] : json["tags"].items()) DUNLIN_TRY(add_tag(name, value, to));
     return {};
   }
@@ -297,17 +317,27 @@ struct JsonReader::Access {
   // readings, `to` already holds the values that the enclosing document gives to all elements.
   Result<void> read_one(const Json& json, Reading to) {
     const Json* values = &json;
-    if (wrapped && json.is_object() && json.contains("fields") && json["fields"].is_object()) {
+    if (wrapped && reader.root_.text.empty() && json.is_object() && json.contains("fields") &&
+        json["fields"].is_object()) {
       values = &json["fields"];
       if (json.contains("stream")) DUNLIN_TRY(read_name(json["stream"], to));
     }
+    if (!reader.root_.text.empty()) {
+      values = find(json, reader.root_);
+      if (values == nullptr || values->is_null())
+        return {Errc::not_found, "the JSON has no member " + excerpt(reader.root_.text)};
+    }
     if (const Json* name = find(json, reader.name_)) DUNLIN_TRY(read_name(*name, to));
     read_time(json, to);
+    if (!reader.root_.text.empty()) {
+      if (const Json* name = find(*values, reader.name_)) DUNLIN_TRY(read_name(*name, to));
+      read_time(*values, to);
+    }
     DUNLIN_TRY(read_tags(json, *values, to));
     if (reader.mappings_.empty()) {
       DUNLIN_TRY(flatten("", *values, 0, to));
     } else {
-      map(*values, to);
+      map(*values, reader.root_.text.empty() ? nullptr : &json, to);
     }
     if (std::ranges::all_of(to.values, &NamedValue::is_tag)) {
       return to.complaint.value_or(Error{Errc::malformed, "the JSON has no value to store"});
@@ -373,11 +403,10 @@ JsonReader JsonReader::from(config::Table& table, const std::string& time_defaul
       fields.add_error(key, spec.error().context);
       continue;
     }
-    reader.has_tags_ = reader.has_tags_ || spec->field.type == FieldType::tag;
     reader.mappings_.push_back({key_from(key), std::move(spec).value()});
   }
   for (const std::string& name : tags_key(table)) reader.tags_.push_back(key_from(name));
-  reader.has_tags_ = reader.has_tags_ || !reader.tags_.empty();
+  reader.root_ = key_from(table.text("root"));
   reader.time_ = key_from(table.text("time", time_default));
   *reader.time_.seen = !table.has("time");
   reader.each_ = key_from(table.text("each"));
@@ -397,7 +426,7 @@ Result<void> JsonReader::read(std::string_view json, const std::string& stream, 
   const std::size_t before = out.size();
   Result<void> read;
   try {
-    Json document = has_tags_ ? parse(with_long_integers_quoted(json)) : parse(json);
+    Json document = parse(with_long_integers_quoted(json));
     if (document.is_discarded()) {
       if (!is_plain(json)) return {Errc::malformed, excerpt(json) + " is not JSON"};
       document = std::string(json);

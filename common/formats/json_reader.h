@@ -50,10 +50,9 @@ class JsonReader {
   static Key key_from(std::string text);
 
   std::vector<Mapping> mappings_;
-  Key time_, each_, name_;
+  Key time_, each_, name_, root_;
   TimeFormat time_format_;
   std::vector<Key> ignore_, tags_;
-  bool has_tags_ = false;  // in tags_ or in mappings_
   std::shared_ptr<std::atomic<int>> objects_ = std::make_shared<std::atomic<int>>(0);
 };
 

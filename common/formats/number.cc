@@ -101,6 +101,11 @@ std::optional<std::int64_t> to_mantissa(DecimalNumber number, std::uint8_t decim
   return value;
 }
 
+std::string shortest_text(double value) {
+  char buffer[32];
+  return {buffer, std::to_chars(buffer, buffer + sizeof buffer, value).ptr};
+}
+
 std::optional<std::int64_t> to_mantissa(double value, std::uint8_t decimals) {
   char buffer[64];
   const auto [end, error] = std::to_chars(buffer, buffer + sizeof buffer, value);

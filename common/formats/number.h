@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
 
 namespace dunlin {
@@ -26,6 +27,9 @@ std::optional<DecimalNumber> parse_decimal(std::string_view text);
 // zero and then sets `*rounded`. Returns nullopt if the result does not fit.
 std::optional<std::int64_t> to_mantissa(DecimalNumber number, std::uint8_t decimals,
                                         bool* rounded = nullptr);
+
+// Returns the shortest text that parses as the same double.
+std::string shortest_text(double value);
 
 // Converts a double to a mantissa, using its shortest text: 21.5 with two decimals is 2150.
 std::optional<std::int64_t> to_mantissa(double value, std::uint8_t decimals);

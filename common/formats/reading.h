@@ -14,8 +14,9 @@ namespace dunlin {
 // A value with its name and type.
 struct NamedValue {
   Field field;
-  Cell cell;         // the value, unless it is text
-  std::string text;  // the value, if it is text
+  Cell cell;  // the value, unless it is text
+  // The value, if it is text. A number whose type was guessed may have its spelling here.
+  std::string text;
 
   bool is_tag() const { return field.type == FieldType::tag; }
 };
@@ -46,6 +47,7 @@ struct Reading {
     } else if (complaint->context.size() < kBytes) {
       complaint->context += "; " + error.context;
     }
+    if (complaint->reason.empty()) complaint->reason = error.reason;
   }
   NamedValue& add(std::string_view name, FieldType type) {
     NamedValue& value = values.emplace_back();

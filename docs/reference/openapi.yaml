@@ -37,6 +37,7 @@ paths:
         - {name: time_format, in: query, schema: {type: string}}
         - {name: timezone, in: query, schema: {type: string}}
         - {name: each, in: query, schema: {type: string}}
+        - {name: root, in: query, schema: {type: string}}
         - {name: name, in: query, schema: {type: string}}
         - {name: tags, in: query, explode: false, schema: {$ref: "#/components/schemas/Texts"}}
         - {name: ignore, in: query, explode: false, schema: {$ref: "#/components/schemas/Texts"}}

@@ -11,8 +11,10 @@ void take(ByteView input) {
                    "t = \"temperature:decimal(2):Cel\"\n\"b.volts\" = \"battery:decimal(3):V\"\n"
                    "\"/AM2301/x\" = \"x:int64\"\nopen = \"open:bool\"\nnote = \"note:text\"\n"
                    "d = \"d:double\"\nany = \"any\"\n"),
-      input_format("each = \"list\"\nname = \"id\"\n"), input_format("format = \"senml\"\n"),
-      input_format("format = \"csv\"\ntime = \"column_1\"\n")};
+      input_format("each = \"list\"\nname = \"id\"\n"),
+      input_format("format = \"senml\"\n"),
+      input_format("format = \"csv\"\ntime = \"column_1\"\n"),
+      input_format("root = \"a.b\"\ntags = [\"id\"]\n")};
   if (input.empty()) return;
   take_lines(kFormats[input[0] % std::size(kFormats)], as_text(input.subspan(1)));
 }

@@ -135,6 +135,41 @@ TEST(JsonReader, NumbersThatADoubleWouldRoundStayWhole) {
             "s sim:text=12345678901234567890");
 }
 
+TEST(JsonReader, NumbersInQuotesAreNumbersUnlessTheyWouldChange) {
+  const std::pair<std::string, std::string> kCases[] = {
+      {"9.5", "double=9.5000"},
+      {"-41", "double=-41.00"},
+      {"0", "double=0.0000"},
+      {"+0.25", "double=0.2500"},
+      {"1.5e3", "double=1500.0"},
+      {"0.30000000000000004", "double=0.3000"},
+      {"8000000000000000123", "int64=8000000000000000123"}};
+  for (const auto& [text, wanted] : kCases)
+    EXPECT_EQ(shown(reader(""), "{\"v\":\"" + text + "\"}"), "s v:" + wanted);
+  for (const std::string text : {"007", "-01", "09.5", "+4930123", "12e3", "0x1f", " 1", "1,5",
+                                 "89000000000000000011", "3.14159265358979323846"})
+    EXPECT_EQ(shown(reader(""), "{\"v\":\"" + text + "\"}"), "s v:text=" + text);
+}
+
+TEST(JsonReader, LongIdsWithoutQuotesKeepAllDigits) {
+  for (const char* keys : {"", "fields.sim = 'sim:text'"}) {
+    EXPECT_EQ(shown(reader(keys), R"({"sim":89000000000000000011})"),
+              "s sim:text=89000000000000000011");
+  }
+  EXPECT_EQ(shown(reader(""), "-89000000000000000011"), "s value:text=-89000000000000000011");
+}
+
+TEST(JsonReader, TheRootHasTheValuesAndOtherMembersMayLieOutside) {
+  const JsonReader json = reader("root = 'up.data'\ntags = ['ids.eui', 'up.data.probe']", "at");
+  EXPECT_EQ(shown(json, R"({"at":1700000000,"ids":{"eui":"0A"},"tags":{"x":"y"},
+                            "up":{"rssi":-60,"data":{"t":2,"probe":1}}})"),
+            "s @1700000000000000 ids.eui:tag=0A up.data.probe:tag=1 t:double=2.0000");
+  EXPECT_THAT(shown(json, R"({"join":{}})"), HasSubstr("no member \"up.data\""));
+  EXPECT_EQ(shown(reader("root = 'data'\n[fields]\nt = 't'\n'rx.0' = 'rssi'"),
+                  R"({"rx":[-60],"data":{"t":2}})"),
+            "s t:double=2.0000 rssi:double=-60.00");
+}
+
 TEST(JsonReader, ElementsOfAnArrayAreReadings) {
   const JsonReader json = reader("name = \"id\"\ntime = \"at\"\n");
   EXPECT_EQ(shown(json, R"([{"id":"attic","at":1700000000,"t":1},{"id":7,"t":2},{"id":"x"}])"),
