@@ -13,6 +13,7 @@
 #include "agent/modules.h"
 #include "common/base/version.h"
 #include "common/inputs/sampler.h"
+#include "common/inputs/trial.h"
 #include "common/node/node.h"
 #include "common/telemetry/log.h"
 
@@ -115,6 +116,21 @@ int run(AgentConfig config, inputs::RunningInputs& inputs, const std::stop_token
   }
 }
 
+// Tries the inputs, with the settings that the device has got from a desk.
+Result<bool> test_inputs(const daemon::NodeConfig& node, const daemon::TestOptions& options,
+                         const daemon::Program::Print& print) {
+  DUNLIN_ASSIGN(AgentConfig config, load_agent_config(node.file, {}));
+  if (config.managed) {
+    const Result<manage::Settings> settings = RemoteSettings::in_force(node.database.data_dir);
+    Result<AgentConfig> managed =
+        settings.ok() ? load_agent_config(node.file, *settings) : settings.error();
+    if (!managed.ok())
+      print("note: the test runs without the settings from a desk: " + managed.error().context);
+    if (managed.ok()) config = *std::move(managed);
+  }
+  return inputs::try_inputs(std::move(config.inputs), options, print);
+}
+
 }  // namespace
 
 daemon::Program program() {
@@ -128,7 +144,8 @@ daemon::Program program() {
               return run(std::move(*own), *inputs, stop);
             };
           },
-          {{"import", "dunlin import"}, {"stream", "dunlin streams` or `dunlin widen"}}};
+          {{"import", "dunlin import"}, {"stream", "dunlin streams` or `dunlin widen"}},
+          test_inputs};
 }
 
 }  // namespace dunlin::agent

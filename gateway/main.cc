@@ -8,6 +8,7 @@
 #include "common/base/host_port.h"
 #include "common/daemon/program.h"
 #include "common/inputs/sampler.h"
+#include "common/inputs/trial.h"
 #include "common/node/node.h"
 #include "common/table/service/table_service.h"
 #include "gateway/feature.h"
@@ -97,6 +98,12 @@ daemon::Program::Run configure(inputs::RunningInputs& running, config::Table& ro
   };
 }
 
+Result<bool> test_inputs(const daemon::NodeConfig& node, const daemon::TestOptions& options,
+                         const daemon::Program::Print& print) {
+  DUNLIN_ASSIGN(config::Document document, daemon::load_document(node.file));
+  return inputs::try_inputs(inputs::read_inputs(document.root()), options, print);
+}
+
 }  // namespace
 }  // namespace dunlin::gateway
 
@@ -107,7 +114,10 @@ int main(int argc, char** argv) {
   mallopt(M_MMAP_THRESHOLD, 256 * 1024);
   mallopt(M_TRIM_THRESHOLD, 256 * 1024);
   inputs::RunningInputs running;
-  const daemon::Program program{"dunlin-gateway", Role::gateway,
-                                std::bind_front(gateway::configure, std::ref(running))};
+  const daemon::Program program{"dunlin-gateway",
+                                Role::gateway,
+                                std::bind_front(gateway::configure, std::ref(running)),
+                                {},
+                                gateway::test_inputs};
   return daemon::run_program(program, argc, argv);
 }

@@ -43,6 +43,13 @@ RemoteSettings::RemoteSettings(Device& device) : device_(device) {
   }
 }
 
+Result<manage::Settings> RemoteSettings::in_force(const std::string& data_dir) {
+  const Result<Stored> stored = read(data_dir + "/" + kSettingsFile);
+  if (!stored.ok() && stored.error().code == Errc::not_found) return manage::Settings();
+  if (!stored.ok()) return stored.error();
+  return stored->state == "trying" ? stored->wanted : stored->good;
+}
+
 void RemoteSettings::desire(const manage::DesiredMessage& desired) {
   const manage::DesiredState& state = desired.state;
   if (state.settings == stored_.wanted && state.settings_time == stored_.wanted_time) return;

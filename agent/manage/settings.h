@@ -14,6 +14,9 @@ class RemoteSettings final : public Handler {
   // Configures the device with the stored settings. Call it before the database opens.
   explicit RemoteSettings(Device& device);
 
+  // Returns the settings with which an agent runs in this data directory. Changes nothing.
+  static Result<manage::Settings> in_force(const std::string& data_dir);
+
   void desire(const manage::DesiredMessage& desired) override;
   Duration work() override;
   void repeat_reports() override;

@@ -87,8 +87,10 @@ void check_running(const NodeStatus& node, const Moment& now, Problems& out) {
 // as quotations, with our own advice, and never as critical.
 void add_reported(const NodeStatus& node, Problems& out) {
   for (const replication::Vector::Problem& said : node.inputs.problems) {
-    const bool of_input = said.code == "input_failing" || said.code == "readings_refused" ||
-                          said.code == "series_silent";
+    constexpr std::string_view kOfInputs[] = {
+        "input_failing",    "readings_refused",    "series_silent",      "step_unmatched",
+        "too_many_streams", "values_out_of_range", "texts_among_numbers"};
+    const bool of_input = std::ranges::count(kOfInputs, said.code) > 0;
     out.push_back(
         {said.warning ? warning : notice, of_input ? said.code : "reported",
          "The node reports: " + foreign_text(said.cause, replication::kProblemCauseBytesMax),

@@ -10,12 +10,15 @@
 #include <algorithm>
 #include <cstdio>
 #include <filesystem>
+#include <iostream>
+#include <iterator>
 #include <thread>
 
 #include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/stop_event.h"
 #include "common/base/text.h"
+#include "common/base/units.h"
 #include "common/base/version.h"
 #include "common/daemon/ack_watch.h"
 #include "common/daemon/health.h"
@@ -177,6 +180,41 @@ int fail(const Error& error, int code = kFailure) {
   return code;
 }
 
+// The command `test` with its arguments.
+class TestCommand {
+ public:
+  explicit TestCommand(CLI::App& command) {
+    command.add_option("--input", options_.input, "Try only the input with this id or type");
+    given_ = command.add_option("--message", message_,
+                                "Feed this message to the inputs; - reads standard input");
+    command.add_option("--topic", options_.topic, "MQTT topic of the message")->needs(given_);
+    command.add_option("--wait", wait_, "How long to wait for readings (default: 10s)")
+        ->excludes(given_);
+  }
+
+  int run(const Program& program, const std::string& path) {
+    const Result<Duration> wait = parse_duration(wait_);
+    if (!wait.ok() || *wait > std::chrono::days(1))
+      return fail({Errc::invalid_argument, "write --wait like 30s or 5m, and at most 1d"}, kUsage);
+    options_.wait = *wait;
+    if (given_->count() > 0) options_.message = message_;
+    if (message_ == "-") options_.message->assign(std::istreambuf_iterator<char>(std::cin), {});
+    const std::optional<Loaded> loaded = load(program, path);
+    if (!loaded) return kUsage;
+    signal(SIGPIPE, SIG_IGN);
+    const Result<bool> works = program.test(loaded->config, options_, [](const std::string& line) {
+      std::puts(query::printable(line).c_str());
+    });
+    if (!works.ok()) return fail(works.error(), kUsage);
+    return *works ? kOk : kFailure;
+  }
+
+ private:
+  TestOptions options_;
+  std::string message_, wait_ = "10s";
+  CLI::Option* given_ = nullptr;
+};
+
 // Formats the number of rejected readings and the state of the broker connection.
 std::string describe(const Health& health) {
   const std::string refused = health.readings_refused > 0
@@ -328,6 +366,10 @@ int run_program(const Program& program, int argc, char** argv) {
       "Run in the foreground until SIGINT or SIGTERM. SIGHUP reads the configuration again; "
       "SIGUSR1 logs everything, and SIGUSR2 returns to the configured level");
   CLI::App* check_command = with_config("check", "Report all errors of the configuration");
+  CLI::App* test_command = with_config(
+      "test",
+      "Run the inputs once, or feed them a message, and print the readings. Stores nothing");
+  TestCommand test(*test_command);
   CLI::App* health_command =
       with_config("healthcheck", "Check that the running program answers and can store readings");
   CLI::App* inspect_command = with_config("inspect", "Show the logs in the database");
@@ -360,6 +402,7 @@ int run_program(const Program& program, int argc, char** argv) {
   // A gateway without a file looks for one again at each reload.
   path = *found;
   if (check_command->parsed()) return load(program, path) ? kOk : kUsage;
+  if (test_command->parsed()) return test.run(program, path);
   if (run_command->parsed() || app.get_subcommands().empty()) {
     const int code = run(program, path);
     return code == Program::kRestart ? restart(argv) : code;

@@ -2,6 +2,7 @@
 
 #include <functional>
 #include <map>
+#include <optional>
 #include <stop_token>
 #include <string>
 
@@ -12,8 +13,16 @@
 
 namespace dunlin::daemon {
 
-// The command line that dunlin-agent and dunlin-gateway share: run, check, healthcheck, inspect,
-// sql and version. Exit codes: 0 ok, 1 failure, 2 wrong usage or configuration.
+// The options of the command `test`.
+struct TestOptions {
+  std::string input = {};                   // the id of one input; empty for all
+  std::optional<std::string> message = {};  // takes the place of the sources
+  std::string topic = {};                   // of the message
+  Duration wait = std::chrono::seconds(10);
+};
+
+// The command line that dunlin-agent and dunlin-gateway share: run, check, test, healthcheck,
+// inspect, sql and version. Exit codes: 0 ok, 1 failure, 2 wrong usage or configuration.
 struct Program {
   std::string name;
   Role role = Role::agent;
@@ -26,6 +35,9 @@ struct Program {
   std::function<Run(config::Table& root)> configure;
   // Commands of earlier releases, each with the command that has replaced it.
   std::map<std::string, std::string> replaced_commands = {};
+  // Tries the inputs of a valid configuration, and returns whether they work.
+  using Print = std::function<void(const std::string& line)>;
+  std::function<Result<bool>(const NodeConfig&, const TestOptions&, const Print&)> test = {};
 };
 
 // What a program does while its node runs.

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "common/config/table.h"
+#include "common/formats/reading.h"
 #include "dunlin/stream.h"
 
 namespace dunlin::inputs {
@@ -19,6 +20,13 @@ namespace dunlin::inputs {
 struct Stamp {
   std::int64_t time_us = 0;
   bool since_boot = false;
+};
+
+// A reading or a value that the cleaning steps of an input have left out on purpose.
+struct Discard {
+  enum class Reason { filtered, no_value, out_of_range };
+  Reason reason;
+  std::string text;  // says what was left out, and why
 };
 
 // Receives the readings of all drivers. Thread-safe.
@@ -50,8 +58,19 @@ class InputSink {
   // empty if the readings do not go to a running agent.
   struct Home {
     std::string node, folder;
+    // Set by the command `test`. The driver must leave no trace, and take nothing from the agent.
+    bool trial = false;
   };
   virtual Result<Home> home() { return Home(); }
+
+  // Drivers do not call the next four functions; SelfDefiningStreams and hand_over() do.
+  virtual bool cleans() const { return false; }
+  // Applies the input's cleaning steps (steps.h). Returns false if they drop the reading.
+  virtual bool clean(Reading&) { return true; }
+  virtual void discarded(const Discard&) {}
+  // Returns whether the input may use a stream that it has not used in this run. `quota_left` says
+  // whether the input's own quota has room for it.
+  virtual bool admits(const std::string& /*stream*/, bool quota_left) { return quota_left; }
 
   // Logs a malformed line, row or file, and adds `times` to the input's error count. `where` is the
   // position of the error, such as "data.csv:17".
@@ -75,6 +94,18 @@ class Input {
   // of the request unless its sensor blocks. An error ends only this input; the agent logs the
   // error and restarts the input with back-off.
   virtual Result<void> run(InputSink& sink, std::stop_token stop) = 0;
+
+  struct Sample {
+    std::string message, topic;  // only MQTT has a topic
+  };
+  // Treats a message as if the source had sent it, without opening the source. Returns
+  // `invalid_argument` if the input receives no bytes, or if the topic does not fit.
+  virtual Result<void> take_sample(const Sample&, InputSink&) {
+    return {Errc::invalid_argument, "this type of input takes no messages"};
+  }
+  // Returns the tags and fields that the cleaning steps name, and that no reading has had. Returns
+  // none before `readings_min` readings have come. Any thread may call it.
+  virtual std::vector<std::string> unmatched(std::uint64_t /*readings_min*/) const { return {}; }
 };
 
 // Creates the driver selected by the `type` key of an [[input]]. The driver reads its keys from the

@@ -55,6 +55,14 @@ InputFormat InputFormat::from(config::Table& table, const std::string& name,
   return {data, data.names_streams ? stream_default : stream_key(table, stream_default)};
 }
 
+Result<void> parse_sample(const InputFormat& format, const Input::Sample& sample, InputSink& sink,
+                          SelfDefiningStreams::Times times) {
+  if (!sample.topic.empty()) return {Errc::invalid_argument, "only MQTT has topics"};
+  SelfDefiningStreams streams(times);
+  DUNLIN_TRY(Intake(format, "message", streams, sink).take_message(sample.message, sink.now()));
+  return streams.flush(sink);
+}
+
 Intake::Intake(const InputFormat& format, std::string place, SelfDefiningStreams& streams,
                InputSink& sink)
     : parser_(format.data.make_parser()),

@@ -23,6 +23,9 @@ struct InputFormat {
                           const std::string& stream_default,
                           DataFormat::Source source = DataFormat::Source::lines);
 };
+// Implements Input::take_sample() for a source without topics.
+Result<void> parse_sample(const InputFormat& format, const Input::Sample& sample, InputSink& sink,
+                          SelfDefiningStreams::Times times = SelfDefiningStreams::Times::live);
 // Reads the key `format`.
 std::string format_key(config::Table& table);
 

@@ -2,7 +2,7 @@
 #include <map>
 #include <mutex>
 
-#include "common/inputs/fixed_tags.h"
+#include "common/inputs/cleaned_input.h"
 #include "common/inputs/input.h"
 #include "common/inputs/list.h"
 #include "common/node/topics.h"
@@ -35,9 +35,10 @@ Result<std::unique_ptr<Input>> make_input(config::Table& table) {
   }
   const auto found = kFactories.find(table.choice("type", "", input_types()));
   if (found == kFactories.end()) return Error{Errc::config, where + ": unknown type of input"};
+  Steps steps = Steps::from(table);
   Tags tags = fixed_tags_key(table);
   DUNLIN_ASSIGN(std::unique_ptr<Input> input, found->second(table));
-  return with_fixed_tags(std::move(input), std::move(tags));
+  return cleaned_input(std::move(input), std::move(steps), std::move(tags));
 }
 
 std::vector<ConfiguredInput> read_inputs(config::Table& root) {

@@ -8,7 +8,9 @@
 #include <utility>
 
 #include "common/base/backoff.h"
+#include "common/inputs/mixed_fields.h"
 #include "common/inputs/silent_series.h"
+#include "common/inputs/streams.h"
 #include "common/log/points.h"
 #include "common/node/node.h"
 #include "common/telemetry/log.h"
@@ -30,6 +32,18 @@ constexpr auto kStoredWithin = std::chrono::seconds(5);
 constexpr auto kRanWell = std::chrono::minutes(1);
 // An input counts as failing after this many errors without a reading in between.
 constexpr std::uint64_t kErrorsInARowMax = 3;
+// The first streams of an input are always admitted, so that one input cannot lock out the others.
+constexpr std::size_t kStreamsGranted = 16;
+// Sensors that share an input may have different fields. So a cleaning step counts as unmatched
+// only after this many readings.
+constexpr std::uint64_t kReadingsBeforeUnmatched = 100;
+
+// Rounds a count down, because each change of a problem costs a message to the gateways.
+std::string rough_count(std::uint64_t count) {
+  std::uint64_t power = 1;
+  while (count / power >= 10) power *= 10;
+  return power == 1 ? std::to_string(count) : "at least " + std::to_string(power);
+}
 
 std::int64_t seconds_since(Clock::time_point since) {
   return std::chrono::duration_cast<std::chrono::seconds>(Clock::now() - since).count();
@@ -48,6 +62,7 @@ struct Sampler::Books {
   InputCounts counts;
   OnReadings on_readings;  // used only while the gate is open, and without the mutex
   SilentSeries series;
+  MixedFields mixed;
 };
 
 // An input with its thread. The thread keeps the Runner alive.
@@ -76,6 +91,7 @@ class Sampler::Runner final : public InputSink {
   bool down();
   // Returns what a person should know about this input, for the node's status.
   std::optional<Problem> problem();
+  void add_cleaning_problems(std::vector<Problem>& problems);
   std::optional<Clock::time_point> stored_at();
 
   Stamp now() override;
@@ -83,6 +99,8 @@ class Sampler::Runner final : public InputSink {
   Result<void> append_new(const StreamSchema& schema, Rows rows) override;
   Result<SourcePosition> position(const std::string& source) override;
   Result<Home> home() override;
+  void discarded(const Discard& discard) override;
+  bool admits(const std::string& stream, bool quota_left) override;
   void recovered() override;
   void report(const std::string& where, const Error& error, std::uint64_t times) override;
   void waiting(std::optional<std::chrono::microseconds> timeout) override;
@@ -93,6 +111,9 @@ class Sampler::Runner final : public InputSink {
   // `readings` is the number of readings to report as refused if `append` fails.
   Result<void> store(const StreamSchema& schema, std::size_t readings,
                      const DatabaseGate::Use& append);
+  std::string title() const {
+    return "The input " + id_ + (id_ == type_ ? "" : " (" + type_ + ")");
+  }
   // Notes an error for problem().
   void note(const std::string& what);
   bool hangs() const { return timeout_ && !storing_ && Clock::now() - since_ > *timeout_; }
@@ -111,6 +132,7 @@ class Sampler::Runner final : public InputSink {
   std::thread thread_;
   bool first_ = true;                       // no reading was stored yet
   std::atomic<std::uint64_t> refused_ = 0;  // all refused lines, rows and values
+  std::set<std::string> granted_;           // the first streams; only for the input's thread
 
   std::mutex mutex_;
   std::condition_variable changed_;
@@ -123,6 +145,9 @@ class Sampler::Runner final : public InputSink {
   // replace them, because each change of a problem costs a message to the gateways.
   std::string first_error_, present_error_;
   std::uint64_t errors_in_a_row_ = 0;
+  std::uint64_t out_of_range_ = 0;
+  std::string first_out_of_range_;
+  bool crowded_ = false;  // a new stream was refused
   bool storing_ = false;
   bool ended_ = false;
   bool cut_off_ = false;
@@ -206,6 +231,39 @@ Result<InputSink::Home> Sampler::Runner::home() {
   return home;
 }
 
+void Sampler::Runner::discarded(const Discard& discard) {
+  using enum Discard::Reason;
+  {
+    const std::lock_guard lock(books_->mutex);
+    InputCounts& counts = books_->counts;
+    ++(discard.reason == filtered   ? counts.filtered
+       : discard.reason == no_value ? counts.no_value
+                                    : counts.out_of_range)[type_];
+  }
+  if (discard.reason != out_of_range) return;
+  if (const auto repeated = warnings_.pass("out_of_range", node::Node::now().mono)) {
+    log::warn("value_out_of_range",
+              {{"input", id_}, {"value", discard.text}, {"repeated", *repeated}});
+  }
+  const std::lock_guard lock(mutex_);
+  if (out_of_range_++ == 0) first_out_of_range_ = discard.text;
+}
+
+bool Sampler::Runner::admits(const std::string& stream, bool quota_left) {
+  if (granted_.size() < kStreamsGranted) granted_.insert(stream);
+  if (granted_.contains(stream)) return true;
+  {
+    const std::lock_guard lock(mutex_);
+    if (cut_off_) return quota_left;
+  }
+  bool admitted = quota_left;
+  (void)gate_.use(stop_.get_token(), [&](Database& database) -> Result<void> {
+    admitted = database.node().admits(stream, quota_left);
+    return {};
+  });
+  return admitted;
+}
+
 void Sampler::Runner::refused(const StreamSchema& schema, const Error& error,
                               std::size_t readings) {
   note(schema.name + ": " + error.context);
@@ -224,13 +282,15 @@ std::optional<std::uint64_t> Sampler::Runner::may_warn(std::string_view place, c
 
 void Sampler::Runner::report(const std::string& where, const Error& error, std::uint64_t times) {
   refused_ += times;
-  note(where == type_ ? error.context : where + ": " + error.context);
+  const bool crowded = error.reason == kTooManyStreams;
+  if (!crowded) note(where == type_ ? error.context : where + ": " + error.context);
   {
     const std::lock_guard lock(books_->mutex);
     books_->counts.errors[type_] += times;
   }
   {
     const std::lock_guard lock(mutex_);
+    crowded_ = crowded_ || crowded;
     const auto count = [&](Database& database) {
       database.node().count_refused(times);
       return Result<void>();
@@ -291,7 +351,7 @@ void Sampler::Runner::note(const std::string& what) {
 
 std::optional<Problem> Sampler::Runner::problem() {
   const std::lock_guard lock(mutex_);
-  const std::string input = "The input " + id_ + (id_ == type_ ? "" : " (" + type_ + ")");
+  const std::string input = title();
   const char* const advice =
       "Check the sensor and its [[input]]. For all errors, run `sudo journalctl -u 'dunlin-*' -g "
       "input_`.";
@@ -307,6 +367,30 @@ std::optional<Problem> Sampler::Runner::problem() {
   return Problem{
       Problem::Severity::notice, "readings_refused",
       input + " could not read or store everything. Its first error was: " + first_error_, advice};
+}
+
+void Sampler::Runner::add_cleaning_problems(std::vector<Problem>& problems) {
+  const std::vector<std::string> unmatched = input_->unmatched(kReadingsBeforeUnmatched);
+  if (!unmatched.empty()) {
+    problems.push_back({Problem::Severity::notice, "step_unmatched",
+                        title() + " has a cleaning step for " + foreign_text(unmatched.front()) +
+                            ", but no reading has had such a tag or field.",
+                        "Run `dunlin-agent test` on the node to see the names."});
+  }
+  const std::lock_guard lock(mutex_);
+  if (crowded_) {
+    problems.push_back(
+        {Problem::Severity::warning, "too_many_streams",
+         title() + " has too many streams, and drops new ones. Keep foreign sensors out with "
+                   "`where`, or name yours in `streams`.",
+         "Known and named streams go on. To keep many sensors, use `tags` in place of `name`."});
+  }
+  if (out_of_range_ == 0) return;
+  problems.push_back({Problem::Severity::notice, "values_out_of_range",
+                      title() + " left out " + rough_count(out_of_range_) +
+                          (out_of_range_ == 1 ? " value" : " values") +
+                          " outside the valid range. The first: " + first_out_of_range_,
+                      "Check the sensor, or change `min` and `max` of its [[input]]."});
 }
 
 std::optional<Clock::time_point> Sampler::Runner::stored_at() {
@@ -368,8 +452,9 @@ Sampler::Sampler(DatabaseGate& gate) : gate_(gate), books_(std::make_shared<Book
 }
 
 void Sampler::on_readings(OnReadings callback) {
-  books_->on_readings = [&series = books_->series, next = std::move(callback)](
-                            const StreamSchema& schema, const Rows& rows, bool since_boot) {
+  books_->on_readings = [&series = books_->series, &mixed = books_->mixed,
+                         next = std::move(callback)](const StreamSchema& schema, const Rows& rows,
+                                                     bool since_boot) {
     const Moment now = node::Node::now();
     // The sensors of imported history may be long gone, and would soon count as silent.
     const auto is_old = [&](UtcMicros time) {
@@ -378,6 +463,7 @@ void Sampler::on_readings(OnReadings callback) {
     if (since_boot || std::ranges::count(schema.fields, kDatabaseTag, &Field::name) == 0 ||
         !std::ranges::all_of(rows.times(), is_old))
       series.take(schema, rows, now.mono);
+    mixed.take(schema, rows);
     if (next) next(schema, rows, since_boot);
   };
 }
@@ -424,8 +510,11 @@ void Sampler::supervise() {
       runner->check_for_hang();
       if (std::optional<Problem> problem = runner->problem())
         problems.push_back(*std::move(problem));
+      runner->add_cleaning_problems(problems);
     }
   }
+  if (std::optional<Problem> problem = books_->mixed.problem())
+    problems.push_back(*std::move(problem));
   (void)gate_.try_use([&](Database& database) -> Result<void> {
     database.node().problems().set("inputs", std::move(problems));
     database.node().set_failing(std::move(failing));
@@ -480,6 +569,15 @@ void Sampler::add_metrics(telemetry::MetricsPage& page) const {
   const InputCounts all = counts();
   page.counter("dunlin_input_errors_total", "Errors while reading inputs, by input.")
       .add_all("input", all.errors);
+  page.counter("dunlin_input_readings_filtered_total",
+               "Readings that the cleaning steps dropped, by input.")
+      .add_all("input", all.filtered);
+  page.counter("dunlin_input_values_missing_total",
+               "Values that were listed in `missing`, by input.")
+      .add_all("input", all.no_value);
+  page.counter("dunlin_input_values_out_of_range_total",
+               "Values outside of `min` and `max`, by input.")
+      .add_all("input", all.out_of_range);
   page.gauge("dunlin_inputs_down",
              "Inputs that hang, or wait to be started again after a failure, by input.")
       .add_all("input", all.down);

@@ -17,6 +17,8 @@ namespace dunlin::inputs {
 struct InputCounts {
   std::map<std::string, std::uint64_t> errors;  // malformed lines and files
   std::map<std::string, std::uint64_t> down;    // inputs that hang or wait after a failure
+  // What the cleaning steps have left out: whole readings, and two kinds of values.
+  std::map<std::string, std::uint64_t> filtered = {}, no_value = {}, out_of_range = {};
 };
 
 // Runs each input on its own thread and stores its readings in the database. Logs a failed input

@@ -31,11 +31,31 @@ Rows widened(const Rows& rows, std::size_t fields) {
   return wide;
 }
 
+// Passes rows one by one through the sink's cleaning steps.
+Result<void> hand_over_readings(InputSink& sink, const StreamSchema& schema, const Rows& rows,
+                                bool since_boot, const std::string& where) {
+  SelfDefiningStreams streams;
+  for (std::size_t row = 0; row < rows.size(); ++row) {
+    Reading reading{.stream = schema.name};
+    for (std::size_t i = 0; i < rows.fields(); ++i) {
+      const Cell& cell = rows.cell(row, i);
+      const std::string_view text = cell.kind == Cell::Kind::text ? rows.text(cell) : "";
+      reading.values.push_back({schema.fields[i], cell, std::string(text)});
+    }
+    const Result<void> added = streams.add(reading, {rows.time(row), since_boot}, sink);
+    if (!added.ok() && added.error().code == Errc::closed) return added;
+    if (!added.ok()) reading.complain(added.error());
+    if (reading.complaint) sink.report(where, *reading.complaint);
+  }
+  return streams.flush(sink);
+}
+
 }  // namespace
 
 Result<void> hand_over(InputSink& sink, const StreamSchema& schema, Rows rows, bool since_boot,
                        const std::string& where) {
   if (rows.empty()) return {};
+  if (sink.cleans()) return hand_over_readings(sink, schema, rows, since_boot, where);
   Result<void> result = sink.append(schema, std::move(rows), since_boot);
   if (result.ok() || result.error().code == Errc::closed) return result;
   sink.report(where, result.error());
@@ -202,7 +222,17 @@ void SelfDefiningStreams::append_row(Stream& stream, const Reading& reading, std
 }
 
 Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, InputSink& sink) {
+  if (!sink.cleans()) return add_clean(reading, stamp, sink);
+  Reading copy = reading;  // parsers use the fields of their reading again
+  Result<void> added;
+  if (sink.clean(copy)) added = add_clean(copy, stamp, sink);
+  reading.complaint = std::move(copy.complaint);
+  return added;
+}
+
+Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp, InputSink& sink) {
   check_time(reading, stamp);
+  const bool quota_left = defined_ < kInputNewStreamsMax;
   auto found = streams_.find(reading.stream);
   const bool unknown = found == streams_.end();
   if (unknown) {
@@ -211,9 +241,10 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Inpu
             : reading.stream.empty() || stream_name_from(reading.stream) != reading.stream) {
       return {Errc::malformed, excerpt(reading.stream) + " cannot be the name of a stream"};
     }
-    if (streams_.size() >= kStreamsMax) {
-      return {Errc::too_large, "the input has more than 4096 streams, so " +
-                                   excerpt(reading.stream) + " is dropped"};
+    if (!sink.admits(reading.stream, quota_left)) {
+      return Error{Errc::too_large,
+                   "there are too many streams, so " + excerpt(reading.stream) + " is dropped",
+                   kTooManyStreams};
     }
     found = streams_.try_emplace(reading.stream).first;
     found->second.schema.name = reading.stream;
@@ -230,7 +261,9 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Inpu
     placed = place(stream, reading, changes);
     joins = is_point(reading) && source_.empty() && changes.tagged.empty() && !stream.rows.empty();
   }
-  if (placed.ok() && !changes.empty() && !joins) placed = charge(stream, changes);
+  // A stream that the sink admits beyond the quota must not use up the room for new fields.
+  const bool charged = !changes.empty() && !joins && (quota_left || !unknown);
+  if (placed.ok() && charged) placed = charge(stream, changes);
   if (!placed.ok()) {
     if (unknown) streams_.erase(found);
     return placed;

@@ -10,6 +10,9 @@
 
 namespace dunlin::inputs {
 
+// The reason of the error with which SelfDefiningStreams refuses a new stream for lack of room.
+inline constexpr char kTooManyStreams[] = "too_many_streams";
+
 // Derives the schemas of streams from their readings, and collects the readings in one batch per
 // stream until flush(). New fields are added at the end, omitted fields get a missing value, and a
 // field may change its type. The same holds for tags, in any order. Keeps nothing for each series.
@@ -33,13 +36,12 @@ class SelfDefiningStreams {
   // Sets whether subsequent readings may duplicate stored ones; see InputSink::append_new().
   void set_repeated(bool repeated) { repeated_ = repeated; }
 
-  static constexpr std::size_t kStreamsMax = 4096;
   static constexpr std::size_t kTextBytesMax = 16 * 1024;  // limit for the text of one reading
   static constexpr std::size_t kBatchRowsMax = 1000;
   static constexpr std::size_t kBatchTextBytesMax = 32 * 1024;
 
-  // Adds one reading to its stream's batch, and passes full batches to the sink (see flush()). A
-  // reading without a time gets the time `stamp`.
+  // Cleans one reading, adds it to its stream's batch, and passes full batches to the sink (see
+  // flush()). A reading without a time gets the time `stamp`.
   //
   // Drops values that have an invalid name or exceed a limit, and says so in `reading.complaint`.
   // Returns `too_large` or `malformed` if no field is left, if a tag would be dropped, or if the
@@ -69,6 +71,7 @@ class SelfDefiningStreams {
 
   static constexpr std::size_t kNowhere = static_cast<std::size_t>(-1);
 
+  Result<void> add_clean(Reading& reading, const Stamp& stamp, InputSink& sink);
   void check_time(Reading& reading, const Stamp& stamp) const;
   bool fits_in_order(const Stream& stream, const Reading& reading);
   Result<void> place(const Stream& stream, Reading& reading, Changes& changes);
@@ -91,8 +94,8 @@ class SelfDefiningStreams {
   std::vector<const NamedValue*> slots_;
 };
 
-// Appends one batch. If the sink refuses, reports the error at `where` and drops the batch. The
-// only error returned is `closed`.
+// Cleans and appends one batch. If the sink refuses, reports the error at `where` and drops the
+// batch. The only error returned is `closed`.
 Result<void> hand_over(InputSink& sink, const StreamSchema& schema, Rows rows, bool since_boot,
                        const std::string& where);
 

@@ -12,6 +12,10 @@ namespace dunlin {
 inline constexpr std::size_t kInputDefinitionsMax = 4 << 20;
 // A node refuses readings that need further definitions in its own log.
 inline constexpr std::size_t kOwnDefinitionsMax = 8 << 20;
+// Streams that only a message names, such as the ids of passing cars, may fill this much of the two
+// quotas above. The rest is left for streams that the configuration names, and for new fields.
+inline constexpr std::size_t kInputNewStreamsMax = kInputDefinitionsMax / 8 * 7;
+inline constexpr std::size_t kOwnNewStreamsMax = kOwnDefinitionsMax / 4 * 3;
 // Queries, rules and sinks ignore the further definitions of one node, counted over all its epochs.
 inline constexpr std::size_t kOriginDefinitionsMax = 12 << 20;
 

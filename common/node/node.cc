@@ -370,6 +370,10 @@ bool Node::revoked(const NodeId& who) {
   return ask([&](const Moment&) { return replica_.revoked(who); }).value_or(true);
 }
 
+bool Node::admits(const std::string& stream, bool may_be_new) {
+  return ask([&](const Moment&) { return replica_.admits(stream, may_be_new); }).value_or(true);
+}
+
 bool Node::keeps_other_cells() {
   return ask([&](const Moment&) { return replica_.keeps_other_cells(); }).value_or(true);
 }

@@ -60,6 +60,8 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   Result<void> append(StreamSchema schema, Rows rows, bool since_boot, std::stop_token stop = {});
   // Adds to the count of invalid input readings shown in the node's status. Never blocks.
   void count_refused(std::uint64_t readings);
+  // See Origin::admits(). Blocks on the event loop.
+  bool admits(const std::string& stream, bool may_be_new);
   // Sets the types of the failing inputs in the node's status. Never blocks.
   void set_failing(std::vector<std::string> types);
   // Blocks until all previously appended readings are durable.

@@ -157,6 +157,10 @@ Result<void> Origin::append(const Moment& now, const Append& append) {
   return taken;
 }
 
+bool Origin::admits(const std::string& stream, bool may_be_new) const {
+  return streams_.contains(stream) || (may_be_new && defines_cost_ < kOwnNewStreamsMax);
+}
+
 Result<void> Origin::take(const Moment& now, const Append& append) {
   const Rows& rows = append.rows;
   OwnTrack& track = track_for(append.schema.name);

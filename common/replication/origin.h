@@ -36,6 +36,8 @@ class Origin {
   //   full after a failed write.
   // - `invalid_argument`, `too_large`: the schema or a row is invalid or exceeds a size limit.
   Result<void> append(const Moment& now, const Append& append);
+  // Returns whether the log has this stream, or may get it within kOwnNewStreamsMax.
+  bool admits(const std::string& stream, bool may_be_new) const;
   void flush(const Moment& now);
   // Appends a table change as an entry and starts writing it. The replica outputs Changed when the
   // entry is durable, or was dropped because the node switched to new logs. Until then, further

@@ -93,6 +93,9 @@ class Replica {
   const NodeId& self() const { return context_.self(); }
   Epoch epoch() const { return context_.epoch; }
   bool revoked(const NodeId& node) const { return context_.members.revoked(node); }
+  bool admits(const std::string& stream, bool may_be_new) const {
+    return origin_.admits(stream, may_be_new);
+  }
   // Returns how many gateways are known to store an entry that this node wrote. A gateway includes
   // itself.
   std::size_t gateways_holding(const LogId& log, Seq seq) const;

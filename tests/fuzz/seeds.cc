@@ -131,7 +131,7 @@ void write_seeds() {
   write_fleet();
   for (const char* target :
        {"csv", "engine_answer", "etcd", "http", "import", "influxql", "json", "line_protocol",
-        "posted", "rule", "sensor", "time", "topic", "write"}) {
+        "posted", "rule", "sensor", "steps", "time", "topic", "write"}) {
     write_text(target, source / "tests/fuzz/seeds" / (std::string(target) + ".txt"));
   }
   write_text("config", source / "agent/packaging/agent.example.toml");

@@ -169,7 +169,7 @@ every_input_key_is_documented() {
   keys=$(cat common/inputs/*.cc common/inputs/*/*.cc common/formats/*.cc common/daemon/broker_access.cc | grep -zoP '\btable\.\w+\(\s*"\K\w+(?=")' | tr '\0' '\n' | sort -u)
   keys=$(grep -vx id <<<"$keys")  # all types have it, and the introduction explains it
   types=$(find common/inputs -mindepth 1 -type d -printf '%f\n')
-  said=$(comm -3 <(echo "$keys") <(example_keys <docs/guides/inputs.md | sort -u))
+  said=$(comm -3 <(echo "$keys") <(awk '/^## / { on = $0 != "## Clean readings" } on' docs/guides/inputs.md | example_keys | sort -u))
   [[ -z $said ]] || fail "the examples and the code differ in these keys: $said"
   for type in $types; do
     shown=$(sections_of "$type" | example_keys)

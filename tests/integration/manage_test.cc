@@ -78,6 +78,27 @@ TEST(Settings, ReachTheirScopeAndTheNarrowestWins) {
   EXPECT_TRUE(desk.sees({"diff", "own"}, "own,input.host.interval,2h,2h,cell:north,applied"));
 }
 
+TEST(Settings, SetTheCleaningStepsOfAnInput) {
+  DUNLIN_FLEET(fleet);
+  const Desk desk(fleet);
+  const Member& pump = fleet.add_agent(
+      "pump",
+      {.more = "[[input]]\ntype = 'exec'\ninterval = '200ms'\ncommand = ['echo', "
+               "'{\"up\": {\"air\": {\"t 1\": \"215\"}, \"spike\": 127, \"gone\": -2}}']\n"});
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.does({"set", "pump", "input.exec.root=up", "input.exec.missing=-1,-2",
+                         "input.exec.where=spike > 0 or spike < -5",
+                         "input.exec.clean.spike.max=85", "input.exec.clean.\"air.t 1\".scale=0.1",
+                         "input.exec.clean.\"air.t 1\".rename=t"}));
+  EXPECT_TRUE(desk.sees({"sql", "SELECT max(t), count(spike), count(gone) FROM exec"}, "21.5,0,0"));
+  EXPECT_GT(pump.metric("dunlin_input_values_out_of_range_total{input=\"exec\"}"), 0);
+  const Member::Printed tried = pump.command({"test"});
+  EXPECT_EQ(tried.code, 0);
+  EXPECT_THAT(tried.text, HasSubstr("exec  t=21.5\n"));
+  EXPECT_THAT(tried.text, HasSubstr("spike = 127 is above max = 85"));
+  EXPECT_NE(desk.gateway.dunlin({"set", "pump", "input.exec.\"command\"=id"}).code, 0);
+}
+
 TEST(Settings, WaitForADeviceThatIsOffAndSurviveItsRestart) {
   DUNLIN_FLEET(fleet);
   Desk desk(fleet);

@@ -60,6 +60,10 @@ class ExecInput final : public Input {
     });
   }
 
+  Result<void> take_sample(const Sample& sample, InputSink& sink) override {
+    return parse_sample(options_.format, sample, sink);
+  }
+
  private:
   const std::string& place() const { return options_.command.front(); }
 

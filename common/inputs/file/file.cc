@@ -326,6 +326,10 @@ class FileInput final : public Input {
     return unless_closed(Replay(options_, sink, std::move(stop)).run());
   }
 
+  Result<void> take_sample(const Sample& sample, InputSink& sink) override {
+    return parse_sample(options_.format, sample, sink, SelfDefiningStreams::Times::recorded);
+  }
+
  private:
   FileOptions options_;
 };

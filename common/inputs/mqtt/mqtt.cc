@@ -145,13 +145,23 @@ class MqttInput final : public Input {
       if (options_.transport.client_id.empty()) link.client_id = default_client_id(home.node, twin);
       claim.emplace(link.url, link.client_id);
     }
+    if (home.trial) {
+      // The broker would disconnect a running agent that has the same id.
+      link.client_id = default_client_id(std::to_string(std::random_device{}()), 0);
+      link.session_expiry = {};
+    }
     DUNLIN_ASSIGN(const std::unique_ptr<Transport> transport, make_transport(link));
     const bool remembers = options_.retained && !home.folder.empty();
     const std::string file =
         home.folder + "/retained-" + std::to_string(short_hash(link.url + link.client_id));
     if (remembers) last_payloads_.take_from(file);
     std::vector<Transport::Subscription> subscriptions;
-    for (const TopicPattern& topic : options_.topics) subscriptions.push_back({topic.filter(), 1});
+    for (const TopicPattern& topic : options_.topics) {
+      std::string filter = topic.filter();
+      // A member of a shared subscription would take messages away from the agent.
+      if (home.trial && filter.starts_with("$share/")) filter.erase(0, filter.find('/', 7) + 1);
+      subscriptions.push_back({std::move(filter), 1});
+    }
     Mailbox mailbox(sink, options_.retained);
     DUNLIN_TRY(transport->start(mailbox, std::move(subscriptions), Will{}));
     Result<void> state = drain(mailbox, sink, stop);
@@ -166,7 +176,27 @@ class MqttInput final : public Input {
     return unless_closed(state);
   }
 
+  Result<void> take_sample(const Sample& sample, InputSink& sink) override {
+    const std::string& first = options_.topics.front().filter();
+    const bool plain = options_.topics.size() == 1 && first.find_first_of("+#$") == first.npos;
+    const std::string& topic = sample.topic.empty() && plain ? first : sample.topic;
+    if (topic.empty()) return {Errc::invalid_argument, "name the message's topic with --topic"};
+    const TopicPattern* const pattern = pattern_of(topic);
+    if (pattern == nullptr)
+      return {Errc::invalid_argument, "`topics` does not match " + excerpt(topic)};
+    const Result<void> taken = take({topic, sample.message, sink.now()}, *pattern, sink);
+    if (!taken.ok()) sink.report("topic " + excerpt(topic), taken.error());
+    return streams_.flush(sink);
+  }
+
  private:
+  const TopicPattern* pattern_of(const std::string& topic) const {
+    const auto found = std::ranges::find_if(options_.topics, [&](const TopicPattern& each) {
+      return daemon::subscription_matches(each.filter(), topic);
+    });
+    return found == options_.topics.end() ? nullptr : &*found;
+  }
+
   // Returns an id that stays the same across restarts, so that the broker finds the session. It has
   // the 23 characters that every broker accepts. `twin` tells equal inputs apart.
   std::string default_client_id(const std::string& node, int twin) const {
@@ -201,10 +231,8 @@ class MqttInput final : public Input {
     }
     for (const Message& message : content.messages) {
       // A session keeps the subscriptions of earlier configurations.
-      const auto pattern = std::ranges::find_if(options_.topics, [&](const TopicPattern& each) {
-        return daemon::subscription_matches(each.filter(), message.topic);
-      });
-      if (pattern == options_.topics.end()) continue;
+      const TopicPattern* const pattern = pattern_of(message.topic);
+      if (pattern == nullptr) continue;
       const bool is_new = !options_.retained || last_payloads_.note(message.topic, message.payload);
       if (message.retained && !is_new) continue;
       DUNLIN_TRY(set_repeated(message.retained, sink));

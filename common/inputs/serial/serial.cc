@@ -25,6 +25,10 @@ class SerialInput final : public Input {
     return {Errc::not_connected, port_.path + ": the device was unplugged"};
   }
 
+  Result<void> take_sample(const Sample& sample, InputSink& sink) override {
+    return parse_sample(format_, sample, sink);
+  }
+
  private:
   const SerialPort port_;
   const InputFormat format_;

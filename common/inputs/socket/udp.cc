@@ -86,6 +86,10 @@ class UdpInput final : public Input {
     return unless_closed(state);
   }
 
+  Result<void> take_sample(const Sample& sample, InputSink& sink) override {
+    return parse_sample(options_.format, sample, sink);
+  }
+
  private:
   Result<FileDescriptor> open() const {
     FileDescriptor socket(

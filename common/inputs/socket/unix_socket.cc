@@ -69,6 +69,8 @@ class UnixSocketInput final : public Input {
   explicit UnixSocketInput(Options options) : options_(std::move(options)) {}
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
+    if (const Result<InputSink::Home> home = sink.home(); home.ok() && home->trial)
+      return {Errc::exists, "a test does not create the socket " + options_.path};
     DUNLIN_ASSIGN(const FileDescriptor listener, listen_at(options_.path));
     clients_.clear();
     streams_ = std::make_unique<SelfDefiningStreams>();
@@ -98,6 +100,10 @@ class UnixSocketInput final : public Input {
     clients_.clear();
     unlink(options_.path.c_str());
     return unless_closed(state);
+  }
+
+  Result<void> take_sample(const Sample& sample, InputSink& sink) override {
+    return parse_sample(options_.format, sample, sink);
   }
 
  private:

@@ -20,6 +20,10 @@ class LinesInput final : public Input {
     return unless_closed(lines.read_all(fd_, stop));
   }
 
+  Result<void> take_sample(const Sample& sample, InputSink& sink) override {
+    return parse_sample(format_, sample, sink);
+  }
+
  private:
   const InputFormat format_;
   const int fd_;

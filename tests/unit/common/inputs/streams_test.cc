@@ -129,10 +129,11 @@ TEST_F(SelfDefiningStreamsTest, BoundsTextsFieldsStreamsAndBatches) {
   ASSERT_TRUE(streams_.flush(sink_).ok());
   EXPECT_EQ(sink_.batches().at(0).schema.fields.size(), 256u);
   EXPECT_TRUE(wide.complaint);
-  for (std::size_t i = 1; i < SelfDefiningStreams::kStreamsMax; ++i) {
-    ASSERT_TRUE(add("s" + std::to_string(i) + " x=1").ok());
-  }
-  EXPECT_EQ(add("one_more x=1").error().code, Errc::too_large);
+  int streams = 0;
+  while (streams < 20'000 && add("s" + std::to_string(streams) + " x=1").ok()) ++streams;
+  EXPECT_GT(streams, 5'000);
+  EXPECT_EQ(add("one_more x=1").error().reason, kTooManyStreams);
+  EXPECT_TRUE(add("s1 x=1,further=2").ok()) << "known streams keep room for new fields";
   for (std::size_t i = 0; i < 2 * SelfDefiningStreams::kBatchRowsMax; ++i) {
     ASSERT_TRUE(add("s1 x=1").ok());
   }

@@ -1,4 +1,4 @@
-#include "common/inputs/fixed_tags.h"
+#include "common/inputs/cleaned_input.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

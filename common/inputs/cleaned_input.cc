@@ -1,6 +1,7 @@
-#include "common/inputs/fixed_tags.h"
+#include "common/inputs/cleaned_input.h"
 
 #include <algorithm>
+#include <mutex>
 
 #include "common/formats/field_spec.h"
 
@@ -8,15 +9,48 @@ namespace dunlin::inputs {
 
 namespace {
 
-class TaggingSink final : public InputSink {
+// The tags and fields that the steps name, and that no reading has had so far. Thread-safe.
+class UnmatchedNames {
  public:
-  TaggingSink(InputSink& sink, const Tags& tags) : sink_(sink), tags_(tags) {}
+  explicit UnmatchedNames(std::vector<std::string> names) : names_(std::move(names)) {}
+
+  void take(const Reading& reading) {
+    const std::lock_guard lock(mutex_);
+    readings_ += 1;
+    for (const NamedValue& value : reading.values) std::erase(names_, value.field.name);
+  }
+  std::vector<std::string> after(std::uint64_t readings) const {
+    const std::lock_guard lock(mutex_);
+    return readings_ >= readings ? names_ : std::vector<std::string>();
+  }
+
+ private:
+  mutable std::mutex mutex_;
+  std::vector<std::string> names_;
+  std::uint64_t readings_ = 0;
+};
+
+class CleaningSink final : public InputSink {
+ public:
+  CleaningSink(InputSink& sink, const Steps& steps, const Tags& tags, UnmatchedNames& unmatched)
+      : sink_(sink), steps_(steps), tags_(tags), unmatched_(unmatched) {}
+
+  bool cleans() const override { return !steps_.empty(); }
+  bool clean(Reading& reading) override {
+    unmatched_.take(reading);
+    return steps_.apply(reading, sink_);
+  }
+  bool admits(const std::string& stream, bool quota_left) override {
+    return steps_.names_stream(stream) || sink_.admits(stream, quota_left);
+  }
 
   Result<void> append(const StreamSchema& schema, Rows rows, bool since_boot) override {
+    if (tags_.empty()) return sink_.append(schema, std::move(rows), since_boot);
     const StreamSchema wider = widened(schema);
     return sink_.append(wider, tagged(wider, rows), since_boot);
   }
   Result<void> append_new(const StreamSchema& schema, Rows rows) override {
+    if (tags_.empty()) return sink_.append_new(schema, std::move(rows));
     const StreamSchema wider = widened(schema);
     return sink_.append_new(wider, tagged(wider, rows));
   }
@@ -72,22 +106,36 @@ class TaggingSink final : public InputSink {
   }
 
   InputSink& sink_;
+  const Steps& steps_;
   const Tags& tags_;
+  UnmatchedNames& unmatched_;
 };
 
-class TaggedInput final : public Input {
+class CleanedInput final : public Input {
  public:
-  TaggedInput(std::unique_ptr<Input> input, Tags tags)
-      : input_(std::move(input)), tags_(std::move(tags)) {}
+  CleanedInput(std::unique_ptr<Input> input, Steps steps, Tags tags)
+      : input_(std::move(input)),
+        steps_(std::move(steps)),
+        tags_(std::move(tags)),
+        unmatched_(steps_.names()) {}
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
-    TaggingSink tagging(sink, tags_);
-    return input_->run(tagging, std::move(stop));
+    CleaningSink cleaning(sink, steps_, tags_, unmatched_);
+    return input_->run(cleaning, std::move(stop));
+  }
+  Result<void> take_sample(const Sample& sample, InputSink& sink) override {
+    CleaningSink cleaning(sink, steps_, tags_, unmatched_);
+    return input_->take_sample(sample, cleaning);
+  }
+  std::vector<std::string> unmatched(std::uint64_t readings_min) const override {
+    return unmatched_.after(readings_min);
   }
 
  private:
   const std::unique_ptr<Input> input_;
+  const Steps steps_;
   const Tags tags_;
+  UnmatchedNames unmatched_;
 };
 
 }  // namespace
@@ -106,9 +154,9 @@ Tags fixed_tags_key(config::Table& table) {
   return tags;
 }
 
-std::unique_ptr<Input> with_fixed_tags(std::unique_ptr<Input> input, Tags tags) {
-  if (tags.empty()) return input;
-  return std::make_unique<TaggedInput>(std::move(input), std::move(tags));
+std::unique_ptr<Input> cleaned_input(std::unique_ptr<Input> input, Steps steps, Tags tags) {
+  if (steps.empty() && tags.empty()) return input;
+  return std::make_unique<CleanedInput>(std::move(input), std::move(steps), std::move(tags));
 }
 
 }  // namespace dunlin::inputs

@@ -1,0 +1,31 @@
+#pragma once
+
+#include <mutex>
+#include <optional>
+#include <unordered_map>
+
+#include "common/base/problem.h"
+#include "dunlin/stream.h"
+
+namespace dunlin::inputs {
+
+// Finds a field that gets both numbers and texts, because SQL shows words among numbers as NULL.
+// Watches the first 2,048 fields since the program started, except those of points. Thread-safe.
+class MixedFields {
+ public:
+  void take(const StreamSchema& schema, const Rows& rows);
+  // Returns a notice about the first such field.
+  std::optional<Problem> problem();
+
+ private:
+  struct Seen {
+    bool number = false;
+    std::string text;  // the beginning of the first text
+  };
+
+  std::mutex mutex_;
+  std::unordered_map<std::size_t, Seen> fields_;  // by a hash of the stream and the field
+  std::optional<Problem> problem_;
+};
+
+}  // namespace dunlin::inputs
