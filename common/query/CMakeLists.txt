@@ -1,7 +1,7 @@
 dunlin_library(query
   SOURCES
     aggregate.cc catalog.cc chunk_index.cc constraints.cc follower.cc history.cc inspect.cc latest_table.cc query.cc
-    point_merger.cc reading_buffer.cc replacements.cc samples_table.cc segment_rows.cc
-    segment_scan.cc series.cc series_readings.cc series_table.cc statement.cc summary.cc table_function.cc tail.cc time_functions.cc time_scan.cc
+    point_merger.cc reading_buffer.cc replacements.cc request.cc samples_table.cc segment_rows.cc
+    segment_scan.cc series.cc series_readings.cc series_table.cc statement.cc stretch.cc summary.cc table_function.cc tail.cc time_functions.cc time_scan.cc
   DEPS dunlin::storage
   PRIVATE_DEPS nlohmann_json::nlohmann_json)

@@ -23,20 +23,6 @@ bool selects(const std::vector<std::string>& wanted, const std::string& name) {
   return wanted.empty() || std::ranges::count(wanted, name) > 0;
 }
 
-// Returns a remainder that is never negative.
-std::int64_t floor_mod(std::int64_t a, std::int64_t b) {
-  const std::int64_t rest = a % b;
-  return rest < 0 ? rest + b : rest;
-}
-
-constexpr std::int64_t kSecondMicros = 1'000'000;
-
-// Returns whether a time is close enough to 1970 that we may add buckets and offsets to it.
-bool is_near(UtcMicros time) {
-  constexpr UtcMicros kFar = UtcMicros{1} << 60;
-  return time > -kFar && time < kFar;
-}
-
 std::optional<std::size_t> nanos_column(const Catalog::Stream& stream) {
   const auto found = std::ranges::find(stream.columns, kNanosField, &Catalog::Column::name);
   if (found == stream.columns.end()) return std::nullopt;
@@ -44,46 +30,6 @@ std::optional<std::size_t> nanos_column(const Catalog::Stream& stream) {
 }
 
 }  // namespace
-
-SeriesRequest::Bucket SeriesRequest::bucket_at(UtcMicros time) const {
-  if (!zone || !is_near(time)) {
-    std::int64_t rest = floor_mod(time, bucket);
-    if (offset != 0) rest = floor_mod(rest - offset, bucket);
-    return {saturating_sub(time, rest), saturating_sub(time, rest + 1 - bucket)};
-  }
-  const auto utc_of = [this](std::int64_t local) {
-    const std::int64_t micros = floor_mod(local, kSecondMicros);
-    return zone->to_utc((local - micros) / kSecondMicros) * kSecondMicros + micros + offset;
-  };
-  std::int64_t local = time - offset + zone->offset_at(time / kSecondMicros) * kSecondMicros;
-  local -= floor_mod(local, bucket);
-  // The guess may be wrong near a change of the clocks.
-  while (utc_of(local) > time) local -= bucket;
-  while (utc_of(local + bucket) <= time) local += bucket;
-  return {utc_of(local), utc_of(local + bucket) - 1};
-}
-
-std::int64_t SeriesRequest::start_of(UtcMicros time) const {
-  return bucket == 0 ? 0 : bucket_at(time).first;
-}
-
-bool SeriesRequest::has_whole_hours(UtcMicros time) const {
-  if (bucket % kHourMicros != 0 || offset % kHourMicros != 0) return false;
-  return !zone || (is_near(time) && zone->offset_at(time / kSecondMicros) % 3600 == 0);
-}
-
-bool select_buckets(SeriesRequest& request) {
-  if (request.bucket == 0) return true;
-  const std::int64_t start = request.start_of(request.time_min);
-  if (request.time_min != ScanFilter::kLowest && start != request.time_min &&
-      __builtin_add_overflow(start, request.bucket, &request.time_min))
-    return false;
-  if (request.time_max != ScanFilter::kHighest &&
-      __builtin_add_overflow(request.start_of(request.time_max), request.bucket - 1,
-                             &request.time_max))
-    request.time_max = ScanFilter::kHighest;
-  return request.time_min <= request.time_max;
-}
 
 Result<ChosenFields> choose_fields(const Catalog& catalog, const std::string& stream,
                                    const std::vector<std::string>& names) {
@@ -466,7 +412,7 @@ Result<void> SeriesScan::add_chunk(Group& group, const ChunkIndex::Chunk& chunk)
                                        whole_max_ % kHourMicros == kHourMicros - 1);
   const bool usable = summarises && begins_whole && ends_whole && !chunk.cut;
   // A released chunk keeps its readings until its summary is written.
-  if (!chunk.hours.empty() && (usable || chunk.released)) {
+  if (!chunk.hours.empty() && (usable || (chunk.released && summarises))) {
     const Result<ByteView> hours = storage::short_checked(chunk.hours);
     DUNLIN_ASSIGN(const bool stale, scan_.index().has_stale_hours(chunk));
     if (hours.ok() && !stale) return add_hours(group, chunk, *hours);

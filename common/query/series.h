@@ -22,9 +22,6 @@ struct ChosenFields {
 Result<ChosenFields> choose_fields(const Catalog& catalog, const std::string& stream,
                                    const std::vector<std::string>& names);
 
-// Narrows the time range of a request to the buckets that begin in it. Returns false if none does.
-bool select_buckets(SeriesRequest& request);
-
 // What one series, or one group of series, answers to a request.
 struct SeriesValues {
   const Catalog::Log* log = nullptr;  // identifies the device; null in a group that spans devices

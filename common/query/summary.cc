@@ -3,6 +3,7 @@
 #include <bit>
 #include <cmath>
 #include <map>
+#include <set>
 
 #include "common/codec/int_column.h"
 #include "common/codec/wrapping.h"
@@ -139,6 +140,9 @@ namespace {
 // The days that have an hour whose start can be expressed in microseconds.
 constexpr std::int64_t kDayMax = std::numeric_limits<UtcMicros>::max() / kDayMicros - 1;
 
+// The stretches of a field follow its days, under the field's number plus this one.
+constexpr std::size_t kStretchesNumber = 1 << 16;
+
 void append_sized(Bytes& out, ByteView bytes) {
   append_varint(out, bytes.size());
   out.insert(out.end(), bytes.begin(), bytes.end());
@@ -167,6 +171,48 @@ Result<std::pair<std::int64_t, DayTotals>> read_day(PayloadReader& in) {
   return std::pair(unzigzag(day), totals);
 }
 
+// Returns the days of a field without the rejected hours, and adds the other hours to `kept`.
+Result<Bytes> filter_days(ByteView days, std::size_t field, const KeepHour& keep,
+                          std::set<UtcMicros>& kept) {
+  Bytes out;
+  for (PayloadReader in(days); !in.at_end();) {
+    DUNLIN_ASSIGN(auto day, read_day(in));
+    const std::size_t before = kept.size();
+    UtcMicros hour = day.first * kDayMicros;
+    for (Totals& totals : day.second) {
+      if (totals.count > 0 && keep(field, hour, totals)) {
+        kept.insert(hour);
+      } else {
+        totals = {};
+      }
+      hour += kHourMicros;
+    }
+    if (kept.size() == before) continue;
+    append_varint(out, zigzag(day.first));
+    append_sized(out, encode_day(day.second));
+  }
+  return out;
+}
+
+Result<Bytes> filter_fields(ByteView hours, const KeepHour& keep) {
+  Bytes out;
+  std::set<UtcMicros> kept;  // of the last field
+  for (PayloadReader in(hours); !in.at_end();) {
+    DUNLIN_ASSIGN(const std::uint64_t wide, in.varint());
+    DUNLIN_ASSIGN(const ByteView part, read_sized(in));
+    const auto number = static_cast<std::size_t>(wide);
+    const bool has_days = number < kStretchesNumber;
+    if (has_days) kept.clear();
+    DUNLIN_ASSIGN(const Bytes rest, has_days
+                                        ? filter_days(part, number, keep, kept)
+                                        : filter_stretches(part, number - kStretchesNumber, kept));
+    if (rest.empty()) continue;
+    append_varint(out, number);
+    append_sized(out, rest);
+  }
+  return out;
+}
+
 enum class NewestKind : std::uint8_t { integer, real, text, long_text };
 constexpr std::size_t kNewestTextBytesMax = 64;
 
@@ -193,7 +239,7 @@ Result<Newest> read_newest(PayloadReader& in, Point point) {
 
 }  // namespace
 
-Bytes encode_hours(const SegmentRows& chunk) {
+Bytes encode_hours(const SegmentRows& chunk, Stretched stretched) {
   struct Piece {
     std::size_t hour, begin, end;
   };
@@ -230,6 +276,10 @@ Bytes encode_hours(const SegmentRows& chunk) {
     }
     append_varint(out, i);
     append_sized(out, of_field);
+    const Bytes stretches = encode_stretches(chunk, i, stretched == Stretched::counters);
+    if (stretches.empty()) continue;
+    append_varint(out, kStretchesNumber + i);
+    append_sized(out, stretches);
   }
   storage::append_short_checksum(out);
   return out;
@@ -258,6 +308,27 @@ Result<void> read_hours(ByteView hours, std::size_t field, const TakeHour& take)
     }
   }
   return {};
+}
+
+Result<void> read_stretches(ByteView hours, std::size_t field, bool areas,
+                            std::vector<Stretch>& out) {
+  constexpr std::size_t kChecksumBytes = 4;
+  out.clear();
+  const ByteView contents = hours.first(hours.size() - std::min(hours.size(), kChecksumBytes));
+  const Result<ByteView> bytes = days_of_field(contents, kStretchesNumber + field);
+  if (!bytes.ok()) return storage::as_corrupt(bytes.error());
+  if (bytes->empty()) return {};
+  const Result<void> decoded = decode_stretches(*bytes, field, areas, out);
+  return decoded.ok() ? decoded : storage::as_corrupt(decoded.error());
+}
+
+Result<Bytes> filter_hours(ByteView hours, const KeepHour& keep) {
+  if (hours.empty()) return Bytes();
+  DUNLIN_ASSIGN(const ByteView contents, storage::short_checked(hours));
+  Result<Bytes> out = filter_fields(contents, keep);
+  if (!out.ok()) return storage::as_corrupt(out.error());
+  if (!out->empty()) storage::append_short_checksum(*out);
+  return out;
 }
 
 Bytes encode_newest(const std::vector<Newest>& values) {

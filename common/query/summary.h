@@ -4,6 +4,7 @@
 #include <functional>
 
 #include "common/query/aggregate.h"
+#include "common/query/stretch.h"
 
 // What a gateway keeps beside the readings of a series: their totals by hour, and the newest
 // values. docs/reference/log_format.md, "Summaries", describes the bytes.
@@ -24,14 +25,28 @@ Bytes encode_day(const DayTotals& day);
 // Inverse of encode_day(). Returns `malformed` or `truncated` for invalid input.
 Result<DayTotals> decode_day(ByteView bytes);
 
+// Says which fields get stretches. While a chunk has its readings, only counters are worth the
+// room.
+enum class Stretched { counters, all };
 // Returns the column `hours` of a chunk whose fields are all decoded and whose UTC is known.
-Bytes encode_hours(const SegmentRows& chunk);
+Bytes encode_hours(const SegmentRows& chunk, Stretched stretched = Stretched::all);
 // Returns that column for one day of one field, from the output of encode_day().
 Bytes encode_hours(std::size_t field, std::int64_t day, ByteView totals);
 // Calls `take` for each hour in which a field has values. `hours` is the column without its
 // checksum. Returns `corrupt` for invalid input.
 using TakeHour = std::function<Result<void>(UtcMicros hour, const Totals& totals)>;
 Result<void> read_hours(ByteView hours, std::size_t field, const TakeHour& take);
+// Replaces `out` with the stretches of a field, by time, or with none if the summary lacks them.
+// `hours` is the column with its checksum, which this function does not need to verify. Without
+// `areas`, their `area` and `pause` stay 0. Returns `corrupt` for invalid input.
+Result<void> read_stretches(ByteView hours, std::size_t field, bool areas,
+                            std::vector<Stretch>& out);
+
+// Returns the column `hours` without the hours that `keep` rejects, or no bytes if none is left.
+// The argument and the result both end with their checksum, as ChunkIndex::Chunk::hours does.
+// `field` is the index in the chunk's shape. Returns `corrupt` for invalid input.
+using KeepHour = std::function<bool(std::size_t field, UtcMicros hour, const Totals& totals)>;
+Result<Bytes> filter_hours(ByteView hours, const KeepHour& keep);
 
 // The newest value of one field of a series. Of a long text only the time and the entry are kept,
 // so its value is NULL after decoding.

@@ -1,0 +1,42 @@
+#pragma once
+
+#include <set>
+#include <vector>
+
+#include "common/query/segment_rows.h"
+
+// The part of a summary that depends on the order of the readings. docs/reference/log_format.md,
+// "Summaries", describes the bytes.
+namespace dunlin::query {
+
+// The `decimals` of a number that is not a fixed-point decimal.
+inline constexpr std::uint8_t kNoDecimals = 255;
+
+// Returns whether a counter has started again from 0. A fall by up to a tenth is only jitter.
+inline bool is_reset(double before, double after) {
+  return after >= 0 && after < 0.9 * before;
+}
+
+// The numbers that one field has in one chunk and one hour of UTC.
+struct Stretch {
+  UtcMicros first_time = 0, last_time = 0;
+  double first = 0, last = 0;
+  double resets = 0;  // the sum of the values before resets; add `last - first` for the increase
+  double area = 0;    // each value but the last, times the microseconds until the next one
+  std::int64_t pause = 0;  // the longest time between two values
+  std::uint8_t decimals = kNoDecimals;
+  // If set, the summary says only that values lie somewhere between the two times.
+  bool opaque = false;
+};
+
+// Encodes the stretches of one field of a decoded chunk. Returns no bytes for a field without
+// numbers, and with `only_counter` also for one that does not mostly rise.
+Bytes encode_stretches(const SegmentRows& chunk, std::size_t field, bool only_counter);
+// Appends the stretches to `out`. Without `areas`, their `area` and `pause` stay 0. Returns
+// `corrupt`, `malformed` or `truncated` for invalid input.
+Result<void> decode_stretches(ByteView bytes, std::size_t field, bool areas,
+                              std::vector<Stretch>& out);
+// Returns the stretches of the hours that begin at these times, or no bytes if none is left.
+Result<Bytes> filter_stretches(ByteView bytes, std::size_t field, const std::set<UtcMicros>& hours);
+
+}  // namespace dunlin::query
