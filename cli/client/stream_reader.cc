@@ -156,6 +156,14 @@ Result<std::vector<query::TagCondition>> tag_conditions_from(
   return conditions;
 }
 
+// How to ask series() for the periods of a selection.
+struct StreamReader::Buckets {
+  std::vector<std::string> arguments;  // from the bucket on
+  std::string column = "mean";
+  std::int64_t length = 0;
+  UtcMicros from = 0, to = 0;  // the periods begin in this range
+};
+
 // The parts of a query for readings, and the way from its rows to readings.
 struct StreamReader::Source {
   using Take = std::function<Result<void>(const Reading&)>;
@@ -273,26 +281,74 @@ bool StreamReader::has_tag(const std::string& key) const {
   return found != fields_.end() && found->type == FieldType::tag;
 }
 
-StreamReader::Source StreamReader::source_of(Duration every,
+Result<StreamReader::Buckets> StreamReader::buckets_of(const Selection& selection) const {
+  const Periods& periods = *selection.periods;
+  Buckets buckets{.arguments = {}, .to = selection.to};
+  std::string tags;
+  for (const std::string& tag : periods.group_by) tags += (tags.empty() ? "" : ",") + tag;
+  for (const auto& [key, text] :
+       {std::pair("", periods.aggregate), std::pair("fill=", periods.fill),
+        std::pair("hold=", periods.hold), std::pair("by=", tags)}) {
+    if (!text.empty()) buckets.arguments.push_back(key + text);
+  }
+  if (!periods.aggregate.empty()) {
+    DUNLIN_TRY(query::parse_aggregate(periods.aggregate));
+    buckets.column = "value";
+  }
+  if (!periods.zone.empty()) buckets.arguments.push_back(periods.zone);
+  query::SeriesRequest request;
+  DUNLIN_TRY(query::read_arguments(periods.every, buckets.arguments, request));
+  // Nodes of version 0.1 take no zone, so name it only if it matters.
+  if (!periods.zone.empty() && !request.has_calendar()) buckets.arguments.pop_back();
+  buckets.arguments.insert(buckets.arguments.begin(), periods.every);
+  buckets.length = request.bucket;
+  buckets.from = request.start_of(selection.from);
+
+  const auto is_grouped = [&](const query::TagCondition& condition) {
+    return std::ranges::count(periods.group_by, condition.key) > 0;
+  };
+  if (!tags.empty() &&
+      (!selection.devices.empty() || !std::ranges::all_of(selection.where, is_grouped)))
+    return {Errc::invalid_argument, "with --group-by, select only by the tags of the groups"};
+  // Values that hold or fill would reach to the ends of each page, so give the range its ends here.
+  const bool reaches =
+      !periods.fill.empty() || (!request.aggregates.empty() &&
+                                request.aggregates[0].kind >= query::Aggregate::Kind::time_mean);
+  if (!reaches || !query::is_open_end(selection.from)) return buckets;
+  DUNLIN_ASSIGN(
+      const auto span,
+      all_rows(node_, "SELECT min(time), max(time) FROM samples WHERE stream = ?", {stream_}));
+  const auto* const first = std::get_if<std::int64_t>(&span.at(0).at(0));
+  if (first == nullptr) return buckets;
+  if (!periods.fill.empty()) buckets.from = request.start_of(*first);
+  if (query::is_open_end(buckets.to))
+    buckets.to = std::get<std::int64_t>(span[0].at(1)) + std::max<std::int64_t>(request.hold, 1);
+  return buckets;
+}
+
+StreamReader::Source StreamReader::source_of(const Buckets* buckets,
                                              const std::vector<query::TagCondition>& where) const {
   Source source;
-  source.wide = has_plain_table_ && every.count() == 0;
+  source.wide = has_plain_table_ && buckets == nullptr;
   // Nodes of version 0.1 have no column `tags`.
   const bool tagged = !fields_.empty() && fields_.front().type == FieldType::tag;
   if (source.wide) {
     for (const Field& field : fields_) source.columns += ", " + double_quoted(field.name);
     source.from = double_quoted("stream_" + stream_) + as_stored_ + " WHERE true";
-  } else if (every.count() == 0) {
+  } else if (buckets == nullptr) {
     source.columns += std::string(tagged ? ", tags" : ", '{}'") + ", epoch || seq, field, value";
     source.columns += has_tag(std::string(kDatabaseTag)) ? ", _ns" : ", NULL";
     source.from = "samples" + as_stored_ + " WHERE stream = " + source.bind(stream_);
   } else {
     // Round the means to 13 digits, so that a mean prints as 54.075 and not as 54.074999999999996.
-    source.columns +=
-        std::string(tagged ? ", tags" : ", '{}'") +
-        ", '', field, iif(abs(mean) < 1e9, CAST(printf('%.13g', mean) AS REAL), mean), NULL";
-    source.from = "series(" + source.bind(stream_) + ", '*', '" +
-                  std::to_string(every.count() / 1000) + "ms') WHERE true";
+    const std::string& value = buckets->column;
+    source.columns += std::string(tagged ? ", tags" : ", '{}'") + ", '', field, iif(typeof(" +
+                      value + ") = 'real' AND abs(" + value + ") < 1e9, CAST(printf('%.13g', " +
+                      value + ") AS REAL), " + value + "), NULL";
+    source.from = "series(" + source.bind(stream_) + ", '*'";
+    for (const std::string& argument : buckets->arguments)
+      source.from += ", " + source.bind(argument);
+    source.from += ") WHERE true";
   }
   for (const auto& [key, wanted] : where) {
     std::string tag =
@@ -338,9 +394,16 @@ Result<void> StreamReader::read(const Selection& selection, const Format& format
   const auto is_wanted = [&](const SqlValue& name) {
     return std::ranges::count(selection.devices, plain_text(name)) > 0;
   };
+  std::optional<Buckets> periods;
+  if (selection.periods) {
+    DUNLIN_ASSIGN(periods, buckets_of(selection));
+  }
+  const Buckets* const buckets = periods ? &*periods : nullptr;
+  const bool grouped = periods && !selection.periods->group_by.empty();
+  if (grouped) DUNLIN_TRY(read_device("", selection, buckets, format, write));
   for (const SqlValues& device : devices) {
-    if (selection.devices.empty() || std::ranges::any_of(device, is_wanted))
-      DUNLIN_TRY(read_device(plain_text(device.at(0)), selection, format, write));
+    if (!grouped && (selection.devices.empty() || std::ranges::any_of(device, is_wanted)))
+      DUNLIN_TRY(read_device(plain_text(device.at(0)), selection, buckets, format, write));
   }
   DUNLIN_ASSIGN(const StreamReader now, open(node_, stream_));
   if (now.fields_.size() > fields_.size()) return stream_has_changed();
@@ -350,13 +413,15 @@ Result<void> StreamReader::read(const Selection& selection, const Format& format
 // Reads the time range in consecutive windows, and sorts each in memory. The window shrinks when
 // its readings do not fit into a page. Otherwise the next one aims at half a page.
 Result<void> StreamReader::read_device(const std::string& id, const Selection& selection,
-                                       const Format& format, const Write& write) const {
-  const std::int64_t step = std::max<std::int64_t>(selection.every.count(), 1);
-  std::int64_t from = round_down(selection.from, step), width = selection.to - from;
-  while (from < selection.to) {
-    const std::int64_t to = from + std::min(width, selection.to - from);
-    Source source = source_of(selection.every, selection.where);
-    source.from += " AND node = " + source.bind(id);
+                                       const Buckets* buckets, const Format& format,
+                                       const Write& write) const {
+  const std::int64_t step = buckets == nullptr ? 1 : buckets->length;
+  const UtcMicros end = buckets == nullptr ? selection.to : buckets->to;
+  std::int64_t from = buckets == nullptr ? selection.from : buckets->from, width = end - from;
+  while (from < end) {
+    const std::int64_t to = from + std::min(width, end - from);
+    Source source = source_of(buckets, selection.where);
+    if (!id.empty()) source.from += " AND node = " + source.bind(id);
     source.from += " AND time >= " + source.bind(from);
     source.from += " AND time < " + source.bind(to);
     Page page;
@@ -394,7 +459,7 @@ Result<void> StreamReader::read_device(const std::string& id, const Selection& s
 Result<std::vector<Reading>> StreamReader::newest(
     std::int64_t count, const std::vector<query::TagCondition>& where) const {
   // Find the time of the `count` newest readings first. `samples` has a row for each field.
-  Source source = source_of({}, where);
+  Source source = source_of(nullptr, where);
   const std::int64_t rows = source.wide ? count : count * std::ssize(fields_);
   DUNLIN_ASSIGN(
       const auto oldest,

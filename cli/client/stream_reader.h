@@ -22,9 +22,14 @@ class StreamReader {
   bool has_one_device() const { return has_one_device_; }
   bool has_tag(const std::string& key) const;
 
+  // The texts are those of SQL's series(). All but `every` may be empty.
+  struct Periods {
+    std::string every, zone = {}, aggregate = {}, fill = {}, hold = {};
+    std::vector<std::string> group_by = {};  // tags; the groups span devices
+  };
   struct Selection {
     UtcMicros from = -(1LL << 61), to = 1LL << 61;  // time range; `to` is exclusive
-    Duration every{0};  // if not 0, return the mean of each period of this length, not readings
+    std::optional<Periods> periods = {};    // if set, return an aggregate of each, not readings
     std::vector<std::string> devices = {};  // device names or ids; empty = all devices
     std::vector<query::TagCondition> where = {};
     std::size_t page_bytes_max = 32 << 20;  // only the readings of a single time may take more
@@ -41,11 +46,14 @@ class StreamReader {
 
  private:
   struct Source;
+  struct Buckets;
   StreamReader(RowSource node, std::string stream)
       : node_(std::move(node)), stream_(std::move(stream)) {}
-  Source source_of(Duration every, const std::vector<query::TagCondition>& where) const;
-  Result<void> read_device(const std::string& id, const Selection& selection, const Format& format,
-                           const Write& write) const;
+  Source source_of(const Buckets* buckets, const std::vector<query::TagCondition>& where) const;
+  Result<Buckets> buckets_of(const Selection& selection) const;
+  // An empty `id` stands for all devices. `buckets` may be null.
+  Result<void> read_device(const std::string& id, const Selection& selection,
+                           const Buckets* buckets, const Format& format, const Write& write) const;
 
   RowSource node_;
   std::string stream_;

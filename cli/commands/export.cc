@@ -9,8 +9,6 @@
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/base/time_zone.h"
-#include "common/base/units.h"
-#include "common/base/wall_clock.h"
 #include "common/daemon/print_sql.h"
 #include "common/formats/export_format.h"
 
@@ -19,7 +17,8 @@ namespace dunlin::cli {
 namespace {
 
 struct ExportOptions {
-  std::string from, to, every, timezone, format = "csv", compression = "none";
+  StreamReader::Periods periods;
+  std::string from, to, timezone, format = "csv", compression = "none";
   std::vector<std::string> devices, tags;
 };
 
@@ -40,11 +39,11 @@ Result<StreamReader::Selection> selection_of(const ExportOptions& options, const
   }
   if (selection.from >= selection.to)
     return {Errc::invalid_argument, "--from must be earlier than --to"};
-  if (options.every.empty()) return selection;
-  const Result<Duration> every = parse_duration(options.every);
-  if (!every.ok() || every->count() == 0 || every->count() % 1000 != 0)
-    return {Errc::invalid_argument, "write --every like 10s, 15m, 1h or 1d"};
-  selection.every = *every;
+  if (options.periods.every.empty()) return selection;
+  if (!query::SeriesRequest().set_buckets(options.periods.every).ok())
+    return {Errc::invalid_argument, "write --every like 10s, 15m, 1h, 1d, 1w, 1mo or 1y"};
+  selection.periods = options.periods;
+  selection.periods->zone = options.timezone;
   return selection;
 }
 
@@ -71,9 +70,6 @@ Result<int> export_readings(const ExportOptions& options, const NodeArguments& a
   DUNLIN_ASSIGN(const StreamReader reader, StreamReader::open(source, args.stream));
   DUNLIN_ASSIGN(const StreamReader::Selection selection,
                 selection_of(options, zone.value_or(TimeZone())));
-  if (zone && selection.every.count() > 0 &&
-      zone->offset_at(utc_now() / 1'000'000) * 1'000'000 % selection.every.count() != 0)
-    std::fputs("The periods begin at the full hours and days of UTC, not of your zone.\n", stderr);
   query::ExportFormat format(args.format == "json" ? "jsonl" : options.format, reader.fields(),
                              zone);
   if (reader.has_one_device()) format.omit_device_of_points();
@@ -102,7 +98,7 @@ void add_export_command(CLI::App& app, Command& chosen) {
   const auto options = std::make_shared<ExportOptions>();
   CLI::App* const command =
       NodeCommand(app, chosen, "export",
-                  "Print the readings of a stream, or their means, for other "
+                  "Print the readings of a stream, or their aggregates, for other "
                   "programs. The rows are sorted by device and time",
                   [options](const NodeArguments& args) { return export_readings(*options, args); })
           .with("stream", &NodeArguments::stream, "Name of the stream")
@@ -110,11 +106,30 @@ void add_export_command(CLI::App& app, Command& chosen) {
           .app;
   command->add_option("--from", options->from, "Begin at this time, or this long ago, such as 7d");
   command->add_option("--to", options->to, "End before this time, or this long ago");
-  command->add_option("--every", options->every,
-                      "Print the means of whole periods of this length, such as 1h");
-  command->add_option(
-      "--timezone", options->timezone,
-      "Read times, and write them to CSV, in this zone, such as Europe/Berlin (default: UTC)");
+  CLI::Option* const every = command->add_option(
+      "--every", options->periods.every,
+      "Print an aggregate of whole periods of this length, such as 1h, 1d, 1w, 1mo or 1y");
+  command
+      ->add_option("--aggregate", options->periods.aggregate,
+                   "Print mean (the default), min, max, sum, count, first, last, increase, rate, "
+                   "time_mean, integral, median, percentile(95), duration(STATE) or durations")
+      ->needs(every);
+  command
+      ->add_option("--fill", options->periods.fill,
+                   "Fill periods without readings: null, previous or linear")
+      ->needs(every);
+  command
+      ->add_option("--hold", options->periods.hold,
+                   "Let a value hold for at most this long, such as 15m (default: no limit)")
+      ->needs(every);
+  command
+      ->add_option("--group-by", options->periods.group_by,
+                   "Join the series that agree in this tag; repeat it for several")
+      ->allow_extra_args(false)
+      ->needs(every);
+  command->add_option("--timezone", options->timezone,
+                      "Read times, begin periods, and write CSV in this zone, such as "
+                      "Europe/Berlin (default: UTC)");
   command->add_option("--device", options->devices, "Print only this device; repeat it for several")
       ->allow_extra_args(false);
   command

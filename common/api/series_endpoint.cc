@@ -6,7 +6,7 @@
 #include "common/api/replaced_nodes.h"
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
-#include "common/query/series_table.h"
+#include "common/query/course.h"
 
 namespace dunlin::api {
 
@@ -14,10 +14,8 @@ namespace {
 
 using query::SeriesRequest;
 
-// The columns of Reader::series(). The aggregates lie between `field` and `tags`.
-constexpr std::string_view kSeriesColumns[] = {"time", "node", "name", "field", "count", "mean",
-                                               "min",  "max",  "sum",  "first", "last",  "tags"};
-constexpr std::size_t kCountColumn = 4, kFirstColumn = 9, kLastColumn = 10, kTagsColumn = 11;
+// The columns of Reader::series(). Those from `count` on are in the order of Aggregate::Kind.
+constexpr std::size_t kCountColumn = 4, kTagsColumn = 11;
 constexpr std::int64_t kSummaryMicros = 3'600'000'000;
 // Times more than 73,000 years from 1970 are refused, so that their differences cannot overflow.
 constexpr std::int64_t kFarthest = std::int64_t{1} << 61;
@@ -38,10 +36,16 @@ std::vector<std::string> parameters_named(const http::Request& request, const ch
   return values;
 }
 
+Result<UtcMicros> time_in_zone(const std::string& text, const TimeZone& zone) {
+  const bool is_number = text.find_first_not_of("0123456789") == std::string::npos;
+  const std::optional<UtcMicros> time = is_number ? std::nullopt : TimeParser(zone).parse(text);
+  return time ? *time : parse_time_argument(text);
+}
+
 // Returns the range of time that a request asks for. An end that the request leaves open is that of
 // the stored readings if `narrow` is set, and else far away.
 Result<query::Reader::Span> range_of(query::Reader& reader, const http::Request& request,
-                                     bool narrow) {
+                                     bool narrow, const TimeZone& zone) {
   const auto from = request.parameter("from"), to = request.parameter("to");
   query::Reader::Span range{-kFarthest, kFarthest};
   if (narrow && (!from || !to)) {
@@ -49,10 +53,10 @@ Result<query::Reader::Span> range_of(query::Reader& reader, const http::Request&
     range = all.value_or(query::Reader::Span{0, from ? utc_now() : 0});
   }
   if (from) {
-    DUNLIN_ASSIGN(range.first, parse_time_argument(*from));
+    DUNLIN_ASSIGN(range.first, time_in_zone(*from, zone));
   }
   if (to) {
-    DUNLIN_ASSIGN(range.last, parse_time_argument(*to));
+    DUNLIN_ASSIGN(range.last, time_in_zone(*to, zone));
   }
   if (std::min(range.first, range.last) < -kFarthest ||
       std::max(range.first, range.last) > kFarthest)
@@ -73,19 +77,26 @@ Result<std::int64_t> bucket_for(const std::string& points, const query::Reader::
   return std::min((micros + unit - 1) / unit * unit, kFarthest);
 }
 
-// Returns the indices of the columns that the answer has.
-Result<std::vector<std::size_t>> columns_of(const http::Request& request) {
-  const Error unknown{Errc::invalid_argument,
-                      "values are count, mean, min, max, sum, first and last"};
+// Makes `question` ask for the named values. Returns the indices of the columns that the answer
+// has.
+Result<std::vector<std::size_t>> ask_for(const std::vector<std::string>& values,
+                                         SeriesRequest& question) {
+  using enum query::Aggregate::Kind;
+  constexpr std::size_t kValuesMax = 32;
+  if (values.empty() || values.size() > kValuesMax)
+    return {Errc::invalid_argument, "values names from 1 to 32 aggregates, such as count,mean"};
   std::vector<std::size_t> columns{0, 1, 2, 3};
-  for (const std::string& name :
-       items_of(request.parameter("values").value_or("count,mean,min,max"))) {
-    const auto index =
-        static_cast<std::size_t>(std::ranges::find(kSeriesColumns, name) - kSeriesColumns);
-    if (index < kCountColumn || index > kLastColumn) return unknown;
-    columns.push_back(index);
+  question.totals = false;
+  for (const std::string& name : values) {
+    DUNLIN_ASSIGN(const query::Aggregate aggregate, query::parse_aggregate(name));
+    if (aggregate.kind > last) {
+      question.aggregates.push_back(aggregate);
+      columns.push_back(kTagsColumn + question.aggregates.size());
+      continue;
+    }
+    (aggregate.kind >= first ? question.ends : question.totals) = true;
+    columns.push_back(kCountColumn + static_cast<std::size_t>(aggregate.kind));
   }
-  if (columns.size() == kCountColumn) return unknown;
   columns.push_back(kTagsColumn);
   return columns;
 }
@@ -111,16 +122,25 @@ Result<SeriesRequest> question_of(query::Reader& reader, const http::Request& re
     return {Errc::invalid_argument, "by_device is true or false"};
   question.by_device = by_device == "true";
   if (const auto fill = request.parameter("fill")) {
-    if (*fill != "null" && *fill != "previous")
-      return {Errc::invalid_argument, "fill is null or previous"};
-    question.fill = *fill == "null" ? SeriesRequest::Fill::null : SeriesRequest::Fill::previous;
+    DUNLIN_ASSIGN(question.fill, query::parse_fill(*fill));
   }
-  DUNLIN_ASSIGN(const query::Reader::Span range, range_of(reader, request, points.has_value()));
-  DUNLIN_ASSIGN(question.bucket,
-                points ? bucket_for(*points, range) : query::bucket_length(bucket.value_or("1h")));
+  if (const auto hold = request.parameter("hold")) {
+    DUNLIN_ASSIGN(question.hold, query::parse_length(*hold));
+  }
+  std::optional<TimeZone> zone;
+  if (const auto name = request.parameter("timezone")) {
+    const Result<TimeZone> named = TimeZone::from(*name);
+    if (!named.ok()) return {Errc::invalid_argument, named.error().context};
+    zone = *named;
+  }
+  DUNLIN_ASSIGN(const query::Reader::Span range,
+                range_of(reader, request, points.has_value(), zone.value_or(TimeZone())));
+  DUNLIN_ASSIGN(const std::int64_t fitting, points ? bucket_for(*points, range) : std::int64_t{0});
+  DUNLIN_TRY(question.set_buckets(
+      points ? std::to_string(fitting / 1000) + "ms" : bucket.value_or("1h"), zone));
   // The buckets at both ends count as a whole.
   question.time_min = question.start_of(range.first);
-  question.time_max = question.start_of(range.last) + question.bucket - 1;
+  question.time_max = question.bucket_at(range.last).last;
   return question;
 }
 
@@ -140,10 +160,15 @@ class SeriesAnswer {
     if (table.ok() && !table->truncated && history_) DUNLIN_TRY(add_older(*table, question));
     if (table.ok() && !table->truncated) return send_rows(*table);
     if (!table.ok() && table.error().code != Errc::too_large) return table.error();
-    table =
-        Error{Errc::too_large, "the answer is too large; select fewer series, or ask without fill"};
+    table = Error{
+        Errc::too_large,
+        "the answer is too large; select fewer series or a shorter time, or ask without fill"};
+    // How long the last value holds depends on whether the range has an end.
+    const bool is_open =
+        query::is_open_end(question.time_min) && query::is_open_end(question.time_max);
     if (question.fill != SeriesRequest::Fill::none ||
-        question.time_max - question.time_min < question.bucket)
+        (is_open && query::CourseNeeds(question).holds) ||
+        question.time_max <= question.bucket_at(question.time_min).last)
       return table.error();
     DUNLIN_ASSIGN(const UtcMicros middle, middle_of(question));
     SeriesRequest half = question;
@@ -170,15 +195,17 @@ class SeriesAnswer {
     // Each step may repeat a slow query to an output, so do not search the ages before 1970.
     if (first < 0 && last >= question.bucket) first = 0;
     return std::max(question.start_of(first + (last - first) / 2),
-                    question.start_of(first) + question.bucket);
+                    question.bucket_at(first).last + 1);
   }
 
   // Adds the readings that only the output of a sink still has.
   Result<void> add_older(query::Table& table, const SeriesRequest& question) {
-    if (question.ends || question.fill != SeriesRequest::Fill::none) {
+    if (!query::outputs_can_answer(question)) {
       DUNLIN_ASSIGN(const UtcMicros complete, query::complete_since(reader_));
       if (question.time_min >= complete) return {};
-      return out_.set_incomplete("first, last and fill cover only the gateway's own readings");
+      return out_.set_incomplete(
+          "only count, mean, min, max and sum without fill cover more than the gateway's own "
+          "readings");
     }
     const Result<void> added =
         query::add_history(table, reader_, history_, replacements_of(database_), question);
@@ -222,12 +249,11 @@ Result<void> send_series(const http::Request& request, query::Reader& reader,
                          const std::string& database, const query::History& history,
                          ResultStream& out) {
   DUNLIN_ASSIGN(SeriesRequest question, question_of(reader, request));
-  DUNLIN_ASSIGN(const std::vector<std::size_t> columns, columns_of(request));
-  std::vector<std::string> names;
-  for (const std::size_t column : columns) {
-    names.emplace_back(kSeriesColumns[column]);
-    question.ends = question.ends || column == kFirstColumn || column == kLastColumn;
-  }
+  std::vector<std::string> names =
+      items_of(request.parameter("values").value_or("count,mean,min,max"));
+  DUNLIN_ASSIGN(const std::vector<std::size_t> columns, ask_for(names, question));
+  names.insert(names.begin(), {"time", "node", "name", "field"});
+  names.emplace_back("tags");
   out.rows().begin(names);
   return SeriesAnswer(reader, database, history, columns, out).send(question);
 }

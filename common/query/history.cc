@@ -4,10 +4,12 @@
 #include <cmath>
 #include <limits>
 #include <map>
+#include <numeric>
 #include <set>
 
 #include "common/codec/entry_codec.h"
 #include "common/log/points.h"
+#include "common/query/summary.h"
 
 namespace dunlin::query {
 
@@ -215,7 +217,27 @@ Result<std::optional<SeriesRequest>> request_for_outputs(SeriesRequest request, 
   return std::optional(std::move(request));
 }
 
+// Outputs count buckets from 1970 in UTC. So ask them for shorter ones that make up ours.
+SeriesRequest with_plain_buckets(SeriesRequest request) {
+  if (!request.has_calendar()) return request;
+  const bool whole_hours =
+      request.has_whole_hours(request.time_min) && request.has_whole_hours(request.time_max);
+  const std::int64_t unit = !request.zone ? kDayMicros
+                            : whole_hours ? kHourMicros
+                                          : kHourMicros / 4;
+  request.bucket = std::gcd(std::gcd(request.bucket, request.offset), unit);
+  request.months = 0;
+  request.from_monday = false;
+  request.zone.reset();
+  request.offset = 0;
+  return request;
+}
+
 }  // namespace
+
+bool outputs_can_answer(const SeriesRequest& request) {
+  return !request.ends && request.aggregates.empty() && request.fill == SeriesRequest::Fill::none;
+}
 
 Result<UtcMicros> complete_since(Reader& reader) {
   // Looks at the first stored segment of each log. Retention has cut logs that begin after 1. A log
@@ -236,16 +258,17 @@ Result<void> add_history(Table& table, Reader& reader, const History& history,
                          const Replacements& replaced, const SeriesRequest& request) {
   DUNLIN_ASSIGN(const UtcMicros complete, complete_since(reader));
   if (request.time_min >= complete) return {};
-  if (request.bucket <= 0 || request.ends || request.fill != SeriesRequest::Fill::none)
+  if (request.bucket <= 0 || !outputs_can_answer(request))
     return {Errc::unsupported,
-            "outputs answer only with buckets, and without first, last and fill"};
+            "outputs answer only with buckets of count, mean, min, max and sum, without fill"};
   SeriesRequest past = request;
-  if (UtcMicros end = 0;
-      !__builtin_add_overflow(request.start_of(complete), request.bucket - 1, &end))
-    past.time_max = std::min(past.time_max, end);
+  past.time_max = std::min(past.time_max, request.bucket_at(complete).last);
   DUNLIN_ASSIGN(const auto question, request_for_outputs(past, reader, replaced));
   if (!question) return {};
-  const HistoryAnswer answer = history(*question);
+  HistoryAnswer answer = history(with_plain_buckets(*question));
+  for (std::vector<HistoryLine>& lines : answer.outputs) {
+    for (HistoryLine& line : lines) line.time = request.start_of(line.time);
+  }
   const auto is_cut = [](const auto& lines) { return lines.size() >= kHistoryLinesMax; };
   if (std::ranges::any_of(answer.outputs, is_cut)) {
     table.truncated = true;

@@ -23,16 +23,20 @@ struct HistoryAnswer {
   std::vector<std::vector<HistoryLine>> outputs;  // the lines of each output, in any order
   std::string failure;  // why an output is missing; "" if all outputs have answered
 };
-// Asks the outputs that keep old readings. The request has a bucket, lists its fields, and selects
-// devices only by `nodes`. It always groups by device and by the sorted tags of `group_by`.
+// Asks the outputs that keep old readings. The request has a bucket without a calendar, lists its
+// fields, and selects devices only by `nodes`. It always groups by device and by the sorted tags of
+// `group_by`.
 using History = std::function<HistoryAnswer(const SeriesRequest&)>;
+
+// Returns whether a request asks only for count, mean, min, max and sum, and for no fill.
+bool outputs_can_answer(const SeriesRequest& request);
 
 // Adds what outputs know to `table`, which is the answer of Reader::series() to `request`. Asks
 // only about times of which the database may lack readings. For each device, field and bucket, the
 // source with the most readings counts, so a group may have devices from several sources.
 //
-// Outputs know no first and last values, so `request` must have a bucket, and neither `ends` nor
-// `fill`. Sets `table.truncated` if an output has too many lines; ask for a shorter time then.
+// `request` must have a bucket, and outputs_can_answer() must hold for it.
+// Sets `table.truncated` if an output has too many lines; ask for a shorter time then.
 // After an error `table` is still valid, but may lack older readings.
 Result<void> add_history(Table& table, Reader& reader, const History& history,
                          const Replacements& replaced, const SeriesRequest& request);

@@ -16,6 +16,7 @@
 #include "common/query/series_table.h"
 #include "common/query/statement.h"
 #include "common/query/time_functions.h"
+#include "common/query/timeline_functions.h"
 #include "common/storage/log_file.h"
 #include "common/storage/sandbox.h"
 #include "common/storage/slow_functions.h"
@@ -72,7 +73,8 @@ int authorize(void* data, int action, const char* first, const char* second, con
   if (access.trusted) return SQLITE_OK;
   if (action == SQLITE_PRAGMA || (action == SQLITE_READ && sqlite3_stricmp(schema, "tables") != 0))
     access.beyond_tables = true;
-  if (action == SQLITE_FUNCTION && sqlite3_strnicmp(second, "present_", 8) == 0)
+  if (action == SQLITE_FUNCTION &&
+      (sqlite3_strnicmp(second, "present_", 8) == 0 || sqlite3_stricmp(second, "value_at") == 0))
     access.beyond_tables = true;
   switch (action) {
     case SQLITE_READ:
@@ -269,6 +271,7 @@ Result<void> Reader::Impl::configure() {
   DUNLIN_TRY(register_samples(context));
   DUNLIN_TRY(register_series(context));
   DUNLIN_TRY(register_latest(context));
+  DUNLIN_TRY(register_timeline_functions(context));
   DUNLIN_TRY(register_time_functions(db));
   DUNLIN_TRY(register_replacements(db, replacements));
   DUNLIN_ASSIGN(select_data_version, db.prepare("PRAGMA data_version"));

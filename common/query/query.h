@@ -82,6 +82,7 @@ class Reader {
   // Answers a request with the columns time, node, name, field, count, mean, min, max, sum, first,
   // last and tags, as series() does in SQL (series_table.h). `tags` is a JSON object; in a group it
   // has only the tags of `group_by`. `node` and `name` are NULL in a group that spans devices.
+  // A further column follows for each of the request's `aggregates`.
   // Errors: those of query(), also for an unknown tag, and `too_large` for more than `rows_max`
   // rows.
   Result<Table> series(const SeriesRequest& request, const QueryLimits& limits = {});

@@ -4,9 +4,8 @@
 #include <set>
 
 #include "common/base/text.h"
+#include "common/query/bucket_scan.h"
 #include "common/query/constraints.h"
-#include "common/query/series.h"
-#include "common/query/series_table.h"
 #include "common/query/stored_text.h"
 #include "common/query/table_function.h"
 #include "common/query/time_scan.h"
@@ -35,8 +34,6 @@ enum Key : int {
 
 constexpr std::string_view kTablePrefix = "stream_";
 constexpr std::string_view kAsStored = "stored";  // the argument that shows words among numbers
-constexpr std::string_view kAggregates[] = {"mean", "min", "max", "sum", "count", "first", "last"};
-enum class Shown { mean, min, max, sum, count, first, last, latest };
 
 struct ReadingsTable : sqlite3_vtab {
   SamplesContext* context = nullptr;
@@ -67,17 +64,24 @@ struct ReadingsTable : sqlite3_vtab {
 
 // The state of a cursor over a table with arguments.
 struct BucketRows {
-  BucketRows(SamplesContext& context, const SeriesRequest& request, ChosenFields chosen, Shown what)
-      : shown(what),
+  BucketRows(SamplesContext& context, const SeriesRequest& request, ChosenFields chosen,
+             bool newest)
+      : aggregate(request.aggregates.at(0)),
+        latest(newest),
         whole(request.bucket == 0),
         fields(std::move(chosen)),
-        scan(context, request, fields,
-             what == Shown::latest ? SeriesScan::Wanted::latest : SeriesScan::Wanted::buckets) {}
+        scan(context, newest ? without_aggregates(request) : request, fields,
+             newest ? SeriesScan::Wanted::latest : SeriesScan::Wanted::buckets) {}
+  static SeriesRequest without_aggregates(SeriesRequest request) {
+    request.aggregates.clear();
+    return request;
+  }
 
-  const Shown shown;
+  const Aggregate aggregate;
+  const bool latest;
   const bool whole;  // one bucket holds all readings
   const ChosenFields fields;
-  SeriesScan scan;
+  BucketScan scan;
   const SeriesValues* series = nullptr;
   std::map<UtcMicros, std::size_t>::const_iterator bucket = {};
   std::optional<Tags> tags = {};  // those of `series`, once a statement has read one
@@ -184,7 +188,15 @@ int connect_stream(sqlite3* db, void* context, int, const char* const* arguments
   const std::vector<Catalog::Column>& columns = table.columns().columns;
   table.add(kBucket, "$bucket", "", true);
   table.add(kAggregate, "$aggregate", "", true);
-  table.add(kAggregate, "$surplus", "", true);  // turns a third argument into an error
+  // There are five kinds of options, so a sixth one is always refused.
+  std::string option = "$surplus";
+  for (int i = 0; i < 5; ++i) {
+    table.add(kAggregate, option, "", true);
+    const auto is_taken = [&option](const auto& c) { return lower(c.declared) == option; };
+    do {
+      option += '$';
+    } while (std::ranges::any_of(columns, is_taken));
+  }
   const auto add_column = [&](std::size_t i, const std::string& shown) {
     table.add(kOfStream + static_cast<int>(i), shown, columns[i].type);
   };
@@ -331,17 +343,19 @@ int best_index(sqlite3_vtab* vtab, sqlite3_index_info* info) {
 struct Question {
   ScanFilter filter;
   std::optional<std::string> node, name, epoch;
-  std::optional<std::string> bucket, aggregate;
-  std::vector<bool> used;  // by Key
-  bool possible = true;    // false if no row can match
+  std::optional<std::string> bucket;
+  std::vector<std::string> options;  // the further arguments
+  std::vector<bool> used;            // by Key
+  bool possible = true;              // false if no row can match
 };
 
 void constrain(const ReadingsTable& table, int key, char op, sqlite3_value* value, Question& out) {
   ScanFilter& filter = out.filter;
   bool possible = true;
-  if (key == kBucket || key == kAggregate) {
-    std::optional<std::string>& argument = key == kBucket ? out.bucket : out.aggregate;
-    argument = argument ? *argument + "', '" + text_of(value) : text_of(value);
+  if (key == kBucket) {
+    out.bucket = out.bucket ? *out.bucket + "', '" + text_of(value) : text_of(value);
+  } else if (key == kAggregate) {
+    out.options.push_back(text_of(value));
   } else if (key >= kOfStream) {
     std::optional<std::string> tag;
     possible = equal_text(tag, value);
@@ -393,10 +407,7 @@ Question question_of(const ReadingsTable& table, const char* plan, sqlite3_value
 // Returns whether one of the chosen fields has a value in the current bucket.
 bool has_values(const BucketRows& rows) {
   for (std::size_t i = 0; i < rows.fields.columns.size(); ++i) {
-    const std::size_t at = rows.bucket->second + i;
-    if (rows.shown == Shown::latest ? rows.series->last[at].log != nullptr
-                                    : rows.series->totals[at].count > 0)
-      return true;
+    if (rows.scan.has_row(rows.bucket->second + i)) return true;
   }
   return false;
 }
@@ -419,31 +430,37 @@ Result<void> next_bucket(ReadingsCursor& cursor) {
   return {};
 }
 
+// Reads the arguments of a table, and the conditions on its tags.
+Result<SeriesRequest> request_of(const ReadingsTable& table, const Question& question) {
+  const std::string bucket = question.bucket.value_or("");
+  if (bucket == "latest" && !question.options.empty())
+    return {Errc::invalid_argument, "'latest' takes no aggregate"};
+  SeriesRequest request{.stream = table.stream->substr(kTablePrefix.size()), .totals = false};
+  const bool whole = bucket == "latest" || bucket == "all";
+  if (const Result<void> set = whole ? Result<void>() : request.set_buckets(bucket); !set.ok())
+    return {Errc::invalid_argument, set.error().context + "; or use 'latest' or 'all'"};
+  DUNLIN_TRY(read_arguments(whole ? "" : bucket, question.options, request));
+  if (request.aggregates.empty())
+    request.aggregates.push_back(
+        {bucket == "latest" ? Aggregate::Kind::last : Aggregate::Kind::mean});
+  DUNLIN_TRY(resolve_tags(request, table.columns()));
+  request.where = question.filter.tags;
+  if (!request.group_by) return request;
+  // SQLite tests each condition again, so the rows must keep what the conditions name.
+  request.by_device = request.by_device || question.node || question.name;
+  for (const TagCondition& condition : request.where) request.group_by->push_back(condition.key);
+  return request;
+}
+
 Result<void> start_buckets(ReadingsCursor& cursor, const Question& question) {
   const ReadingsTable& table = cursor.table();
-  const std::string aggregate = question.aggregate.value_or("mean");
-  const auto* const named = std::ranges::find(kAggregates, aggregate);
   const bool latest = question.bucket == "latest";
-  if (named == std::end(kAggregates) || (latest && question.aggregate)) {
-    return {Errc::invalid_argument,
-            latest ? "'latest' takes no aggregate"
-                   : "'" + aggregate +
-                         "' is not an aggregate; use mean, min, max, sum, count, first or last"};
-  }
-  const Shown shown = latest ? Shown::latest : static_cast<Shown>(named - kAggregates);
-  SeriesRequest request{.stream = {}, .where = question.filter.tags};
-  if (!latest && question.bucket != "all") {
-    const Result<std::int64_t> length = bucket_length(question.bucket.value_or(""));
-    if (!length.ok())
-      return {Errc::invalid_argument, length.error().context + "; or use 'latest' or 'all'"};
-    request.bucket = *length;
-  }
+  DUNLIN_ASSIGN(SeriesRequest request, request_of(table, question));
   if (!latest) {
     request.time_min = question.filter.time_min;
     request.time_max = question.filter.time_max;
   }
   if (!question.possible || !select_buckets(request)) return {};
-  request.ends = shown == Shown::first || shown == Shown::last;
   if (question.node) request.nodes = {*question.node};
   if (question.name) request.names = {*question.name};
 
@@ -464,28 +481,16 @@ Result<void> start_buckets(ReadingsCursor& cursor, const Question& question) {
     if (std::ranges::any_of(fields.columns, [&](std::size_t i) { return !columns[i].is_tag; }))
       break;
   }
-  cursor.buckets.emplace(*table.context, request, std::move(fields), shown);
+  cursor.buckets.emplace(*table.context, request, std::move(fields), latest);
   return next_bucket(cursor);
-}
-
-Value aggregate_of(const BucketRows& rows, std::size_t at) {
-  if (rows.shown == Shown::first) return rows.series->first[at].value;
-  if (rows.shown >= Shown::last) return rows.series->last[at].value;
-  const Totals& totals = rows.series->totals[at];
-  if (rows.shown == Shown::count) return static_cast<std::int64_t>(totals.count);
-  if (totals.numbers == 0) return {};
-  if (rows.shown == Shown::mean) return totals.sum.value() / static_cast<double>(totals.numbers);
-  return rows.shown == Shown::min   ? totals.min
-         : rows.shown == Shown::max ? totals.max
-                                    : totals.sum.value();
 }
 
 Result<void> show_bucket(BucketRows& rows, int key, const ShowValue& out) {
   const SeriesValues& series = *rows.series;
-  if (key == kNode || key == kName) out(key == kNode ? series.log->node : series.log->name);
-  if (key == kTime && rows.shown != Shown::latest)
-    out(rows.whole ? series.first_time : rows.bucket->first);
-  if (key == kTime && rows.shown == Shown::latest) {
+  if ((key == kNode || key == kName) && series.log != nullptr)
+    out(key == kNode ? series.log->node : series.log->name);
+  if (key == kTime && !rows.latest) out(rows.whole ? series.first_time : rows.bucket->first);
+  if (key == kTime && rows.latest) {
     UtcMicros newest = ScanFilter::kLowest;
     for (const Point& point : series.last)
       newest = point.log ? std::max(newest, point.time) : newest;
@@ -509,12 +514,11 @@ Result<void> show_bucket(BucketRows& rows, int key, const ShowValue& out) {
   if (found == chosen.end() || *found != index) return {};
   const std::size_t at = rows.bucket->second + static_cast<std::size_t>(found - chosen.begin());
   // An older agent stored this tag as a text field. One of its texts would mislabel the series.
-  const bool is_text =
-      !rows.fields.stream->columns[index].has_numbers ||
-      (rows.shown == Shown::latest ? std::holds_alternative<std::string>(series.last[at].value)
-                                   : series.totals[at].numbers == 0);
-  if (!is_text || !rows.fields.stream->columns[index].is_tag)
-    std::visit(out, aggregate_of(rows, at));
+  const Value value = rows.scan.value(rows.aggregate, at);
+  const bool is_text = !rows.fields.stream->columns[index].has_numbers ||
+                       (at < series.totals.size() ? series.totals[at].numbers == 0
+                                                  : std::holds_alternative<std::string>(value));
+  if (!is_text || !rows.fields.stream->columns[index].is_tag) std::visit(out, value);
   return {};
 }
 
@@ -582,11 +586,11 @@ Result<void> next_line(ReadingsCursor& cursor) {
 }
 
 Result<void> start(ReadingsCursor& cursor, int order, Question question) {
-  cursor.as_stored = question.bucket == kAsStored && !question.aggregate;
+  cursor.as_stored = question.bucket == kAsStored && question.options.empty();
   if (cursor.as_stored) question.bucket.reset();
   if (question.bucket && cursor.table().is_samples())
     return {Errc::invalid_argument, "the only argument of samples is 'stored'"};
-  if (question.bucket || question.aggregate) return start_buckets(cursor, question);
+  if (question.bucket || !question.options.empty()) return start_buckets(cursor, question);
   if (!question.possible) return {};
   ScanFilter& filter = question.filter;
   cursor.timed = filter.timed;
@@ -801,7 +805,8 @@ bool has_plain_table(std::string_view name) {
   for (const std::string_view prefix : {"stream_", "sqlite_", "pragma_", "json_", "jsonb_"}) {
     if (name.starts_with(prefix)) return false;
   }
-  return !name.empty() && name != "samples" && name != "series" && name != "latest";
+  return !name.empty() && name != "samples" && name != "series" && name != "latest" &&
+         name != "gaps";
 }
 
 }  // namespace

@@ -28,8 +28,8 @@ namespace dunlin::query {
 // columns:
 //
 //   <name>('latest')                 the newest value of each field; `time` is that of the newest
-//   <name>(bucket [, aggregate])     `bucket` is 'all' or as in series(); `aggregate` is mean (the
-//                                    default), min, max, sum, count, first or last
+//   <name>(bucket [, options])       `bucket` is 'all' or as in series(). The options are those of
+//                                    read_arguments() in request.h; the default aggregate is mean.
 //
 // A bucket has a row if one of the fields that the statement reads has a value in it.
 //

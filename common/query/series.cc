@@ -86,8 +86,8 @@ ScanFilter SeriesScan::filter() const {
   filter.time_max = request_.time_max;
   filter.only_unindexed = true;
   filter.as_written = latest_;  // the last write of a value wins anyway
-  filter.summaries =
-      !filter.wanted.entries && request_.bucket > 0 && request_.has_whole_hours(request_.time_max);
+  filter.summaries = for_timeline_ || (!filter.wanted.entries && request_.bucket > 0 &&
+                                       request_.has_whole_hours(request_.time_max));
   return filter;
 }
 
@@ -131,7 +131,7 @@ Result<void> SeriesScan::start() {
     newest_bytes_ += series.newest.size();
     return {};
   }));
-  return read_unsorted(scan_);
+  return for_timeline_ ? Result<void>() : read_unsorted(scan_);
 }
 
 void SeriesScan::finish_groups() {

@@ -58,6 +58,7 @@ class SeriesScan {
 
  private:
   friend class SeriesReadings;
+  friend class Timeline;
 
   struct Indexed {
     const ChunkIndex::Log* log;
@@ -67,7 +68,7 @@ class SeriesScan {
   struct Group {
     SeriesValues values;
     std::vector<Indexed> indexed = {};
-    SeriesRank rank = {};  // SeriesReadings sets it
+    SeriesRank rank = {};  // SeriesReadings and Timeline set it
   };
   struct Run {
     const Catalog::Log& log;
@@ -102,6 +103,7 @@ class SeriesScan {
   const UtcMicros whole_min_, whole_max_;
   // If set, this function takes all readings, and the scan computes no totals.
   std::function<Result<void>(Group&, const Run&)> divert_;
+  bool for_timeline_ = false;  // start() finds only the indexed series, and released blocks count
   SegmentScan scan_;
   WantedFields of_chunks_;  // what to decode of an indexed chunk, whose tags are known
   SegmentRows rows_;

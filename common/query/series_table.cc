@@ -1,11 +1,10 @@
 #include "common/query/series_table.h"
 
 #include <algorithm>
-#include <cstring>
+#include <bit>
 
-#include "common/base/units.h"
+#include "common/query/bucket_scan.h"
 #include "common/query/constraints.h"
-#include "common/query/series.h"
 #include "common/query/table_function.h"
 
 namespace dunlin::query {
@@ -28,13 +27,21 @@ enum SeriesColumn : int {
   kStreamArgument,  // SQLite passes a function's arguments as hidden columns
   kFieldsArgument,
   kBucketArgument,
-  kFillArgument,
-  kSeriesDevice,
+  kFirstOption,
+  // There are five kinds of options, so a sixth one is always refused.
+  kSeriesDevice = kFirstOption + 6,
+  kFirstComputed,  // the columns of kComputedColumns follow
+  kSeriesValue = kFirstComputed + 6,
 };
+constexpr const char* kComputedColumns[] = {"increase", "rate",      "time_mean",
+                                            "integral", "durations", "median"};
 constexpr const char* kSeriesDeclaration =
     "CREATE TABLE x(time INTEGER, node TEXT, name TEXT, field TEXT, count INTEGER, mean REAL,"
     " min REAL, max REAL, sum REAL, first, last, tags TEXT,"
-    " stream HIDDEN, fields HIDDEN, bucket HIDDEN, fill HIDDEN, device TEXT HIDDEN)";
+    " stream HIDDEN, fields HIDDEN, bucket HIDDEN, fill HIDDEN, option_2 HIDDEN, option_3 HIDDEN,"
+    " option_4 HIDDEN, option_5 HIDDEN, option_6 HIDDEN, device TEXT HIDDEN,"
+    " increase REAL HIDDEN, rate REAL HIDDEN, time_mean REAL HIDDEN, integral REAL HIDDEN,"
+    " durations TEXT HIDDEN, median REAL HIDDEN, value HIDDEN)";
 
 struct SeriesLine {
   std::int64_t time = 0;
@@ -42,12 +49,19 @@ struct SeriesLine {
   std::shared_ptr<const std::string> tags;
   std::string_view field;  // the field's name; points into the Catalog
   Totals totals = {};
-  std::shared_ptr<const std::pair<Value, Value>> ends = {};  // first and last; may be null
+  // The request's `aggregates`, and then the first and the last value if it has `ends`.
+  std::vector<Value> values = {};
+  bool ends = false;
+  int computed = 0;  // has a bit for each column from kFirstComputed on that `values` has
 
   Value column(int number) const {
-    const auto number_or_null = [this](double value) {
-      return totals.numbers > 0 ? Value(value) : Value();
-    };
+    if (number >= kCount && number <= kSum)
+      return value_of(totals, static_cast<Aggregate::Kind>(number - kCount));
+    if (number >= kFirstComputed) {
+      const int bit = 1 << (number - kFirstComputed);
+      const int index = std::popcount(static_cast<unsigned>(computed & (bit - 1)));
+      return (computed & bit) == 0 ? Value() : values[static_cast<std::size_t>(index)];
+    }
     switch (number) {
       case kBucketTime:
         return time;
@@ -58,20 +72,10 @@ struct SeriesLine {
         return log == nullptr ? Value() : log->name;
       case kSeriesField:
         return std::string(field);
-      case kCount:
-        return static_cast<std::int64_t>(totals.count);
-      case kMean:
-        return number_or_null(totals.sum.value() / static_cast<double>(totals.numbers));
-      case kMin:
-        return number_or_null(totals.min);
-      case kMax:
-        return number_or_null(totals.max);
-      case kSum:
-        return number_or_null(totals.sum.value());
       case kFirst:
-        return ends == nullptr ? Value() : ends->first;
+        return ends ? values[values.size() - 2] : Value();
       case kLast:
-        return ends == nullptr ? Value() : ends->second;
+        return ends ? values.back() : Value();
       case kSeriesTags:
         return *tags;
       default:  // the function's hidden argument columns read as NULL
@@ -80,53 +84,49 @@ struct SeriesLine {
   }
 };
 
-// Adds the rows of one field of a series, and fills the gaps between them.
-Result<void> add_lines(const SeriesRequest& request, SeriesValues& series, std::size_t field,
-                       SeriesLine line, std::size_t lines_max, std::vector<SeriesLine>& out) {
-  const auto add = [&]() -> Result<void> {
+// Adds the rows of one field of the scan's current series.
+Result<void> add_lines(const SeriesRequest& request, const BucketScan& scan,
+                       const SeriesValues& series, std::size_t field, const SeriesLine& blank,
+                       std::size_t lines_max, std::vector<SeriesLine>& out) {
+  for (const auto& [start, index] : series.buckets) {
+    const std::size_t at = index + field;
+    if (!scan.has_row(at)) continue;
     if (out.size() == lines_max) {
       const std::string many =
           lines_max == kSeriesLinesMax ? "a million" : std::to_string(lines_max);
       return {Errc::too_large, "the result has more than " + many + " lines; use a longer bucket"};
     }
-    out.push_back(line);
-    return {};
-  };
-  const bool fills = request.bucket > 0 && request.fill != SeriesRequest::Fill::none;
-  for (const auto& [start, index] : series.buckets) {
-    const std::size_t at = index + field;
-    if (series.totals[at].count == 0) continue;
-    if (fills && std::exchange(line.totals, {}).count > 0) {
-      line.ends = request.fill == SeriesRequest::Fill::previous
-                      ? std::make_shared<std::pair<Value, Value>>(Value(), line.ends->second)
-                      : nullptr;
-      while ((line.time += request.bucket) < start) DUNLIN_TRY(add());
-    }
+    SeriesLine& line = out.emplace_back(blank);
     line.time = request.bucket > 0 ? start : series.first_time;
-    line.totals = series.totals[at];
-    if (request.ends) {
-      line.ends = std::make_shared<std::pair<Value, Value>>(std::move(series.first[at].value),
-                                                            std::move(series.last[at].value));
-    }
-    DUNLIN_TRY(add());
+    if (at < series.totals.size()) line.totals = series.totals[at];
+    line.values.reserve(request.aggregates.size() + (request.ends ? 2 : 0));
+    for (const Aggregate& aggregate : request.aggregates)
+      line.values.push_back(scan.value(aggregate, at));
+    if (!request.ends) continue;
+    line.values.push_back(series.first[at].value);
+    line.values.push_back(series.last[at].value);
   }
   return {};
 }
 
 Result<std::vector<SeriesLine>> series_lines(SamplesContext& context, SeriesRequest request,
-                                             std::size_t lines_max) {
-  request.ends = request.ends || request.fill == SeriesRequest::Fill::previous;
+                                             std::size_t lines_max, int computed = 0) {
   DUNLIN_ASSIGN(const ChosenFields fields,
                 choose_fields(*context.catalog, request.stream, request.fields));
-  SeriesScan scan(context, request, fields, SeriesScan::Wanted::buckets);
+  DUNLIN_TRY(resolve_tags(request, *fields.stream));
+  BucketScan scan(context, request, fields);
   std::vector<SeriesLine> lines;
   while (true) {
     DUNLIN_ASSIGN(SeriesValues* const series, scan.next());
     if (series == nullptr) break;
-    SeriesLine line{0, series->log, std::make_shared<std::string>(std::move(series->tags)), {}};
+    SeriesLine blank{.log = series->log,
+                     .tags = std::make_shared<std::string>(std::move(series->tags)),
+                     .field = {},
+                     .ends = request.ends,
+                     .computed = computed};
     for (std::size_t i = 0; i < fields.columns.size(); ++i) {
-      line.field = fields.stream->columns[fields.columns[i]].name;
-      DUNLIN_TRY(add_lines(request, *series, i, line, lines_max, lines));
+      blank.field = fields.stream->columns[fields.columns[i]].name;
+      DUNLIN_TRY(add_lines(request, scan, *series, i, blank, lines_max, lines));
     }
   }
   std::ranges::stable_sort(lines, {}, [](const SeriesLine& line) {
@@ -138,39 +138,31 @@ Result<std::vector<SeriesLine>> series_lines(SamplesContext& context, SeriesRequ
 
 // ---- The function ----
 
-Result<void> read_argument(int column, const std::string& text, SeriesRequest& query) {
-  if (column == kStreamArgument) {
-    query.stream = text;
-  } else if (column == kBucketArgument) {
-    if (text.empty()) return {};
-    DUNLIN_ASSIGN(query.bucket, bucket_length(text));
-  } else if (column == kFillArgument) {
-    if (text != "null" && text != "previous")
-      return {Errc::invalid_argument, "fill must be 'null' or 'previous', not '" + text + "'"};
-    query.fill = text == "null" ? SeriesRequest::Fill::null : SeriesRequest::Fill::previous;
-  } else {
-    query.fields = field_names(text);
-  }
-  return {};
-}
-
 // Parses the arguments and WHERE constraints of series(). Returns nothing if no row can match.
 Result<std::optional<SeriesRequest>> query_of(const char* plan, sqlite3_value** values) {
   SeriesRequest query;
   bool possible = true;
   std::optional<std::string> node, name;
+  std::string bucket;
+  std::vector<std::string> options;
   for (; *plan != 0; plan += 2, ++values) {
     const int column = plan[0] - 'A';
     if (column == kBucketTime) {
       possible = narrow(query.time_min, query.time_max, plan[1], *values) && possible;
     } else if (column == kSeriesNode || column == kSeriesName || column == kSeriesDevice) {
       possible = equal_text(column == kSeriesNode ? node : name, *values) && possible;
+    } else if (column == kFieldsArgument) {
+      query.fields = field_names(text_of(*values));
+    } else if (column >= kFirstOption) {
+      options.push_back(text_of(*values));
     } else {
-      DUNLIN_TRY(read_argument(column, text_of(*values), query));
+      (column == kStreamArgument ? query.stream : bucket) = text_of(*values);
     }
   }
+  DUNLIN_TRY(read_arguments(bucket, options, query));
   if (node) query.nodes = {*node};
   if (name) query.names = {*name};
+  query.by_device = node || name;  // SQLite tests the condition again, so the rows need the device
   if (!possible || !select_buckets(query)) return {std::nullopt};
   return {std::move(query)};
 }
@@ -179,20 +171,34 @@ struct SeriesFunction {
   using Line = SeriesLine;
   static constexpr const char* kName = "series";
   static constexpr const char* kDeclaration = kSeriesDeclaration;
-  static constexpr CallShape kShape{.usage = "use series(stream, fields, bucket [, fill])",
+  static constexpr CallShape kShape{.usage = "use series(stream, fields, bucket [, options])",
                                     .first_argument = kStreamArgument,
                                     .arguments_needed = 3,
                                     .node = kSeriesNode,
                                     .name = kSeriesName,
                                     .device = kSeriesDevice,
-                                    .time = kBucketTime};
+                                    .time = kBucketTime,
+                                    .after_arguments = kSeriesDevice};
 
   static Result<std::vector<Line>> lines(SamplesContext& context, int used, const char* plan,
                                          sqlite3_value** values) {
     DUNLIN_ASSIGN(std::optional<SeriesRequest> query, query_of(plan, values));
     if (!query) return std::vector<Line>();
+    const int computed = used >> kFirstComputed;
+    const std::vector<Aggregate> named = std::exchange(query->aggregates, {});
+    if (!named.empty() && computed == 0) {
+      return {Errc::invalid_argument,
+              "series() shows the aggregate of its arguments in the column value; select it"};
+    }
+    for (std::size_t i = 0; i < std::size(kComputedColumns); ++i) {
+      if ((computed >> i & 1) != 0)
+        query->aggregates.push_back(*parse_aggregate(kComputedColumns[i]));
+    }
+    if ((used >> kSeriesValue & 1) != 0)
+      query->aggregates.push_back(named.empty() ? Aggregate() : named[0]);
     query->ends = (used >> kFirst & 3) != 0;
-    return series_lines(context, *query, kSeriesLinesMax);
+    query->totals = (used >> kCount & 31) != 0 || computed == 0;
+    return series_lines(context, *query, kSeriesLinesMax, computed);
   }
 
   static void show(const Line& line, int column, const ShowValue& out) {
@@ -202,38 +208,20 @@ struct SeriesFunction {
 
 }  // namespace
 
-Result<std::int64_t> bucket_length(std::string_view text) {
-  // Limit the length, so that adding it to a timestamp does not overflow.
-  const Result<Duration> length = parse_duration(text, Duration(1LL << 61));
-  if (length.ok() && length->count() % 1000 != 0)
-    return {Errc::invalid_argument, "a bucket is a whole number of milliseconds"};
-  if (length.ok() && length->count() > 0) return length->count();
-  return {Errc::invalid_argument,
-          "'" + std::string(text) + "' is not a duration such as '15m' or '1h'"};
-}
-
 Result<Table> series_table(SamplesContext& context, const SeriesRequest& request,
                            std::size_t rows_max) {
-  // A misspelt tag would match nothing, or put all sensors into one group.
-  std::vector<std::string> tags = request.group_by.value_or(std::vector<std::string>());
-  for (const TagCondition& condition : request.where) tags.push_back(condition.key);
-  DUNLIN_ASSIGN(const ChosenFields all, choose_fields(*context.catalog, request.stream, {}));
-  for (const std::string& tag : tags) {
-    const auto column = std::ranges::find(all.stream->columns, tag, &Catalog::Column::name);
-    if (column == all.stream->columns.end() || !column->is_tag) {
-      return Error{Errc::invalid_argument,
-                   "the stream '" + request.stream + "' has no tag '" + tag + "'", kNoSuchStream};
-    }
-  }
   DUNLIN_ASSIGN(const std::vector<SeriesLine> lines,
                 series_lines(context, request, std::min(rows_max, kSeriesLinesMax)));
   Table table{{"time", "node", "name", "field", "count", "mean", "min", "max", "sum", "first",
                "last", "tags"},
               {}};
+  table.columns.resize(table.columns.size() + request.aggregates.size(), "value");
   for (const SeriesLine& line : lines) {
     std::vector<Value>& row = table.rows.emplace_back();
     row.reserve(table.columns.size());
     for (int column = 0; column <= kSeriesTags; ++column) row.push_back(line.column(column));
+    row.insert(row.end(), line.values.begin(),
+               line.values.begin() + std::ssize(request.aggregates));
   }
   return table;
 }

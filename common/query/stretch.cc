@@ -5,6 +5,7 @@
 
 #include "common/codec/int_column.h"
 #include "common/codec/wrapping.h"
+#include "common/query/stored_text.h"
 #include "common/query/summary.h"
 #include "common/storage/blocks.h"
 
@@ -50,6 +51,11 @@ std::vector<TimedNumber> numbers_of(const SegmentRows& chunk, std::size_t field,
       if (column.tag(row) == CellTag::integer) {
         const std::int64_t mantissa = column.integer(row);
         numbers.push_back({*time, nanos, decimal_value(mantissa, decimals), mantissa});
+        continue;
+      }
+      if (column.tag(row) == CellTag::text) {
+        if (const std::optional<double> spelled = number_in_text(column.text(row)))
+          numbers.push_back({*time, nanos, *spelled, std::nullopt});
         continue;
       }
       const Value value = value_of(column, row, part.columns->shape->fields[field]);

@@ -27,6 +27,11 @@ struct Stretch {
   std::uint8_t decimals = kNoDecimals;
   // If set, the summary says only that values lie somewhere between the two times.
   bool opaque = false;
+
+  // A Timeline sets these members.
+  const Catalog::Log* log = nullptr;
+  bool released = false;  // retention has released the readings
+  bool integers = false;  // SQL shows the values as integers
 };
 
 // Encodes the stretches of one field of a decoded chunk. Returns no bytes for a field without

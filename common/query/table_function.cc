@@ -16,7 +16,7 @@ int plan_call(sqlite3_vtab* vtab, sqlite3_index_info* info, const CallShape& sha
     const int column = constraint.iColumn;
     const char op = operator_of(constraint.op);
     const bool text = column == shape.node || column == shape.name || column == shape.device;
-    const bool argument = column >= shape.first_argument && !text;
+    const bool argument = column >= shape.first_argument && column < shape.after_arguments && !text;
     const bool useful =
         argument || text ? op == '=' : column >= 0 && column == shape.time && op != 0;
     if (!useful) continue;

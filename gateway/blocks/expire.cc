@@ -48,7 +48,8 @@ Result<Bytes> hours_of(Job& job, PartReader& parts, query::PointMerger& points,
   return query::encode_hours(rows);
 }
 
-// Gives a summary to each chunk that has none, or one with points that have been replaced since.
+// Gives each chunk a complete summary. Until now, it may have had none, one without stretches, or
+// one with points that have been replaced since.
 Result<void> add_hours(Job& job, std::int64_t block) {
   PartReader parts;
   for (std::pair<std::int64_t, std::int64_t> after{1, 0};;) {
@@ -78,11 +79,12 @@ Result<void> add_hours(Job& job, std::int64_t block) {
                                              .start = select.integer(5),
                                              .size = select.integer(6),
                                              .definition = shape->first};
-        if (select.integer(8) > 0) {
+        DUNLIN_ASSIGN(Bytes hours, hours_of(job, parts, points, chunk));
+        // A damaged chunk keeps its summary, unless that is stale.
+        if (hours.empty() && select.integer(8) > 0) {
           if (!chunk.shape->has_points()) continue;
           if (const Result<bool> stale = points.has_rivals(chunk); !stale.ok() || !*stale) continue;
         }
-        DUNLIN_ASSIGN(Bytes hours, hours_of(job, parts, points, chunk));
         fresh.emplace_back(chunk.id, std::move(hours));
       }
     }

@@ -144,6 +144,10 @@ int main(int argc, char** argv) {
   run_query->add_option("--against", query.against, "rivals to compare, comma-separated")
       ->delimiter(',')
       ->check(CLI::IsMember({"sqlite"}));
+  run_query->add_option("--meters", query.meters, "instead, measure the daily energy of meters")
+      ->check(CLI::PositiveNumber);
+  run_query->add_option("--days", query.days, "meters: days of readings")
+      ->check(CLI::PositiveNumber);
   std::uint64_t beside_seconds = 0;
   run_query->add_option("--live", beside_seconds,
                         "instead, measure live replication beside queries for this many seconds");
@@ -266,6 +270,7 @@ int main(int argc, char** argv) {
     return done.ok() ? 0 : fail(done.error());
   }
   if (run_query->parsed()) {
+    if (query.meters > 0) return print_all(run_meters(query));
     return print_all(beside_seconds > 0 ? run_beside_queries(beside_seconds) : run_queries(query));
   }
   if (run_tagged->parsed()) {

@@ -258,6 +258,51 @@ Result<void> measure_sqlite(const QueryOptions& options, Figures& out) {
 
 }  // namespace
 
+Result<Figures> run_meters(const QueryOptions& options) {
+  test::TempDir folder;
+  DUNLIN_ASSIGN(auto database,
+                Database::open({.name = "bench",
+                                .data_dir = folder.path().string(),
+                                .bytes_max = 0,
+                                .tracks = {{.flush_interval = std::chrono::hours(1)}}}));
+  const StreamSchema schema{
+      "power", {{"meter", FieldType::tag, "", 0}, {"energy", FieldType::decimal, "kWh", 3}}};
+  Random random(7);
+  std::vector<std::int64_t> counters(static_cast<std::size_t>(options.meters), 5'000'000);
+  Rows rows(2);
+  for (std::int64_t step = 0; step < options.days * 8640; ++step) {
+    for (std::size_t meter = 0; meter < counters.size(); ++meter) {
+      counters[meter] += static_cast<std::int64_t>(random.below(8));
+      rows.begin_row(kFirstTime + step * 10'000'000);
+      rows.add_text(std::to_string(meter));
+      rows.add_integer(counters[meter]);
+      if (rows.size() == 1'000) DUNLIN_TRY(database->append(schema, std::exchange(rows, Rows(2))));
+    }
+  }
+  if (!rows.empty()) DUNLIN_TRY(database->append(schema, std::move(rows)));
+  DUNLIN_TRY(database->flush(std::chrono::minutes(1)));
+  const std::string path = database->path();
+  DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(database->node_id()));
+  database->close();
+  DUNLIN_TRY(finish_background_work(path, node));
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(path));
+  DUNLIN_ASSIGN(const double took, best_time([&]() -> Result<void> {
+                  DUNLIN_ASSIGN(const query::Table table,
+                                reader.query("SELECT time, meter, energy FROM"
+                                             " power('1d', 'increase', 'Europe/Berlin')",
+                                             {}, {.rows_max = 1'000'000, .bytes_max = 1 << 28}));
+                  if (std::ssize(table.rows) >= options.meters * options.days) return {};
+                  return {Errc::corrupt, "some days have no energy"};
+                }));
+  const double share = static_cast<double>(options.meters * options.days) / (100 * 365);
+  Figure year{.figure = "daily_energy_of_100_meters_and_a_year",
+              .value = took / share,
+              .unit = "ms",
+              .system = "dunlin"};
+  year.bound = 100;
+  return Figures{{.figure = "daily_energy", .value = took, .unit = "ms", .system = "dunlin"}, year};
+}
+
 Result<Figures> run_queries(const QueryOptions& options) {
   Figures out;
   DUNLIN_TRY(measure_dunlin(options, out));

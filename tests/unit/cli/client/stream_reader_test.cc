@@ -79,12 +79,20 @@ TEST_P(TaggedExport, SelectsByTagAndWritesTagsAsTags) {
 }
 
 TEST_P(TaggedExport, MeansKeepSeriesApart) {
-  const StreamReader::Selection days{.every = std::chrono::hours(24),
+  const StreamReader::Selection days{.periods = StreamReader::Periods{"1d"},
                                      .where = {{GetParam(), {"r 1", "r 2"}}}};
   std::vector<std::string> means = lines("csv", days);
   std::ranges::sort(means);
   const std::string day = "2023-11-14T00:00:00.000000Z,node,";
   EXPECT_EQ(means, (std::vector{day + "r 1,199.0\r\n", day + "r 2,200.0\r\n"}));
+}
+
+TEST_P(TaggedExport, AggregatesGroupsByLocalMonth) {
+  const StreamReader::Selection months{
+      .periods = StreamReader::Periods{"1mo", "+01:00", "last", "previous", "", {GetParam()}},
+      .where = {{GetParam(), {"r 2"}}}};
+  EXPECT_EQ(lines("csv", months),
+            std::vector<std::string>{"2023-10-31T23:00:00.000000Z,,r 2,398\r\n"});
 }
 
 INSTANTIATE_TEST_SUITE_P(Tag, TaggedExport, testing::Values("room", "name"));

@@ -157,9 +157,21 @@ TEST_F(SeriesEndpoint, GivesTheValuesThatAreAskedFor) {
                                ",node,t,5,1,9.0,{}\r\n");
 }
 
+TEST_F(SeriesEndpoint, SumsTheIncreaseOfEachSeriesByLocalMonth) {
+  const http::Response response = ask({{"format", "csv"},
+                                       {"bucket", "1mo"},
+                                       {"timezone", "Europe/Berlin"},
+                                       {"group_by", ""},
+                                       {"hold", "1h"},
+                                       {"values", "increase,count,duration(3),percentile(0)"}});
+  EXPECT_EQ(response.body,
+            "time,node,name,field,increase,count,duration(3),percentile(0),tags\r\n" +
+                std::to_string(kNoon - 13 * kHour) + ",,,t,8.0,6,3600.0,1.0,{}\r\n");
+}
+
 TEST_F(SeriesEndpoint, NamesEachError) {
-  EXPECT_EQ(rows({{"values", "mean,median"}}),
-            "values are count, mean, min, max, sum, first and last");
+  EXPECT_TRUE(rows({{"values", "mean,mode"}}).starts_with("'mode' is not an aggregate"));
+  EXPECT_EQ(ask({{"timezone", "Atlantis"}}).status, 400);
   EXPECT_EQ(rows({{"fields", "x"}}), "the stream 'air' has no field 'x'");
   EXPECT_EQ(rows({{"points", "1"}}), "points must be a number from 2 to 10000");
   EXPECT_EQ(ask({{"bucket", "1h"}, {"points", "9"}}).status, 400);

@@ -275,7 +275,7 @@ TEST_F(SeriesTest, FillsGaps) {
   EXPECT_EQ(answer(columns + "series('air', 't', '1h', 'null')"),
             "1 2 1.50 2.00 | 2 0   | 3 0   | 4 1 3.50 3.50 | ");
   EXPECT_EQ(answer(columns + "series('air', 't', '1h', 'previous')"),
-            "1 2 1.50 2.00 | 2 0  2.00 | 3 0  2.00 | 4 1 3.50 3.50 | ");
+            "1 2 1.50 2.00 | 2 0 2.00 2.00 | 3 0 2.00 2.00 | 4 1 3.50 3.50 | ");
 }
 
 TEST_F(SeriesTest, TakesSeveralFields) {
@@ -288,11 +288,11 @@ TEST_F(SeriesTest, NamesEachError) {
   EXPECT_EQ(answer("SELECT * FROM series('water', 't', '1h')"), "there is no stream 'water'");
   EXPECT_EQ(answer("SELECT * FROM series('air', 'x', '1h')"), "the stream 'air' has no field 'x'");
   EXPECT_EQ(answer("SELECT * FROM series('air', 't', 'hour')"),
-            "'hour' is not a duration such as '15m' or '1h'");
-  EXPECT_EQ(answer("SELECT * FROM series('air', 't', '1h', 'zero')"),
-            "fill must be 'null' or 'previous', not 'zero'");
+            "'hour' is not a bucket such as '15m', '1h', '1d' or '1mo'");
+  EXPECT_THAT(answer("SELECT * FROM series('air', 't', '1h', 'zero')"),
+              testing::StartsWith("'zero' is not an aggregate"));
   EXPECT_EQ(answer("SELECT * FROM series('air', 't')"),
-            "use series(stream, fields, bucket [, fill])");
+            "use series(stream, fields, bucket [, options])");
   EXPECT_EQ(answer("SELECT * FROM series('air', 't', '1ms', 'null')"),
             "the result has more than a million lines; use a longer bucket");
 }
