@@ -11,6 +11,8 @@ export interface Selection {
 // A series, or a group of them. A group has no node.
 export interface Source { node: string; tags: Tags }
 export const idOf = ({ node, tags }: Source) => node + tagsId(tags);
+// What a point shows: by default the mean with its band, for a period that fits the chart.
+export interface View { aggregate?: string; period?: string }
 export type Range = [from: number, to: number];
 type Row = [time: number, node: string | null, name: string, field: string, count: number,
   mean: number | null, min: number, max: number, tags: string];
@@ -64,10 +66,13 @@ export class Series {
     return earliest < Infinity;
   }
 
-  async load(selection: Selection, [from, to]: Range, bucket: number) {
-    const key = JSON.stringify([selection, bucket]);
-    const kept = key === this.key && from >= this.loaded[0];
-    if (kept && to <= this.loaded[1] && this.staleFrom > this.loaded[1] + bucket) return;
+  async load(selection: Selection, [from, to]: Range, bucket: number, view: View = {}) {
+    const { aggregate, period } = view;
+    const key = JSON.stringify([selection, bucket, view]);
+    const same = key === this.key && from >= this.loaded[0];
+    if (same && to <= this.loaded[1] && this.staleFrom > this.loaded[1] + bucket) return;
+    // With other views, a new reading may also change earlier points.
+    const kept = same && !aggregate && !period;
     const first = kept ? Math.max(from, Math.min(this.staleFrom, this.loaded[1], to)) : from;
     const start = Math.max(0, Math.floor(first / bucket) * bucket);
     this.key = "";  // after a failure, the next load requests everything
@@ -77,7 +82,10 @@ export class Series {
     const odd = selection.fields.some(name => /,|^\s|\s$/.test(name));
     const query = new URLSearchParams([
       ["stream", selection.stream], ["fields", odd ? "*" : selection.fields.join(",")],
-      ["from", `${start}000`], ["to", `${Math.ceil(to)}000`], ["bucket", `${bucket}ms`],
+      ["from", `${start}000`], ["to", `${Math.ceil(to)}000`], ["bucket", period || `${bucket}ms`],
+      ...(period ? [["timezone", Intl.DateTimeFormat().resolvedOptions().timeZone]] : []),
+      // Another aggregate takes the places of the mean, the minimum and the maximum.
+      ...(aggregate ? [["values", ["count", aggregate, aggregate, aggregate].join(",")]] : []),
       ...selection.nodes.map(node => ["node", node]),
       ...(selection.where ?? []).map(([tag, value]) => [`tag.${tag}`, value]),
       ...(selection.group ?? []).map(tag => ["group_by", tag]),

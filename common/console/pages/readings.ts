@@ -3,10 +3,11 @@ import { sql } from "../api";
 import { Chart, LINES_MAX } from "../chart";
 import { button, download, fill, h, placeholder, update } from "../dom";
 import { nameOf, now } from "../fleet";
-import { HOUR, SECOND, duration, moment, number } from "../format";
+import { HOUR, SECOND, moment, number } from "../format";
 import { Page } from "../page";
 import { Point, Selection, Series, bucketFor, idOf } from "../series";
 import { tagsText } from "../tags";
+import { AggregatePicker } from "./aggregate_picker";
 import { Choice, Picker } from "./picker";
 import { TimeWindow } from "./time_window";
 
@@ -32,11 +33,12 @@ function linesOf(choices: Choice[], series: Map<string, Series>) {
   return { drawn, omitted: omitted + all.length - drawn.length };
 }
 
-function downloadCsv({ stream, fields }: Selection, lines: Drawn[]) {
-  download(stream, [["time", "source", "field", "count", "mean", "min", "max"],
+function downloadCsv({ stream, fields }: Selection, lines: Drawn[], aggregate?: string) {
+  const names = aggregate ? [aggregate] : ["mean", "min", "max"];
+  download(stream, [["time", "source", "field", "count", ...names],
     ...fields.flatMap(field => lines.flatMap(({ name, points }) =>
       points(field).map(({ time, count, mean, min, max }) =>
-        [new Date(time).toISOString(), name, field, count, mean, min, max])))]);
+        [new Date(time).toISOString(), name, field, count, mean, ...(aggregate ? [] : [min, max])])))]);
 }
 
 // Moves the window to where the selection has readings. Ignores readings from the future.
@@ -51,6 +53,7 @@ async function fit(window: TimeWindow, { stream, nodes }: Selection) {
 export function readings(page: Page) {
   let series = new Map<string, Series>(), loaded: Choice[] = [], bucket = 0;
   const window = new TimeWindow(page.params, changed);
+  const shown = new AggregatePicker(page.params, changed);
   const picker = new Picker(page.params, changed, () => { streamChosen = true; choices.now(); });
   const controls = h("div", { class: "row" }), area = h("div", { class: "charts" });
   const note = h("p", { hidden: true });
@@ -58,7 +61,7 @@ export function readings(page: Page) {
   let charts: Chart[] = [], chartsKey = "", drawnAt = 0, preview = 0;
   let windowChosen = page.params.has("span"), streamChosen = false, fittedStream = "";
 
-  const remember = () => page.remember([...picker.params, ...window.params]);
+  const remember = () => page.remember([...picker.params, ...window.params, ...shown.params]);
 
   // Loads the data after the user has changed the view. If loading is slow, the charts meanwhile
   // show the old data, rescaled.
@@ -97,9 +100,10 @@ export function readings(page: Page) {
       "Narrow the choice above to see the others."));
     note.hidden = !incomplete && !omitted;
     const group = loaded.find(({ selection }) => selection.group?.length)?.selection.group;
-    update(caption, group && `A line averages all series with the same ${group.join(" and ")}. `,
+    update(caption, group && `A line ${shown.view.aggregate ? "joins" : "averages"} all series ` +
+      `with the same ${group.join(" and ")}. `,
       window.live ? "" : `From ${moment(range[0])} to ${moment(range[1])}. `,
-      `Each point is the mean of ${duration(bucket)}. Drag across a chart to zoom in.`);
+      `${shown.describe(bucket)} Drag across a chart to zoom in.`);
   }
 
   const data = page.task(async () => {
@@ -111,7 +115,8 @@ export function readings(page: Page) {
     const selections = chosen.filter(each => each.lines.length || !each.total).map(each => each.selection);
     series = new Map(selections.map(({ stream }) => [stream, series.get(stream) ?? new Series()]));
     try {
-      for (const each of selections) await series.get(each.stream)!.load(each, range, length);
+      for (const each of selections)
+        await series.get(each.stream)!.load(each, range, length, shown.view);
       bucket = length;
       loaded = chosen;
     } finally {
@@ -134,9 +139,10 @@ export function readings(page: Page) {
     update(copied, done ? "Copied." : "Copy the link from the address bar.");
   }
 
-  const toolbar = h("div", { class: "row spread", hidden: true }, controls,
+  const toolbar = h("div", { class: "row spread", hidden: true }, controls, shown.element,
     h("div", { class: "row" }, button("Copy link", copyLink),
-      button("Download CSV", () => downloadCsv(picker.selection, linesOf(loaded, series).drawn)),
+      button("Download CSV",
+        () => downloadCsv(picker.selection, linesOf(loaded, series).drawn, shown.view.aggregate)),
       copied));
   fill(page.root, h("h1", {}, "Readings"), picker.element, toolbar, note, area, caption);
   page.on("readings", event => {
