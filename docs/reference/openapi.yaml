@@ -81,7 +81,10 @@ paths:
         - name: values
           in: query
           explode: false
-          schema: {type: array, items: {type: string, enum: [count, mean, min, max, sum, first, last]}}
+          description: >-
+            Any of count, mean, min, max, sum, first, last, increase, rate, time_mean, integral,
+            median, percentile(P), duration, duration(STATE) and durations.
+          schema: {$ref: "#/components/schemas/Texts"}
         - $ref: "#/components/parameters/from"
         - {name: to, in: query, schema: {$ref: "#/components/schemas/Time"}}
         - {name: bucket, in: query, schema: {type: string, default: 1h}}
@@ -91,7 +94,9 @@ paths:
         - $ref: "#/components/parameters/tags"
         - {name: group_by, in: query, explode: false, schema: {$ref: "#/components/schemas/Texts"}}
         - {name: by_device, in: query, schema: {type: boolean, default: false}}
-        - {name: fill, in: query, schema: {type: string, enum: ["null", previous]}}
+        - {name: fill, in: query, schema: {type: string, enum: ["null", previous, linear]}}
+        - {name: hold, in: query, description: How long a value holds at most., schema: {type: string}}
+        - {name: timezone, in: query, schema: {type: string, default: UTC}}
         - $ref: "#/components/parameters/format"
       responses:
         "200":
