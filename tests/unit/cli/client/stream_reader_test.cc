@@ -92,7 +92,7 @@ TEST_P(TaggedExport, AggregatesGroupsByLocalMonth) {
       .periods = StreamReader::Periods{"1mo", "+01:00", "last", "previous", "", {GetParam()}},
       .where = {{GetParam(), {"r 2"}}}};
   EXPECT_EQ(lines("csv", months),
-            std::vector<std::string>{"2023-10-31T23:00:00.000000Z,,r 2,398\r\n"});
+            std::vector<std::string>{"2023-10-31T23:00:00.000000Z,\"\",r 2,398\r\n"});
 }
 
 INSTANTIATE_TEST_SUITE_P(Tag, TaggedExport, testing::Values("room", "name"));
