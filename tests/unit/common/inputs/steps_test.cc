@@ -159,7 +159,7 @@ TEST(Steps, ANamedStreamIsStoredHoweverManyOthersCame) {
     lines += "\n";
   }
   const test::TempDir folder;
-  const std::string file = folder.write("cars", lines + "attic t=1 5\ncellar t=11.5 5\n");
+  const std::string file = folder.write("cars", lines + "attic t=1\ncellar t=11.5\n");
   test::FakeSink sink;
   auto made = test::make_input("type = 'file'\nformat = 'line_protocol'\ndecimals = 0\nfile = '" +
                                file + "'\nstreams = ['*', 'cellar']\n");
