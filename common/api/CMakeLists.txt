@@ -1,6 +1,6 @@
 dunlin_library(api COLD
   SOURCES
-    change_streams.cc console.cc endpoints.cc event_stream.cc fleet_status.cc guard.cc http_api.cc
+    change_streams.cc console.cc correction_endpoints.cc endpoints.cc event_stream.cc fleet_status.cc guard.cc http_api.cc
     influx_query.cc key_value_endpoints.cc metrics.cc node_state.cc problems.cc queries.cc query_pool.cc
     quota_watch.cc plan_endpoints.cc reading_endpoints.cc readings.cc replaced_nodes.cc
     result_stream.cc series_endpoint.cc sessions.cc

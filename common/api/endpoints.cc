@@ -5,6 +5,7 @@
 
 #include "common/api/change_streams.h"
 #include "common/api/console.h"
+#include "common/api/correction_endpoints.h"
 #include "common/api/key_value_endpoints.h"
 #include "common/api/node_state.h"
 #include "common/api/plan_endpoints.h"
@@ -227,8 +228,8 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
   get("/v1/gaps", with_report(gaps));
   // Only the statement tells whether the request writes, so this handler asks the guard itself.
   routes.push_back(
-      {"POST", "/v1/sql", Permission::read, [queries, &guard, tables](const Request& request) {
-         return queries->sql(request, guard, tables);
+      {"POST", "/v1/sql", Permission::read, [queries, &guard, tables, &node](const Request& request) {
+         return queries->sql(request, guard, tables, &node);
        }});
   get("/v1/series", std::bind_front(&Queries::series, queries));
   get("/v1/fields", std::bind_front(&Queries::fields, queries));
@@ -243,6 +244,7 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
     return tables == nullptr ? Queries::no_tables() : table::answer_holders(*tables, request);
   });
   add_key_values(routes, queries, tables);
+  add_correction_endpoints(routes, queries, tables, node);
   if (tables != nullptr) add_plan_endpoints(routes, queries, *tables);
   get("/v1/changes",
       std::bind_front(&ChangeStreams::open, std::make_shared<ChangeStreams>(tables)));

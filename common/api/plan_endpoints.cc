@@ -3,6 +3,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
+#include "common/api/request_body.h"
 #include "common/base/wall_clock.h"
 #include "common/manage/condition.h"
 #include "common/manage/fleet_tables.h"
@@ -16,81 +17,7 @@ namespace {
 using manage::PlanWriter;
 using nlohmann::json;
 
-// Reads the members of a request's JSON object. Remembers the first error, so a handler reads all
-// members and then calls check().
-class Body {
- public:
-  explicit Body(const http::Request& request) : unread_(json::parse(request.body, nullptr, false)) {
-    require(unread_.is_object(), "the body must be a JSON object");
-  }
-
-  void require(bool holds, const std::string& otherwise) {
-    if (!holds && error_.empty()) error_ = otherwise;
-  }
-  // Takes a member out of the body. Returns null if it is absent.
-  json take(const std::string& name) {
-    if (!unread_.contains(name)) return {};
-    json value = std::move(unread_[name]);
-    unread_.erase(name);
-    return value;
-  }
-  // A member without a `fallback` is required.
-  template <typename T>
-  T get(const std::string& name, const std::optional<T>& fallback = {}) {
-    const json value = take(name);
-    if (value.is_null() && fallback) return *fallback;
-    try {
-      return value.get<T>();
-    } catch (const json::exception&) {
-      require(false, "\"" + name + "\" is missing, or has the wrong type");
-      return {};
-    }
-  }
-  double number(const std::string& name, double fallback, int max) {
-    const double value = get<double>(name, fallback);
-    require(value >= 0 && value <= max, name + " must be from 0 to " + std::to_string(max));
-    return std::clamp<double>(value, 0, max);
-  }
-  Duration seconds(const std::string& name, double fallback, int max) {
-    return Duration(std::llround(number(name, fallback, max) * 1e6));
-  }
-  std::string scope() { return checked_scope(get<std::string>("scope")); }
-  std::vector<std::string> scopes() {
-    const auto all = get<std::vector<std::string>>("scopes");
-    require(!all.empty(), "name a scope");
-    for (const std::string& each : all) checked_scope(each);
-    return all;
-  }
-
-  // Also refuses unknown members, because they may be misspelt ones.
-  Result<void> check() const {
-    if (!error_.empty()) return {Errc::invalid_argument, error_};
-    if (unread_.empty()) return {};
-    return {Errc::invalid_argument, "unknown member \"" + unread_.begin().key() + "\""};
-  }
-
- private:
-  std::string checked_scope(const std::string& scope) {
-    const bool narrow =
-        scope.starts_with("class:") || scope.starts_with("cell:") || scope.starts_with("device:");
-    require(scope == "fleet" || (narrow && scope.find(':') + 1 < scope.size()),
-            "a scope is fleet, class:NAME, cell:NAME, device:NAME or device:ID");
-    return scope;
-  }
-
-  json unread_;
-  std::string error_;
-};
-
 constexpr int kDaySeconds = 24 * 3600;
-
-// Returns a new id for a command or rollout. Later ids sort after earlier ones.
-std::string new_id(UtcMicros now) {
-  char id[32];
-  std::snprintf(id, sizeof id, "%011llx%03x", static_cast<unsigned long long>(now / 1000),
-                static_cast<unsigned>(security::random_u64() & 0xfff));
-  return id;
-}
 
 // Returns NAME of a path such as /v1/rules/NAME.
 std::string name_in(const http::Request& request) {
@@ -215,7 +142,19 @@ Result<json> delete_replacement(const PlanWriter& plan, const http::Request& req
 http::Response respond_to_write(const Result<json>& answer) {
   if (answer.ok())
     return {.body = answer->dump(-1, ' ', false, json::error_handler_t::replace) + "\n"};
-  Error error = answer.error();
+  return plan_problem(answer.error());
+}
+
+}  // namespace
+
+std::string new_id(UtcMicros now) {
+  char id[32];
+  std::snprintf(id, sizeof id, "%011llx%03x", static_cast<unsigned long long>(now / 1000),
+                static_cast<unsigned>(security::random_u64() & 0xfff));
+  return id;
+}
+
+http::Response plan_problem(Error error) {
   if (error.reason == table::kOperatorOnly) {
     error.context =
         "this node has no right to manage devices; give it to a gateway with `dunlin device renew "
@@ -223,8 +162,6 @@ http::Response respond_to_write(const Result<json>& answer) {
   }
   return http::problem(error);
 }
-
-}  // namespace
 
 void add_plan_endpoints(std::vector<feature::Route>& routes,
                         const std::shared_ptr<Queries>& queries, SharedTables& tables) {

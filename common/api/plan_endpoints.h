@@ -11,4 +11,9 @@ namespace dunlin::api {
 void add_plan_endpoints(std::vector<feature::Route>& routes,
                         const std::shared_ptr<Queries>& queries, SharedTables& tables);
 
+// Returns a new id for a command, rollout or correction. Later ids sort after earlier ones.
+std::string new_id(UtcMicros now);
+// Returns the response to an error of a write to the tables fleet_*.
+http::Response plan_problem(Error error);
+
 }  // namespace dunlin::api

@@ -1,5 +1,6 @@
 #include "common/api/queries.h"
 
+#include "common/api/correction_endpoints.h"
 #include "common/api/series_endpoint.h"
 #include "common/query/inspect.h"
 #include "common/table/service/sql_json.h"
@@ -11,6 +12,10 @@ namespace {
 
 constexpr std::size_t kWritesMax = 2;
 constexpr std::size_t kCurrentReadsMax = 2;
+
+bool wants_originals(const http::Request& request) {
+  return request.parameter("original").value_or("false") != "false";
+}
 
 }  // namespace
 
@@ -28,8 +33,9 @@ http::Response Queries::stream(const http::Request& request, QueryPool::Kind kin
   const Result<query::RowWriter::Format> format = format_of(request);
   if (!format.ok()) return http::problem(format.error());
   return pool_.submit(
-      kind, [chosen = *format, send = std::move(send)](query::Reader& reader, http::Deferred& out,
+      kind, [chosen = *format, originals = wants_originals(request), send = std::move(send)](query::Reader& reader, http::Deferred& out,
                                                        const std::stop_token& stop) {
+        reader.show_originals(originals);
         ResultStream result(chosen, out, stop);
         result.finish(send(reader, result));
       });
@@ -70,7 +76,7 @@ Result<void> Queries::refresh(SharedTables& tables) {
   return refreshed.ok() ? Result<void>() : refreshed.error();
 }
 
-http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTables* tables) {
+http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTables* tables, node::NodeView* node) {
   const Result<table::SqlRequest> sql = table::read_sql_request(request);
   if (!sql.ok()) return http::problem(sql.error());
   if (sql->writes) {
@@ -80,7 +86,9 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
     const std::string user = guard.writer_of(request).value_or("anonymous");
     if (std::optional<http::Response> refused = guard.write_refusal(request)) return *refused;
     if (tables == nullptr) return no_tables();
-    return write([&] { return table::answer_write(*tables, user, *sql); });
+    http::Response response = write([&] { return table::answer_write(*tables, user, *sql); });
+    if (response.status != 400 || !query::may_correct(sql->sql)) return response;
+    return correct_by_sql(*this, {*tables, user, node}, *sql, std::move(response));
   }
   if (sql->current) {
     if (tables == nullptr) return no_tables();
@@ -99,7 +107,8 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
   if (rows_max == 0 || limit->find_first_not_of("0123456789") != limit->npos ||
       request.parameter("format").value_or("json") != "json")
     return http::problem({Errc::invalid_argument, "limit is a number of rows, and needs JSON"});
-  return answer([read = *sql, rows_max](query::Reader& reader) {
+  return answer([read = *sql, rows_max, originals = wants_originals(request)](query::Reader& reader) {
+    reader.show_originals(originals);
     return reader.query(read.sql, read.values, {.rows_max = rows_max});
   });
 }

@@ -27,7 +27,8 @@ class Queries {
         pool_(path_, pool, std::move(stop)) {}
 
   // Runs an SQL statement. A write gets an error response if `tables` is null or `guard` refuses.
-  http::Response sql(const http::Request& request, Guard& guard, SharedTables* tables);
+  // A write to the table of a stream becomes a correction.
+  http::Response sql(const http::Request& request, Guard& guard, SharedTables* tables, node::NodeView* node = nullptr);
   http::Response series(const http::Request& request);
   http::Response fields(const http::Request& request);
   using Ask = std::function<Result<query::Table>(query::Reader& reader)>;

@@ -36,6 +36,11 @@ inline constexpr FleetTable kFleetTables[] = {
      .definition = "CREATE TABLE fleet_replacements(old_node TEXT PRIMARY KEY, new_node TEXT,"
                    " name TEXT, asked_by TEXT, time INTEGER) WRITERS operator",
      .reaches_devices = true},
+    {.name = "fleet_corrections",
+     .definition = "CREATE TABLE fleet_corrections(id TEXT PRIMARY KEY, time INTEGER, action TEXT,"
+                   " streams TEXT, details TEXT, reason TEXT, readings INTEGER, asked_by TEXT)"
+                   " WRITERS operator",
+     .reaches_devices = true},
     {"fleet_commands",
      "CREATE TABLE fleet_commands(id TEXT, scope TEXT, name TEXT, argument TEXT, expires INTEGER,"
      " asked_by TEXT, time INTEGER, PRIMARY KEY(id, scope)) WRITERS operator"},

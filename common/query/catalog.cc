@@ -12,6 +12,7 @@
 #include "common/codec/segment_codec.h"
 #include "common/log/points.h"
 #include "common/log/stream_quota.h"
+#include "common/query/corrector.h"
 #include "common/storage/blocks.h"
 #include "common/storage/row_values.h"
 
@@ -111,14 +112,16 @@ class ColumnLayout {
       const auto [at, fresh] = names.try_emplace(shape);
       if (!fresh) continue;
       at->second = names_of(*shape, table);
-      for (const Name& name : at->second) keys.insert(name.key);
+      for (std::size_t i = 0; i < at->second.size(); ++i) {
+        if (shape->shows(i)) keys.insert(at->second[i].key);
+      }
     }
     if (keys.size() > Catalog::kColumnsMax) keys = fair_share(names, crowded);
     std::map<std::string, std::size_t> column_of_key;
     for (const auto& [node, shape] : declared_) {
       const Names own = std::exchange(names[shape], {});
       for (std::size_t i = 0; i < own.size(); ++i) {
-        if (!keys.contains(own[i].key)) continue;
+        if (!keys.contains(own[i].key) || !shape->shows(i)) continue;
         const char* const type = sql_type(shape->fields[i].type);
         const auto [at, fresh] = column_of_key.try_emplace(own[i].key, out.columns.size());
         const Field& field = shape->fields[i];
@@ -177,7 +180,57 @@ class ColumnLayout {
   std::vector<std::pair<NodeId, Catalog::Shape*>> declared_;
 };
 
+int place_of(const std::vector<Field>& fields, const std::string& name) {
+  const auto found = std::ranges::find(fields, name, &Field::name);
+  return found == fields.end() || name.empty() ? -1 : static_cast<int>(found - fields.begin());
+}
+
+// Adds a correction of its stream to a schema, and gives it the fields that the correction leaves.
+void add_step(const Correction& correction, Catalog::Shape& shape) {
+  std::vector<Field>& fields = shape.fields;
+  if (shape.steps.empty()) shape.written_fields = fields;
+  for (const Correction::Assignment& each : correction.set) {
+    const Correction::Column& column = *correction.column(each.column);
+    if (place_of(fields, column.declared) >= 0) continue;
+    fields.push_back({column.declared, correction.sets_tags()     ? FieldType::tag
+                                       : column.type == "TEXT"    ? FieldType::text
+                                       : column.type == "INTEGER" ? FieldType::int64
+                                                                  : FieldType::float64});
+  }
+  Catalog::Step& step = shape.steps.emplace_back(Catalog::Step::of(correction, fields));
+  const int from = place_of(fields, correction.old_name), to = place_of(fields, correction.new_name);
+  if (correction.action == Correction::Action::rename_field && from >= 0 && from != to) {
+    Field& field = fields[static_cast<std::size_t>(from)];
+    field.name = to < 0 ? correction.new_name : "";
+    if (to >= 0) step.fields = {from, to};
+  }
+  shape.corrected.resize(fields.size());
+  for (const int field : step.fields) {
+    if (field >= 0) shape.corrected[static_cast<std::size_t>(field)] = true;
+  }
+}
+
 }  // namespace
+
+Catalog::Catalog() = default;
+Catalog::~Catalog() = default;
+
+CorrectionCache& Catalog::correction_cache() const {
+  if (!correction_cache_) correction_cache_ = std::make_unique<CorrectionCache>();
+  return *correction_cache_;
+}
+
+Catalog::Step Catalog::Step::of(const Correction& correction, const std::vector<Field>& fields) {
+  Step step{&correction};
+  for (const Correction::Column& column : correction.columns)
+    step.fields.push_back(place_of(fields, column.declared));
+  for (const TagCondition& tag : correction.tags) {
+    const int place = place_of(fields, tag.key);
+    const bool is_tag = place >= 0 && fields[static_cast<std::size_t>(place)].type == FieldType::tag;
+    step.tags.push_back(is_tag ? place : -1);
+  }
+  return step;
+}
 
 const Catalog::Log* Catalog::find(const LogId& log) const {
   // The logs are in SQLite's order, which takes the epoch for a signed number.
@@ -271,6 +324,8 @@ class Catalog::Builder {
         continue;
       log.definitions = &catalog_.definitions_[origin];
       log.boots = &catalog_.boots_[origin];
+      log.corrected = std::ranges::any_of(
+          *log.definitions, [](const auto& each) { return !each.second->steps.empty(); });
     }
     std::erase_if(catalog_.logs_, [](const Log& log) { return log.definitions == nullptr; });
   }
@@ -347,13 +402,27 @@ class Catalog::Builder {
   }
 
   Shape* add_shape(const StreamSchema& schema) {
-    const auto named = [](std::map<std::string, Stream>& all, const std::string& name) {
-      return &all.try_emplace(name, Stream{name, {}}).first->second;
-    };
     Shape& shape = catalog_.shapes_.emplace_back();
-    shape.stream = named(catalog_.streams_, schema.name);
-    shape.table = named(catalog_.tables_, lower(sql_name_of("stream_" + schema.name)));
+    shape.written = schema.name;
     shape.fields = schema.fields;
+    std::string name = schema.name;
+    bool dropped = false;
+    for (const Correction& correction : *catalog_.corrections_) {
+      if (correction.undone || !std::ranges::binary_search(correction.streams, name)) continue;
+      dropped = dropped || correction.drops_streams();
+      if (correction.action == Correction::Action::rename_stream) {
+        name = correction.new_name;
+      } else {
+        add_step(correction, shape);
+      }
+    }
+    const auto named = [dropped](std::map<std::string, Stream>& all, const std::string& key) {
+      Stream& stream = all.try_emplace(key, Stream{key, {}}).first->second;
+      stream.dropped = stream.dropped || dropped;
+      return &stream;
+    };
+    shape.stream = named(catalog_.streams_, name);
+    shape.table = named(catalog_.tables_, lower(sql_name_of("stream_" + name)));
     for (int i = 0; const Field& field : schema.fields) {
       if (field.name == kDatabaseTag && field.type == FieldType::tag) shape.database_tag = i;
       if (field.name == kNanosField && field.type == FieldType::int64) shape.nanos_field = i;
@@ -376,8 +445,9 @@ class Catalog::Builder {
 };
 
 Result<std::unique_ptr<const Catalog>> Catalog::load(storage::Connection& db,
-                                                     const Replacements& replaced) {
+                                                     const Replacements& replaced, std::shared_ptr<const Corrections> corrections) {
   std::unique_ptr<Catalog> catalog(new Catalog);
+  catalog->corrections_ = corrections ? std::move(corrections) : std::make_shared<Corrections>();
   Builder builder(*catalog);
   DUNLIN_TRY(builder.read_revocations(db));
   DUNLIN_TRY(builder.read_names(db));
@@ -390,9 +460,9 @@ Result<std::unique_ptr<const Catalog>> Catalog::load(storage::Connection& db,
   return std::unique_ptr<const Catalog>(std::move(catalog));
 }
 
-bool Catalog::has_definition(const NodeId& node, Epoch epoch, std::uint64_t id) const {
+const Catalog::Shape* Catalog::definition(const NodeId& node, Epoch epoch, std::uint64_t id) const {
   const auto found = definitions_.find({node, epoch});
-  return found != definitions_.end() && found->second.contains(id);
+  return found != definitions_.end() && found->second.contains(id) ? found->second.at(id) : nullptr;
 }
 
 }  // namespace dunlin::query

@@ -11,10 +11,13 @@
 #include "common/base/time.h"
 #include "common/log/entry.h"
 #include "common/log/limits.h"
+#include "common/query/correction.h"
 #include "common/query/replacements.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::query {
+
+struct CorrectionCache;
 
 // The metadata that queries need: a database's streams, their SQL columns, and the logs that hold
 // readings. Immutable once loaded. Queries hold pointers into it, so it must outlive them.
@@ -38,6 +41,7 @@ class Catalog {
     std::string name;
     // In the order of their declarations: by node, then by log, then by stream version.
     std::vector<Column> columns;
+    bool dropped = false;  // a correction has deleted all readings, but later ones may exist
   };
 
   // Says which field of a schema each column shows. Its size depends only on the schema.
@@ -56,6 +60,17 @@ class Catalog {
     std::vector<Place> places_;                             // sorted
   };
 
+  // A correction, with the places of its names among the fields of one schema; -1 for none.
+  struct Step {
+    const Correction* correction = nullptr;
+    // Follows Correction::columns. A rename of a field has none, unless it joins the first of
+    // these two into the second.
+    std::vector<int> fields = {};
+    std::vector<int> tags = {};  // follows Correction::tags
+
+    static Step of(const Correction& correction, const std::vector<Field>& fields);
+  };
+
   // One version of a stream's schema. Nodes that declare identical fields share one Shape.
   struct Shape {
     const Stream *stream = nullptr, *table = nullptr;
@@ -63,6 +78,16 @@ class Catalog {
     Placement in_stream, in_table;
     int database_tag = -1, nanos_field = -1;  // the places of `_db` and `_ns` (log/points.h), or -1
 
+    // `stream` and `fields` have the names that corrections give them, and `fields` may end with
+    // some that only corrections set. These members say how the stream was written.
+    std::string written = {};
+    std::vector<Field> written_fields = {};  // empty unless there are `steps`
+    std::vector<Step> steps = {};            // the same corrections for all schemas of `written`
+    std::vector<bool> corrected = {};        // flags the fields that the steps read or set
+
+    const std::vector<Field>& as_written() const { return steps.empty() ? fields : written_fields; }
+    // Returns false for a field that was joined into another, and so has no values.
+    bool shows(std::size_t field) const { return steps.empty() || !fields[field].name.empty(); }
     bool has_points() const { return database_tag >= 0; }
     int field_at(std::size_t column) const { return in_stream.field_at(column); }
   };
@@ -86,6 +111,7 @@ class Catalog {
     // Orders the logs of a device with points: the clock (Hlc) at which the epoch began. Else 0.
     std::uint64_t began = 0;
     bool over_quota = false;  // some definitions of the node are ignored, and will stay unknown
+    bool corrected = false;   // some of the definitions have `steps`
   };
 
   // The most columns of a stream or table. Beyond it, the nodes with the most fields lose columns.
@@ -99,7 +125,9 @@ class Catalog {
   // node's epochs in which no reading counts. Returns `corrupt` when a stream definition cannot be
   // decoded.
   static Result<std::unique_ptr<const Catalog>> load(storage::Connection& db,
-                                                     const Replacements& replaced = {});
+                                                     const Replacements& replaced = {},
+      std::shared_ptr<const Corrections> corrections = {});
+  ~Catalog();
   Catalog(const Catalog&) = delete;
   Catalog& operator=(const Catalog&) = delete;
 
@@ -115,8 +143,11 @@ class Catalog {
   const std::set<NodeId>& over_quota() const { return over_quota_; }
   // Returns whether the database has the tables of blocks (storage/blocks.h).
   bool has_blocks() const { return has_blocks_; }
-  // Returns whether the catalog has the definition in a row of the table `streams`.
-  bool has_definition(const NodeId& node, Epoch epoch, std::uint64_t id) const;
+  // Returns the schema of a row of the table `streams`, or null if the catalog leaves it out.
+  const Shape* definition(const NodeId& node, Epoch epoch, std::uint64_t id) const;
+  const Corrections& corrections() const { return *corrections_; }  // also the undone ones
+  // Only Corrector may use this, and only on one thread.
+  CorrectionCache& correction_cache() const;
 
  private:
   struct Origin {
@@ -125,7 +156,7 @@ class Catalog {
     auto operator<=>(const Origin&) const = default;
   };
   class Builder;
-  Catalog() = default;
+  Catalog();
 
   std::map<std::string, Stream> streams_, tables_;
   std::set<NodeId> over_quota_;
@@ -134,6 +165,8 @@ class Catalog {
   std::map<Origin, Definitions> definitions_;
   std::map<Origin, Boots> boots_;
   std::vector<Log> logs_;
+  std::shared_ptr<const Corrections> corrections_;
+  mutable std::unique_ptr<CorrectionCache> correction_cache_;
 };
 
 }  // namespace dunlin::query

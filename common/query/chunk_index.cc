@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "common/query/corrector.h"
 #include "common/query/point_merger.h"
 #include "common/storage/blocks.h"
 #include "common/storage/row_values.h"
@@ -35,6 +36,23 @@ bool has_as_field(const Catalog::Shape& shape, const std::vector<TagCondition>& 
   });
 }
 
+// The id of a part of a split series has the number of the part, from 1, above these bits.
+constexpr int kPartShift = 48;
+std::int64_t stored_id(std::int64_t series) {
+  return series & ((std::int64_t{1} << kPartShift) - 1);
+}
+
+// Returns whether corrections may give a series another value of a tag than the index has.
+bool is_retagged(const Catalog::Shape& shape, const std::string& key) {
+  return std::ranges::any_of(shape.steps, [&key](const Catalog::Step& step) {
+    const Correction& correction = *step.correction;
+    const auto is_set = [&](const Correction::Assignment& each) {
+      return correction.column(each.column)->declared == key;
+    };
+    return correction.new_name == key || std::ranges::any_of(correction.set, is_set);
+  });
+}
+
 }  // namespace
 
 bool matches(const Tags& tags, const std::vector<TagCondition>& conditions) {
@@ -44,7 +62,7 @@ bool matches(const Tags& tags, const std::vector<TagCondition>& conditions) {
 }
 
 Result<void> ChunkIndex::start(const Catalog& catalog, ScanFilter filter) {
-  catalog_ = &catalog;
+  if (std::exchange(catalog_, &catalog) != &catalog) corrector_.reset();
   filter_ = std::move(filter);
   if (points_ && !points_->serves(catalog, filter_.wanted)) points_.reset();
   packed_ = catalog.has_blocks() && !filter_.places;
@@ -72,10 +90,13 @@ Result<void> ChunkIndex::start(const Catalog& catalog, ScanFilter filter) {
   if (filter_.tags.empty() || filter_.only_unindexed) return {};
   for (Log& log : logs_) log.series.emplace();
   DUNLIN_TRY(for_each_series([](const Series& series) -> Result<void> {
-    series.log->series->push_back(series.id);
+    series.log->series->push_back(stored_id(series.id));
     return {};
   }));
-  for (Log& log : logs_) std::ranges::sort(*log.series);
+  for (Log& log : logs_) {
+    std::ranges::sort(*log.series);
+    log.series->erase(std::unique(log.series->begin(), log.series->end()), log.series->end());
+  }
   return {};
 }
 
@@ -125,19 +146,21 @@ Result<IntervalSet> ChunkIndex::packed_entries(const Catalog::Log& log, Interval
 
 // Returns the condition that the fewest series fulfil, or null if the index can find none.
 Result<const TagCondition*> ChunkIndex::best_condition(
-    const std::vector<std::string_view>& streams) {
+    const std::vector<const Catalog::Shape*>& streams) {
   const TagCondition* best = nullptr;
   std::int64_t fewest = 0;
   for (const TagCondition& condition : filter_.tags) {
-    if (std::ranges::count(condition.values, "") > 0) continue;
+    const auto differs = [&](const auto* shape) { return is_retagged(*shape, condition.key); };
+    if (std::ranges::count(condition.values, "") > 0 || std::ranges::any_of(streams, differs))
+      continue;
     if (filter_.tags.size() == 1) return &condition;
     DUNLIN_ASSIGN(storage::Statement count,
                   db_->cached("SELECT count(*) FROM"
                               " (SELECT 1 FROM series_tags WHERE key = ?1 LIMIT 2000)"));
     std::int64_t series = 0;
-    for (const std::string_view stream : streams) {
+    for (const Catalog::Shape* const stream : streams) {
       for (const std::string& value : condition.values) {
-        DUNLIN_TRY(count.with(storage::tag_key(stream, condition.key, value)).step());
+        DUNLIN_TRY(count.with(storage::tag_key(stream->written, condition.key, value)).step());
         series += count.integer(0);
         count.reset();
       }
@@ -149,30 +172,70 @@ Result<const TagCondition*> ChunkIndex::best_condition(
   return best;
 }
 
-Result<void> ChunkIndex::for_each_series(const std::function<Result<void>(const Series&)>& take) {
-  if (!packed_) return {};
-  // A table may show several streams, whose names differ in case.
-  std::vector<std::string_view> streams;
+// Returns one schema of each stream that the wanted one was written as. There may be several after
+// a rename, and in a table, whose streams differ in case.
+std::vector<const Catalog::Shape*> ChunkIndex::written_streams() const {
+  std::vector<const Catalog::Shape*> streams;
   for (const Log& log : logs_) {
     for (const std::uint64_t id : log.ids) {
-      const std::string_view name = log.log->definitions->at(id)->stream->name;
-      if (std::ranges::count(streams, name) == 0) streams.push_back(name);
+      const Catalog::Shape* const shape = log.log->definitions->at(id);
+      if (std::ranges::count(streams, shape->written, &Catalog::Shape::written) == 0)
+        streams.push_back(shape);
     }
   }
+  return streams;
+}
+
+// Calls `take` for each series that corrections make of a stored one, if it matches the filter.
+Result<void> ChunkIndex::take_corrected(Series series, const Catalog::Shape& shape,
+                                        UtcMicros time_max,
+                                        const std::function<Result<void>(const Series&)>& take) {
+  const Catalog::Log& log = *series.log->log;
+  const std::int64_t id = series.id;
+  DUNLIN_TRY(corrector().series(log, shape, id, series.tags));
+  DUNLIN_ASSIGN(const Corrector::Verdict verdict,
+                corrector().verdict({.log = &log,
+                                     .shape = &shape,
+                                     .series = id,
+                                     .time_min = ScanFilter::kLowest,
+                                     .time_max = time_max,
+                                     .entries = {1, series.last}}));
+  if (verdict.gone) return {};
+  DUNLIN_ASSIGN(const bool keeps, corrector().keeps_newest(log, id, series.newest, time_max));
+  if (!keeps) series.newest = {};
+  DUNLIN_ASSIGN(const Corrector::Series* const known, corrector().series(log, shape, id));
+  const std::vector<Tags> outcomes = known->outcomes;
+  for (std::size_t i = 0; i < outcomes.size(); ++i) {
+    if (!matches(outcomes[i], filter_.tags)) continue;
+    const std::string tags = tags_json(outcomes[i]);
+    series.tags = tags;
+    if (outcomes.size() > 1) series.id = id + (static_cast<std::int64_t>(i + 1) << kPartShift);
+    DUNLIN_TRY(take(series));
+  }
+  return {};
+}
+
+Result<void> ChunkIndex::for_each_series(const std::function<Result<void>(const Series&)>& take) {
+  if (!packed_) return {};
+  const std::vector<const Catalog::Shape*> streams = written_streams();
   const LongValues long_values(*db_);
   DUNLIN_ASSIGN(const TagCondition* const indexed, best_condition(streams));
   DUNLIN_ASSIGN(storage::Statement select,
-                db_->cached(std::string("SELECT s.id, s.log, s.last, s.tags, s.newest FROM ") +
+                db_->cached(std::string("SELECT s.id, s.log, s.last, s.tags, s.newest, s.time_max FROM ") +
                             (indexed != nullptr ? "series_tags t CROSS JOIN series_index s"
                                                   " ON s.id = t.series WHERE t.key = ?1"
                                                 : "series_index s WHERE s.log = ?1") +
                             " AND s.stream = ?2 AND s.time_max >= ?3"));
-  const auto read = [&](std::int64_t key, std::string_view stream) -> Result<void> {
-    select.with(key, stream, filter_.time_min);
+  const auto read = [&](std::int64_t key, const Catalog::Shape& stream) -> Result<void> {
+    select.with(key, stream.written, filter_.time_min);
     DUNLIN_FOR_EACH_ROW(select) {
       const Series series{find(select.integer(1)), select.integer(0), loaded(select.integer(2)),
                           select.text(3), select.blob(4)};
       if (series.log == nullptr) continue;
+      if (!stream.steps.empty()) {
+        DUNLIN_TRY(take_corrected(series, stream, select.integer(5), take));
+        continue;
+      }
       if (!filter_.tags.empty()) {
         const Result<Tags> tags = tags_from_json(series.tags);
         if (!tags.ok()) return storage::as_corrupt(tags.error());
@@ -182,16 +245,16 @@ Result<void> ChunkIndex::for_each_series(const std::function<Result<void>(const 
     }
     return {};
   };
-  for (const std::string_view stream : streams) {
+  for (const Catalog::Shape* const stream : streams) {
     std::set<std::int64_t> keys;
     if (indexed == nullptr) {
       for (const Log& log : logs_) keys.insert(log.log->id);
     } else {
       // A series has only one of the values, but two of its tags may have the same key.
       for (const std::string& value : indexed->values)
-        keys.insert(storage::tag_key(stream, indexed->key, value));
+        keys.insert(storage::tag_key(stream->written, indexed->key, value));
     }
-    for (const std::int64_t key : keys) DUNLIN_TRY(read(key, stream));
+    for (const std::int64_t key : keys) DUNLIN_TRY(read(key, *stream));
   }
   return {};
 }
@@ -242,8 +305,7 @@ Result<std::vector<ChunkIndex::Chunk>> ChunkIndex::chunks(const Block& block) {
   };
   if (!by_series || (log.unindexed && !block.released)) {
     DUNLIN_TRY(add_range(block, storage::kUnindexed,
-                         by_series ? storage::kUnindexed : ScanFilter::kHighest, false, wanted,
-                         found));
+                         by_series ? storage::kUnindexed : ScanFilter::kHighest, false, wanted, {}, found));
   }
   if (by_series && !filter_.only_unindexed)
     DUNLIN_TRY(add_chunks(block, *log.series, false, found));
@@ -262,12 +324,20 @@ Result<std::vector<ChunkIndex::Chunk>> ChunkIndex::chunks(const Block& block,
 Result<void> ChunkIndex::add_chunks(const Block& block, std::span<const std::int64_t> series,
                                     bool hours, std::vector<Chunk>& out) {
   constexpr std::int64_t kGapMax = 4;
+  const std::span<const std::int64_t> parts(
+      std::ranges::lower_bound(series, std::int64_t{1} << kPartShift), series.end());
+  std::vector<std::int64_t> stored;
+  if (!parts.empty()) {
+    std::ranges::transform(series, std::back_inserter(stored), stored_id);
+    std::ranges::sort(stored);
+    series = stored;
+  }
   const auto wanted = [series](std::int64_t id, std::uint64_t) {
     return std::ranges::binary_search(series, id);
   };
   for (std::size_t begin = 0, end = 1; begin < series.size(); begin = end++) {
     while (end < series.size() && series[end] - series[end - 1] <= kGapMax) ++end;
-    DUNLIN_TRY(add_range(block, series[begin], series[end - 1], hours, wanted, out));
+    DUNLIN_TRY(add_range(block, series[begin], series[end - 1], hours, wanted, parts, out));
   }
   return {};
 }
@@ -275,7 +345,7 @@ Result<void> ChunkIndex::add_chunks(const Block& block, std::span<const std::int
 Result<void> ChunkIndex::add_range(const Block& block, std::int64_t first, std::int64_t last,
                                    bool hours,
                                    const std::function<bool(std::int64_t, std::uint64_t)>& wanted,
-                                   std::vector<Chunk>& out) {
+                                   std::span<const std::int64_t> parts, std::vector<Chunk>& out) {
   if (!select_chunks_.prepared()) {
     DUNLIN_ASSIGN(select_chunks_, db_->cached(R"sql(
 SELECT id, series, definition, time_min, time_max, last, part, start, size, iif(?6, hours, NULL)
@@ -285,7 +355,7 @@ ORDER BY series, id)sql"));
   const LongValues long_values(*db_);
   const Catalog::Log& log = *block.log->log;
   storage::Statement& row =
-      select_chunks_.with(block.id, first, last, filter_.time_min, filter_.time_max, hours);
+      select_chunks_.with(block.id, first, last, filter_.time_min, filter_.time_max, hours || log.corrected);
   DUNLIN_FOR_EACH_ROW(row) {
     const std::uint64_t definition = loaded(row.integer(2));
     const auto shape = log.definitions->find(definition);
@@ -294,12 +364,57 @@ ORDER BY series, id)sql"));
       continue;
     const bool cut = loaded(row.integer(5)) > block.entries.last;
     if (cut && block.released) continue;
-    out.push_back({&log, shape->second, row.integer(0), row.integer(1), row.integer(3),
+    Chunk chunk{&log, shape->second, row.integer(0), row.integer(1), row.integer(3),
                    row.integer(4), cut ? std::optional(block.entries.last) : std::nullopt,
                    block.released, row.integer(6), row.integer(7), row.integer(8),
-                   Bytes(row.blob(9).begin(), row.blob(9).end()), definition});
+                   Bytes(row.blob(9).begin(), row.blob(9).end()), definition, block.id,
+                   {block.entries.first, std::min(loaded(row.integer(5)), block.entries.last)}};
+    if (chunk.shape->steps.empty()) {
+      out.push_back(std::move(chunk));
+    } else {
+      DUNLIN_TRY(add_corrected(std::move(chunk), parts, out));
+    }
+    if (!hours && !out.empty()) out.back().hours = {};
   }
   return {};
+}
+
+// Adds a chunk unless corrections have deleted it. If its series is split and `parts` has some of
+// the parts, adds it for each of these in which it may have readings.
+Result<void> ChunkIndex::add_corrected(Chunk chunk, std::span<const std::int64_t> parts,
+                                       std::vector<Chunk>& out) {
+  DUNLIN_ASSIGN(const Corrector::Verdict verdict, corrector().verdict(chunk));
+  // Points also get values from their duplicates, of which the verdict knows nothing.
+  DUNLIN_ASSIGN(const bool has_rivals, chunk.shape->has_points() && chunk.part != 0 &&
+                                               (verdict.touched || !parts.empty())
+                                           ? points().has_rivals(chunk)
+                                           : false);
+  chunk.corrected = verdict.touched || has_rivals;
+  chunk.mixed = verdict.mixed || has_rivals;
+  if (verdict.gone && !has_rivals) return {};
+  std::vector<Tags> outcomes;
+  Tags tags = verdict.tags;
+  if (!parts.empty()) {
+    DUNLIN_ASSIGN(const auto* const known, corrector().series(*chunk.log, *chunk.shape, chunk.series));
+    outcomes = known->outcomes;
+    if (!verdict.touched) tags = known->tags;
+  }
+  const bool split = outcomes.size() > 1;
+  for (std::size_t i = 0; i < (split ? outcomes.size() : 1); ++i) {
+    const std::int64_t id = chunk.series + (static_cast<std::int64_t>(split ? i + 1 : 0) << kPartShift);
+    if (split && (!std::ranges::binary_search(parts, id) || (!chunk.mixed && outcomes[i] != tags)))
+      continue;
+    Chunk& added = out.emplace_back(chunk);
+    if (chunk.mixed && chunk.part == 0)
+      DUNLIN_TRY(corrector().correct_hours(added, split ? &outcomes[i] : nullptr));
+    added.series = id;
+  }
+  return {};
+}
+
+Corrector& ChunkIndex::corrector() {
+  if (!corrector_) corrector_ = std::make_shared<Corrector>(*db_, *catalog_);
+  return *corrector_;
 }
 
 PointMerger& ChunkIndex::points() {
@@ -308,21 +423,54 @@ PointMerger& ChunkIndex::points() {
 }
 
 Result<bool> ChunkIndex::has_stale_hours(const Chunk& chunk) {
-  if (!chunk.shape->has_points() || chunk.part == 0) return false;
+  if (chunk.part == 0) return false;
+  // add_corrected() has looked for the rivals of a corrected chunk.
+  if (chunk.mixed || chunk.corrected || !chunk.shape->has_points()) return chunk.mixed;
+  if (chunk.series != stored_id(chunk.series)) return false;  // and for those of a split series
   return points().has_rivals(chunk);
 }
 
-Result<void> ChunkIndex::merge_points(std::int64_t segment, const Catalog::Log& log,
-                                      Interval entries, SegmentRows& rows) {
-  const auto has_points = [](const auto& part) { return part.columns->shape->has_points(); };
-  if (filter_.as_written || std::ranges::none_of(rows.parts(), has_points)) return {};
-  return points().merge(segment, log, entries, rows);
+Result<void> ChunkIndex::decode(SegmentLoader& loader, std::int64_t segment, const Catalog::Log& log,
+                                Interval entries, SegmentRows& out) {
+  WantedFields wanted = filter_.wanted;
+  if (log.corrected) {
+    DUNLIN_ASSIGN(wanted.corrected, corrector().touches(log, entries, wanted));
+  }
+  DUNLIN_TRY(loader.load(segment, log, entries, wanted, out));
+  const auto merges = [this](const SegmentRows::Part& part) {
+    const Catalog::Shape& shape = *part.columns->shape;
+    return shape.has_points() && (!filter_.as_written || !shape.steps.empty());
+  };
+  DUNLIN_ASSIGN(const bool corrected, std::ranges::any_of(out.parts(), merges)
+                                          ? points().merge(segment, log, entries, out)
+                                          : false);
+  return wanted.corrected && !corrected ? corrector().apply(log, out) : Result<void>();
 }
 
 Result<void> ChunkIndex::decode(const Chunk& chunk, const WantedFields& wanted, SegmentRows& out) {
-  DUNLIN_TRY(decode_as_written(chunk, wanted, out));
-  if (filter_.as_written || !chunk.shape->has_points()) return {};
-  return points().merge(chunk, out);
+  if (chunk.shape->steps.empty()) {
+    DUNLIN_TRY(decode_as_written(chunk, wanted, out));
+    if (!filter_.as_written && chunk.shape->has_points()) DUNLIN_TRY(points().merge(chunk, out));
+    return {};
+  }
+  Chunk stored = chunk;
+  stored.series = stored_id(chunk.series);
+  WantedFields needed = wanted;
+  needed.corrected = chunk.corrected;
+  DUNLIN_TRY(decode_as_written(stored, needed, out));
+  DUNLIN_ASSIGN(const bool corrected, chunk.shape->has_points() ? points().merge(stored, out) : false);
+  if (chunk.corrected && !corrected) DUNLIN_TRY(corrector().apply(*chunk.log, out));
+  if (stored.series == chunk.series || !chunk.mixed) return {};
+  DUNLIN_ASSIGN(const auto* const known, corrector().series(*chunk.log, *chunk.shape, stored.series));
+  const Tags& tags = known->outcomes.at(static_cast<std::size_t>(chunk.series >> kPartShift) - 1);
+  std::vector<SegmentRows::Change> others;
+  for (const SegmentRows::Part& part : out.parts()) {
+    for (std::size_t row = part.begin; row < part.end; ++row) {
+      if (part.columns->tags(row) != tags) others.push_back({0, row, true, {}});
+    }
+  }
+  out.change(std::move(others));
+  return {};
 }
 
 Result<void> ChunkIndex::decode_as_written(const Chunk& chunk, const WantedFields& wanted,

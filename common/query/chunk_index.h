@@ -35,11 +35,13 @@ struct ScanFilter {
   bool only_unindexed = false;
   // Set this to count released blocks, of which only summaries remain.
   bool summaries = false;
-  // Set this to get all writes of a point, also those that later ones replace (point_merger.h).
+  // Set this to allow all writes of a point, also those that later ones replace (point_merger.h).
   bool as_written = false;
 };
 
+class Corrector;
 class PointMerger;
+class SegmentLoader;
 
 bool matches(const Tags& tags, const std::vector<TagCondition>& conditions);
 
@@ -47,6 +49,9 @@ bool matches(const Tags& tags, const std::vector<TagCondition>& conditions);
 using StreamIds = std::vector<std::uint64_t>;
 
 // Finds what a gateway's blocks (storage/blocks.h) hold for a filter: series, blocks and chunks.
+// It shows all as the catalog's corrections leave it. If they split a series by its tags, each part
+// appears as a series with an id of its own.
+//
 // In a file without blocks it finds only the logs. Errors are those of SQLite, and `corrupt`.
 class ChunkIndex {
  public:
@@ -85,6 +90,10 @@ class ChunkIndex {
     std::int64_t part = 0, start = 0, size = 0;
     Bytes hours = {};  // see summary.h; may be empty
     std::uint64_t definition = 0;
+    std::int64_t block = 0;
+    Interval entries = {};  // its readings are of some of these entries
+    bool corrected = false;  // corrections change its readings
+    bool mixed = false;      // they do so in a way that only decoding can tell
   };
 
   // `db` must outlive the index.
@@ -115,28 +124,34 @@ class ChunkIndex {
   // Does the same for the given series, which must be in ascending order, and adds their `hours`.
   Result<std::vector<Chunk>> chunks(const Block& block, std::span<const std::int64_t> series,
                                     bool hours = true);
-  // Decodes the valid readings of a chunk that still has them, without replaced points.
+  // Decodes the valid readings of a chunk that still has them, corrected and without replaced points.
   Result<void> decode(const Chunk& chunk, const WantedFields& wanted, SegmentRows& out);
   Result<void> decode_as_written(const Chunk& chunk, const WantedFields& wanted, SegmentRows& out);
-  // Takes replaced points out of a decoded segment.
-  Result<void> merge_points(std::int64_t segment, const Catalog::Log& log, Interval entries,
-                            SegmentRows& rows);
-  // Returns whether the `hours` of a chunk may count points that are replaced or written twice.
+  // Does the same for a segment, with the fields of the filter.
+  Result<void> decode(SegmentLoader& loader, std::int64_t segment, const Catalog::Log& log,
+                      Interval entries, SegmentRows& out);
+  // Returns whether the `hours` of a chunk may count readings that are replaced or corrected.
   Result<bool> has_stale_hours(const Chunk& chunk);
 
  private:
   PointMerger& points();
+  Corrector& corrector();
+  std::vector<const Catalog::Shape*> written_streams() const;
+  Result<void> take_corrected(Series series, const Catalog::Shape& shape, UtcMicros time_max,
+                              const std::function<Result<void>(const Series&)>& take);
+  Result<void> add_corrected(Chunk chunk, std::span<const std::int64_t> parts, std::vector<Chunk>& out);
   Result<void> find_loose();
-  Result<const TagCondition*> best_condition(const std::vector<std::string_view>& streams);
+  Result<const TagCondition*> best_condition(const std::vector<const Catalog::Shape*>& streams);
   Result<void> add_chunks(const Block& block, std::span<const std::int64_t> series, bool hours,
                           std::vector<Chunk>& out);
   Result<void> add_range(const Block& block, std::int64_t first, std::int64_t last, bool hours,
                          const std::function<bool(std::int64_t, std::uint64_t)>& wanted,
-                         std::vector<Chunk>& out);
+                         std::span<const std::int64_t> parts, std::vector<Chunk>& out);
 
   storage::Connection* db_;
   const Catalog* catalog_ = nullptr;
   std::shared_ptr<PointMerger> points_;  // null until the scan meets a point
+  std::shared_ptr<Corrector> corrector_;  // null until it meets a correction
   ScanFilter filter_;
   bool packed_ = false;
   std::vector<Log> logs_;

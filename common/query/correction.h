@@ -44,7 +44,7 @@ struct Correction {
   UtcMicros time = 0;  // when it was made
   std::string requested_by = {}, reason = {};
   Action action = Action::remove;
-  std::vector<std::string> streams = {};
+  std::vector<std::string> streams = {};  // sorted
 
   // These members select readings, and each must hold. Renames of streams and fields use none.
   std::vector<std::string> nodes = {};  // the ids of the authors in hex; empty: all
@@ -72,15 +72,22 @@ struct Correction {
 
   // Returns whether the correction also covers readings that are written after it.
   bool is_standing() const { return action != Action::remove && action != Action::update; }
+  // Returns whether it deletes all that its streams had.
+  bool drops_streams() const {
+    return action == Action::remove && nodes.empty() && tags.empty() && !has_time_range() &&
+           condition.empty() && entries.empty();
+  }
   bool has_time_range() const {
     return time_min != std::numeric_limits<UtcMicros>::min() ||
            time_max != std::numeric_limits<UtcMicros>::max();
   }
+  bool sets_tags() const;  // `set` has either only tags or only fields
   const Column* column(std::string_view name) const;  // null if `columns` lacks it
 
   // Returns the columns `action` and `details` of the correction's row.
   std::string_view action_name() const;
   std::string details() const;
+  static std::optional<Action> action_of(std::string_view name);
   // Returns a line for people, such as "delete from room where temperature > 100".
   std::string describe() const;
 };

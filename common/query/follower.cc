@@ -125,9 +125,10 @@ Result<std::optional<FollowedSegment>> Follower::next(const FollowedLog& log,
   return {std::nullopt};
 }
 
-Result<std::shared_ptr<const Catalog>> Follower::catalog(const Replacements& replaced) {
-  if (catalog_ == nullptr) {
-    DUNLIN_ASSIGN(catalog_, Catalog::load(db_, replaced));
+Result<std::shared_ptr<const Catalog>> Follower::catalog(const Replacements& replaced, const std::shared_ptr<const Corrections>& corrections) {
+  if (catalog_ == nullptr || corrections != corrections_) {
+    DUNLIN_ASSIGN(catalog_, Catalog::load(db_, replaced, corrections));
+    corrections_ = corrections;
   }
   return catalog_;
 }

@@ -3,10 +3,11 @@
 #include <algorithm>
 #include <set>
 
-#include "common/codec/entry_codec.h"
 #include "common/codec/log_state_codec.h"
 #include "common/log/internal_stream.h"
 #include "common/log/points.h"
+#include "common/query/samples_table.h"
+#include "common/storage/row_values.h"
 
 namespace dunlin::query {
 
@@ -58,7 +59,7 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
   const Value only[] = {node};
   // With max(), SQLite takes the other columns from the row of the maximum.
   DUNLIN_ASSIGN(const Table latest,
-                reader.query("SELECT definition FROM (SELECT *, max(version) FROM streams"
+                reader.query("SELECT node, epoch, id, min(node) FROM (SELECT *, max(version) FROM streams"
                              " WHERE ?1 IN ('', present_node(lower(hex(node))))"
                              " AND present_definition(node, epoch, id)"
                              " GROUP BY name, node)"
@@ -66,19 +67,28 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
                              only, {.rows_max = 1'000'000, .bytes_max = 64 << 20}));
   std::set<std::vector<Value>> listed;
   Table out{{"stream", "field", "type", "unit"}, {}, latest.truncated};
-  for (const std::vector<Value>& row : latest.rows) {
-    const Result<Op> op = decode_op(std::get<Bytes>(row[0]));
-    const auto* define = op.ok() ? std::get_if<Define>(&*op) : nullptr;
-    if (define == nullptr) return Error{Errc::corrupt, "cannot read the definition of a stream"};
-    if (is_internal_stream(define->schema.name)) continue;
-    for (const Field& field : define->schema.fields) {
-      if (field.name == kNanosField) continue;
+  const auto add_fields = [&](const Catalog::Shape& shape) {
+    for (std::size_t i = 0; i < shape.fields.size(); ++i) {
+      const Field& field = shape.fields[i];
+      if (field.name == kNanosField || !shape.shows(i)) continue;
       std::string type(to_string(field.type));
       if (field.type == FieldType::decimal) type += "(" + std::to_string(field.decimals) + ")";
-      std::vector<Value> line{define->schema.name, field.name, std::move(type), field.unit};
+      std::vector<Value> line{shape.stream->name, field.name, std::move(type), field.unit};
       if (listed.insert(line).second) out.rows.push_back(std::move(line));
     }
-  }
+  };
+  DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&](SamplesContext& context) -> Result<void> {
+    for (const std::vector<Value>& row : latest.rows) {
+      NodeId author;
+      const Bytes& id = std::get<Bytes>(row[0]);
+      std::copy_n(id.begin(), std::min(id.size(), author.bytes.size()), author.bytes.begin());
+      const auto number = [&row](std::size_t i) { return storage::loaded(std::get<std::int64_t>(row[i])); };
+      const Catalog::Shape* const shape = context.catalog->definition(author, Epoch{number(1)}, number(2));
+      if (shape != nullptr && !is_internal_stream(shape->stream->name)) add_fields(*shape);
+    }
+    return {};
+  }));
+  std::ranges::stable_sort(out.rows, {}, [](const auto& row) { return row[0]; });
   return out;
 }
 

@@ -28,7 +28,18 @@ bool overlap(const auto& a, const auto& b) {
 }
 
 std::size_t fields_in(const Columns& columns) {
-  return std::min(columns.fields.size(), columns.shape->fields.size());
+  return std::min(columns.fields.size(), columns.shape->as_written().size());
+}
+
+Tags written_tags(const Columns& columns, std::size_t row) {
+  Tags tags;
+  for (std::size_t i = 0; i < fields_in(columns); ++i) {
+    const Field& field = columns.shape->as_written()[i];
+    if (field.type == FieldType::tag && !columns.fields[i].tag_value(row).empty())
+      tags.emplace_back(field.name, columns.fields[i].tag_value(row));
+  }
+  std::ranges::sort(tags);
+  return tags;
 }
 
 bool is_value(const Columns& columns, std::size_t field) {
@@ -51,10 +62,10 @@ struct Write {
 
 // Returns the series of each reading.
 std::vector<std::uint64_t> series_in(const Columns& columns) {
-  std::vector<std::uint64_t> series(columns.times.size(), hash_of({}, columns.shape->stream->name));
+  std::vector<std::uint64_t> series(columns.times.size(), hash_of({}, columns.shape->written));
   std::vector<std::uint64_t> hashes;
   for (std::size_t i = 0; i < fields_in(columns); ++i) {
-    const Field& tag = columns.shape->fields[i];
+    const Field& tag = columns.shape->as_written()[i];
     if (tag.type != FieldType::tag) continue;
     const CellColumn& cells = columns.fields[i].cells();
     hashes.clear();
@@ -112,7 +123,7 @@ SegmentRows::Value value_for(const Field& to, const Field& from, const FieldColu
 }
 
 // Works out what the duplicates change in the writes of one source.
-class Corrections {
+class Duplicates {
  public:
   // Orders the writes of different sources. Only chunks of one block can share an entry.
   struct Origin {
@@ -122,11 +133,17 @@ class Corrections {
     bool released;
   };
 
-  Corrections(const SegmentRows& rows, Origin origin)
-      : rows_(rows), origin_(origin), moves_(!origin.released), own_(writes_in(rows, *origin.log)) {
+  // Says whether a correction came between two duplicates.
+  using Separated = std::function<bool(const Write& own, const Write& other, const Origin& from)>;
+
+  // Looks only at the pairs that are not `separated`; with `across`, only at those that are.
+  Duplicates(const SegmentRows& rows, Origin origin, Separated separated = {}, bool across = false)
+      : rows_(rows), origin_(origin), separated_(std::move(separated)), across_(across),
+        moves_(!origin.released && !across), own_(writes_in(rows, *origin.log)) {
     for (const Write& write : own_) times_.push_back(write.time);
     std::ranges::sort(times_);
-    if (std::ranges::adjacent_find(own_, {}, &Write::point) != own_.end()) compare(own_, origin);
+    if (!across && std::ranges::adjacent_find(own_, {}, &Write::point) != own_.end())
+      compare(own_, origin);
   }
 
   bool has_survivors() const { return gone_ < own_.size(); }
@@ -171,9 +188,9 @@ class Corrections {
   // Returns for each field of `own` the same field of `other`, or -1.
   const std::vector<int>& fields_of(const Columns& own, const Columns& other) {
     const auto [known, fresh] = fields_.try_emplace({own.shape, other.shape});
-    const std::vector<Field>& fields = other.shape->fields;
-    for (std::size_t i = 0; fresh && i < own.shape->fields.size(); ++i) {
-      const auto same = std::ranges::find(fields, own.shape->fields[i].name, &Field::name);
+    const std::vector<Field>& fields = other.shape->as_written();
+    for (std::size_t i = 0; fresh && i < own.shape->as_written().size(); ++i) {
+      const auto same = std::ranges::find(fields, own.shape->as_written()[i].name, &Field::name);
       const bool found = same != fields.end() && same->type != FieldType::tag;
       known->second.push_back(found ? static_cast<int>(same - fields.begin()) : -1);
     }
@@ -197,10 +214,10 @@ class Corrections {
   bool compare(std::size_t i, const Write& other, const Origin& from) {
     const Write& own = own_[i];
     // A segment has whole entries, so another source can only repeat the same readings.
-    const bool same = from.key == origin_.key ? other.place == own.place
+    const bool same = from.key == origin_.key ? other.place == own.place && !across_
                                               : from.log == origin_.log && other.seq == own.seq &&
                                                     (from.key > 0 || origin_.key > 0);
-    if (same) return true;
+    if (same || (separated_ && separated_(own, other, from) != across_)) return true;
     std::vector<Slot>& state = states_.try_emplace(i, fields_in(*own.columns)).first->second;
     if (state.empty()) return false;
     const Order order = order_of(other, from);
@@ -215,7 +232,7 @@ class Corrections {
       const FieldColumn* const column =
           place < fields_in(*other.columns) ? &other.columns->fields[place] : nullptr;
       const bool other_has = column != nullptr && column->tag(other.row) != CellTag::missing;
-      slot.replaced = moves_ ? later && column != nullptr : other_has && (later || !from.released);
+      slot.replaced = moves_ ? later && column != nullptr : other_has && (later || (!from.released && !across_));
       survives = survives || (!slot.replaced && (moves_ || has));
       if (later || !moves_ || has || !other_has || (slot.taken && *slot.taken > order)) continue;
       slot.taken = order;
@@ -230,6 +247,8 @@ class Corrections {
 
   const SegmentRows& rows_;
   const Origin origin_;
+  const Separated separated_;
+  const bool across_;
   const bool moves_;  // the latest duplicate takes the values that it lacks from earlier ones
   const std::vector<Write> own_;
   std::vector<UtcMicros> times_;  // of `own_`, sorted
@@ -248,7 +267,8 @@ PointMerger::PointMerger(storage::Connection& db, const Catalog& catalog,
       all_{.stream = wanted.stream, .columns = {}, .entries = true, .table = wanted.table},
       only_tags_{.stream = wanted.stream, .columns = {false}, .tags = true, .table = wanted.table},
       chunks_(db),
-      segments_(db) {
+      segments_(db),
+      corrector_(db, catalog) {
   for (const Catalog::Log& log : catalog.logs()) devices_[log.node].logs.push_back(&log);
 }
 
@@ -391,9 +411,9 @@ Result<const PointMerger::Digest*> PointMerger::digest_of(const Source& source) 
     const Result<Tags> tags = tags_from_json(found ? select_tags_.text(0) : "");
     select_tags_.reset();
     if (!tags.ok()) return storage::as_corrupt(tags.error());
-    std::uint64_t hash = hash_of({}, chunk.shape->stream->name);
+    std::uint64_t hash = hash_of({}, chunk.shape->written);
     for (const auto& [key, value] : *tags) hash += hash_of(key, value);
-    if (!series_.contains(hash)) remember(hash, chunk.shape->stream->name, *tags);
+    if (!series_.contains(hash)) remember(hash, chunk.shape->written, *tags);
     digest.extents.push_back({hash, chunk.time_min, chunk.time_max});
   } else {
     SegmentRows rows;
@@ -406,7 +426,7 @@ Result<const PointMerger::Digest*> PointMerger::digest_of(const Source& source) 
       }
       digest.extents.push_back({write.series, write.time, write.time});
       if (!series_.contains(write.series))
-        remember(write.series, write.columns->shape->stream->name, write.columns->tags(write.row));
+        remember(write.series, write.columns->shape->written, written_tags(*write.columns, write.row));
     }
   }
   cached_bytes_ += 100 + digest.extents.size() * sizeof(Extent);
@@ -456,7 +476,7 @@ Result<std::vector<PointMerger::Source>> PointMerger::rivals_of(const Source& ow
   return rivals;
 }
 
-// ---- correcting readings ----
+// ---- merging readings ----
 
 Result<bool> PointMerger::has_rivals(const ChunkIndex::Chunk& chunk) {
   limit_caches();
@@ -464,16 +484,16 @@ Result<bool> PointMerger::has_rivals(const ChunkIndex::Chunk& chunk) {
   return !rivals.empty();
 }
 
-Result<void> PointMerger::merge(const ChunkIndex::Chunk& chunk, SegmentRows& rows) {
+Result<bool> PointMerger::merge(const ChunkIndex::Chunk& chunk, SegmentRows& rows) {
   limit_caches();
-  if (rows.parts().empty()) return {};
+  if (rows.parts().empty()) return false;
   const Source own{chunk};
-  if (own.has_one_series()) return correct(own, rows.repeats_times(), rows);
+  if (own.has_one_series()) return merge(own, rows.repeats_times(), rows);
   DUNLIN_ASSIGN(const Digest* const digest, digest_of(own));
-  return correct(own, digest->repeats, rows);
+  return merge(own, digest->repeats, rows);
 }
 
-Result<void> PointMerger::merge(std::int64_t segment, const Catalog::Log& log, Interval entries,
+Result<bool> PointMerger::merge(std::int64_t segment, const Catalog::Log& log, Interval entries,
                                 SegmentRows& rows) {
   limit_caches();
   Source own{{.log = &log,
@@ -486,7 +506,7 @@ Result<void> PointMerger::merge(std::int64_t segment, const Catalog::Log& log, I
     own.chunk.time_min = std::min(own.chunk.time_min, extent.time_min);
     own.chunk.time_max = std::max(own.chunk.time_max, extent.time_max);
   }
-  return digest->extents.empty() ? Result<void>() : correct(own, digest->repeats, rows);
+  return digest->extents.empty() ? false : merge(own, digest->repeats, rows);
 }
 
 void PointMerger::limit_caches() {
@@ -497,23 +517,49 @@ void PointMerger::limit_caches() {
   cached_bytes_ = 0;
 }
 
-Result<void> PointMerger::correct(const Source& own, bool repeats, SegmentRows& rows) {
+Result<bool> PointMerger::merge(const Source& own, bool repeats, SegmentRows& rows) {
   DUNLIN_ASSIGN(const std::vector<Source> rivals, rivals_of(own));
-  if (rivals.empty() && !repeats) return {};
+  if (rivals.empty() && !repeats) return false;
   const auto origin_of = [](const Source& source) {
-    return Corrections::Origin{source.chunk.log, source.chunk.definition, source.key(),
+    return Duplicates::Origin{source.chunk.log, source.chunk.definition, source.key(),
                                source.chunk.released};
   };
   SegmentRows whole, other;
+  const auto compare_rivals = [&](Duplicates& duplicates) -> Result<void> {
+    for (const Source& rival : rivals) {
+      if (!duplicates.has_survivors()) break;
+      DUNLIN_TRY(decode(rival, all_, other));
+      duplicates.compare(other, origin_of(rival));
+    }
+    return {};
+  };
   DUNLIN_TRY(decode(own, all_, whole));
-  Corrections corrections(whole, origin_of(own));
-  for (const Source& rival : rivals) {
-    if (!corrections.has_survivors()) break;
-    DUNLIN_TRY(decode(rival, all_, other));
-    corrections.compare(other, origin_of(rival));
-  }
-  corrections.apply(rows);
-  return {};
+  const Catalog::Log& log = *own.chunk.log;
+  const bool corrects = std::ranges::any_of(
+      whole.parts(), [](const auto& part) { return !part.columns->shape->steps.empty(); });
+  std::optional<Error> failure;
+  const auto generation = [&](const Write& write, const Catalog::Log& of) {
+    const Result<std::size_t> found =
+        corrector_.generation(of, *write.columns->shape, write.seq, write.time);
+    if (!found.ok()) failure = found.error();
+    return found.ok() ? *found : 0;
+  };
+  const Duplicates::Separated separated = [&](const Write& ours, const Write& theirs,
+                                              const Duplicates::Origin& from) {
+    return generation(ours, log) != generation(theirs, *from.log);
+  };
+  Duplicates together(whole, origin_of(own), corrects ? separated : nullptr);
+  DUNLIN_TRY(compare_rivals(together));
+  if (corrects) DUNLIN_TRY(decode(own, all_, rows));
+  together.apply(rows);
+  if (!corrects) return false;
+
+  Duplicates across(rows, origin_of(own), separated, true);
+  DUNLIN_TRY(corrector_.apply(log, rows));
+  across.compare(whole, origin_of(own));
+  DUNLIN_TRY(compare_rivals(across));
+  across.apply(rows);
+  return failure ? Result<bool>(*failure) : true;
 }
 
 }  // namespace dunlin::query

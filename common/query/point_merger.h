@@ -3,6 +3,7 @@
 #include <map>
 #include <unordered_map>
 
+#include "common/query/corrector.h"
 #include "common/query/segment_scan.h"
 
 namespace dunlin::query {
@@ -12,6 +13,10 @@ namespace dunlin::query {
 // The log keeps each write. Writes of one device, series and time are duplicates. The latest
 // duplicate gets the latest value of each field, and the others disappear. So each segment and
 // chunk can be corrected alone, by a look at the few others that overlap it in time and series.
+//
+// If a correction came between two duplicates, the later one takes no values from the earlier one,
+// and replaces its values only after they are corrected. So where a stream has corrections, merge()
+// may apply them too. It then returns true, and has decoded all fields.
 //
 // An object serves one snapshot of the database. Errors are those of SQLite, and `corrupt`.
 class PointMerger {
@@ -24,9 +29,9 @@ class PointMerger {
   Result<bool> has_rivals(const ChunkIndex::Chunk& chunk);
   // Corrects the decoded readings of a chunk, whose times must be decoded. In a released chunk no
   // values move: it only loses those that a later duplicate has, or one that outlives it.
-  Result<void> merge(const ChunkIndex::Chunk& chunk, SegmentRows& rows);
+  Result<bool> merge(const ChunkIndex::Chunk& chunk, SegmentRows& rows);
   // Corrects the decoded readings of a segment.
-  Result<void> merge(std::int64_t segment, const Catalog::Log& log, Interval entries,
+  Result<bool> merge(std::int64_t segment, const Catalog::Log& log, Interval entries,
                      SegmentRows& rows);
 
  private:
@@ -78,13 +83,14 @@ class PointMerger {
   Result<void> add_chunks(const Source& own, Block& block, std::vector<Source>& out);
   Result<void> decode(const Source& source, const WantedFields& wanted, SegmentRows& out);
   void limit_caches();
-  Result<void> correct(const Source& own, bool repeats, SegmentRows& rows);
+  Result<bool> merge(const Source& own, bool repeats, SegmentRows& rows);
 
   storage::Connection& db_;
   const Catalog& catalog_;
   WantedFields all_, only_tags_;
   ChunkIndex chunks_;
   SegmentLoader segments_;
+  Corrector corrector_;
   storage::Statement select_chunks_, select_id_, select_tags_;
   std::map<std::string_view, Device> devices_;  // by node
   // These caches are emptied when they grow too large.

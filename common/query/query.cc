@@ -212,6 +212,8 @@ struct Reader::Impl {
   std::string path, tables_path;
   ino_t tables_file = 0;  // inode of the attached tables.db
   Replacements replacements;
+  std::shared_ptr<const Corrections> corrections = std::make_shared<Corrections>();
+  bool originals = false;  // the catalog leaves out the corrections
   std::int64_t tables_version = -1;  // the data_version of tables.db when we read the replacements
   SamplesContext context;
   // Member order matters: the connection must close after the statements below are destroyed, and
@@ -300,7 +302,7 @@ void Reader::Impl::attach_tables() {
   sqlite3_limit(db.raw(), SQLITE_LIMIT_ATTACHED, 0);
 }
 
-// Makes the next transaction reload the catalog if a device was replaced since the last query.
+// Makes the next transaction reload the catalog if a device was replaced or readings were corrected since the last query.
 Result<void> Reader::Impl::read_replacements() {
   if (tables_file == 0) return {};
   if (!select_tables_version.prepared()) {
@@ -311,8 +313,10 @@ Result<void> Reader::Impl::read_replacements() {
   select_tables_version.reset();
   if (version == tables_version) return {};
   DUNLIN_ASSIGN(Replacements fresh, Replacements::read(db, "tables"));
+  DUNLIN_ASSIGN(Corrections corrected, read_corrections(db, "tables"));
   tables_version = version;
-  if (fresh == replacements) return {};
+  if (fresh == replacements && corrected == *corrections) return {};
+  corrections = std::make_shared<Corrections>(std::move(corrected));
   replacements = std::move(fresh);
   data_version = -1;
   counts.fill(-1);
@@ -350,7 +354,7 @@ Result<void> Reader::Impl::reload_catalog() {
   DUNLIN_TRY(db.execute("BEGIN"));
   const auto reload = [&]() -> Result<void> {
     DUNLIN_ASSIGN(const auto now, count());
-    DUNLIN_ASSIGN(std::unique_ptr<const Catalog> fresh, Catalog::load(db, replacements));
+    DUNLIN_ASSIGN(std::unique_ptr<const Catalog> fresh, Catalog::load(db, replacements, originals ? nullptr : corrections));
     const auto former = std::exchange(catalog, std::move(fresh));
     DUNLIN_TRY(use_catalog(context, *catalog));
     counts = now;
@@ -557,10 +561,18 @@ Result<std::optional<Reader::Span>> Reader::span_of(const std::string& stream) {
   if (const auto* first = std::get_if<std::int64_t>(&readings.rows[0][0]))
     span = {*first, std::get<std::int64_t>(readings.rows[0][1])};
   if (!impl_->catalog->has_blocks()) return span;
+  std::set<std::string> written;
+  for (const Catalog::Log& log : impl_->catalog->logs()) {
+    for (const auto& [id, shape] : *log.definitions) {
+      if (shape->stream->name == stream) written.insert(shape->written);
+    }
+  }
+  const Value names[] = {nlohmann::json(written).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace)};
   DUNLIN_ASSIGN(const Table summaries, query(R"sql(
 SELECT min(time_min), max(time_max) FROM log_blocks b WHERE state > 0 AND state < 3 AND unindexed = 0
-  AND chunks > 0 AND EXISTS (SELECT 1 FROM series_index WHERE log = b.log AND stream = ?))sql",
-                                             value));
+  AND chunks > 0 AND EXISTS (SELECT 1 FROM series_index
+    WHERE log = b.log AND stream IN (SELECT value FROM json_each(?))))sql",
+                                             names));
   const auto* first = std::get_if<std::int64_t>(&summaries.rows[0][0]);
   if (first == nullptr) return span;
   const std::int64_t last = std::get<std::int64_t>(summaries.rows[0][1]);
@@ -591,6 +603,12 @@ Result<void> Reader::scan(std::chrono::milliseconds time_max,
 void Reader::restart_clock() {
   impl_->began = Impl::Clock::now();
   impl_->used_before = processor_time();
+}
+
+void Reader::show_originals(bool shown) {
+  if (std::exchange(impl_->originals, shown) == shown || impl_->corrections->empty()) return;
+  impl_->data_version = -1;
+  impl_->counts.fill(-1);
 }
 
 void Reader::limit_series(std::size_t series_max) {

@@ -93,6 +93,9 @@ class Reader {
                     const std::function<Result<void>(SamplesContext&)>& read);
   void restart_clock();
 
+  // Makes later queries show the readings as they were written, without corrections.
+  void show_originals(bool shown);
+
   // Makes latest() and the other questions by series keep only the first series that they find,
   // which are the established ones. has_cut_series() says whether the last query left any out.
   void limit_series(std::size_t series_max);

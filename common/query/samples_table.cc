@@ -39,6 +39,7 @@ struct ReadingsTable : sqlite3_vtab {
   SamplesContext* context = nullptr;
   std::optional<std::string> stream = {};  // a key of Catalog::tables(); empty for `samples`
   std::vector<int> keys = {};              // the Key of each column
+  std::vector<std::string> names = {};
   std::string declaration = {};
 
   bool is_samples() const { return !stream; }
@@ -50,6 +51,7 @@ struct ReadingsTable : sqlite3_vtab {
     declaration += keys.empty() ? "CREATE TABLE x(" : ", ";
     declaration += double_quoted(name) + " " + std::string(type) + (hidden ? " HIDDEN" : "");
     keys.push_back(key);
+    names.push_back(name);
   }
   // Returns the keys that a statement reads. The last bit of `used` stands for all further columns.
   std::vector<bool> keys_in(std::uint64_t used) const {
@@ -125,6 +127,7 @@ int declare(sqlite3* db, ReadingsTable table, sqlite3_vtab** out) {
   const int length_max = sqlite3_limit(db, SQLITE_LIMIT_LENGTH, INT32_MAX);
   const int code = sqlite3_declare_vtab(db, (std::exchange(table.declaration, {}) + ")").c_str());
   sqlite3_limit(db, SQLITE_LIMIT_LENGTH, length_max);
+  table.names = {};
   if (code == SQLITE_OK) *out = new ReadingsTable(std::move(table));
   return code;
 }
@@ -178,14 +181,8 @@ std::vector<std::string> plain_names(const Catalog::Stream& stream, std::set<std
   return names;
 }
 
-int connect_stream(sqlite3* db, void* context, int, const char* const* arguments,
-                   sqlite3_vtab** out, char**) {
-  const std::string name = arguments[0];
-  const bool plain = !name.starts_with(kTablePrefix);
-  ReadingsTable table{{}, static_cast<SamplesContext*>(context)};
-  table.stream = plain ? std::string(kTablePrefix) + name : name;
-  if (!table.context->catalog->tables().contains(*table.stream)) return SQLITE_ERROR;
-  const std::vector<Catalog::Column>& columns = table.columns().columns;
+void add_stream_columns(ReadingsTable& table, const Catalog::Stream& stream, bool plain) {
+  const std::vector<Catalog::Column>& columns = stream.columns;
   table.add(kBucket, "$bucket", "", true);
   table.add(kAggregate, "$aggregate", "", true);
   // There are five kinds of options, so a sixth one is always refused.
@@ -206,14 +203,14 @@ int connect_stream(sqlite3* db, void* context, int, const char* const* arguments
     add_places(table, false);
     table.add(kTime, "time", "INTEGER");
     for (std::size_t i = 0; i < columns.size(); ++i) add_column(i, columns[i].name);
-    return declare(db, std::move(table), out);
+    return;
   }
   // Telegraf calls a disk `device`, and its users expect to find it under that name.
   const bool device_is_tag = std::ranges::any_of(
       columns, [](const auto& column) { return column.is_tag && lower(column.name) == "device"; });
   std::set<std::string> taken{"time", device_is_tag ? "device_name" : "device", "$bucket",
                               "$aggregate", "$surplus"};
-  const std::vector<std::string> names = plain_names(table.columns(), taken);
+  const std::vector<std::string> names = plain_names(stream, taken);
   add_places(table, true, taken);
   table.add(kTime, "time", "INTEGER");
   table.add(kName, device_is_tag ? "device_name" : "device", "TEXT");
@@ -222,6 +219,16 @@ int connect_stream(sqlite3* db, void* context, int, const char* const* arguments
       if (columns[i].is_tag == tags) add_column(i, names[i]);
     }
   }
+}
+
+int connect_stream(sqlite3* db, void* context, int, const char* const* arguments,
+                   sqlite3_vtab** out, char**) {
+  const std::string name = arguments[0];
+  const bool plain = !name.starts_with(kTablePrefix);
+  ReadingsTable table{{}, static_cast<SamplesContext*>(context)};
+  table.stream = plain ? std::string(kTablePrefix) + name : name;
+  if (!table.context->catalog->tables().contains(*table.stream)) return SQLITE_ERROR;
+  add_stream_columns(table, table.columns(), plain);
   return declare(db, std::move(table), out);
 }
 
@@ -568,7 +575,8 @@ bool finds_field(ReadingsCursor& cursor) {
   const std::vector<Field>& fields = cursor.reading.part->columns->shape->fields;
   const int nanos = cursor.reading.part->columns->shape->nanos_field;
   while (cursor.field < cursor.fields &&
-         (fields[cursor.field].type == FieldType::tag || static_cast<int>(cursor.field) == nanos))
+         (fields[cursor.field].type == FieldType::tag || static_cast<int>(cursor.field) == nanos ||
+ !cursor.reading.part->columns->shape->shows(cursor.field)))
     ++cursor.field;
   return cursor.field < cursor.fields;
 }
@@ -777,7 +785,7 @@ void is_present_definition(sqlite3_context* out, int, sqlite3_value** values) {
   const auto number = [&](int i) {
     return static_cast<std::uint64_t>(sqlite3_value_int64(values[i]));
   };
-  sqlite3_result_int(out, catalog.has_definition(node, Epoch{number(1)}, number(2)) ? 1 : 0);
+  sqlite3_result_int(out, catalog.definition(node, Epoch{number(1)}, number(2)) ? 1 : 0);
 }
 
 using Connect = int (*)(sqlite3*, void*, int, const char* const*, sqlite3_vtab**, char**);
@@ -799,8 +807,9 @@ sqlite3_module module_of(Connect connect) {
   return module;
 }
 
-// Returns whether a stream's name, in lower case, is free for a table. Ordinary tables win over
-// virtual ones anyway, so this lists only virtual tables.
+}  // namespace
+
+// Ordinary tables win over virtual ones anyway, so this lists only virtual tables.
 bool has_plain_table(std::string_view name) {
   for (const std::string_view prefix : {"stream_", "sqlite_", "pragma_", "json_", "jsonb_"}) {
     if (name.starts_with(prefix)) return false;
@@ -809,7 +818,28 @@ bool has_plain_table(std::string_view name) {
          name != "gaps";
 }
 
-}  // namespace
+std::vector<TableColumn> columns_of(const Catalog::Stream& table, bool prefixed) {
+  using Of = Correction::Column::Kind;
+  const std::map<int, Of> fixed{{kNode, Of::node}, {kName, Of::device}, {kEpoch, Of::epoch},
+                                  {kSeq, Of::seq},   {kTime, Of::time}};
+  SamplesContext context;
+  ReadingsTable declared{{}, &context};
+  add_stream_columns(declared, table, !prefixed);
+  std::vector<TableColumn> out;
+  for (std::size_t i = 0; i < declared.keys.size(); ++i) {
+    const int key = declared.keys[i];
+    if (fixed.contains(key))
+      out.push_back({{declared.names[i], fixed.at(key), "", key < kSeq ? "TEXT" : "INTEGER"}});
+    if (key < kOfStream) continue;
+    const Catalog::Column& column = table.columns[static_cast<std::size_t>(key - kOfStream)];
+    const bool converts = column.type == "NUMERIC" && column.has_numbers && !column.is_tag;
+    out.push_back({{declared.names[i], column.is_tag ? Of::tag : Of::field, column.declared,
+                    converts ? "REAL" : column.type},
+                   column.is_tag && column.is_field,
+                   column.same_name});
+  }
+  return out;
+}
 
 int fail_table(sqlite3_vtab* table, SamplesContext& context, const Error& error) {
   context.failure = error;

@@ -49,6 +49,17 @@ struct SamplesContext {
   std::function<bool()> expired;  // whether the statement has used up its time
 };
 
+// A column of a stream's table.
+struct TableColumn : Correction::Column {
+  bool mixed = false;    // it is a tag in some schemas, and a field in others
+  bool one_name = true;  // all schemas call it `declared`
+};
+// Returns the columns of one of Catalog::tables() that a correction can read. `prefixed` chooses
+// the names in stream_<name>.
+std::vector<TableColumn> columns_of(const Catalog::Stream& table, bool prefixed);
+// Returns whether a stream's name, in lower case, is free for a table.
+bool has_plain_table(std::string_view name);
+
 // Records a virtual table's error and returns the result code to pass to SQLite.
 int fail_table(sqlite3_vtab* table, SamplesContext& context, const Error& error);
 

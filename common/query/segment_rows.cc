@@ -24,7 +24,9 @@ std::vector<bool> needed_fields(const WantedFields& wanted, const SegmentRows::C
   }
   for (std::size_t i = 0; i < std::min(needed.size(), of.shape->fields.size()); ++i) {
     if (of.shape->fields[i].type == FieldType::tag)
-      needed[i] = !wanted.no_tags && (needed[i] || wanted.tags);
+      needed[i] = !wanted.no_tags && (needed[i] || wanted.tags || wanted.corrected);
+    if (wanted.corrected && i < of.shape->corrected.size() && of.shape->corrected[i])
+      needed[i] = true;
   }
   return needed;
 }
@@ -44,6 +46,18 @@ void FieldColumn::index() {
   places_.reserve(cells_.tags.size());
   std::uint32_t next[static_cast<std::size_t>(CellTag::text) + 1] = {};
   for (const CellTag tag : cells_.tags) places_.push_back(next[static_cast<std::size_t>(tag)]++);
+}
+
+// Adds the fields that only corrections set.
+void SegmentRows::widen(Columns& columns) {
+  if (columns.shape == nullptr || columns.shape->steps.empty()) return;
+  const std::size_t stored = std::min(columns.fields.size(), columns.shape->written_fields.size());
+  columns.fields.resize(columns.shape->fields.size());
+  for (std::size_t i = stored; i < columns.fields.size(); ++i) {
+    columns.fields[i] = {};
+    columns.fields[i].cells_.only = CellTag::missing;
+    columns.fields[i].decoded_ = true;
+  }
 }
 
 Tags SegmentRows::Columns::tags(std::size_t row) const {
@@ -87,7 +101,7 @@ Result<void> SegmentRows::read(ByteView payload, const Catalog::Log& log, Seq fi
   std::vector<ColumnReader::SamplesColumns> common(in.shapes().size());
   for (std::size_t i = 0; i < columns_.size(); ++i) {
     const ColumnShape& shape = in.shapes()[i];
-    DUNLIN_TRY(in.samples(i, common[i], wanted.times));
+    DUNLIN_TRY(in.samples(i, common[i], wanted.times || wanted.corrected));
     columns_[i].times = std::move(common[i].times);
     columns_[i].rows = common[i].rows;
     const auto defined = log.definitions->find(shape.stream);
@@ -96,6 +110,7 @@ Result<void> SegmentRows::read(ByteView payload, const Catalog::Log& log, Seq fi
     if (common[i].rows == 0) continue;
     columns_[i].fields.resize(static_cast<std::size_t>(shape.fields));
     DUNLIN_TRY(read_fields(in, wanted, common[i].rows, columns_[i]));
+    widen(columns_[i]);
   }
 
   std::vector<std::size_t> operation(columns_.size()), row(columns_.size());
@@ -155,8 +170,8 @@ Result<void> SegmentRows::decode_chunk(Bytes chunk, const Catalog::Log& log, std
   columns.rows = in.rows();
   columns.times.clear();
   columns.entries.clear();
-  DUNLIN_TRY(wanted.times || columns.shape->has_points() ? in.integers(columns.times) : in.skip());
-  DUNLIN_TRY(wanted.entries || cut ? in.integers(columns.entries) : in.skip());
+  DUNLIN_TRY(wanted.times || wanted.corrected || columns.shape->has_points() ? in.integers(columns.times) : in.skip());
+  DUNLIN_TRY(wanted.entries || wanted.corrected || cut ? in.integers(columns.entries) : in.skip());
   columns.fields.resize(static_cast<std::size_t>(in.shape().fields));
   const std::vector<bool> needed = needed_fields(wanted, columns);
   for (std::size_t i = 0; i < needed.size(); ++i) {
@@ -165,6 +180,7 @@ Result<void> SegmentRows::decode_chunk(Bytes chunk, const Catalog::Log& log, std
     DUNLIN_TRY(needed[i] ? in.field(field.cells_, field.inflated_) : in.skip());
     if (needed[i]) field.index();
   }
+  widen(columns);
   std::optional<UtcMicros> started = 0;
   if (in.shape().boot) {
     const auto boot = log.boots->find(*in.shape().boot);
@@ -174,7 +190,7 @@ Result<void> SegmentRows::decode_chunk(Bytes chunk, const Catalog::Log& log, std
     end = cut ? begin : in.rows();
     while (end < in.rows() && to_unsigned(columns.entries[end]) <= *cut) ++end;
     if (end > begin)
-      parts_.push_back({&columns, begin, end, 0, started, 0, begin * (needed.size() + 1)});
+      parts_.push_back({&columns, begin, end, 0, started, 0, begin * (columns.fields.size() + 1)});
   }
   return {};
 }
@@ -233,8 +249,9 @@ void SegmentRows::set_values(FieldColumn& column, std::size_t rows,
     } else if (tag == CellTag::text && fresh == nullptr) {
       cells.texts.push_back(column.cells_.texts[column.place(row)]);
     } else if (tag == CellTag::text) {
-      cells.texts.push_back(std::ssize(cells.dictionary));
-      cells.dictionary.emplace_back(texts_.emplace_back(std::move(fresh->text)));
+      if (cells.dictionary.empty() || cells.dictionary.back() != fresh->text)
+        cells.dictionary.emplace_back(texts_.emplace_back(std::move(fresh->text)));
+      cells.texts.push_back(std::ssize(cells.dictionary) - 1);
     }
   }
   column.cells_ = std::move(cells);

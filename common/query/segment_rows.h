@@ -22,6 +22,8 @@ struct WantedFields {
   bool tags = false;     // decode all tags, whatever `columns` says
   bool no_tags = false;  // decode no tags, whatever `columns` says
   bool table = false;    // `stream` and `columns` refer to one of Catalog::tables()
+  // Also decode what corrections need: times, entries, tags and Catalog::Shape::corrected.
+  bool corrected = false;
   bool operator==(const WantedFields&) const = default;
 
   bool includes(const Catalog::Shape& shape) const {
@@ -152,6 +154,7 @@ class SegmentRows {
   void change(std::vector<Change> changes);
 
  private:
+  static void widen(Columns& columns);
   void set_values(FieldColumn& column, std::size_t rows,
                   const std::vector<std::pair<std::size_t, Value*>>& values);
   Result<void> read(ByteView payload, const Catalog::Log& log, Seq first, std::size_t entries,

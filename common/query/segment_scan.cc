@@ -167,8 +167,7 @@ Result<bool> SegmentScan::next_segment() {
     const std::int64_t id = segments_.integer(0);
     if (id == source_) return true;
     source_ = 0;
-    DUNLIN_TRY(loader_.load(id, log(), entries, index_.filter().wanted, rows_));
-    DUNLIN_TRY(index_.merge_points(id, log(), entries, rows_));
+    DUNLIN_TRY(index_.decode(loader_, id, log(), entries, rows_));
     *decoded_ += 1;
     source_ = id;
     return true;

@@ -358,13 +358,15 @@ Result<void> SeriesScan::read_batch() {
       earliest = std::min(earliest, pending.from);
     }
     const std::vector<ChunkIndex::Block>& newest_first = blocks_[log];
-    for (auto block = newest_first.rbegin(); block != newest_first.rend(); ++block) {
+    for (std::size_t i = 0; i < newest_first.size(); ++i) {
+      const ChunkIndex::Block* const block = &newest_first[latest_ ? i : newest_first.size() - 1 - i];
       if (block->time_max < earliest) continue;
       DUNLIN_TRY(check_time());
       DUNLIN_ASSIGN(const auto chunks, scan_.index().chunks(*block, series));
       for (const ChunkIndex::Chunk& chunk : chunks) {
         const Pending& pending = groups.at(chunk.series);
-        if (chunk.time_max >= pending.from) DUNLIN_TRY(add_chunk(*pending.group, chunk));
+        if (chunk.time_max >= pending.from && !(latest_ && knows_later(*pending.group, chunk)))
+          DUNLIN_TRY(add_chunk(*pending.group, chunk));
       }
     }
     if (wanted.size() > 1) blocks_.erase(log);
@@ -373,6 +375,16 @@ Result<void> SeriesScan::read_batch() {
   batch_ =
       std::clamp<std::size_t>(batch_ * kBatchTotals / added, 1, std::min(4 * batch_, kBatchMax));
   return {};
+}
+
+// Returns whether all fields of a chunk have later values than it can hold.
+bool SeriesScan::knows_later(const Group& group, const ChunkIndex::Chunk& chunk) const {
+  const std::vector<Point>& last = group.values.last;
+  for (std::size_t i = 0; i < fields_.columns.size(); ++i) {
+    if (field_in(*chunk.shape, i) >= 0 && (last.empty() || last[i].log == nullptr || last[i].time <= chunk.time_max))
+      return false;
+  }
+  return true;
 }
 
 // Adds the newest values that the index has. Returns the time from which chunks must be read, if

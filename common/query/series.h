@@ -92,6 +92,7 @@ class SeriesScan {
   int field_in(const Catalog::Shape& shape, std::size_t chosen) const;
   bool cuts_off(const Run& run, std::size_t row, UtcMicros time) const;
   bool knows_latest(const ChunkIndex::Log& log, UtcMicros up_to) const;
+  bool knows_later(const Group& group, const ChunkIndex::Chunk& chunk) const;
   Result<void> check_time() const;
 
   SamplesContext& context_;

@@ -4,6 +4,7 @@
 #include <cmath>
 
 #include "common/log/internal_stream.h"
+#include "common/query/corrector.h"
 
 namespace dunlin::query {
 
@@ -29,7 +30,7 @@ Value utc_of_row(const Catalog::Log& log, const Samples& samples, std::size_t ro
 Result<std::shared_ptr<Tail>> Tail::open(const std::string& path, std::string stream) {
   DUNLIN_ASSIGN(Follower follower, Follower::open(path));
   DUNLIN_ASSIGN(const std::vector<FollowedLog> logs, follower.poll());
-  std::shared_ptr<Tail> tail(new Tail(std::move(follower)));
+  std::shared_ptr<Tail> tail(new Tail(std::move(follower), path));
   tail->stream_ = std::move(stream);
   for (const FollowedLog& log : logs) tail->taken_[log.log] = log.held;
   if (auto replaced = Replacements::beside(path); replaced.ok()) tail->replaced_ = *replaced;
@@ -44,7 +45,7 @@ Result<std::shared_ptr<Tail>> Tail::open_by_author(const std::string& path) {
 
 Result<std::shared_ptr<Tail>> Tail::open_track(const std::string& path, Track track) {
   DUNLIN_ASSIGN(Follower follower, Follower::open(path));
-  std::shared_ptr<Tail> tail(new Tail(std::move(follower)));
+  std::shared_ptr<Tail> tail(new Tail(std::move(follower), path));
   tail->track_ = track;
   return tail;
 }
@@ -97,49 +98,89 @@ Result<std::vector<Reading>> Tail::next() {
     DUNLIN_ASSIGN(const auto segment, follower_.next(log, taken_[log.log]));
     if (!segment) continue;
     DUNLIN_ASSIGN(const std::vector<Entry> entries, segment->entries());
-    DUNLIN_ASSIGN(const auto catalog, follower_.catalog(replaced_));
-    if (auto readings = readings_of(catalog->find(log.log), entries)) {
-      taken_[log.log].insert(segment->fresh);
-      changed_.push_back(log);
-      return *std::move(readings);
+    // No correction touches a track of reports. A damaged tables.db must not stop the readings.
+    if (!track_) {
+      if (const auto present = watch_.get(); present.ok()) corrections_ = *present;
     }
-    undefined_[log.log] = log;
+    DUNLIN_ASSIGN(const auto catalog, follower_.catalog(replaced_, corrections_));
+    const Catalog::Log* const known = catalog->find(log.log);
+    if (!is_defined(known, entries)) {
+      undefined_[log.log] = log;
+      continue;
+    }
+    taken_[log.log].insert(segment->fresh);
+    changed_.push_back(log);
+    if (known == nullptr) return std::vector<Reading>();
+    DUNLIN_ASSIGN(const bool corrected,
+                  Corrector(follower_.db(), *catalog).touches(*known, segment->interval));
+    if (corrected) return corrected_readings(*catalog, *known, *segment, entries);
+    return readings_of(*known, entries);
   }
   return std::vector<Reading>();
 }
 
-std::optional<std::vector<Reading>> Tail::readings_of(const Catalog::Log* log,
-                                                      const std::vector<Entry>& entries) const {
+bool Tail::is_defined(const Catalog::Log* log, const std::vector<Entry>& entries) {
+  return std::ranges::all_of(entries, [log](const Entry& entry) {
+    return std::ranges::all_of(entry.ops, [&](const Op& op) {
+      const auto* const samples = std::get_if<Samples>(&op);
+      return samples == nullptr ||
+             (log != nullptr && (entry.seq > log->last || log->over_quota ||
+                                 log->definitions->contains(samples->stream)));
+    });
+  });
+}
+
+bool Tail::wants(const Catalog::Shape& shape) const {
+  return stream_.empty() ? track_ || !is_internal_stream(shape.stream->name)
+                         : shape.stream->name == stream_;
+}
+
+std::vector<Reading> Tail::readings_of(const Catalog::Log& log,
+                                       const std::vector<Entry>& entries) const {
   std::vector<Reading> readings;
   for (const Entry& entry : entries) {
     for (const Op& op : entry.ops) {
       const auto* const samples = std::get_if<Samples>(&op);
-      if (samples == nullptr) continue;
-      if (log == nullptr) return std::nullopt;
-      if (entry.seq > log->last) continue;
-      if (!log->definitions->contains(samples->stream)) {
-        if (log->over_quota) continue;
-        return std::nullopt;
-      }
-      const Catalog::Shape& shape = *log->definitions->at(samples->stream);
-      if (!stream_.empty() && shape.stream->name != stream_) continue;
-      if (stream_.empty() && !track_ && is_internal_stream(shape.stream->name)) continue;
+      if (samples == nullptr || entry.seq > log.last || !log.definitions->contains(samples->stream))
+        continue;
+      const Catalog::Shape& shape = *log.definitions->at(samples->stream);
+      if (!wants(shape)) continue;
       const Rows& rows = samples->rows;
+      const auto fields = std::span(shape.fields).first(std::min(rows.fields(), shape.as_written().size()));
       for (std::size_t row = 0; row < rows.size(); ++row) {
-        readings.push_back({utc_of_row(*log, *samples, row),
-                            shape.stream->name,
-                            log->node,
-                            log->name,
-                            {},
-                            entry.hlc.value,
-                            tags_of(shape.fields, rows, row)});
-        for (std::size_t i = 0; i < std::min(rows.fields(), shape.fields.size()); ++i) {
-          if (rows.cell(row, i).kind == Cell::Kind::missing ||
-              shape.fields[i].type == FieldType::tag)
+        readings.push_back({utc_of_row(log, *samples, row), shape.stream->name, log.node, log.name,
+                            {}, entry.hlc.value, tags_of(fields, rows, row)});
+        for (std::size_t i = 0; i < fields.size(); ++i) {
+          if (rows.cell(row, i).kind == Cell::Kind::missing || fields[i].type == FieldType::tag)
             continue;
-          readings.back().fields.emplace_back(
-              shape.fields[i].name, sql_value_of(rows, rows.cell(row, i), shape.fields[i]));
+          readings.back().fields.emplace_back(fields[i].name,
+                                              sql_value_of(rows, rows.cell(row, i), fields[i]));
         }
+      }
+    }
+  }
+  return readings;
+}
+
+Result<std::vector<Reading>> Tail::corrected_readings(const Catalog& catalog, const Catalog::Log& log,
+                                                      const FollowedSegment& segment,
+                                                      const std::vector<Entry>& entries) {
+  SegmentRows rows;
+  DUNLIN_TRY(rows.decode(segment.body, log, segment.interval.first, segment.interval.last, {}));
+  DUNLIN_TRY(Corrector(follower_.db(), catalog).apply(log, rows));
+  std::vector<Reading> readings;
+  for (const SegmentRows::Part& part : rows.parts()) {
+    const SegmentRows::Columns& columns = *part.columns;
+    const std::vector<Field>& fields = columns.shape->fields;
+    const auto entry = std::ranges::lower_bound(entries, part.seq, {}, &Entry::seq);
+    if (!segment.fresh.contains(part.seq) || part.seq > log.last || !wants(*columns.shape)) continue;
+    for (std::size_t row = part.begin; row < part.end; ++row) {
+      readings.push_back({part.time(row) ? Value(*part.time(row)) : Value(),
+                          columns.shape->stream->name, log.node, log.name, {}, entry->hlc.value,
+                          columns.tags(row)});
+      for (std::size_t i = 0; i < std::min(fields.size(), columns.fields.size()); ++i) {
+        if (fields[i].type != FieldType::tag && columns.fields[i].tag(row) != CellTag::missing)
+          readings.back().fields.emplace_back(fields[i].name, value_of(columns.fields[i], row, fields[i]));
       }
     }
   }

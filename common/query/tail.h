@@ -10,7 +10,7 @@
 namespace dunlin::query {
 
 // Follows a database like `tail -f`. It returns each reading that is stored after open() once,
-// including old readings that arrive late. Not thread-safe.
+// including old readings that arrive late. It follows the corrections that exist by then. Not thread-safe.
 class Tail {
  public:
   // An empty `stream` selects all streams. Returns the errors of Reader::open().
@@ -34,13 +34,18 @@ class Tail {
   bool has_more() const { return !changed_.empty(); }
 
  private:
-  explicit Tail(Follower follower) : follower_(std::move(follower)) {}
+  Tail(Follower follower, const std::string& path) : follower_(std::move(follower)), watch_(path) {}
   Result<void> find_changes();
-  // Returns nothing if the definition of a stream has not arrived yet.
-  std::optional<std::vector<Reading>> readings_of(const Catalog::Log* log,
-                                                  const std::vector<Entry>& entries) const;
+  // Returns whether the definitions of the entries' streams have arrived.
+  static bool is_defined(const Catalog::Log* log, const std::vector<Entry>& entries);
+  bool wants(const Catalog::Shape& shape) const;
+  std::vector<Reading> readings_of(const Catalog::Log& log, const std::vector<Entry>& entries) const;
+  Result<std::vector<Reading>> corrected_readings(const Catalog& catalog, const Catalog::Log& log,
+       const FollowedSegment& segment, const std::vector<Entry>& entries);
 
   Follower follower_;
+  CorrectionWatch watch_;
+  std::shared_ptr<const Corrections> corrections_;
   std::string stream_;
   std::optional<Track> track_;
   std::optional<std::set<NodeId>> selected_;  // nothing selects all nodes

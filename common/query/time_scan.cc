@@ -143,9 +143,7 @@ Result<void> TimeScan::open(Source& source) {
                          static_cast<Seq>(source.segments.integer(3))};
   DUNLIN_ASSIGN(const IntervalSet skipped, supplied_elsewhere(source, *opened->log));
   if (skipped.contains(entries)) return {};
-  DUNLIN_TRY(
-      loader_.load(opened->source, *opened->log, entries, index_.filter().wanted, opened->rows));
-  DUNLIN_TRY(index_.merge_points(opened->source, *opened->log, entries, opened->rows));
+  DUNLIN_TRY(index_.decode(loader_, opened->source, *opened->log, entries, opened->rows));
   *decoded_ += 1;
   list_readings(*opened, skipped);
   push(std::move(opened));

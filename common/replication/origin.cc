@@ -527,7 +527,9 @@ void Origin::begin_epoch(const Moment& now) {
 // ids, so the moved entries still refer to the right streams.
 void Origin::switch_epoch(const Moment& now) {
   epoch_wanted_ = false;
-  c_.epoch = Epoch{c_.random.next()};
+  // A board without a source of randomness may draw the same numbers after each start.
+  while (c_.table.find({c_.self(), c_.epoch, kControlTrack}) != nullptr)
+    c_.epoch = Epoch{c_.random.next()};
   fresh_epoch_ = c_.epoch;
   const auto start_over = [&](OwnTrack& track) {
     const Chain cut = std::exchange(track.cut, {});

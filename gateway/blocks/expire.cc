@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "common/query/point_merger.h"
+#include "common/query/summary.h"
 #include "common/storage/row_values.h"
 #include "common/telemetry/log.h"
 #include "gateway/blocks/block_writer.h"
@@ -42,10 +43,62 @@ Result<Bytes> hours_of(Job& job, PartReader& parts, query::PointMerger& points,
   const Result<ByteView> bytes = parts.read(job.db, chunk.part, chunk.start, chunk.size);
   if (!bytes.ok() || !decode_fields(job.log, *bytes, rows).ok()) return Bytes();
   // Damage to other readings must not cost the summary, or stop retention.
-  const Result<void> merged =
-      chunk.shape->has_points() ? points.merge(chunk, rows) : Result<void>();
+  const Result<bool> merged = chunk.shape->has_points() ? points.merge(chunk, rows) : false;
   if (!merged.ok() && merged.error().code != Errc::corrupt) return merged.error();
   return query::encode_hours(rows);
+}
+
+Result<void> write_note(Job& job, const query::Corrector::Note& note) {
+  return repeat(job, [&note](Connection& db) -> Result<bool> {
+    DUNLIN_TRY(db.run("REPLACE INTO meta VALUES (?1, ?2)", note.first, note.second));
+    return false;
+  });
+}
+
+// Returns the summary of a chunk's corrected values. Tags and names stay as they were written.
+Result<Bytes> corrected_hours(query::ChunkIndex& index, const query::ChunkIndex::Chunk& chunk) {
+  query::SegmentRows rows;
+  DUNLIN_TRY(index.decode(chunk, {.stream = {}, .columns = {}, .entries = true}, rows));
+  const Bytes hours = query::encode_hours(rows);
+  const std::vector<Field>& fields = chunk.shape->as_written();
+  const auto is_value = [&fields](std::size_t field, UtcMicros, const query::Totals&) {
+    return field < fields.size() && fields[field].type != FieldType::tag;
+  };
+  return hours.empty() ? hours : query::filter_hours(hours, is_value);
+}
+
+// Makes the summaries of a block follow the corrections, while its readings can still tell how.
+Result<void> correct_hours(Job& job, std::int64_t block, const query::Catalog& corrected) {
+  const query::Catalog::Log* const log = corrected.find(job.log.log);
+  if (log == nullptr || !log->corrected) return {};
+  std::vector<std::pair<std::int64_t, Bytes>> fresh;
+  query::Corrector::Note note;
+  {
+    // The statement keeps the snapshot.
+    DUNLIN_ASSIGN(Statement select, job.db.prepare("SELECT first, last, time_min, time_max FROM log_blocks WHERE id = ?1 AND"
+                                                   " EXISTS (SELECT 1 FROM log_chunks WHERE block = ?1 AND part <> 0)", block));
+    DUNLIN_ASSIGN(const bool found, select.step());
+    if (!found) return {};
+    note = query::Corrector::note_block(block, *log, select.integer(2), select.integer(3));
+    query::ChunkIndex index(job.db);
+    DUNLIN_TRY(index.start(corrected, {.wanted = {}, .logs = [log](const auto& each) { return &each == log; }, .tags = {}}));
+    const Interval entries{loaded(select.integer(0)), std::min(loaded(select.integer(1)), log->last)};
+    DUNLIN_ASSIGN(const auto chunks, index.chunks({index.find(log->id), block, entries, select.integer(2), select.integer(3), true}));
+    for (const query::ChunkIndex::Chunk& chunk : chunks) {
+      if (!chunk.mixed || chunk.series == storage::kUnindexed) continue;
+      Result<Bytes> hours = corrected_hours(index, chunk);
+      if (!hours.ok() && hours.error().code != Errc::corrupt) return hours.error();
+      fresh.emplace_back(chunk.id, hours.ok() ? *std::move(hours) : Bytes());
+    }
+  }
+  if (note.second.empty() && fresh.empty()) return {};
+  // One transaction, so that a summary never follows a correction without the note.
+  return repeat(job, [&](Connection& db) -> Result<bool> {
+    DUNLIN_ASSIGN(Statement update, db.prepare("UPDATE log_chunks SET hours = ?2 WHERE id = ?1"));
+    for (const auto& [id, hours] : fresh) DUNLIN_TRY(update.run(id, hours));
+    DUNLIN_TRY(db.run("REPLACE INTO meta VALUES (?1, ?2)", note.first, note.second));
+    return false;
+  });
 }
 
 // Gives each chunk a complete summary. Until now, it may have had none, one without stretches, or
@@ -147,13 +200,26 @@ RETURNING id, stream, tags)sql",
 
 }  // namespace
 
-Result<void> summarise_block(Job& job, std::int64_t block) {
+Result<void> note_corrections(Job& job, const query::Catalog& corrected) {
+  const query::Catalog::Log* const log = corrected.find(job.log.log);
+  if (log == nullptr) return {};
+  DUNLIN_ASSIGN(const auto note, query::Corrector(job.db, corrected).note_clocks(*log));
+  return note ? write_note(job, *note) : Result<void>();
+}
+
+Result<void> summarise_block(Job& job, std::int64_t block, const query::Catalog& corrected) {
   std::int64_t after = 0;
   DUNLIN_TRY(repeat(job, [&](Connection& db) { return forget_newest(job, db, block, after); }));
   // On a full disk, the room of the readings matters more than their summaries.
   if (const Result<void> added = add_hours(job, block); !added.ok()) {
     if (added.error().code != Errc::storage_full) return added;
     log::warn("summaries_lost", {{"log", job.log.log.to_string()}});
+  }
+  // Without this step, queries leave out the hours that corrections touch.
+  if (const Result<void> done = correct_hours(job, block, corrected); !done.ok()) {
+    const Errc code = done.error().code;
+    if (code == Errc::closed || code == Errc::backpressure) return done;
+    log::warn("summaries_not_corrected", {{"log", job.log.log.to_string()}, {"error", done.error().message()}});
   }
   return repeat(job, [block](Connection& db) -> Result<bool> {
     // Unindexed readings get no summary, so they end here.
@@ -188,8 +254,10 @@ Result<void> delete_block(Job& job, std::int64_t block) {
     if (!has_earlier) {
       DUNLIN_ASSIGN(more, delete_series(db, job.log.id));
     }
-    if (!more) DUNLIN_TRY(db.run("DELETE FROM log_blocks WHERE id = ?1", block));
-    return more;
+    if (more) return true;
+    DUNLIN_TRY(db.run("DELETE FROM meta WHERE key = ?1", query::Corrector::note_key(block)));
+    DUNLIN_TRY(db.run("DELETE FROM log_blocks WHERE id = ?1", block));
+    return false;
   });
 }
 

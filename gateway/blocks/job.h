@@ -89,8 +89,11 @@ Result<bool> merge_blocks(Job& job, bool eagerly);
 
 // ---- expire.cc ----
 
-// Replaces the readings of a block that retention has released with their summaries.
-Result<void> summarise_block(Job& job, std::int64_t block);
+// Replaces the readings of a block that retention has released with their summaries. These follow
+// the corrections of `corrected`, which is a catalog of the same database.
+Result<void> summarise_block(Job& job, std::int64_t block, const query::Catalog& corrected);
+// Records where in the log the corrections end, which only its entries can tell.
+Result<void> note_corrections(Job& job, const query::Catalog& corrected);
 // Deletes an unused block, and the series that are in no block any more.
 Result<void> delete_block(Job& job, std::int64_t block);
 

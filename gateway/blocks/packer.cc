@@ -53,6 +53,7 @@ bool Packer::Log::wants_tidying(Instant now) const {
 Packer::Packer(std::string path, query::Follower follower, Limits limits, UseStore use_store)
     : path_(std::move(path)),
       follower_(std::move(follower)),
+      watch_(path_),
       limits_(std::move(limits)),
       use_store_(std::move(use_store)) {}
 
@@ -64,9 +65,34 @@ Result<Packer> Packer::open(const std::string& path, Limits limits, UseStore use
   return Packer(path, std::move(follower), std::move(limits), std::move(use_store));
 }
 
+// Loads the catalog with corrections, if there are any, and notes where in the logs they end.
+Result<void> Packer::follow_corrections() {
+  constexpr Duration kNoteEvery = std::chrono::minutes(1);
+  // A damaged tables.db must not stop the packing.
+  const Result<std::shared_ptr<const query::Corrections>> present = watch_.get();
+  const bool changed = present.ok() && std::exchange(corrections_, *present) != *present;
+  if (corrections_ == nullptr || corrections_->empty()) {
+    corrected_ = catalog_;
+    return {};
+  }
+  if (std::exchange(corrected_version_, follower_.catalog_version()) != follower_.catalog_version() || changed) {
+    DUNLIN_ASSIGN(corrected_, Catalog::load(follower_.db(), {}, corrections_));
+  }
+  if (!changed && now_ < noted_ + kNoteEvery) return {};
+  noted_ = now_;
+  for (const Catalog::Log& log : corrected_->logs()) {
+    const Catalog::Log* const known = catalog_->find(log.log);
+    if (!log.corrected || known == nullptr || !has_readings(log.log.track)) continue;
+    const Result<void> done = with_job(*known, [this](Job& job) { return note_corrections(job, *corrected_); });
+    if (!done.ok()) note_failure(*known, logs_[known->id], done.error());
+  }
+  return {};
+}
+
 Result<void> Packer::refresh() {
   DUNLIN_TRY(follower_.poll());
   DUNLIN_ASSIGN(catalog_, follower_.catalog());
+  DUNLIN_TRY(follow_corrections());
   DUNLIN_ASSIGN(arrivals_, storage::Arrivals::load(follower_.db()));
   DUNLIN_ASSIGN(const std::int64_t newest,
                 follower_.db().query_integer("SELECT ifnull(max(id), 0) FROM segments"));
@@ -291,7 +317,7 @@ ORDER BY b.arrived, b.time_max LIMIT 1)sql",
     expired_ = expired_ || state != storage::BlockState::unused;
     const Catalog::Log* const known = catalog_->find(id);
     const Result<void> done = with_job(known != nullptr ? *known : unknown, [&](Job& job) {
-      if (state == storage::BlockState::expiring) return summarise_block(job, block);
+      if (state == storage::BlockState::expiring) return summarise_block(job, block, *corrected_);
       if (state == storage::BlockState::unused) return delete_block(job, block);
       const auto give_up = [block](Connection& writer) -> Result<std::int64_t> {
         DUNLIN_TRY(writer.run("UPDATE log_blocks SET state = 3 WHERE id = ?1", block));

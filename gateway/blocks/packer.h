@@ -47,6 +47,7 @@ class Packer {
   };
 
   Packer(std::string path, query::Follower follower, Limits limits, UseStore use_store);
+  Result<void> follow_corrections();
   Result<void> refresh();
   Result<void> count_arrivals(std::int64_t up_to);
   Result<void> with_job(const query::Catalog::Log& log,
@@ -60,6 +61,11 @@ class Packer {
 
   std::string path_;
   query::Follower follower_;
+  query::CorrectionWatch watch_;
+  std::shared_ptr<const query::Corrections> corrections_;
+  std::shared_ptr<const query::Catalog> corrected_;  // like `catalog_`, but with `corrections_`
+  std::uint64_t corrected_version_ = 0;
+  Instant noted_{};  // when the ends of the corrections were last noted
   Limits limits_;
   UseStore use_store_;
   std::stop_token stop_;

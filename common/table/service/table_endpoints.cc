@@ -50,6 +50,8 @@ Result<SqlRequest> read_sql_request(const http::Request& request) {
     return {Errc::invalid_argument, R"(the body must be {"sql": text, "params": [...]})"};
   SqlRequest out{.sql = body["sql"], .exact = request.parameter("write") == "true"};
   out.writes = out.exact || query::kind_of_statement(out.sql) != query::StatementKind::reads;
+  out.dry_run = request.parameter("dry_run").value_or("false") != "false";
+  out.reason = request.parameter("reason").value_or("");
   for (const auto& [name, value] : body.items()) {
     if (name == "params") {
       if (!value.is_array()) return {Errc::invalid_argument, "params must be an array"};
@@ -57,7 +59,7 @@ Result<SqlRequest> read_sql_request(const http::Request& request) {
         DUNLIN_ASSIGN(out.values.emplace_back(), value_in(each));
       }
     } else if (name == "dry_run" && value.is_boolean()) {
-      out.dry_run = value;
+      out.dry_run = out.dry_run || value.get<bool>();
     } else if (name == "wait_gateways" && value.is_number_unsigned()) {
       out.wait_gateways = value;
     } else if (name == "current" && !out.writes) {
@@ -81,13 +83,17 @@ http::Response answer_write(SharedTables& tables, const std::string& user,
   }
   const Result<SharedTables::Written> written = tables.write_as(user, write.sql, write.values);
   if (!written.ok()) return http::problem(written.error());
-  const bool held = tables.wait_for_gateways(*written, write.wait_gateways, kWaitForGateways).ok();
+  return answer_written(tables, write, *written, write.exact ? exact_answer(*written) : query::format_json(*written) + "\n");
+}
+
+http::Response answer_written(SharedTables& tables, const SqlRequest& write, const SharedTables::Written& written, std::string body) {
+  const bool held = tables.wait_for_gateways(written, write.wait_gateways, kWaitForGateways).ok();
   // The write is stored locally even if the gateways did not confirm it in time. Answer 202 then:
   // an error status would make the client retry and write twice.
   return {.status = held ? 200 : 202,
-          .body = write.exact ? exact_answer(*written) : query::format_json(*written) + "\n",
-          .headers = {{"Dunlin-Epoch", std::to_string(written->epoch)},
-                      {"Dunlin-Track", std::to_string(written->track)}}};
+          .body = std::move(body),
+          .headers = {{"Dunlin-Epoch", std::to_string(written.epoch)},
+                      {"Dunlin-Track", std::to_string(written.track)}}};
 }
 
 http::Response answer_holders(SharedTables& tables, const http::Request& request) {

@@ -1,0 +1,663 @@
+#include "common/query/correction_request.h"
+
+#include <fnmatch.h>
+
+#include <algorithm>
+#include <cmath>
+#include <set>
+
+#include "common/base/text.h"
+#include "common/base/utf8.h"
+#include "common/log/internal_stream.h"
+#include "common/log/points.h"
+#include "common/query/corrector.h"
+#include "common/query/samples_table.h"
+#include "common/query/segment_scan.h"
+#include "common/storage/sql_words.h"
+
+namespace dunlin::query {
+
+namespace {
+
+using SqlColumn = Correction::Column;
+using Words = std::vector<storage::Word>;
+using storage::is;
+
+constexpr std::chrono::seconds kCountTimeMax{20};
+
+Error refusal(std::string why) {
+  return {Errc::invalid_argument, std::move(why)};
+}
+
+// Returns the text of the words from `first` up to `end`, without that one.
+std::string text_between(const std::string& sql, const Words& words, std::size_t first,
+                         std::size_t end) {
+  return first >= end ? "" : sql.substr(words[first].begin, words[end - 1].end - words[first].begin);
+}
+
+// Returns a name as it was written, without its quotes.
+std::string name_in(const std::string& sql, const storage::Word& word) {
+  std::string name = sql.substr(word.begin, word.end - word.begin);
+  if (!word.quoted || name.size() < 2) return name;
+  const char quote = name.back();
+  name = name.substr(1, name.size() - 2);
+  for (std::size_t at = 0; (at = name.find(std::string(2, quote), at)) != name.npos; ++at)
+    name.erase(at, 1);
+  return name;
+}
+
+// Splits the words from `first` up to `end` at the commas of the first word's level.
+std::vector<std::pair<std::size_t, std::size_t>> items_of(const Words& words, std::size_t first,
+                                                          std::size_t end) {
+  std::vector<std::pair<std::size_t, std::size_t>> items{{first, end}};
+  for (std::size_t i = first; i < end; ++i) {
+    if (!is(words, i, ",") || words[i].depth != words[first].depth) continue;
+    items.back().second = i;
+    items.emplace_back(i + 1, end);
+  }
+  return items;
+}
+
+// ---- statements ----
+
+Result<std::string> literal_of(const Value& value) {
+  if (const auto* integer = std::get_if<std::int64_t>(&value))
+    return *integer < 0 ? "(" + std::to_string(*integer) + ")" : std::to_string(*integer);
+  if (const auto* real = std::get_if<double>(&value); real != nullptr && std::isfinite(*real)) {
+    char digits[40];
+    std::snprintf(digits, sizeof digits, "(%.17e)", *real);
+    return std::string(digits);
+  }
+  if (const auto* text = std::get_if<std::string>(&value)) {
+    std::string quoted = "'";
+    for (const char c : *text) quoted += c == '\'' ? "''" : std::string(1, c);
+    return quoted + "'";
+  }
+  if (std::holds_alternative<std::monostate>(value)) return std::string("NULL");
+  return refusal("the parameters of a correction are numbers, texts or NULL");
+}
+
+// Puts the values in the places of ? and ?N, and removes the name of the table from its columns.
+Result<std::string> plain_sql(const std::string& sql, std::span<const Value> parameters,
+                              const std::string& table) {
+  const Words words = storage::words_of(sql);
+  std::string out;
+  std::size_t copied = 0, highest = 0;
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    if (words[i].text == table && is(words, i + 1, ".") && sql[words[i].begin] != '\'') {
+      out += sql.substr(copied, words[i].begin - copied);
+      copied = words[++i].end;
+    }
+    if (!is(words, i, "?")) continue;
+    out += sql.substr(copied, words[i].begin - copied);
+    const bool numbered = i + 1 < words.size() && words[i + 1].begin == words[i].end &&
+                          !words[i + 1].quoted && std::isdigit(words[i + 1].text[0] & 0x7f) != 0;
+    const std::size_t number =
+        numbered ? std::strtoull(words[++i].text.c_str(), nullptr, 10) : highest + 1;
+    highest = std::max(highest, number);
+    copied = words[i].end;
+    if (number == 0 || number > parameters.size()) continue;
+    DUNLIN_ASSIGN(const std::string literal, literal_of(parameters[number - 1]));
+    out += " " + literal + " ";
+  }
+  if (highest != parameters.size()) {
+    return refusal("the statement has " + std::to_string(highest) + " parameters, but " +
+                   std::to_string(parameters.size()) + " were given");
+  }
+  return out + sql.substr(copied);
+}
+
+// Returns the place of the table's name in a statement that may correct readings, or 0.
+std::size_t table_place(const Words& words) {
+  std::size_t place = 0;
+  if (is(words, 0, "update")) place = 1;
+  if ((is(words, 0, "delete") && is(words, 1, "from")) ||
+      ((is(words, 0, "drop") || is(words, 0, "alter")) && is(words, 1, "table")))
+    place = is(words, 2, "if") && is(words, 3, "exists") ? 4 : 2;
+  return place < words.size() ? place : 0;
+}
+
+// Reads what follows the table's name in ALTER TABLE.
+Result<void> read_rename(const std::string& sql, const Words& words, std::size_t at,
+                         CorrectionRequest& out) {
+  Correction& correction = out.correction;
+  const bool of_stream = is(words, at + 1, "to") && words.size() == at + 3;
+  const std::size_t column = at + (is(words, at + 1, "column") ? 2 : 1);
+  if (!is(words, at, "rename") ||
+      (!of_stream && (!is(words, column + 1, "to") || words.size() != column + 3))) {
+    return refusal(
+        "ALTER TABLE can only rename a stream or its columns; to remove a field's values, use "
+        "UPDATE with SET field = NULL");
+  }
+  correction.action =
+      of_stream ? Correction::Action::rename_stream : Correction::Action::rename_field;
+  correction.new_name = name_in(sql, words.back());
+  if (!of_stream) correction.old_name = name_in(sql, words[column]);
+  if (of_stream && out.prefixed && correction.new_name.starts_with("stream_"))
+    correction.new_name.erase(0, std::string_view("stream_").size());
+  return {};
+}
+
+// Reads what follows the table's name in DELETE, DROP TABLE and UPDATE.
+Result<void> read_clauses(const std::string& sql, const Words& words, std::size_t at,
+                          Correction& out) {
+  std::size_t where = at;
+  while (where < words.size() && !(is(words, where, "where") && words[where].depth == 0)) ++where;
+  for (std::size_t i = at; i < words.size(); ++i) {
+    for (const char* const clause : {"returning", "limit", "order", "from", ";"}) {
+      if (!is(words, i, clause) || words[i].depth != 0 || is(words, i - 1, "distinct")) continue;
+      return refusal(std::string("a correction of readings is one statement without RETURNING, "
+                                 "FROM, ORDER BY and LIMIT"));
+    }
+  }
+  const bool updates = is(words, 0, "update");
+  if (where + 1 == words.size() || (is(words, 0, "drop") && at < words.size()) ||
+      (updates ? !is(words, at, "set") || at + 1 == where : where != at))
+    return refusal("write DELETE FROM stream WHERE ..., or UPDATE stream SET field = ... WHERE ...");
+  out.condition = text_between(sql, words, where + 1, words.size());
+  if (!updates) return {};
+  out.action = Correction::Action::update;
+  for (const auto& [first, end] : items_of(words, at + 1, where)) {
+    if (end < first + 3 || !is(words, first + 1, "="))
+      return refusal("write each assignment of UPDATE as field = value");
+    out.set.push_back({name_in(sql, words[first]), text_between(sql, words, first + 2, end)});
+  }
+  return {};
+}
+
+// ---- completing a request ----
+
+class Planner {
+ public:
+  Planner(Reader& reader, CorrectionRequest request)
+      : reader_(reader), out_(std::move(request.correction)), prefixed_(request.prefixed) {}
+
+  Result<Preview> run() {
+    DUNLIN_TRY(reader_.scan(kCountTimeMax, std::bind_front(&Planner::read_names, this)));
+    DUNLIN_TRY(check_action());
+    DUNLIN_TRY(resolve_selection());
+    DUNLIN_TRY(split_condition());
+    DUNLIN_TRY(resolve_assignments());
+    DUNLIN_TRY(use_columns(out_.condition));
+    Preview preview;
+    DUNLIN_TRY(reader_.scan(kCountTimeMax, [&](SamplesContext& context) -> Result<void> {
+      // The catalog's cache must not see a correction that ends before the catalog does.
+      CorrectionSql sql;
+      DUNLIN_TRY(sql.compile(out_));
+      Corrector corrector(*context.db, *context.catalog, &sql);
+      DUNLIN_TRY(find_heads(*context.catalog, corrector));
+      for (const std::string& stream : out_.streams) {
+        preview.counted_all = !context.expired();
+        if (preview.counted_all) DUNLIN_TRY(count(context, corrector, stream, preview));
+      }
+      return {};
+    }));
+    preview.correction = std::move(out_);
+    return preview;
+  }
+
+ private:
+  // Finds the streams, their columns and the devices.
+  Result<void> read_names(SamplesContext& context) {
+    const auto& all = context.catalog->streams();
+    std::set<std::string> found;
+    for (const std::string& pattern : out_.streams) {
+      bool any = false;
+      for (const auto& [name, stream] : all) {
+        if (is_internal_stream(name) || (all.contains(pattern) ? name != pattern
+                                         : ::fnmatch(pattern.c_str(), name.c_str(), 0) != 0))
+          continue;
+        any = true;
+        found.insert(name);
+      }
+      if (!any) return Error{Errc::invalid_argument, "there is no stream '" + pattern + "'", kNoSuchStream};
+    }
+    if (found.empty()) return refusal("name a stream");
+    out_.streams.assign(found.begin(), found.end());
+    std::set<const Catalog::Stream*> tables;
+    for (const Catalog::Log& log : context.catalog->logs()) {
+      for (const std::string& name : {log.name, log.node, log.log.node.to_string()})
+        devices_[name].insert(log.log.node.to_string());
+      for (const auto& [id, shape] : *log.definitions) {
+        if (!found.contains(shape->stream->name) || !tables.insert(shape->table).second) continue;
+        for (TableColumn& column : columns_of(*shape->table, prefixed_)) {
+          const auto [known, fresh] = columns_.try_emplace(lower(column.name), column);
+          TableColumn& first = known->second;
+          first.mixed = first.mixed || first.kind != column.kind;
+          first.one_name = first.one_name && first.declared == column.declared;
+          if (first.type != column.type)
+            first.type = first.mixed || first.type == "TEXT" || column.type == "TEXT" ? "NUMERIC" : "REAL";
+        }
+      }
+    }
+    return {};
+  }
+
+  const TableColumn* find(const std::string& name) const {
+    const auto found = columns_.find(lower(name));
+    return found == columns_.end() ? nullptr : &found->second;
+  }
+  // Takes the name in the stream first, and then the name in SQL.
+  const TableColumn* find_stored(const std::string& name) const {
+    for (const auto& [key, column] : columns_) {
+      if (!name.empty() && column.declared == name) return &column;
+    }
+    const TableColumn* const column = find(name);
+    return column != nullptr && !column->declared.empty() ? column : nullptr;
+  }
+
+  static Result<void> check_name(const std::string& name) {
+    const auto is_control = [](unsigned char c) { return c < ' ' || c == 0x7f; };
+    if (name.size() > kNameBytesMax || !is_utf8(name) || std::ranges::any_of(name, is_control))
+      return refusal("a name has at most 128 bytes of printable UTF-8");
+    if (name.empty() || is_internal_stream(name) || name == kDatabaseTag || name == kNanosField)
+      return refusal("Dunlin keeps the name '" + name + "' for itself");
+    return {};
+  }
+
+  Result<void> check_action() {
+    const bool renames = out_.action == Correction::Action::rename_stream || out_.action == Correction::Action::rename_field;
+    Correction selection = out_;
+    selection.action = Correction::Action::remove;
+    if (renames && !selection.drops_streams())
+      return refusal("a stream or field is renamed for all devices, tags and times");
+    if (out_.set.empty() != (renames || out_.action == Correction::Action::remove))
+      return refusal("an update and the rename of a tag need values to set, and no other action");
+    if (out_.new_name.empty() == renames ||
+        out_.old_name.empty() == (out_.action == Correction::Action::rename_field))
+      return refusal("a stream's rename takes a new name, and a field's also the old one");
+    if (out_.action == Correction::Action::rename_stream) {
+      if (out_.streams == std::vector{out_.new_name}) return refusal("the stream has this name already");
+      return check_name(out_.new_name);
+    }
+    if (out_.action != Correction::Action::rename_field) return {};
+    const TableColumn* const from = find_stored(out_.old_name);
+    if (from == nullptr) return refusal("the stream has no field or tag '" + out_.old_name + "'");
+    out_.old_name = from->declared;
+    if (out_.old_name == out_.new_name) return refusal("the field has this name already");
+    const TableColumn* const to = find_stored(out_.new_name);
+    if (to != nullptr && to != from) {
+      if (to->kind != from->kind || to->mixed || from->mixed)
+        return refusal("a tag and a field cannot be joined");
+      out_.new_name = to->declared;
+    }
+    if (out_.old_name == kDatabaseTag || out_.old_name == kNanosField) return check_name(out_.old_name);
+    return check_name(out_.new_name);
+  }
+
+  Result<void> resolve_selection() {
+    if (out_.time_min > out_.time_max) return refusal("the time range ends before it begins");
+    for (TagCondition& condition : out_.tags) {
+      const TableColumn* const tag = find_stored(condition.key);
+      // Readings without a tag match the empty value, even if no reading has that tag.
+      if (tag == nullptr && std::ranges::count(condition.values, "") > 0) continue;
+      if (tag == nullptr || (tag->kind != SqlColumn::Kind::tag && !tag->mixed))
+        return refusal("the stream has no tag '" + condition.key + "'");
+      condition.key = tag->declared;
+    }
+    for (const std::string& device : out_.nodes) {
+      if (!devices_.contains(device)) return refusal("no device '" + device + "' has readings");
+    }
+    select_devices(std::exchange(out_.nodes, {}));
+    return {};
+  }
+
+  void select_devices(const std::vector<std::string>& names) {
+    std::set<std::string> nodes;
+    for (const std::string& name : names) {
+      if (devices_.contains(name)) nodes.insert(devices_[name].begin(), devices_[name].end());
+    }
+    out_.nodes.assign(nodes.begin(), nodes.end());
+  }
+
+  // Returns the value of an expression that reads no column of the stream, or nothing.
+  std::optional<Value> constant(const std::string& sql, const Words& words, std::size_t first,
+                                std::size_t end, const char* type = nullptr) {
+    // These operators bind less tightly than the comparison before the expression.
+    static const std::set<std::string_view> kLoose = {
+        "<",    ">",    "=",      "!",     "is",      "in",     "not",     "like",   "and",
+        "glob", "or",   "regexp", "match", "between", "isnull", "notnull", "collate"};
+    for (std::size_t i = first; i < end; ++i) {
+      if (words[i].depth == words[first].depth && !words[i].quoted && kLoose.contains(words[i].text))
+        return std::nullopt;
+    }
+    const std::string value = "(" + text_between(sql, words, first, end) + ")";
+    const Result<Table> found =
+        reader_.query("SELECT " + (type == nullptr ? value : "CAST(" + value + " AS " + type + ")"));
+    if (!found.ok() || found->rows.size() != 1) return std::nullopt;
+    return found->rows[0][0];
+  }
+
+  // Narrows the time range by `time SIGN value`. Returns false unless the value is a number.
+  bool narrow_time(const std::string& sign, const std::optional<Value>& value) {
+    constexpr double kFar = 9e18;
+    const auto* const integer = value ? std::get_if<std::int64_t>(&*value) : nullptr;
+    const auto* const real = value ? std::get_if<double>(&*value) : nullptr;
+    if (!integer && !real) return false;
+    if (!(std::fabs(integer ? static_cast<double>(*integer) : *real) < kFar)) return false;
+    const UtcMicros below = integer ? *integer : static_cast<UtcMicros>(std::floor(*real));
+    const UtcMicros above = integer ? *integer : static_cast<UtcMicros>(std::ceil(*real));
+    if (sign[0] != '<') out_.time_min = std::max(out_.time_min, sign == ">" ? below + 1 : above);
+    if (sign[0] != '>') out_.time_max = std::min(out_.time_max, sign == "<" ? above - 1 : below);
+    return true;
+  }
+
+  bool takes_time(const std::string& sql, const Words& words, const std::string& sign,
+                  std::size_t rest) {
+    if (!sign.empty()) return narrow_time(sign, constant(sql, words, rest, words.size()));
+    std::size_t second = 2;
+    while (second < words.size() && !(is(words, second, "and") && words[second].depth == 0)) ++second;
+    // If only the first half works, it does no harm beside the whole condition.
+    return is(words, 1, "between") && second < words.size() &&
+           narrow_time(">=", constant(sql, words, 2, second)) &&
+           narrow_time("<=", constant(sql, words, second + 1, words.size()));
+  }
+
+  // Returns the texts that `column = ...`, `column IN (...)` or `column IS NULL` allows.
+  std::optional<std::vector<std::string>> allowed_texts(const std::string& sql, const Words& words,
+                                                        const std::string& sign, std::size_t rest) {
+    if (words.size() == 3 && is(words, 1, "is") && is(words, 2, "null"))
+      return std::vector<std::string>{""};
+    const auto outside = [](const storage::Word& word) { return word.depth == 0; };
+    const bool listed = is(words, 1, "in") && is(words, 2, "(") && words.size() > 4 &&
+                        std::ranges::count_if(words, outside) == 4 && outside(words.back());
+    std::vector<Value> values;
+    if (listed && is(words, 3, "select")) {
+      const Result<Table> found =
+          reader_.query("WITH list(x) AS (" + text_between(sql, words, 3, words.size() - 1) +
+                        ") SELECT DISTINCT CAST(x AS TEXT) FROM list");
+      if (!found.ok() || found->truncated) return std::nullopt;
+      for (const std::vector<Value>& row : found->rows) values.push_back(row[0]);
+    } else if (listed || sign == "=" || sign == "==") {
+      for (const auto& [first, end] : listed ? items_of(words, 3, words.size() - 1)
+                                             : std::vector{std::pair(rest, words.size())}) {
+        const std::optional<Value> value = constant(sql, words, first, end, "TEXT");
+        if (!value) return std::nullopt;
+        values.push_back(*value);
+      }
+    } else {
+      return std::nullopt;
+    }
+    std::vector<std::string> texts;
+    for (const Value& value : values) {
+      const auto* const text = std::get_if<std::string>(&value);
+      if (text != nullptr && !text->empty()) texts.push_back(*text);
+    }
+    return texts;
+  }
+
+  // Moves a part of the condition into the members that the index can use, if it fits there.
+  bool takes(const std::string& sql) {
+    const Words words = storage::words_of(sql);
+    const TableColumn* const column = sql[0] == '\'' ? nullptr : find(words[0].text);
+    if (column == nullptr || words.size() < 3) return false;
+    std::string sign;
+    std::size_t rest = 1;
+    while (is(words, rest, "<") || is(words, rest, ">") || is(words, rest, "=")) sign += words[rest++].text;
+    if (!sign.empty() && !std::set<std::string>{"<", "<=", ">", ">=", "=", "=="}.contains(sign)) return false;
+    if (column->kind == SqlColumn::Kind::time) return takes_time(sql, words, sign, rest);
+    const bool is_tag = column->kind == SqlColumn::Kind::tag && !column->mixed && column->one_name;
+    const bool is_device = column->kind == SqlColumn::Kind::device && out_.nodes.empty();
+    const auto texts = is_tag || is_device ? allowed_texts(sql, words, sign, rest) : std::nullopt;
+    if (texts && is_tag) out_.tags.push_back({column->declared, *texts});
+    if (texts && is_device) select_devices(*texts);
+    return texts && (is_tag || !out_.nodes.empty());
+  }
+
+  // In SQLite every number is less than every text, so `time < '2026-03-01'` holds for all readings.
+  Result<void> check_times(const std::string& sql) {
+    const Words words = storage::words_of(sql);
+    const auto is_time = [&](std::size_t i) {
+      return sql[words[i].begin] != '\'' && words[i].text == "time";
+    };
+    const auto is_text = [&](std::size_t i) {
+      const bool called = is(words, i + 1, "(") && std::set<std::string>{"date", "datetime", "strftime", "time_text"}.contains(words[i].text);
+      return called || sql[words[i].begin] == '\'';
+    };
+    for (std::size_t i = 0, next = 1; next < words.size(); next = ++i + 1) {
+      while (is(words, next, "<") || is(words, next, ">") || is(words, next, "=") ||
+             is(words, next, "!") || is(words, next, "between"))
+        ++next;
+      if (next > i + 1 && next < words.size() &&
+          ((is_time(i) && is_text(next)) || (sql[words[i].begin] == '\'' && is_time(next)))) {
+        return refusal(
+            "time is a number of microseconds, so compare it with time_of('2026-03-01 08:30') or "
+            "now() - days(7), and not with a text");
+      }
+    }
+    return {};
+  }
+
+  Result<void> split_condition() {
+    DUNLIN_TRY(check_times(out_.condition));
+    const std::vector<std::string> all = conjuncts_of(out_.condition);
+    if (all.empty() && !out_.condition.empty()) return refusal("the condition is empty");
+    std::vector<std::string> left;
+    for (const std::string& conjunct : all) {
+      if (!takes(conjunct)) left.push_back(conjunct);
+    }
+    out_.condition.clear();
+    for (const std::string& each : left)
+      out_.condition += left.size() == 1 ? each : (out_.condition.empty() ? "(" : " AND (") + each + ")";
+    return {};
+  }
+
+  Result<void> use(const TableColumn& column) {
+    if (!column.one_name) {
+      return refusal("the column " + column.name + " shows fields whose names differ in case; join them with a rename first");
+    }
+    if (out_.column(column.name) != nullptr) return {};
+    out_.columns.push_back(column);
+    if (column.mixed) out_.columns.back().kind = SqlColumn::Kind::field;
+    return {};
+  }
+
+  Result<void> use_columns(const std::string& sql) {
+    const Words words = storage::words_of(sql);
+    for (const storage::Word& word : words) {
+      const TableColumn* const column = sql[word.begin] == '\'' ? nullptr : find(name_in(sql, word));
+      if (column != nullptr) DUNLIN_TRY(use(*column));
+    }
+    return {};
+  }
+
+  Result<void> resolve_assignment(Correction::Assignment& each) {
+    const TableColumn* column = find(each.column);
+    if (column == nullptr || column->declared.empty()) column = find_stored(each.column);
+    const TableColumn fresh{{each.column, SqlColumn::Kind::tag, each.column, "TEXT"}};
+    if (column == nullptr && out_.action == Correction::Action::rename_tag && !find(each.column)) {
+      DUNLIN_TRY(check_name(each.column));
+      column = &fresh;
+    }
+    if (column == nullptr || column->declared == kNanosField || column->mixed) {
+      return refusal("a correction can set a field or a tag of the stream, and " + each.column +
+                     (column != nullptr && column->mixed ? " is both" : " is neither"));
+    }
+    each.column = column->name;
+    DUNLIN_TRY(use(*column));
+    const bool is_tag = column->kind == SqlColumn::Kind::tag;
+    if (is_tag != out_.sets_tags()) return refusal("set tags and fields in separate statements");
+    if (!is_tag && out_.action == Correction::Action::rename_tag)
+      return refusal(each.column + " is a field, and not a tag");
+    if (!is_tag) return use_columns(each.value);
+    const Words words = storage::words_of(each.value);
+    const std::optional<Value> text = constant(each.value, words, 0, words.size(), "TEXT");
+    if (!text) return refusal("a tag can only be set to one text, such as 'kitchen', or to NULL");
+    each.value = *text == Value() ? "" : std::get<std::string>(*text);
+    return {};
+  }
+
+  Result<void> resolve_assignments() {
+    for (Correction::Assignment& each : out_.set) {
+      DUNLIN_TRY(resolve_assignment(each));
+      if (std::ranges::count(out_.set, each.column, &Correction::Assignment::column) > 1)
+        return refusal(each.column + " is set twice");
+    }
+    return {};
+  }
+
+  // Makes the correction cover all that this node has, even from devices whose clocks are ahead.
+  Result<void> find_heads(const Catalog& catalog, Corrector& corrector) {
+    constexpr std::size_t kListedMax = 100;
+    std::map<std::string, std::int64_t> lags = std::exchange(out_.lags, {});
+    if (out_.is_standing() || !out_.entries.empty()) return {};
+    out_.written_before = out_.time - out_.time % 1000;
+    std::multimap<UtcMicros, std::pair<LogId, Seq>, std::greater<>> ahead;
+    for (const Catalog::Log& log : catalog.logs()) {
+      const std::string node = log.log.node.to_string();
+      const auto is_named = [this](const auto& definition) {
+        return std::ranges::binary_search(out_.streams, definition.second->stream->name);
+      };
+      if (holds_tables(log.log.track) || std::ranges::none_of(*log.definitions, is_named) ||
+          (!out_.nodes.empty() && std::ranges::count(out_.nodes, node) == 0))
+        continue;
+      DUNLIN_ASSIGN(const auto newest, corrector.newest_entry(log));
+      const std::int64_t lag = out_.lags.size() < kListedMax ? lags[node] : 0;
+      if (lag > 0) out_.lags[node] = lag;
+      if (newest.second >= out_.written_before - lag)
+        ahead.emplace(newest.second, std::pair(log.log, newest.first));
+    }
+    // One fast clock can push the logical clocks of a whole fleet ahead, by up to a minute.
+    for (const auto& [clock, head] : ahead) {
+      if (out_.heads.size() < kListedMax) {
+        out_.heads.insert(head);
+      } else {
+        out_.written_before = std::max(out_.written_before, clock + 1000);
+      }
+    }
+    return {};
+  }
+
+  Catalog::Step step_for(const Catalog::Shape& shape) const {
+    Catalog::Step step = Catalog::Step::of(out_, shape.fields);
+    if (out_.action == Correction::Action::rename_field) {
+      const auto field = std::ranges::find(shape.fields, out_.old_name, &Field::name);
+      step.fields = {field == shape.fields.end() ? -1 : static_cast<int>(field - shape.fields.begin())};
+    }
+    return step;
+  }
+
+  Result<void> count(SamplesContext& context, Corrector& corrector, const std::string& stream,
+                     Preview& preview) {
+    const auto found = context.catalog->streams().find(stream);
+    if (found == context.catalog->streams().end()) return {};
+    ScanFilter filter{.wanted = {.stream = stream, .columns = {}, .entries = true, .tags = true},
+                      .logs = [this](const Catalog::Log& log) { return selects_log(out_, log); },
+                      .tags = out_.tags,
+                      .timed = out_.has_time_range(),
+                      .time_min = out_.time_min,
+                      .time_max = out_.time_max};
+    for (const Catalog::Column& column : found->second.columns) {
+      filter.wanted.columns.push_back(column.name == out_.old_name ||
+                                      std::ranges::count(out_.columns, column.name, &SqlColumn::declared) > 0);
+    }
+    SegmentScan scan(*context.db, context.segments_decoded);
+    DUNLIN_TRY(scan.start(*context.catalog, filter));
+    while (preview.counted_all) {
+      DUNLIN_ASSIGN(const bool more, scan.next());
+      if (!more) break;
+      DUNLIN_ASSIGN(const std::size_t selected,
+                    corrector.count(step_for(*scan.part().columns->shape), scan.log(), scan.part()));
+      preview.readings += selected;
+      preview.counted_all = !context.expired();
+    }
+    filter.summaries = true;
+    filter.only_unindexed = true;
+    ChunkIndex index(*context.db);
+    DUNLIN_TRY(index.start(*context.catalog, filter));
+    return count_hours(index, corrector, preview);
+  }
+
+  Result<void> count_hours(ChunkIndex& index, Corrector& corrector, Preview& preview) {
+    std::map<const ChunkIndex::Log*, std::map<std::int64_t, std::string>> all;
+    DUNLIN_TRY(index.for_each_series([&all](const ChunkIndex::Series& series) -> Result<void> {
+      all[series.log][series.id] = series.tags;
+      return {};
+    }));
+    for (const auto& [log, series] : all) {
+      std::vector<std::int64_t> ids;
+      for (const auto& [id, tags] : series) ids.push_back(id);
+      DUNLIN_ASSIGN(const std::vector<ChunkIndex::Block> blocks, index.blocks(*log));
+      for (const ChunkIndex::Block& block : blocks) {
+        if (!block.released) continue;
+        DUNLIN_ASSIGN(const std::vector<ChunkIndex::Chunk> chunks, index.chunks(block, ids));
+        for (const ChunkIndex::Chunk& chunk : chunks) {
+          DUNLIN_ASSIGN(const Tags tags, tags_from_json(series.at(chunk.series)));
+          DUNLIN_ASSIGN(const std::size_t hours, corrector.count_hours(step_for(*chunk.shape), chunk, tags));
+          preview.summarised_hours += hours;
+        }
+      }
+    }
+    return {};
+  }
+
+  Reader& reader_;
+  Correction out_;
+  const bool prefixed_;
+  std::map<std::string, TableColumn> columns_;            // by their names in lower case
+  std::map<std::string, std::set<std::string>> devices_;  // the authors for each name and id
+};
+
+}  // namespace
+
+bool may_correct(std::string_view sql) {
+  return table_place(storage::words_of(sql)) != 0;
+}
+
+Result<std::optional<CorrectionRequest>> correction_in_sql(Reader& reader, const std::string& sql,
+                                                           std::span<const Value> parameters) {
+  Words words = storage::words_of(sql);
+  const std::size_t place = table_place(words);
+  if (place == 0) return {std::nullopt};
+  const std::string table = lower(name_in(sql, words[place]));
+  const Value name[] = {table};
+  // An ordinary table hides the stream of its name.
+  for (const std::string schema : {"main", "tables"}) {
+    const Result<Table> found = reader.query("SELECT 1 FROM " + schema + ".sqlite_schema WHERE lower(name) = ?", name);
+    if (!found.ok()) return found.error();
+    if (!found->rows.empty()) return {std::nullopt};
+  }
+  CorrectionRequest out{{}, table.starts_with("stream_")};
+  DUNLIN_TRY(reader.scan(kCountTimeMax, [&](SamplesContext& context) -> Result<void> {
+    for (const auto& [stream, columns] : context.catalog->streams()) {
+      if ((out.prefixed ? "stream_" : "") + lower(stream) == table && (out.prefixed || has_plain_table(table)))
+        out.correction.streams.push_back(stream);
+    }
+    return {};
+  }));
+  if (out.correction.streams.empty()) return {std::nullopt};
+  DUNLIN_ASSIGN(const std::string plain, plain_sql(sql, parameters, table));
+  words = storage::words_of(plain);
+  DUNLIN_TRY(is(words, 0, "alter") ? read_rename(plain, words, place + 1, out)
+                                   : read_clauses(plain, words, place + 1, out.correction));
+  return {std::move(out)};
+}
+
+Result<Preview> preview_correction(Reader& reader, CorrectionRequest request) {
+  return Planner(reader, std::move(request)).run();
+}
+
+const Correction* dependent_of(const Correction& correction, const Corrections& all) {
+  const auto uses = [&correction](const Correction& later) {
+    const auto has = [&later](const std::string& stream) {
+      return std::ranges::binary_search(later.streams, stream);
+    };
+    if (correction.action == Correction::Action::rename_stream) return has(correction.new_name);
+    if (std::ranges::none_of(correction.streams, has)) return false;
+    if (correction.action == Correction::Action::rename_field) {
+      return later.old_name == correction.new_name ||
+             std::ranges::count(later.tags, correction.new_name, &TagCondition::key) > 0 ||
+             std::ranges::count(later.columns, correction.new_name, &SqlColumn::declared) > 0;
+    }
+    return correction.sets_tags() && std::ranges::any_of(correction.set, [&](const auto& each) {
+             const auto tag = std::ranges::find(later.tags, correction.column(each.column)->declared, &TagCondition::key);
+             return tag != later.tags.end() && std::ranges::count(tag->values, each.value) > 0;
+           });
+  };
+  for (auto later = all.rbegin(); later != all.rend() && later->id != correction.id; ++later) {
+    if (!later->undone && uses(*later)) return &*later;
+  }
+  return nullptr;
+}
+
+}  // namespace dunlin::query

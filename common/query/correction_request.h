@@ -1,0 +1,41 @@
+#pragma once
+
+#include <optional>
+
+#include "common/query/correction.h"
+#include "common/query/query.h"
+
+// Turns what a user asks for into a Correction that every node can apply alone.
+namespace dunlin::query {
+
+// Returns whether `sql` begins like DELETE, UPDATE, DROP TABLE or ALTER TABLE.
+bool may_correct(std::string_view sql);
+
+// What a user asks for. In `correction`, `streams` may have wildcards, `nodes` may have names of
+// devices, and `set` has expressions of SQL also for tags. `columns` and `heads` are empty.
+struct CorrectionRequest {
+  Correction correction;
+  bool prefixed = false;  // the SQL has the column names of the table stream_<name>
+};
+
+// Translates one such statement, with its parameters. Returns nothing unless it names the table of
+// a stream. Errors: `invalid_argument`, and those of the reader.
+Result<std::optional<CorrectionRequest>> correction_in_sql(Reader& reader, const std::string& sql,
+                                                           std::span<const Value> parameters);
+
+struct Preview {
+  Correction correction;
+  std::uint64_t readings = 0;  // how many stored readings it selects
+  // How many hours of a series it selects of which only summaries remain.
+  std::uint64_t summarised_hours = 0;
+  bool counted_all = true;  // false if counting took too long, so that there may be more
+};
+// Checks and completes a request, whose `time` is the present, and counts what it selects. Moves
+// the parts of its condition that test tags, devices and the time into their own members. Errors:
+// `invalid_argument` with a message for the user, and those of the reader.
+Result<Preview> preview_correction(Reader& reader, CorrectionRequest request);
+
+// Returns a later correction that selects by a name that `correction` has given, or null.
+const Correction* dependent_of(const Correction& correction, const Corrections& all);
+
+}  // namespace dunlin::query
