@@ -151,8 +151,11 @@ Result<client::Transport> network_transport(const Target& target) {
   });
 }
 
-Result<void> query_node(const std::shared_ptr<NodeClient>& node, const std::string& sql,
-                        const SqlValues& values, query::RowSink& sink) {
+}  // namespace
+
+Result<nlohmann::json> query_node(const NodeClient& node, const std::string& path,
+                                  const std::string& sql, const SqlValues& values,
+                                  query::RowSink& sink) {
   nlohmann::json body{{"sql", sql}, {"params", nlohmann::json::array()}};
   bool valid = is_utf8(sql);
   for (const SqlValue& value : values) {
@@ -161,12 +164,12 @@ Result<void> query_node(const std::shared_ptr<NodeClient>& node, const std::stri
   }
   if (!valid) return {Errc::invalid_argument, "SQL and texts must be UTF-8"};
   JsonRows rows(sink);
-  const Result<void> received = node->receive({"POST", "/v1/sql", body.dump()},
-                                              [&](std::string& text) { return rows.take(text); });
-  return received.ok() || received.error().reason == client::kNoAnswer ? rows.finish() : received;
+  const Result<void> received =
+      node.receive({"POST", path, body.dump()}, [&](std::string& text) { return rows.take(text); });
+  DUNLIN_TRY(received.ok() || received.error().reason == client::kNoAnswer ? rows.finish()
+                                                                           : received);
+  return rows.completeness();
 }
-
-}  // namespace
 
 Result<std::shared_ptr<NodeClient>> open_node(const Target& target) {
   DUNLIN_ASSIGN(client::Transport transport,
@@ -191,7 +194,11 @@ Result<RowSource> open_rows(const Target& target) {
     });
   }
   DUNLIN_ASSIGN(const std::shared_ptr<NodeClient> node, open_node(target));
-  return RowSource(std::bind_front(query_node, node));
+  return RowSource([node](const std::string& sql, const SqlValues& values,
+                          query::RowSink& sink) -> Result<void> {
+    DUNLIN_TRY(query_node(*node, "/v1/sql", sql, values, sink));
+    return {};
+  });
 }
 
 }  // namespace dunlin::cli

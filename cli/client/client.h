@@ -24,5 +24,10 @@ using RowSource = std::function<Result<void>(const std::string& sql, const SqlVa
 // Reads the node's files if it may, as open_tables() does. A node that answers over HTTP drops the
 // query if the sink blocks for more than 10 s.
 Result<RowSource> open_rows(const Target& target);
+// Sends a query to `path`, which is /v1/sql with any parameters. Returns the member `completeness`
+// of the answer, or null.
+Result<nlohmann::json> query_node(const NodeClient& node, const std::string& path,
+                                  const std::string& sql, const SqlValues& values,
+                                  query::RowSink& sink);
 
 }  // namespace dunlin::cli

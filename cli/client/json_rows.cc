@@ -1,7 +1,6 @@
 #include "cli/client/json_rows.h"
 
 #include <charconv>
-#include <nlohmann/json.hpp>
 
 #include "common/http/message.h"
 
@@ -123,6 +122,9 @@ Result<bool> JsonRows::take_end(std::string_view& text) {
     return {Errc::too_large,
             "the node sent only the first rows, because its version is older; update it"};
   if (!text.starts_with("],\"truncated\":false")) return no_table();
+  const auto members =
+      nlohmann::json::parse("{" + std::string(text.substr(2, end - 2)), nullptr, false);
+  if (members.contains("completeness")) completeness_ = members["completeness"];
   text.remove_prefix(end + 1);
   state_ = State::complete;
   return true;

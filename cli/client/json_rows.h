@@ -1,6 +1,7 @@
 #pragma once
 
 #include <deque>
+#include <nlohmann/json.hpp>
 
 #include "common/query/row_sink.h"
 
@@ -17,6 +18,8 @@ class JsonRows {
   Result<void> take(std::string& text);
   // Returns an error unless the answer was complete.
   Result<void> finish() const;
+  // Returns the member `completeness` of a finished answer, or null.
+  const nlohmann::json& completeness() const { return completeness_; }
 
  private:
   // These functions return false if the text ends too early.
@@ -29,6 +32,7 @@ class JsonRows {
   std::vector<query::ValueView> cells_;
   std::deque<std::string> unescaped_;  // owns those texts of `cells_` that had escapes
   std::size_t columns_ = 0;
+  nlohmann::json completeness_;
 };
 
 }  // namespace dunlin::cli

@@ -12,6 +12,7 @@
 namespace dunlin::cli {
 
 inline constexpr int kOk = 0, kFailure = 1, kUsage = 2;
+inline constexpr int kIncomplete = 3;  // --wait-complete gave up
 
 // Runs the selected command. Returns the exit code, or the error that the program then prints.
 using Command = std::function<Result<int>()>;

@@ -23,13 +23,14 @@ dunlin tail --json -n 0
 dunlin append air temperature=21.5 door=open
 dunlin export air --from 7d --every 1h > air.csv
 dunlin export air --from 2026-11-01 --to 2026-12-01 --device pond --format jsonl
+dunlin export air --from 2026-11-22 --to 2026-11-23 --wait-complete=2h > air.csv
 dunlin export air --format line --compression gzip > air.lp.gz
 dunlin import readings.csv --stream air --timezone Europe/Berlin
 dunlin import influx-export.lp.gz
 dunlin import bucket.csv --database home
 dunlin import sensors.csv --table sensors
 dunlin sql "SELECT name, value FROM latest('air', 'temperature')"
-dunlin sql --format csv < report.sql
+dunlin sql --wait-complete --format csv < report.sql
 dunlin history stock fuse
 dunlin outbox
 dunlin watch stock

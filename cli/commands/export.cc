@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "cli/client/stream_reader.h"
-#include "cli/commands/node_command.h"
+#include "cli/commands/completeness.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/base/time_zone.h"
@@ -47,6 +47,21 @@ Result<StreamReader::Selection> selection_of(const ExportOptions& options, const
   return selection;
 }
 
+query::Touched question_of(const std::string& stream, const StreamReader::Selection& selection,
+                           const std::optional<TimeZone>& zone) {
+  UtcMicros first = query::is_open_end(selection.from) ? INT64_MIN : selection.from;
+  UtcMicros last = query::is_open_end(selection.to) ? INT64_MAX : selection.to - 1;
+  // A period that the range cuts counts as a whole.
+  if (query::SeriesRequest periods;
+      selection.periods && periods.set_buckets(selection.periods->every, zone).ok()) {
+    if (first != INT64_MIN) first = periods.bucket_at(first).first;
+    if (last != INT64_MAX) last = periods.bucket_at(last).last;
+  }
+  query::Touched question;
+  question.add({std::span(&stream, 1), selection.devices, first, last});
+  return question;
+}
+
 Result<void> warn_of_unknown_times(SharedTables& node) {
   DUNLIN_ASSIGN(const SqlResult unknown,
                 node.query("SELECT 1 FROM boot_spans WHERE segment NOT IN (SELECT segment FROM "
@@ -67,9 +82,14 @@ Result<int> export_readings(const ExportOptions& options, const NodeArguments& a
     DUNLIN_ASSIGN(zone, TimeZone::from(options.timezone));
   }
   DUNLIN_ASSIGN(const RowSource source, open_rows(args.node));
-  DUNLIN_ASSIGN(const StreamReader reader, StreamReader::open(source, args.stream));
+  DUNLIN_ASSIGN(StreamReader reader, StreamReader::open(source, args.stream));
   DUNLIN_ASSIGN(const StreamReader::Selection selection,
                 selection_of(options, zone.value_or(TimeZone())));
+  CompletenessCheck completeness(args);
+  DUNLIN_TRY(completeness.ask(question_of(args.stream, selection, zone)));
+  if (completeness.waits()) {  // further devices or fields may have arrived
+    DUNLIN_ASSIGN(reader, StreamReader::open(source, args.stream));
+  }
   query::ExportFormat format(args.format == "json" ? "jsonl" : options.format, reader.fields(),
                              zone);
   if (reader.has_one_device()) format.omit_device_of_points();
@@ -89,21 +109,22 @@ Result<int> export_readings(const ExportOptions& options, const NodeArguments& a
   if (rows == 0) std::fputs("The stream has no such readings in this time.\n", stderr);
   DUNLIN_ASSIGN(const auto node, open_tables(args.node));
   DUNLIN_TRY(warn_of_unknown_times(*node));
-  return kOk;
+  return completeness.finish();
 }
 
 }  // namespace
 
 void add_export_command(CLI::App& app, Command& chosen) {
   const auto options = std::make_shared<ExportOptions>();
-  CLI::App* const command =
+  NodeCommand exporting =
       NodeCommand(app, chosen, "export",
                   "Print the readings of a stream, or their aggregates, for other "
                   "programs. The rows are sorted by device and time",
                   [options](const NodeArguments& args) { return export_readings(*options, args); })
           .with("stream", &NodeArguments::stream, "Name of the stream")
-          .with_json()
-          .app;
+          .with_json();
+  add_wait_complete(exporting);
+  CLI::App* const command = exporting.app;
   command->add_option("--from", options->from, "Begin at this time, or this long ago, such as 7d");
   command->add_option("--to", options->to, "End before this time, or this long ago");
   CLI::Option* const every = command->add_option(

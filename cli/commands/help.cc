@@ -226,7 +226,9 @@ std::string manual_page(const CLI::App& command) {
   page += ".SH EXAMPLES\n.nf\n";
   for (const std::string& example : examples_of(command)) page += roff(example) + "\n";
   page +=
-      ".fi\n.SH EXIT STATUS\n0 means success, 1 a failure, and 2 an error in the arguments.\n.SH "
+      ".fi\n.SH EXIT STATUS\n0 means success, 1 a failure, and 2 an error in the arguments. 3 "
+      "means that "
+      "--wait-complete gave up.\n.SH "
       "SEE ALSO\n";
   std::vector<const CLI::App*> related = command.get_subcommands({});
   if (command.get_parent() != nullptr) related.push_back(command.get_parent());

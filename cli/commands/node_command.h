@@ -11,6 +11,7 @@ struct NodeArguments {
   Target node;  // the node that the user's options select
   std::string format = "text";
   std::string wait, timeout = "30s";
+  std::string wait_complete;  // how long to wait for missing readings; "": not at all
   std::string table, stream, key, file, cursor, as_of;
   std::optional<std::string> text;  // an SQL statement, or the value to store under a key
   bool dry_run = false;

@@ -6,7 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/client/stream_reader.h"
-#include "cli/commands/node_command.h"
+#include "cli/commands/completeness.h"
 #include "cli/commands/sql_advice.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
@@ -44,17 +44,54 @@ Result<void> query_as_of(const NodeArguments& args, const std::string& sql) {
   return done;
 }
 
-Result<void> query_now(const NodeArguments& args, const std::string& sql) {
-  if (args.node.has_files())
-    return daemon::print_query(log_file_in(args.node.data_dir), sql, args.format);
-  DUNLIN_ASSIGN(const RowSource source, open_rows(args.node));
-  return daemon::print_rows(args.format,
-                            [&](query::RowSink& sink) { return source(sql, {}, sink); });
+class NoRows final : public query::RowSink {
+ public:
+  void begin(const std::vector<std::string>&) override {}
+  Result<bool> add(std::span<const query::ValueView>) override { return false; }
+};
+
+// Only a run of the query tells what it reads, so --wait-complete runs it twice.
+Result<int> query_files(const NodeArguments& args, const std::string& sql) {
+  const std::string database = log_file_in(args.node.data_dir);
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(database));
+  CompletenessCheck check(args);
+  if (check.waits()) {
+    NoRows ignored;
+    DUNLIN_TRY(reader.stream_rows(sql, {}, ignored, std::chrono::minutes(10)));
+    DUNLIN_TRY(check.ask(reader.touched()));
+  }
+  DUNLIN_TRY(daemon::print_query(reader, database, sql, args.format));
+  if (!check.waits()) DUNLIN_TRY(check.ask(reader.touched()));
+  return check.finish();
+}
+
+Result<int> query_remotely(const NodeArguments& args, const std::string& sql) {
+  DUNLIN_ASSIGN(const auto node, open_node(args.node));
+  CompletenessCheck check(args);
+  if (check.waits()) {
+    NoRows ignored;
+    DUNLIN_ASSIGN(const nlohmann::json trial,
+                  query_node(*node, "/v1/sql?completeness=always", sql, {}, ignored));
+    if (trial.is_null())
+      return {Errc::unsupported, "--wait-complete needs a newer version on the node"};
+    DUNLIN_TRY(check.ask(CompletenessCheck::question_in(trial)));
+  }
+  DUNLIN_TRY(daemon::print_rows(args.format, [&](query::RowSink& sink) -> Result<void> {
+    DUNLIN_ASSIGN(const nlohmann::json completeness, query_node(*node, "/v1/sql", sql, {}, sink));
+    check.take(completeness);
+    return {};
+  }));
+  return check.finish();
 }
 
 Result<int> run_statement(const NodeArguments& args, SharedTables& tables, const std::string& sql) {
-  if (query::kind_of_statement(sql) == query::StatementKind::reads) {
-    DUNLIN_TRY(args.as_of.empty() ? query_now(args, sql) : query_as_of(args, sql));
+  const bool reads = query::kind_of_statement(sql) == query::StatementKind::reads;
+  if (!args.wait_complete.empty() && (!reads || !args.as_of.empty()))
+    return {Errc::invalid_argument, "--wait-complete works only with SELECT, and without --as-of"};
+  if (reads && args.as_of.empty())
+    return args.node.has_files() ? query_files(args, sql) : query_remotely(args, sql);
+  if (reads) {
+    DUNLIN_TRY(query_as_of(args, sql));
     return kOk;
   }
   if (!args.as_of.empty()) return {Errc::invalid_argument, "--as-of works only with SELECT"};
@@ -139,6 +176,7 @@ void add_table_commands(CLI::App& app, Command& chosen) {
             "Read the tables as they were at this time in UTC, such as '2026-11-22 10:30'")
       .with_format()
       .with_wait();
+  add_wait_complete(sql);
   sql.app->add_flag("--dry-run", sql.arguments->dry_run,
                     "Show what would change, and write nothing");
   NodeCommand(app, chosen, "history", "List the writes to a row, with author and time",

@@ -30,6 +30,10 @@ class Serving final : public HttpApi {
     context_.on_status([this](feature::Status& status) {
       std::ranges::copy(guard_.problems(), std::back_inserter(status.problems));
     });
+    const DatabaseOptions& database = config_.database;
+    if (database.role == Role::gateway || database.interest != InterestScope::own ||
+        !database.follows.empty())
+      queries_->watch_completeness(context_.node(), database.role);
     add_routes(http_);
     add_routes(local_);
   }

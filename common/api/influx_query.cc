@@ -113,8 +113,8 @@ Result<InfluxQuery> read_influx_query(const http::Request& request) {
   return query;
 }
 
-void answer_influx_query(const InfluxQuery& query, query::Reader& reader, http::Deferred& out,
-                         const std::stop_token& stop) {
+void answer_influx_query(const InfluxQuery& query, const AssessAnswer& assess,
+                         query::Reader& reader, http::Deferred& out, const std::stop_token& stop) {
   const auto deadline = std::chrono::steady_clock::now() + ResultStream::kTimeMax;
   out.begin(influx_head(200, query.format.csv));
   influxql::Writer writer(query.format, [&](std::string part) -> Result<void> {
@@ -123,9 +123,14 @@ void answer_influx_query(const InfluxQuery& query, query::Reader& reader, http::
     if (std::chrono::steady_clock::now() < deadline) return {};
     return {Errc::timeout, "sending the result took too long; read it faster, or ask for less"};
   });
+  influxql::Request request = query.request;
+  request.warning = [&] {
+    const std::optional<Completeness> completeness = assess();
+    return completeness ? completeness->note() : "";
+  };
   const Result<void> done =
       reader.scan(kInfluxQlTimeMax, [&](query::SamplesContext& context) -> Result<void> {
-        influxql::run(query.statements, query.request, context, writer);
+        influxql::run(query.statements, request, context, writer);
         return {};
       });
   if (!done.ok()) return out.fail(influx_refusal(done.error()));
@@ -146,9 +151,10 @@ std::vector<feature::Route> influx_query_routes(const feature::Context& context,
     read->request.created = &shared->databases;
     return queries->submit(
         QueryPool::Kind::chart,
-        [shared, query = std::make_shared<const InfluxQuery>(*std::move(read))](
+        [shared, &answering = *queries,
+         query = std::make_shared<const InfluxQuery>(*std::move(read))](
             query::Reader& reader, http::Deferred& out, const std::stop_token& stop) {
-          answer_influx_query(*query, reader, out, stop);
+          answer_influx_query(*query, answering.begin_assessment(reader), reader, out, stop);
         });
   };
   const auto refuse_flux = [](const http::Request&) {

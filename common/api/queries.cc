@@ -3,6 +3,7 @@
 #include "common/api/correction_endpoints.h"
 #include "common/api/series_endpoint.h"
 #include "common/query/inspect.h"
+#include "common/query/samples_table.h"
 #include "common/table/service/sql_json.h"
 #include "common/table/service/table_endpoints.h"
 
@@ -19,6 +20,36 @@ bool wants_originals(const http::Request& request) {
 
 }  // namespace
 
+AssessAnswer Queries::begin_assessment(query::Reader& reader, bool always) {
+  reader.touched() = {};
+  return [&reader, always,
+          missing = missing_ ? missing_->get() : std::make_shared<const MissingReadings>()] {
+    std::optional<Completeness> assessed;
+    if (always || Completeness::is_in_doubt(*missing, reader.touched()))
+      assessed.emplace(*missing, reader.catalog(), reader.touched());
+    if (!always && assessed && assessed->complete()) assessed.reset();
+    return assessed;
+  };
+}
+
+http::Response Queries::completeness(const http::Request& request) {
+  const Result<query::Touched> question = touched_of(request);
+  if (!question.ok()) return http::problem(question.error());
+  return pool_.submit(
+      QueryPool::Kind::chart, [this, asked = *question](query::Reader& reader, http::Deferred& out,
+                                                        const std::stop_token&) {
+        const AssessAnswer assess = begin_assessment(reader, true);
+        const Result<void> current =
+            reader.scan(query::QueryLimits().time_max, [&](query::SamplesContext& context) {
+              context.touched = asked;
+              return Result<void>();
+            });
+        if (!current.ok()) return out.fail(http::problem(current.error()));
+        out.begin({});
+        out.end(assess()->to_json() + "\n");
+      });
+}
+
 http::Response Queries::answer(Ask ask, QueryPool::Kind kind) {
   return pool_.submit(kind, [ask = std::move(ask)](query::Reader& reader, http::Deferred& out,
                                                    const std::stop_token&) {
@@ -32,13 +63,15 @@ http::Response Queries::answer(Ask ask, QueryPool::Kind kind) {
 http::Response Queries::stream(const http::Request& request, QueryPool::Kind kind, Send send) {
   const Result<query::RowWriter::Format> format = format_of(request);
   if (!format.ok()) return http::problem(format.error());
-  return pool_.submit(
-      kind, [chosen = *format, originals = wants_originals(request), send = std::move(send)](query::Reader& reader, http::Deferred& out,
-                                                       const std::stop_token& stop) {
-        reader.show_originals(originals);
-        ResultStream result(chosen, out, stop);
-        result.finish(send(reader, result));
-      });
+  const bool always = request.parameter("completeness") == "always";
+  return pool_.submit(kind, [this, always, originals = wants_originals(request), chosen = *format,
+                             send = std::move(send)](query::Reader& reader, http::Deferred& out,
+                                                     const std::stop_token& stop) {
+    reader.show_originals(originals);
+    ResultStream result(chosen, out, stop);
+    result.set_completeness(begin_assessment(reader, always));
+    result.finish(send(reader, result));
+  });
 }
 
 http::Response Queries::no_tables() {
@@ -76,7 +109,8 @@ Result<void> Queries::refresh(SharedTables& tables) {
   return refreshed.ok() ? Result<void>() : refreshed.error();
 }
 
-http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTables* tables, node::NodeView* node) {
+http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTables* tables,
+                            node::NodeView* node) {
   const Result<table::SqlRequest> sql = table::read_sql_request(request);
   if (!sql.ok()) return http::problem(sql.error());
   if (sql->writes) {
@@ -107,10 +141,19 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
   if (rows_max == 0 || limit->find_first_not_of("0123456789") != limit->npos ||
       request.parameter("format").value_or("json") != "json")
     return http::problem({Errc::invalid_argument, "limit is a number of rows, and needs JSON"});
-  return answer([read = *sql, rows_max, originals = wants_originals(request)](query::Reader& reader) {
-    reader.show_originals(originals);
-    return reader.query(read.sql, read.values, {.rows_max = rows_max});
-  });
+  const bool always = request.parameter("completeness") == "always";
+  return pool_.submit(QueryPool::Kind::other,
+                      [this, always, originals = wants_originals(request), read = *sql, rows_max](
+                          query::Reader& reader, http::Deferred& out, const std::stop_token& stop) {
+                        reader.show_originals(originals);
+                        ResultStream result(query::RowWriter::Format::json, out, stop);
+                        result.set_completeness(begin_assessment(reader, always));
+                        const Result<query::Table> table =
+                            reader.query(read.sql, read.values, {.rows_max = rows_max});
+                        if (!table.ok()) return result.finish(table.error());
+                        result.rows().begin(table->columns);
+                        result.finish(result.rows().add_all(*table), table->truncated);
+                      });
 }
 
 http::Response Queries::fields(const http::Request& request) {

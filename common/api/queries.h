@@ -4,6 +4,7 @@
 #include <mutex>
 #include <string>
 
+#include "common/api/completeness.h"
 #include "common/api/guard.h"
 #include "common/api/query_pool.h"
 #include "common/http/message.h"
@@ -31,6 +32,12 @@ class Queries {
   http::Response sql(const http::Request& request, Guard& guard, SharedTables* tables, node::NodeView* node = nullptr);
   http::Response series(const http::Request& request);
   http::Response fields(const http::Request& request);
+  http::Response completeness(const http::Request& request);
+  // Makes answers say how complete they are. Call it before the first request.
+  void watch_completeness(node::NodeView& node, Role role) { missing_.emplace(node, path_, role); }
+  // Call it right before a query, on the query's thread. With `always`, the function also assesses
+  // complete answers. `reader` must outlive it.
+  AssessAnswer begin_assessment(query::Reader& reader, bool always = false);
   using Ask = std::function<Result<query::Table>(query::Reader& reader)>;
   // Answers with a small table as JSON. `ask` runs later, on another thread.
   http::Response answer(Ask ask, QueryPool::Kind kind = QueryPool::Kind::other);
@@ -54,6 +61,7 @@ class Queries {
   const std::string path_;
   const query::History history_;
   const std::size_t agreed_writes_max_;
+  std::optional<MissingReadingsWatch> missing_;
   std::mutex mutex_;
   std::size_t writes_ = 0;     // writes in progress
   std::size_t refreshes_ = 0;  // calls of refresh() in progress

@@ -20,38 +20,41 @@ ResultStream::ResultStream(query::RowWriter::Format format, http::Deferred& out,
       deadline_(std::chrono::steady_clock::now() + time_max),
       writer_(format, [this](std::string part) { return write(std::move(part)); }) {}
 
-http::Response ResultStream::head() const {
+http::Response ResultStream::head(const std::optional<Completeness>& completeness) const {
   http::Response response;
   if (csv_) response.content_type = "text/csv; charset=utf-8";
-  if (!incomplete_.empty()) response.headers.emplace_back("Dunlin-Incomplete", incomplete_);
+  std::string why = completeness ? completeness->note() : "";
+  why += (why.empty() || incomplete_.empty() ? "" : " ") + incomplete_;
+  std::ranges::replace_if(
+      why, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
+  if (!why.empty()) response.headers.emplace_back("Dunlin-Incomplete", why);
   return response;
 }
 
 Result<void> ResultStream::set_incomplete(std::string reason) {
   if (!incomplete_.empty()) return {};
   if (begun_ && csv_) return {Errc::not_connected, reason};
-  std::ranges::replace_if(
-      reason, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
   incomplete_ = std::move(reason);
   return {};
 }
 
 Result<void> ResultStream::write(std::string part) {
-  if (!std::exchange(begun_, true)) out_.begin(head());
+  if (!std::exchange(begun_, true)) out_.begin(head(assess_()));
   DUNLIN_TRY(out_.write(std::move(part), stop_));
   if (std::chrono::steady_clock::now() < deadline_) return {};
   return {Errc::timeout, "sending the result took too long; read it faster, or ask for less"};
 }
 
-void ResultStream::finish(const Result<void>& outcome) {
+void ResultStream::finish(const Result<void>& outcome, bool truncated) {
   if (!outcome.ok()) return out_.fail(http::problem(outcome.error()), writer_.rest());
-  if (!begun_) out_.begin(head());
-  std::string members;
+  const std::optional<Completeness> completeness = assess_();
+  if (!begun_) out_.begin(head(completeness));
+  std::string members = completeness ? ",\"completeness\":" + completeness->to_json() : "";
   if (!incomplete_.empty()) {
-    members = ",\"incomplete\":";
+    members += ",\"incomplete\":";
     query::append_json(members, incomplete_);
   }
-  std::string last = writer_.finish(false, members);
+  std::string last = writer_.finish(truncated, members);
   if (!csv_) last += '\n';
   out_.end(std::move(last));
 }

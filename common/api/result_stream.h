@@ -2,6 +2,7 @@
 
 #include <chrono>
 
+#include "common/api/completeness.h"
 #include "common/formats/format_table.h"
 #include "common/http/deferred.h"
 
@@ -26,12 +27,15 @@ class ResultStream {
   query::RowWriter& rows() { return writer_; }
   // Tells the client why rows may be missing. Returns an error if it is too late for that.
   Result<void> set_incomplete(std::string reason);
+  // Makes the response say how complete the rows are. The header tells about the scans that have
+  // begun before the first part of the rows, and the JSON member about all of them.
+  void set_completeness(AssessAnswer assess) { assess_ = std::move(assess); }
   // Ends the response, with the error if the query has failed.
-  void finish(const Result<void>& outcome);
+  void finish(const Result<void>& outcome, bool truncated = false);
 
  private:
   Result<void> write(std::string part);
-  http::Response head() const;
+  http::Response head(const std::optional<Completeness>& completeness) const;
 
   const bool csv_;
   http::Deferred& out_;
@@ -39,6 +43,7 @@ class ResultStream {
   const std::chrono::steady_clock::time_point deadline_;
   query::RowWriter writer_;
   std::string incomplete_;
+  AssessAnswer assess_ = [] { return std::optional<Completeness>(); };
   bool begun_ = false;
 };
 

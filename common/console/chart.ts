@@ -42,17 +42,23 @@ export class Chart {
   private readonly legend = h("ul", { class: "legend" });
   private readonly when = muted();
   private readonly selection = h("div", { class: "selection", hidden: true });
-  private readonly resizing = new ResizeObserver(() => this.graph?.resize());
+  private readonly unsettled =
+    h("div", { class: "unsettled", hidden: true, title: "Readings of this time may still arrive" });
+  private readonly resizing = new ResizeObserver(() => {
+    this.graph?.resize();
+    this.shade(this.changesFrom);
+  });
   private readonly scheme = matchMedia("(prefers-color-scheme: dark)");
   private graph?: Dygraph;
   private lines: Line[] = [];
   private range: Range = [0, 1];
+  private changesFrom = Infinity;
   private pointer?: number;  // pixels from the left edge, while the pointer is over the chart
 
   // With `onZoom`, the user can select a range by dragging, or with Ctrl and the wheel.
   constructor(private field: Omit<Field, "stream">, onZoom?: (range: Range) => void) {
     const { name: title, unit } = field;
-    const area = h("div", { class: "area" }, this.plot, this.selection);
+    const area = h("div", { class: "area" }, this.plot, this.unsettled, this.selection);
     this.element = h("figure", { class: "card chart" },
       h("figcaption", {}, h("h2", {}, title, " ", muted(symbol(unit))), this.when),
       area, this.legend);
@@ -118,6 +124,16 @@ export class Chart {
     this.plot.setAttribute("aria-label",
       `Chart of ${this.field.name}. ${lines.map(line => this.describe(line)).join(" ")}`);
     this.hover(this.pointer);
+  }
+
+  // Shades the time from which readings may still arrive. Call it after draw().
+  shade(from: number) {
+    this.changesFrom = from;
+    this.unsettled.hidden = !this.graph || from >= this.range[1];
+    if (this.unsettled.hidden) return;
+    const left = this.graph!.toDomXCoord(Math.max(from, this.range[0]));
+    const right = this.graph!.toDomXCoord(this.range[1]);
+    Object.assign(this.unsettled.style, { left: `${left}px`, width: `${right - left}px` });
   }
 
   // Sums up a line for screen readers.

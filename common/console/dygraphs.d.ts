@@ -7,6 +7,7 @@ declare module "dygraphs" {
     updateOptions(options: object): void;
     resize(): void;
     destroy(): void;
+    toDomXCoord(time: number): number;
     toDataXCoord(pixels: number): number;
   }
 }

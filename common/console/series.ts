@@ -14,6 +14,8 @@ export const idOf = ({ node, tags }: Source) => node + tagsId(tags);
 // What a point shows: by default the mean with its band, for a period that fits the chart.
 export interface View { aggregate?: string; period?: string }
 export type Range = [from: number, to: number];
+// What a node says about readings that it lacks. It says nothing about a complete answer.
+interface Completeness { note: string; may_change_from_us: number | null }
 type Row = [time: number, node: string | null, name: string, field: string, count: number,
   mean: number | null, min: number, max: number, tags: string];
 
@@ -56,6 +58,8 @@ export class Series {
   private loaded: Range = [0, 0];
   private staleFrom = 0;
   incomplete = "";  // why older readings may be missing
+  note = "";  // which devices are behind or silent, or have lost readings
+  changesFrom = Infinity;  // readings from this time on may still arrive
 
   // Marks cached points as outdated after an event that announces new readings. Returns whether
   // those readings may come from any of `nodes`, or from any device if there are none.
@@ -64,6 +68,11 @@ export class Series {
     const earliest = Math.min(...watched.map(node => event[node] ?? Infinity));
     this.staleFrom = Math.min(this.staleFrom, earliest / 1000);
     return earliest < Infinity;
+  }
+
+  // Makes the next load ask again how complete the readings are.
+  recheck() {
+    this.staleFrom = Math.min(this.staleFrom, this.loaded[1]);
   }
 
   async load(selection: Selection, [from, to]: Range, bucket: number, view: View = {}) {
@@ -90,8 +99,16 @@ export class Series {
       ...(selection.where ?? []).map(([tag, value]) => [`tag.${tag}`, value]),
       ...(selection.group ?? []).map(tag => ["group_by", tag]),
     ]);
-    const { rows, incomplete = "" } =
-      await request<Rows<Row> & { incomplete?: string }>("GET", `v1/series?${query}`);
+    let { rows, incomplete = "", completeness } = await request<
+      Rows<Row> & { incomplete?: string; completeness?: Completeness }>("GET", `v1/series?${query}`);
+    // That answer tells only about the part that we have loaded again.
+    if (start > from && (this.note || completeness)) {
+      completeness = await request<Completeness>("GET", `v1/completeness?${new URLSearchParams([
+        ["stream", selection.stream], ["from", `${Math.floor(from)}000`],
+        ["to", `${Math.ceil(to)}000`], ...selection.nodes.map(node => ["device", node])])}`);
+    }
+    this.note = completeness?.note ?? "";
+    this.changesFrom = Number(completeness?.may_change_from_us ?? Infinity) / 1000;
     const earlier = ([time]: Row) => kept && time / 1000 > from - bucket && time / 1000 < start;
     this.rows = this.rows.filter(earlier).concat(rows);
     this.index(Boolean(selection.group?.length));

@@ -91,6 +91,11 @@ Result<void> print_result(const Result<SqlResult>& result, const std::string& fo
 Result<void> print_query(const std::string& database, const std::string& sql,
                          const std::string& format, const std::string& tables) {
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(database, tables));
+  return print_query(reader, database, sql, format);
+}
+
+Result<void> print_query(query::Reader& reader, const std::string& database, const std::string& sql,
+                         const std::string& format) {
   const auto deadline = std::chrono::steady_clock::now() + kExportMax;
   return print_streamed(
       format, [&](query::RowSink& sink) { return reader.stream_rows(sql, {}, sink, kExportMax); },

@@ -2,7 +2,7 @@
 
 #include <functional>
 
-#include "common/query/row_sink.h"
+#include "common/query/query.h"
 #include "dunlin/result.h"
 #include "dunlin/tables.h"
 
@@ -24,6 +24,9 @@ Result<void> print_rows(const std::string& format, const ProduceRows& produce);
 // Runs a query, and prints all its rows. `database` and `tables` are as for query::Reader::open().
 Result<void> print_query(const std::string& database, const std::string& sql,
                          const std::string& format, const std::string& tables = {});
+// Does the same with a reader that has `database` open.
+Result<void> print_query(query::Reader& reader, const std::string& database, const std::string& sql,
+                         const std::string& format);
 void print_written(const SharedTables::Written& written, const std::string& format);
 
 }  // namespace dunlin::daemon

@@ -44,9 +44,11 @@ void run(std::span<const Statement> statements, const Request& request,
                   }};
   for (const Statement& statement : statements) {
     out.begin_statement(statement.zone);
+    context.touched = {};
     const Result<void> done = failed ? invalid("not executed") : run_statement(statement, session);
     failed = !done.ok();
-    out.end_statement(failed ? done.error().context : "");
+    const bool warns = !failed && request.warning && statement.kind == Statement::Kind::select;
+    out.end_statement(failed ? done.error().context : "", warns ? request.warning() : "");
   }
 }
 

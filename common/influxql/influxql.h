@@ -28,6 +28,8 @@ struct Request {
   std::int64_t now = 0;                    // in nanoseconds
   std::string self = {};                   // the id of the answering node, in hex
   CreatedDatabases* created = nullptr;     // may be null
+  // If set, it returns the warning for a SELECT, whose scans are in SamplesContext::touched.
+  std::function<std::string()> warning = {};
 };
 
 // Runs statements on a snapshot (query::Reader::scan()), and writes their results. The error of a

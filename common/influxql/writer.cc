@@ -180,7 +180,7 @@ Result<void> Writer::add_row(std::optional<std::int64_t> time, std::span<const D
   return write_(std::move(part));
 }
 
-void Writer::end_statement(std::string_view error) {
+void Writer::end_statement(std::string_view error, std::string_view warning) {
   if (format_.csv) {
     if (error.empty()) return;
     append_cell(out_ += std::exchange(has_csv_, true) ? "\nerror\n" : "error\n", error);
@@ -191,6 +191,10 @@ void Writer::end_statement(std::string_view error) {
     out_ += "]}]";
   } else {
     open_result();
+  }
+  if (!warning.empty()) {
+    query::append_json(out_ += R"(,"messages":[{"level":"warning","text":)", warning);
+    out_ += "}]";
   }
   if (!error.empty()) query::append_json(out_ += ",\"error\":", error);
   out_ += format_.chunk_rows > 0 ? "}]}\n" : "}";

@@ -556,8 +556,10 @@ Result<void> Reader::stream_rows(const std::string& sql, std::span<const Value> 
 Result<std::optional<Reader::Span>> Reader::span_of(const std::string& stream) {
   const Value value[] = {stream};
   std::optional<Span> span;
+  const Touched asked = touched();
   DUNLIN_ASSIGN(const Table readings,
                 query("SELECT min(time), max(time) FROM samples WHERE stream = ?", value));
+  touched() = asked;
   if (const auto* first = std::get_if<std::int64_t>(&readings.rows[0][0]))
     span = {*first, std::get<std::int64_t>(readings.rows[0][1])};
   if (!impl_->catalog->has_blocks()) return span;
@@ -621,6 +623,14 @@ bool Reader::has_cut_series() const {
 
 void Reader::stop_at(std::stop_token stop) {
   impl_->stop = std::move(stop);
+}
+
+Touched& Reader::touched() {
+  return impl_->context.touched;
+}
+
+const Catalog& Reader::catalog() const {
+  return *impl_->catalog;
 }
 
 std::uint64_t Reader::segments_decoded() const {

@@ -28,7 +28,9 @@ inline constexpr const char* kSyntaxError = "syntax_error";
 using Value = SqlValue;
 using Table = SqlResult;
 
+class Catalog;
 struct SamplesContext;
+struct Touched;
 
 struct QueryLimits {
   std::size_t rows_max = 10'000;
@@ -110,6 +112,11 @@ class Reader {
     std::int64_t first = 0, last = 0;
   };
   Result<std::optional<Span>> span_of(const std::string& stream);
+
+  // Returns what the queries have asked for, since the caller last cleared this record.
+  Touched& touched();
+  // Returns the catalog of the running or last query. It is valid until the next query.
+  const Catalog& catalog() const;
 
   // Returns how many segments and chunks all queries of this reader have decoded.
   std::uint64_t segments_decoded() const;

@@ -601,6 +601,12 @@ Result<void> start(ReadingsCursor& cursor, int order, Question question) {
   if (question.bucket || !question.options.empty()) return start_buckets(cursor, question);
   if (!question.possible) return {};
   ScanFilter& filter = question.filter;
+  const auto listed = [](const std::optional<std::string>& name) {
+    return name ? std::span(&*name, 1) : std::span<const std::string>();
+  };
+  cursor.table().context->touched.add({listed(filter.wanted.stream),
+                                       listed(question.node ? question.node : question.name),
+                                       filter.time_min, filter.time_max});
   cursor.timed = filter.timed;
   cursor.time_min = filter.time_min;
   cursor.time_max = filter.time_max;

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "common/query/catalog.h"
+#include "common/query/touched.h"
 
 namespace dunlin::query {
 
@@ -45,6 +46,7 @@ struct SamplesContext {
   std::size_t series_max = 0;        // if not 0, questions leave out further series, and set `cut`
   bool cut = false;
   std::uint64_t segments_decoded = 0;
+  Touched touched = {};           // each scan adds its question
   std::optional<Error> failure;   // the error of a failed statement
   std::function<bool()> expired;  // whether the statement has used up its time
 };

@@ -91,6 +91,11 @@ ScanFilter SeriesScan::filter() const {
   return filter;
 }
 
+void SeriesScan::note_touched(UtcMicros first, UtcMicros last) {
+  context_.touched.add({std::span(&fields_.stream->name, 1),
+                        request_.nodes.empty() ? request_.names : request_.nodes, first, last});
+}
+
 Result<SeriesValues*> SeriesScan::next() {
   if (!std::exchange(started_, true)) {
     DUNLIN_TRY(start());
@@ -111,6 +116,8 @@ Result<void> SeriesScan::check_time() const {
 }
 
 Result<void> SeriesScan::start() {
+  if (!for_timeline_)
+    note_touched(latest_ ? request_.time_max : request_.time_min, request_.time_max);
   SegmentScan::Enough enough;
   // Only without tags can a log's newest segments tell that no other series exists.
   if (latest_ && std::ranges::none_of(fields_.stream->columns, &Catalog::Column::is_tag))

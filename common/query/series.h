@@ -77,6 +77,7 @@ class SeriesScan {
   };
 
   ScanFilter filter() const;
+  void note_touched(UtcMicros first, UtcMicros last);
   Result<void> start();
   Result<void> read_unsorted(SegmentScan& scan);
   void finish_groups();

@@ -109,6 +109,7 @@ Timeline::Timeline(SamplesContext& context, const SeriesRequest& request,
       loose_max_(context.catalog->has_blocks() ? 512 * 1024 : 32 * 1024),
       summary_(fields_) {
   scan_.for_timeline_ = true;
+  scan_.note_touched(request.time_min, request.time_max);
 }
 
 Result<void> Timeline::run() {

@@ -155,6 +155,8 @@ bool Replica::update_peer(const Moment& now, const Received& received, const Hel
   Peers& peers = context_.peers;
   const bool fresh = !peer.up || !same_instance || !peer.speaks;
   if (!same_instance) peer.last_ack = 0;
+  peer.live = !received.retained || (peer.live && !fresh);
+  if (!received.retained) peer.last_live_utc = now.utc;
   peers.update(peer, hello);
   // An ordinary agent is in one cell (group of nodes) at a time, so forget its former cell. Nodes
   // that store others' logs may be in several.
@@ -240,7 +242,8 @@ void Replica::heard(const Moment& now, const Received& received, Nonce instance)
     peer->nonce = instance;
   }
   peer->last_heard = now.mono;
-  peer->last_heard_utc = now.utc;
+  peer->last_heard_utc = peer->last_live_utc = now.utc;
+  peer->live = true;
   if (peer->up) return;
   context_.peers.set_up(node);
   context_.notice(Notice::Kind::peer_up, node, peer->name);

@@ -153,6 +153,8 @@ void Replica::describe(const Moment& now, const PeerRecord& peer, NodeStatus& st
   status.role = peer.role;
   status.speaks = peer.speaks;
   status.last_seen = std::max(status.last_seen, peer.last_heard_utc);
+  status.last_live = peer.last_live_utc;
+  status.live = peer.live;
   status.cloned = peer.clones.cloned();
   if (peer.report) {
     status.storage = peer.report->storage;

@@ -93,6 +93,7 @@ paths:
         - {name: name, in: query, schema: {$ref: "#/components/schemas/Texts"}}
         - $ref: "#/components/parameters/tags"
         - {name: group_by, in: query, explode: false, schema: {$ref: "#/components/schemas/Texts"}}
+        - $ref: "#/components/parameters/completeness"
         - {name: by_device, in: query, schema: {type: boolean, default: false}}
         - {name: fill, in: query, schema: {type: string, enum: ["null", previous, linear]}}
         - {name: hold, in: query, description: How long a value holds at most., schema: {type: string}}
@@ -115,6 +116,21 @@ paths:
         "200": {$ref: "#/components/responses/Rows"}
         default: {$ref: "#/components/responses/Problem"}
 
+  /v1/completeness:
+    get:
+      operationId: getCompleteness
+      tags: [readings]
+      summary: Says which devices are behind or silent, or have lost readings.
+      parameters:
+        - {name: stream, in: query, schema: {$ref: "#/components/schemas/Texts"}}
+        - {name: device, in: query, description: Names or ids., schema: {$ref: "#/components/schemas/Texts"}}
+        - $ref: "#/components/parameters/from"
+        - {name: to, in: query, schema: {$ref: "#/components/schemas/Time"}}
+      responses:
+        "200":
+          description: The state of the selected readings.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Completeness"}}}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/sql:
     post:
       operationId: runSql
@@ -122,6 +138,7 @@ paths:
       summary: Runs a query, or changes replicated tables.
       parameters:
         - $ref: "#/components/parameters/format"
+        - $ref: "#/components/parameters/completeness"
         - {name: limit, in: query, description: The most rows., schema: {type: integer}}
         - {name: write, in: query, description: Runs any SQL as a write., schema: {type: boolean}}
       requestBody:
@@ -650,6 +667,7 @@ components:
     sink: {name: name, in: query, required: true, description: The sink., schema: {type: string}}
     from: {name: from, in: query, schema: {$ref: "#/components/schemas/Time"}}
     format: {name: format, in: query, schema: {type: string, enum: [json, csv], default: json}}
+    completeness: {name: completeness, in: query, description: Adds this member to a complete answer too., schema: {type: string, enum: [always]}}
     precision: {name: precision, in: query, description: The unit of the lines' times., schema: {type: string, enum: [ns, "n", us, u, ms, s, m, h]}}
     password: {name: p, in: query, description: A token., schema: {type: string}}
     tags:
@@ -694,6 +712,21 @@ components:
         rows: {$ref: "#/components/schemas/Values"}
         truncated: {type: boolean}
         incomplete: {type: string, description: Why older readings may be missing.}
+        completeness: {$ref: "#/components/schemas/Completeness"}
+    Completeness:
+      type: object
+      required: [complete, devices, covered, gaps, note]
+      properties:
+        complete: {type: boolean}
+        devices: {type: integer}
+        covered: {type: integer}
+        behind: {type: integer}
+        silent: {type: integer}
+        lost_readings: {type: integer, format: int64}
+        may_change_from_us: {type: integer, format: int64, nullable: true}
+        gaps: {type: array, items: {type: object}}
+        note: {type: string}
+        question: {type: object, nullable: true}
     Changed:
       type: object
       required: [changed]

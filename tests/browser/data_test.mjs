@@ -47,6 +47,20 @@ scenario('a chart moves live, shows a gap, and fills it with late readings', asy
   await describes(own, /from -7 to/);
 });
 
+scenario('a chart shades the time for which a device is silent', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const pond = await fleet.agent('pond');
+  await pond.say(`water level=1 ${Date.now() - 10 * MINUTE}`, 'water level=2');
+  const page = await browser.open(`${gateway.url}#/readings?span=3600000`);
+  await shows(page, '.legend li', ['pond 2']);
+  assert(await page.locator('.unsettled').isHidden());
+  await pond.stop();
+  await page.getByText('pond is silent since').waitFor();
+  await page.locator('.unsettled').waitFor();
+  await pond.start();
+  await page.locator('.unsettled').waitFor({ state: 'hidden' });
+});
+
 scenario('a view zooms from a year to a second, and its link restores it', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   const time = Date.now() - 30 * MINUTE;

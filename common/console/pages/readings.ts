@@ -92,13 +92,17 @@ export function readings(page: Page) {
     const { drawn, omitted } = linesOf(loaded, series);
     charts.forEach((chart, index) =>
       chart.draw(drawn.map(({ name, points }) => ({ name, points: points(fields[index]) })), range));
+    const changesFrom = Math.min(...[...series.values()].map(each => each.changesFrom));
+    charts.forEach(chart => chart.shade(changesFrom));
     drawnAt = Date.now();
     update(controls, window.controls());
     const incomplete = [...series.values()].find(each => each.incomplete)?.incomplete;
-    update(note, incomplete && h("b", {}, `Note: ${incomplete}. `), omitted > 0 && h("b", {},
+    const missing = [...series.values()].find(each => each.note)?.note;
+    update(note, missing && `${missing} `,
+      incomplete && h("b", {}, `Note: ${incomplete}. `), omitted > 0 && h("b", {},
       `The charts show ${drawn.length} of ${number(drawn.length + omitted)} lines. ` +
       "Narrow the choice above to see the others."));
-    note.hidden = !incomplete && !omitted;
+    note.hidden = !missing && !incomplete && !omitted;
     const group = loaded.find(({ selection }) => selection.group?.length)?.selection.group;
     update(caption, group && `A line ${shown.view.aggregate ? "joins" : "averages"} all series ` +
       `with the same ${group.join(" and ")}. `,
@@ -145,6 +149,13 @@ export function readings(page: Page) {
         () => downloadCsv(picker.selection, linesOf(loaded, series).drawn, shown.view.aggregate)),
       copied));
   fill(page.root, h("h1", {}, "Readings"), picker.element, toolbar, note, area, caption);
+  // A device that leaves or returns changes what the charts shade.
+  const recheck = () => {
+    series.forEach(each => each.recheck());
+    data.soon();
+  };
+  page.on("nodes", recheck);
+  page.every(10 * SECOND, () => [...series.values()].some(each => each.note) && recheck());
   page.on("readings", event => {
     const { nodes } = picker.selection;
     if ([...series.values()].filter(each => each.outdate(event, nodes)).length) data.soon();

@@ -1,0 +1,44 @@
+#pragma once
+
+#include <functional>
+#include <optional>
+
+#include "common/api/missing_readings.h"
+#include "common/http/message.h"
+#include "common/query/catalog.h"
+#include "common/query/touched.h"
+
+namespace dunlin::api {
+
+// Says how complete the answer to a question is (docs/reference/http.md, "Completeness").
+class Completeness {
+ public:
+  // The cost grows with the number of logs.
+  Completeness(const MissingReadings& missing, const query::Catalog& catalog,
+               query::Touched touched);
+  // Returns false if the answer is surely complete. This is cheap while few devices have gaps.
+  static bool is_in_doubt(const MissingReadings& missing, const query::Touched& touched);
+
+  bool complete() const { return gaps_.empty() && doubt_.empty(); }
+  // Returns some sentences for people, or "" if the answer is complete.
+  std::string note() const;
+  std::string to_json() const;
+
+ private:
+  using Gap = MissingReadings::Gap;
+  std::string describe(const Gap& gap) const;
+  std::optional<UtcMicros> may_change_from() const;
+
+  query::Touched touched_;
+  std::string doubt_;
+  std::vector<Gap> gaps_;  // at most one for each device and kind, in the order of MissingReadings
+  std::size_t devices_ = 0, affected_ = 0;
+};
+
+// Assesses what a Reader has been asked so far. Returns nothing if there is nothing to say.
+using AssessAnswer = std::function<std::optional<Completeness>()>;
+
+// Returns the question of GET /v1/completeness.
+Result<query::Touched> touched_of(const http::Request& request);
+
+}  // namespace dunlin::api

@@ -1,0 +1,55 @@
+#pragma once
+
+#include <algorithm>
+#include <limits>
+#include <set>
+#include <span>
+#include <string>
+
+#include "common/base/time.h"
+
+namespace dunlin::query {
+
+// The streams, devices and times that some scans have asked for. It may cover more than they did,
+// because it keeps one range of time, and a bounded number of names.
+struct Touched {
+  class Names {
+   public:
+    // Adds the names that a scan selects. An empty list selects everything.
+    void add(std::span<const std::string> names) {
+      constexpr std::size_t kNamesMax = 32;
+      if (!all_) some_.insert(names.begin(), names.end());
+      all_ = all_ || names.empty() || some_.size() > kNamesMax;
+      if (all_) some_.clear();
+    }
+    bool has(const std::string& name) const { return all_ || some_.contains(name); }
+    bool has_all() const { return all_; }
+    const std::set<std::string>& listed() const { return some_; }  // empty if has_all()
+
+   private:
+    bool all_ = false;
+    std::set<std::string> some_;
+  };
+
+  Names streams;  // names of streams, or of their tables `stream_<name>`
+  Names devices;  // names, or ids in hex
+  // Both ends belong to the range. A question for the latest values has only the last instant.
+  UtcMicros time_min = std::numeric_limits<UtcMicros>::max();
+  UtcMicros time_max = std::numeric_limits<UtcMicros>::min();
+
+  bool empty() const { return time_min > time_max; }
+
+  struct Scan {
+    std::span<const std::string> streams, devices;  // empty: all
+    UtcMicros time_min, time_max;
+  };
+  void add(const Scan& scan) {
+    if (scan.time_min > scan.time_max) return;
+    streams.add(scan.streams);
+    devices.add(scan.devices);
+    time_min = std::min(time_min, scan.time_min);
+    time_max = std::max(time_max, scan.time_max);
+  }
+};
+
+}  // namespace dunlin::query
