@@ -25,6 +25,7 @@ class PostedBody final : private inputs::InputSink {
     std::string precision = {};       // of the lines' times, as InfluxDB names it; empty: by size
     bool skip_known = false;          // leave out the lines that the log has already
     decltype(http::Request::query) json_settings = {};  // the keys of an [[input]], and `stream`
+    std::int64_t import = 0;                            // as in PostedReadings
   };
   struct Refusal {
     std::uint64_t line;  // from 1; 0 if it is unknown
@@ -43,6 +44,7 @@ class PostedBody final : private inputs::InputSink {
   // Earlier readings may be stored. The caller must flush the appender.
   Result<void> feed(std::string_view piece, bool last);
   const Counts& counts() const { return counts_; }
+  bool is_import() const { return options_.import != 0; }
   bool is_json() const { return format_ == Format::json; }
 
  private:

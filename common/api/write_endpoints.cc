@@ -98,13 +98,18 @@ http::Response WriteEndpoints::post(const http::Request& request) {
   const Result<std::string> database = database_of(request);
   if (!database.ok()) return http::problem(database.error());
   const bool lines = lower(request.header("content-type")).starts_with("text/plain");
+  const std::optional<std::int64_t> import =
+      number_from<std::int64_t>(request.parameter("import").value_or("0"), 16);
+  if (!import || *import < 0)
+    return http::problem({Errc::invalid_argument, "import has up to 15 hex digits"});
   return receive(Api::own, request,
                  {.lines = lines,
                   .json = true,
                   .database = *database,
                   .precision = request.parameter("precision").value_or(""),
                   .skip_known = request.parameter("skip_known") == "true",
-                  .json_settings = request.query});
+                  .json_settings = request.query,
+                  .import = *import});
 }
 
 http::Response WriteEndpoints::receive(Api api, const http::Request& request,
@@ -133,6 +138,7 @@ http::Response WriteEndpoints::finish(Api api, const PostedBody& body, const Res
   http::Response response;
   if (api == Api::own) {
     nlohmann::json answer{{"stored", counts.stored}};
+    if (body.is_import()) answer["marked"] = true;
     if (!body.is_json() || counts.refused > 0) {
       answer["refused"] = counts.refused;
       answer["errors"] = nlohmann::json::array();

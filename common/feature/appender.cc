@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <mutex>
 
+#include "common/base/openssl_sha256.h"
 #include "common/log/limits.h"
 #include "common/node/new_rows.h"
 #include "common/node/node.h"
@@ -66,6 +67,8 @@ class OwnLog final : public Appender {
     const std::size_t count = posted.rows.size();
     if (posted.since_boot) {
       DUNLIN_TRY(database_.append_since_boot(posted.schema, std::move(posted.rows), stop_));
+    } else if (posted.import != 0) {
+      return append_imported(std::move(posted));
     } else if (posted.skip_known) {
       DUNLIN_TRY(flush());
       return database_.append_new(posted.schema, std::move(posted.rows), stop_, posted.copies);
@@ -87,6 +90,24 @@ class OwnLog final : public Appender {
   }
 
  private:
+  Result<std::size_t> append_imported(PostedReadings posted) {
+    if (!posted.rows.complete() || posted.rows.fields() != posted.schema.fields.size())
+      return {Errc::invalid_argument, "a row has too few or too many values"};
+    if (posted.skip_known) {
+      DUNLIN_TRY(flush());
+      DUNLIN_ASSIGN(const NodeId self, NodeId::from_string(database_.node_id()));
+      DUNLIN_ASSIGN(posted.rows, node::new_rows(database_.path(), self, posted.schema, posted.rows,
+                                                posted.copies, stop_));
+    }
+    const std::size_t count = posted.rows.size();
+    if (count == 0) return count;
+    if (std::ranges::count(posted.schema.fields, FieldType::tag, &Field::type) > 0)
+      use_openssl_sha256();
+    DUNLIN_TRY(database_.node().append(posted.schema, std::move(posted.rows), false, stop_,
+                                       posted.import));
+    return count;
+  }
+
   bool writable() const { return database_.node().disk_state().writable; }
   static Error no_room() {
     return {Errc::storage_full, "the disk is full up to min_free_bytes, or cannot be written"};

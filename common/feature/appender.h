@@ -18,6 +18,7 @@ struct PostedReadings {
   bool skip_known = false;  // do not store readings that the log has already
   // For each row, the number of identical rows in earlier batches; see Database::append_new().
   std::vector<std::uint32_t> copies = {};
+  std::int64_t import = 0;  // if not 0, the id with which the log marks them (log/import_marks.h)
 };
 
 // Stores the readings that clients post in the node's own log. This is an interface because the

@@ -183,11 +183,13 @@ void Node::run_or_post(std::unique_lock<std::mutex> lock, Task task) {
   wake_.notify_one();
 }
 
-Result<void> Node::append(StreamSchema schema, Rows rows, bool since_boot, std::stop_token stop) {
+Result<void> Node::append(StreamSchema schema, Rows rows, bool since_boot, std::stop_token stop,
+                          std::int64_t import) {
   auto result = std::make_shared<std::promise<Result<void>>>();
   std::future<Result<void>> done = result->get_future();
   // Callers block until their batch is accepted, so at most one batch per thread is queued.
   auto append = std::make_shared<Append>(Append{std::move(schema), std::move(rows), since_boot, 0});
+  append->import = import;
   const Task take = [this, append, result](const Moment& now) {
     parked_.push_back({std::move(*append), result});
     retry_parked(now);

@@ -4,6 +4,7 @@
 #include <set>
 
 #include "common/base/text.h"
+#include "common/log/import_marks.h"
 #include "common/query/bucket_scan.h"
 #include "common/query/constraints.h"
 #include "common/query/stored_text.h"
@@ -570,8 +571,10 @@ Result<void> next_reading(ReadingsCursor& cursor) {
   return {};
 }
 
-// In the table `samples`, moves to the first field from `cursor.field` on that is not a tag.
+// In the table `samples`, moves to the first field from `cursor.field` on that is not a tag. The
+// marks of imports are no measurements, and appear only in their own table.
 bool finds_field(ReadingsCursor& cursor) {
+  if (cursor.reading.part->columns->shape->stream->name == kImportMarks) return false;
   const std::vector<Field>& fields = cursor.reading.part->columns->shape->fields;
   const int nanos = cursor.reading.part->columns->shape->nanos_field;
   while (cursor.field < cursor.fields &&

@@ -43,7 +43,8 @@ struct Append {
   Rows rows;
   bool since_boot = false;  // the rows' times count from boot, because UTC is unknown
   Ticket ticket = 0;
-  Instant since = {};  // when the caller submitted the readings; 0: now
+  Instant since = {};       // when the caller submitted the readings; 0: now
+  std::int64_t import = 0;  // if not 0, the id of an import (log/import_marks.h); needs UTC
 };
 // A change of the shared tables (docs/internals/tables.md). It is valid only in `log`, because it
 // stores a counter column as the running total of all increments made in that log.

@@ -6,6 +6,7 @@
 #include "common/base/check.h"
 #include "common/codec/table_ops.h"
 #include "common/log/chain.h"
+#include "common/log/import_marks.h"
 #include "common/log/limits.h"
 #include "common/log/stream_quota.h"
 
@@ -174,6 +175,10 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
     flush(now);
     return {Errc::backpressure, "too many readings wait for the disk"};
   }
+  if (append.import != 0 && !streams_.contains(kImportMarks)) {
+    const StreamSchema marks = import_marks_schema();
+    DUNLIN_TRY(take(now, {marks, Rows(marks.fields.size())}));
+  }
   auto known = streams_.find(append.schema.name);
   std::optional<StreamMapping> fresh;
   if (known == streams_.end() || known->second.incoming != append.schema ||
@@ -207,6 +212,15 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
   const std::optional<std::uint64_t> boot =
       append.since_boot ? std::optional(options_.boot) : std::nullopt;
   boot_.timeless = boot_.timeless || append.since_boot;
+  if (append.import != track.import ||
+      (append.import != 0 && append.schema.name != track.imported_stream)) {
+    cut_pending(now, track);
+    track.import = append.import;
+    track.imported_stream = append.schema.name;
+  }
+  // The mark of an import counts as a reading. Its bytes fit into the reserve of an entry.
+  const std::size_t readings_max = std::min<std::size_t>(
+      track.policy.flush_readings, append.import != 0 ? kEntryReadingsMax - 1 : SIZE_MAX);
   Samples* samples = nullptr;
   for (std::size_t row = 0; row < rows.size(); ++row) {
     const std::size_t bytes = sizes[row];
@@ -224,8 +238,7 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
     track.pending_readings += 1;
     track.pending_bytes += bytes;
     unwritten_bytes_ += bytes;
-    if (track.pending_readings >= track.policy.flush_readings ||
-        track.pending_bytes >= track.policy.flush_bytes) {
+    if (track.pending_readings >= readings_max || track.pending_bytes >= track.policy.flush_bytes) {
       cut_pending(now, track);
       samples = nullptr;
     }
@@ -271,6 +284,7 @@ void Origin::cut_pending(const Moment& now, OwnTrack& track) {
   track.cut_due = std::min(due, track.cut_due.value_or(due));
   for (const auto& [source, position] : track.reached) reached_[source] = position;
   track.reached.clear();
+  if (track.import != 0) track.pending.push_back(import_mark(track));
   std::vector<Op> ops;
   for (Samples& samples : track.pending) ops.emplace_back(std::move(samples));
   track.pending.clear();
@@ -280,6 +294,22 @@ void Origin::cut_pending(const Moment& now, OwnTrack& track) {
   if (track.cut_ticket == 0) track.cut_ticket = track.pending_ticket;
   track.pending_ticket = 0;
   cut_entry(now, track, std::move(ops));
+}
+
+Samples Origin::import_mark(const OwnTrack& track) const {
+  std::int64_t first = INT64_MAX, last = INT64_MIN;
+  for (const Samples& samples : track.pending) {
+    first = std::min(first, std::ranges::min(samples.rows.times()));
+    last = std::max(last, std::ranges::max(samples.rows.times()));
+  }
+  const Define& marks = streams_.at(kImportMarks).latest;
+  Samples mark{marks.id, {}, first, Rows(marks.schema.fields.size())};
+  mark.rows.begin_row(first);
+  mark.rows.add_integer(track.import);
+  mark.rows.add_integer(static_cast<std::int64_t>(track.log.track.value));
+  mark.rows.add_text(track.imported_stream);
+  mark.rows.add_integer(last);
+  return mark;
 }
 
 void Origin::cut_entry(const Moment& now, OwnTrack& track, std::vector<Op> ops) {

@@ -82,6 +82,8 @@ class Origin {
     Seq next_seq = 1;
     Hash hash{};                   // chain hash of the newest entry
     std::vector<Samples> pending;  // buffered readings that are in no entry yet
+    std::int64_t import = 0;       // as in the Append of the buffered readings
+    std::string imported_stream;   // their stream, if `import` is not 0
     std::size_t pending_readings = 0;
     std::size_t pending_bytes = 0;  // upper bound of the buffered readings' encoded size
     // For each input source, such as a file, the read position after the last buffered reading.
@@ -116,6 +118,7 @@ class Origin {
   Samples& pending_samples(OwnTrack& track, std::uint64_t stream, std::size_t fields,
                            std::optional<std::uint64_t> boot);
   void cut_pending(const Moment& now, OwnTrack& track);
+  Samples import_mark(const OwnTrack& track) const;
   void cut_entry(const Moment& now, OwnTrack& track, std::vector<Op> ops);
   bool has_work() const;
   void switch_epoch(const Moment& now);
