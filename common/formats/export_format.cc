@@ -177,7 +177,8 @@ std::string ExportFormat::line_protocol(const Reading& reading) const {
   }
   if (values.empty()) return "";
   std::string line = escaped_measurement(reading.stream);
-  if (names_points_ || !is_point)
+  const bool has_device = !reading.name.empty() || !reading.node.empty();  // a group has none
+  if (has_device && (names_points_ || !is_point))
     line += "," + device_key_ + "=" +
             escaped_line_key(reading.name.empty() ? reading.node : reading.name);
   for (const auto& [key, value] : reading.tags)

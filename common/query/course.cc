@@ -94,7 +94,21 @@ class CourseBuilder final : public Timeline::Consumer {
   }
 
   Result<void> take(std::size_t lane, std::span<const Stretch> stretches) override {
-    for (const Stretch& stretch : stretches) add_stretch(walks_[lane], stretch);
+    // Most stretches of a counter follow each other within a bucket. Joining them saves time.
+    const bool joins = !needs_.holds && !request_.ends && !needs_values_;
+    for (auto next = stretches.begin(); next != stretches.end();) {
+      Stretch joined = *next++;
+      const UtcMicros end = joins && next != stretches.end() && fits(joined)
+                                ? std::min(bucket_at(joined.first_time).last, max_)
+                                : ScanFilter::kLowest;
+      // Other stretches may overlap those of deleted readings, so these stay apart.
+      for (; next != stretches.end() && next->last_time <= end && !next->released; ++next) {
+        joined.resets += next->resets + (is_reset(joined.last, next->first) ? joined.last : 0);
+        joined.last = next->last;
+        joined.last_time = next->last_time;
+      }
+      add_stretch(walks_[lane], joined);
+    }
     return check_size();
   }
 

@@ -4,6 +4,7 @@
 #include <charconv>
 #include <chrono>
 #include <set>
+#include <utility>
 
 #include "common/base/units.h"
 #include "common/query/summary.h"
@@ -138,9 +139,10 @@ SeriesRequest::Bucket SeriesRequest::bucket_at(UtcMicros time) const {
   std::int64_t number =
       months > 0 ? floor_div(month_of(local), months) : floor_div(local - origin, bucket);
   // The guess may be wrong near a change of the clocks.
-  while (start(number) > time) number -= 1;
-  while (start(number + 1) <= time) number += 1;
-  return {start(number), start(number + 1) - 1};
+  UtcMicros first = start(number), next = start(number + 1);
+  while (first > time) next = std::exchange(first, start(--number));
+  while (next <= time) first = std::exchange(next, start(++number + 1));
+  return {first, next - 1};
 }
 
 std::int64_t SeriesRequest::start_of(UtcMicros time) const {

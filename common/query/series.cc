@@ -454,7 +454,10 @@ Result<void> SeriesScan::add_hours(Group& group, const ChunkIndex::Chunk& chunk,
     if (field < 0) continue;
     const auto take = [&](UtcMicros hour, const Totals& totals) -> Result<void> {
       if (hour < earliest || hour > request_.time_max) return {};
-      DUNLIN_ASSIGN(const std::size_t bucket, bucket_of(group, request_.start_of(hour)));
+      if (request_.bucket > 0 && (hour < recent_.first || hour > recent_.last))
+        recent_ = request_.bucket_at(hour);
+      DUNLIN_ASSIGN(const std::size_t bucket,
+                    bucket_of(group, request_.bucket > 0 ? recent_.first : 0));
       group.values.totals[bucket + i].add(totals);
       return {};
     };

@@ -121,6 +121,7 @@ class SeriesScan {
 
   std::size_t next_ = 0, complete_ = 0;  // the groups in between are complete, and not yet returned
   std::size_t batch_ = 16;
+  SeriesRequest::Bucket recent_ = {1, 0};  // local buckets are slow to find
   std::map<const ChunkIndex::Log*, std::vector<ChunkIndex::Block>> blocks_;
 };
 

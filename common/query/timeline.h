@@ -66,6 +66,7 @@ class Timeline {
     virtual bool accepts(const Stretch& stretch) = 0;
     virtual bool needs_areas() const { return true; }  // see read_stretches()
     virtual Result<void> take(std::size_t lane, std::span<const Observation> values) = 0;
+    // The stretches of one call are those of one chunk.
     virtual Result<void> take(std::size_t lane, std::span<const Stretch> stretches) = 0;
   };
 
