@@ -79,7 +79,7 @@ class CourseBuilder final : public Timeline::Consumer {
   Result<void> take(std::size_t lane, std::span<const Observation> values) override {
     Walk& walk = walks_[lane];
     for (const Observation& value : values) {
-      if (walk.last.exists() && value.time < walk.last.time) {
+      if (walk.last.exists() && comes_before(value, walk.last)) {
         add_overlapping(walk, value, value, value.is_number());
       } else {
         arrive(walk, value);
@@ -341,7 +341,7 @@ class CourseBuilder final : public Timeline::Consumer {
       walk.steady.reset();
     mark_unknown(walk, first.time, std::max(last.time, walk.last.time),
                  Course::kArea | Course::kValues | (walk.steady ? 0 : Course::kCounter));
-    if (last.time < walk.last.time) return;
+    if (comes_before(last, walk.last)) return;
     if (walk.steady && needs_.counter && is_within(last.time)) {
       add_rise(walk, last.time, last.number() - walk.counter.number(),
                last.time - walk.counter.time, last.decimals);
@@ -354,7 +354,7 @@ class CourseBuilder final : public Timeline::Consumer {
     const Observation last = Observation::end_of(stretch, true);
     const bool whole = fits(stretch);
     const std::int64_t micros = last.time - first.time;
-    if (walk.last.exists() && first.time < walk.last.time) {
+    if (walk.last.exists() && comes_before(first, walk.last)) {
       add_overlapping(walk, first, last, whole && stretch.resets == 0);
     } else {
       arrive(walk, first);

@@ -30,6 +30,7 @@ struct Stretch {
 
   // A Timeline sets these members.
   const Catalog::Log* log = nullptr;
+  Seq seq = 0;            // the first entry of its block, which orders values of the same time
   bool released = false;  // retention has released the readings
   bool integers = false;  // SQL shows the values as integers
 };

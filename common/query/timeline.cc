@@ -23,10 +23,6 @@ SeriesRequest request_for_series(const SeriesRequest& request, UtcMicros from, U
           .ends = true};
 }
 
-bool comes_before(const Observation& a, const Observation& b) {
-  return a.time != b.time ? a.time < b.time : a.order() < b.order();
-}
-
 // Sets the kind and the number of `out` from a cell. Returns the cell's text, if it has one.
 std::string_view read_cell(const FieldColumn& column, std::size_t row, const Field& declared,
                            bool among_numbers, Observation& out) {
@@ -63,6 +59,7 @@ void describe_stretches(const ChunkIndex::Chunk& chunk, std::size_t field,
   const bool is_decimal = chunk.shape->fields[field].type == FieldType::decimal;
   for (Stretch& stretch : stretches) {
     stretch.log = chunk.log;
+    stretch.seq = chunk.entries.first;
     stretch.released = chunk.released;
     stretch.integers = !is_decimal && stretch.decimals == 0;
   }
@@ -74,6 +71,7 @@ Observation Observation::end_of(const Stretch& stretch, bool last) {
   Observation end;
   end.time = last ? stretch.last_time : stretch.first_time;
   end.log = stretch.log;
+  end.seq = stretch.seq;
   end.decimals = stretch.decimals;
   end.kind = stretch.opaque ? Kind::unknown : Kind::real;
   end.real = last ? stretch.last : stretch.first;
@@ -202,10 +200,12 @@ void Timeline::offer(const Observation& value, std::string_view text) {
   std::unique_ptr<Neighbour>& known = before ? lanes_[value.lane].before : lanes_[value.lane].after;
   if (known == nullptr) {
     known = std::make_unique<Neighbour>();
-  } else if (comes_before(value, known->value) == before) {
+  } else if ((std::pair(value.order(), source_) < std::pair(known->value.order(), known->source)) ==
+             before) {
     return;
   }
   known->value = value;
+  known->source = source_;
   if (value.kind != Observation::Kind::text) return;
   known->text = text;
   known->value.text = &known->text;
@@ -314,6 +314,7 @@ Result<void> Timeline::find_neighbours(Indexed& log, Side side) {
 }
 
 Result<void> Timeline::offer_chunk(std::size_t series, const Chunk& chunk, Side side) {
+  source_ = chunk.id;
   for (std::size_t i = 0; i < fields_; ++i) {
     const std::size_t lane = lane_of(series, i);
     const int field = scan_.field_in(*chunk.shape, i);
@@ -438,9 +439,11 @@ Result<void> Timeline::flush(std::size_t series, UtcMicros before) {
     auto stretch = lane.stretches.begin();
     while (true) {
       const bool has_stretch = stretch != lane.stretches.end() && stretch->first_time < before;
-      const auto end = std::ranges::lower_bound(value, lane.values.end(),
-                                                has_stretch ? stretch->first_time : before, {},
-                                                &Observation::time);
+      const auto end =
+          has_stretch
+              ? std::lower_bound(value, lane.values.end(), Observation::end_of(*stretch, false),
+                                 comes_before)
+              : std::ranges::lower_bound(value, lane.values.end(), before, {}, &Observation::time);
       if (end != value)
         DUNLIN_TRY(consumer_.take(number, std::span<const Observation>(value, end)));
       value = end;
@@ -472,8 +475,10 @@ Result<void> Timeline::read_chunk(std::size_t series, const Chunk& chunk, bool a
     std::vector<Stretch>& queue = lanes_[lane_of(series, i)].stretches;
     for (const Stretch& stretch : summary_[i]) {
       if (stretch.last_time < low_ || stretch.first_time > high_) continue;
-      queue.insert(std::ranges::upper_bound(queue, stretch.first_time, {}, &Stretch::first_time),
-                   stretch);
+      const auto order = [](const Stretch& each) {
+        return Observation::end_of(each, false).order();
+      };
+      queue.insert(std::ranges::upper_bound(queue, order(stretch), {}, order), stretch);
     }
   }
   return {};
@@ -508,6 +513,7 @@ Result<bool> Timeline::pass_summary(std::size_t series, const Chunk& chunk) {
 
 Result<void> Timeline::decode(std::size_t series, const Chunk& chunk,
                               std::vector<Observation>* within) {
+  source_ = chunk.id;
   DUNLIN_TRY(scan_.check_time());
   DUNLIN_TRY(scan_.scan_.index().decode(chunk, scan_.of_chunks_, scan_.rows_));
   scan_.context_.segments_decoded += 1;

@@ -36,6 +36,10 @@ struct Observation {
   auto order() const { return std::tuple(time, nanos, log == nullptr ? 0 : log->began, log, seq); }
 };
 
+inline bool comes_before(const Observation& a, const Observation& b) {
+  return a.time != b.time ? a.time < b.time : a.order() < b.order();
+}
+
 // Passes the values of the series that a request selects to a Consumer, in the order of time,
 // however they are spread over logs, segments and chunks. Where the consumer agrees, or retention
 // has deleted the readings, it passes the stretches of hourly summaries in their place.
@@ -81,6 +85,7 @@ class Timeline {
   struct Neighbour {
     Observation value;
     std::string text;
+    std::int64_t source = 0;
   };
   struct Lane {
     std::vector<Observation> values;  // these wait for earlier ones; sorted
@@ -142,6 +147,7 @@ class Timeline {
   UtcMicros window_end_ = 0;
   std::size_t loose_max_ = 0, trim_at_ = 0;
   std::vector<Observation> decoded_;
+  std::int64_t source_ = 0;  // the chunk in hand; its id orders values of one entry and time
   std::vector<std::vector<Stretch>> summary_;  // of one chunk, by field
   std::set<std::string, std::less<>> texts_;
   std::size_t text_bytes_ = 0;

@@ -156,8 +156,7 @@ class OrderedAggregates : public FleetTest, public testing::WithParamInterface<i
   Written make_reading(const Origin& origin) {
     clock_ += below(5) == 0 ? 0 : below(is_dense() || is_agent() ? 4 : 90) * 10 * kSecond;
     if (below(400) == 0) clock_ += below(5) * kHourMicros;
-    // Equal times in different epochs have no order, so each epoch gets its own microsecond.
-    Written reading{origin.node(), below(4) == 0 ? "hall" : "shed", clock_ + epoch_, {}};
+    Written reading{origin.node(), below(4) == 0 ? "hall" : "shed", clock_, {}};
     std::int64_t& hundredths = counters_[reading.node + reading.room];
     hundredths = below(300) == 0 ? below(20) : hundredths + below(50) - (hundredths > 500 ? 1 : 0);
     if (below(8) != 0) reading.values["energy"] = static_cast<double>(hundredths) / 100;
@@ -169,7 +168,9 @@ class OrderedAggregates : public FleetTest, public testing::WithParamInterface<i
   void write_entry(Origin& origin, const std::vector<Written>& readings) {
     Samples samples{.stream = 1, .boot = {}, .base = readings[0].time, .rows = Rows(4)};
     Rows& rows = samples.rows;
-    for (const Written& reading : readings) {
+    for (Written reading : readings) {
+      // Equal times in different epochs have no order, so each epoch gets its own microsecond.
+      reading.time += epoch_;
       const std::map<std::string, double>& values = reading.values;
       rows.begin_row(reading.time);
       rows.add_text(reading.room);

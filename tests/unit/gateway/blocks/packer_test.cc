@@ -362,7 +362,7 @@ TEST_F(PackerTest, AConditionFindsANameAsTagAndAsField) {
             "-1.0 cellar2.0 hall2.0");
   EXPECT_EQ(answer("SELECT ifnull(room, '-') FROM air('all', 'count') ORDER BY 1"),
             "- cellar hall");
-  EXPECT_THAT(answer("SELECT t FROM air('all', 'min', 'max')"), HasSubstr("not an aggregate"));
+  EXPECT_THAT(answer("SELECT t FROM air('all', 'min', 'max')"), HasSubstr("aggregate twice"));
 }
 
 TEST_F(PackerTest, ATypedRequestNamesAnUnknownTag) {
