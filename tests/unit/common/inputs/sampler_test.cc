@@ -10,8 +10,10 @@
 #include "common/base/files.h"
 #include "common/base/stop_event.h"
 #include "common/inputs/schedule.h"
+#include "common/node/node.h"
 #include "common/query/query.h"
 #include "tests/support/eventually.h"
+#include "tests/support/fake_sink.h"
 #include "tests/support/log_file.h"
 #include "tests/support/temp_dir.h"
 
@@ -206,6 +208,36 @@ TEST_F(SamplerTest, OneWarningDoesNotHideAnother) {
   EXPECT_EQ(log.said("input_malformed"), 3);
   EXPECT_EQ(sampler.counts().errors.at("csv"), 201U);
   sampler.stop();
+}
+
+TEST_F(SamplerTest, TheStatusSaysWhatTheCleaningNeeds) {
+  std::string lines = "air t=127,h=\"n/a here\"\nair t=20,h=48\n";
+  for (int i = 0; i < 110; ++i) {
+    lines += "car" + std::to_string(i) + " t=1";
+    for (int field = 0; field < 200; ++field)
+      lines += "," + std::string(100, 'f') + std::to_string(field) + "=1";
+    lines += "\n";
+  }
+  const std::string file = folder_.write("lines", lines + "air t=21,wind=3\ncellar t=11.5\n");
+  Sampler sampler(gate_);
+  sampler.start("file",
+                test::make_input("type = 'file'\nformat = 'line_protocol'\nfile = '" + file +
+                                 "'\nstreams = ['*', 'cellar']\n"
+                                 "clean = {t.max = 85, typo.min = 0}\n")
+                    .input);
+  const auto stored = [&](const std::string& sql) {
+    (void)database_->flush(1s);
+    const auto table = query::Reader::open(database_->path()).value().query(sql, {}, {});
+    return table.ok() && table->rows.size() == 1;
+  };
+  ASSERT_TRUE(test::eventually([&] { return stored("SELECT t FROM cellar"); }));
+  EXPECT_TRUE(stored("SELECT 1 FROM air WHERE wind = 3"));
+  sampler.supervise();
+  std::vector<std::string> codes;
+  for (const Problem& problem : database_->node().problems().all()) codes.push_back(problem.code);
+  EXPECT_THAT(codes, ::testing::IsSupersetOf({"step_unmatched", "too_many_streams",
+                                              "values_out_of_range", "texts_among_numbers"}));
+  EXPECT_THAT(sampler.counts().out_of_range, ElementsAre(Pair("file", 1)));
 }
 
 // A driver that stores some readings and then waits.
