@@ -97,7 +97,7 @@ class Trial final : public InputSink {
         tags += (tags.empty() ? "{" : ", ") + field.name + "=" + text;
       } else {
         fields += "  " + field.name + "=" + (is_text ? '"' + text + '"' : text);
-        if (!field.unit.empty()) fields += " " + field.unit;
+        if (!field.unit.empty() && field.unit != "1") fields += " " + field.unit;
       }
     }
     return tags + (tags.empty() ? "" : "}") + (fields.empty() ? "  (no values)" : fields);

@@ -718,6 +718,10 @@ void result_cell(sqlite3_context* out, const ReadingsCursor& cursor, int key, st
       if (declared.type == FieldType::decimal) {
         return sqlite3_result_double(out, decimal_value(column.integer(row), declared.decimals));
       }
+      // In a column of doubles, SQLite would round a long id when it groups rows.
+      if (declared.type == FieldType::float64 && column.integer(row) > std::int64_t{1} << 53 &&
+          key >= kOfStream && !cursor.as_stored)
+        return result_text(out, std::to_string(column.integer(row)), declared, false);
       return sqlite3_result_int64(out, column.integer(row));
     case CellTag::real:
       return sqlite3_result_double(out, column.real(row));

@@ -115,6 +115,10 @@ TEST_F(SamplesTableTest, AWordAmongNumbersIsNullAndAStoredTextIsANumber) {
   EXPECT_EQ(lines("SELECT count(value) FROM samples('stored') WHERE stream = 'fan'"), Lines{"5"});
   EXPECT_EQ(lines("SELECT id FROM radio ORDER BY time"),
             (Lines{"16000000000000000125", "007", "8000000000000000123"}));
+  origin.append({integers(3, {{kStart + 9, {8'000'000'000'000'000'124}}})});
+  origin.flush();
+  EXPECT_EQ(lines("SELECT id, count(*) FROM radio WHERE id = 8000000000000000124 GROUP BY +id"),
+            Lines{"8000000000000000124,1"});
 }
 
 TEST_F(SamplesTableTest, DecimalsAreRoundedOnce) {
