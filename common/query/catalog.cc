@@ -251,10 +251,30 @@ class Catalog::Builder {
  public:
   explicit Builder(Catalog& catalog) : catalog_(catalog) {}
 
+  // Makes read_streams() skip the streams that `sql` does not mention, if that saves much time.
+  Result<void> narrow(storage::Connection& db, const std::string& sql) {
+    constexpr std::int64_t kManyDefinitions = 500;
+    // A field takes at least six bytes, so this sum is no less than the definition_cost(). Which
+    // definitions exceed a node's quota depends on all of them.
+    DUNLIN_ASSIGN(
+        storage::Statement select,
+        db.prepare("SELECT max(n) > ?1 AND max(cost) <= ?2 FROM (SELECT count(*) AS n,"
+                   " sum(256 + 17 * length(definition)) AS cost FROM streams GROUP BY node)",
+                   kManyDefinitions, static_cast<std::int64_t>(kOriginDefinitionsMax)));
+    DUNLIN_TRY(select.step());
+    catalog_.partial_ = select.integer(0) != 0;
+    mentions_ = lower(sql);
+    for (const Correction& correction : *catalog_.corrections_) {
+      if (correction.action != Correction::Action::rename_stream) continue;
+      for (const std::string& former : correction.streams) mentions_ += " " + lower(former);
+    }
+    return {};
+  }
+
   // Needs the revocations and the logs.
   Result<void> read_streams(storage::Connection& db) {
     DUNLIN_TRY(read_by_node(db,
-                            "SELECT node, epoch, id, definition FROM streams WHERE node > ?1"
+                            "SELECT node, epoch, id, definition, name FROM streams WHERE node > ?1"
                             " ORDER BY node, epoch, id",
                             std::bind_front(&Builder::read_definition, this)));
     for (const auto& [name, layout] : stream_layouts_)
@@ -364,6 +384,7 @@ class Catalog::Builder {
 
   // Adds a row of the table `streams`. Returns false if the node has used up its quota.
   Result<bool> read_definition(const storage::Statement& select, const NodeId& node) {
+    if (catalog_.partial_ && mentions_.find(lower(select.text(4))) == mentions_.npos) return true;
     const Origin origin{node, read_epoch(select, 1)};
     if (revoked_.contains(node) && !counting_.contains(origin)) return true;
     const Result<Op> op = decode_op(select.blob(3));
@@ -437,6 +458,7 @@ class Catalog::Builder {
   // stream definition without its id and version.
   std::map<Hash, Shape*> shapes_;
   std::map<std::string, ColumnLayout> stream_layouts_, table_layouts_;
+  std::string mentions_;  // the SQL of a partial catalog, in lower case
   Account account_;
   std::set<NodeId> cut_off_;   // the nodes whose further definitions were not read
   std::set<Origin> counting_;  // the epochs in which readings count
@@ -445,13 +467,16 @@ class Catalog::Builder {
 };
 
 Result<std::unique_ptr<const Catalog>> Catalog::load(storage::Connection& db,
-                                                     const Replacements& replaced, std::shared_ptr<const Corrections> corrections) {
+                                                     const Replacements& replaced,
+                                                     std::shared_ptr<const Corrections> corrections,
+                                                     const std::string* only_for) {
   std::unique_ptr<Catalog> catalog(new Catalog);
   catalog->corrections_ = corrections ? std::move(corrections) : std::make_shared<Corrections>();
   Builder builder(*catalog);
   DUNLIN_TRY(builder.read_revocations(db));
   DUNLIN_TRY(builder.read_names(db));
   DUNLIN_TRY(builder.read_logs(db, replaced));
+  if (only_for != nullptr) DUNLIN_TRY(builder.narrow(db, *only_for));
   DUNLIN_TRY(builder.read_streams(db));
   DUNLIN_TRY(builder.read_anchors(db));
   builder.link_logs();

@@ -124,9 +124,12 @@ class Catalog {
   // Leaves out definitions beyond a node's quota (log/stream_quota.h), and those of a revoked
   // node's epochs in which no reading counts. Returns `corrupt` when a stream definition cannot be
   // decoded.
-  static Result<std::unique_ptr<const Catalog>> load(storage::Connection& db,
-                                                     const Replacements& replaced = {},
-      std::shared_ptr<const Corrections> corrections = {});
+  //
+  // With `only_for`, a database of very many streams gives a partial catalog. That has only the
+  // streams whose names occur in this SQL, and serves only statements that read their tables.
+  static Result<std::unique_ptr<const Catalog>> load(
+      storage::Connection& db, const Replacements& replaced = {},
+      std::shared_ptr<const Corrections> corrections = {}, const std::string* only_for = nullptr);
   ~Catalog();
   Catalog(const Catalog&) = delete;
   Catalog& operator=(const Catalog&) = delete;
@@ -143,6 +146,7 @@ class Catalog {
   const std::set<NodeId>& over_quota() const { return over_quota_; }
   // Returns whether the database has the tables of blocks (storage/blocks.h).
   bool has_blocks() const { return has_blocks_; }
+  bool is_partial() const { return partial_; }
   // Returns the schema of a row of the table `streams`, or null if the catalog leaves it out.
   const Shape* definition(const NodeId& node, Epoch epoch, std::uint64_t id) const;
   const Corrections& corrections() const { return *corrections_; }  // also the undone ones
@@ -160,7 +164,7 @@ class Catalog {
 
   std::map<std::string, Stream> streams_, tables_;
   std::set<NodeId> over_quota_;
-  bool has_blocks_ = false;
+  bool has_blocks_ = false, partial_ = false;
   std::deque<Shape> shapes_;
   std::map<Origin, Definitions> definitions_;
   std::map<Origin, Boots> boots_;

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "common/base/data_files.h"
+#include "common/base/text.h"
 #include "common/query/latest_table.h"
 #include "common/query/samples_table.h"
 #include "common/query/series_table.h"
@@ -57,7 +58,22 @@ struct Access {
   // this flag, because replacing an authorizer would expire our own prepared statements.
   bool trusted = true;
   bool beyond_tables = false;  // the statement reads more than the replicated tables
+  // If this is set, a statement may read only the tables of its streams.
+  const Catalog* partial = nullptr;
 };
+
+// Returns whether an action needs no more than a partial catalog. Functions such as value_at() look
+// up streams themselves, and some pragmas list them.
+bool suffices(const Catalog& partial, int action, const char* first, const char* second) {
+  if (action == SQLITE_FUNCTION)
+    return sqlite3_strnicmp(second, "present_", 8) != 0 && sqlite3_stricmp(second, "value_at") != 0;
+  if (action != SQLITE_READ) return action != SQLITE_PRAGMA;
+  const std::string table = lower(first);
+  if (table == "sqlite_master") return true;  // SQLite reads it when a virtual table is declared
+  return partial.tables().contains(table) ||
+         (partial.tables().contains("stream_" + table) && !storage::is_built_in_table(table) &&
+          table != "gaps");
+}
 
 // Authorizes one action of a statement.
 int authorize(void* data, int action, const char* first, const char* second, const char* schema,
@@ -71,6 +87,8 @@ int authorize(void* data, int action, const char* first, const char* second, con
   Access& access = *static_cast<Access*>(data);
   if (!storage::sandbox_allows(action, second)) return SQLITE_DENY;
   if (access.trusted) return SQLITE_OK;
+  if (access.partial != nullptr && !suffices(*access.partial, action, first, second))
+    return SQLITE_DENY;
   if (action == SQLITE_PRAGMA || (action == SQLITE_READ && sqlite3_stricmp(schema, "tables") != 0))
     access.beyond_tables = true;
   if (action == SQLITE_FUNCTION &&
@@ -237,8 +255,10 @@ struct Reader::Impl {
   Result<void> read_replacements();
   Result<Counts> count();
   Result<bool> catalog_is_current();
-  Result<void> reload_catalog();
-  Result<void> begin_current(int kibibytes);
+  Result<void> reload_catalog(const std::string* only_for);
+  Result<void> begin_current(int kibibytes, const std::string* sql = nullptr);
+  Result<void> begin_for(const std::string& sql);
+  std::string catalog_sql;  // the statement for which a partial catalog was loaded
   int cache_kibibytes = 0;
   void end();
   Result<void> show_names(bool shown);
@@ -350,14 +370,16 @@ Result<bool> Reader::Impl::catalog_is_current() {
   return true;
 }
 
-Result<void> Reader::Impl::reload_catalog() {
+Result<void> Reader::Impl::reload_catalog(const std::string* only_for) {
   DUNLIN_TRY(db.execute("BEGIN"));
   const auto reload = [&]() -> Result<void> {
     DUNLIN_ASSIGN(const auto now, count());
-    DUNLIN_ASSIGN(std::unique_ptr<const Catalog> fresh, Catalog::load(db, replacements, originals ? nullptr : corrections));
+    DUNLIN_ASSIGN(std::unique_ptr<const Catalog> fresh,
+                  Catalog::load(db, replacements, originals ? nullptr : corrections, only_for));
     const auto former = std::exchange(catalog, std::move(fresh));
     DUNLIN_TRY(use_catalog(context, *catalog));
     counts = now;
+    catalog_sql = only_for != nullptr ? *only_for : "";
     return {};
   };
   const Result<void> done = reload();
@@ -366,7 +388,8 @@ Result<void> Reader::Impl::reload_catalog() {
 }
 
 // Begins a read transaction, reloading the catalog until it matches the transaction's snapshot.
-Result<void> Reader::Impl::begin_current(int kibibytes) {
+// With `sql`, the catalog may be partial. A second statement gets a whole one, which then lasts.
+Result<void> Reader::Impl::begin_current(int kibibytes, const std::string* sql) {
   if (std::exchange(cache_kibibytes, kibibytes) != kibibytes)
     DUNLIN_TRY(db.execute(("PRAGMA cache_size = -" + std::to_string(kibibytes)).c_str()));
   // Limit the attempts. While many nodes join, each reload may already be out of date when it ends.
@@ -374,12 +397,28 @@ Result<void> Reader::Impl::begin_current(int kibibytes) {
   for (int attempt = 0; attempt < kAttempts; ++attempt) {
     DUNLIN_TRY(db.execute("BEGIN"));
     const Result<bool> current = catalog_is_current();
-    if (current.ok() && *current) return {};
+    const bool serves = !catalog->is_partial() || (sql != nullptr && *sql == catalog_sql);
+    if (current.ok() && *current && serves) return {};
     end();
     if (!current.ok()) return current.error();
-    DUNLIN_TRY(reload_catalog());
+    DUNLIN_TRY(reload_catalog(!*current || catalog_sql.empty() ? sql : nullptr));
   }
   return db.execute("BEGIN");  // this query may miss the newest streams
+}
+
+// Begins the transaction of a statement. Keeps a partial catalog if the statement compiles with it.
+Result<void> Reader::Impl::begin_for(const std::string& sql) {
+  // SQLite's authorizer may not report a table that is joined with USING or NATURAL.
+  const bool joins = sqlite3_strlike("%using%", sql.c_str(), 0) == 0 ||
+                     sqlite3_strlike("%natural%", sql.c_str(), 0) == 0;
+  DUNLIN_TRY(begin_current(kSqlCacheKibibytes, joins ? nullptr : &sql));
+  if (!catalog->is_partial()) return {};
+  access = {.trusted = false, .partial = catalog.get()};
+  const bool compiles = prepare_one(db.raw(), sql).ok();
+  access = {};
+  if (compiles) return {};
+  end();
+  return begin_current(kSqlCacheKibibytes);
 }
 
 // Ends the transaction, unless a failed statement already did.
@@ -503,7 +542,8 @@ Result<Reader> Reader::open(const std::string& path, const std::string& tables) 
   impl->tables_path =
       tables.empty() ? std::filesystem::path(path).replace_filename(kTablesFile).string() : tables;
   DUNLIN_TRY(impl->configure());
-  DUNLIN_TRY(impl->reload_catalog());
+  const std::string no_statement;
+  DUNLIN_TRY(impl->reload_catalog(&no_statement));
   return Reader(std::move(impl));
 }
 
@@ -518,7 +558,7 @@ Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value>
   }
   // A damaged tables.db must not hide the readings. The next query tries again.
   (void)read_replacements();
-  DUNLIN_TRY(begin_current(kSqlCacheKibibytes));
+  DUNLIN_TRY(begin_for(sql));
   access.trusted = false;
   Result<Table> table = run(sql, parameters, limits, take);
   access.trusted = true;

@@ -121,6 +121,39 @@ TEST_F(SamplesTableTest, AWordAmongNumbersIsNullAndAStoredTextIsANumber) {
             Lines{"8000000000000000124,1"});
 }
 
+TEST_F(SamplesTableTest, AQueryOfOneStreamLoadsOnlyThatOfVeryMany) {
+  Origin origin(*store_, 0xabe);
+  std::uint64_t id = 0;
+  const auto add = [&](const std::string& name) {
+    origin.define(++id, 1, {name, {{"t", FieldType::int64, "", 0}}});
+    origin.append({integers(id, {{kStart, {static_cast<std::int64_t>(id)}}})});
+  };
+  add("Garden");
+  while (id < 600) add("car" + std::to_string(id));
+  origin.flush();
+  storage::Connection db = storage::open_log_file(path_).value();
+  const std::string one = "SELECT t FROM garden";
+  EXPECT_EQ(Catalog::load(db, {}, {}, &one).value()->streams().size(), 1U);
+
+  const std::pair<std::string, std::string> kAnswers[] = {
+      {one, "1"},
+      {"SELECT sum(t) FROM stream_garden('latest')", "1"},
+      {"SELECT g.t + c.t FROM garden g JOIN car7 c USING (time)", "9"},
+      {"SELECT count(*) FROM samples, garden", "600"},
+      {"SELECT value FROM latest('car' || 7, 't'), garden", "8"},
+      {"SELECT value_at('car' || 7, 't', time) FROM garden", "8"},
+      {"SELECT count(*) FROM streams WHERE present_definition(node, epoch, id)", "600"}};
+  for (const bool fresh : {true, false}) {
+    for (const auto& [sql, answer] : kAnswers) {
+      if (fresh) reader_.reset();
+      EXPECT_EQ(lines(sql), Lines{answer}) << sql;
+    }
+  }
+  add("cellar");
+  origin.flush();
+  EXPECT_EQ(lines("SELECT t FROM cellar"), Lines{"601"});
+}
+
 TEST_F(SamplesTableTest, DecimalsAreRoundedOnce) {
   Origin origin(*store_, 2);
   origin.define(1, 1,
