@@ -419,7 +419,7 @@ TEST_F(PackerTest, AnyEntriesComeBackBitForBit) {
               origin_.hash_of(segment.interval.last));
   }
   EXPECT_EQ(answer("SELECT sum(t) FROM air('1h', 'count')"),
-            answer("SELECT count(t) FROM air WHERE time IS NOT NULL"));
+            answer("SELECT count(t) FROM air('stored') WHERE time IS NOT NULL"));
 }
 
 TEST_F(PackerTest, ADamagedSegmentStaysLoose) {
