@@ -67,6 +67,17 @@ TEST_F(OriginTest, NothingIsPushedBeforeItIsDurable) {
   EXPECT_EQ(durable[0].ticket, 2u);
 }
 
+TEST_F(OriginTest, AGatewayNeverReturnsToAnEpochThoughItsRandomNumbersRepeat) {
+  std::set<Epoch> epochs;
+  for (std::size_t starts = 1; starts <= 4; ++starts) {
+    start(gateway_options());
+    serve();
+    store_entry();
+    epochs.insert(replica_->epoch());
+    EXPECT_EQ(epochs.size(), starts);
+  }
+}
+
 TEST_F(OriginTest, DurableNamesOnlyWrittenAppends) {
   start_linked();
   append_entry();  // starts a disk write
