@@ -188,7 +188,8 @@ int place_of(const std::vector<Field>& fields, const std::string& name) {
 // Adds a correction of its stream to a schema, and gives it the fields that the correction leaves.
 void add_step(const Correction& correction, Catalog::Shape& shape) {
   std::vector<Field>& fields = shape.fields;
-  if (shape.steps.empty()) shape.written_fields = fields;
+  if (shape.written_fields.empty()) shape.written_fields = fields;
+  const std::size_t before = fields.size();
   for (const Correction::Assignment& each : correction.set) {
     const Correction::Column& column = *correction.column(each.column);
     if (place_of(fields, column.declared) >= 0) continue;
@@ -197,8 +198,15 @@ void add_step(const Correction& correction, Catalog::Shape& shape) {
                                        : column.type == "INTEGER" ? FieldType::int64
                                                                   : FieldType::float64});
   }
+  // The added fields keep their places after an undo, because summaries may refer to them.
+  if (correction.undone) {
+    for (std::size_t i = before; i < fields.size() && correction.sets_tags(); ++i)
+      fields[i].name = "";
+    return;
+  }
   Catalog::Step& step = shape.steps.emplace_back(Catalog::Step::of(correction, fields));
-  const int from = place_of(fields, correction.old_name), to = place_of(fields, correction.new_name);
+  const int from = place_of(fields, correction.old_name),
+            to = place_of(fields, correction.new_name);
   if (correction.action == Correction::Action::rename_field && from >= 0 && from != to) {
     Field& field = fields[static_cast<std::size_t>(from)];
     field.name = to < 0 ? correction.new_name : "";
@@ -226,7 +234,8 @@ Catalog::Step Catalog::Step::of(const Correction& correction, const std::vector<
     step.fields.push_back(place_of(fields, column.declared));
   for (const TagCondition& tag : correction.tags) {
     const int place = place_of(fields, tag.key);
-    const bool is_tag = place >= 0 && fields[static_cast<std::size_t>(place)].type == FieldType::tag;
+    const bool is_tag =
+        place >= 0 && fields[static_cast<std::size_t>(place)].type == FieldType::tag;
     step.tags.push_back(is_tag ? place : -1);
   }
   return step;
@@ -429,7 +438,9 @@ class Catalog::Builder {
     std::string name = schema.name;
     bool dropped = false;
     for (const Correction& correction : *catalog_.corrections_) {
-      if (correction.undone || !std::ranges::binary_search(correction.streams, name)) continue;
+      if ((correction.undone && correction.set.empty()) ||
+          !std::ranges::binary_search(correction.streams, name))
+        continue;
       dropped = dropped || correction.drops_streams();
       if (correction.action == Correction::Action::rename_stream) {
         name = correction.new_name;

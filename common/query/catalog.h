@@ -81,13 +81,17 @@ class Catalog {
     // `stream` and `fields` have the names that corrections give them, and `fields` may end with
     // some that only corrections set. These members say how the stream was written.
     std::string written = {};
-    std::vector<Field> written_fields = {};  // empty unless there are `steps`
+    std::vector<Field> written_fields = {};  // empty unless a correction names the stream
     std::vector<Step> steps = {};            // the same corrections for all schemas of `written`
     std::vector<bool> corrected = {};        // flags the fields that the steps read or set
 
-    const std::vector<Field>& as_written() const { return steps.empty() ? fields : written_fields; }
+    const std::vector<Field>& as_written() const {
+      return written_fields.empty() ? fields : written_fields;
+    }
     // Returns false for a field that was joined into another, and so has no values.
-    bool shows(std::size_t field) const { return steps.empty() || !fields[field].name.empty(); }
+    bool shows(std::size_t field) const {
+      return written_fields.empty() || !fields[field].name.empty();
+    }
     bool has_points() const { return database_tag >= 0; }
     int field_at(std::size_t column) const { return in_stream.field_at(column); }
   };

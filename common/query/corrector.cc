@@ -149,7 +149,8 @@ bool selects_log(const Correction& correction, const Catalog::Log& log) {
 Result<CorrectionSql::Compiled*> Corrector::compiled(const Correction& correction) {
   if (correction.action == Action::unknown)
     return failure_of(correction, {Errc::invalid_argument, "this version cannot read it"});
-  Result<CorrectionSql::Compiled*> sql = (sql_ != nullptr ? *sql_ : catalog_.correction_cache().sql).compile(correction);
+  Result<CorrectionSql::Compiled*> sql =
+      (sql_ != nullptr ? *sql_ : catalog_.correction_cache().sql).compile(correction);
   return sql.ok() ? sql : failure_of(correction, sql.error());
 }
 
@@ -376,7 +377,8 @@ Result<void> Corrector::apply(const Step& step, const Catalog::Log& log,
     for (std::size_t i = 0; i < correction.set.size(); ++i) {
       const Correction::Column* const column = correction.column(correction.set[i].column);
       set(step.fields[static_cast<std::size_t>(column - correction.columns.data())],
-          correction.sets_tags() ? correction.set[i].value : with_affinity(values[i], column->type));
+          correction.sets_tags() ? correction.set[i].value
+                                 : with_affinity(values[i], column->type));
     }
   };
   for (const SegmentRows::Part& part : rows.parts()) {
@@ -428,7 +430,8 @@ Result<std::size_t> Corrector::count(const Step& step, const Catalog::Log& log,
 
 // ---- indexed series and their chunks ----
 
-Result<bool> Corrector::selects_series(const Step& step, const Catalog::Log& log, const Tags& tags) {
+Result<bool> Corrector::selects_series(const Step& step, const Catalog::Log& log,
+                                       const Tags& tags) {
   const Correction& correction = *step.correction;
   if (!selects_log(correction, log) || !matches(tags, correction.tags)) return false;
   if (correction.condition.empty() && correction.action != Action::unknown) return true;
@@ -458,8 +461,8 @@ Result<const Corrector::Series*> Corrector::series(const Catalog::Log& log,
   Series series{*written, {}, {*written}};
   for (std::size_t i = 0; i < shape.steps.size(); ++i) {
     const Correction& correction = *shape.steps[i].correction;
-    const bool takes_all = correction.is_standing() && !correction.has_time_range() &&
-                           correction.condition.empty();
+    const bool takes_all =
+        correction.is_standing() && !correction.has_time_range() && correction.condition.empty();
     const bool retags = correction.sets_tags() || correction.action == Action::rename_field;
     std::vector<Tags> moved;
     bool selected = false;
@@ -473,7 +476,8 @@ Result<const Corrector::Series*> Corrector::series(const Catalog::Log& log,
     if (!selected || !retags) continue;
     series.outcomes.insert(series.outcomes.end(), moved.begin(), moved.end());
     std::ranges::sort(series.outcomes);
-    series.outcomes.erase(std::unique(series.outcomes.begin(), series.outcomes.end()), series.outcomes.end());
+    series.outcomes.erase(std::unique(series.outcomes.begin(), series.outcomes.end()),
+                          series.outcomes.end());
     if (series.outcomes.size() > kOutcomesMax)
       return failure_of(correction, {Errc::invalid_argument, "a series is split too often"});
   }
@@ -517,8 +521,7 @@ Result<Corrector::Verdict> Corrector::verdict(const Chunk& chunk) {
   for (const std::size_t i : known->steps) {
     const Correction& correction = *steps[i].correction;
     const Tags& tags = out.touched ? out.tags : known->tags;
-    if (correction.action == Action::rename_field &&
-        tag_value(tags, correction.old_name).empty()) {
+    if (correction.action == Action::rename_field && tag_value(tags, correction.old_name).empty()) {
       const auto has_values = [](const Totals& totals) { return totals.count > 0; };
       if (steps[i].fields.empty() || !any_hour(chunk, steps[i].fields[0], has_values)) continue;
       return Verdict{.touched = true, .mixed = true};
@@ -555,11 +558,11 @@ Result<bool> Corrector::keeps_newest(const Catalog::Log& log, std::int64_t serie
       for (const Correction::Assignment& each : correction.set) {
         const auto is_current = [&](const Newest& value) {
           const auto column = correction.column(each.column) - correction.columns.data();
-          return value.definition == kept.definition && value.point.time >= time_max &&
+          return value.definition == kept.definition &&
+                 value.point.time >= std::min(time_max, correction.time_max) &&
                  static_cast<int>(value.field) == step.fields[static_cast<std::size_t>(column)];
         };
-        if (correction.time_max >= point.time && std::ranges::none_of(*values, is_current))
-          return false;
+        if (std::ranges::none_of(*values, is_current)) return false;
       }
       if (!overlaps_time(correction, point.time, point.time)) continue;
       DUNLIN_ASSIGN(const Reach reached, reach_in_log(correction, log, {point.seq, point.seq}));

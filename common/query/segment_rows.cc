@@ -50,7 +50,7 @@ void FieldColumn::index() {
 
 // Adds the fields that only corrections set.
 void SegmentRows::widen(Columns& columns) {
-  if (columns.shape == nullptr || columns.shape->steps.empty()) return;
+  if (columns.shape == nullptr || columns.shape->written_fields.empty()) return;
   const std::size_t stored = std::min(columns.fields.size(), columns.shape->written_fields.size());
   columns.fields.resize(columns.shape->fields.size());
   for (std::size_t i = stored; i < columns.fields.size(); ++i) {
@@ -170,7 +170,9 @@ Result<void> SegmentRows::decode_chunk(Bytes chunk, const Catalog::Log& log, std
   columns.rows = in.rows();
   columns.times.clear();
   columns.entries.clear();
-  DUNLIN_TRY(wanted.times || wanted.corrected || columns.shape->has_points() ? in.integers(columns.times) : in.skip());
+  DUNLIN_TRY(wanted.times || wanted.corrected || columns.shape->has_points()
+                 ? in.integers(columns.times)
+                 : in.skip());
   DUNLIN_TRY(wanted.entries || wanted.corrected || cut ? in.integers(columns.entries) : in.skip());
   columns.fields.resize(static_cast<std::size_t>(in.shape().fields));
   const std::vector<bool> needed = needed_fields(wanted, columns);

@@ -60,7 +60,7 @@ Result<Bytes> corrected_hours(query::ChunkIndex& index, const query::ChunkIndex:
   query::SegmentRows rows;
   DUNLIN_TRY(index.decode(chunk, {.stream = {}, .columns = {}, .entries = true}, rows));
   const Bytes hours = query::encode_hours(rows);
-  const std::vector<Field>& fields = chunk.shape->as_written();
+  const std::vector<Field>& fields = chunk.shape->fields;
   const auto is_value = [&fields](std::size_t field, UtcMicros, const query::Totals&) {
     return field < fields.size() && fields[field].type != FieldType::tag;
   };
@@ -75,15 +75,22 @@ Result<void> correct_hours(Job& job, std::int64_t block, const query::Catalog& c
   query::Corrector::Note note;
   {
     // The statement keeps the snapshot.
-    DUNLIN_ASSIGN(Statement select, job.db.prepare("SELECT first, last, time_min, time_max FROM log_blocks WHERE id = ?1 AND"
-                                                   " EXISTS (SELECT 1 FROM log_chunks WHERE block = ?1 AND part <> 0)", block));
+    DUNLIN_ASSIGN(
+        Statement select,
+        job.db.prepare("SELECT first, last, time_min, time_max FROM log_blocks WHERE id = ?1 AND"
+                       " EXISTS (SELECT 1 FROM log_chunks WHERE block = ?1 AND part <> 0)",
+                       block));
     DUNLIN_ASSIGN(const bool found, select.step());
     if (!found) return {};
     note = query::Corrector::note_block(block, *log, select.integer(2), select.integer(3));
     query::ChunkIndex index(job.db);
-    DUNLIN_TRY(index.start(corrected, {.wanted = {}, .logs = [log](const auto& each) { return &each == log; }, .tags = {}}));
-    const Interval entries{loaded(select.integer(0)), std::min(loaded(select.integer(1)), log->last)};
-    DUNLIN_ASSIGN(const auto chunks, index.chunks({index.find(log->id), block, entries, select.integer(2), select.integer(3), true}));
+    DUNLIN_TRY(index.start(
+        corrected,
+        {.wanted = {}, .logs = [log](const auto& each) { return &each == log; }, .tags = {}}));
+    const Interval entries{loaded(select.integer(0)),
+                           std::min(loaded(select.integer(1)), log->last)};
+    DUNLIN_ASSIGN(const auto chunks, index.chunks({index.find(log->id), block, entries,
+                                                   select.integer(2), select.integer(3), true}));
     for (const query::ChunkIndex::Chunk& chunk : chunks) {
       if (!chunk.mixed || chunk.series == storage::kUnindexed) continue;
       Result<Bytes> hours = corrected_hours(index, chunk);
@@ -219,7 +226,8 @@ Result<void> summarise_block(Job& job, std::int64_t block, const query::Catalog&
   if (const Result<void> done = correct_hours(job, block, corrected); !done.ok()) {
     const Errc code = done.error().code;
     if (code == Errc::closed || code == Errc::backpressure) return done;
-    log::warn("summaries_not_corrected", {{"log", job.log.log.to_string()}, {"error", done.error().message()}});
+    log::warn("summaries_not_corrected",
+              {{"log", job.log.log.to_string()}, {"error", done.error().message()}});
   }
   return repeat(job, [block](Connection& db) -> Result<bool> {
     // Unindexed readings get no summary, so they end here.
