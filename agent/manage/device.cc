@@ -50,7 +50,7 @@ Result<void> Device::open() {
     options.tracks.push_back({.name = manage::kReports,
                               .overflow = keeps ? Overflow::refuse_new : Overflow::drop_oldest});
     options.stream_tracks[manage::kReports] = manage::kReports;
-    options.capabilities = {manage::kManagedCapability};
+    options.capabilities = {manage::kManagedCapability, manage::kConditionsCapability};
     if (!config_.device_class.empty())
       options.capabilities.push_back(manage::kClassCapability + config_.device_class);
   }

@@ -25,6 +25,11 @@ constexpr Duration kWriterLeadMax = std::chrono::minutes(1);
 constexpr std::size_t kSeriesBytesMax = 2 << 20;  // for each rule
 // The device reports at most this many series at a time. The others follow a second later.
 constexpr std::size_t kSeriesReportsMax = 200;
+// A new rule reads stored values for at most this long, and of at most this many series.
+constexpr std::chrono::milliseconds kStoredValuesTimeMax{2000};
+constexpr std::size_t kStoredSeriesMax = 3000;
+// A device needs the time to read stored values. Without it, an episode waits this long for them.
+constexpr Duration kAwaitValues = std::chrono::minutes(10);
 
 std::int64_t uptime_us() {
   return steady_now().time_since_epoch().count();
@@ -95,7 +100,7 @@ Rules::~Rules() {
       w.array(3);
       w.bytes(as_bytes(name));
       w.integer(uptime_us() - series.lag.count() - *series.watch.since());
-      w.bytes(as_bytes(manage::value_text(series.value)));
+      w.bytes(as_bytes(running.condition.values_text(series.values)));
     });
   }
   if (bytes != stored_) store(std::move(bytes));
@@ -123,10 +128,15 @@ Rules::Running Rules::start(const manage::Rule& rule, const StoredRule* before) 
   // The gateways raise the alerts for missing readings. So the device evaluates a `missing` rule
   // only if the rule switches one of its outputs.
   running.evaluated = !condition.is_missing() || outputs_.has(rule.output);
+  running.read_stored = running.evaluated;
+  running.started = now;
   if (!running.evaluated || before == nullptr ||
       before->plain.alert_state.condition != rule.condition ||
       before->plain.alert_state.state == "broken")
     return running;
+  // The file has no values, and a condition of several fields needs those that report no more.
+  const bool had_readings = before->had_tags || before->plain.alert_state.state != "waiting";
+  running.read_stored = !had_readings || condition.subjects.size() > 1;
   resume(running, running.plain, before->plain);
   running.had_tags = before->had_tags;
   for (const auto& [key, stored] : before->tagged) {
@@ -148,7 +158,8 @@ void Rules::resume(const Running& running, Series& series, const Stored& stored)
   series.watch = manage::Watch(running.condition, now, stored.alert_state.state == "firing");
   if (!stored.pending || series.watch.firing()) return;
   series.alert_state.state = "ok";
-  series.value = stored.value;
+  if (running.condition.subjects.size() == 1)
+    series.values = {manage::TimedValue{-kLatestUtc, stored.value}};
   if (series.watch.take(now - stored.pending->count(), true, now))
     note_change(running, series, now);
 }
@@ -184,6 +195,72 @@ void Rules::desire(const manage::DesiredMessage& desired) {
   running_ = std::move(next);
 }
 
+void Rules::read_stored_values(UtcMicros utc) {
+  // Only this thread adds or removes rules, and changes `read_stored`.
+  for (Running& running : running_) {
+    if (!running.read_stored) continue;
+    // The rule has not seen the readings that wait in the buffer. Without them, it still works.
+    (void)device_.database().flush(kStoredValuesTimeMax);
+    const auto read = [&](Duration span) -> Result<manage::StoredState> {
+      DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(device_.database().path()));
+      return manage::read_stored_state(reader,
+                                       {.condition = running.condition,
+                                        .from = utc - (span + running.condition.hold).count(),
+                                        .to = utc,
+                                        .nodes = {device_.database().node_id()},
+                                        .time_max = kStoredValuesTimeMax,
+                                        .series_max = kStoredSeriesMax});
+    };
+    Result<manage::StoredState> stored = read(manage::kStoredValuesLast);
+    if (!stored.ok() || stored->cut) {
+      log::warn("rule_series_not_read",
+                {{"rule", running.rule.name},
+                 {"error", stored.ok() ? "there are too many series" : stored.error().message()}});
+      if (!stored.ok()) stored = read(std::chrono::minutes(10));
+    }
+    const std::lock_guard lock(mutex_);
+    running.read_stored = false;
+    if (!stored.ok()) continue;
+    for (const auto& [id, series] : stored->series) {
+      // The stream has gained tags since, so no reading would end an episode without tags.
+      if (series.tags.empty() && (running.had_tags || stored->series.size() > 1)) continue;
+      take_stored(running, series, utc);
+    }
+  }
+}
+
+void Rules::take_stored(Running& running, const manage::StoredSeries& stored, UtcMicros utc) {
+  const std::int64_t now = uptime_us(), to_uptime = now - utc;
+  const manage::Condition& condition = running.condition;
+  if (!stored.tags.empty() && !running.had_tags) note_first_tags(running, now);
+  const bool met = stored.watch.since().has_value();
+  Series* const series = stored.tags.empty()
+                             ? &running.plain
+                             : running.tagged.hear(manage::series_key(stored.tags), met, now);
+  if (series == nullptr) return;
+  manage::FieldValues values = stored.values;
+  for (auto& value : values) {
+    if (value) value->time += to_uptime - kConversionJitter.count();
+  }
+  manage::merge_values(series->values, values);
+  if (series->alert_state.state != "waiting") {
+    // The rule may have tested a new reading without the values of the other fields.
+    manage::Watch& watch = series->watch;
+    if (condition.subjects.size() > 1 && watch.newest() &&
+        watch.revise(*watch.newest(), watch.is_met(condition.verdict(series->values, stored.tags))))
+      note_change(running, *series, now);
+    return;
+  }
+  series->alert_state.state = "ok";
+  series->established = series->established || stored.readings >= manage::kEstablishedReadings;
+  // The device may have been off since the last reading, so a silence counts from now.
+  if (!met || condition.is_missing()) return;
+  series->newest_point = *stored.watch.newest();
+  const std::int64_t newest = std::min(*stored.watch.newest() + to_uptime, now);
+  const bool at_once = series->watch.take(*stored.watch.since() + to_uptime, true, now);
+  if (series->watch.take(newest, true, now) || at_once) note_change(running, *series, newest);
+}
+
 void Rules::take(const StreamSchema& schema, const Rows& rows, bool since_boot) {
   const std::lock_guard lock(mutex_);
   if (running_.empty() || !rows.complete() || rows.fields() != schema.fields.size()) return;
@@ -198,52 +275,70 @@ void Rules::take(const StreamSchema& schema, const Rows& rows, bool since_boot) 
 
 bool Rules::take_rows(Running& running, const StreamSchema& schema, const Rows& rows,
                       bool since_boot) {
-  std::vector<std::size_t> tested;
+  struct Tested {
+    std::size_t field, subject;
+    std::vector<bool> replaced;
+  };
+  const manage::Condition& condition = running.condition;
+  std::vector<Tested> tested;
   for (std::size_t i = 0; i < rows.fields(); ++i) {
     const Field& field = schema.fields[i];
     const bool is_tag = field.type == FieldType::tag;
-    std::string misuse = running.condition.misuse_of(schema.name, field.name, is_tag);
+    std::string misuse = condition.misuse_of(schema.name, field.name, is_tag);
     if (!misuse.empty()) {
       running.trouble = std::move(misuse);
       return false;
     }
-    if (!is_tag && running.condition.concerns(schema.name, field.name)) tested.push_back(i);
+    const std::optional<std::size_t> subject = condition.subject_of(schema.name, field.name);
+    if (is_tag || !subject) continue;
+    // A `missing` rule may test many fields, but any reading is a sign of life to it.
+    tested.push_back(
+        {i, *subject,
+         condition.is_missing() ? std::vector<bool>(rows.size()) : replaced_rows(schema, rows, i)});
   }
   const std::int64_t now = uptime_us(), clock = since_boot ? now : utc_now();
-  // A `missing` rule may test many fields, but any reading is a sign of life to it.
-  const std::vector<bool> replaced = tested.empty() || running.condition.is_missing()
-                                         ? std::vector<bool>(rows.size())
-                                         : replaced_rows(schema, rows, tested[0]);
   bool changed = false;
+  manage::FieldValues values;
   for (std::size_t row = 0; row < rows.size() && !tested.empty(); ++row) {
-    const Tags tags = tags_of(schema.fields, rows, row);
-    if (replaced[row] || !running.condition.selects(tags)) continue;
+    const Tags tags = condition.series_tags(schema.name, tags_of(schema.fields, rows, row));
+    if (!condition.selects(tags)) continue;
+    values.assign(condition.subjects.size(), std::nullopt);
+    bool any = false;
+    for (const Tested& each : tested) {
+      auto value = field_value(rows, rows.cell(row, each.field), schema.fields[each.field]);
+      if (!value || each.replaced[row]) continue;
+      if (!condition.can_compare(each.subject, *value)) {
+        running.trouble = "the last reading cannot be compared with the value of the condition";
+        continue;
+      }
+      values[each.subject] = manage::TimedValue{0, *std::move(value)};
+      any = true;
+    }
     std::optional<UtcMicros> point;
     if (!since_boot && !tag_value(tags, kDatabaseTag).empty()) point = rows.time(row);
     const Duration age(clock - std::clamp(rows.time(row), -kLatestUtc, clock));
-    for (const std::size_t i : tested) {
-      const auto value = field_value(rows, rows.cell(row, i), schema.fields[i]);
-      if (value && take_value(running, tags, *value, age, point, now)) changed = true;
-    }
+    if (any && take_values(running, tags, values, age, point, now)) changed = true;
   }
   return changed;
 }
 
-bool Rules::take_value(Running& running, const Tags& tags, const manage::FieldValue& value,
-                       Duration age, std::optional<UtcMicros> point, std::int64_t now) {
-  const std::optional<bool> met = running.condition.is_met_by(value);
-  if (age > kReadingAgeMax || !met) {
-    running.trouble = met ? "the last reading was more than an hour old; check the clocks"
-                          : "the last reading cannot be compared with the value of the condition";
+bool Rules::take_values(Running& running, const Tags& tags, manage::FieldValues& values,
+                        Duration age, std::optional<UtcMicros> point, std::int64_t now) {
+  const manage::Condition& condition = running.condition;
+  if (age > kReadingAgeMax) {
+    running.trouble = "the last reading was more than an hour old; check the clocks";
     return false;
   }
   running.trouble.clear();
   if (!tags.empty() && !running.had_tags) note_first_tags(running, now);
   Series* const series =
-      tags.empty() ? &running.plain : running.tagged.hear(manage::series_key(tags), *met, now);
+      tags.empty()
+          ? &running.plain
+          : running.tagged.hear(manage::series_key(tags),
+                                condition.verdict(values, tags) == manage::Verdict::met, now);
   if (series == nullptr) return false;
   // Writers repeat their batches, so points need an exact order. Monotonic times are too rough.
-  if (point && !running.condition.is_missing()) {
+  if (point && !condition.is_missing() && condition.subjects.size() == 1) {
     const UtcMicros horizon = utc_now() + kWriterLeadMax.count();
     if (*point < series->newest_point && series->newest_point <= horizon) return false;
     if (*point <= horizon) series->newest_point = *point;
@@ -252,13 +347,23 @@ bool Rules::take_value(Running& running, const Tags& tags, const manage::FieldVa
   const bool was_due = watch.due().has_value();
   const bool first = series->alert_state.state == "waiting";
   std::int64_t time = running.condition.is_missing() ? now : now - age.count();
-  const std::int64_t newest = watch.newest().value_or(time);
-  if (time < newest && newest - time <= kConversionJitter.count()) time = newest;
-  series->value = value;
+  for (std::size_t i = 0; i < values.size(); ++i) {
+    if (!values[i]) continue;
+    const std::int64_t known =
+        i < series->values.size() && series->values[i] ? series->values[i]->time : time;
+    values[i]->time = known - time <= kConversionJitter.count() ? std::max(known, time) : time;
+  }
+  if (!manage::merge_values(series->values, values)) return false;
+  // After a restart, a field whose value is not known yet must not end the episode.
+  if (running.read_stored && watch.firing() && now - running.started < kAwaitValues.count() &&
+      std::ranges::count(series->values, std::optional<manage::TimedValue>()) > 0)
+    return watch.take(time, true, now);
+  // The reading may be older than that of another field.
+  time = std::max(time, watch.newest().value_or(time));
   if (first) series->alert_state.state = "ok";
-  const bool changed = watch.take(time, *met, now);
+  const bool changed = watch.take(time, watch.is_met(condition.verdict(series->values, tags)), now);
   if (changed) note_change(running, *series, time);
-  if (watch.newest() == time) series->lag = Duration(now - time);
+  series->lag = Duration(now - time);
   return changed || was_due != watch.due().has_value() ||
          (first && (tags.empty() || running.condition.is_missing()));
 }
@@ -271,14 +376,14 @@ void Rules::note_first_tags(Running& running, std::int64_t now) {
   if (plain.watch.newest() && !running.condition.is_missing()) return;
   const bool fired = plain.watch.firing();
   plain.watch = manage::Watch(running.condition, now);
-  plain.value = std::string();
+  plain.values.clear();
   if (fired) note_change(running, plain, now);
   if (running.condition.is_missing()) plain.alert_state.state = "waiting";
 }
 
 void Rules::note_change(const Running& running, Series& series, std::int64_t time) {
   manage::Episode& episode = series.alert_state.episode;
-  series.alert_state.value = running.condition.is_missing() ? "" : manage::value_text(series.value);
+  series.alert_state.value = running.condition.values_text(series.values);
   series.unreported = true;
   if (!series.watch.firing()) {
     series.alert_state.state = "ok";
@@ -329,7 +434,9 @@ Duration Rules::evaluate(std::optional<UtcMicros> utc) {
 
 Duration Rules::work() {
   // running_.empty() needs no lock, because only this thread adds or removes rules.
-  const Duration pause = evaluate(running_.empty() ? std::nullopt : device_.utc());
+  const std::optional<UtcMicros> utc = running_.empty() ? std::nullopt : device_.utc();
+  if (utc) read_stored_values(*utc);
+  const Duration pause = evaluate(utc);
   if (running_.empty() && removed_.empty()) return pause;
   if (const Instant now = steady_now(); now < report_at_) return std::min(pause, report_at_ - now);
   return store_and_report() ? pause : std::min(pause, kAlertStateSpacing);

@@ -4,6 +4,7 @@
 
 #include "agent/manage/device.h"
 #include "agent/manage/outputs.h"
+#include "common/manage/replay.h"
 #include "common/manage/series_table.h"
 
 namespace dunlin::agent {
@@ -40,8 +41,10 @@ class Rules final : public Handler {
     manage::Condition condition;
     Series plain;  // the readings without tags; its alert state is that of the rule as a whole
     manage::SeriesTable<Series> tagged;
-    bool evaluated = false;  // false if the condition is broken, or only gateways evaluate it
-    bool had_tags = false;   // the rule has seen a reading with tags, perhaps before a restart
+    bool evaluated = false;    // false if the condition is broken, or only gateways evaluate it
+    bool had_tags = false;     // the rule has seen a reading with tags, perhaps before a restart
+    bool read_stored = false;  // the rule has yet to read the newest stored values
+    std::int64_t started = 0;  // on the monotonic clock
     std::optional<manage::AlertState> reported = {};
     std::string trouble = {};  // why the condition or the readings cannot be used
   };
@@ -62,13 +65,17 @@ class Rules final : public Handler {
   std::int64_t new_id() const;
   Running start(const manage::Rule& rule, const StoredRule* before);
   void resume(const Running& running, Series& series, const Stored& stored);
+  // Gives the rules that have begun to run the newest stored values. It holds no lock while it
+  // reads them.
+  void read_stored_values(UtcMicros utc);
+  void take_stored(Running& running, const manage::StoredSeries& stored, UtcMicros utc);
   // Tests new readings against the rules. Runs on the threads that append the readings.
   void take(const StreamSchema& schema, const Rows& rows, bool since_boot);
   // These two functions return whether the main thread has work to do.
   bool take_rows(Running& running, const StreamSchema& schema, const Rows& rows, bool since_boot);
   // `point` is the reading's time if the reading is a point.
-  bool take_value(Running& running, const Tags& tags, const manage::FieldValue& value, Duration age,
-                  std::optional<UtcMicros> point, std::int64_t now);
+  bool take_values(Running& running, const Tags& tags, manage::FieldValues& values, Duration age,
+                   std::optional<UtcMicros> point, std::int64_t now);
   void note_first_tags(Running& running, std::int64_t now);
   void note_change(const Running& running, Series& series, std::int64_t time);
   // Brings the alert states and outputs up to date. Returns the pause until that is due again.

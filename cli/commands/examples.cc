@@ -46,6 +46,11 @@ dunlin diff greenhouse-7
 dunlin rule add warm "freezer.temperature > -15 for 10m" --notify ops --switch siren
 dunlin rule add left "freezer.temperature{unit=left} > -15" --notify ops
 dunlin rule add silent "freezer missing for 10m" --notify ops,mail --cell north
+dunlin rule add battery "*.battery < 20 until > 30" --notify ops
+dunlin rule test "freezer.temperature > -15 for 10m" --from 7d
+dunlin rule ack warm --tag unit=left
+dunlin rule silence warm --for 2h --device pond --reason defrosting
+dunlin rule unsilence warm
 dunlin rule remove warm
 dunlin rule list
 dunlin sink list

@@ -1,7 +1,11 @@
 // The command rule (docs/guides/rules.md).
 #include <cstdio>
+#include <set>
 
+#include "cli/client/stream_reader.h"
 #include "cli/commands/scope.h"
+#include "common/base/units.h"
+#include "common/base/wall_clock.h"
 #include "common/config/nearest.h"
 #include "common/formats/format_table.h"
 #include "common/manage/condition.h"
@@ -13,41 +17,43 @@ namespace {
 struct RuleArguments {
   ScopeArguments scope;
   std::string name, condition, device, output;
-  std::vector<std::string> channels;
+  std::vector<std::string> channels, tags;
+  std::string from, to, duration, reason;
 };
 
-// Warns of the tags in a condition that a stream does not have.
-void check_tags(const SqlResult& fields, const std::string& stream,
-                const manage::Condition& condition) {
-  std::vector<std::string> tags;
-  for (const SqlValues& row : fields.rows) {
-    if (query::plain_text(row.at(0)) == stream && query::plain_text(row.at(2)) == "tag")
-      tags.push_back(query::plain_text(row.at(1)));
-  }
-  for (const manage::Condition::TagTest& test : condition.selector) {
-    if (std::ranges::count(tags, test.key) > 0) continue;
-    const std::string hint = config::did_you_mean(test.key, tags);
-    const std::string note = "No reading of " + stream + " has had the tag " + test.key + " yet";
-    std::puts(
-        coloured(Colour::yellow, query::printable(note + (hint.empty() ? "." : hint))).c_str());
-  }
+void print_note(const std::string& note, const std::string& hint) {
+  std::puts(coloured(Colour::yellow, query::printable(note + (hint.empty() ? "." : hint))).c_str());
 }
 
-// Warns if no device has sent the stream or field of a condition, which may be a typing mistake.
-void check_subject(const NodeArguments& args, const manage::Condition& condition) {
+// Warns of each stream, field and tag of a condition that no device has sent, which may be a typing
+// mistake.
+void check_names(const NodeArguments& args, const manage::Condition& condition) {
   const Result<SqlResult> fields = ask_gateway(args, "/v1/fields");
   if (!fields.ok()) return;  // skip the warning; the rule is already saved
-  std::vector<std::string> known;
+  std::vector<std::string> known, tags;
+  std::set<std::size_t> found;
+  if (condition.any_stream) tags.emplace_back(manage::kStreamTag);
   for (const SqlValues& row : fields->rows) {
     const std::string stream = query::plain_text(row.at(0)), field = query::plain_text(row.at(1));
-    if (condition.concerns(stream, field)) return check_tags(*fields, stream, condition);
-    known.push_back(stream + "." + field);
+    if (const auto subject = condition.subject_of(stream, field)) found.insert(*subject);
+    if (condition.concerns(stream) && query::plain_text(row.at(2)) == "tag") tags.push_back(field);
+    known.push_back((condition.any_stream ? "*" : stream) + "." + field);
     if (condition.is_missing()) known.push_back(stream);
   }
-  const std::string note =
-      "The rule waits, because no device has sent " + condition.subject + " yet";
-  const std::string hint = config::did_you_mean(condition.subject, known);
-  std::puts(coloured(Colour::yellow, query::printable(note + (hint.empty() ? "." : hint))).c_str());
+  for (std::size_t i = 0; i < condition.subjects.size(); ++i) {
+    const std::string& subject = condition.subjects[i];
+    if (!found.contains(i))
+      print_note("The rule waits, because no device has sent " + subject + " yet",
+                 config::did_you_mean(subject, known));
+  }
+  for (const manage::Condition::Comparison& each : condition.comparisons) {
+    for (const manage::Condition::TagTest& test : each.selector) {
+      if (!found.contains(each.subject) || std::ranges::count(tags, test.key) > 0) continue;
+      print_note("No reading of " + condition.subjects[each.subject] + " has had the tag " +
+                     test.key + " yet",
+                 config::did_you_mean(test.key, tags));
+    }
+  }
 }
 
 // Says what a rule has lost because it was added again.
@@ -58,7 +64,8 @@ void explain_change(const nlohmann::json& before, const std::string& condition) 
   if (!text("switch").empty()) options += ", --switch " + text("switch");
   std::printf("This replaces the whole earlier rule, which had %s.\n", options.c_str());
   if (before.at("condition") != condition)
-    std::puts("The condition is new, so a firing alert is withdrawn until new readings meet it.");
+    std::puts(
+        "The condition is new, so its alerts are withdrawn. They fire again if they meet it.");
 }
 
 Result<int> add_rule(const NodeArguments& args, const RuleArguments& given) {
@@ -87,7 +94,7 @@ Result<int> add_rule(const NodeArguments& args, const RuleArguments& given) {
   if (notify.empty() && given.output.empty())
     std::puts(
         "Without --notify or --switch, only that list and the status show when the rule fires.");
-  check_subject(args, condition);
+  check_names(args, condition);
   return kOk;
 }
 
@@ -102,7 +109,7 @@ Result<int> remove_rule(const NodeArguments& args, const std::string& name) {
 
 Result<int> list_rules(const NodeArguments& args) {
   DUNLIN_ASSIGN(SqlResult table, ask_gateway(args, "/v1/rules"));
-  std::string problems;
+  std::string problems, silences;
   if (args.format == "text") {
     if (table.rows.empty()) {
       std::puts("The fleet has no rules.");
@@ -110,15 +117,112 @@ Result<int> list_rules(const NodeArguments& args) {
     }
     table.columns.resize(8);
     for (SqlValues& row : table.rows) {
-      std::istringstream lines(query::plain_text(row.at(8)));
-      for (std::string line; std::getline(lines, line);)
-        problems += query::printable(query::plain_text(row[0]) + ": " + line) + "\n";
+      for (std::size_t column = 8; column < std::min<std::size_t>(row.size(), 10); ++column) {
+        std::istringstream lines(query::plain_text(row[column]));
+        for (std::string line; std::getline(lines, line);) {
+          (column == 8 ? problems : silences) +=
+              query::printable(query::plain_text(row[0]) + ": " + line) + "\n";
+        }
+      }
       row.resize(8);
     }
   }
   DUNLIN_TRY(print_devices(std::move(table), args.format));
+  if (!silences.empty()) std::fputs(("\n" + silences).c_str(), stdout);
   if (!problems.empty()) std::fputs(("\n" + coloured(Colour::yellow, problems)).c_str(), stdout);
   return kOk;
+}
+
+Result<int> test_rule(const NodeArguments& args, const RuleArguments& given) {
+  // A rule's name has none of these characters, and each condition has one.
+  const bool is_name = given.condition.find_first_of(" <>=") == std::string::npos;
+  std::string path = std::string("/v1/episodes?") + (is_name ? "rule=" : "condition=") +
+                     client::escaped(given.condition);
+  if (!given.device.empty()) path += "&device=" + client::escaped(given.device);
+  for (const auto& [name, text] : {std::pair("&from=", given.from), {"&to=", given.to}}) {
+    if (text.empty()) continue;
+    DUNLIN_ASSIGN(const UtcMicros time, time_from(text));
+    path += name + std::to_string(time);
+  }
+  DUNLIN_ASSIGN(SqlResult table, ask_gateway(args, path));
+  if (table.truncated) std::fputs("These are only the newest episodes.\n", stderr);
+  if (args.format == "text") {
+    if (table.rows.empty()) {
+      std::puts("The rule would not have fired.");
+      return kOk;
+    }
+    table.columns.resize(5);
+    for (SqlValues& row : table.rows) row.resize(5);
+  }
+  DUNLIN_TRY(print_devices(std::move(table), args.format));
+  return kOk;
+}
+
+// Returns the members of a request that select series of a rule.
+Result<nlohmann::json> selected_series(const NodeArguments& args, const RuleArguments& given) {
+  nlohmann::json body{{"rule", given.name}, {"tags", nlohmann::json::object()}};
+  if (!given.device.empty()) {
+    DUNLIN_ASSIGN(const auto devices, find_devices(args, given.device));
+    if (devices.size() != 1) return {Errc::invalid_argument, "name only one --device"};
+    body["device"] = devices[0].name;
+  }
+  for (const std::string& tag : given.tags) {
+    const std::size_t sign = tag.find('=');
+    if (sign == tag.npos || body["tags"].contains(tag.substr(0, sign)))
+      return {Errc::invalid_argument, "write --tag KEY=VALUE, and name each key only once"};
+    body["tags"][tag.substr(0, sign)] = tag.substr(sign + 1);
+  }
+  if (!given.reason.empty()) body["reason"] = given.reason;
+  return body;
+}
+
+Result<int> acknowledge_rule(const NodeArguments& args, const RuleArguments& given) {
+  DUNLIN_ASSIGN(const nlohmann::json body, selected_series(args, given));
+  DUNLIN_TRY(call_gateway(args, "POST", "/v1/acknowledgements", body));
+  std::puts("Acknowledged. The alerts that fire now do not repeat. `dunlin rule list` marks them.");
+  return kOk;
+}
+
+Result<int> silence_rule(const NodeArguments& args, const RuleArguments& given) {
+  DUNLIN_ASSIGN(nlohmann::json body, selected_series(args, given));
+  DUNLIN_ASSIGN(const Duration duration, parse_duration(given.duration));
+  body["seconds"] = std::chrono::duration<double>(duration).count();
+  DUNLIN_ASSIGN(const nlohmann::json answer, call_gateway(args, "POST", "/v1/silences", body));
+  std::printf("Silenced until %s. Outputs still switch.\n",
+              utc_second_text(answer.value("expires", UtcMicros{0})).c_str());
+  return kOk;
+}
+
+Result<int> unsilence_rule(const NodeArguments& args, const RuleArguments& given) {
+  DUNLIN_ASSIGN(const nlohmann::json body, selected_series(args, given));
+  DUNLIN_TRY(call_gateway(args, "POST", "/v1/silences/end", body));
+  std::puts("The alerts are sent again.");
+  return kOk;
+}
+
+void add_silence_commands(CLI::App& rule, Command& chosen,
+                          const std::shared_ptr<RuleArguments>& given) {
+  const auto add = [&](const char* name, const char* help, auto run) {
+    CLI::App* const app =
+        NodeCommand(rule, chosen, name, help, [given, run](const NodeArguments& args) {
+          return run(args, *given);
+        }).app;
+    app->add_option("name", given->name, "Name of the rule, or '*' for all rules")->required();
+    app->add_option("--device", given->device, "Address only this device");
+    app->add_option("--tag", given->tags,
+                    "Address only series with this tag, such as unit=left; repeat it for several")
+        ->allow_extra_args(false);
+    return app;
+  };
+  CLI::App* const acknowledge = add(
+      "ack", "Acknowledge the alerts that fire now, so that they do not repeat", acknowledge_rule);
+  CLI::App* const silence =
+      add("silence", "Hold back the alerts of a rule for a time", silence_rule);
+  silence->add_option("--for", given->duration, "How long the silence lasts, such as 2h")
+      ->required();
+  for (CLI::App* const each : {acknowledge, silence})
+    each->add_option("--reason", given->reason, "Say why, for the list of rules");
+  add("unsilence", "End the silences and acknowledgements of a rule", unsilence_rule);
 }
 
 }  // namespace
@@ -153,6 +257,18 @@ void add_rule_commands(CLI::App& app, Command& chosen) {
   NodeCommand(rule, chosen, "list", "List the rules, where they fire, and what is wrong with them",
               list_rules, Needs::gateway)
       .with_format();
+
+  NodeCommand test(
+      rule, chosen, "test", "Show when a condition or a rule would have fired in the last 30 days",
+      [given](const NodeArguments& args) { return test_rule(args, *given); }, Needs::gateway);
+  test.with_format();
+  test.app->add_option("condition", given->condition, "A condition, or the name of a rule")
+      ->required();
+  test.app->add_option("--device", given->device, "Test only this device");
+  test.app->add_option("--from", given->from, "Begin at this time, or this long ago, such as 7d");
+  test.app->add_option("--to", given->to, "End at this time, or this long ago");
+
+  add_silence_commands(rule, chosen, given);
 }
 
 }  // namespace dunlin::cli

@@ -67,7 +67,11 @@ Result<json> put_rule(const PlanWriter& plan, const http::Request& request) {
   body.require(is_rule_name(row.rule.name),
                "a rule's name has 1 to 64 letters, digits, '_', '.' or '-'");
   DUNLIN_TRY(body.check());
-  DUNLIN_TRY(manage::Condition::parse(row.rule.condition));
+  DUNLIN_ASSIGN(const auto condition, manage::Condition::parse(row.rule.condition));
+  if (condition.has_limits() && !row.rule.output.empty())
+    return {Errc::invalid_argument,
+            "only gateways take limits from tables, so this rule cannot switch an output; write "
+            "the limit into the condition"};
   DUNLIN_ASSIGN(const auto before, plan.put_rule(row));
   return json{{"replaced", before ? describe_rule(*before) : json()}};
 }
@@ -75,6 +79,41 @@ Result<json> put_rule(const PlanWriter& plan, const http::Request& request) {
 Result<json> delete_rule(const PlanWriter& plan, const http::Request& request) {
   DUNLIN_ASSIGN(const manage::Plan::ScopedRule before, plan.remove_rule(name_in(request)));
   return json{{"removed", describe_rule(before)}};
+}
+
+// Reads the members that select the series of a silence or an acknowledgement.
+manage::Silence selection_in(Body& body) {
+  using TagMap = std::map<std::string, std::string>;
+  manage::Silence silence{.rule = body.get<std::string>("rule"),
+                          .device = body.get<std::string>("device", "")};
+  for (const auto& [key, value] : body.get<TagMap>("tags", TagMap())) {
+    body.require(!key.empty() && !value.empty(), "a tag needs a name and a value");
+    silence.tags.emplace_back(key, value);
+  }
+  return silence;
+}
+
+Result<json> post_silence(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  manage::Silence silence = selection_in(body);
+  silence.acknowledges = request.path == "/v1/acknowledgements";
+  silence.reason = body.get<std::string>("reason", "");
+  body.require(silence.reason.size() <= 500, "a reason has at most 500 bytes");
+  if (!silence.acknowledges) {
+    silence.until = plan.now + body.seconds("seconds", 0, 366 * kDaySeconds).count();
+    body.require(silence.until > plan.now, "say in \"seconds\" how long the silence lasts");
+  }
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(plan.put_silence(silence));
+  return silence.acknowledges ? json::object() : json{{"expires", silence.until}};
+}
+
+Result<json> end_silences(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const manage::Silence selection = selection_in(body);
+  DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(const std::size_t ended, plan.end_silences(selection));
+  return json{{"ended", ended}};
 }
 
 Result<json> post_command(const PlanWriter& plan, const http::Request& request) {
@@ -176,6 +215,9 @@ void add_plan_endpoints(std::vector<feature::Route>& routes,
   writes("POST", "/v1/settings", post_settings);
   writes("PUT", "/v1/rules/*", put_rule);
   writes("DELETE", "/v1/rules/*", delete_rule);
+  writes("POST", "/v1/acknowledgements", post_silence);
+  writes("POST", "/v1/silences", post_silence);
+  writes("POST", "/v1/silences/end", end_silences);
   writes("POST", "/v1/commands", post_command);
   writes("POST", "/v1/rollouts", post_rollout);
   writes("POST", "/v1/rollouts/stop", stop_rollout);

@@ -71,6 +71,7 @@ std::optional<Alert> next_alert(const AlertState& alert_state, const std::string
     if (notified->state == "firing") return withdrawal(notified);
     notified = nullptr;
   }
+  if (alert_state.state == "withdrawn") return withdrawal(notified);
   if (alert_state.state == "removed" && notified != nullptr &&
       alert_state.episode.id >= notified->episode.id)
     return withdrawal(notified);
@@ -97,9 +98,14 @@ std::optional<Alert> next_alert(const AlertState& alert_state, const std::string
                  notified->episode};  // end the earlier episode first
   }
   // Gateways that started at different times give one episode different ids, so compare times.
-  if (notified->state != "firing")
-    return only_if(alert_state.episode.id > notified->episode.id &&
-                   alert_state.episode.began >= notified->episode.ended);
+  if (notified->state != "firing") {
+    const UtcMicros ended = notified->episode.ended;
+    if (alert_state.episode.id > notified->episode.id && alert_state.episode.began >= ended)
+      return alert;
+    // A new limit or a correction can make stored readings begin an episode before the last ended.
+    alert.episode.id = alert.episode.began = std::max(ended, notified->episode.id + 1);
+    return only_if(firing && alert_state.met_at > alert.episode.began);
+  }
   const bool saw_end = alert_state.episode.ended > notified->episode.began;
   alert = {"ok", notified->condition, evaluator, notified->episode,
            saw_end ? alert_state.value : ""};

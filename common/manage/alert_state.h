@@ -32,13 +32,15 @@ struct Episode {
 struct AlertState {
   // "waiting" before the first reading, then "ok" or "firing". A device may also say "broken" if it
   // cannot understand the condition, and "removed" when it no longer has the rule or the series.
+  // A gateway says "withdrawn" if the series has no limit, or a correction has voided its episode.
   std::string state = "waiting";
   std::string condition = {};
   Episode episode = {};      // the present or the last episode
   std::string value = {};    // the value of the reading that began or ended the episode
   std::string problem = {};  // why the device cannot carry out all of the rule
-  // Only gateways set this member: the time of the newest reading that did not meet the condition.
-  UtcMicros well_at = 0;
+  // Only gateways set these members: the newest times at which they know that the series had no
+  // episode, and that it met the condition.
+  UtcMicros well_at = 0, met_at = 0;
   bool operator==(const AlertState&) const = default;
 };
 using SeriesStates = std::map<std::string, AlertState>;  // by series_key()

@@ -1,13 +1,12 @@
 #include "common/manage/condition.h"
 
 #include <algorithm>
-#include <charconv>
 #include <cmath>
 #include <cstdio>
 #include <utility>
 
-#include "common/base/units.h"
 #include "common/base/utf8.h"
+#include "common/log/internal_stream.h"
 #include "common/log/points.h"
 
 namespace dunlin::manage {
@@ -16,127 +15,63 @@ namespace {
 
 using Test = Condition::Test;
 
-constexpr std::size_t kConditionBytesMax = 512, kValueTextBytesMax = 80;
-constexpr Duration kHoldMax = std::chrono::days(366);
-constexpr char kSelectorAdvice[] =
-    "select series by tag like \"freezer.temperature{unit=left, shop!='Main Street'} > -15\"";
-
-Error bad_condition(const std::string& why) {
-  return {Errc::invalid_argument, why};
-}
+constexpr std::size_t kValueTextBytesMax = 80;
+// A series keeps this much of a text, which is more than any text in a condition has.
+constexpr std::size_t kKeptTextBytesMax = 513;
 
 bool is_control(unsigned char c) {
   return c < ' ' || c == 0x7f;
 }
 
-std::string_view without_spaces(std::string_view text) {
-  text.remove_prefix(std::min(text.find_first_not_of(' '), text.size()));
-  return text.substr(0, text.find_last_not_of(' ') + 1);
+bool passes(const std::vector<Condition::TagTest>& selector, const Tags& tags) {
+  return std::ranges::all_of(selector, [&](const Condition::TagTest& each) {
+    const std::string_view present = tag_value(tags, each.key);
+    if (!each.equal) return present != each.value;
+    return std::ranges::any_of(selector, [&](const Condition::TagTest& other) {
+      return other.equal && other.key == each.key && other.value == present;
+    });
+  });
 }
 
-// Reads "for DURATION", or an empty text.
-Result<Duration> parse_hold(std::string_view text) {
-  if (text.empty()) return Duration();
-  if (!text.starts_with("for "))
-    return bad_condition("cannot understand \"" + std::string(text) +
-                         "\"; a condition may only end with a duration, such as \"for 10m\"; " +
-                         kSelectorAdvice);
-  const Result<Duration> hold = parse_duration(without_spaces(text.substr(4)));
-  if (hold.ok() && *hold <= kHoldMax) return hold;
-  if (text.find(" by ") != text.npos)
-    return bad_condition("leave out \"by\"; a rule always watches each series on its own");
-  if (text.find('=') != text.npos) return bad_condition(kSelectorAdvice);
-  return bad_condition("write the duration like 30s, 10m, 2h or 1d, and at most 366d");
-}
-
-// Reads the value at the start of `rest`, and removes it from there.
-Result<FieldValue> parse_value(std::string_view& rest) {
-  if (rest.starts_with('"') || rest.starts_with('\'')) {
-    const std::size_t end = rest.find(rest[0], 1);
-    if (end == rest.npos) return bad_condition("the text has no closing quote");
-    return FieldValue(std::string(std::exchange(rest, rest.substr(end + 1)).substr(1, end - 1)));
-  }
-  const std::string_view word = rest.substr(0, rest.find(' '));
-  rest.remove_prefix(word.size());
-  if (word.empty() || word == "for") return bad_condition("a value must follow the comparison");
-  if (word == "true" || word == "false") return FieldValue(word == "true" ? 1.0 : 0.0);
-  if (std::isalpha(static_cast<unsigned char>(word[0])) != 0) return FieldValue(std::string(word));
-  double number = 0;
-  const char* const last = word.data() + word.size();
-  const auto [end, error] = std::from_chars(word.data(), last, number);
-  if (error == std::errc() && end == last && std::isfinite(number)) return FieldValue(number);
-  return bad_condition("\"" + std::string(word) +
-                       "\" is not a number; leave out the unit, or put a text in quotes");
-}
-
-Result<Condition> parse_missing(std::string_view text) {
-  constexpr std::string_view kWord = " missing";
-  const std::size_t at = text.rfind(kWord);
-  if (at == text.npos)
-    return bad_condition(
-        "write a condition like \"freezer.temperature > -15 for 10m\" or \"freezer missing for "
-        "10m\"");
-  DUNLIN_ASSIGN(const Duration hold, parse_hold(without_spaces(text.substr(at + kWord.size()))));
-  if (hold < std::chrono::seconds(1))
-    return bad_condition("say how long readings may be missing, such as \"missing for 10m\"");
-  return Condition{std::string(without_spaces(text.substr(0, at))), Test::missing, {}, hold};
-}
-
-// Reads a condition without a selector.
-Result<Condition> parse_plain(std::string_view text) {
-  constexpr std::pair<std::string_view, Test> kSigns[] = {
-      {"<", Test::less},    {"<=", Test::less_or_equal}, {"==", Test::equal},
-      {"=", Test::equal},   {">", Test::greater},        {">=", Test::greater_or_equal},
-      {"!=", Test::unequal}};
-  text = without_spaces(text);
-  const std::size_t at = text.find_first_of("<>=!");
-  if (at == text.npos) return parse_missing(text);
-  const std::string_view subject = without_spaces(text.substr(0, at));
-  if (subject.size() < 3 || subject.find('.', 1) >= subject.size() - 1)
-    return bad_condition("name a stream and a field first, such as freezer.temperature");
-  if (subject.find(" missing for ") != subject.npos) return bad_condition(kSelectorAdvice);
-  const std::string_view sign = text.substr(at, text.find_first_not_of("<>=!", at) - at);
-  const auto known = std::ranges::find(kSigns, sign, [](const auto& each) { return each.first; });
-  if (known == std::end(kSigns)) return bad_condition("compare with <, <=, >, >=, == or !=");
-  std::string_view rest = without_spaces(text.substr(at + sign.size()));
-  DUNLIN_ASSIGN(FieldValue value, parse_value(rest));
-  const Test test = known->second;
-  if (std::holds_alternative<std::string>(value) && test != Test::equal && test != Test::unequal)
-    return bad_condition("compare a text with == or != only");
-  DUNLIN_ASSIGN(const Duration hold, parse_hold(without_spaces(rest)));
-  return Condition{std::string(subject), test, std::move(value), hold};
-}
-
-// Reads tests such as `unit=left, floor!="1 a"}` at the start of `rest`, and removes them from
-// there.
-Result<std::vector<Condition::TagTest>> parse_selector(std::string_view& rest) {
-  std::vector<Condition::TagTest> tests;
-  while (true) {
-    const std::size_t sign = rest.find_first_of("<>=!,}");
-    if (sign == rest.npos) return bad_condition(kSelectorAdvice);
-    Condition::TagTest& test = tests.emplace_back();
-    test.key = without_spaces(rest.substr(0, sign));
-    rest.remove_prefix(sign);
-    const bool two_signs = rest.starts_with("!=") || rest.starts_with("==");
-    if (test.key.empty() || (!two_signs && rest[0] != '=')) return bad_condition(kSelectorAdvice);
-    test.equal = rest[0] == '=';
-    rest = without_spaces(rest.substr(two_signs ? 2 : 1));
-    if (rest.starts_with('"') || rest.starts_with('\'')) {
-      DUNLIN_ASSIGN(const FieldValue quoted, parse_value(rest));
-      test.value = std::get<std::string>(quoted);
+// Evaluates a formula. Bit i of `truths` is the result of comparison i.
+bool is_true(const Condition::Formula& formula, std::uint32_t truths) {
+  std::uint32_t stack = 0;
+  for (const int step : formula) {
+    if (step >= 0) {
+      stack = stack << 1 | (truths >> step & 1U);
     } else {
-      test.value = rest.substr(0, rest.find_first_of(" ,}<>=!~|*"));
-      if (test.value.empty()) return bad_condition(kSelectorAdvice);
-      rest.remove_prefix(test.value.size());
+      stack = step == Condition::kOr ? stack >> 1 | (stack & 1U) : stack >> 1 & (stack | ~1U);
     }
-    rest = without_spaces(rest);
-    const bool last = rest.starts_with('}');
-    if (!last && !rest.starts_with(','))
-      return bad_condition("a tag's value is one word, or a text in quotes, and never a pattern; " +
-                           std::string(kSelectorAdvice));
-    rest.remove_prefix(1);
-    if (last) return tests;
   }
+  return (stack & 1U) != 0;
+}
+
+bool compares(const FieldValue& reading, Test test, const FieldValue& wanted) {
+  if (reading.index() != wanted.index()) return false;
+  if (reading == wanted)
+    return test == Test::equal || test == Test::less_or_equal || test == Test::greater_or_equal;
+  if (test == Test::equal || test == Test::unequal) return test == Test::unequal;
+  return (reading < wanted) == (test == Test::less || test == Test::less_or_equal);
+}
+
+bool takes_texts(const Condition::Comparison& comparison) {
+  if (!comparison.limit) return std::holds_alternative<std::string>(comparison.value);
+  return (comparison.test == Test::equal || comparison.test == Test::unequal) &&
+         comparison.limit->offset == 0;
+}
+
+// Returns the part of a subject that follows the stream: "" or ".FIELD". Returns nothing if the
+// subject is about another stream.
+std::optional<std::string_view> after_stream(const Condition& condition, std::string_view subject,
+                                             std::string_view stream) {
+  if (condition.any_stream) {
+    if (is_internal_stream(stream)) return std::nullopt;
+    return subject.substr(1);
+  }
+  if (!subject.starts_with(stream)) return std::nullopt;
+  subject.remove_prefix(stream.size());
+  if (subject.empty() ? !condition.is_missing() : subject[0] != '.') return std::nullopt;
+  return subject;
 }
 
 }  // namespace
@@ -158,64 +93,119 @@ std::string value_text(const FieldValue& value) {
   return text;
 }
 
-Result<Condition> Condition::parse(std::string_view text) {
-  if (text.size() > kConditionBytesMax || !is_utf8(text) || std::ranges::any_of(text, is_control))
-    return bad_condition("a condition is one line of at most 512 bytes of UTF-8");
-  // A brace begins a selector if it is still open at the first sign. Otherwise it is part of a
-  // name.
-  const std::size_t sign = text.find_first_of("<>=!");
-  const std::size_t brace = text.find_last_of("{}", sign);
-  if (sign == text.npos || brace == text.npos || text[brace] == '}') return parse_plain(text);
-  std::string_view rest = text.substr(brace + 1);
-  DUNLIN_ASSIGN(std::vector<TagTest> tests, parse_selector(rest));
-  const std::string_view name = without_spaces(text.substr(0, brace));
-  DUNLIN_ASSIGN(Condition condition, parse_plain(std::string(name) + " " + std::string(rest)));
-  if (condition.subject != name) return bad_condition(kSelectorAdvice);
-  condition.selector = std::move(tests);
-  return condition;
+bool merge_values(FieldValues& newest, const FieldValues& reading) {
+  newest.resize(std::max(newest.size(), reading.size()));
+  bool any = false;
+  for (std::size_t i = 0; i < reading.size(); ++i) {
+    if (!reading[i] || (newest[i] && reading[i]->time < newest[i]->time)) continue;
+    const auto* const text = std::get_if<std::string>(&reading[i]->value);
+    newest[i] = text == nullptr ? *reading[i]
+                                : TimedValue{reading[i]->time, text->substr(0, kKeptTextBytesMax)};
+    any = true;
+  }
+  return any;
+}
+
+bool Condition::has_limits() const {
+  return std::ranges::any_of(comparisons, [](const auto& each) { return each.limit.has_value(); });
+}
+
+bool Condition::has_selector() const {
+  return std::ranges::any_of(comparisons, [](const auto& each) { return !each.selector.empty(); });
 }
 
 bool Condition::concerns(std::string_view stream) const {
-  if (!subject.starts_with(stream)) return false;
-  return subject.size() == stream.size() ? is_missing() : subject[stream.size()] == '.';
+  return std::ranges::any_of(subjects, [&](const std::string& subject) {
+    return after_stream(*this, subject, stream).has_value();
+  });
 }
 
-bool Condition::concerns(std::string_view stream, std::string_view field) const {
-  return concerns(stream) && (subject.size() == stream.size() ||
-                              std::string_view(subject).substr(stream.size() + 1) == field);
+std::optional<std::size_t> Condition::subject_of(std::string_view stream,
+                                                 std::string_view field) const {
+  for (std::size_t i = 0; i < subjects.size(); ++i) {
+    const std::optional<std::string_view> rest = after_stream(*this, subjects[i], stream);
+    if (rest && (rest->empty() || rest->substr(1) == field)) return i;
+  }
+  return std::nullopt;
+}
+
+Tags Condition::series_tags(std::string_view stream, Tags tags) const {
+  if (!any_stream) return tags;
+  std::erase_if(tags, [](const auto& tag) { return tag.first == kStreamTag; });
+  tags.emplace_back(kStreamTag, stream);
+  std::ranges::sort(tags);
+  return tags;
 }
 
 bool Condition::selects(const Tags& tags) const {
-  return std::ranges::all_of(selector, [&](const TagTest& each) {
-    const std::string_view present = tag_value(tags, each.key);
-    if (!each.equal) return present != each.value;
-    return std::ranges::any_of(selector, [&](const TagTest& other) {
-      return other.equal && other.key == each.key && other.value == present;
-    });
-  });
+  std::uint32_t possible = 0;
+  for (std::size_t i = 0; i < comparisons.size(); ++i) {
+    if (passes(comparisons[i].selector, tags)) possible |= 1U << i;
+  }
+  return is_true(fires, possible);
 }
 
 std::string Condition::misuse_of(std::string_view stream, const std::string& name,
                                  bool is_tag) const {
-  const bool is_tested = subject.size() > stream.size() && concerns(stream, name);
+  const bool is_tested = subject_of(stream, name) && !subject_of(stream, "");
   if (is_tested && name == kNanosField)
     return name + " is a part of the time and not a measured value, so the rule cannot test it";
+  // Among all streams, some may well have a tag with the name of another stream's field.
+  if (any_stream) return "";
   if (is_tested && is_tag)
     return name + " is a tag, so the rule cannot test it; select by it like {" + name + "=VALUE}";
-  if (!is_tag && std::ranges::count(selector, name, &TagTest::key) > 0)
-    return name + " is a field and not a tag, so the rule cannot select by it";
+  for (const Comparison& each : comparisons) {
+    if (!is_tag && std::ranges::count(each.selector, name, &TagTest::key) > 0)
+      return name + " is a field and not a tag, so the rule cannot select by it";
+  }
   return "";
 }
 
-std::optional<bool> Condition::is_met_by(const FieldValue& reading) const {
-  const auto* const number = std::get_if<double>(&reading);
-  if (number != nullptr && std::isnan(*number)) return std::nullopt;
-  if (is_missing()) return false;
-  if (reading.index() != value.index()) return std::nullopt;
-  if (reading == value)
-    return test == Test::equal || test == Test::less_or_equal || test == Test::greater_or_equal;
-  if (test == Test::equal || test == Test::unequal) return test == Test::unequal;
-  return (reading < value) == (test == Test::less || test == Test::less_or_equal);
+bool Condition::can_compare(std::size_t subject, const FieldValue& value) const {
+  const auto* const number = std::get_if<double>(&value);
+  if (number != nullptr && std::isnan(*number)) return false;
+  return is_missing() || std::ranges::any_of(comparisons, [&](const Comparison& each) {
+           if (each.subject != subject) return false;
+           return number == nullptr ? takes_texts(each) : each.limit || !takes_texts(each);
+         });
+}
+
+Verdict Condition::verdict(const FieldValues& values, const Tags& tags,
+                           const FindLimit& find) const {
+  if (is_missing()) return Verdict::clear;
+  std::uint32_t truths = 0;
+  for (std::size_t i = 0; i < comparisons.size(); ++i) {
+    const Comparison& each = comparisons[i];
+    if (each.subject >= values.size() || !values[each.subject]) continue;
+    if (extended && !passes(each.selector, tags)) continue;
+    const FieldValue& reading = values[each.subject]->value;
+    const FieldValue* wanted = &each.value;
+    FieldValue moved;
+    if (each.limit) {
+      wanted = find ? find(*each.limit, tags) : nullptr;
+      if (wanted == nullptr || wanted->index() != reading.index()) return Verdict::no_limit;
+      if (const auto* const number = std::get_if<double>(wanted)) {
+        moved = *number + each.limit->offset;
+        wanted = &moved;
+      } else if (!takes_texts(each)) {
+        return Verdict::no_limit;
+      }
+    }
+    if (compares(reading, each.test, *wanted)) truths |= 1U << i;
+  }
+  if (is_true(fires, truths)) return Verdict::met;
+  return until.empty() || is_true(until, truths) ? Verdict::clear : Verdict::between;
+}
+
+std::string Condition::values_text(const FieldValues& values) const {
+  std::string text;
+  for (std::size_t i = 0; i < std::min(values.size(), subjects.size()) && !is_missing(); ++i) {
+    if (!values[i]) continue;
+    if (!text.empty()) text += ", ";
+    if (subjects.size() > 1) text += subjects[i].substr(subjects[i].find('.') + 1) + "=";
+    text += value_text(values[i]->value);
+  }
+  return value_text(text);
 }
 
 Watch::Watch(const Condition& condition, std::int64_t now, bool firing)
@@ -226,16 +216,15 @@ Watch::Watch(const Condition& condition, std::int64_t now, bool firing)
 bool Watch::take(std::int64_t time, bool met, std::int64_t now) {
   if (time < newest_.value_or(time)) return false;
   newest_ = time;
-  if (missing_) {
-    if (time <= now - hold_) return false;
-    since_ = std::max(*since_, time);
-  } else if (met) {
-    since_ = since_.value_or(time);
-    return pass(time);
-  } else {
-    since_.reset();
-  }
+  if (!missing_) return revise(time, met);
+  if (time <= now - hold_) return false;
+  since_ = std::max(*since_, time);
   return std::exchange(firing_, false);
+}
+
+bool Watch::revise(std::int64_t time, bool met) {
+  since_ = met ? std::optional(since_.value_or(time)) : std::nullopt;
+  return met ? pass(time) : std::exchange(firing_, false);
 }
 
 bool Watch::pass(std::int64_t now) {

@@ -32,6 +32,11 @@ inline constexpr FleetTable kFleetTables[] = {
      " judge TEXT, episode INTEGER, count INTEGER, began INTEGER, ended INTEGER, value TEXT,"
      " gateway TEXT, time INTEGER, PRIMARY KEY(rule, node, channel))"
      " WRITERS gateways MERGE versions"},
+    {.name = "fleet_silences",
+     .definition = "CREATE TABLE fleet_silences(rule TEXT, device TEXT, tags TEXT, kind TEXT,"
+                   " expires INTEGER, reason TEXT, asked_by TEXT, time INTEGER,"
+                   " PRIMARY KEY(rule, device, tags, kind)) WRITERS operator",
+     .replaces_rows = true},
     {.name = "fleet_replacements",
      .definition = "CREATE TABLE fleet_replacements(old_node TEXT PRIMARY KEY, new_node TEXT,"
                    " name TEXT, asked_by TEXT, time INTEGER) WRITERS operator",

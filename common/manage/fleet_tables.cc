@@ -5,6 +5,7 @@
 
 #include "common/base/data_files.h"
 #include "common/config/nearest.h"
+#include "common/manage/condition.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::manage {
@@ -52,6 +53,15 @@ Result<std::optional<Plan::ScopedRule>> find_rule(SharedTables& tables, const st
   return rule;
 }
 
+Result<Plan::ScopedRule> existing_rule(SharedTables& tables, const std::string& name) {
+  DUNLIN_ASSIGN(const auto rule, find_rule(tables, name));
+  if (rule) return *rule;
+  DUNLIN_ASSIGN(const SqlResult rules, tables.query("SELECT name FROM fleet_rules"));
+  std::vector<std::string> names;
+  for (const SqlValues& row : rules.rows) names.push_back(text_in(row[0]));
+  return {Errc::not_found, "no rule is called " + name + config::did_you_mean(name, names)};
+}
+
 }  // namespace
 
 Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before) {
@@ -73,6 +83,9 @@ Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before) {
       [&](const PlanRow& row) {
         plan.rules.push_back(
             {{row.text(0), row.text(1), row.text(2)}, row.text(3), row.text(4), row.time(5)});
+        const Result<Condition> condition = Condition::parse(row.text(1));
+        plan.rules.back().extended = condition.ok() && condition->extended;
+        plan.rules.back().has_limits = condition.ok() && condition->has_limits();
       }));
   DUNLIN_TRY(for_each_row(
       db,
@@ -120,6 +133,23 @@ Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir) {
             row.text(10), row.time(11)};
       }));
   return notified;
+}
+
+Result<std::vector<Silence>> read_silences(const std::string& data_dir) {
+  DUNLIN_ASSIGN(auto db, storage::Connection::open(tables_file_in(data_dir), SQLITE_OPEN_READONLY));
+  std::vector<Silence> silences;
+  DUNLIN_TRY(for_each_row(
+      db,
+      "SELECT kind, rule, device, tags, expires, reason, requested_by, time FROM fleet_silences"
+      " WHERE kind = 'silence' OR (kind = 'acknowledgement' AND expires IS NULL) ORDER BY time",
+      [&](const PlanRow& row) {
+        Tags tags = tags_of_series(row.text(3));
+        // Damaged tags must not silence all series.
+        if (tags.empty() && !row.text(3).empty()) return;
+        silences.push_back({row.text(0) != "silence", row.text(1), row.text(2), std::move(tags),
+                            row.time(4), row.text(5), row.text(6), row.time(7)});
+      }));
+  return silences;
 }
 
 Result<void> record_alert(SharedTables& tables, const AlertKey& key, const Alert& alert,
@@ -195,15 +225,34 @@ Result<std::optional<Plan::ScopedRule>> PlanWriter::put_rule(const Plan::ScopedR
 }
 
 Result<Plan::ScopedRule> PlanWriter::remove_rule(const std::string& name) const {
-  DUNLIN_ASSIGN(const auto before, find_rule(tables, name));
-  if (before) {
-    DUNLIN_TRY(tables.write_as(user, "DELETE FROM fleet_rules WHERE name = ?", {name}));
-    return *before;
-  }
-  DUNLIN_ASSIGN(const SqlResult rules, tables.query("SELECT name FROM fleet_rules"));
-  std::vector<std::string> names;
-  for (const SqlValues& row : rules.rows) names.push_back(text_in(row[0]));
-  return {Errc::not_found, "no rule is called " + name + config::did_you_mean(name, names)};
+  DUNLIN_ASSIGN(const Plan::ScopedRule before, existing_rule(tables, name));
+  DUNLIN_TRY(tables.write_as(user, "DELETE FROM fleet_rules WHERE name = ?", {name}));
+  return before;
+}
+
+Result<void> PlanWriter::put_silence(const Silence& silence) const {
+  if (silence.rule != Silence::kAllRules) DUNLIN_TRY(existing_rule(tables, silence.rule));
+  DUNLIN_TRY(
+      tables.write_as(user,
+                      "REPLACE INTO fleet_silences(rule, device, tags, kind, expires, reason, time)"
+                      " VALUES(?, ?, ?, ?, nullif(?, 0), ?, ?)",
+                      {silence.rule, silence.device, series_key(silence.tags),
+                       std::string(silence.acknowledges ? "acknowledgement" : "silence"),
+                       silence.until, silence.reason, now}));
+  return {};
+}
+
+Result<std::size_t> PlanWriter::end_silences(const Silence& selection) const {
+  DUNLIN_ASSIGN(
+      const SharedTables::Written written,
+      tables.write_as(user,
+                      "UPDATE fleet_silences SET expires = ?4 WHERE rule = ?1"
+                      " AND (?2 || ?3 = '' OR (device = ?2 AND tags = ?3))"
+                      " AND ifnull(expires > ?4, kind = 'acknowledgement')",
+                      {selection.rule, selection.device, series_key(selection.tags), now}));
+  if (written.rows > 0) return written.rows;
+  return {Errc::not_found,
+          "there is no such silence or acknowledgement; `dunlin rule list` shows all"};
 }
 
 Result<void> PlanWriter::add_command(const std::vector<std::string>& scopes,

@@ -4,6 +4,7 @@
 
 #include "common/manage/alert_state.h"
 #include "common/manage/plan.h"
+#include "common/manage/silence.h"
 #include "dunlin/tables.h"
 
 // Reads and writes the tables of fleet_schema.h. No other code has SQL for them, except that
@@ -24,6 +25,8 @@ struct AlertKey {
 using NotifiedAlerts = std::map<AlertKey, Alert>;
 // Reads the table fleet_alerts. Call it only after read_plan() has succeeded.
 Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir);
+// Reads the table fleet_silences, including the silences that have expired.
+Result<std::vector<Silence>> read_silences(const std::string& data_dir);
 
 // Records that `gateway` has delivered an alert.
 Result<void> record_alert(SharedTables& tables, const AlertKey& key, const Alert& alert,
@@ -52,6 +55,12 @@ struct PlanWriter {
   Result<std::optional<Plan::ScopedRule>> put_rule(const Plan::ScopedRule& rule) const;
   // Returns the removed rule, or `not_found`.
   Result<Plan::ScopedRule> remove_rule(const std::string& name) const;
+  // Replaces the silence or acknowledgement with the same rule, device and tags. Returns
+  // `not_found` for an unknown rule.
+  Result<void> put_silence(const Silence& silence) const;
+  // Ends the silences of a rule, and takes back its acknowledgements. Ends only those with the
+  // same device and tags if `selection` has any. Returns how many there were, or `not_found`.
+  Result<std::size_t> end_silences(const Silence& selection) const;
   Result<void> add_command(const std::vector<std::string>& scopes, const Command& command) const;
   // With `dry_run`, only checks that this node may write the row.
   Result<void> add_rollout(const Plan::Rollout& rollout, bool dry_run) const;

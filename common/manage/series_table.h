@@ -12,12 +12,15 @@ namespace dunlin::manage {
 // Returns the tag with the most different values among the keys of some series, or "".
 std::string busiest_tag(std::span<const std::string_view> keys);
 
+// A stored series counts as established if it has had this many readings of late.
+inline constexpr std::int64_t kEstablishedReadings = 10;
+
 // What an evaluator knows about one rule and one series.
 struct WatchedSeries {
   Watch watch;
   AlertState alert_state = {};
-  FieldValue value = {};  // the value of the last reading
-  Duration lag{};         // how old the newest reading was when it arrived
+  FieldValues values = {};
+  Duration lag{};  // how old the newest reading was when it arrived
   // When the first and the last reading arrived, in microseconds of the monotonic clock.
   std::int64_t first_heard = 0, last_heard = 0;
   bool established = false;  // the series has reported for a while, unlike a passing car
@@ -42,7 +45,9 @@ class SeriesTable {
     auto found = all_.find(key);
     if (found == all_.end()) {
       // A comparison needs no state until a reading meets it, so other readings leave half free.
-      const bool needed = met || condition_.is_missing();
+      // Several fields may arrive one by one, however, and a limit may change.
+      const bool needed = met || condition_.is_missing() || condition_.subjects.size() > 1 ||
+                          condition_.has_limits();
       if (key.size() > kSeriesKeyBytesMax || bytes_ + cost(key) > bytes_max_ / (needed ? 1 : 2)) {
         refused_ = refused_ || needed;
         return nullptr;
@@ -97,7 +102,9 @@ class SeriesTable {
   static constexpr Duration kProblemLasts = std::chrono::hours(1);
   static constexpr Duration kRoomEvery = std::chrono::seconds(1);
 
-  static std::size_t cost(const std::string& key) { return key.size() + sizeof(Series) + 96; }
+  std::size_t cost(const std::string& key) const {
+    return key.size() + sizeof(Series) + 96 + condition_.subjects.size() * sizeof(TimedValue);
+  }
 
   template <typename Ended>
   void forget_if(Ended ended) {
@@ -118,7 +125,7 @@ class SeriesTable {
     for (const auto& each : all_) keys.push_back(each.first);
     const std::string tag = busiest_tag(keys);
     problem_ =
-        condition_.subject + " has too many series, so the rule skips some new ones; " +
+        condition_.subjects.at(0) + " has too many series, so the rule skips some new ones; " +
         (tag.empty() ? "their tags are too long" : "the tag " + tag + " has the most values");
   }
 

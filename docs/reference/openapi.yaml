@@ -474,6 +474,75 @@ paths:
             example: {condition: freezer.temperature > -15 for 10m, scope: fleet}
       responses: *object
     delete: {operationId: deleteRule, tags: [management], summary: Removes a rule., responses: *object}
+  /v1/episodes:
+    get:
+      operationId: listEpisodes
+      tags: [management, gateway]
+      summary: Shows when a condition or a rule would have fired, by default in the last 30 days.
+      parameters:
+        - {name: condition, in: query, schema: {type: string}, example: air.t > 5}
+        - {name: rule, in: query, description: Replaces `condition`., schema: {type: string}}
+        - {name: device, in: query, schema: {type: string}}
+        - {name: from, in: query, schema: {type: string}}
+        - {name: to, in: query, schema: {type: string}}
+      responses: *rows
+  /v1/acknowledgements:
+    post:
+      operationId: acknowledgeAlerts
+      tags: [management]
+      summary: Stops the repeats of the alerts that fire now.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [rule]
+              properties:
+                rule: {type: string, description: "A name, or * for all rules."}
+                device: {type: string}
+                tags: {type: object, additionalProperties: {type: string}}
+                reason: {type: string}
+            example: {rule: "*"}
+      responses: *object
+  /v1/silences:
+    post:
+      operationId: silenceAlerts
+      tags: [management]
+      summary: Holds back alerts for a time, and answers when that `expires`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [rule, seconds]
+              properties:
+                rule: {type: string, description: "A name, or * for all rules."}
+                device: {type: string}
+                tags: {type: object, additionalProperties: {type: string}}
+                reason: {type: string}
+                seconds: {type: number}
+            example: {rule: "*", seconds: 7200}
+      responses: *object
+  /v1/silences/end:
+    post:
+      operationId: endSilences
+      tags: [management]
+      summary: Ends silences and acknowledgements.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [rule]
+              properties:
+                rule: {type: string, description: "A name, or * for all rules."}
+                device: {type: string}
+                tags: {type: object, additionalProperties: {type: string}}
+            example: {rule: "*"}
+      responses: *object
   /v1/commands:
     get:
       operationId: listCommands

@@ -5,6 +5,7 @@
 #include "common/manage/problems.h"
 #include "common/node/topics.h"
 #include "common/telemetry/log.h"
+#include "gateway/manage/corrected_rules.h"
 
 namespace dunlin::gateway {
 
@@ -34,10 +35,12 @@ void describe(const replication::NodeStatus& status, manage::Device& device) {
   device.up = status.state == replication::PeerState::up;
   if (status.speaks == nullptr) return;
   device.managed = false;
+  device.reads_extended = false;
   device.device_class.clear();
   for (const std::string& capability : status.speaks->capabilities) {
     const std::string value = capability.substr(capability.find('/') + 1);
     if (capability == manage::kManagedCapability) device.managed = true;
+    if (capability == manage::kConditionsCapability) device.reads_extended = true;
     if (capability.starts_with(manage::kClassCapability)) device.device_class = value;
     if (capability.starts_with("dunlin/")) device.version = value;
   }
@@ -115,7 +118,10 @@ std::vector<Problem> FleetView::problems(const Moment& now) const {
 }
 
 Controller::Controller(Database& database, SharedTables& tables, const daemon::NodeConfig& config)
-    : database_(database), tables_(tables), options_(config.database) {}
+    : database_(database),
+      tables_(tables),
+      options_(config.database),
+      corrections_(database.path()) {}
 
 Result<std::unique_ptr<Controller>> Controller::start(Database& database, SharedTables& tables,
                                                       const daemon::NodeConfig& config) {
@@ -209,12 +215,15 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
       return read.error();
     }
     Result<query::Replacements> replacements = query::Replacements::beside(database_.path());
-    if (!replacements.ok()) {
+    const auto corrections = corrections_.get();
+    if (!replacements.ok() || !corrections.ok()) {
       lock.lock();
       plan_changed_ = true;
-      return replacements.error();
+      return replacements.ok() ? corrections.error() : replacements.error();
     }
     view_.plan = *std::move(read);
+    view_.corrections = *corrections;
+    mark_renamed_rules(*view_.corrections, view_.plan);
     had_plan_ = had_plan_ || !view_.plan.empty();
     view_.replacements = *std::move(replacements);
   }

@@ -7,6 +7,7 @@
 #include "common/daemon/node_config.h"
 #include "common/manage/rollout.h"
 #include "common/node/node.h"
+#include "common/query/correction.h"
 #include "common/query/tail.h"
 #include "dunlin/tables.h"
 
@@ -17,6 +18,8 @@ struct FleetView {
   bool manages = false;  // this gateway has the right to publish desired states
   manage::Plan plan;
   query::Replacements replacements;
+  std::shared_ptr<const query::Corrections> corrections =
+      std::make_shared<const query::Corrections>();
   std::map<NodeId, manage::Device> devices;   // all agents that are not revoked
   std::map<NodeId, manage::Device> gateways;  // those with readings of their own, for rules
   std::map<std::string, manage::RolloutStep> rollouts;  // by id
@@ -88,6 +91,7 @@ class Controller {
 
   std::mutex view_mutex_;  // guards the members up to `mutex_`
   FleetView view_;
+  query::CorrectionWatch corrections_;
   TableWait table_wait_{false};
   std::shared_ptr<query::Tail> reports_;
   std::map<NodeId, Published> published_;

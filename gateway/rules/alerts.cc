@@ -11,6 +11,7 @@ namespace {
 using replication::NodeStatus;
 
 constexpr Duration kPassEvery = std::chrono::milliseconds(250);
+constexpr Duration kIdlePassEvery = std::chrono::minutes(1);
 // After a connect, the gateway needs this long to learn which alerts the other gateways have
 // delivered meanwhile.
 constexpr Duration kLearnFirst = std::chrono::seconds(2);
@@ -79,7 +80,7 @@ Alerts::Alerts(Database& database, SharedTables& tables, Controller& controller,
       tables_(tables),
       options_(config.database),
       self_(database.node_id()),
-      manager_(database, controller) {
+      manager_(database, controller, config.database) {
   connected_at_ = steady_now();
   const auto wake = [this] {
     const std::lock_guard lock(mutex_);
@@ -94,24 +95,25 @@ void Alerts::on_event(const Event& event) {
   const bool any = event.kind == Event::Kind::schema;
   if (!any && event.kind != Event::Kind::change) return;
   const std::lock_guard lock(mutex_);
-  if (any || event.subject == "fleet_alerts") notified_changed_ = true;
-  if (any || event.subject == "fleet_rules" || event.subject == "fleet_replacements")
-    rules_changed_ = true;
-  if (notified_changed_ || rules_changed_) wake_.notify_all();
+  changed_.insert(any ? "" : event.subject);
+  if (any || event.subject.starts_with("fleet_")) wake_.notify_all();
 }
 
 void Alerts::run(const std::stop_token& stop) {
-  bool rules_changed = false, notified_changed = false;
+  std::set<std::string> changed;
+  const auto may_have_rules = [this] {
+    return changed_.contains("") || changed_.contains("fleet_rules") ||
+           changed_.contains("fleet_alerts");
+  };
   std::unique_lock lock(mutex_);
   while (!stop.stop_requested()) {
-    rules_changed = std::exchange(rules_changed_, false) || rules_changed;
-    notified_changed = std::exchange(notified_changed_, false) || notified_changed;
+    changed.merge(std::exchange(changed_, {}));
     delivered_ = false;
     lock.unlock();
     const Instant began = steady_now();
     std::unique_lock work(work_mutex_);
-    const Result<void> done = pass(rules_changed, notified_changed);
-    if (done.ok()) rules_changed = notified_changed = false;
+    const Result<void> done = pass(changed);
+    if (done.ok()) changed.clear();
     if (!done.ok() && done.error().code != Errc::backpressure && warnings_.pass("", began))
       log::warn("rules_not_run", {{"error", done.error().message()}});
     show_problems(done);
@@ -126,7 +128,8 @@ void Alerts::run(const std::stop_token& stop) {
         kPassEvery + std::min<Duration>(4 * (steady_now() - began), 20 * kPassEvery);
     lock.lock();
     wake_.wait_for(lock, stop, pause, [this] { return delivered_; });
-    if (idle) wake_.wait(lock, stop, [this] { return rules_changed_ || notified_changed_; });
+    // Without rules, a pass only notes since when the gateway has been connected.
+    if (idle) wake_.wait_for(lock, stop, kIdlePassEvery, may_have_rules);
   }
   lock.unlock();
   const std::lock_guard work(work_mutex_);
@@ -135,13 +138,22 @@ void Alerts::run(const std::stop_token& stop) {
     log::warn("alerts_not_recorded", {{"error", recorded.error().message()}});
 }
 
-Result<void> Alerts::pass(bool rules_changed, bool notified_changed) {
+Result<void> Alerts::pass(const std::set<std::string>& changed) {
+  const auto has = [&](const char* table) {
+    return changed.contains("") || changed.contains(table);
+  };
+  const bool rules_changed = has("fleet_rules") || has("fleet_replacements");
+  for (const std::string& table : changed) manager_.note_changed_table(table);
   // Go on even if the deliveries cannot be recorded, because a full disk must not stop alerts.
   const Result<void> recorded = record(steady_now());
   DUNLIN_TRY(manager_.update(rules_changed));
   const node::NodeReport& report = manager_.nodes();
   const Instant now = report.now.mono;
-  if (notified_changed) DUNLIN_TRY(reread_notified(now));
+  horizon_ = horizon_of(report);
+  if (has("fleet_alerts")) DUNLIN_TRY(reread_notified(now));
+  if (has("fleet_silences")) {
+    DUNLIN_ASSIGN(silences_, manage::read_silences(options_.data_dir));
+  }
   for (const auto& [name, rule] : manager_.rules()) {
     if (rules_changed && !rule.condition.ok() && warnings_.pass("rule " + name, now))
       log::warn("rule_broken", {{"rule", name}, {"error", rule.condition.error().context}});
@@ -210,11 +222,68 @@ Result<void> Alerts::prune() {
   return {};
 }
 
-bool Alerts::is_forgotten(const ManagedRule& rule, const AlertInstance& instance,
-                          const manage::Alert& notified) const {
-  if (notified.condition != rule.rule.rule.condition) return true;
+const manage::Silence* Alerts::silence_of(const Watched& watched, UtcMicros time) const {
+  const auto found = std::ranges::find_if(silences_, [&](const manage::Silence& each) {
+    return !each.acknowledges && each.until > time &&
+           each.selects({watched.rule.rule.rule.name, watched.node.to_string(),
+                         watched.instance.device, watched.series});
+  });
+  return found == silences_.end() ? nullptr : &*found;
+}
+
+const manage::Silence* Alerts::acknowledgement_of(const Watched& watched,
+                                                  const manage::Episode& episode) const {
+  // A device without a clock knows no `began`, but its ids are about the time.
+  const UtcMicros fired =
+      episode.began == 0 ? episode.id : episode.began + watched.rule.condition->hold.count();
+  const auto found = std::ranges::find_if(silences_, [&](const manage::Silence& each) {
+    return each.acknowledges && each.time >= std::max(fired, watched.rule.rule.time) &&
+           each.selects({watched.rule.rule.rule.name, watched.node.to_string(),
+                         watched.instance.device, watched.series});
+  });
+  return found == silences_.end() ? nullptr : &*found;
+}
+
+bool Alerts::is_corrected(const Watched& watched, const manage::Alert& notified) const {
+  return watched.instance.knows_stored &&
+         manager_.is_corrected(*watched.rule.condition, watched.node, watched.series,
+                               notified.episode.began);
+}
+
+std::optional<manage::Alert> Alerts::due_alert(const Watched& watched,
+                                               const manage::AlertState& state,
+                                               const manage::Alert* notified,
+                                               Duration repeat) const {
+  const AlertInstance& instance = watched.instance;
+  if (notified != nullptr && !instance.heard && contradicts(instance, state, *notified)) return {};
+  const UtcMicros now = manager_.nodes().now.utc;
+  const bool was_firing = notified != nullptr && notified->state == "firing";
+  const std::optional<manage::Alert> alert = manage::next_alert(
+      state, instance.evaluator, watched.rule.condition->hold, notified, horizon_);
+  if (!alert) {
+    if (!was_firing) return {};
+    if (state.state != "firing")
+      return is_corrected(watched, *notified) ? manage::withdrawal(notified) : std::nullopt;
+    const bool repeats = repeat > Duration() && now >= notified->recorded + repeat.count() &&
+                         silence_of(watched, now) == nullptr &&
+                         acknowledgement_of(watched, notified->episode) == nullptr;
+    return repeats ? std::optional(*notified) : std::nullopt;
+  }
+  // A channel that knows of an alert always learns of its end.
+  if (was_firing) return alert;
+  // Send a channel no first message about an episode that ended before the rule was last written,
+  // for example to add this channel.
+  const UtcMicros ended = alert->episode.ended;
+  if (notified == nullptr && ended != 0 && ended < watched.rule.rule.time) return {};
+  return silence_of(watched, ended != 0 ? ended : now) == nullptr ? alert : std::nullopt;
+}
+
+bool Alerts::is_forgotten(const Watched& watched, const manage::Alert& notified) const {
+  const AlertInstance& instance = watched.instance;
+  if (notified.condition != watched.rule.rule.rule.condition) return true;
   if (notified.evaluator != instance.evaluator) return instance.heard;
   if (instance.evaluator == "device") return notified.episode.id < instance.first_episode;
+  if (is_corrected(watched, notified)) return true;
   // This gateway may have started after the last reading of the series, so it waits.
   const Moment& now = manager_.nodes().now;
   return now.mono >= connected_at_ + kHearSeriesWithin && notified.recorded < now.utc - kUtcDay;
@@ -227,7 +296,7 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
     const Subject subject{options_.fleet, key.rule, key.node, device, key.series};
     notifications[key] = {alert, message_of(subject, alert, notified)};
   };
-  const UtcMicros horizon = horizon_of(manager_.nodes());
+  const Notifier& notifier = notifiers_.at(channel);
   const auto notifies = [&](const ManagedRule& rule) {
     return rule.condition.ok() && std::ranges::count(rule.channels, channel) > 0;
   };
@@ -239,16 +308,9 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
         key.series = series;
         const auto found = notified_.find(key);
         const manage::Alert* const notified = found == notified_.end() ? nullptr : &found->second;
-        if (notified != nullptr && !each.heard && contradicts(each, alert_state, *notified))
-          continue;
-        const auto alert = manage::next_alert(alert_state, each.evaluator, rule.condition->hold,
-                                              notified, horizon);
-        if (!alert) continue;
-        // Send a channel no first message about an episode that ended before the rule was last
-        // written, for example to add this channel.
-        const UtcMicros ended = alert->episode.ended;
-        if (notified == nullptr && ended != 0 && ended < rule.rule.time) continue;
-        add(key, each.device, *alert, notified);
+        const auto alert =
+            due_alert({rule, node, each, series}, alert_state, notified, notifier.channel().repeat);
+        if (alert) add(key, each.device, *alert, notified);
       }
     }
   }
@@ -262,8 +324,13 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
     const bool in_force = rule != manager_.rules().end() && notifies(rule->second);
     if (in_force && rule->second.instances.contains(*node)) {
       const AlertInstance& each = rule->second.instances.at(*node);
-      if (!each.series.contains(key.series) && is_forgotten(rule->second, each, notified))
+      if (!each.series.contains(key.series) &&
+          is_forgotten({rule->second, *node, each, key.series}, notified))
         add(key, each.device, *alert, &notified);
+      if (!notifications.contains(key) && notifier.is_resend_due(key)) {
+        add(key, each.device, notified, &notified);
+        notifications[key].resends = true;
+      }
       continue;
     }
     const NodeStatus* const status = nodes[*node];
@@ -277,6 +344,24 @@ std::vector<std::string> Alerts::problems_of(const ManagedRule& rule) const {
   if (!rule.condition.ok()) return {rule.condition.error().context};
   std::vector<std::string> problems;
   if (rule.instances.empty()) problems.push_back("no device is in the scope " + rule.rule.scope);
+  std::vector<std::string> without_limit;
+  bool matches = rule.instances.empty(), old_agents = false;
+  for (const auto& [node, each] : rule.instances) {
+    old_agents = old_agents || each.is_old_agent;
+    for (const auto& [series, state] : each.series) {
+      matches = matches || state.state != "waiting";
+      if (state.state == "withdrawn" && rule.condition->has_limits())
+        without_limit.push_back(sensor_name(each.device, series));
+    }
+  }
+  if (!matches) {
+    problems.push_back(
+        std::string("the rule matches no series; check the names of its streams, fields and tags") +
+        (old_agents ? ", or wait for new readings of older agents" : ""));
+  }
+  problems.insert(problems.end(), rule.problems.begin(), rule.problems.end());
+  if (!without_limit.empty())
+    problems.push_back("the table has no limit for " + some_of(std::move(without_limit)));
   for (const std::string& channel : rule.channels) {
     const auto has_it = [&](const NodeStatus& node) { return has_channel(node, channel); };
     if (notifiers_.contains(channel)) {
@@ -321,35 +406,52 @@ void Alerts::show_problems(const Result<void>& last_pass) {
   problems_.set("rules", std::move(shown));
 }
 
+SqlValues Alerts::row_of(const ManagedRule& rule) const {
+  const manage::Plan::ScopedRule& row = rule.rule;
+  const UtcMicros now = manager_.nodes().now.utc;
+  std::vector<std::string> firing;
+  std::set<const manage::Silence*> acknowledgements;
+  std::int64_t watched = 0;
+  for (const auto& [node, each] : rule.instances) {
+    bool any = false;
+    for (const auto& [series, alert_state] : each.series) {
+      any = any || alert_state.state != "waiting";
+      if (alert_state.state != "firing") continue;
+      const Watched one{rule, node, each, series};
+      const manage::Silence* const acknowledgement = acknowledgement_of(one, alert_state.episode);
+      acknowledgements.insert(acknowledgement);
+      firing.push_back(query::printable(sensor_name(each.device, series)) +
+                       (acknowledgement != nullptr        ? " [acknowledged]"
+                        : silence_of(one, now) != nullptr ? " [silenced]"
+                                                          : ""));
+    }
+    if (any) ++watched;
+  }
+  const char* const state = !rule.condition.ok() ? "broken"
+                            : !firing.empty()    ? "firing"
+                            : watched > 0        ? "ok"
+                                                 : "waiting";
+  std::string problems, silences;
+  for (const std::string& problem : problems_of(rule))
+    problems += (problems.empty() ? "" : "\n") + query::printable(problem);
+  for (const manage::Silence& each : silences_) {
+    const bool of_rule = each.rule == row.rule.name || each.rule == manage::Silence::kAllRules;
+    if (each.acknowledges ? acknowledgements.contains(&each) : of_rule && each.until > now)
+      silences += (silences.empty() ? "" : "\n") + query::printable(each.describe());
+  }
+  return {row.rule.name, row.rule.condition,         row.scope, row.notify, row.rule.output, state,
+          watched,       some_of(std::move(firing)), problems,  silences};
+}
+
 Result<SqlResult> Alerts::list() {
   const std::lock_guard lock(work_mutex_);
+  manager_.note_changed_table("");
   DUNLIN_TRY(manager_.update(true));
-  SqlResult out{
-      {"rule", "condition", "scope", "notify", "switch", "state", "devices", "firing", "problems"},
-      {}};
-  for (const auto& [name, rule] : manager_.rules()) {
-    std::vector<std::string> firing;
-    std::int64_t watched = 0;
-    for (const auto& [node, each] : rule.instances) {
-      bool any = false;
-      for (const auto& [series, alert_state] : each.series) {
-        if (alert_state.state == "firing")
-          firing.push_back(query::printable(sensor_name(each.device, series)));
-        any = any || alert_state.state == "firing" || alert_state.state == "ok";
-      }
-      if (any) ++watched;
-    }
-    const char* const state = !rule.condition.ok() ? "broken"
-                              : !firing.empty()    ? "firing"
-                              : watched > 0        ? "ok"
-                                                   : "waiting";
-    std::string problems;
-    for (const std::string& problem : problems_of(rule))
-      problems += (problems.empty() ? "" : "\n") + query::printable(problem);
-    const manage::Plan::ScopedRule& row = rule.rule;
-    out.rows.push_back({name, row.rule.condition, row.scope, row.notify, row.rule.output, state,
-                        watched, some_of(std::move(firing)), problems});
-  }
+  DUNLIN_ASSIGN(silences_, manage::read_silences(options_.data_dir));
+  SqlResult out{{"rule", "condition", "scope", "notify", "switch", "state", "devices", "firing",
+                 "problems", "silences"},
+                {}};
+  for (const auto& [name, rule] : manager_.rules()) out.rows.push_back(row_of(rule));
   return out;
 }
 

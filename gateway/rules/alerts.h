@@ -22,16 +22,35 @@ class Alerts {
 
  private:
   void run(const std::stop_token& stop);
-  Result<void> pass(bool rules_changed, bool notified_changed);
+  // `changed` has the names of the tables that have changed; "" stands for all.
+  Result<void> pass(const std::set<std::string>& changed);
   Result<void> reread_notified(Instant now);
   // Writes the deliveries of this gateway into the table.
   Result<void> record(Instant now);
   // Deletes the oldest rows about series that have ended, if the table has many of them.
   Result<void> prune();
   Notifier::Notifications notifications_for(const std::string& channel) const;
+  // One series that a rule watches, or has watched.
+  struct Watched {
+    const ManagedRule& rule;
+    const NodeId& node;
+    const AlertInstance& instance;
+    const std::string& series;
+  };
+  // Returns the message that a channel has to get about a series. `notified` may be null.
+  std::optional<manage::Alert> due_alert(const Watched& watched, const manage::AlertState& state,
+                                         const manage::Alert* notified, Duration repeat) const;
   // Returns whether the evaluator has forgotten a series whose last message was `notified`.
-  bool is_forgotten(const ManagedRule& rule, const AlertInstance& instance,
-                    const manage::Alert& notified) const;
+  bool is_forgotten(const Watched& watched, const manage::Alert& notified) const;
+  // Returns whether the evaluator has tested the stored series again after a correction that may
+  // have voided the episode of `notified`.
+  bool is_corrected(const Watched& watched, const manage::Alert& notified) const;
+  // These functions return the silence that lasts beyond a time, or the acknowledgement of an
+  // episode, or null.
+  const manage::Silence* silence_of(const Watched& watched, UtcMicros time) const;
+  const manage::Silence* acknowledgement_of(const Watched& watched,
+                                            const manage::Episode& episode) const;
+  SqlValues row_of(const ManagedRule& rule) const;
   std::vector<std::string> problems_of(const ManagedRule& rule) const;
   // Lists the firing rules, and the problems of rules, in the node's status.
   void show_problems(const Result<void>& last_pass);
@@ -46,6 +65,8 @@ class Alerts {
   std::map<std::string, Notifier> notifiers_;  // by channel
   manage::NotifiedAlerts notified_;            // the last delivered alerts, including `unrecorded_`
   manage::NotifiedAlerts unrecorded_;          // delivered alerts that are not in the table yet
+  std::vector<manage::Silence> silences_;
+  UtcMicros horizon_ = 0;  // see horizon_of()
   std::uint64_t connects_ = 0;
   Instant connected_at_{}, prune_at_{};
   TableWait table_wait_{true};  // only gateways write the table fleet_alerts
@@ -53,8 +74,8 @@ class Alerts {
 
   std::mutex mutex_;
   std::condition_variable_any wake_;
-  bool rules_changed_ = true, notified_changed_ = true;  // guarded by mutex_
-  bool delivered_ = false;  // a notifier has ended a batch; guarded by mutex_
+  std::set<std::string> changed_{std::string()};  // see pass(); guarded by mutex_
+  bool delivered_ = false;                        // a notifier has ended a batch; guarded by mutex_
   std::jthread thread_;
 };
 

@@ -1,10 +1,5 @@
 #include "gateway/rules/channel.h"
 
-#include <nlohmann/json.hpp>
-
-#include "common/base/sha256.h"
-#include "common/base/wall_clock.h"
-#include "common/formats/format_table.h"
 #include "common/node/topics.h"
 
 namespace dunlin::gateway {
@@ -14,71 +9,14 @@ namespace {
 constexpr char kChannelsCapability[] = "channels/";
 constexpr std::size_t kCapabilityBytesMax = 128;
 
-std::string title_of(const Subject& subject, const manage::Alert& alert) {
-  const std::string state = alert.state == "firing" ? "FIRING "
-                            : alert.state == "ok"   ? "OK "
-                                                    : "WITHDRAWN ";
-  return state + subject.rule + " on " + sensor_name(subject.device, subject.series);
-}
-
-std::string sentence_of(const Subject& subject, const manage::Alert& alert,
-                        std::int64_t unnotified) {
-  const manage::Episode& episode = alert.episode;
-  std::string text = title_of(subject, alert) + ": " + alert.condition + ".";
-  if (alert.state == "ok") text += " All is well again.";
-  if (alert.state == "withdrawn") text += " The rule changed or no longer applies.";
-  if (episode.began != 0) text += " It began at " + utc_second_text(episode.began) + ".";
-  if (episode.ended != 0) text += " It ended at " + utc_second_text(episode.ended) + ".";
-  if (!alert.value.empty()) text += " The value is " + alert.value + ".";
-  if (unnotified > 0)
-    text += " Earlier episodes without a message: " + std::to_string(unnotified) + ".";
-  return query::printable(text);
+Duration interval_in(config::Table& table, const char* key) {
+  const Duration interval = table.duration(key, {});
+  if (interval != Duration() && interval < std::chrono::seconds(1))
+    table.add_error(key, "should be at least 1s");
+  return interval;
 }
 
 }  // namespace
-
-std::string sensor_name(const std::string& device, const std::string& series) {
-  if (series.empty()) return device;
-  return device + " (" + tags_text(manage::tags_of_series(series)) + ")";
-}
-
-Message message_of(const Subject& subject, const manage::Alert& alert,
-                   const manage::Alert* notified) {
-  using nlohmann::json;
-  const std::int64_t unnotified =
-      std::max<std::int64_t>(alert.episode.count - 1 - (notified ? notified->episode.count : 0), 0);
-  const std::string identity = subject.rule + "\n" + subject.node + subject.series + "\n" +
-                               alert.condition + "\n" + std::to_string(alert.episode.id);
-  const std::string episode = to_hex(sha256(as_bytes(identity))).substr(0, 24);
-  const auto time = [](UtcMicros utc) { return utc == 0 ? json() : json(utc_text(utc)); };
-  json tags = json::object();
-  for (const auto& [key, value] : manage::tags_of_series(subject.series)) tags[key] = value;
-  Message message{episode + "-" + alert.state,
-                  sentence_of(subject, alert, unnotified),
-                  {},
-                  query::printable(title_of(subject, alert))};
-  // One episode can be withdrawn and fire again several times. Append the time of the previous
-  // message, so that each of these messages has a different id.
-  if (notified != nullptr && notified->episode.id == alert.episode.id && alert.state != "ok")
-    message.id += "-" + std::to_string(notified->recorded);
-  message.json = json{
-      {"id", message.id},
-      {"episode", episode},
-      {"state", alert.state},
-      {"text", message.text},
-      {"fleet", subject.fleet},
-      {"rule", subject.rule},
-      {"condition", alert.condition},
-      {"device", subject.device},
-      {"node", subject.node},
-      {"tags", tags},
-      {"value", alert.value.empty() ? json() : json(alert.value)},
-      {"began", time(alert.episode.began)},
-      {"ended", time(alert.episode.ended)},
-      {"unnotified_episodes",
-       unnotified}}.dump(-1, ' ', false, json::error_handler_t::replace);
-  return message;
-}
 
 Channels read_channels(config::Table& root) {
   Channels channels;
@@ -87,6 +25,12 @@ Channels read_channels(config::Table& root) {
     ConfiguredChannel made{.timeout = table.duration("timeout", std::chrono::seconds(10))};
     if (made.timeout < std::chrono::seconds(1) || made.timeout > std::chrono::minutes(5))
       table.add_error("timeout", "should be between 1s and 5min");
+    made.group_wait = table.duration("group_wait", std::chrono::seconds(5));
+    if (made.group_wait > std::chrono::minutes(10))
+      table.add_error("group_wait", "should be at most 10min");
+    made.repeat = interval_in(table, "repeat");
+    made.resend = interval_in(table, "resend");
+    made.format = MessageFormat(table, type == "webhook");
     if (type == "webhook") made.channel = make_webhook_channel(table, made.timeout);
     if (type == "mail") made.channel = make_mail_channel(table, made.timeout);
     if (type == "mqtt") made.channel = make_mqtt_channel(table, made.timeout);

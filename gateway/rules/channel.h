@@ -6,27 +6,9 @@
 #include <string>
 
 #include "common/config/table.h"
-#include "common/manage/alert_state.h"
+#include "gateway/rules/message.h"
 
 namespace dunlin::gateway {
-
-// An alert, ready for a channel.
-struct Message {
-  std::string id;          // the same on every gateway and in every attempt
-  std::string text;        // one human-readable line
-  std::string json;        // all facts, including `id` and `text`
-  std::string title = {};  // the beginning of `text`, such as "FIRING warm on pond (unit=a)"
-};
-
-struct Subject {
-  std::string fleet, rule, node, device;
-  std::string series = {};  // see manage::series_key()
-};
-// Names a series for people, such as "pond (unit=a)", or "pond" if it has no tags.
-std::string sensor_name(const std::string& device, const std::string& series);
-// Formats an alert. `notified` is the channel's last message about this rule and series, or null.
-Message message_of(const Subject& subject, const manage::Alert& alert,
-                   const manage::Alert* notified);
 
 // Delivers messages to one destination. Only one thread at a time uses a channel.
 class Channel {
@@ -40,6 +22,9 @@ class Channel {
 struct ConfiguredChannel {
   std::shared_ptr<Channel> channel;
   Duration timeout{};  // the time limit of one delivery
+  // These are the keys of the same names. 0 turns each of them off.
+  Duration group_wait{}, repeat{}, resend{};
+  MessageFormat format = {};
 };
 using Channels = std::map<std::string, ConfiguredChannel>;  // by name
 

@@ -15,9 +15,7 @@ class WebhookChannel final : public Channel {
   WebhookChannel(config::Table& table, Duration timeout) : destination_(table, "http", timeout) {}
 
   Result<void> deliver(const Message& message, const std::stop_token& stop) override {
-    const RemoteServer::Post post{
-        .headers = {"Content-Type: application/json", "Idempotency-Key: " + message.id},
-        .body = message.json};
+    const RemoteServer::Post post{.headers = message.headers, .body = message.body};
     DUNLIN_ASSIGN(const RemoteServer::Answer answer, destination_.post(post, stop));
     if (answer.status / 100 == 2) return {};
     return {Errc::io, "the server answered " + std::to_string(answer.status)};

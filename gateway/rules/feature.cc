@@ -1,6 +1,7 @@
 #include "gateway/feature.h"
 
 #include "gateway/rules/alerts.h"
+#include "gateway/rules/past_episodes.h"
 
 namespace dunlin::gateway {
 
@@ -18,6 +19,11 @@ Feature rules_feature(config::Table& root) {
             context.on_event(std::bind_front(&Alerts::on_event, &alerts));
             context.route("GET", "/v1/rules", Permission::read,
                           [&alerts](const http::Request&) { return respond(alerts.list()); });
+            PastEpisodes& past = context.keep(std::make_unique<PastEpisodes>(
+                context.log_path(), context.config().database.data_dir, *context.find<Controller>(),
+                context.stopping()));
+            context.route("GET", "/v1/episodes", Permission::read,
+                          std::bind_front(&PastEpisodes::answer, &past));
             return {};
           }};
 }

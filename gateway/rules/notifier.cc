@@ -14,7 +14,9 @@ constexpr Backoff kNotifyRetry{std::chrono::seconds(1), std::chrono::minutes(1)}
 // A batch of deliveries ends after this time. The gateway then records them, so that the other
 // gateways see its progress.
 constexpr Duration kBatchTime = std::chrono::milliseconds(500);
-constexpr std::size_t kBatchNotificationsMax = 200;
+constexpr std::size_t kBatchMessagesMax = 200, kGroupAlertsMax = 1000;
+// A group waits for further alerts for at most this many times `group_wait`.
+constexpr int kGroupWaitsMax = 12;
 // While other gateways keep delivering, this gateway postpones its turn for a message by at most
 // this long. The others may not know of that message.
 constexpr Duration kYieldMax = std::chrono::minutes(10);
@@ -26,60 +28,107 @@ Notifier::Notifications Notifier::collect(Instant now) {
   Outcome outcome = outcome_.get();
   for (const auto& [key, notification] : outcome.delivered) {
     waiting_.erase(key);
+    if (channel_.resend > Duration()) sent_at_[key] = now;
+    if (notification.resends) continue;
     log::info(
         "alert_notified",
         {{"channel", name_}, {"id", notification.message.id}, {"text", notification.message.text}});
   }
   if (!outcome.delivered.empty()) back_off_ = {};
-  if (outcome.failure) {
-    const auto& [key, error] = *outcome.failure;
+  if (outcome.error) {
+    const Error& error = *outcome.error;
     back_off_ = kNotifyRetry.after(back_off_);
     retry_at_ = now + back_off_;
     error_ = error.context;
-    waiting_[key].failed = true;
-    waiting_[key].tried_at = now;
+    for (const Key& key : outcome.failed) {
+      waiting_[key].failed = true;
+      waiting_[key].tried_at = now;
+    }
     log::warn("alert_not_notified", {{"channel", name_},
-                                     {"rule", key.rule},
+                                     {"rule", outcome.failed.at(0).rule},
                                      {"error", error.message()},
                                      {"waiting", waiting_.size()},
                                      {"again_in_seconds", back_off_ / std::chrono::seconds(1)}});
   }
+  std::erase_if(outcome.delivered, [](const auto& each) { return each.second.resends; });
   return std::move(outcome.delivered);
+}
+
+std::vector<Notifier::Group> Notifier::due_groups(const Notifications& notifications,
+                                                  std::size_t rank, Instant now) {
+  struct Gathered {
+    std::vector<const Notifications::value_type*> members = {};
+    Instant oldest = Instant::max(), newest{}, tried_at{};
+  };
+  std::vector<Gathered> all;
+  std::map<std::tuple<std::string, std::string, std::string, bool>, std::size_t> open;
+  for (const Notifications::value_type& each : notifications) {
+    const auto& [key, notification] = each;
+    std::size_t& index = open.try_emplace({key.rule, notification.alert.condition,
+                                           notification.alert.state, notification.resends},
+                                          all.size())
+                             .first->second;
+    if (index == all.size() || channel_.group_wait == Duration() ||
+        all[index].members.size() == kGroupAlertsMax) {
+      index = all.size();
+      all.emplace_back();
+    }
+    Gathered& group = all[index];
+    const Waiting& waiting = waiting_.at(key);
+    group.members.push_back(&each);
+    group.oldest = std::min(group.oldest, waiting.since);
+    group.newest = std::max(group.newest, waiting.since);
+    group.tried_at = std::max(group.tried_at, waiting.tried_at);
+  }
+  std::erase_if(all, [&](const Gathered& group) {
+    const Notification& first = group.members[0]->second;
+    if (first.resends) return false;
+    const Instant ready = std::min(group.newest + channel_.group_wait,
+                                   group.oldest + kGroupWaitsMax * channel_.group_wait);
+    // The message "withdrawn" waits one turn longer. The rule may only seem to be gone because this
+    // gateway's tables are not complete yet.
+    const int turns = static_cast<int>(rank) + (first.alert.state == "withdrawn" ? 1 : 0);
+    return now <
+           std::clamp(other_at_, ready, ready + kYieldMax) + turns * (channel_.timeout * 3 / 2);
+  });
+  // All gateways but the first deliver in reverse order. That avoids duplicates if the first
+  // gateway is still working through the same notifications.
+  if (rank > 0) std::ranges::reverse(all);
+  // A message that the destination refuses goes to the end, so that it holds up no other.
+  std::ranges::stable_sort(all, {}, &Gathered::tried_at);
+  std::vector<Group> due(std::min(all.size(), kBatchMessagesMax));
+  for (std::size_t i = 0; i < due.size(); ++i) {
+    for (const Notifications::value_type* each : all[i].members) due[i].push_back(*each);
+  }
+  return due;
 }
 
 void Notifier::offer(const Notifications& notifications, std::size_t rank, Instant now) {
   std::erase_if(waiting_, [&](const auto& each) { return !notifications.contains(each.first); });
-  const Duration turn = channel_.timeout * 3 / 2;
-  std::vector<std::pair<Instant, const Notifications::value_type*>> due;
-  for (const Notifications::value_type& notification : notifications) {
-    Waiting& waiting = waiting_[notification.first];
-    if (waiting.id != notification.second.message.id)
-      waiting = {notification.second.message.id, now};
-    // The message "withdrawn" waits one turn longer. The rule may only seem to be gone because this
-    // gateway's tables are not complete yet.
-    const auto turns =
-        static_cast<int>(rank) + (notification.second.alert.state == "withdrawn" ? 1 : 0);
-    if (now >= std::clamp(other_at_, waiting.since, waiting.since + kYieldMax) + turns * turn)
-      due.emplace_back(waiting.tried_at, &notification);
+  std::erase_if(sent_at_, [&](const auto& each) { return now >= each.second + channel_.resend; });
+  for (const auto& [key, notification] : notifications) {
+    Waiting& waiting = waiting_[key];
+    if (waiting.id != notification.message.id) waiting = {notification.message.id, now};
   }
-  if (due.empty() || outcome_.valid() || now < retry_at_) return;
-  // All gateways but the first deliver in reverse order. That avoids duplicates if the first
-  // gateway is still working through the same notifications.
-  if (rank > 0) std::ranges::reverse(due);
-  // A notification that the destination refuses goes to the end, so that it holds up no other.
-  std::ranges::stable_sort(due, {}, [](const auto& each) { return each.first; });
-  due.resize(std::min(due.size(), kBatchNotificationsMax));
-  std::vector<Notifications::value_type> batch;
-  for (const auto& [tried_at, notification] : due) batch.push_back(*notification);
+  if (outcome_.valid() || now < retry_at_) return;
+  std::vector<Group> due = due_groups(notifications, rank, now);
+  if (due.empty()) return;
   std::packaged_task<Outcome(std::stop_token)> deliver(
-      [channel = channel_.channel, batch = std::move(batch)](const std::stop_token& stop) {
+      [this, batch = std::move(due)](const std::stop_token& stop) {
         Outcome outcome;
         const Instant until = steady_now() + kBatchTime;
-        for (const auto& [key, notification] : batch) {
-          const Result<void> delivered = channel->deliver(notification.message, stop);
-          if (delivered.ok()) outcome.delivered.emplace(key, notification);
-          if (!delivered.ok()) outcome.failure = {key, delivered.error()};
-          if (!delivered.ok() || stop.stop_requested() || steady_now() >= until) break;
+        for (const Group& group : batch) {
+          std::vector<Message> alerts;
+          for (const auto& each : group) alerts.push_back(each.second.message);
+          const Result<void> delivered =
+              channel_.channel->deliver(channel_.format.compose(alerts), stop);
+          if (!delivered.ok()) {
+            for (const auto& each : group) outcome.failed.push_back(each.first);
+            outcome.error = delivered.error();
+            break;
+          }
+          outcome.delivered.insert(group.begin(), group.end());
+          if (stop.stop_requested() || steady_now() >= until) break;
         }
         return outcome;
       });

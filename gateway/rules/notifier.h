@@ -21,6 +21,7 @@ class Notifier {
   struct Notification {
     manage::Alert alert;
     Message message;
+    bool resends = false;  // it only refreshes a firing alert, so no gateway records it
   };
   using Notifications = std::map<Key, Notification>;
 
@@ -28,7 +29,7 @@ class Notifier {
   Notifier(std::string name, ConfiguredChannel channel, std::function<void()> on_outcome)
       : name_(std::move(name)), channel_(std::move(channel)), on_outcome_(std::move(on_outcome)) {}
 
-  // Returns the notifications that were delivered since the last call.
+  // Returns the notifications that were delivered since the last call, except those that resend.
   Notifications collect(Instant now);
   // Sets the notifications that nobody has delivered yet, and begins to deliver those that are due.
   // `rank` is the number of connected gateways that have this channel and try before this one.
@@ -40,6 +41,11 @@ class Notifier {
   // Ends the delivery in progress early and waits for it, so that collect() has its outcome.
   void stop() { thread_ = {}; }
 
+  const ConfiguredChannel& channel() const { return channel_; }
+  // Returns whether the channel wants to hear again that this alert fires.
+  bool is_resend_due(const Key& key) const {
+    return channel_.resend > Duration() && !sent_at_.contains(key);
+  }
   bool idle() const { return waiting_.empty() && !outcome_.valid(); }
   // Returns why deliveries of this rule fail, or "".
   std::string problem(const std::string& rule) const;
@@ -53,13 +59,18 @@ class Notifier {
   };
   struct Outcome {
     Notifications delivered;
-    std::optional<std::pair<Key, Error>> failure;
+    std::vector<Key> failed;
+    std::optional<Error> error;
   };
+  using Group = std::vector<Notifications::value_type>;  // becomes one message
+
+  std::vector<Group> due_groups(const Notifications& notifications, std::size_t rank, Instant now);
 
   const std::string name_;
   const ConfiguredChannel channel_;
   const std::function<void()> on_outcome_;
   std::map<Key, Waiting> waiting_;
+  std::map<Key, Instant> sent_at_;  // the deliveries of the last `resend` period
   Instant other_at_{}, retry_at_{};
   Duration back_off_{};
   std::string error_;  // the error of the last failed delivery

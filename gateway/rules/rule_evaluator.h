@@ -4,6 +4,7 @@
 #include <set>
 
 #include "common/formats/format_table.h"
+#include "common/manage/replay.h"
 #include "common/manage/series_table.h"
 
 namespace dunlin::gateway {
@@ -24,6 +25,9 @@ class RuleEvaluator {
     bool behind = false;     // the gateway knows of readings that it does not have yet
     bool listening = false;  // the gateway has stayed connected to its broker since the last call
     bool read_all = true;    // the evaluator has got all readings that the gateway has stored
+    // A reading of a connected device may take this long to arrive.
+    Duration delay = std::chrono::minutes(1);
+    bool local = false;  // the device is this gateway, so no backlog can be on its way
   };
 
   // Sets the conditions to evaluate, as texts. Forgets all others, and ignores invalid ones. If the
@@ -33,15 +37,32 @@ class RuleEvaluator {
   // Notes that the device has this stream. A `missing` condition fires only for a stream that the
   // device is known to have.
   void expect(std::string_view stream);
-  // Returns the `missing` conditions about this stream that have not been told the stream's stored
-  // series, and counts them as told from now on. Call expect_series() for each of these series.
-  std::vector<std::string> begin_stream(const std::string& stream);
-  struct StoredSeries {
-    std::string stream, field;
-    Tags tags;
-    std::int64_t readings = 0;
+  // Discards all that the evaluator knows about a condition, so that it needs stored series again.
+  void restart(const std::string& condition, const Moment& now);
+  // Sets the tables of a condition with limits. If they differ from the last ones, the next
+  // decide() tests all series again.
+  void set_limits(const std::string& condition, std::shared_ptr<const manage::LimitTables> limits,
+                  const std::string& device);
+
+  // Returns whether begin() has a condition to return that is new.
+  bool has_new_conditions() const;
+  // Returns the conditions that need the stored series: new ones, and `missing` ones for which one
+  // of the device's `streams` is new. Call take_stored() for each series, and then end_stored().
+  std::vector<std::string> begin(const std::set<std::string>& streams);
+  struct Circumstances {
+    Moment now;
+    Instant listening_since{};  // since when the gateway could hear the device without a break
+    Duration skew{};            // the device's clock minus the gateway's
+    // The episode of the series that the channels know to be firing, if any.
+    const manage::Alert* notified = nullptr;
   };
-  void expect_series(const std::string& condition, const StoredSeries& stored, const Moment& now);
+  void take_stored(const std::string& condition, const manage::StoredSeries& stored,
+                   const Circumstances& known);
+  // `problem` says why some stored series are unknown, or is "".
+  void end_stored(const std::string& condition, const std::string& problem, Instant now);
+  // Returns whether the evaluator has got all stored series of a condition.
+  bool knows_stored(const std::string& condition) const;
+
   // Takes a reading. `skew` is the device's clock minus the gateway's.
   void take(const query::Reading& reading, Duration skew, const Moment& now);
   // Brings the alert states up to date. Pass all stored readings to take() first.
@@ -58,7 +79,7 @@ class RuleEvaluator {
  private:
   struct Sample {
     UtcMicros time = 0;
-    manage::FieldValue value;
+    manage::FieldValues values;
     Duration lag{};         // how old the reading was when the device logged it
     bool is_point = false;  // a later sample with the same time replaces this one
   };
@@ -76,12 +97,25 @@ class RuleEvaluator {
     bool expected = false;
     std::size_t waiting = 0;  // the samples that wait in all series
     std::string problem = {};
-    std::set<std::string> begun = {};  // see begin_stream()
+    std::set<std::string> begun = {};  // the streams that begin() has seen
+    bool is_new = true, knows_stored = false;
+    std::string stored_problem = {};  // see end_stored()
+    Instant stored_at{};
+    std::shared_ptr<const manage::LimitTables> limits = {};
+    manage::Condition::FindLimit find_limit = {};
+    bool limits_changed = false;
   };
+  static Followed followed_of(const manage::Condition& condition, const Moment& now);
   static void take_sample(Followed& followed, const Tags& tags, Sample sample, std::int64_t now);
+  static void take_stored_silence(Followed& followed, Series& series,
+                                  const manage::StoredSeries& stored, const Circumstances& known);
   static void note_change(const manage::Condition& condition, Series& series, UtcMicros time);
+  // Tests the newest values of a series, whose verdict holds from `time` on. `is_reading` is false
+  // if only the limits have changed.
+  static void test_values(const Followed& followed, const Tags& tags, Series& series,
+                          UtcMicros time, bool is_reading);
   static void decide_missing(Followed& followed, const Observation& observed);
-  void decide_comparison(const manage::Condition& condition, Series& series,
+  void decide_comparison(const Followed& followed, const std::string& key, Series& series,
                          const Observation& observed) const;
 
   std::map<std::string, Followed> followed_;  // by condition

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "common/manage/fleet_tables.h"
 #include "common/query/tail.h"
 #include "gateway/manage/controller.h"
 #include "gateway/rules/rule_evaluator.h"
@@ -14,6 +15,8 @@ struct AlertInstance {
   manage::SeriesStates series = {};
   std::int64_t first_episode = 0;  // the device has forgotten all episodes with lower ids
   bool heard = false;  // this gateway hears the device itself, so it knows who has to evaluate
+  bool is_old_agent = false;  // the device evaluates, and tests no stored values
+  bool knows_stored = false;  // the gateway evaluates, and has tested all stored series
 
   std::string& problem() { return series[""].problem; }
   const std::string& problem() const { return series.at("").problem; }
@@ -24,15 +27,19 @@ struct ManagedRule {
   Result<manage::Condition> condition;
   std::vector<std::string> channels = {};
   std::map<NodeId, AlertInstance> instances = {};
-  std::set<NodeId> excluded = {};  // devices to which the rule certainly does not apply
+  std::set<NodeId> excluded = {};          // devices to which the rule certainly does not apply
+  std::vector<std::string> problems = {};  // with the tables and fields that the condition names
 };
 
 // Finds the state of every rule for every series. It takes a device's own alert state if the device
 // runs the rule, and evaluates the readings itself otherwise. Not thread-safe.
 class RuleManager {
  public:
-  RuleManager(Database& database, Controller& controller)
-      : database_(database), controller_(controller) {}
+  // All arguments must outlive this object.
+  RuleManager(Database& database, Controller& controller, const DatabaseOptions& options);
+
+  // Makes the next update() read the limits of this table again; "" stands for all tables.
+  void note_changed_table(const std::string& table);
 
   // Brings rules() and nodes() up to date. With `fresh`, reads the table of rules first.
   Result<void> update(bool fresh);
@@ -40,22 +47,39 @@ class RuleManager {
   const node::NodeReport& nodes() const { return nodes_; }
   // Returns the name of the device that a board is or was part of.
   std::string name_of(const replication::NodeStatus& board) const;
+  // Returns whether a correction, or the undoing of one, may have voided an episode that began at
+  // this time.
+  bool is_corrected(const manage::Condition& condition, const NodeId& node,
+                    const std::string& series, UtcMicros began) const;
 
  private:
+  struct Checked {
+    std::int64_t episode = 0;
+    bool is_void = false;
+  };
+
+  // Restarts the evaluation of the conditions whose corrections have changed.
+  void follow_corrections(const std::shared_ptr<const query::Corrections>& corrections,
+                          const Moment& now);
+  void follow_limits();
+  // Withdraws the episodes that devices report, if the corrected readings do not bear them out.
+  void check_reported_episodes(ManagedRule& rule, const Moment& now);
+  void observe_broker();
   void list_instances(const FleetView& view, const Moment& now);
   // Makes `readings_` follow the devices that have an evaluator.
   Result<void> follow_evaluated(Instant now);
   // Returns whether it has read all stored readings.
   Result<bool> read_readings();
   Result<void> read_streams();
-  // Tells `missing` conditions which series a stream has had of late. Maps devices to conditions.
-  using Beginners = std::map<NodeId, std::vector<std::string>>;
-  Result<void> read_series(const std::string& stream, const Beginners& beginners);
+  // Gives the evaluators of these devices the stored series of a condition.
+  void read_stored(query::Reader& reader, const std::string& text, const std::set<NodeId>& nodes,
+                   const manage::NotifiedAlerts& notified);
   void limit_series();
   Result<void> evaluate(const Moment& now);
 
   Database& database_;
   Controller& controller_;
+  const DatabaseOptions& options_;
   std::map<std::string, ManagedRule> rules_;
   node::NodeReport nodes_;
   query::Replacements replacements_;
@@ -66,7 +90,21 @@ class RuleManager {
   std::shared_ptr<query::Tail> readings_;
   Instant streams_at_{};  // when to ask again which devices have which streams
   Instant skip_at_{};     // when to skip the readings that wait for an evaluator in vain
-  std::optional<std::uint64_t> connects_;
+  const Instant started_at_;
+  std::uint64_t connects_ = 0;
+  Instant listening_since_;  // since when the link to the broker has been up
+  bool stayed_ = false;      // the link has been up since the previous update
+
+  // These two maps are by condition.
+  std::map<std::string, std::shared_ptr<const manage::LimitTables>> limits_;
+  std::map<std::string, std::string> unmatched_;  // why it names fields that no series has
+  std::set<std::string> changed_tables_;
+
+  std::shared_ptr<const query::Corrections> corrections_;  // null before the first update
+  std::map<std::string, UtcMicros> undone_at_;             // by id; only since the start
+  // The reported episodes that a correction may have voided, by rule, node and series.
+  std::map<std::string, std::map<std::pair<NodeId, std::string>, Checked>> checked_;
+  Instant check_at_{};  // when to check the void episodes again
   RateLimit warnings_;
 };
 

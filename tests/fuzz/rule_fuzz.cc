@@ -8,9 +8,10 @@ namespace dunlin::fuzz {
 void take(ByteView input) {
   const std::string text(as_text(input));
   if (const Result<manage::Condition> condition = manage::Condition::parse(text); condition.ok()) {
-    DUNLIN_CHECK(!condition->subject.empty());
+    DUNLIN_CHECK(!condition->subjects.at(0).empty());
     manage::Watch watch(*condition, 0);
-    watch.take(0, condition->is_met_by(condition->value).value(), 0);
+    const manage::FieldValues values(condition->subjects.size(), manage::TimedValue{0, 1.0});
+    watch.take(0, watch.is_met(condition->verdict(values, {})), 0);
     watch.pass(kLatestUtc);
     DUNLIN_CHECK(watch.firing() || !condition->is_missing());
   }

@@ -183,7 +183,10 @@ TEST_F(ConvergeTest, ReportsItsStatusOverHttp) {
     EXPECT_EQ(node["lag_seconds"], 0.0);
     EXPECT_EQ(node["protocol"], "1.4");
     json capabilities = json::array({"columns", "zstd", std::string("dunlin/") + kVersion});
-    if (node["role"] == "agent") capabilities.push_back("managed");
+    if (node["role"] == "agent") {
+      capabilities.push_back("managed");
+      capabilities.push_back("conditions/2");
+    }
     EXPECT_EQ(node["capabilities"], capabilities);
     if (node["role"] == "gateway") continue;
     EXPECT_EQ(node["cell"], "default");

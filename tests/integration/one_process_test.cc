@@ -8,6 +8,7 @@
 #include "tests/integration/receivers.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"
+#include "tests/support/lone_gateway.h"
 
 namespace dunlin {
 namespace {
@@ -15,14 +16,6 @@ namespace {
 using test::eventually;
 using test::Member;
 using testing::HasSubstr;
-
-// Returns the options of a gateway without a broker, whose input takes the lines of Member::say().
-Member::Options lone_gateway(const test::TempDir& folder, const std::string& more = "") {
-  return {.name = "home",
-          .gateway = true,
-          .more = "[[input]]\ntype = 'line_protocol'\nprecision = 'us'\nsocket = '" +
-                  folder.file("home.sock") + "'\n" + more};
-}
 
 // Returns readings that are a second apart, and whose values compress badly.
 std::string rooms(std::int64_t first, std::int64_t count) {

@@ -27,10 +27,11 @@ class Webhook {
     });
     port_ = server_.start("127.0.0.1:0").value();
   }
-  // Returns the [[channel]] section for this server.
-  std::string channel(const std::string& name) const {
+  // Returns the [[channel]] section for this server. By default, it groups no alerts.
+  std::string channel(const std::string& name, const std::string& group_wait = "0s") const {
     return "[[channel]]\nname = '" + name + "'\ntype = 'webhook'\ntimeout = '3s'\n" +
-           "url = 'http://127.0.0.1:" + std::to_string(port_) + "/secret-path'\n";
+           "group_wait = '" + group_wait + "'\nurl = 'http://127.0.0.1:" + std::to_string(port_) +
+           "/secret-path'\n";
   }
   std::vector<nlohmann::json> alerts() const {
     const std::lock_guard lock(mutex_);
@@ -41,8 +42,12 @@ class Webhook {
   std::string heard() const {
     std::string text;
     for (const nlohmann::json& alert : alerts()) {
-      text += alert.value("rule", "") + " " + alert.value("state", "") + " on " +
-              alert.value("device", "");
+      text += alert.value("rule", "") + " " + alert.value("state", "") + " on ";
+      if (alert.contains("alerts")) {
+        text += alert.at("count").dump() + " sensors; ";
+        continue;
+      }
+      text += alert.value("device", "");
       for (const auto& value : alert.at("tags")) text += "/" + value.get<std::string>();
       text += "; ";
     }

@@ -33,8 +33,8 @@ void add_sections(Member& member, const std::string& sections) {
 }
 
 std::string mail_channel(const std::string& name, const test::MailServer& server) {
-  return "[[channel]]\nname = '" + name + "'\ntype = 'mail'\ntimeout = '5min'\nurl = '" +
-         server.url +
+  return "[[channel]]\nname = '" + name +
+         "'\ntype = 'mail'\ngroup_wait = '0s'\ntimeout = '5min'\nurl = '" + server.url +
          "'\nfrom = 'dunlin@example.org'\nto = ['ada@example.org', 'bo@example.org']\n";
 }
 
@@ -58,11 +58,11 @@ TEST(Rules, NotifyByWebhookMailAndMqttDespiteASlowChannel) {
   const Webhook webhook;
   const test::MailServer mail, mute(false);
   const Desk desk(fleet);
-  add_sections(desk.gateway, mail_channel("hanging", mute) + mail_channel("mail", mail) +
-                                 webhook.channel("ops") + "token_file = '" +
-                                 fleet.folder().write("token", "open-sesame\n") +
-                                 "'\n[[channel]]\nname = 'bus'\ntype = 'mqtt'\nurl = '" +
-                                 other_broker->url() + "'\ntopic = 'plant/alerts'\n");
+  add_sections(desk.gateway,
+               mail_channel("hanging", mute) + mail_channel("mail", mail) + webhook.channel("ops") +
+                   "token_file = '" + fleet.folder().write("token", "open-sesame\n") +
+                   "'\n[[channel]]\nname = 'bus'\ntype = 'mqtt'\nurl = '" + other_broker->url() +
+                   "'\ntopic = 'plant/alerts'\ngroup_wait = '0s'\n");
   const std::string published = fleet.folder().file("published");
   const auto subscriber = test::ChildProcess::start(
       {.program = "mosquitto_sub",
@@ -129,7 +129,8 @@ TEST(Rules, WatchEachFreezerOnItsOwn) {
   ASSERT_EQ(agent.stop(), 0);
   ASSERT_TRUE(std::filesystem::remove(agent.data_dir() + "/alert_states"));
   DUNLIN_ASSERT_OK(agent.start());
-  DUNLIN_HEARS(webhook, heard + "warm withdrawn on shop/right; ");
+  // The device begins anew with its stored values.
+  DUNLIN_HEARS(webhook, heard + "warm ok on shop/right; warm firing on shop/right; ");
 }
 
 TEST(Rules, TwoGatewaysNotifyOnceAndOneTakesOver) {
@@ -255,13 +256,14 @@ TEST(Rules, GatewaysEvaluateMissingReadingsAndDevicesThatRunNoRules) {
   ASSERT_TRUE(agent.say(freezer_line(0, 700) + freezer_line(1, 50)));
   DUNLIN_HEARS(webhook, "warm firing on old; ");
 
-  // The gateway forgets the episode in a restart, and still tells of its end.
+  // The episodes go on after a restart of the gateway.
   ASSERT_TRUE(desk.does({"rule", "add", "silent", "freezer missing for 3s", "--notify", "silence",
                          "--cell", "default"}));
   DUNLIN_HEARS(silence, "silent firing on old; ");
   ASSERT_EQ(desk.gateway.stop(), 0);
   DUNLIN_ASSERT_OK(desk.gateway.start());
-  ASSERT_TRUE(desk.sees({"rule", "list"}, "waiting"));
+  ASSERT_TRUE(desk.sees({"rule", "list"}, "ops,\"\",firing,1,old,"));
+  ASSERT_TRUE(desk.sees({"rule", "list"}, "silence,\"\",firing,1,old,"));
   {
     const std::jthread sensor([&](const std::stop_token& stop) {
       eventually([&] { return !agent.say(freezer_line(-20)) || stop.stop_requested(); },
@@ -345,18 +347,16 @@ TEST(Rules, ADeviceThatLostItsAlertStatesEndsItsEpisodeAndFiresAgain) {
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.temperature > -15", "--notify", "ops"}));
   ASSERT_TRUE(has_reported(agent, "waiting"));
-  std::string heard;
-  for (const auto& [temperature, state] : {std::pair(0, "firing"), {-20, "ok"}, {0, "firing"}}) {
-    ASSERT_TRUE(agent.say(freezer_line(temperature)));
-    heard += std::string("warm ") + state + " on pond; ";
-    DUNLIN_HEARS(webhook, heard);
-    ASSERT_EQ(agent.stop(), 0);
-    ASSERT_TRUE(std::filesystem::remove(data_dir + "/alert_states"));
-    const auto waited =
-        agent.sql_integer("SELECT count(*) FROM 'stream_@reports' WHERE state = 'waiting'");
-    DUNLIN_ASSERT_OK(agent.start());
-    ASSERT_TRUE(has_reported(agent, "waiting", static_cast<int>(waited) + 1));
-  }
+  ASSERT_TRUE(agent.say(freezer_line(0)));
+  std::string heard = "warm firing on pond; ";
+  DUNLIN_HEARS(webhook, heard);
+  ASSERT_EQ(agent.stop(), 0);
+  ASSERT_TRUE(std::filesystem::remove(data_dir + "/alert_states"));
+  DUNLIN_ASSERT_OK(agent.start());
+  heard += "warm ok on pond; warm firing on pond; ";
+  DUNLIN_HEARS(webhook, heard);
+  ASSERT_TRUE(agent.say(freezer_line(-20)));
+  DUNLIN_HEARS(webhook, heard + "warm ok on pond; ");
 }
 
 TEST(Rules, TheListSaysWhatIsWrong) {

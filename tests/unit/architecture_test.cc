@@ -74,7 +74,7 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
     {"common/http", {"common/base", "common/telemetry"}},
     {"common/manage",
      {"common/base", "common/log", "common/codec", "common/security", "common/config",
-      "common/storage"}},
+      "common/storage", "common/query"}},
     {"common/update", {"common/base", "common/codec", "common/security", "common/manage"}},
     {"common/node",
      {"common/base", "common/log", "common/codec", "common/replication", "common/security",

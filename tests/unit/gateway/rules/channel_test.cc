@@ -68,7 +68,7 @@ TEST(Channel, AnEpisodeThatFiresAgainAfterAWithdrawalGetsANewId) {
 TEST(Notifier, ALaterGatewayBeginsWithTheLastNotificationAndReportsItsOutcome) {
   struct Recorder : Channel {
     Result<void> deliver(const Message& message, const std::stop_token&) override {
-      ids += message.id;
+      ids += message.title;
       return {};
     }
     std::string ids;
@@ -76,11 +76,39 @@ TEST(Notifier, ALaterGatewayBeginsWithTheLastNotificationAndReportsItsOutcome) {
   const auto recorder = std::make_shared<Recorder>();
   std::promise<void> ended;
   Notifier notifier("ops", {recorder, {}}, [&] { ended.set_value(); });
-  notifier.offer(
-      {{{"ops", "r", "1"}, {{}, {"a", "", ""}}}, {{"ops", "r", "2"}, {{}, {"b", "", ""}}}}, 1, {});
+  Notifier::Notifications waiting;
+  for (const char* device : {"a", "b"})
+    waiting[{"ops", "r", device}] = {{}, message_of({"f", "r", device, device}, {"ok"}, nullptr)};
+  notifier.offer(waiting, 1, {});
   ASSERT_EQ(ended.get_future().wait_for(std::chrono::minutes(1)), std::future_status::ready);
-  EXPECT_THAT(recorder->ids, testing::StartsWith("b"));
+  EXPECT_THAT(recorder->ids, testing::StartsWith("OK r on b"));
   EXPECT_FALSE(notifier.collect({}).empty());
+}
+
+TEST(Notifier, AGroupWaitsUntilNoFurtherAlertJoinsIt) {
+  struct Counter : Channel {
+    Result<void> deliver(const Message& message, const std::stop_token&) override {
+      titles += message.title;
+      return {};
+    }
+    std::string titles;
+  };
+  const auto counter = std::make_shared<Counter>();
+  std::promise<void> ended;
+  Notifier notifier("ops", {counter, {}, std::chrono::seconds(5)}, [&] { ended.set_value(); });
+  Notifier::Notifications waiting;
+  for (int second = 0; second <= 25; ++second) {
+    const std::string device = std::to_string(second);
+    if (second <= 20 && second % 4 == 0) {
+      const manage::Alert alert{"firing"};
+      waiting[{"ops", "r", device}] = {alert,
+                                       message_of({"f", "r", device, device}, alert, nullptr)};
+    }
+    notifier.offer(waiting, 0, Instant(std::chrono::seconds(second)));
+  }
+  ASSERT_EQ(ended.get_future().wait_for(std::chrono::minutes(1)), std::future_status::ready);
+  EXPECT_EQ(counter->titles, "FIRING r on 6 sensors");
+  EXPECT_EQ(notifier.collect({}).size(), 6U);
 }
 
 TEST(TableWait, EndsAfterAMinuteOfNewGapsAndMayIgnoreAgents) {

@@ -110,15 +110,41 @@ TEST_F(RuleEvaluatorTest, RefusesToTestTheNanosecondsOfPoints) {
 TEST_F(RuleEvaluatorTest, MissesStoredSeriesAndRaisesNoSecondAlertForTheirStream) {
   follow("air missing for 10m");
   evaluator_.expect("air");
-  EXPECT_EQ(evaluator_.begin_stream("air"), std::vector{condition_});
-  EXPECT_TRUE(evaluator_.begin_stream("air").empty());
-  evaluator_.expect_series(condition_, {"air", "t", {{"room", "attic"}}, 50}, at(0));
+  EXPECT_EQ(evaluator_.begin({"air"}), std::vector{condition_});
+  const manage::Watch watch(manage::Condition::parse(condition_).value(), 0);
+  evaluator_.take_stored(
+      condition_,
+      {.tags = {{"room", "attic"}}, .watch = watch, .well_at = at(-30).utc, .readings = 50},
+      {at(0), at(0).mono});
+  evaluator_.end_stored(condition_, "", at(0).mono);
+  EXPECT_TRUE(evaluator_.begin({"air"}).empty());
   arrives_from("hall", 5, 0);
   EXPECT_EQ(firing(5), "");
   EXPECT_EQ(firing(10), "attic");
   EXPECT_EQ(firing(15), "attichall");
   arrives_from("attic", 16, 0);
   EXPECT_EQ(firing(16), "hall");
+}
+
+TEST_F(RuleEvaluatorTest, AStoredSilenceCountsSinceTheGatewayListens) {
+  follow("* missing for 10m");
+  const manage::Watch watch(manage::Condition::parse(condition_).value(), 0);
+  for (const auto& [stream, last] : {std::pair("door", -30), {"air", -5}}) {
+    evaluator_.take_stored(
+        condition_,
+        {.tags = {{"_stream", stream}}, .watch = watch, .well_at = at(last).utc, .readings = 50},
+        {at(0), at(-20).mono});
+  }
+  EXPECT_EQ(firing(0), "door");
+  EXPECT_EQ(firing(5), "airdoor");
+}
+
+TEST_F(RuleEvaluatorTest, ARuleAboutAFieldOfAnyStreamMissesNoDeviceWithoutIt) {
+  follow("*.battery missing for 10m");
+  evaluator_.expect("air");
+  arrives(1, 1, 0);
+  EXPECT_EQ(state(1), "waiting");
+  EXPECT_EQ(state(30), "waiting");
 }
 
 TEST_F(RuleEvaluatorTest, SaysSoIfAnOldAgentSendsATagAsAField) {

@@ -1,0 +1,17 @@
+#pragma once
+
+#include "common/manage/condition.h"
+#include "common/manage/plan.h"
+#include "common/query/correction.h"
+
+// Says what corrections mean for rules (docs/internals/rules.md, "Corrections").
+
+namespace dunlin::gateway {
+
+// Returns whether a correction is about a stream that the condition may test.
+bool concerns(const manage::Condition& condition, const query::Correction& correction);
+
+// Sets `renamed` and `series_renamed` in each rule of the plan.
+void mark_renamed_rules(const query::Corrections& corrections, manage::Plan& plan);
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,287 @@
+#include "gateway/rules/message.h"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <set>
+
+#include "common/base/sha256.h"
+#include "common/base/wall_clock.h"
+#include "common/formats/format_table.h"
+#include "common/manage/condition.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+// With these limits, the text of a group fits into a message of a chat, such as Discord's 2,000
+// characters.
+constexpr std::size_t kSensorNameBytesMax = 120, kListedMax = 8;
+constexpr std::size_t kHeaderBytesMax = 1000;
+
+std::string cut_to(std::string text, std::size_t size) {
+  if (text.size() <= size) return text;
+  while (size > 0 && (text[size] & 0xc0) == 0x80) --size;
+  return text.substr(0, size) + "...";
+}
+
+std::string json_line(const nlohmann::json& value) {
+  return value.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+}
+
+std::string short_hash(const std::string& text) {
+  return to_hex(sha256(as_bytes(text))).substr(0, 24);
+}
+
+std::string listed(const std::vector<std::string>& texts, const char* separator) {
+  std::string text;
+  for (std::size_t i = 0; i < std::min(texts.size(), kListedMax); ++i)
+    text += (i == 0 ? "" : separator) + texts[i];
+  if (texts.size() <= kListedMax) return text;
+  return text + " and " + std::to_string(texts.size() - kListedMax) + " more";
+}
+
+std::string heading_of(const std::string& state, const std::string& rule) {
+  return (state == "firing" ? "FIRING " : state == "ok" ? "OK " : "WITHDRAWN ") + rule + " on ";
+}
+
+std::string meaning_of(const std::string& state, bool repeat) {
+  if (state == "ok") return " All is well again.";
+  if (state == "withdrawn") return " The rule or the readings changed, or it no longer applies.";
+  return repeat ? " It still fires." : "";
+}
+
+std::string details_of(const manage::Alert& alert, std::int64_t unnotified) {
+  const manage::Episode& episode = alert.episode;
+  std::string text;
+  if (episode.began != 0) text += " It began at " + utc_second_text(episode.began) + ".";
+  if (episode.ended != 0) text += " It ended at " + utc_second_text(episode.ended) + ".";
+  if (!alert.value.empty()) text += " The value is " + alert.value + ".";
+  if (unnotified > 0)
+    text += " Earlier episodes without a message: " + std::to_string(unnotified) + ".";
+  return text;
+}
+
+// Returns the facts of a group. A fact in which its alerts differ is null, or with `list` a text of
+// its different values.
+nlohmann::json shared_facts(const std::vector<const nlohmann::json*>& objects, bool list) {
+  std::set<std::string> keys;
+  for (const nlohmann::json* each : objects) {
+    for (const auto& member : each->items()) {
+      if (keys.size() < 64) keys.insert(member.key());  // devices choose the names of tags
+    }
+  }
+  static const nlohmann::json kNone;
+  nlohmann::json shared = nlohmann::json::object();
+  for (const std::string& key : keys) {
+    std::vector<const nlohmann::json*> values;
+    for (const nlohmann::json* each : objects)
+      values.push_back(each->contains(key) ? &each->at(key) : &kNone);
+    const bool same = std::ranges::all_of(values, [&](auto* each) { return *each == *values[0]; });
+    shared[key] = same ? *values[0] : values[0]->is_object() ? shared_facts(values, list) : kNone;
+    if (same || !list || !shared[key].is_null()) continue;
+    std::vector<std::string> texts;
+    std::set<std::string> seen;
+    for (const nlohmann::json* each : values) {
+      if (each->is_string() && seen.insert(each->get<std::string>()).second)
+        texts.push_back(cut_to(each->get<std::string>(), kSensorNameBytesMax));
+    }
+    shared[key] = listed(texts, ", ");
+  }
+  return shared;
+}
+
+nlohmann::json facts_of_group(const nlohmann::json& alerts, bool list, bool own_texts) {
+  std::vector<const nlohmann::json*> objects;
+  std::vector<std::string> lines;
+  std::string ids;
+  for (const nlohmann::json& each : alerts) {
+    objects.push_back(&each);
+    ids += each.value("id", "");
+    const nlohmann::json& value = each.at("value");
+    lines.push_back(own_texts ? each.value("text", "")
+                              : each.value("sensor", "") +
+                                    (value.is_null() ? "" : " = " + value.get<std::string>()));
+  }
+  nlohmann::json facts = shared_facts(objects, list);
+  const nlohmann::json& first = alerts.at(0);
+  const std::string state = first.value("state", "");
+  const std::string title =
+      heading_of(state, first.value("rule", "")) + std::to_string(alerts.size()) + " sensors";
+  const std::string about = own_texts ? ""
+                                      : first.value("condition", "") + "." +
+                                            meaning_of(state, facts["repeat"] == true) + " ";
+  facts["id"] = short_hash(ids) + "-" + state;
+  facts["title"] = query::printable(title);
+  facts["text"] = query::printable(title + ": " + about + listed(lines, "; "));
+  facts["count"] = alerts.size();
+  facts["alerts"] = alerts;
+  return facts;
+}
+
+// Adds the facts that only templates have.
+nlohmann::json for_templates(nlohmann::json facts) {
+  if (!facts.contains("alerts")) facts["alerts"] = nlohmann::json::array({facts});
+  for (nlohmann::json& each : facts["alerts"]) each["last"] = false;
+  facts["alerts"].back()["last"] = true;
+  facts["firing"] = facts["state"] == "firing";
+  facts["now"] = utc_text(utc_now());
+  return facts;
+}
+
+std::optional<TextTemplate> template_in(config::Table& table, const std::string& key,
+                                        const std::string& text) {
+  static const std::vector<std::string> kNames{"alerts",    "began",
+                                               "condition", "count",
+                                               "device",    "ended",
+                                               "episode",   "firing",
+                                               "fleet",     "id",
+                                               "last",      "node",
+                                               "now",       "repeat",
+                                               "rule",      "sensor",
+                                               "state",     "stream",
+                                               "tags",      "text",
+                                               "title",     "unnotified_episodes",
+                                               "value"};
+  Result<TextTemplate> parsed = TextTemplate::parse(text, kNames);
+  if (parsed.ok()) return *std::move(parsed);
+  table.add_error(key, parsed.error().context);
+  return std::nullopt;
+}
+
+}  // namespace
+
+std::string sensor_name(const std::string& device, const std::string& series) {
+  if (series.empty()) return device;
+  Tags tags = manage::tags_of_series(series);
+  std::string name(tag_value(tags, manage::kStreamTag));
+  std::erase_if(tags, [](const auto& tag) { return tag.first == manage::kStreamTag; });
+  name += (name.empty() || tags.empty() ? "" : ": ") + tags_text(tags);
+  return device + " (" + cut_to(name, kSensorNameBytesMax) + ")";
+}
+
+Message message_of(const Subject& subject, const manage::Alert& alert,
+                   const manage::Alert* notified) {
+  using nlohmann::json;
+  const std::int64_t unnotified =
+      std::max<std::int64_t>(alert.episode.count - 1 - (notified ? notified->episode.count : 0), 0);
+  const std::string episode =
+      short_hash(subject.rule + "\n" + subject.node + subject.series + "\n" + alert.condition +
+                 "\n" + std::to_string(alert.episode.id));
+  const bool same_episode = notified != nullptr && notified->episode.id == alert.episode.id;
+  const bool repeat = same_episode && notified->state == "firing" && alert.state == "firing";
+  const std::string sensor = sensor_name(subject.device, subject.series);
+  const std::string title = heading_of(alert.state, subject.rule) + sensor;
+  Message message{episode + "-" + alert.state,
+                  query::printable(title + ": " + alert.condition + "." +
+                                   meaning_of(alert.state, repeat) + details_of(alert, unnotified)),
+                  {},
+                  query::printable(title)};
+  // One episode can repeat, or be withdrawn and fire again. Append the time of the previous
+  // message, so that each of these messages has a different id.
+  if (same_episode && alert.state != "ok") message.id += "-" + std::to_string(notified->recorded);
+  const auto time = [](UtcMicros utc) { return utc == 0 ? json() : json(utc_text(utc)); };
+  json tags = json::object(), stream;
+  for (const auto& [key, value] : manage::tags_of_series(subject.series))
+    (key == manage::kStreamTag ? stream : tags[key]) = value;
+  message.json = json_line({{"id", message.id},
+                            {"episode", episode},
+                            {"state", alert.state},
+                            {"repeat", repeat},
+                            {"count", 1},
+                            {"title", message.title},
+                            {"text", message.text},
+                            {"fleet", subject.fleet},
+                            {"rule", subject.rule},
+                            {"condition", alert.condition},
+                            {"sensor", sensor},
+                            {"device", subject.device},
+                            {"node", subject.node},
+                            {"stream", stream},
+                            {"tags", tags},
+                            {"value", alert.value.empty() ? json() : json(alert.value)},
+                            {"began", time(alert.episode.began)},
+                            {"ended", time(alert.episode.ended)},
+                            {"unnotified_episodes", unnotified}});
+  return message;
+}
+
+MessageFormat::MessageFormat(config::Table& table, bool webhook) {
+  if (table.has("title")) title_ = template_in(table, "title", table.required_text("title"));
+  if (table.has("text")) text_ = template_in(table, "text", table.required_text("text"));
+  if (!webhook) return;
+  if (table.has("body")) body_ = template_in(table, "body", table.required_text("body"));
+  read_headers(table);
+  if (body_ && body_escape_ == TextTemplate::Escape::json) check_json_body(table);
+  if (!table.has("body") && body_escape_ != TextTemplate::Escape::json)
+    table.add_error("body", "is needed, because the Content-Type is not JSON");
+}
+
+void MessageFormat::read_headers(config::Table& table) {
+  for (const auto& [name, text] : table.table("headers").text_pairs()) {
+    std::string lower;
+    for (const char c : name)
+      lower += static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    if (name.empty() ||
+        lower.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-_") != name.npos ||
+        lower == "content-length" || lower == "transfer-encoding" || lower == "idempotency-key") {
+      table.add_error("headers", "cannot have the header \"" + name + "\"");
+    } else if (text != query::printable(text)) {
+      table.add_error("headers", "the value of " + name + " should be one line");
+    } else if (lower == "content-type") {
+      content_type_ = text;
+    } else if (auto parsed = template_in(table, "headers", text)) {
+      headers_.emplace_back(name, *std::move(parsed));
+    }
+  }
+  const std::string type = content_type_.substr(0, content_type_.find(';'));
+  if (type == "text/plain") {
+    body_escape_ = TextTemplate::Escape::line;
+  } else if (type == "application/x-www-form-urlencoded") {
+    body_escape_ = TextTemplate::Escape::url;
+  } else if (!type.ends_with("json")) {
+    table.add_error("headers",
+                    "the Content-Type should be application/json, text/plain or "
+                    "application/x-www-form-urlencoded, so that values can be escaped");
+  }
+}
+
+// The samples have texts where numbers are likely. So they also show a placeholder outside of
+// quotes, through which a device could add members.
+void MessageFormat::check_json_body(config::Table& table) const {
+  for (const char* state : {"firing", "ok", "withdrawn"}) {
+    const Message sample =
+        message_of({"fleet", "rule", "node", "device", R"({"tag":"text"})"},
+                   {state, "condition", "device", {1, 1, 1, 1}, "text"}, nullptr);
+    for (const std::vector<Message>& alerts : {std::vector{sample}, std::vector{sample, sample}}) {
+      const std::string body = compose(alerts).body;
+      if (nlohmann::json::accept(body)) continue;
+      return table.add_error("body",
+                             "gives no valid JSON; put each value in quotes, and write "
+                             "{{^last}},{{/last}} between alerts");
+    }
+  }
+}
+
+Message MessageFormat::compose(std::span<const Message> alerts) const {
+  using nlohmann::json;
+  constexpr auto kLine = TextTemplate::Escape::line;
+  json all = json::array();
+  for (const Message& each : alerts) {
+    json facts = json::parse(each.json, nullptr, false);
+    if (text_) facts["text"] = text_->render(for_templates(facts), kLine);
+    all.push_back(std::move(facts));
+  }
+  const bool single = all.size() == 1;
+  json facts = single ? all[0] : facts_of_group(all, false, text_.has_value());
+  json shown = for_templates(single ? all[0] : facts_of_group(all, true, text_.has_value()));
+  if (title_) facts["title"] = shown["title"] = title_->render(shown, kLine);
+  Message message{facts.value("id", ""), facts.value("text", ""), json_line(facts),
+                  facts.value("title", "")};
+  message.body = body_ ? body_->render(shown, body_escape_) : message.json;
+  message.headers = {"Content-Type: " + content_type_, "Idempotency-Key: " + message.id};
+  for (const auto& [name, value] : headers_)
+    message.headers.push_back(name + ": " + cut_to(value.render(shown, kLine), kHeaderBytesMax));
+  return message;
+}
+
+}  // namespace dunlin::gateway

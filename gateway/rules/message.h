@@ -1,0 +1,57 @@
+#pragma once
+
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "common/config/table.h"
+#include "common/manage/alert_state.h"
+#include "gateway/rules/text_template.h"
+
+namespace dunlin::gateway {
+
+// One alert, or a group of them, ready for a channel.
+struct Message {
+  std::string id;          // the same on every gateway and in every attempt
+  std::string text;        // one human-readable line
+  std::string json;        // all facts, including `id` and `text`
+  std::string title = {};  // such as "FIRING warm on pond (unit=a)"
+  // MessageFormat sets these members for a webhook.
+  std::string body = {};
+  std::vector<std::string> headers = {};  // such as "Content-Type: application/json"
+};
+
+struct Subject {
+  std::string fleet, rule, node, device;
+  std::string series = {};  // see manage::series_key()
+};
+// Names a series for people: "pond", "pond (unit=a)", or "pond (air: unit=a)" in a rule about all
+// streams. Shortens long names.
+std::string sensor_name(const std::string& device, const std::string& series);
+// Formats an alert. `notified` is the channel's last message about this rule and series, or null.
+Message message_of(const Subject& subject, const manage::Alert& alert,
+                   const manage::Alert* notified);
+
+// Joins alerts into one message, and applies the templates of a channel. Thread-safe.
+class MessageFormat {
+ public:
+  MessageFormat() = default;
+  // Reads the keys `title` and `text`, and for a webhook also `body` and `headers`. Records errors
+  // in the table's document, also if a JSON body would not be valid.
+  MessageFormat(config::Table& table, bool webhook);
+
+  // `alerts` come from message_of(), and have one rule and one state. There is at least one.
+  Message compose(std::span<const Message> alerts) const;
+
+ private:
+  void read_headers(config::Table& table);
+  void check_json_body(config::Table& table) const;
+
+  std::optional<TextTemplate> title_, text_, body_;
+  std::vector<std::pair<std::string, TextTemplate>> headers_;
+  std::string content_type_ = "application/json";
+  TextTemplate::Escape body_escape_ = TextTemplate::Escape::json;
+};
+
+}  // namespace dunlin::gateway

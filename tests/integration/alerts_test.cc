@@ -1,0 +1,187 @@
+// Rules about many sensors: conditions, stored values, groups, silences and corrections.
+#include <gmock/gmock.h>
+
+#include "common/base/wall_clock.h"
+#include "tests/integration/desk.h"
+#include "tests/integration/receivers.h"
+#include "tests/support/lone_gateway.h"
+
+namespace dunlin {
+namespace {
+
+class AlertsOfOneGateway : public testing::Test {
+ protected:
+  void start(const std::string& channels) {
+    gateway_.configure([&](test::Member::Options& options) { options.more += channels; });
+    DUNLIN_ASSERT_OK(gateway_.start());
+  }
+  // Writes a line of line protocol from `ago` seconds ago, and waits until queries see it.
+  void write(const std::string& line, int ago = 0) {
+    const std::int64_t before = gateway_.readings();
+    const UtcMicros time = utc_now() - ago * std::int64_t{1'000'000};
+    ASSERT_TRUE(gateway_.say(line + " " + std::to_string(time) + "\n"));
+    ASSERT_TRUE(test::eventually([&] { return gateway_.readings() > before; }));
+  }
+  void run(const std::vector<std::string>& words) {
+    const auto printed = gateway_.dunlin(words);
+    ASSERT_EQ(printed.code, 0) << printed.text;
+  }
+  testing::AssertionResult prints(const std::vector<std::string>& words, const std::string& part) {
+    std::string text;
+    if (test::eventually(
+            [&] { return (text = gateway_.dunlin(words).text).find(part) != text.npos; }))
+      return testing::AssertionSuccess();
+    return testing::AssertionFailure() << "no " << part << " in\n" << text << gateway_.log();
+  }
+  // Waits for the next messages.
+  testing::AssertionResult hears(const std::string& more) {
+    heard_ += more;
+    if (test::eventually([&] { return webhook_.heard() == heard_; }))
+      return testing::AssertionSuccess();
+    return testing::AssertionFailure() << webhook_.heard() << "\n"
+                                       << gateway_.dunlin({"rule", "list"}).text << gateway_.log();
+  }
+
+  const test::TempDir folder_;
+  const test::Webhook webhook_;
+  test::Member gateway_{folder_, test::lone_gateway(folder_)};
+  std::string heard_;
+};
+
+TEST_F(AlertsOfOneGateway, ANewRuleTestsStoredValuesOfAllStreamsAndOutlivesARestart) {
+  start(webhook_.channel("ops", "500ms"));
+  write("door,id=1 battery=15", 7200);
+  write("door,id=1 battery=50", 5400);
+  write("door,id=1 battery=19", 3600);
+  write("door,id=1 battery=22", 1800);
+  write("door,id=2 battery=22", 1800);
+  write("smoke battery=5", 900);
+  const std::string low = "*.battery < 20 for 1m until > 30";
+  EXPECT_THAT(gateway_.dunlin({"rule", "test", low, "-o", "csv"}).text,
+              testing::ContainsRegex("home .door: id=1.,ended,15,17[34].*"
+                                     "home .door: id=1.,firing,19,.*home .smoke.,firing,5,"));
+  EXPECT_THAT(gateway_.dunlin({"rule", "test", "*.batery < 20"}).text,
+              testing::HasSubstr("matches no"));
+  run({"rule", "add", "low", low, "--notify", "ops"});
+  ASSERT_TRUE(hears("low firing on 2 sensors; "));
+
+  ASSERT_EQ(gateway_.stop(), 0);
+  DUNLIN_ASSERT_OK(gateway_.start());
+  EXPECT_TRUE(prints({"rule", "list"}, "home (door: id=1), home (smoke)"));
+  write("door,id=1 battery=100");
+  ASSERT_TRUE(hears("low ok on home/1; "));
+  EXPECT_EQ(webhook_.alerts().back()["stream"], "door");
+
+  run({"rule", "add", "typo", "door.batery < 20"});
+  EXPECT_TRUE(prints({"status"}, "matches no series"));
+  run({"rule", "add", "half", "door.battery < 20 and door.opne == true"});
+  EXPECT_TRUE(prints({"rule", "list"}, "half: no device has sent door.opne"));
+}
+
+TEST_F(AlertsOfOneGateway, LimitsComeFromATable) {
+  start(webhook_.channel("ops"));
+  run({"sql", "CREATE TABLE rooms(room TEXT PRIMARY KEY, high REAL)"});
+  run({"sql", "INSERT INTO rooms VALUES('hall', 25), ('sauna', 95)"});
+  for (const char* room : {"hall", "sauna", "attic"})
+    write(std::string("air,room=") + room + " t=30");
+  const std::string warm = "air.t > limit(rooms.high) for 1s";
+  EXPECT_THAT(gateway_.dunlin({"rule", "add", "warm", warm, "--switch", "fan"}).text,
+              testing::HasSubstr("cannot switch"));
+  run({"rule", "add", "warm", warm, "--notify", "ops"});
+  ASSERT_TRUE(hears("warm firing on home/hall; "));
+  EXPECT_TRUE(prints({"rule", "list"}, "no limit for home (room=attic)"));
+  run({"sql", "UPDATE rooms SET high = 35 WHERE room = 'hall'"});
+  ASSERT_TRUE(hears("warm ok on home/hall; "));
+  run({"sql", "UPDATE rooms SET high = 20 WHERE room = 'hall'"});
+  ASSERT_TRUE(hears("warm firing on home/hall; "));
+}
+
+TEST_F(AlertsOfOneGateway, AlertsRepeatUntilAcknowledgedAndWaitForTheEndOfASilence) {
+  const test::Webhook reminded;
+  start(webhook_.channel("ops") + reminded.channel("reminded") + "repeat = '1s'\n");
+  run({"rule", "add", "warm", "air.t > 5", "--notify", "ops,reminded"});
+  run({"rule", "silence", "warm", "--for", "1h", "--tag", "room=attic", "--reason", "painting"});
+  EXPECT_THAT(gateway_.dunlin({"rule", "list"}).text,
+              testing::ContainsRegex("warm: silenced for room=attic until .* by .*@.*: painting"));
+  write("air,room=attic t=9");
+  write("air,room=hall t=9");
+  write("air,room=shed t=9");
+  ASSERT_TRUE(hears("warm firing on home/hall; warm firing on home/shed; "));
+  run({"rule", "ack", "warm", "--tag", "room=hall"});
+  EXPECT_TRUE(prints({"rule", "list"}, "(room=attic) [silenced], home (room=hall) [acknowledged]"));
+  const auto repeats_of = [&](const char* room) {
+    return std::ranges::count_if(reminded.alerts(), [&](const nlohmann::json& alert) {
+      return alert.at("repeat") == true && alert.at("tags").at("room") == room;
+    });
+  };
+  const auto shed_repeats = [&](int times) {
+    const auto wanted = repeats_of("shed") + times;
+    return test::eventually([&] { return repeats_of("shed") >= wanted; });
+  };
+  ASSERT_TRUE(shed_repeats(1));
+  const auto of_hall = repeats_of("hall");
+  ASSERT_TRUE(shed_repeats(2));
+  EXPECT_EQ(repeats_of("hall"), of_hall);
+  run({"rule", "unsilence", "warm"});
+  EXPECT_TRUE(hears("warm firing on home/attic; "));
+}
+
+TEST_F(AlertsOfOneGateway, CorrectionsWithdrawAlerts) {
+  const test::Webhook silence;
+  start(webhook_.channel("ops") + silence.channel("silence"));
+  write("air,room=hall t=1", 20);
+  write("air,room=hall t=655", 10);
+  write("air,room=shed t=9", 10);
+  write("pump on=true", 10);
+  run({"rule", "add", "warm", "air.t > 5", "--notify", "ops"});
+  run({"rule", "add", "gone", "pump missing for 1s", "--notify", "silence"});
+  ASSERT_TRUE(hears("warm firing on home/hall; warm firing on home/shed; "));
+  ASSERT_TRUE(test::eventually([&] { return silence.heard() == "gone firing on home; "; }));
+  run({"sql", "DELETE FROM air WHERE t > 100"});
+  run({"sql", "DROP TABLE pump"});
+  ASSERT_TRUE(hears("warm withdrawn on home/hall; "));
+  EXPECT_TRUE(test::eventually([&] { return silence.heard().ends_with("withdrawn on home; "); }));
+  EXPECT_TRUE(prints({"rule", "list"}, "gone: the rule matches no series"));
+  run({"sql", "UPDATE air SET room = 'barn' WHERE room = 'shed'"});
+  EXPECT_TRUE(hears("warm firing on home/barn; warm withdrawn on home/shed; "));
+}
+
+TEST(Alerts, GatewaysOverruleADeviceThatKnowsNoCorrections) {
+  DUNLIN_OPEN_FLEET(fleet);
+  const test::Desk desk(fleet);
+  test::Member& agent = fleet.add_agent("pond");
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(agent.say("air t=1\nair t=655\n"));
+  ASSERT_TRUE(desk.does({"rule", "add", "warm", "air.t > 5"}));
+  ASSERT_TRUE(desk.sees({"rule", "list"}, "firing,1,pond,"));
+  ASSERT_TRUE(desk.does({"sql", "DELETE FROM air WHERE t > 100"}));
+  ASSERT_TRUE(desk.sees({"rule", "list"}, ",ok,1,"));
+  ASSERT_TRUE(agent.say("air t=9\n"));
+  ASSERT_TRUE(desk.sees({"rule", "list"}, "firing,1,pond,"));
+
+  ASSERT_TRUE(desk.does({"sql", "ALTER TABLE air RENAME TO climate"}));
+  ASSERT_TRUE(desk.does({"rule", "add", "warm", "climate.t > 10", "--switch", "fan"}));
+  EXPECT_TRUE(desk.sees({"rule", "list"}, "devices do not know it, so it cannot switch"));
+  ASSERT_TRUE(agent.say("air t=11\n"));
+  EXPECT_TRUE(desk.sees({"rule", "list"}, "firing,1,pond,"));
+}
+
+TEST(Alerts, ADeviceTestsItsStoredValuesAndCombinesFields) {
+  DUNLIN_OPEN_FLEET(fleet);
+  const test::Desk desk(fleet);
+  test::Member& agent = fleet.add_agent("pond");
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(agent.say("air,room=hall t=35\nair,room=hall h=90\nair,room=shed t=35,h=10\n"));
+  ASSERT_TRUE(desk.does({"rule", "add", "muggy", "*.t > 30 and *.h > 80 until *.t < 25"}));
+  ASSERT_TRUE(desk.sees({"rule", "list"}, "firing,1,pond (air: room=hall),"));
+  EXPECT_THAT(agent.dunlin({"status"}).text, testing::HasSubstr("t=35, h=90"));
+  ASSERT_EQ(agent.stop(), 0);
+  DUNLIN_ASSERT_OK(agent.start());
+  ASSERT_TRUE(agent.say("air,room=hall t=28\nair,room=shed h=95\n"));
+  ASSERT_TRUE(desk.sees({"rule", "list"}, "pond (air: room=hall), pond (air: room=shed)"));
+  ASSERT_TRUE(agent.say("air,room=hall t=20\n"));
+  EXPECT_TRUE(desk.sees({"rule", "list"}, "firing,1,pond (air: room=shed),"));
+}
+
+}  // namespace
+}  // namespace dunlin
