@@ -20,7 +20,7 @@ test_packages=(openssl faketime mtools zstd fdisk e2fsprogs nats-server promethe
 # The engines that ./check engines feeds.
 engine_packages=(
   postgresql clickhouse-server clickhouse-client zookeeper victoria-metrics prometheus etcd-server
-  etcd-client zstd
+  etcd-client zstd prometheus-alertmanager
 )
 # Needed by ./check docker in addition.
 docker_packages=(docker.io docker-compose mmdebstrap arch-test iproute2 util-linux)
