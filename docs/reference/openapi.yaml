@@ -480,7 +480,7 @@ paths:
       tags: [management, gateway]
       summary: Shows when a condition or a rule would have fired, by default in the last 30 days.
       parameters:
-        - {name: condition, in: query, schema: {type: string}, example: air.t > 5}
+        - {name: condition, in: query, schema: {type: string}, example: "* missing for 1h"}
         - {name: rule, in: query, description: Replaces `condition`., schema: {type: string}}
         - {name: device, in: query, schema: {type: string}}
         - {name: from, in: query, schema: {type: string}}
