@@ -7,6 +7,7 @@
 #include "common/log/internal_stream.h"
 #include "common/log/points.h"
 #include "common/query/samples_table.h"
+#include "common/query/segment_scan.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {
@@ -50,6 +51,41 @@ Result<Table> inspect(const std::string& path) {
   return out;
 }
 
+bool has_deletions(const Catalog::Shape& shape) {
+  return std::ranges::any_of(shape.steps, [](const Catalog::Step& step) {
+    return step.correction->action == Correction::Action::remove;
+  });
+}
+
+Result<bool> has_readings(SamplesContext& context, const Catalog::Stream& stream) {
+  ScanFilter filter{.wanted = {.stream = stream.name, .columns = {false}}};
+  SegmentScan scan(*context.db, context.segments_decoded);
+  DUNLIN_TRY(scan.start(*context.catalog, filter));
+  for (bool more = true; more;) {
+    DUNLIN_ASSIGN(more, scan.next());
+    if (more && scan.part().end > scan.part().begin) return true;
+  }
+  filter.summaries = true;
+  ChunkIndex index(*context.db);
+  DUNLIN_TRY(index.start(*context.catalog, filter));
+  std::map<const ChunkIndex::Log*, std::vector<std::int64_t>> indexed;
+  DUNLIN_TRY(index.for_each_series([&indexed](const ChunkIndex::Series& series) -> Result<void> {
+    indexed[series.log].push_back(series.id);
+    return {};
+  }));
+  for (auto& [log, series] : indexed) {
+    std::ranges::sort(series);
+    DUNLIN_ASSIGN(const std::vector<ChunkIndex::Block> blocks, index.blocks(*log));
+    for (const ChunkIndex::Block& block : blocks) {
+      if (!block.released) continue;
+      DUNLIN_ASSIGN(const std::vector<ChunkIndex::Chunk> chunks, index.chunks(block, series));
+      if (std::ranges::any_of(chunks, [](const auto& chunk) { return !chunk.hours.empty(); }))
+        return true;
+    }
+  }
+  return false;
+}
+
 Result<Table> inspect_streams(const std::string& path) {
   DUNLIN_ASSIGN(Reader reader, Reader::open(path));
   return inspect_streams(reader, "");
@@ -58,13 +94,14 @@ Result<Table> inspect_streams(const std::string& path) {
 Result<Table> inspect_streams(Reader& reader, const std::string& node) {
   const Value only[] = {node};
   // With max(), SQLite takes the other columns from the row of the maximum.
-  DUNLIN_ASSIGN(const Table latest,
-                reader.query("SELECT node, epoch, id, min(node) FROM (SELECT *, max(version) FROM streams"
-                             " WHERE ?1 IN ('', present_node(lower(hex(node))))"
-                             " AND present_definition(node, epoch, id)"
-                             " GROUP BY name, node)"
-                             " GROUP BY definition ORDER BY name, min(node)",
-                             only, {.rows_max = 1'000'000, .bytes_max = 64 << 20}));
+  DUNLIN_ASSIGN(
+      const Table latest,
+      reader.query("SELECT node, epoch, id, min(node) FROM (SELECT *, max(version) FROM streams"
+                   " WHERE ?1 IN ('', present_node(lower(hex(node))))"
+                   " AND present_definition(node, epoch, id)"
+                   " GROUP BY name, node)"
+                   " GROUP BY definition ORDER BY name, min(node)",
+                   only, {.rows_max = 1'000'000, .bytes_max = 64 << 20}));
   std::set<std::vector<Value>> listed;
   Table out{{"stream", "field", "type", "unit"}, {}, latest.truncated};
   const auto add_fields = [&](const Catalog::Shape& shape) {
@@ -78,13 +115,23 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
     }
   };
   DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&](SamplesContext& context) -> Result<void> {
+    std::map<const Catalog::Stream*, bool> is_left;
     for (const std::vector<Value>& row : latest.rows) {
       NodeId author;
       const Bytes& id = std::get<Bytes>(row[0]);
       std::copy_n(id.begin(), std::min(id.size(), author.bytes.size()), author.bytes.begin());
-      const auto number = [&row](std::size_t i) { return storage::loaded(std::get<std::int64_t>(row[i])); };
-      const Catalog::Shape* const shape = context.catalog->definition(author, Epoch{number(1)}, number(2));
-      if (shape != nullptr && !is_internal_stream(shape->stream->name)) add_fields(*shape);
+      const auto number = [&row](std::size_t i) {
+        return storage::loaded(std::get<std::int64_t>(row[i]));
+      };
+      const Catalog::Shape* const shape =
+          context.catalog->definition(author, Epoch{number(1)}, number(2));
+      if (shape == nullptr || is_internal_stream(shape->stream->name)) continue;
+      // When the time is up, the further streams count as not empty.
+      const auto [known, first] = is_left.try_emplace(shape->stream, true);
+      if (first && has_deletions(*shape) && !context.expired()) {
+        DUNLIN_ASSIGN(known->second, has_readings(context, *shape->stream));
+      }
+      if (known->second) add_fields(*shape);
     }
     return {};
   }));

@@ -1,6 +1,7 @@
 #include "common/query/samples_table.h"
 
 #include <cstring>
+#include <nlohmann/json.hpp>
 #include <set>
 
 #include "common/base/text.h"
@@ -579,7 +580,7 @@ bool finds_field(ReadingsCursor& cursor) {
   const int nanos = cursor.reading.part->columns->shape->nanos_field;
   while (cursor.field < cursor.fields &&
          (fields[cursor.field].type == FieldType::tag || static_cast<int>(cursor.field) == nanos ||
- !cursor.reading.part->columns->shape->shows(cursor.field)))
+          !cursor.reading.part->columns->shape->shows(cursor.field)))
     ++cursor.field;
   return cursor.field < cursor.fields;
 }
@@ -789,16 +790,39 @@ int column(sqlite3_vtab_cursor* base, sqlite3_context* out, int number) {
   return SQLITE_OK;
 }
 
-void is_present_definition(sqlite3_context* out, int, sqlite3_value** values) {
+// Returns the schema for the arguments node, epoch and id, or null.
+const Catalog::Shape* shape_in(sqlite3_context* out, sqlite3_value** values) {
   const Catalog& catalog = *static_cast<SamplesContext*>(sqlite3_user_data(out))->catalog;
   NodeId node;
   const void* const bytes = sqlite3_value_blob(values[0]);
-  if (bytes == nullptr || sqlite3_value_bytes(values[0]) != std::ssize(node.bytes)) return;
+  if (bytes == nullptr || sqlite3_value_bytes(values[0]) != std::ssize(node.bytes)) return nullptr;
   std::memcpy(node.bytes.data(), bytes, node.bytes.size());
   const auto number = [&](int i) {
     return static_cast<std::uint64_t>(sqlite3_value_int64(values[i]));
   };
-  sqlite3_result_int(out, catalog.definition(node, Epoch{number(1)}, number(2)) ? 1 : 0);
+  return catalog.definition(node, Epoch{number(1)}, number(2));
+}
+
+void is_present_definition(sqlite3_context* out, int, sqlite3_value** values) {
+  sqlite3_result_int(out, shape_in(out, values) != nullptr ? 1 : 0);
+}
+
+void present_stream(sqlite3_context* out, int, sqlite3_value** values) {
+  if (const Catalog::Shape* const shape = shape_in(out, values))
+    result_static(out, shape->stream->name);
+}
+
+void present_schema(sqlite3_context* out, int, sqlite3_value** values) {
+  const Catalog::Shape* const shape = shape_in(out, values);
+  if (shape == nullptr) return;
+  nlohmann::json fields = nlohmann::json::array();
+  for (std::size_t i = 0; i < shape->fields.size(); ++i) {
+    const Field& field = shape->fields[i];
+    if (shape->shows(i))
+      fields.push_back({field.name, to_string(field.type), field.unit, field.decimals});
+  }
+  const std::string text = fields.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+  sqlite3_result_text(out, text.data(), static_cast<int>(text.size()), SQLITE_TRANSIENT);
 }
 
 using Connect = int (*)(sqlite3*, void*, int, const char* const*, sqlite3_vtab**, char**);
@@ -833,8 +857,11 @@ bool has_plain_table(std::string_view name) {
 
 std::vector<TableColumn> columns_of(const Catalog::Stream& table, bool prefixed) {
   using Of = Correction::Column::Kind;
-  const std::map<int, Of> fixed{{kNode, Of::node}, {kName, Of::device}, {kEpoch, Of::epoch},
-                                  {kSeq, Of::seq},   {kTime, Of::time}};
+  const std::map<int, Of> fixed{{kNode, Of::node},
+                                {kName, Of::device},
+                                {kEpoch, Of::epoch},
+                                {kSeq, Of::seq},
+                                {kTime, Of::time}};
   SamplesContext context;
   ReadingsTable declared{{}, &context};
   add_stream_columns(declared, table, !prefixed);
@@ -871,9 +898,13 @@ int fail_table(sqlite3_vtab* table, SamplesContext& context, const Error& error)
 Result<void> register_samples(SamplesContext& context) {
   static const sqlite3_module samples = module_of(connect_samples);
   sqlite3* db = context.db->raw();
+  const auto add = [&](const char* name, auto function) {
+    return sqlite3_create_function(db, name, 3, SQLITE_UTF8, &context, function, nullptr,
+                                   nullptr) == SQLITE_OK;
+  };
   if (sqlite3_create_module(db, "samples", &samples, &context) != SQLITE_OK ||
-      sqlite3_create_function(db, "present_definition", 3, SQLITE_UTF8, &context,
-                              is_present_definition, nullptr, nullptr) != SQLITE_OK)
+      !add("present_definition", is_present_definition) || !add("present_stream", present_stream) ||
+      !add("present_schema", present_schema))
     return storage::sqlite_error(db, "cannot register the table samples");
   return {};
 }

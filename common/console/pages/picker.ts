@@ -123,7 +123,7 @@ export class Picker {
     for (const name of [stream, ...this.compared]) {
       const { rows } = await sql<string[]>(
         "SELECT DISTINCT present_node(lower(hex(node))) FROM streams" +
-        " WHERE name = ? AND present_definition(node, epoch, id)", name);
+        " WHERE present_stream(node, epoch, id) = ?", name);
       writers.set(name, rows.flat());
     }
     await this.tags.load([...writers.keys()]
