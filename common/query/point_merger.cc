@@ -105,6 +105,18 @@ std::vector<Write> writes_in(const SegmentRows& rows, const Catalog::Log& log,
   return writes;
 }
 
+// Returns whether a correction has deleted the entry of a write, as the undo of an import does. Such
+// a write replaces no other.
+bool is_withdrawn(const Write& write, const Catalog::Log& log) {
+  return std::ranges::any_of(write.columns->shape->steps, [&](const Catalog::Step& step) {
+    const Correction& each = *step.correction;
+    const auto entries = each.entries.find(log.log);
+    return entries != each.entries.end() && entries->second.contains(write.seq) &&
+           each.action == Correction::Action::remove && each.tags.empty() &&
+           each.condition.empty() && each.time_min <= write.time && write.time <= each.time_max;
+  });
+}
+
 // Converts a value for a field that may have another type.
 SegmentRows::Value value_for(const Field& to, const Field& from, const FieldColumn& column,
                              std::size_t row) {
@@ -546,7 +558,12 @@ Result<bool> PointMerger::merge(const Source& own, bool repeats, SegmentRows& ro
   };
   const Duplicates::Separated separated = [&](const Write& ours, const Write& theirs,
                                               const Duplicates::Origin& from) {
-    return generation(ours, log) != generation(theirs, *from.log);
+    return generation(ours, log) != generation(theirs, *from.log) || is_withdrawn(ours, log) ||
+           is_withdrawn(theirs, *from.log);
+  };
+  const Duplicates::Separated replaces = [&](const Write& ours, const Write& theirs,
+                                             const Duplicates::Origin& from) {
+    return separated(ours, theirs, from) && !is_withdrawn(theirs, *from.log);
   };
   Duplicates together(whole, origin_of(own), corrects ? separated : nullptr);
   DUNLIN_TRY(compare_rivals(together));
@@ -554,7 +571,7 @@ Result<bool> PointMerger::merge(const Source& own, bool repeats, SegmentRows& ro
   together.apply(rows);
   if (!corrects) return false;
 
-  Duplicates across(rows, origin_of(own), separated, true);
+  Duplicates across(rows, origin_of(own), replaces, true);
   DUNLIN_TRY(corrector_.apply(log, rows));
   across.compare(whole, origin_of(own));
   DUNLIN_TRY(compare_rivals(across));
