@@ -151,7 +151,8 @@ class Serving final : public HttpApi {
   const std::shared_ptr<Queries> queries_ =
       std::make_shared<Queries>(context_.log_path(), context_.history, context_.agreed_writes_max,
                                 context_.stopping(), pool_for(config_.database.role));
-  const std::vector<feature::Route> influx_routes_ = influx_query_routes(context_, queries_);
+  const std::vector<feature::Route> influx_routes_ =
+      influx_query_routes(context_, guard_, queries_);
   const std::size_t threads_ = http::ServerOptions().threads + context_.agreed_writes_max;
   http::Server http_{{.threads = threads_,
                       .guard = std::bind_front(&Guard::refusal, &guard_),

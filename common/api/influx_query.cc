@@ -2,11 +2,12 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/api/correction_endpoints.h"
 #include "common/api/result_stream.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/http/request_reader.h"
-#include "common/influxql/influxql.h"
+#include "common/influxql/deletion.h"
 
 namespace dunlin::api {
 
@@ -19,6 +20,7 @@ struct InfluxQuery {
   std::vector<influxql::Statement> statements;
   influxql::Request request;
   influxql::Format format;
+  std::optional<CorrectionWriter> corrector = {};  // set if a statement deletes
 };
 
 // What all requests have in common.
@@ -113,6 +115,27 @@ Result<InfluxQuery> read_influx_query(const http::Request& request) {
   return query;
 }
 
+// Makes the corrections for a DELETE or DROP. Returns the warning for its result.
+Result<std::string> delete_points(const influxql::Statement& statement, const InfluxQuery& query,
+                                  query::Reader& reader) {
+  influxql::Deletion deletion;
+  DUNLIN_TRY(reader.scan(kInfluxQlTimeMax, [&](query::SamplesContext& context) -> Result<void> {
+    DUNLIN_ASSIGN(deletion, influxql::plan_deletion(statement, query.request, context));
+    return {};
+  }));
+  // A statement that fails should delete nothing, so first try all its parts.
+  for (const bool trial : {true, false}) {
+    if (trial && deletion.corrections.size() == 1) continue;
+    for (query::Correction correction : deletion.corrections) {
+      correction.reason = "InfluxQL";
+      DUNLIN_TRY(make_correction(reader, *query.corrector, {std::move(correction)}, trial));
+    }
+  }
+  if (statement.kind == influxql::Statement::Kind::drop_database)
+    query.request.created->remove(statement.database);
+  return deletion.warning;
+}
+
 void answer_influx_query(const InfluxQuery& query, const AssessAnswer& assess,
                          query::Reader& reader, http::Deferred& out, const std::stop_token& stop) {
   const auto deadline = std::chrono::steady_clock::now() + ResultStream::kTimeMax;
@@ -128,23 +151,47 @@ void answer_influx_query(const InfluxQuery& query, const AssessAnswer& assess,
     const std::optional<Completeness> completeness = assess();
     return completeness ? completeness->note() : "";
   };
-  const Result<void> done =
-      reader.scan(kInfluxQlTimeMax, [&](query::SamplesContext& context) -> Result<void> {
-        influxql::run(query.statements, request, context, writer);
-        return {};
-      });
-  if (!done.ok()) return out.fail(influx_refusal(done.error()));
+  // The statements between two deletions share a snapshot.
+  bool failed = false;
+  for (auto next = query.statements.begin(); next != query.statements.end();) {
+    if (next->deletes() && !failed) {
+      const Result<std::string> warning = delete_points(*next++, query, reader);
+      failed = !warning.ok();
+      writer.begin_statement();
+      writer.end_statement(failed ? warning.error().context : "", failed ? "" : *warning);
+      continue;
+    }
+    const auto end = std::find_if(next + 1, query.statements.end(),
+                                  [](const influxql::Statement& each) { return each.deletes(); });
+    const Result<void> done =
+        reader.scan(kInfluxQlTimeMax, [&](query::SamplesContext& context) -> Result<void> {
+          failed = influxql::run({next, end}, request, context, writer, failed);
+          return {};
+        });
+    if (!done.ok()) return out.fail(influx_refusal(done.error()));
+    next = end;
+  }
   out.end(writer.finish());
 }
 
 }  // namespace
 
-std::vector<feature::Route> influx_query_routes(const feature::Context& context,
+std::vector<feature::Route> influx_query_routes(const feature::Context& context, Guard& guard,
                                                 const std::shared_ptr<Queries>& queries) {
   const auto shared = std::make_shared<InfluxState>();
-  const auto answer = [queries, shared, &context](const http::Request& request) {
+  const auto answer = [queries, shared, &context, &guard](const http::Request& request) {
     Result<InfluxQuery> read = read_influx_query(request);
     if (!read.ok()) return influx_refusal(read.error());
+    if (std::ranges::any_of(read->statements, &influxql::Statement::deletes)) {
+      if (request.method != "POST")
+        return influx_refusal({Errc::invalid_argument, "send DELETE and DROP with POST"});
+      // Ask for the name first: a session that has expired by then is also refused below.
+      const std::string user = guard.writer_of(request).value_or("anonymous");
+      if (std::optional<http::Response> refused = guard.write_refusal(request)) return *refused;
+      if (context.tables() == nullptr)
+        return influx_refusal({Errc::invalid_argument, "send DELETE and DROP to a gateway"});
+      read->corrector.emplace(CorrectionWriter{*context.tables(), user, &context.node()});
+    }
     read->request.now = utc_now() * 1000;
     std::call_once(shared->asked, [&] { shared->self = context.node().report().self.to_string(); });
     read->request.self = shared->self;

@@ -7,6 +7,7 @@ namespace dunlin::influxql {
 namespace {
 
 Result<void> run_statement(const Statement& statement, Session& session) {
+  if (statement.deletes()) return invalid("this caller cannot delete");
   if (statement.kind == Statement::Kind::create_database) {
     if (session.request.created == nullptr) return {};
     return session.request.created->add(statement.database);
@@ -30,14 +31,19 @@ Result<void> CreatedDatabases::add(const std::string& name) {
   return {};
 }
 
+void CreatedDatabases::remove(const std::string& name) {
+  const std::lock_guard lock(mutex_);
+  std::erase(names_, name);
+}
+
 std::vector<std::string> CreatedDatabases::names() const {
   const std::lock_guard lock(mutex_);
   return names_;
 }
 
-void run(std::span<const Statement> statements, const Request& request,
-         query::SamplesContext& context, Writer& out) {
-  bool expired = false, failed = false;
+bool run(std::span<const Statement> statements, const Request& request,
+         query::SamplesContext& context, Writer& out, bool failed) {
+  bool expired = false;
   Session session{request, context, out, [&] {
                     expired = expired || context.expired();
                     return expired;
@@ -50,6 +56,7 @@ void run(std::span<const Statement> statements, const Request& request,
     const bool warns = !failed && request.warning && statement.kind == Statement::Kind::select;
     out.end_statement(failed ? done.error().context : "", warns ? request.warning() : "");
   }
+  return failed;
 }
 
 }  // namespace dunlin::influxql

@@ -15,6 +15,7 @@ class CreatedDatabases {
  public:
   // Keeps the latest 100 names. Returns `invalid_argument` for an empty or very long name.
   Result<void> add(const std::string& name);
+  void remove(const std::string& name);
   std::vector<std::string> names() const;
 
  private:
@@ -34,8 +35,9 @@ struct Request {
 
 // Runs statements on a snapshot (query::Reader::scan()), and writes their results. The error of a
 // statement becomes a part of its result, and the later statements do not run. The caller finishes
-// `out`.
-void run(std::span<const Statement> statements, const Request& request,
-         query::SamplesContext& context, Writer& out);
+// `out`. Returns whether a statement has failed, or `failed` was set. For deletions, see
+// deletion.h.
+bool run(std::span<const Statement> statements, const Request& request,
+         query::SamplesContext& context, Writer& out, bool failed = false);
 
 }  // namespace dunlin::influxql

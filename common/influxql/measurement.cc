@@ -6,6 +6,7 @@
 #include "common/formats/text.h"
 #include "common/log/internal_stream.h"
 #include "common/log/points.h"
+#include "common/query/inspect.h"
 
 namespace dunlin::influxql {
 
@@ -160,6 +161,13 @@ bool Measurement::has_nanos() const {
   return column_named(kNanosField).has_value();
 }
 
+bool Measurement::has_deletions() const {
+  return !session_->context.catalog->corrections().empty() &&
+         std::ranges::any_of(declared().shapes, [](const Catalog::Shape* shape) {
+           return query::has_deletions(*shape);
+         });
+}
+
 const Measurement::Declared& Measurement::declared() const {
   if (declared_) return *declared_;
   declared_ = Declared{};
@@ -268,8 +276,39 @@ query::SeriesRequest Measurement::request(TimeRange range, const Expr* condition
   return request;
 }
 
+// The index keeps a series whose readings were deleted one by one, so this looks for a value.
+Result<void> Measurement::for_each_series_left(const Where& where, const Take& take) const {
+  Slots slots{{stream_, {}}};
+  std::optional<Expr> condition = where.rest;
+  if (condition) bind(*condition, slots, true);
+  for (std::size_t i = 0; i < stream_->columns.size(); ++i) {
+    if (stream_->columns[i].is_field && stream_->columns[i].name != kNanosField)
+      slots.fields.columns.push_back(i);
+  }
+  const auto no_label = [](const query::SeriesName&, const SeriesTags&) { return std::string(); };
+  query::SeriesRequest asked =
+      request(where.range, condition ? &*condition : nullptr, slots, no_label);
+  asked.apart = true;
+  using Wanted = query::SeriesScan::Wanted;
+  query::SeriesScan scan(session_->context, std::move(asked), slots.fields,
+                         where.range.is_open() ? Wanted::latest : Wanted::buckets);
+  SeriesTags tags;
+  while (true) {
+    DUNLIN_ASSIGN(const query::SeriesValues* const series, scan.next());
+    if (series == nullptr) return {};
+    if (std::ranges::none_of(series->last,
+                             [](const auto& point) { return point.log != nullptr; }) &&
+        std::ranges::none_of(series->totals, [](const auto& totals) { return totals.count > 0; }))
+      continue;
+    const query::SeriesName name{series->log->node, series->log->name, series->tags};
+    DUNLIN_TRY(tags.read(name, device_key_));
+    if (!take(name, tags)) return {};
+  }
+}
+
 Result<void> Measurement::for_each_series(const Where& where, const Take& take) const {
   DUNLIN_TRY(session_->check_time());
+  if (has_deletions()) return for_each_series_left(where, take);
   Slots slots{{stream_, {}}};
   std::optional<Expr> condition = where.rest;
   if (condition) bind(*condition, slots, true);
@@ -298,12 +337,13 @@ Result<bool> Measurement::shows_device() const {
 Result<std::set<std::string>> Measurement::tag_keys(const Where& where) const {
   std::set<std::string, std::less<>> keys;
   std::size_t possible = 0;
+  const bool declared_suffice = !has_points() && !where.rest && !has_deletions();
   for (const Catalog::Column& column : stream_->columns) {
     if (!column.is_tag || column.name == kDatabaseTag) continue;
     possible += 1;
-    if (!has_points() && !where.rest) keys.insert(column.name);
+    if (declared_suffice) keys.insert(column.name);
   }
-  bool found = !has_points() && !where.rest;
+  bool found = declared_suffice;
   if (!found) {
     DUNLIN_TRY(for_each_series(where, [&](const query::SeriesName&, const SeriesTags& tags) {
       found = true;
@@ -321,6 +361,9 @@ Result<std::set<std::string>> Measurement::tag_keys(const Where& where) const {
 Result<std::map<std::string, Type>> Measurement::field_keys() const {
   DUNLIN_TRY(session_->check_time());
   std::map<std::string, Type> keys;
+  DUNLIN_ASSIGN(const bool is_left,
+                has_deletions() ? query::has_readings(session_->context, *stream_) : true);
+  if (!is_left) return keys;
   Slots slots{{stream_, {}}};
   for (std::size_t i = 0; i < stream_->columns.size(); ++i) {
     if (!stream_->columns[i].is_field || stream_->columns[i].name == kNanosField) continue;

@@ -47,6 +47,7 @@ class Measurement {
   const std::string& device_key() const { return device_key_; }  // `device` or `device_name`
   bool has_points() const;                                       // the stream has the tag `_db`
   bool has_nanos() const;                                        // it has the field `_ns`
+  bool has_deletions() const;  // a correction may have left series or fields without readings
   // Returns the types that nodes have declared for a column of the stream, the widest last.
   std::set<Type> types_of(std::size_t column) const;
 
@@ -80,6 +81,7 @@ class Measurement {
   };
   const Declared& declared() const;
   std::optional<std::size_t> column_named(std::string_view name) const;
+  Result<void> for_each_series_left(const Where& where, const Take& take) const;
   bool is_in_database(std::string_view database) const;
   void narrow(const Expr& condition, const Slots& slots, query::SeriesRequest& request) const;
 

@@ -42,9 +42,6 @@ constexpr const char* kNoContinuousQueries =
 constexpr const char* kNoUsers = "Dunlin has no users; make credentials with `dunlin token add`";
 constexpr const char* kNoSubscriptions =
     "Dunlin has no subscriptions; use a [[sink]], or GET /v1/readings";
-constexpr const char* kNoDeleting =
-    "Dunlin cannot delete through InfluxQL; write a point again to correct it, or limit the age of "
-    "readings in [storage] of the configuration";
 constexpr const char* kNoInsight =
     "Dunlin does not have this statement; use `dunlin status`, /metrics, or SQL at POST /v1/sql";
 
@@ -60,8 +57,6 @@ constexpr std::pair<std::string_view, const char*> kInstead[] = {
     {"revoke", kNoUsers},
     {"subscription", kNoSubscriptions},
     {"subscriptions", kNoSubscriptions},
-    {"delete", kNoDeleting},
-    {"drop", kNoDeleting},
     {"explain", kNoInsight},
     {"kill", kNoInsight},
     {"queries", kNoInsight},
@@ -179,10 +174,36 @@ class Parser {
       if (word() == "with") return {Errc::unsupported, kNoPolicies};
       return {};
     }
-    const bool drops = !creates && take("drop");
-    if (drops && (word() == "measurement" || !lacking())) return {Errc::unsupported, kNoDeleting};
+    if (!creates && take("delete")) return deletion(Statement::Kind::remove, out);
+    if (!creates && take("drop")) return drop(out);
     if (!creates && !take("alter")) take("set");
-    return lacking().value_or(expected(creates ? "DATABASE" : "SELECT, SHOW, CREATE"));
+    return lacking().value_or(
+        expected(creates ? "DATABASE" : "SELECT, DELETE, SHOW, CREATE, DROP"));
+  }
+
+  Result<void> drop(Statement& out) {
+    if (take("series")) return deletion(Statement::Kind::drop_series, out);
+    if (take("measurement")) {
+      out.kind = Statement::Kind::drop_measurement;
+      DUNLIN_ASSIGN(out.sources.emplace_back().name, name());
+      return {};
+    }
+    if (!take("database")) return lacking().value_or(expected("DATABASE, MEASUREMENT, SERIES"));
+    out.kind = Statement::Kind::drop_database;
+    DUNLIN_ASSIGN(out.database, name());
+    // An empty name would stand for the database of the request.
+    return out.database.empty() ? fail("the name of the database is empty") : Result<void>();
+  }
+
+  Result<void> deletion(Statement::Kind kind, Statement& out) {
+    out.kind = kind;
+    if (word() != "from" && word() != "where") return expected("FROM, WHERE");
+    if (take("from")) DUNLIN_TRY(sources(out));
+    for (const Source& each : out.sources) {
+      if (!each.database.empty() || !each.policy.empty())
+        return fail("a deletion cannot name a database or a retention policy");
+    }
+    return condition(out);
   }
 
   Result<void> select(Statement& out) {

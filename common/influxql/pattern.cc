@@ -46,6 +46,7 @@ Result<Pattern> Pattern::compile(std::string_view text) {
     return {Errc::invalid_argument,
             "the regular expression " + excerpt(text) + " " + regexp.error().context};
   }
+  pattern.text_ = text;
   pattern.regexp_ = *std::move(regexp);
   return pattern;
 }

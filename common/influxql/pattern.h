@@ -21,8 +21,10 @@ class Pattern {
   // Returns all texts that match, sorted, for a pattern such as ^(a|b)$. Grafana writes its
   // variables so, and such a pattern may have any length. Returns null for other patterns.
   const std::vector<std::string>* literals() const { return regexp_ ? nullptr : &literals_; }
+  const std::string& text() const { return text_; }  // as given, unless it has literals()
 
  private:
+  std::string text_;
   std::optional<storage::Regexp> regexp_;
   std::vector<std::string> literals_;
   mutable std::map<std::string, bool, std::less<>> known_;

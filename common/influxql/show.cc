@@ -105,7 +105,8 @@ Result<void> show_policies(const Statement& statement, Session& session) {
 }
 
 Result<void> show_measurement(const Measurement& measurement, const Where& where, Listing& list) {
-  bool found = !measurement.has_points() && !where.rest && where.range.is_open();
+  bool found = !measurement.has_points() && !where.rest && where.range.is_open() &&
+               !measurement.has_deletions();
   if (!found) {
     DUNLIN_TRY(measurement.for_each_series(where, [&found](const auto&, const auto&) {
       found = true;

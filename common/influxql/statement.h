@@ -93,11 +93,15 @@ struct Statement {
     show_tag_keys,
     show_tag_values,
     show_field_keys,
-    show_series
+    show_series,
+    remove,  // DELETE; the kinds from here on delete
+    drop_series,
+    drop_measurement,
+    drop_database
   };
 
   Kind kind = Kind::select;
-  std::string database = {};  // after ON or CREATE DATABASE
+  std::string database = {};  // after ON or DATABASE
   std::vector<Column> columns = {};
   std::vector<Source> sources = {};  // after FROM or WITH MEASUREMENT; empty in SHOW: all
   std::optional<Expr> condition = {};
@@ -113,6 +117,7 @@ struct Statement {
   std::shared_ptr<const Pattern> key_pattern = {};
   bool other_keys = false;
 
+  bool deletes() const { return kind >= Kind::remove; }
   // Returns whether the series come in the opposite order of their names and tags.
   bool reverses_series() const { return descending && series_limit == 0 && series_offset == 0; }
 };

@@ -506,6 +506,39 @@ class Differential(unittest.TestCase):
             form = {"db": "one", **form}
             self.assertEqual(self.ours.text(form, accept), self.theirs.text(form, accept), form)
 
+    def compare_deletions(self):
+        """Deletes the same points from both, and writes some of them again."""
+        def edge():
+            return self.pick.choice(self.measurements[2].times)
+
+        lists = ["SHOW MEASUREMENTS", "SHOW SERIES", "SHOW TAG VALUES WITH KEY = room",
+                 "SELECT count(u), sum(i) FROM /.*/ GROUP BY room"]
+        middle = START + SPAN // 3
+        for database, statement in [
+                ("one", f"DELETE FROM grid WHERE room = 'hall' AND time < {middle}"),
+                ("one", f"DELETE FROM air WHERE (floor = '1' OR room =~ /^[hk]/) AND time >= {middle}"),
+                ("one", f'DELETE FROM "°C" WHERE time = {edge()}'),
+                ("one", f"""DELETE FROM "°C" WHERE entity_id != 'x' AND time > {edge()}"""),
+                ("one", f"DELETE WHERE time <= {START + SPAN // 10}"),
+                ("one", "DELETE FROM air WHERE f > 1"),
+                ("one", f"DROP SERIES FROM air WHERE time < {middle}"),
+                ("one", "DROP SERIES FROM /^(air|grid)$/ WHERE room = 'Hall'"),
+                ("one", "DROP SERIES FROM air WHERE floor = '' AND room !~ /^(hall|küche)$/"),
+                ("two", "DROP MEASUREMENT air"),
+                ("two", "DROP MEASUREMENT none")]:
+            form = {"db": database, "q": statement}
+            self.assertEqual(self.ours.query(form), self.theirs.query(form), statement)
+            for form in [{"db": name, "q": text} for name in ("one", "two") for text in lists]:
+                self.assertEqual(self.ours.query(form), self.theirs.query(form), (statement, form))
+        self.write(0.2)
+        self.compare(QUERIES // 20)
+        for server in self.ours, self.theirs:
+            server.query({"db": "one", "q": f"DELETE WHERE room = 'bed room' AND time >= {START}"})
+            self.assertEqual(server.query({"q": "DROP DATABASE two"}), [])
+        # InfluxDB forgets a series that has lost all its points, but still shows its tag values.
+        for form in {"q": "SHOW DATABASES"}, {"db": "one", "q": "SHOW SERIES"}:
+            self.assertEqual(self.ours.query(form), self.theirs.query(form))
+
     def test_answers_are_those_of_influxdb(self):
         packed = lambda: self.ours.count("SELECT ifnull(sum(readings), 0) FROM log_blocks WHERE state = 0")
         self.write(0.9)
@@ -515,6 +548,8 @@ class Differential(unittest.TestCase):
         self.compare(QUERIES // 3)
         self.write(0.1)  # These few points stay loose, and some replace packed ones.
         self.compare(QUERIES - QUERIES // 6 - QUERIES // 3)
+        self.compare_formats()
+        self.compare_deletions()
         self.differences.sort(key=lambda each: len(each[0]["q"]))
         for form, ours, theirs in self.differences[:int(os.environ.get("DUNLIN_SHOWN", 10))]:
             ours, theirs = json.dumps(ours), json.dumps(theirs)
@@ -525,7 +560,6 @@ class Differential(unittest.TestCase):
               f"and InfluxDB {self.theirs.seconds:.0f} s")
         self.assertEqual(len(self.differences), 0)
         self.assertGreater(self.with_rows, QUERIES // 2)
-        self.compare_formats()
         self.assertIn("no Flux", self.ours.post("/api/v2/query", "from(bucket: 1)")[1])
 
 

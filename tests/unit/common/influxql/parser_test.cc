@@ -72,9 +72,7 @@ TEST(InfluxQlParser, SaysWhatToUseInsteadOfWhatDunlinLacks) {
            {"SELECT mean(a) INTO n FROM m", "hourly summaries"},
            {"SELECT a FROM (SELECT a FROM m)", "/v1/sql"},
            {"SHOW SERIES CARDINALITY", "/v1/sql"},
-           {"DELETE FROM m", "write a point again"},
-           {"DROP MEASUREMENT m", "write a point again"},
-           {"DROP DATABASE d", "write a point again"},
+           {"DROP RETENTION POLICY p ON d", "[storage]"},
            {"CREATE SUBSCRIPTION s ON d.p DESTINATIONS ALL 'udp://h:1'", "[[sink]]"},
            {"from(bucket: \"b\") |> range(start: -1h)", "no Flux"}}) {
     EXPECT_THAT(parse_error(query), HasSubstr(instead)) << query;
