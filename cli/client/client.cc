@@ -185,18 +185,20 @@ Result<std::unique_ptr<SharedTables>> open_tables(const Target& target) {
   return node.error();
 }
 
-Result<RowSource> open_rows(const Target& target) {
+Result<RowSource> open_rows(const Target& target, bool original) {
   if (target.has_files()) {
     DUNLIN_ASSIGN(query::Reader opened, query::Reader::open(log_file_in(target.data_dir)));
+    opened.show_originals(original);
     return RowSource([reader = std::make_shared<query::Reader>(std::move(opened))](
                          const std::string& sql, const SqlValues& values, query::RowSink& sink) {
       return reader->stream_rows(sql, values, sink, kLocalQueryMax);
     });
   }
   DUNLIN_ASSIGN(const std::shared_ptr<NodeClient> node, open_node(target));
-  return RowSource([node](const std::string& sql, const SqlValues& values,
-                          query::RowSink& sink) -> Result<void> {
-    DUNLIN_TRY(query_node(*node, "/v1/sql", sql, values, sink));
+  return RowSource([node, original](const std::string& sql, const SqlValues& values,
+                                    query::RowSink& sink) -> Result<void> {
+    DUNLIN_TRY(
+        query_node(*node, original ? "/v1/sql?original=true" : "/v1/sql", sql, values, sink));
     return {};
   });
 }

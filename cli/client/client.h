@@ -23,7 +23,8 @@ using RowSource = std::function<Result<void>(const std::string& sql, const SqlVa
                                              query::RowSink& sink)>;
 // Reads the node's files if it may, as open_tables() does. A node that answers over HTTP drops the
 // query if the sink blocks for more than 10 s.
-Result<RowSource> open_rows(const Target& target);
+// With `original`, the rows show no corrections.
+Result<RowSource> open_rows(const Target& target, bool original = false);
 // Sends a query to `path`, which is /v1/sql with any parameters. Returns the member `completeness`
 // of the answer, or null.
 Result<nlohmann::json> query_node(const NodeClient& node, const std::string& path,

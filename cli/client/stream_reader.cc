@@ -8,7 +8,6 @@
 #include "common/base/time_parser.h"
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
-#include "common/codec/entry_codec.h"
 #include "common/config/nearest.h"
 #include "common/log/internal_stream.h"
 #include "common/log/points.h"
@@ -116,12 +115,11 @@ std::int64_t round_down(std::int64_t time, std::int64_t step) {
 }  // namespace
 
 Result<std::vector<std::string>> stream_names(const RowSource& node) {
-  DUNLIN_ASSIGN(
-      const auto rows,
-      all_rows(
-          node,
-          "SELECT DISTINCT name FROM streams WHERE present_definition(node, epoch, id) ORDER BY 1",
-          {}));
+  DUNLIN_ASSIGN(const auto rows, all_rows(node,
+                                          "SELECT DISTINCT present_stream(node, epoch, id) AS "
+                                          "shown FROM streams WHERE shown NOT NULL"
+                                          " ORDER BY 1",
+                                          {}));
   std::vector<std::string> names;
   for (const SqlValues& row : rows) names.push_back(plain_text(row.at(0)));
   std::erase_if(names, is_internal_stream);
@@ -224,12 +222,14 @@ Result<StreamReader> StreamReader::open(const RowSource& node, const std::string
   DUNLIN_ASSIGN(
       const auto definitions,
       all_rows(node,
-               "SELECT lower(hex(definition)), name FROM streams WHERE name = ? COLLATE NOCASE"
-               " AND present_definition(node, epoch, id) GROUP BY 1 ORDER BY version, 1",
+               "SELECT present_schema(node, epoch, id), present_stream(node, epoch, id) AS shown"
+               " FROM streams WHERE shown = ? COLLATE NOCASE GROUP BY 1, 2"
+               " ORDER BY min(version), min(definition)",
                {stream}));
-  DUNLIN_ASSIGN(
-      const auto devices,
-      all_rows(node, "SELECT DISTINCT hex(node) FROM streams WHERE name = ? LIMIT 2", {stream}));
+  DUNLIN_ASSIGN(const auto devices, all_rows(node,
+                                             "SELECT DISTINCT hex(node) FROM streams"
+                                             " WHERE present_stream(node, epoch, id) = ? LIMIT 2",
+                                             {stream}));
   StreamReader reader(node, stream);
   reader.has_one_device_ = devices.size() == 1;
   DUNLIN_ASSIGN(const auto forms,
@@ -246,9 +246,10 @@ Result<StreamReader> StreamReader::open(const RowSource& node, const std::string
       continue;
     }
     found = true;
-    DUNLIN_ASSIGN(const Bytes bytes, from_hex(plain_text(row.at(0))));
-    DUNLIN_ASSIGN(const Op definition, decode_op(bytes));
-    for (const Field& field : std::get<Define>(definition).schema.fields) {
+    for (const nlohmann::json& each : nlohmann::json::parse(plain_text(row.at(0)))) {
+      DUNLIN_ASSIGN(const FieldType type, field_type_from(each.at(1).get<std::string>()));
+      const Field field{each.at(0).get<std::string>(), type, each.at(2).get<std::string>(),
+                        each.at(3).get<std::uint8_t>()};
       const auto known = std::ranges::find(reader.fields_, field.name, &Field::name);
       if (known == reader.fields_.end()) {
         reader.fields_.push_back(field);
@@ -379,8 +380,8 @@ Result<void> StreamReader::read(const Selection& selection, const Format& format
   DUNLIN_ASSIGN(const auto devices,
                 all_rows(node_,
                          "SELECT DISTINCT id, present_name(id, n.name) FROM"
-                         " (SELECT present_node(lower(hex(node))) AS id FROM streams WHERE name = ?"
-                         " AND present_definition(node, epoch, id))"
+                         " (SELECT present_node(lower(hex(node))) AS id FROM streams"
+                         " WHERE present_stream(node, epoch, streams.id) = ?)"
                          " LEFT JOIN nodes n ON n.node = id ORDER BY 2, 1",
                          {stream_}));
   known.clear();

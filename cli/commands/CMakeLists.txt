@@ -1,6 +1,6 @@
 dunlin_library(commands COLD
   SOURCES
-    backup.cc commands.cc completeness.cc console.cc context.cc device.cc doctor.cc enrol.cc
+    backup.cc commands.cc completeness.cc console.cc context.cc corrections.cc device.cc doctor.cc enrol.cc
     examples.cc export.cc fleet.cc help.cc image.cc import.cc key_value.cc
     node_command.cc quarantine.cc readings.cc run.cc scope.cc settings.cc
     rule.cc sink.cc sql_advice.cc status.cc table.cc terminal.cc token.cc update.cc

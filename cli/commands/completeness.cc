@@ -18,6 +18,8 @@ namespace {
 // By default, an agent sends a reading within five seconds.
 constexpr Duration kInTransit = std::chrono::seconds(10);
 
+}  // namespace
+
 std::string completeness_target(const query::Touched& question) {
   std::string target = "/v1/completeness?from=" + std::to_string(question.time_min) +
                        "&to=" + std::to_string(question.time_max);
@@ -27,8 +29,6 @@ std::string completeness_target(const query::Touched& question) {
     target += "&device=" + client::escaped(name);
   return target;
 }
-
-}  // namespace
 
 void add_wait_complete(NodeCommand& command) {
   command.app

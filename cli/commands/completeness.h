@@ -5,6 +5,9 @@
 
 namespace dunlin::cli {
 
+// Returns the path and the parameters with which to ask a node about a question.
+std::string completeness_target(const query::Touched& question);
+
 // Adds the option --wait-complete[=LENGTH].
 void add_wait_complete(NodeCommand& command);
 

@@ -29,6 +29,17 @@ dunlin import readings.csv --stream air --timezone Europe/Berlin
 dunlin import influx-export.lp.gz
 dunlin import bucket.csv --database home
 dunlin import sensors.csv --table sensors
+dunlin delete air --where 'temperature > 100' --field temperature --reason 'power cut'
+dunlin delete air --tag room=cellar --from 2026-11-01 --to 2026-11-02 --dry-run
+dunlin delete 'car*' --yes
+dunlin delete --import 3f9a2c41d07be65
+dunlin rename air climate
+dunlin rename air --field temp temperature
+dunlin rename air --tag room=kitchn kitchen
+dunlin corrections list
+dunlin corrections undo 1a1f2c3d4e5f60 --reason 'the sensor was right'
+dunlin corrections purge 1a1f2c3d4e5f60
+dunlin sql "UPDATE air SET temperature = temperature - 0.5 WHERE room = 'hall'" --reason offset
 dunlin sql "SELECT name, value FROM latest('air', 'temperature')"
 dunlin sql --wait-complete --format csv < report.sql
 dunlin history stock fuse

@@ -81,7 +81,7 @@ Result<int> export_readings(const ExportOptions& options, const NodeArguments& a
   if (!options.timezone.empty()) {
     DUNLIN_ASSIGN(zone, TimeZone::from(options.timezone));
   }
-  DUNLIN_ASSIGN(const RowSource source, open_rows(args.node));
+  DUNLIN_ASSIGN(const RowSource source, open_rows(args.node, args.original));
   DUNLIN_ASSIGN(StreamReader reader, StreamReader::open(source, args.stream));
   DUNLIN_ASSIGN(const StreamReader::Selection selection,
                 selection_of(options, zone.value_or(TimeZone())));
@@ -122,6 +122,7 @@ void add_export_command(CLI::App& app, Command& chosen) {
                   "programs. The rows are sorted by device and time",
                   [options](const NodeArguments& args) { return export_readings(*options, args); })
           .with("stream", &NodeArguments::stream, "Name of the stream")
+          .with_original()
           .with_json();
   add_wait_complete(exporting);
   CLI::App* const command = exporting.app;

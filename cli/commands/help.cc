@@ -36,7 +36,8 @@ const std::map<std::string, std::string> kPlaceholders = {
     {"as-of", "TIME"},     {"every", "LENGTH"},    {"timeout", "LENGTH"}, {"last", "COUNT"},
     {"after", "ID"},       {"wait", "gateways=N"}, {"gateway", "URL"},    {"broker", "HOST"},
     {"expires", "LENGTH"}, {"listen", "ADDRESS"},  {"profiles", "DIR"},   {"programs", "DIR"},
-    {"cache", "DIR"},      {"database", "NAME"},   {"precision", "UNIT"}};
+    {"cache", "DIR"},      {"database", "NAME"},   {"precision", "UNIT"}, {"import", "ID"},
+    {"where", "SQL"},      {"reason", "TEXT"}};
 
 std::string capitals(std::string text) {
   for (char& c : text) c = static_cast<char>(std::toupper(c));

@@ -4,6 +4,7 @@
 
 #include <cmath>
 #include <cstdio>
+#include <filesystem>
 #include <fstream>
 #include <span>
 
@@ -156,13 +157,69 @@ nlohmann::json posted_value(const Rows& rows, const Cell& cell, const Field& fie
                      nullptr);
 }
 
+// The connection of an import to its node, which marks the readings so that they can be deleted.
+class ImportTarget {
+ public:
+  // `fingerprint` tells this import from others, and is the same when the import resumes.
+  ImportTarget(std::string fingerprint, bool force)
+      : fingerprint_(std::move(fingerprint)), force_(force) {}
+
+  bool is_open() const { return node_ != nullptr; }
+  Result<void> open(const NodeArguments& args, Needs needs) {
+    DUNLIN_ASSIGN(const Target target, find_node(args.named, needs));
+    DUNLIN_ASSIGN(node_, open_node(target));
+    // A token for writing may not ask for the node's id.
+    const Result<nlohmann::json> status = node_->ask("/v1/status");
+    node_id_ = status.ok() ? status->value("self", "") : target.describe();
+    for (std::size_t i = 0; status.ok() && i < status->at("nodes").size(); ++i) {
+      const nlohmann::json& row = status->at("nodes")[i];
+      is_agent_ = is_agent_ || (row.at(0) == node_id_ && row.at(3) == "agent");
+    }
+    id_ = to_hex(sha256({as_bytes(node_id_), as_bytes(fingerprint_)})).substr(0, 15);
+    return {};
+  }
+  // Returns a text that changes with each correction, after which the node may lack any batch.
+  std::string state() const {
+    const Result<nlohmann::json> corrections = node_->ask("/v1/corrections");
+    const bool some = corrections.ok() && !corrections->at("rows").empty();
+    return node_id_ + (some ? corrections->at("rows").dump() : "");
+  }
+  bool skips_known() const { return !force_; }
+
+  Result<nlohmann::json> post(const std::string& parameters, std::string body, const char* type) {
+    DUNLIN_ASSIGN(const client::Answer sent, node_->send({"POST",
+                                                          "/v1/readings?import=" + id_ + parameters,
+                                                          std::move(body),
+                                                          {{"Content-Type", type}}}));
+    nlohmann::json answer = nlohmann::json::parse(sent.body);
+    marked_ = answer.contains("marked");
+    stored_ = stored_ || answer.at("stored") != 0;
+    return answer;
+  }
+
+  void print_advice() const {
+    if (!marked_) return;
+    std::printf("To undo this import, run%s: dunlin delete --import %s\n",
+                is_agent_ ? " on a gateway" : "", id_.c_str());
+    if (is_agent_ && !stored_)
+      std::puts("If a gateway has deleted these readings, add --force to store them again.");
+  }
+
+ private:
+  const std::string fingerprint_;
+  const bool force_;
+  std::shared_ptr<NodeClient> node_;
+  std::string node_id_, id_;
+  bool is_agent_ = false, marked_ = false, stored_ = false;
+};
+
 // Sends readings to the node. Returns how many were new.
-Result<std::size_t> post_new(NodeClient& agent, const StreamSchema& schema, const Rows& rows,
+Result<std::size_t> post_new(ImportTarget& target, const StreamSchema& schema, const Rows& rows,
                              const std::vector<std::uint32_t>& copies) {
   nlohmann::json body{{"stream", schema.name},
                       {"columns", {"time"}},
                       {"time_unit", "us"},
-                      {"skip_known", true},
+                      {"skip_known", target.skips_known()},
                       {"copies", copies}};
   for (const Field& field : schema.fields) {
     body["columns"].push_back(field.name);
@@ -175,7 +232,7 @@ Result<std::size_t> post_new(NodeClient& agent, const StreamSchema& schema, cons
     for (std::size_t i = 0; i < rows.fields(); ++i)
       values.push_back(posted_value(rows, rows.cell(row, i), schema.fields[i]));
   }
-  DUNLIN_ASSIGN(const nlohmann::json answer, agent.ask("/v1/readings", body));
+  DUNLIN_ASSIGN(const nlohmann::json answer, target.post("", body.dump(), "application/json"));
   return answer.at("stored").get<std::size_t>();
 }
 
@@ -192,7 +249,8 @@ Result<TemporaryFile> plain_copy_of(InputFile& file) {
   }
 }
 
-Result<void> import_csv(const NodeArguments& args, InputFile& file, ImportOptions options) {
+Result<void> import_csv(const NodeArguments& args, InputFile& file, ImportOptions options,
+                        ImportTarget& target) {
   options.file = options.name = args.file;
   TemporaryFile copy;
   if (!file.is_plain_file()) {
@@ -201,30 +259,27 @@ Result<void> import_csv(const NodeArguments& args, InputFile& file, ImportOption
   }
   std::optional<ProgressBar> bar(std::in_place);
   options.on_progress = [&](double fraction, std::uint64_t readings) {
-    if (fraction >= 1) bar.reset();
+    if (fraction >= 1) {
+      bar.reset();
+      target.print_advice();
+    }
     if (bar) bar->draw(fraction, count_of(readings, "reading"));
   };
-  std::shared_ptr<NodeClient> client;
   const auto store = [&](const StreamSchema& schema, const Rows& rows,
                          const std::vector<std::uint32_t>& copies) -> Result<std::size_t> {
-    if (!client) {
-      DUNLIN_ASSIGN(const Target node, find_node(args.named, Needs::agent));
-      DUNLIN_ASSIGN(client, open_node(node));
-    }
-    return post_new(*client, schema, rows, copies);
+    if (!target.is_open()) DUNLIN_TRY(target.open(args, Needs::agent));
+    return post_new(target, schema, rows, copies);
   };
   return import_readings(std::move(options), store);
 }
 
-Result<LineCounts> post_lines(const NodeClient& node, const std::string& database,
+Result<LineCounts> post_lines(ImportTarget& target, const std::string& database,
                               const std::string& body) {
   // Points replace themselves, but the node must look for plain readings that it has already.
-  const std::string target =
-      "/v1/readings?precision=ns&" +
-      (database.empty() ? "skip_known=true" : "db=" + client::escaped(database));
-  DUNLIN_ASSIGN(const client::Answer sent,
-                node.send({"POST", target, body, {{"Content-Type", "text/plain"}}}));
-  const auto answer = nlohmann::json::parse(sent.body);
+  std::string parameters = "&precision=ns";
+  if (!database.empty()) parameters += "&db=" + client::escaped(database);
+  if (database.empty() && target.skips_known()) parameters += "&skip_known=true";
+  DUNLIN_ASSIGN(const nlohmann::json answer, target.post(parameters, body, "text/plain"));
   LineCounts counts{.stored = answer.at("stored").get<std::uint64_t>(),
                     .refused = answer.at("refused").get<std::uint64_t>()};
   for (const nlohmann::json& each : answer.at("errors"))
@@ -232,19 +287,16 @@ Result<LineCounts> post_lines(const NodeClient& node, const std::string& databas
   return counts;
 }
 
-Result<Destination> destination_of(const NodeArguments& args, bool again) {
-  DUNLIN_ASSIGN(const Target target, find_node(args.named, Needs::node));
-  DUNLIN_ASSIGN(const std::shared_ptr<NodeClient> node, open_node(target));
+Result<Destination> destination_of(const NodeArguments& args, ImportTarget& target, bool again) {
+  DUNLIN_TRY(target.open(args, Needs::node));
   // Fail before the work if the node does not take readings. An empty body tells that.
-  DUNLIN_TRY(post_lines(*node, "", "#\n"));
-  // A token for writing may not ask for the node's id.
-  const Result<nlohmann::json> status = node->ask("/v1/status");
+  DUNLIN_TRY(post_lines(target, "", "#\n"));
   const std::string state = environment_variable("XDG_STATE_HOME");
   const std::string home = environment_variable("HOME");
   return Destination{
-      .post = [node](const std::string& database,
-                     const std::string& body) { return post_lines(*node, database, body); },
-      .node_id = status.ok() ? status->value("self", "") : target.describe(),
+      .post = [&target](const std::string& database,
+                        const std::string& body) { return post_lines(target, database, body); },
+      .node_id = target.state(),
       .journal = state.starts_with('/') ? state + "/dunlin/imported"
                  : home.empty()         ? ""
                                         : home + "/.local/state/dunlin/imported",
@@ -280,19 +332,20 @@ void print_report(const std::string& file, const LineReport& report, bool dry_ru
                     " of them. If the node has lost them since, add --again.");
 }
 
-// The options that CSV does not have.
+// The options beside those of CSV.
 struct LineArguments {
   std::string precision;
-  bool again = false;
+  bool again = false, force = false;
 };
 
 Result<void> import_line_file(const NodeArguments& args, InputFile& file, FileFormat format,
-                              const ImportOptions& options, const LineArguments& given) {
+                              const ImportOptions& options, const LineArguments& given,
+                              ImportTarget& target) {
   Destination destination{.post = [](const std::string&, const std::string&) {
     return Result<LineCounts>(LineCounts());
   }};
   if (!options.dry_run) {
-    DUNLIN_ASSIGN(destination, destination_of(args, given.again));
+    DUNLIN_ASSIGN(destination, destination_of(args, target, given.again || given.force));
   }
   LineReport report;
   std::optional<ProgressBar> bar(std::in_place);
@@ -304,6 +357,7 @@ Result<void> import_line_file(const NodeArguments& args, InputFile& file, FileFo
   bar.reset();
   if (!done.ok() && done.error().code == Errc::invalid_argument && report.databases.empty())
     return done;
+  target.print_advice();
   print_report(args.file, report, options.dry_run);
   if (!options.dry_run && !report.resumable)
     std::fputs("Cannot note the progress in ~/.local/state/dunlin, so a repeat sends all again.\n",
@@ -311,6 +365,22 @@ Result<void> import_line_file(const NodeArguments& args, InputFile& file, FileFo
   if (!done.ok() || report.counts.refused == 0) return done;
   return {Errc::malformed, count_of(report.counts.refused, "line was", "lines were") +
                                " refused, entirely or in part"};
+}
+
+// Returns what an import's id is made of: the options, and the start and the size of the file.
+std::string fingerprint_of(const NodeArguments& args, const ImportOptions& options,
+                           const LineArguments& given, std::string_view start) {
+  std::error_code no_size;  // a pipe
+  const std::filesystem::path path = args.file;
+  const nlohmann::json settings{options.keys,
+                                options.columns,
+                                options.tags,
+                                options.database,
+                                given.precision,
+                                path.filename().string(),
+                                std::filesystem::file_size(path, no_size)};
+  return settings.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) +
+         std::string(start.substr(0, InputFile::kRecordBytesMax));
 }
 
 Result<int> import_file(const NodeArguments& args, const ImportOptions& options,
@@ -331,9 +401,10 @@ Result<int> import_file(const NodeArguments& args, const ImportOptions& options,
     return {Errc::invalid_argument, args.file +
                                         " names its streams, tags and times itself; leave out the "
                                         "options for CSV"};
+  ImportTarget target(fingerprint_of(args, options, given, start), given.force);
   const Result<void> done = format == FileFormat::csv
-                                ? import_csv(args, *file, options)
-                                : import_line_file(args, *file, format, options, given);
+                                ? import_csv(args, *file, options, target)
+                                : import_line_file(args, *file, format, options, given, target);
   if (done.ok()) return kOk;
   if (done.error().code != Errc::storage_full) return done.error();
   return {Errc::storage_full, done.error().context +
@@ -398,6 +469,11 @@ void add_import_command(CLI::App& app, Command& chosen) {
       ->excludes(table)
       ->group("Readings");
   command.app->add_flag("--again", lines->again, "Also send what an earlier import has sent")
+      ->excludes(table)
+      ->group("Readings");
+  command.app
+      ->add_flag("--force", lines->force,
+                 "Also store readings that the node has, after a gateway has deleted them")
       ->excludes(table)
       ->group("Readings");
   command.app->add_flag("--dry-run", options->dry_run, "Show what the file has, and store nothing")

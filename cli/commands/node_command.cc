@@ -86,6 +86,12 @@ NodeCommand& NodeCommand::with_json() {
   return *this;
 }
 
+NodeCommand& NodeCommand::with_original() {
+  app->add_flag("--original", arguments->original,
+                "Show the readings as they were written, without corrections");
+  return *this;
+}
+
 NodeCommand& NodeCommand::with_wait() {
   app->add_option("--wait", arguments->wait,
                   "With gateways=N, wait until N gateways store the write")

@@ -14,7 +14,8 @@ struct NodeArguments {
   std::string wait_complete;  // how long to wait for missing readings; "": not at all
   std::string table, stream, key, file, cursor, as_of;
   std::optional<std::string> text;  // an SQL statement, or the value to store under a key
-  bool dry_run = false;
+  std::string reason;               // for a correction
+  bool dry_run = false, original = false;
 };
 
 // Says which node must be found before a command runs: any node, an agent, a gateway, or a node
@@ -32,7 +33,8 @@ struct NodeCommand {
   NodeCommand& with_text(const char* name, const char* help);
   NodeCommand& with_json();
   NodeCommand& with_format();  // --format and --json
-  NodeCommand& with_wait();    // --wait and --timeout
+  NodeCommand& with_original();
+  NodeCommand& with_wait();  // --wait and --timeout
 
   CLI::App* const app;
   const std::shared_ptr<NodeArguments> arguments = std::make_shared<NodeArguments>();

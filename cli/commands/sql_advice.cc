@@ -49,10 +49,12 @@ bool reads_readings(const std::string& sql, const Target& node) {
 }
 
 std::string advice_for(const Error& error, const std::string& sql, const Target& node) {
-  const char* const writes = R"(^\s*(delete\s+from|drop\s+table|update|insert\s+into))";
-  const bool refused = error.code == Errc::invalid_argument || error.reason == table::kNoTables;
-  if (refused && has_pattern(sql, writes) && names_stream(sql, writes, node))
-    return "; SQL cannot change or delete readings. After a wrong import, use another --stream";
+  const char* const writes = R"(^\s*(delete\s+from|(drop|alter)\s+table|update))";
+  if (error.reason == table::kNoTables && names_stream(sql, writes, node))
+    return "; to correct readings, run the statement on a gateway";
+  if ((error.code == Errc::invalid_argument || error.reason == table::kNoTables) &&
+      names_stream(sql, R"(^\s*insert\s+into)", node))
+    return "; add readings with `dunlin append` or `dunlin import`";
   if (error.reason == query::kNoSuchTable) {
     const std::string name = text_of(nlohmann::json::parse(error.payload, nullptr, false), "name");
     const bool prefixed = name.starts_with("stream_");

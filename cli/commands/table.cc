@@ -7,10 +7,12 @@
 
 #include "cli/client/stream_reader.h"
 #include "cli/commands/completeness.h"
+#include "cli/commands/corrections.h"
 #include "cli/commands/sql_advice.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/daemon/print_sql.h"
+#include "common/query/correction_request.h"
 #include "common/query/statement.h"
 #include "common/storage/row_values.h"
 #include "common/table/service/history.h"
@@ -54,6 +56,7 @@ class NoRows final : public query::RowSink {
 Result<int> query_files(const NodeArguments& args, const std::string& sql) {
   const std::string database = log_file_in(args.node.data_dir);
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(database));
+  reader.show_originals(args.original);
   CompletenessCheck check(args);
   if (check.waits()) {
     NoRows ignored;
@@ -67,27 +70,58 @@ Result<int> query_files(const NodeArguments& args, const std::string& sql) {
 
 Result<int> query_remotely(const NodeArguments& args, const std::string& sql) {
   DUNLIN_ASSIGN(const auto node, open_node(args.node));
+  const std::string path = args.original ? "/v1/sql?original=true" : "/v1/sql?original=false";
   CompletenessCheck check(args);
   if (check.waits()) {
     NoRows ignored;
     DUNLIN_ASSIGN(const nlohmann::json trial,
-                  query_node(*node, "/v1/sql?completeness=always", sql, {}, ignored));
+                  query_node(*node, path + "&completeness=always", sql, {}, ignored));
     if (trial.is_null())
       return {Errc::unsupported, "--wait-complete needs a newer version on the node"};
     DUNLIN_TRY(check.ask(CompletenessCheck::question_in(trial)));
   }
   DUNLIN_TRY(daemon::print_rows(args.format, [&](query::RowSink& sink) -> Result<void> {
-    DUNLIN_ASSIGN(const nlohmann::json completeness, query_node(*node, "/v1/sql", sql, {}, sink));
+    DUNLIN_ASSIGN(const nlohmann::json completeness, query_node(*node, path, sql, {}, sink));
     check.take(completeness);
     return {};
   }));
   return check.finish();
 }
 
+// Runs a statement that the node may turn into a correction. SharedTables knows no corrections, so
+// its transport adds the reason and takes the correction out of the answer.
+Result<int> change_rows_or_readings(const NodeArguments& args, const std::string& sql) {
+  DUNLIN_ASSIGN(const auto node, open_node(args.node));
+  nlohmann::json correction;
+  const auto transport = [&](client::Request request, client::Answer& answer,
+                             const auto&) -> Result<void> {
+    if (request.target.starts_with("/v1/sql?"))
+      request.target += "&reason=" + client::escaped(args.reason);
+    DUNLIN_ASSIGN(answer, node->send(request));
+    const auto body = nlohmann::json::parse(answer.body, nullptr, false);
+    if (body.contains("correction")) correction = body["correction"];
+    return {};
+  };
+  const auto tables = client::remote_tables(NodeClient(transport, args.node.describe()), "");
+  if (args.dry_run) {
+    const Result<SqlResult> rows = tables->dry_run(sql);
+    if (correction.is_null()) return print_rows(rows, args);
+  } else {
+    DUNLIN_ASSIGN(const SharedTables::Written written, tables->write(sql));
+    DUNLIN_TRY(wait_if_requested(args, *tables, written));
+    if (correction.is_null()) daemon::print_written(written, args.format);
+  }
+  if (!correction.is_null()) print_correction(correction, args.dry_run, args.format);
+  return kOk;
+}
+
 Result<int> run_statement(const NodeArguments& args, SharedTables& tables, const std::string& sql) {
   const bool reads = query::kind_of_statement(sql) == query::StatementKind::reads;
-  if (!args.wait_complete.empty() && (!reads || !args.as_of.empty()))
-    return {Errc::invalid_argument, "--wait-complete works only with SELECT, and without --as-of"};
+  if ((!args.wait_complete.empty() || args.original) && (!reads || !args.as_of.empty()))
+    return {Errc::invalid_argument,
+            "--wait-complete and --original work only with SELECT, and without --as-of"};
+  if (!args.reason.empty() && !query::may_correct(sql))
+    return {Errc::invalid_argument, "--reason is for statements that correct readings"};
   if (reads && args.as_of.empty())
     return args.node.has_files() ? query_files(args, sql) : query_remotely(args, sql);
   if (reads) {
@@ -95,6 +129,7 @@ Result<int> run_statement(const NodeArguments& args, SharedTables& tables, const
     return kOk;
   }
   if (!args.as_of.empty()) return {Errc::invalid_argument, "--as-of works only with SELECT"};
+  if (query::may_correct(sql)) return change_rows_or_readings(args, sql);
   if (args.dry_run) return print_rows(tables.dry_run(sql), args);
   DUNLIN_ASSIGN(const SharedTables::Written written, tables.write(sql));
   DUNLIN_TRY(wait_if_requested(args, tables, written));
@@ -170,10 +205,12 @@ Result<int> print_events(const NodeArguments& args) {
 }  // namespace
 
 void add_table_commands(CLI::App& app, Command& chosen) {
-  NodeCommand sql(app, chosen, "sql", "Query readings and tables, or change tables", run_sql);
+  NodeCommand sql(app, chosen, "sql", "Query or change readings and tables", run_sql);
   sql.with_text("statement", "SQL (default: standard input)")
       .with("--as-of", &NodeArguments::as_of,
             "Read the tables as they were at this time in UTC, such as '2026-11-22 10:30'")
+      .with("--reason", &NodeArguments::reason, "Record why the statement corrects readings")
+      .with_original()
       .with_format()
       .with_wait();
   add_wait_complete(sql);

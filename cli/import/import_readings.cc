@@ -214,7 +214,7 @@ Result<bool> agrees() {
   if (::isatty(STDIN_FILENO) == 0)
     return Error{Errc::invalid_argument,
                  "nothing was stored: cannot ask for confirmation without a terminal; use --yes"};
-  std::printf("You cannot delete readings later. Store them? [y/N] ");
+  std::printf("Store these readings? [y/N] ");
   std::fflush(stdout);
   char answer[8] = "";
   return std::fgets(answer, sizeof answer, stdin) != nullptr && (answer[0] | 0x20) == 'y';

@@ -1,0 +1,331 @@
+// The commands delete, rename and corrections (docs/guides/corrections.md).
+#include "cli/commands/corrections.h"
+
+#include <unistd.h>
+
+#include <cstdio>
+
+#include "cli/client/stream_reader.h"
+#include "cli/commands/completeness.h"
+#include "cli/commands/scope.h"
+#include "common/base/text.h"
+#include "common/daemon/print_sql.h"
+#include "common/log/import_marks.h"
+#include "common/log/interval_set.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+using nlohmann::json;
+
+struct CorrectionOptions {
+  std::vector<std::string> streams, devices, tags, fields;
+  std::string from, to, timezone, where, import, new_name, id, reason;
+  bool yes = false;
+};
+
+Result<json> post_to_gateway(const NodeArguments& args, const std::string& path, const json& body) {
+  Result<json> answer = call_gateway(args, "POST", path, body);
+  if (answer.ok() || answer.error().reason != table::kNoTables) return answer;
+  return {Errc::not_found,
+          args.node.describe() +
+              " is an agent; run this command on a gateway that may manage the fleet"};
+}
+
+Result<bool> confirms(const CorrectionOptions& options, const char* question) {
+  if (options.yes) return true;
+  std::fflush(stdout);
+  if (::isatty(STDIN_FILENO) == 0)
+    return Error{Errc::invalid_argument,
+                 "nothing was changed: cannot ask for confirmation without a terminal; use --yes"};
+  pause_progress();
+  std::fprintf(stderr, "%s [y/N] ", question);
+  char answer[8] = "";
+  return std::fgets(answer, sizeof answer, stdin) != nullptr && (answer[0] | 0x20) == 'y';
+}
+
+// Shows what some corrections would change, and makes them if the user agrees.
+Result<int> correct(const NodeArguments& args, const CorrectionOptions& options,
+                    std::vector<json> corrections) {
+  const auto post_all = [&](bool dry_run) -> Result<void> {
+    for (json& body : corrections) {
+      body["reason"] = options.reason;
+      body["dry_run"] = dry_run;
+      DUNLIN_ASSIGN(const json answer, post_to_gateway(args, "/v1/corrections", body));
+      print_correction(answer, dry_run, args.format);
+    }
+    return {};
+  };
+  if (args.dry_run || !options.yes) DUNLIN_TRY(post_all(true));
+  if (args.dry_run) return kOk;
+  DUNLIN_ASSIGN(const bool agreed, confirms(options, "Make this correction?"));
+  if (!agreed) return {Errc::closed, "nothing was changed"};
+  DUNLIN_TRY(post_all(false));
+  return kOk;
+}
+
+Result<json> selection_in(const CorrectionOptions& options) {
+  json body{{"streams", options.streams}};
+  if (!options.devices.empty()) body["devices"] = options.devices;
+  DUNLIN_ASSIGN(const auto conditions, tag_conditions_from(options.tags));
+  for (const query::TagCondition& each : conditions) body["tags"][each.key] = each.values;
+  TimeZone zone;
+  if (!options.timezone.empty()) {
+    DUNLIN_ASSIGN(zone, TimeZone::from(options.timezone));
+  }
+  for (const auto& [key, text] : {std::pair("from", options.from), std::pair("to", options.to)}) {
+    if (text.empty()) continue;
+    DUNLIN_ASSIGN(body[key], time_from(text, zone));
+  }
+  if (!options.where.empty()) body["where"] = options.where;
+  return body;
+}
+
+// Collects the marks of one import (log/import_marks.h).
+class ImportedEntries final : public query::RowSink {
+ public:
+  static std::string sql() {
+    return "SELECT lower(hex(l.node)) || '/' || m.epoch || '/' || m.track, m.seq, m.stream, m.time,"
+           " m.last, m.node FROM " +
+           double_quoted(std::string("stream_") + kImportMarks) +
+           " m CROSS JOIN logs l WHERE m.import = ? AND l.track = m.track"
+           " AND printf('%016x', l.epoch) = m.epoch";
+  }
+  void begin(const std::vector<std::string>&) override {}
+  Result<bool> add(std::span<const query::ValueView> row) override {
+    const auto text = [&](std::size_t i) { return query::plain_text(query::copy_of(row[i])); };
+    const auto number = [&](std::size_t i) { return std::get<std::int64_t>(row[i]); };
+    const auto seq = static_cast<Seq>(number(1));
+    entries_[text(0)].insert(Interval{seq, seq});
+    streams_.insert(text(2));
+    first_ = std::min(first_, number(3));
+    last_ = std::max(last_, number(4));
+    nodes_.insert(text(5));
+    return false;
+  }
+
+  // Returns the corrections that delete the entries. Each must fit into a row of a table.
+  std::vector<json> corrections() const {
+    constexpr std::size_t kIntervalsMax = 500, kStreamsMax = 50;
+    std::vector<json> all;
+    for (const auto& [log, entries] : entries_) {
+      for (const Interval& each : entries.intervals()) {
+        if (all.empty() || all.back()["entries"].size() == kIntervalsMax)
+          all.push_back({{"action", "delete"},
+                         {"streams", streams_.size() > kStreamsMax ? json{"*"} : json(streams_)},
+                         {"from", first_},
+                         {"to", last_ + 1}});
+        all.back()["entries"].push_back({{"log", log}, {"first", each.first}, {"last", each.last}});
+      }
+    }
+    return all;
+  }
+  // Returns a question whose answer is incomplete while the import may still be on its way.
+  query::Touched question() const {
+    const std::vector<std::string> streams{kImportMarks}, nodes(nodes_.begin(), nodes_.end());
+    query::Touched touched;
+    touched.add({streams, nodes, INT64_MIN, INT64_MAX});
+    return touched;
+  }
+
+ private:
+  std::map<std::string, IntervalSet> entries_;
+  std::set<std::string> streams_, nodes_;
+  UtcMicros first_ = INT64_MAX, last_ = INT64_MIN;
+};
+
+Result<int> delete_import(const NodeArguments& args, CorrectionOptions options) {
+  const std::optional<std::int64_t> id = number_from<std::int64_t>(options.import, 16);
+  if (!id)
+    return {Errc::invalid_argument, "--import takes the id that `dunlin import` has printed"};
+  DUNLIN_ASSIGN(const RowSource node, open_rows(args.node));
+  ImportedEntries found;
+  const Result<void> read = node(ImportedEntries::sql(), {*id}, found);
+  if (!read.ok() && read.error().reason != query::kNoSuchTable) return read.error();
+  std::vector<json> corrections = found.corrections();
+  if (corrections.empty())
+    return {Errc::not_found, args.node.describe() + " has no readings of the import " +
+                                 options.import +
+                                 "; if an agent took them, wait until they arrive"};
+  if (options.reason.empty()) options.reason = "undo the import " + options.import;
+  // The gateway cannot tell which entries belong to the import before they have arrived.
+  DUNLIN_ASSIGN(const json state, call_gateway(args, "GET", completeness_target(found.question())));
+  if (!state.at("may_change_from_us").is_null())
+    std::fputs(
+        "Note: The importing device is behind or silent. If more of the import arrives, run this "
+        "command again.\n",
+        stderr);
+  return correct(args, options, std::move(corrections));
+}
+
+Result<int> delete_readings(const NodeArguments& args, const CorrectionOptions& options) {
+  if (!options.import.empty()) return delete_import(args, options);
+  if (options.streams.empty())
+    return {Errc::invalid_argument, "name a stream, or an import with --import"};
+  DUNLIN_ASSIGN(json body, selection_in(options));
+  body["action"] = options.fields.empty() ? "delete" : "update";
+  for (const std::string& field : options.fields) body["set"][field] = "NULL";
+  return correct(args, options, {body});
+}
+
+std::string sql_text_of(const std::string& text) {
+  std::string quoted = "'";
+  for (const char c : text) quoted.append(c == '\'' ? 2 : 1, c);
+  return quoted + "'";
+}
+
+Result<int> rename_readings(const NodeArguments& args, CorrectionOptions options) {
+  options.streams = {args.stream};
+  DUNLIN_ASSIGN(json body, selection_in(options));
+  if (!options.tags.empty()) {
+    body["action"] = "rename_tag";
+    body["set"][body["tags"].begin().key()] = sql_text_of(options.new_name);
+  } else {
+    body["action"] = options.fields.empty() ? "rename_stream" : "rename_field";
+    if (!options.fields.empty()) body["old_name"] = options.fields.front();
+    body["new_name"] = options.new_name;
+  }
+  return correct(args, options, {body});
+}
+
+Result<int> list_corrections(const NodeArguments& args) {
+  DUNLIN_TRY(daemon::print_result(ask_gateway(args, "/v1/corrections"), args.format));
+  return kOk;
+}
+
+Result<int> undo_correction(const NodeArguments& args, const CorrectionOptions& options) {
+  DUNLIN_TRY(post_to_gateway(args, "/v1/corrections/undo",
+                             {{"id", options.id}, {"reason", options.reason}}));
+  daemon::print_line("The correction " + options.id + " is undone.");
+  return kOk;
+}
+
+Result<int> purge_correction(const NodeArguments& args, const CorrectionOptions& options) {
+  DUNLIN_ASSIGN(const SqlResult all, ask_gateway(args, "/v1/corrections"));
+  SqlResult chosen{all.columns, {}};
+  std::ranges::copy_if(all.rows, std::back_inserter(chosen.rows),
+                       [&](const SqlValues& row) { return row.at(0) == SqlValue(options.id); });
+  if (chosen.rows.empty())
+    return {Errc::not_found,
+            "there is no correction " + options.id + "; `dunlin corrections list` has the ids"};
+  if (!options.yes) DUNLIN_TRY(daemon::print_result(chosen, "text"));
+  DUNLIN_ASSIGN(const bool agreed,
+                confirms(options, "After a purge, nobody can undo this deletion. Purge it?"));
+  if (!agreed) return {Errc::closed, "nothing was changed"};
+  DUNLIN_TRY(post_to_gateway(args, "/v1/corrections/purge",
+                             {{"id", options.id}, {"reason", options.reason}}));
+  daemon::print_line("The gateways now purge the readings that " + options.id + " has deleted.");
+  return kOk;
+}
+
+using RunCorrection = std::function<Result<int>(const NodeArguments&, const CorrectionOptions&)>;
+
+// Adds a command that changes the corrections of the fleet, with the options that all of them have.
+NodeCommand correcting(CLI::App& parent, Command& chosen, const char* name, const char* help,
+                       const std::shared_ptr<CorrectionOptions>& options, RunCorrection run) {
+  const NodeCommand command(parent, chosen, name, help, [options, run](const NodeArguments& args) {
+    return run(args, *options);
+  });
+  command.app->add_option("--reason", options->reason, "Record why you make this change");
+  return command;
+}
+
+void add_preview_options(NodeCommand& command, CorrectionOptions& options) {
+  command.with_json();
+  command.app->add_flag("--dry-run", command.arguments->dry_run,
+                        "Count the readings, and change nothing");
+  command.app->add_flag("--yes", options.yes, "Do not ask for confirmation");
+}
+
+void add_delete_command(CLI::App& app, Command& chosen) {
+  const auto options = std::make_shared<CorrectionOptions>();
+  NodeCommand command =
+      correcting(app, chosen, "delete",
+                 "Delete readings, some of their values, or a whole import. The command counts "
+                 "them and asks first, and you can undo it",
+                 options, delete_readings);
+  CLI::App& added = *command.app;
+  const auto repeated = [&](const char* name, std::vector<std::string>& list, const char* help) {
+    return added.add_option(name, list, help)->allow_extra_args(false);
+  };
+  CLI::Option* const selecting[] = {
+      added.add_option("stream", options->streams, "Name of a stream, or a pattern such as 'car*'"),
+      repeated("--tag", options->tags,
+               "Delete only in series with this tag, such as room=kitchen; repeat it for several"),
+      repeated("--device", options->devices, "Delete only from this device; repeat it for several"),
+      added.add_option("--from", options->from, "Begin at this time, or this long ago, such as 7d"),
+      added.add_option("--to", options->to, "End before this time, or this long ago"),
+      added.add_option("--timezone", options->timezone,
+                       "Read the times in this zone, such as Europe/Berlin (default: UTC)"),
+      added.add_option("--where", options->where,
+                       "Delete only where this SQL holds, such as 'temperature > 100'"),
+      repeated("--field", options->fields,
+               "Delete only the values of this field; repeat it for several")};
+  CLI::Option* const import = added.add_option(
+      "--import", options->import, "Delete the readings of the import that has printed this id");
+  for (CLI::Option* const option : selecting) import->excludes(option);
+  add_preview_options(command, *options);
+}
+
+void add_rename_command(CLI::App& app, Command& chosen) {
+  const auto options = std::make_shared<CorrectionOptions>();
+  NodeCommand command =
+      correcting(app, chosen, "rename",
+                 "Rename a stream, a field or the value of a tag. This also holds for later "
+                 "readings. If the new name exists, both histories become one",
+                 options, rename_readings);
+  command.with("stream", &NodeArguments::stream, "Name of the stream");
+  command.app->add_option("new-name", options->new_name, "The new name or value")->required();
+  const auto single = [&](const char* name, std::vector<std::string>& list, const char* help) {
+    return command.app->add_option_function<std::string>(
+        name, [&list](const std::string& text) { list = {text}; }, help);
+  };
+  CLI::Option* const field =
+      single("--field", options->fields, "Rename this field or tag, and not the stream");
+  single("--tag", options->tags, "Replace this value of a tag, such as room=kitchn")
+      ->excludes(field);
+  add_preview_options(command, *options);
+}
+
+}  // namespace
+
+void print_correction(const json& correction, bool dry_run, const std::string& format) {
+  if (format == "json") return daemon::print_line(correction.dump());
+  std::string text = correction.at("description").get<std::string>() + "\nThis " +
+                     (dry_run ? "would affect " : "affects ") +
+                     (correction.value("counted_all", true) ? "" : "at least ") +
+                     count_of(correction.at("readings").get<std::int64_t>(), "reading");
+  if (const auto hours = correction.value<std::int64_t>("summarised_hours", 0); hours > 0)
+    text += ", and " + count_of(hours, "hour") + " of which only summaries remain";
+  text += ".";
+  if (!dry_run)
+    text += " To undo it, run: dunlin corrections undo " + correction.at("id").get<std::string>();
+  daemon::print_line(text);
+}
+
+void add_correction_commands(CLI::App& app, Command& chosen) {
+  add_delete_command(app, chosen);
+  add_rename_command(app, chosen);
+  CLI::App& group =
+      *app.add_subcommand("corrections", "List, undo and purge the corrections of readings")
+           ->require_subcommand(1);
+  NodeCommand(group, chosen, "list", "List the corrections with their author, time and reason",
+              list_corrections)
+      .with_format();
+  const auto options = std::make_shared<CorrectionOptions>();
+  const char* const id = "Id of the correction, from `dunlin corrections list`";
+  correcting(group, chosen, "undo", "Undo a correction, so that the former values appear again",
+             options, undo_correction)
+      .app->add_option("id", options->id, id)
+      ->required();
+  CLI::App* const purge =
+      correcting(group, chosen, "purge",
+                 "Free the disks of the gateways of deleted readings. You cannot undo this",
+                 options, purge_correction)
+          .app;
+  purge->add_option("id", options->id, id)->required();
+  purge->add_flag("--yes", options->yes, "Do not ask for confirmation");
+}
+
+}  // namespace dunlin::cli

@@ -1,0 +1,246 @@
+// Corrections through the command line, in a fleet of real programs.
+#include <gmock/gmock.h>
+
+#include <filesystem>
+#include <thread>
+
+#include "common/base/wall_clock.h"
+#include "common/client/node_client.h"
+#include "tests/integration/desk.h"
+#include "tests/integration/shell.h"
+
+namespace dunlin {
+namespace {
+
+using test::after_replication;
+using test::eventually;
+using test::Member;
+using testing::HasSubstr;
+using testing::Not;
+
+// Returns the last word of the line that has `before`.
+std::string word_after(const std::string& text, const std::string& before) {
+  const std::size_t at = text.find(before);
+  if (at == text.npos) return "no " + before + " in " + text;
+  return text.substr(at + before.size(), text.find('\n', at) - at - before.size());
+}
+
+// Returns the sorted values of the field `t`, such as "1 2 3".
+std::string values_at(const Member& member, const std::string& stream = "air") {
+  const query::Table table = member.sql(
+      "SELECT ifnull(group_concat(t, ' '), '') FROM (SELECT t FROM " + stream + " ORDER BY t)");
+  return table.rows.empty() ? "no table" : std::get<std::string>(table.rows[0][0]);
+}
+
+testing::AssertionResult comes_to_have(const Member& member, const std::string& values) {
+  if (after_replication([&] { return values_at(member) == values; }))
+    return testing::AssertionSuccess();
+  return testing::AssertionFailure() << member.name() << " has " << values_at(member);
+}
+
+TEST(Corrections, SurviveAPartitionARestoreAndANewGateway) {
+  DUNLIN_FLEET(fleet);
+  const test::Desk desk(fleet);
+  Member &first = desk.gateway, &second = fleet.add_gateway({.name = "second"});
+  Member& pond = fleet.add_agent("pond");
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(pond.say("air t=1i\nair t=127i\n"));
+  ASSERT_TRUE(comes_to_have(first, "1 127") && comes_to_have(second, "1 127"));
+  const std::vector<std::string> deletion{"delete", "air", "--where", "t > 100", "--yes"};
+  EXPECT_THAT(second.dunlin(deletion).text, HasSubstr("manage"));
+  EXPECT_THAT(pond.dunlin(deletion).text, HasSubstr("on a gateway"));
+  EXPECT_THAT(pond.dunlin({"sql", "DELETE FROM air"}).text, HasSubstr("on a gateway"));
+  EXPECT_THAT(first.dunlin({"delete", "air"}).text, HasSubstr("would affect 2 readings"));
+  const std::string backup = fleet.folder().file("backup");
+  ASSERT_EQ(second.dunlin({"snapshot", "save", backup}).code, 0);
+
+  fleet.broker().stop();
+  ASSERT_TRUE(pond.say("air t=2i\nair t=128i\n") && comes_to_have(pond, "1 2 127 128"));
+  const Member::Printed made = first.dunlin(deletion);
+  EXPECT_THAT(made.text, HasSubstr("affects 1 reading."));
+  EXPECT_EQ(values_at(first), "1");
+  DUNLIN_ASSERT_OK(fleet.broker().restart());
+  EXPECT_TRUE(comes_to_have(first, "1 2") && comes_to_have(second, "1 2"));
+  ASSERT_TRUE(pond.say("air t=129i\n"));
+  EXPECT_TRUE(comes_to_have(first, "1 2 129") && comes_to_have(second, "1 2 129"));
+
+  // One backup is older than the correction, and the other has it.
+  const std::string later = fleet.folder().file("later");
+  ASSERT_EQ(first.dunlin({"snapshot", "save", later}).code, 0);
+  for (const auto& [member, folder] : {std::pair(&first, later), std::pair(&second, backup)}) {
+    member->kill();
+    std::filesystem::remove_all(member->data_dir());
+    ASSERT_EQ(member->dunlin({"snapshot", "restore", folder}).code, 0);
+  }
+  DUNLIN_ASSERT_OK(first.start());
+  EXPECT_TRUE(comes_to_have(first, "1 2 129"));
+  Member& third = fleet.add_gateway({.name = "third"});
+  DUNLIN_ASSERT_OK(fleet.start());
+  EXPECT_TRUE(comes_to_have(second, "1 2 129") && comes_to_have(third, "1 2 129"));
+  EXPECT_THAT(third.dunlin({"export", "air", "--original"}).text, HasSubstr(",128"));
+
+  const std::string id = word_after(made.text, "dunlin corrections undo ");
+  EXPECT_NE(third.dunlin({"corrections", "undo", id}).code, 0);
+  EXPECT_TRUE(desk.does({"corrections", "undo", id, "--reason", "it was hot"}));
+  EXPECT_TRUE(comes_to_have(third, "1 2 127 128 129"));
+  EXPECT_THAT(third.dunlin({"corrections", "list"}).text, HasSubstr("it was hot"));
+}
+
+TEST(Corrections, UndoExactlyAResumedImportOfAnAgent) {
+  DUNLIN_FLEET(fleet);
+  const test::Desk desk(fleet);
+  Member &gateway = desk.gateway, &pond = fleet.add_agent("pond");
+  DUNLIN_ASSERT_OK(fleet.start());
+  // The imported readings surround the present, so their times do not tell them from live ones.
+  constexpr std::int64_t kRows = 4000;
+  std::string lines;
+  for (std::int64_t i = 0; i < kRows; ++i)
+    lines += "air t=-1i,pad=\"" + std::string(700, 'x') + "\" " +
+             std::to_string((utc_now() + (i - kRows / 2) * 1'000'000) * 1000) + "\n";
+  // The first attempt ends after its first batch, in a damaged part of the compressed data.
+  fleet.folder().write("air.lp", lines);
+  const std::string import = " | dunlin import --data-dir " + pond.data_dir() + " - ";
+  const auto sh = std::bind_front(run_shell, std::cref(fleet.folder()));
+  std::int64_t live = 0;
+  std::jthread sensor([&](const std::stop_token& stop) {
+    while (!stop.stop_requested() && live < 2000 && pond.say("air t=1i\n")) ++live;
+  });
+  const std::string cut = sh("(head -n 3990 air.lp | gzip; printf '\\037\\213damaged')" + import);
+  EXPECT_THAT(cut, HasSubstr("exit 1"));
+  const std::string resumed = sh("gzip <air.lp" + import);
+  sensor = {};
+  const std::string id = word_after(resumed, "on a gateway: dunlin delete --import ");
+  const auto has = [&](std::int64_t imported) {
+    return after_replication([&] {
+      return gateway.sql_integer("SELECT count(*) FROM air WHERE t = -1") == imported &&
+             gateway.sql_integer("SELECT count(*) FROM air WHERE t = 1") == live;
+    });
+  };
+  ASSERT_TRUE(has(kRows)) << cut << resumed;
+  EXPECT_THAT(resumed, Not(HasSubstr(" 0 were already there")));
+
+  EXPECT_THAT(gateway.dunlin({"delete", "--import", id, "--yes"}).text,
+              HasSubstr("affects 4000 readings"));
+  EXPECT_TRUE(has(0));
+  EXPECT_THAT(sh("gzip <air.lp" + import), HasSubstr("add --force"));
+  EXPECT_THAT(sh("gzip <air.lp" + import + "--force"), HasSubstr("4000 readings were stored"));
+  EXPECT_TRUE(has(kRows));
+}
+
+class LoneGateway : public testing::Test {
+ protected:
+  void SetUp() override { DUNLIN_ASSERT_OK(gateway_.start()); }
+  std::string sh(const std::string& script) const {
+    return run_shell(folder_, "export DUNLIN_DIR=" + gateway_.data_dir() + "\n" + script);
+  }
+
+  const test::TempDir folder_;
+  Member gateway_{folder_, {.name = "home", .gateway = true, .anonymous_writes = false}};
+};
+
+TEST_F(LoneGateway, ImportsAFileAgainAfterItsUndo) {
+  folder_.write("air.csv", "time,t\n2026-03-02 08:00,1\n2026-03-02 08:10,2\n");
+  folder_.write("old.lp", "soil t=5i 1700000000000000000\n");
+  folder_.write("soil.lp", "soil t=3i 1700000000000000000\nsoil t=4i 1700000001000000000\n");
+  sh("dunlin import --database home old.lp");
+  for (const auto& [stream, import, with, without] :
+       {std::tuple("air", "dunlin import air.csv --yes", "1 2", ""),
+        std::tuple("soil", "dunlin import soil.lp --database home", "3 4", "5")}) {
+    const std::string undo = word_after(sh(import), "To undo this import, run: ");
+    EXPECT_EQ(values_at(gateway_, stream), with);
+    EXPECT_THAT(sh(undo + " --yes"), HasSubstr("affects 2 readings"));
+    EXPECT_EQ(values_at(gateway_, stream), without);
+    EXPECT_THAT(sh(import), HasSubstr("2 readings were stored"));
+    EXPECT_EQ(values_at(gateway_, stream), with);
+  }
+}
+
+TEST_F(LoneGateway, RenamesUpdatesAndDropsStreams) {
+  sh(R"(printf '%s 1700000000000000000\n' 'air,room=kitchn temp=1i' 'air,room=hall temp=2i' \
+          'car1 p=1' 'car2 p=1' | dunlin import -
+        dunlin rename air --tag room=kitchn kitchen --yes
+        dunlin rename air --field temp t --yes
+        dunlin rename air climate --yes)");
+  const std::string update = "dunlin sql \"UPDATE climate SET t = t * 10 WHERE room = 'kitchen'\"";
+  EXPECT_THAT(sh(update + " --dry-run"), HasSubstr("would affect 1 reading"));
+  EXPECT_THAT(sh(update + " --reason 'a & b'"), HasSubstr("dunlin corrections undo "));
+  EXPECT_EQ(values_at(gateway_, "climate"), "2 10");
+  EXPECT_THAT(sh("dunlin corrections list"), HasSubstr("a & b"));
+  EXPECT_EQ(sh("dunlin sql --original -o csv 'SELECT sum(temp) AS t FROM air' | tr -d '\\r'"),
+            "t\n3\n");
+
+  const auto lists = [&] {
+    return sh("dunlin streams") + gateway_.get("/query?db=any&q=SHOW+MEASUREMENTS").body +
+           gateway_.get("/query?db=any&q=SHOW+SERIES").body +
+           gateway_.get("/query?db=any&q=SHOW+FIELD+KEYS").body;
+  };
+  EXPECT_THAT(sh("dunlin delete 'car*' --yes; dunlin delete climate --tag room=hall --yes"),
+              Not(HasSubstr("exit")));
+  EXPECT_THAT(lists(),
+              testing::AllOf(HasSubstr("kitchen"), Not(HasSubstr("car")), Not(HasSubstr("hall"))));
+  sh("dunlin append car2 p=2");
+  EXPECT_THAT(lists(), testing::AllOf(HasSubstr("car2"), Not(HasSubstr("car1"))));
+}
+
+TEST_F(LoneGateway, InfluxQlDeletesOnlyPointsAndNeedsTheRightToWrite) {
+  sh(R"(echo 'air t=1i 1700000000000000000' | dunlin import -
+        echo 'air t=2i 1700000000000000000' | dunlin import - --database one
+        echo 'air t=3i 1700000000000000000' | dunlin import - --database two)");
+  const std::string drop = "/query?db=one&q=DROP+MEASUREMENT+air";
+  std::string token = sh("dunlin token add both --read --write 2>/dev/null");
+  token.pop_back();
+  for (const std::string& target : {drop, drop + "&p=" + token}) {
+    EXPECT_EQ(test::http_post(gateway_.http_port(), target, "")->status, 403);
+    EXPECT_NE(gateway_.get(target).status, 200);
+  }
+  const client::NodeClient socket(
+      client::socket_transport(gateway_.data_dir() + "/dunlin.sock", ""), "");
+  EXPECT_FALSE(socket.send({"GET", "/query?db=one&q=DROP%20MEASUREMENT%20air"}).ok());
+  EXPECT_EQ(values_at(gateway_), "1 2 3");
+  const auto posts = [&](const std::string& statement) {
+    return socket.send({"POST", "/query?db=one&q=" + client::escaped(statement)})->body;
+  };
+  EXPECT_THAT(posts("DROP MEASUREMENT air; SELECT sum(t) FROM air"),
+              testing::AllOf(HasSubstr("so they stay"), HasSubstr(",1]]")));
+  EXPECT_THAT(posts("DELETE FROM air; DROP DATABASE two"), HasSubstr("not executed"));
+  EXPECT_EQ(values_at(gateway_), "1 3");
+}
+
+// The battery of a mote in the Intel lab dies, and its temperature climbs to 122 degrees. awk
+// computes the right answer from the same file.
+TEST_F(LoneGateway, OneCommandCleansADyingBattery) {
+  const char* const data = std::getenv("DUNLIN_DATA");
+  if (data == nullptr) GTEST_SKIP() << "DUNLIN_DATA does not point to a folder of data sets";
+  EXPECT_THAT(sh("xz -dc '" + std::string(data) + R"(/intel_lab/mote1_full_43047rows.csv.xz' |
+      awk -F, '{print (NR == 1 ? "time" : $2 " " $3) "," $6 "," $9}' > mote.csv
+      dunlin import mote.csv --yes)"),
+              HasSubstr("43047 readings were stored"));
+  const std::string expected = sh(R"(awk -F, 'NR > 1 && $3 >= 2.35 {
+        day = substr($1, 1, 10); n[day]++; sum[day] += $2; if ($2 > max[day]) max[day] = $2}
+      END {for (day in n) printf "%s %d %.3f %.3f\n", day, n[day], sum[day] / n[day] + 1e-7,
+        max[day] + 1e-7}' mote.csv | sort)");
+  const auto chart = [&] {
+    std::string text;
+    const nlohmann::json answer =
+        gateway_.get_json("/v1/series?stream=mote&fields=temp&bucket=1d&values=count,mean,max");
+    for (const nlohmann::json& row : answer.at("rows")) {
+      char line[80];
+      std::snprintf(line, sizeof line, "%.10s %d %.3f %.3f\n", utc_text(row[0]).c_str(),
+                    row[4].get<int>(), row[5].get<double>() + 1e-7, row[6].get<double>() + 1e-7);
+      text += line;
+    }
+    return text;
+  };
+  // Charts of packed readings come from hourly summaries, which still have the wrong values.
+  ASSERT_TRUE(eventually(
+      [&] {
+        return gateway_.sql_integer("SELECT sum(readings) FROM log_blocks WHERE state = 0") > 0;
+      },
+      std::chrono::seconds(90)));
+  EXPECT_THAT(chart(), HasSubstr(" 122.153\n"));
+  sh("dunlin delete mote --where 'voltage < 2.35' --field temp --yes");
+  EXPECT_EQ(chart(), expected);
+}
+
+}  // namespace
+}  // namespace dunlin
