@@ -42,6 +42,7 @@ paths:
         - {name: tags, in: query, explode: false, schema: {$ref: "#/components/schemas/Texts"}}
         - {name: ignore, in: query, explode: false, schema: {$ref: "#/components/schemas/Texts"}}
         - {name: db, in: query, description: Makes lines points of this database., schema: {type: string}}
+        - {name: import, in: query, description: Marks the readings with this id in hex., schema: {type: string}}
         - {name: skip_known, in: query, description: Leaves out lines that the log has., schema: {type: boolean}}
         - $ref: "#/components/parameters/precision"
       requestBody:
@@ -94,6 +95,7 @@ paths:
         - $ref: "#/components/parameters/tags"
         - {name: group_by, in: query, explode: false, schema: {$ref: "#/components/schemas/Texts"}}
         - $ref: "#/components/parameters/completeness"
+        - $ref: "#/components/parameters/original"
         - {name: by_device, in: query, schema: {type: boolean, default: false}}
         - {name: fill, in: query, schema: {type: string, enum: ["null", previous, linear]}}
         - {name: hold, in: query, description: How long a value holds at most., schema: {type: string}}
@@ -131,6 +133,69 @@ paths:
           description: The state of the selected readings.
           content: {application/json: {schema: {$ref: "#/components/schemas/Completeness"}}}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/corrections:
+    get:
+      operationId: listCorrections
+      tags: [readings]
+      summary: Lists the corrections of readings.
+      responses:
+        "200": {$ref: "#/components/responses/Rows"}
+        default: {$ref: "#/components/responses/Problem"}
+    post:
+      operationId: correctReadings
+      tags: [readings]
+      summary: Deletes, changes or renames stored readings.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [action, streams]
+              properties:
+                action: {type: string, enum: [delete, update, rename_tag, rename_field, rename_stream]}
+                streams: {$ref: "#/components/schemas/Texts"}
+                devices: {$ref: "#/components/schemas/Texts"}
+                tags: {type: object, additionalProperties: {$ref: "#/components/schemas/Texts"}}
+                from: {type: integer, format: int64}
+                to: {type: integer, format: int64}
+                where: {type: string}
+                entries:
+                  type: array
+                  items:
+                    type: object
+                    properties: {log: {type: string}, first: {type: integer}, last: {type: integer}}
+                set: {type: object, additionalProperties: {type: string}}
+                old_name: {type: string}
+                new_name: {type: string}
+                reason: {type: string}
+                dry_run: {type: boolean}
+      responses: &correction
+        "200":
+          description: The correction.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Correction"}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/corrections/undo:
+    post:
+      operationId: undoCorrection
+      tags: [readings]
+      summary: Undoes a correction.
+      requestBody: &settlement
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [id]
+              properties: {id: {type: string}, reason: {type: string}}
+      responses: *correction
+  /v1/corrections/purge:
+    post:
+      operationId: purgeCorrection
+      tags: [readings]
+      summary: Frees the room of deleted readings, for good.
+      requestBody: *settlement
+      responses: *correction
   /v1/sql:
     post:
       operationId: runSql
@@ -139,6 +204,9 @@ paths:
       parameters:
         - $ref: "#/components/parameters/format"
         - $ref: "#/components/parameters/completeness"
+        - $ref: "#/components/parameters/original"
+        - {name: reason, in: query, description: Why a statement corrects readings., schema: {type: string}}
+        - {name: dry_run, in: query, description: Writes nothing., schema: {type: boolean}}
         - {name: limit, in: query, description: The most rows., schema: {type: integer}}
         - {name: write, in: query, description: Runs any SQL as a write., schema: {type: boolean}}
       requestBody:
@@ -737,6 +805,7 @@ components:
     from: {name: from, in: query, schema: {$ref: "#/components/schemas/Time"}}
     format: {name: format, in: query, schema: {type: string, enum: [json, csv], default: json}}
     completeness: {name: completeness, in: query, description: Adds this member to a complete answer too., schema: {type: string, enum: [always]}}
+    original: {name: original, in: query, description: Shows the readings without corrections., schema: {type: boolean}}
     precision: {name: precision, in: query, description: The unit of the lines' times., schema: {type: string, enum: [ns, "n", us, u, ms, s, m, h]}}
     password: {name: p, in: query, description: A token., schema: {type: string}}
     tags:
@@ -799,7 +868,19 @@ components:
     Changed:
       type: object
       required: [changed]
-      properties: {changed: {type: integer}, entry: {type: integer}}
+      properties:
+        changed: {type: integer}
+        entry: {type: integer}
+        correction: {$ref: "#/components/schemas/Correction"}
+    Correction:
+      type: object
+      required: [id, description]
+      properties:
+        id: {type: string, nullable: true}
+        description: {type: string}
+        readings: {type: integer, format: int64}
+        summarised_hours: {type: integer}
+        counted_all: {type: boolean}
     PostedTable:
       type: object
       required: [stream, columns, rows]
