@@ -52,7 +52,7 @@ TEST(Help, ThreeShellsCompleteCommands) {
   EXPECT_EQ(run_shell(home, R"(source <(dunlin completion bash)
       COMP_WORDS=(dunlin export --f) COMP_CWORD=2
       _dunlin; echo "${COMPREPLY[@]}")"),
-            "--from --format\n");
+            "--from --fill --format\n");
   EXPECT_THAT(
       run_shell(home,
                 R"(fish -c 'dunlin completion fish | source; complete -C "dunlin device re"')"),
