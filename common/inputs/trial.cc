@@ -26,10 +26,10 @@ class Trial final : public InputSink {
   static void start(const std::shared_ptr<Trial>& self) {
     self->thread_ = std::thread([self] {
       const Result<void> ran = self->input_.input->run(*self, self->stop_.get_token());
-      if (!ran.ok()) self->report(self->input_.type, ran.error(), 1);
-      if (!ran.ok() && ran.error().code == Errc::exists)
-        self->add(self->errors_, "error: if the service runs this input, try it with --message");
+      const bool taken = !ran.ok() && ran.error().code == Errc::exists;
+      if (!ran.ok() && !taken) self->report(self->input_.type, ran.error(), 1);
       const std::lock_guard lock(self->mutex_);
+      if (taken) self->skipped_ = ran.error().context;
       self->ended_ = true;
       self->changed_.notify_all();
     });
@@ -50,6 +50,10 @@ class Trial final : public InputSink {
   bool show(const std::function<void(const std::string&)>& print) {
     const std::lock_guard lock(mutex_);
     const std::string prefix = input_.id + ": ";
+    if (!skipped_.empty()) {
+      print(prefix + "skipped: " + skipped_ + "; use --message");
+      return true;
+    }
     for (const Lines* lines : {&readings_, &discards_, &errors_}) {
       for (const std::string& line : lines->first) print(prefix + line);
       if (lines->count > lines->first.size()) print(prefix + "... and more like these");
@@ -116,6 +120,7 @@ class Trial final : public InputSink {
   std::mutex mutex_;
   std::condition_variable changed_;
   Lines readings_, discards_, errors_;
+  std::string skipped_;  // why the source is not available, such as a port that the agent reads
   bool ended_ = false;
 };
 
