@@ -52,18 +52,18 @@ class CourseBuilder final : public Timeline::Consumer {
 
   Result<void> add_series(const SeriesValues& series) override {
     const bool by_device = !request_.group_by || request_.by_device;
-    std::string json = series.tags;
+    std::string kept = series.tags;
     if (request_.group_by) {
-      Result<Tags> tags = tags_from_json(json);
+      Result<Tags> tags = tags_from_json(kept);
       if (!tags.ok()) return storage::as_corrupt(tags.error());
       std::erase_if(*tags, [this](const auto& tag) {
         return std::ranges::count(*request_.group_by, tag.first) == 0;
       });
-      json = tags_json(*tags);
+      kept = tags_json(*tags);
     }
-    CourseSeries& group = groups_[{by_device ? series.log->node : "", json}];
+    CourseSeries& group = groups_[{by_device ? series.log->node : "", kept}];
     group.log = by_device ? series.log : nullptr;
-    group.tags = std::move(json);
+    group.tags = std::move(kept);
     group.before.resize(needs_.fills ? fields_ : 0);
     group.after.resize(needs_.fills ? fields_ : 0);
     for (std::size_t field = 0; field < fields_; ++field) walks_.push_back({&group, field});
@@ -74,7 +74,12 @@ class CourseBuilder final : public Timeline::Consumer {
     if (stretch.first_time > max_) return true;
     return !needs_values_ && (!needs_.holds || stretch.pause <= hold_) && fits(stretch);
   }
-  bool needs_areas() const override { return needs_.holds; }
+  JoinUntil join() override {
+    if (needs_.holds) return {};
+    return [this](UtcMicros time) {
+      return is_within(time) ? std::min(bucket_at(time).last, max_) : ScanFilter::kLowest;
+    };
+  }
 
   Result<void> take(std::size_t lane, std::span<const Observation> values) override {
     Walk& walk = walks_[lane];
@@ -94,21 +99,7 @@ class CourseBuilder final : public Timeline::Consumer {
   }
 
   Result<void> take(std::size_t lane, std::span<const Stretch> stretches) override {
-    // Most stretches of a counter follow each other within a bucket. Joining them saves time.
-    const bool joins = !needs_.holds && !request_.ends && !needs_values_;
-    for (auto next = stretches.begin(); next != stretches.end();) {
-      Stretch joined = *next++;
-      const UtcMicros end = joins && next != stretches.end() && fits(joined)
-                                ? std::min(bucket_at(joined.first_time).last, max_)
-                                : ScanFilter::kLowest;
-      // Other stretches may overlap those of deleted readings, so these stay apart.
-      for (; next != stretches.end() && next->last_time <= end && !next->released; ++next) {
-        joined.resets += next->resets + (is_reset(joined.last, next->first) ? joined.last : 0);
-        joined.last = next->last;
-        joined.last_time = next->last_time;
-      }
-      add_stretch(walks_[lane], joined);
-    }
+    for (const Stretch& stretch : stretches) add_stretch(walks_[lane], stretch);
     return check_size();
   }
 

@@ -21,7 +21,11 @@ struct StretchColumns {
   std::uint8_t decimals = kNoDecimals;
   std::vector<std::int64_t> cells = {};
 
-  std::int64_t& at(std::size_t column, std::size_t row) { return cells[column * size + row]; }
+  std::int64_t at(std::size_t column, std::size_t row) const { return cells[column * size + row]; }
+  std::int64_t last(std::size_t row) const { return wrapping_add(at(first, row), at(change, row)); }
+  UtcMicros time(std::size_t offsets, std::size_t row) const {
+    return at(hour, row) * kHourMicros + at(offsets, row);
+  }
   std::span<std::int64_t> all(std::size_t column) {
     return std::span(cells).subspan(column * size, size);
   }
@@ -132,35 +136,78 @@ std::vector<StretchRow> rows_of(std::span<const TimedNumber> numbers, bool exact
   return rows;
 }
 
+double stored_number(std::int64_t cell, std::uint8_t decimals) {
+  if (cell == 0) return 0;
+  return decimals == kNoDecimals ? std::bit_cast<double>(cell) : decimal_value(cell, decimals);
+}
+
+// Joins the rows [begin, end) to a stretch without `area` and `pause`.
+Stretch joined_rows(const StretchColumns& in, std::size_t begin, std::size_t end) {
+  Stretch stretch{.first_time = in.time(StretchColumns::first_offset, begin),
+                  .last_time = in.time(StretchColumns::last_offset, end - 1),
+                  .first = stored_number(in.at(StretchColumns::first, begin), in.decimals),
+                  .last = stored_number(in.last(end - 1), in.decimals),
+                  .decimals = in.decimals};
+  for (std::size_t i = begin; i < end; ++i) {
+    stretch.resets += stored_number(in.at(StretchColumns::resets, i), in.decimals);
+    const std::int64_t next = in.at(StretchColumns::first, i);
+    if (i == begin || (in.decimals != kNoDecimals && next >= in.last(i - 1))) continue;
+    const double before = stored_number(in.last(i - 1), in.decimals);
+    if (is_reset(before, stored_number(next, in.decimals))) stretch.resets += before;
+  }
+  return stretch;
+}
+
 Bytes encode_rows(const std::vector<StretchRow>& rows, std::size_t field, std::uint8_t decimals) {
   Bytes out;
   if (rows.empty()) return out;
+  StretchColumns columns{rows.size(), decimals};
+  for (std::size_t column = 0; column < StretchColumns::width; ++column) {
+    for (const StretchRow& row : rows) columns.cells.push_back(row[column]);
+  }
+  const Stretch whole = joined_rows(columns, 0, rows.size());
+  const std::int64_t first = columns.at(StretchColumns::first, 0);
   append_varint(out, field);
   append_varint(out, rows.size());
   out.push_back(decimals);
-  std::vector<std::int64_t> cells(rows.size());
-  for (std::size_t column = 0; column < StretchColumns::width; ++column) {
-    for (std::size_t i = 0; i < rows.size(); ++i) cells[i] = rows[i][column];
-    append_ints(cells, out);
-  }
+  for (const std::int64_t number : {whole.first_time, whole.last_time - whole.first_time, first,
+                                    wrapping_sub(columns.last(rows.size() - 1), first),
+                                    std::bit_cast<std::int64_t>(whole.resets)})
+    append_varint(out, zigzag(number));
+  for (std::size_t column = 0; column < StretchColumns::width; ++column)
+    append_ints(columns.all(column), out);
   storage::append_short_checksum(out);
   return out;
 }
 
-// Decodes the first `columns` columns.
-Result<void> read_columns(ByteView bytes, std::size_t field, std::size_t columns,
-                          StretchColumns& out) {
+// Reads what comes before the columns into `out`, and returns the stretch of the whole chunk.
+Result<Stretch> read_stretch_head(PayloadReader& in, std::size_t field, StretchColumns& out) {
   constexpr std::uint64_t kStretchesMax = 1 << 16;
-  constexpr std::int64_t kHourMax = (std::int64_t{1} << 59) / kHourMicros + 1;
-  DUNLIN_ASSIGN(const ByteView contents, storage::short_checked(bytes));
-  PayloadReader in(contents);
   DUNLIN_ASSIGN(const std::uint64_t named, in.varint());
   DUNLIN_ASSIGN(const std::uint64_t size, in.varint());
   DUNLIN_ASSIGN(out.decimals, in.byte());
-  if (named != field || size > kStretchesMax ||
+  std::int64_t whole[5];
+  for (std::int64_t& number : whole) {
+    DUNLIN_ASSIGN(const std::uint64_t folded, in.varint());
+    number = unzigzag(folded);
+  }
+  const auto [time, micros, first, change, resets] = whole;
+  if (named != field || size > kStretchesMax || is_open_end(time) || micros < 0 ||
+      is_open_end(micros / 2) ||
       (out.decimals >= kPowersOfTen.size() && out.decimals != kNoDecimals))
     return in.error(Errc::malformed, "stretches of another format");
   out.size = static_cast<std::size_t>(size);
+  return Stretch{.first_time = time,
+                 .last_time = time + micros,
+                 .first = stored_number(first, out.decimals),
+                 .last = stored_number(wrapping_add(first, change), out.decimals),
+                 .resets = std::bit_cast<double>(resets),
+                 .decimals = out.decimals};
+}
+
+// Decodes the first `columns` columns.
+Result<void> read_columns(PayloadReader& in, std::size_t columns, StretchColumns& out) {
+  constexpr std::int64_t kHourMax = (std::int64_t{1} << 59) / kHourMicros + 1;
   out.cells.resize(out.size * columns);
   for (std::size_t column = 0; column < columns; ++column)
     DUNLIN_TRY(read_ints(in, out.all(column)));
@@ -188,30 +235,27 @@ Bytes encode_stretches(const SegmentRows& chunk, std::size_t field, bool only_co
   return encode_rows(rows_of(numbers, false), field, kNoDecimals);
 }
 
-Result<void> decode_stretches(ByteView bytes, std::size_t field, bool areas,
+Result<void> decode_stretches(ByteView bytes, std::size_t field, const JoinUntil& join,
                               std::vector<Stretch>& out) {
   thread_local StretchColumns columns;  // a query decodes a hundred thousand of them
-  DUNLIN_TRY(
-      read_columns(bytes, field, areas ? StretchColumns::width : StretchColumns::pause, columns));
-  const std::uint8_t decimals = columns.decimals;
-  const auto number = [decimals](std::int64_t cell) {
-    if (cell == 0) return 0.0;
-    return decimals == kNoDecimals ? std::bit_cast<double>(cell) : decimal_value(cell, decimals);
-  };
-  for (std::size_t i = 0; i < columns.size; ++i) {
-    const UtcMicros hour = columns.at(StretchColumns::hour, i) * kHourMicros;
-    const std::int64_t first = columns.at(StretchColumns::first, i);
-    Stretch& stretch = out.emplace_back();
-    stretch.first_time = hour + columns.at(StretchColumns::first_offset, i);
-    stretch.last_time = hour + columns.at(StretchColumns::last_offset, i);
-    stretch.first = number(first);
-    stretch.last = number(wrapping_add(first, columns.at(StretchColumns::change, i)));
-    stretch.resets = number(columns.at(StretchColumns::resets, i));
-    stretch.decimals = decimals;
-    if (!areas) continue;
-    stretch.pause = columns.at(StretchColumns::pause, i);
-    stretch.area = number(columns.at(StretchColumns::area, i));
-    if (decimals != kNoDecimals)
+  DUNLIN_ASSIGN(const ByteView contents, storage::short_checked(bytes));
+  PayloadReader in(contents);
+  DUNLIN_ASSIGN(const Stretch whole, read_stretch_head(in, field, columns));
+  if (join && whole.last_time <= join(whole.first_time)) {
+    out.push_back(whole);
+    return {};
+  }
+  DUNLIN_TRY(read_columns(in, join ? StretchColumns::pause : StretchColumns::width, columns));
+  for (std::size_t begin = 0, end = 1; begin < columns.size; begin = end++) {
+    if (join) {
+      const UtcMicros until = join(columns.time(StretchColumns::first_offset, begin));
+      while (end < columns.size && columns.time(StretchColumns::last_offset, end) <= until) ++end;
+    }
+    Stretch& stretch = out.emplace_back(joined_rows(columns, begin, end));
+    if (join) continue;
+    stretch.pause = columns.at(StretchColumns::pause, begin);
+    stretch.area = stored_number(columns.at(StretchColumns::area, begin), columns.decimals);
+    if (columns.decimals != kNoDecimals)
       stretch.area += stretch.first * static_cast<double>(stretch.last_time - stretch.first_time);
   }
   return {};
@@ -220,7 +264,10 @@ Result<void> decode_stretches(ByteView bytes, std::size_t field, bool areas,
 Result<Bytes> filter_stretches(ByteView bytes, std::size_t field,
                                const std::set<UtcMicros>& hours) {
   StretchColumns columns;
-  DUNLIN_TRY(read_columns(bytes, field, StretchColumns::width, columns));
+  DUNLIN_ASSIGN(const ByteView contents, storage::short_checked(bytes));
+  PayloadReader in(contents);
+  DUNLIN_TRY(read_stretch_head(in, field, columns));
+  DUNLIN_TRY(read_columns(in, StretchColumns::width, columns));
   std::vector<StretchRow> rows;
   for (std::size_t i = 0; i < columns.size; ++i) {
     if (!hours.contains(columns.at(StretchColumns::hour, i) * kHourMicros)) continue;

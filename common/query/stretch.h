@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <set>
 #include <vector>
 
@@ -17,7 +18,7 @@ inline bool is_reset(double before, double after) {
   return after >= 0 && after < 0.9 * before;
 }
 
-// The numbers that one field has in one chunk and one hour of UTC.
+// The numbers that one field has in one chunk and one hour of UTC, or in several joined hours.
 struct Stretch {
   UtcMicros first_time = 0, last_time = 0;
   double first = 0, last = 0;
@@ -38,9 +39,12 @@ struct Stretch {
 // Encodes the stretches of one field of a decoded chunk. Returns no bytes for a field without
 // numbers, and with `only_counter` also for one that does not mostly rise.
 Bytes encode_stretches(const SegmentRows& chunk, std::size_t field, bool only_counter);
-// Appends the stretches to `out`. Without `areas`, their `area` and `pause` stay 0. Returns
-// `corrupt`, `malformed` or `truncated` for invalid input.
-Result<void> decode_stretches(ByteView bytes, std::size_t field, bool areas,
+// Returns the time up to which a stretch that begins at `first_time` may take in the next ones.
+using JoinUntil = std::function<UtcMicros(UtcMicros first_time)>;
+// Appends the stretches to `out`. With `join`, they are joined as far as it allows, which is much
+// faster, and their `area` and `pause` stay 0. Returns `corrupt`, `malformed` or `truncated` for
+// invalid input.
+Result<void> decode_stretches(ByteView bytes, std::size_t field, const JoinUntil& join,
                               std::vector<Stretch>& out);
 // Returns the stretches of the hours that begin at these times, or no bytes if none is left.
 Result<Bytes> filter_stretches(ByteView bytes, std::size_t field, const std::set<UtcMicros>& hours);

@@ -310,7 +310,7 @@ Result<void> read_hours(ByteView hours, std::size_t field, const TakeHour& take)
   return {};
 }
 
-Result<void> read_stretches(ByteView hours, std::size_t field, bool areas,
+Result<void> read_stretches(ByteView hours, std::size_t field, const JoinUntil& join,
                             std::vector<Stretch>& out) {
   constexpr std::size_t kChecksumBytes = 4;
   out.clear();
@@ -318,7 +318,7 @@ Result<void> read_stretches(ByteView hours, std::size_t field, bool areas,
   const Result<ByteView> bytes = days_of_field(contents, kStretchesNumber + field);
   if (!bytes.ok()) return storage::as_corrupt(bytes.error());
   if (bytes->empty()) return {};
-  const Result<void> decoded = decode_stretches(*bytes, field, areas, out);
+  const Result<void> decoded = decode_stretches(*bytes, field, join, out);
   return decoded.ok() ? decoded : storage::as_corrupt(decoded.error());
 }
 

@@ -37,9 +37,9 @@ Bytes encode_hours(std::size_t field, std::int64_t day, ByteView totals);
 using TakeHour = std::function<Result<void>(UtcMicros hour, const Totals& totals)>;
 Result<void> read_hours(ByteView hours, std::size_t field, const TakeHour& take);
 // Replaces `out` with the stretches of a field, by time, or with none if the summary lacks them.
-// `hours` is the column with its checksum, which this function does not need to verify. Without
-// `areas`, their `area` and `pause` stay 0. Returns `corrupt` for invalid input.
-Result<void> read_stretches(ByteView hours, std::size_t field, bool areas,
+// `hours` is the column with its checksum, which this function does not need to verify. `join` is
+// that of decode_stretches(), and may be empty. Returns `corrupt` for invalid input.
+Result<void> read_stretches(ByteView hours, std::size_t field, const JoinUntil& join,
                             std::vector<Stretch>& out);
 
 // Returns the column `hours` without the hours that `keep` rejects, or no bytes if none is left.

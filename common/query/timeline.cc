@@ -101,6 +101,7 @@ Timeline::Timeline(SamplesContext& context, const SeriesRequest& request,
       fields_(fields.columns.size()),
       lanes_per_series_(options.joined ? 1 : fields_),
       consumer_(consumer),
+      join_(consumer.join()),
       scan_(context,
             request_for_series(request, low_ - options.look_back, high_ + options.look_ahead),
             fields, SeriesScan::Wanted::buckets),
@@ -495,7 +496,9 @@ Result<bool> Timeline::pass_summary(std::size_t series, const Chunk& chunk) {
     const int place = scan_.field_in(*chunk.shape, i);
     if (place < 0) continue;
     const auto field = static_cast<std::size_t>(place);
-    if (!read_stretches(chunk.hours, field, consumer_.needs_areas(), stretches).ok() ||
+    // Others may overlap the stretches of deleted readings, so these stay short.
+    const JoinUntil none;
+    if (!read_stretches(chunk.hours, field, chunk.released ? none : join_, stretches).ok() ||
         stretches.empty())
       return false;
     std::erase_if(stretches, [this](const Stretch& stretch) {
@@ -529,7 +532,7 @@ Result<void> Timeline::load_remains(const Chunk& chunk, std::size_t field,
   if (chunk.hours.empty()) return {};
   DUNLIN_ASSIGN(const ByteView hours, storage::short_checked(chunk.hours));
   DUNLIN_ASSIGN(const bool stale, scan_.scan_.index().has_stale_hours(chunk));
-  if (!stale) DUNLIN_TRY(read_stretches(chunk.hours, field, true, out));
+  if (!stale) DUNLIN_TRY(read_stretches(chunk.hours, field, {}, out));
   if (out.empty()) {
     const bool has_texts = chunk.shape->fields[field].type == FieldType::text;
     DUNLIN_TRY(read_hours(hours, field, [&](UtcMicros hour, const Totals& totals) -> Result<void> {

@@ -68,9 +68,9 @@ class Timeline {
     virtual Result<void> add_series(const SeriesValues& series) = 0;
     // Returns whether a stretch is as good as its readings.
     virtual bool accepts(const Stretch& stretch) = 0;
-    virtual bool needs_areas() const { return true; }  // see read_stretches()
+    // Says how far stretches may be joined; see decode_stretches(). An empty function joins none.
+    virtual JoinUntil join() { return {}; }
     virtual Result<void> take(std::size_t lane, std::span<const Observation> values) = 0;
-    // The stretches of one call are those of one chunk.
     virtual Result<void> take(std::size_t lane, std::span<const Stretch> stretches) = 0;
   };
 
@@ -136,6 +136,7 @@ class Timeline {
   const UtcMicros low_, high_;  // the range, including both ends
   const std::size_t fields_, lanes_per_series_;
   Consumer& consumer_;
+  const JoinUntil join_;
   SeriesScan scan_;  // finds the series
 
   std::deque<Series> series_;

@@ -474,7 +474,7 @@ TEST_F(KnownAggregates, SummariesLoseOnlyTheRejectedHours) {
   const Bytes rest = *filter_hours(
       hours, [](std::size_t, UtcMicros hour, const Totals&) { return hour != kHourMicros; });
   std::vector<Stretch> stretches;
-  ASSERT_TRUE(read_stretches(rest, 0, true, stretches).ok());
+  ASSERT_TRUE(read_stretches(rest, 0, {}, stretches).ok());
   ASSERT_EQ(stretches.size(), 2U);
   EXPECT_EQ(stretches[1].first_time, 2 * kHourMicros);
   EXPECT_EQ(stretches[1].last, 36.9);
@@ -483,7 +483,7 @@ TEST_F(KnownAggregates, SummariesLoseOnlyTheRejectedHours) {
     Bytes damaged = hours;
     damaged[bit / 8] = static_cast<std::uint8_t>(damaged[bit / 8] ^ 1 << bit % 8);
     EXPECT_FALSE(filter_hours(damaged, [](auto&&...) { return true; }).ok());
-    if (!read_stretches(damaged, 0, true, stretches).ok() || stretches.empty()) continue;
+    if (!read_stretches(damaged, 0, {}, stretches).ok() || stretches.empty()) continue;
     EXPECT_EQ(stretches.at(2).last, 36.9);
   }
 }
