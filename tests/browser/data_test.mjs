@@ -47,6 +47,22 @@ scenario('a chart moves live, shows a gap, and fills it with late readings', asy
   await describes(own, /from -7 to/);
 });
 
+scenario('a chart shows the increase of a counter by local day', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const noon = new Date().setHours(-12, 0, 0, 0);
+  await (await fleet.agent('pond')).say(...[500, 520, 3].map((energy, index) =>
+    `power energy=${energy} ${noon + index * MINUTE}`));
+  await eventually(async () => (await gateway.sql('SELECT * FROM stream_power')).length === 3);
+  const page = await browser.open(`${gateway.url}#/readings`);
+  await page.getByLabel('Stream').selectOption('power');
+  await click(page, 'Week');
+  await page.getByLabel('Aggregate').selectOption('increase');
+  await page.getByLabel('Period').selectOption('1d');
+  await shows(page, 'main', /increase of a local day/);
+  await shows(page, '.legend li', ['pond 23']);
+  assert.equal(paramsOf(page).get('period'), '1d');
+});
+
 scenario('a chart shades the time for which a device is silent', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   const pond = await fleet.agent('pond');
