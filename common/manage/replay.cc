@@ -302,7 +302,7 @@ Result<void> replay_last_readings(query::SamplesContext& context, ReplayRequest 
 Result<StoredState> read_stored_state(query::Reader& reader, const ReplayRequest& request) {
   const Condition& condition = request.condition;
   StoredState state;
-  DUNLIN_TRY(reader.scan(request.time_max, [&](query::SamplesContext& context) -> Result<void> {
+  const auto read = [&](query::SamplesContext& context) -> Result<void> {
     for (const TestedFields& tested : tested_fields(*context.catalog, condition)) {
       DUNLIN_TRY(read_newest(context, request, tested, state));
       if (condition.is_missing()) DUNLIN_TRY(count_readings(context, request, tested, state));
@@ -317,7 +317,8 @@ Result<StoredState> read_stored_state(query::Reader& reader, const ReplayRequest
     // After a timeout, the durations of the remaining series count from their newest readings.
     const Result<void> replayed = replay_last_readings(context, request, state);
     return replayed.ok() || replayed.error().code == Errc::timeout ? Result<void>() : replayed;
-  }));
+  };
+  DUNLIN_TRY(reader.scan(request.time_max, read));
   return state;
 }
 
