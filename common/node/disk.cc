@@ -147,6 +147,14 @@ Result<void> Disk::use_store(const Task& task, bool grows) {
   return done.get();
 }
 
+Result<void> Disk::purge(std::vector<OldSegment> segments) {
+  const auto ask = [&](storage::LogStore&) -> Result<void> {
+    reply_(Retire{std::move(segments), Retire::Reason::purge});
+    return {};
+  };
+  return use_store(ask, false);
+}
+
 void Disk::run_task() {
   std::unique_lock lock(mutex_);
   if (tasks_.empty()) return;

@@ -58,6 +58,9 @@ class Disk {
   using Task = std::function<Result<void>(storage::LogStore&)>;
   Result<void> use_store(const Task& task, bool grows);
 
+  // Asks the replica to release segments, as retention does, and does not wait for that.
+  Result<void> purge(std::vector<OldSegment> segments);
+
   DiskState state() const;
 
  private:

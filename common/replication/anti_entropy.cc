@@ -35,7 +35,8 @@ std::size_t size_of(const Digest& digest) {
   std::size_t bytes = 64 + digest.places.size() * 170;
   for (const Digest::Leaf& leaf : digest.leaves) {
     bytes += 16;
-    for (const Digest::Log& log : leaf.logs) bytes += 80 + 10 * log.item.missing.intervals().size();
+    for (const Digest::Log& log : leaf.logs)
+      bytes += 80 + 10 * (log.item.missing.intervals().size() + log.deleted.intervals().size());
   }
   return bytes;
 }
@@ -164,6 +165,14 @@ Digest::Log AntiEntropy::log_of(const LogId& log) const {
   IntervalSet& gaps = out.item.missing;
   if (const std::size_t n = gaps.intervals().size(); n > kListedGapsMax)
     gaps.erase({1, gaps.intervals()[n - kListedGapsMax - 1].last});
+  // A purge deletes entries in the middle of a log.
+  if (is_kept_whole(log.track) || out.floor > out.item.head) return out;
+  IntervalSet deleted = state.released();
+  deleted.erase(state.held());
+  for (const Interval& hole : deleted.intervals()) {
+    if (out.deleted.intervals().size() == kListedGapsMax || hole.first > out.item.head) break;
+    if (hole.first >= out.floor) out.deleted.insert({hole.first, std::min(hole.last, out.item.head)});
+  }
   return out;
 }
 

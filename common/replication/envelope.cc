@@ -162,7 +162,13 @@ struct MessageWriter {
 
   void operator()(const Hello& m) { write_hello(w, m, later, true); }
   void operator()(const Digest& m) {
-    begin_message(w, 5, later, Digest::kCode);
+    std::size_t logs = 0;
+    bool has_deleted = false;
+    for (const Digest::Leaf& leaf : m.leaves) {
+      logs += leaf.logs.size();
+      for (const Digest::Log& log : leaf.logs) has_deleted |= !log.deleted.empty();
+    }
+    begin_message(w, has_deleted ? 6 : 5, later, Digest::kCode);
     w.bytes(m.roots.head);
     w.bytes(m.roots.missing);
     w.array(m.places.size());
@@ -183,6 +189,11 @@ struct MessageWriter {
         write_item(w, log.item);
         w.uint(log.floor);
       }
+    }
+    if (!has_deleted) return;
+    w.array(logs);
+    for (const Digest::Leaf& leaf : m.leaves) {
+      for (const Digest::Log& log : leaf.logs) encode_intervals(w, log.deleted);
     }
   }
   void operator()(const Vector& m) {
@@ -348,6 +359,26 @@ Result<Message> read_digest(CborReader& r) {
     m.leaves.push_back(std::move(leaf));
   }
   return Message(std::move(m));
+}
+
+// Reads the item that a minor version has added to a Digest, which has `items` more. Returns how
+// many are left.
+Result<std::uint64_t> read_digest_additions(CborReader& r, std::uint64_t items, Digest& digest) {
+  if (items == 0 || r.peek() != CborReader::Type::array) return items;
+  std::size_t logs = 0;
+  for (const Digest::Leaf& leaf : digest.leaves) logs += leaf.logs.size();
+  DUNLIN_TRY(r.array_of(logs));
+  bool any = false;
+  for (Digest::Leaf& leaf : digest.leaves) {
+    for (Digest::Log& log : leaf.logs) {
+      DUNLIN_ASSIGN(log.deleted, decode_intervals(r));
+      if (log.deleted.last().value_or(0) > log.item.head)
+        return r.error(Errc::malformed, "a deleted entry is beyond the head");
+      any |= !log.deleted.empty();
+    }
+  }
+  if (!any) return r.error(Errc::malformed, "the list of deleted entries is empty");
+  return items - 1;
 }
 
 Result<Message> read_vector(CborReader& r) {
@@ -613,6 +644,8 @@ Result<Envelope> decode_envelope(ByteView bytes) {
     std::uint64_t later = fields - layout.items;
     if (auto* const vector = std::get_if<Vector>(&envelope.message)) {
       DUNLIN_ASSIGN(later, read_vector_additions(r, later, *vector));
+    } else if (auto* const digest = std::get_if<Digest>(&envelope.message)) {
+      DUNLIN_ASSIGN(later, read_digest_additions(r, later, *digest));
     }
     DUNLIN_ASSIGN(envelope.later, read_later(r, later));
     DUNLIN_TRY(r.finish());

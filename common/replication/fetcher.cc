@@ -80,10 +80,11 @@ void Fetcher::on_offer(const Moment& now, const NodeId& peer, const Digest::Log&
   const Vector::Item& item = offered.item;
   FetchState* const source = state_of(peer);
   if (source == nullptr || !c_.receives(item.log) || c_.members.is_authority(item.log.node)) return;
-  if (offered.floor > 1 && c_.peers.gateways().contains(peer) && c_.table.find(item.log) != nullptr)
-    c_.table.log(item.log).say_let_go(offered.floor);
-  IntervalSet held;
-  if (offered.floor <= item.head) held.insert({offered.floor, item.head});
+  IntervalSet gone = offered.deleted;
+  if (offered.floor > 1) gone.insert({1, offered.floor - 1});
+  if (!gone.empty() && c_.peers.gateways().contains(peer) && c_.table.find(item.log) != nullptr)
+    c_.table.log(item.log).say_let_go(gone);
+  IntervalSet held = item.head > 0 ? gone.complement({1, item.head}) : IntervalSet();
   held.erase(item.missing);
   Offer offer{std::move(held), item.head, item.hash};
   offer.held = newest(wanted_of_offer(item.log, offer), kOfferIntervalsMax);

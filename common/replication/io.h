@@ -94,7 +94,7 @@ struct StorageUsed {
 // Node metadata and table changes are exempt from age and size limits. Table changes are deleted
 // with the reason `compacted` once a later snapshot has replaced them.
 struct Retire {
-  enum class Reason { age, bytes, disk, compacted };
+  enum class Reason { age, bytes, disk, purge, compacted };
   std::vector<OldSegment> segments;
   Reason reason = Reason::age;
 };

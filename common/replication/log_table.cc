@@ -57,8 +57,12 @@ std::optional<Instant> LogRecord::heard_of(Seq seq) const {
   return pending_ ? pending_->times.of(seq) : std::nullopt;
 }
 
-void LogRecord::say_let_go(Seq before) {
-  if (pending_) pending_->let_go_before = std::max(pending_->let_go_before, before);
+void LogRecord::say_let_go(const IntervalSet& entries) {
+  constexpr std::size_t kIntervalsMax = 1024;
+  if (!pending_) return;
+  IntervalSet all = pending_->let_go;
+  all.insert(entries);
+  if (all.intervals().size() <= kIntervalsMax) pending_->let_go = std::move(all);
 }
 
 void LogRecord::claim(Seq head, Instant now) {

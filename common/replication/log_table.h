@@ -52,11 +52,11 @@ class LogRecord {
   // Returns the entries to fetch: all known entries except those that are stored, being written,
   // declared lost or deleted by retention.
   IntervalSet wanted() const;
-  // Returns the sequence number before which a gateway has deleted this log's entries, or 0 if
-  // unknown. Missing entries before that number may no longer exist on any node.
-  Seq let_go_before() const { return pending_ ? pending_->let_go_before : 0; }
-  // Records that a gateway has deleted all entries with a sequence number below `before`.
-  void say_let_go(Seq before);
+  // Returns the entries of this log that a gateway is known to have deleted. If we miss them, they
+  // may no longer exist on any node.
+  IntervalSet let_go() const { return pending_ ? pending_->let_go : IntervalSet(); }
+  // Records that a gateway has deleted these entries.
+  void say_let_go(const IntervalSet& entries);
   // Returns when this node first heard of a missing entry.
   std::optional<Instant> heard_of(Seq seq) const;
 
@@ -75,7 +75,7 @@ class LogRecord {
     Seq claimed = 0;  // the newest entry according to a peer, if no signature proves it yet
     Instant claimed_at{};
     IntervalSet writing;
-    Seq let_go_before = 0;
+    IntervalSet let_go;
     HeadTimes times;
   };
   Seq claimed() const { return pending_ ? pending_->claimed : 0; }

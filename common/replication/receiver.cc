@@ -607,7 +607,7 @@ void Receiver::retired(const Retire& retire) {
     state.release(release.interval, release.before, release.after);
   }
   if (retire.reason == Retire::Reason::compacted) return;
-  constexpr std::string_view kReasons[] = {"age", "bytes", "disk"};
+  constexpr std::string_view kReasons[] = {"age", "bytes", "disk", "purge"};
   c_.stats.retired_readings[kReasons[static_cast<std::size_t>(retire.reason)]] += readings;
   if (retire.reason == Retire::Reason::disk && readings > 0) {
     c_.notice(Notice::Kind::retired, c_.self(),

@@ -32,7 +32,7 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
     status.missing = state.missing();
     if (status.head > status.proven) status.missing.insert({status.proven + 1, status.head});
     const std::uint64_t absent = status.missing.count();
-    if (log.let_go_before() > 1) status.missing.erase({1, log.let_go_before() - 1});
+    status.missing.erase(log.let_go());
     status.missing_entries = status.missing.count();
     status.released_entries = absent - status.missing_entries;
     status.complete = status.missing.empty() ? status.head : *status.missing.first() - 1;

@@ -12,6 +12,7 @@
 #include "common/codec/segment_codec.h"
 #include "common/log/limits.h"
 #include "common/storage/last_seen.h"
+#include "common/storage/purged.h"
 #include "common/storage/rollbacks.h"
 #include "common/storage/row_values.h"
 #include "common/storage/schema.h"
@@ -511,6 +512,11 @@ Result<void> LogStore::cut(LogRow& row, Seq last, const Hash& hash) {
   DUNLIN_TRY(roll_back_snapshot(db_, row.state, row.id, last));
   row.state.roll_back(last, hash);
   DUNLIN_TRY(note_rollback(db_, row.id, last));
+  DUNLIN_ASSIGN(auto purged, read_purged(db_));
+  if (const auto holes = purged.find(row.state.id()); holes != purged.end()) {
+    holes->second.erase({last + 1, kSeqMax});
+    DUNLIN_TRY(write_purged(db_, holes->first, holes->second));
+  }
   const bool control = row.state.id().track == kControlTrack;
   return control ? apply_definitions_again(row) : Result<void>{};
 }
@@ -733,12 +739,16 @@ Result<std::vector<OldSegment>> LogStore::first_arrived(std::uint64_t bytes_min,
 Result<std::vector<OldSegment>> LogStore::overtaken(std::optional<Track> track) {
   constexpr std::uint64_t kBytesOfEach = 256 * 1024;
   std::vector<OldSegment> found;
+  DUNLIN_ASSIGN(const auto purged, read_purged(db_));
   for (const auto& [log, row] : rows_) {
     const LogState& state = row.state;
     if (log.node == node_ || is_kept_whole(log.track) || log.track != track.value_or(log.track))
       continue;
     if (state.released().empty() || state.runs().empty()) continue;
-    const Seq released = state.released().intervals().back().last;
+    // A purge says nothing about the age of the entries before it.
+    IntervalSet retired = state.released();
+    if (const auto holes = purged.find(log); holes != purged.end()) retired.erase(holes->second);
+    const Seq released = retired.last().value_or(0);
     if (state.runs().front().first > released) continue;
     DUNLIN_ASSIGN(std::vector<OldSegment> old,
                   collect_oldest(row, {.bytes_min = kBytesOfEach, .to = released}));

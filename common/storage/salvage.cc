@@ -10,6 +10,7 @@
 #include "common/codec/segment_codec.h"
 #include "common/log/chain.h"
 #include "common/storage/schema.h"
+#include "common/storage/purged.h"
 
 namespace dunlin::storage {
 
@@ -243,6 +244,7 @@ class Salvager {
     Result<Statement> rows = db.prepare("SELECT node, epoch, track, state FROM logs");
     if (!rows.ok()) return {};
     Changes changes;
+    const auto purged = read_purged(db);
     for (Result<bool> row = rows->step(); row.ok() && *row; row = rows->step()) {
       LogId log;
       const ByteView node = rows->blob(0);
@@ -253,11 +255,22 @@ class Salvager {
       const Result<LogState> state = decode_log_state(log, rows->blob(3));
       if (!state.ok() || !agrees(*state, fresh_.state(log))) continue;
       for (const Interval& interval : state->released().intervals()) {
+        // Retention would delete all entries before a hole that it does not know as purged.
+        if (!purged.ok() && fresh_.options().blocks && interval.first > 1) break;
         if (interval.last <= state->head()) changes.releases.push_back({log, interval, {}, {}});
       }
       if (!state->acked().empty()) changes.acks.push_back({log, state->acked()});
     }
     DUNLIN_TRY(fresh_.commit(changes));
+    if (!purged.ok()) return {};
+    for (const auto& holes : *purged) {
+      const auto copy = [&holes](Connection& to) -> Result<std::int64_t> {
+        DUNLIN_TRY(write_purged(to, holes.first, holes.second));
+        return 0;
+      };
+      if (fresh_.options().blocks && fresh_.state(holes.first) != nullptr)
+        DUNLIN_TRY(fresh_.change_blocks(holes.first, copy));
+    }
     return {};
   }
 

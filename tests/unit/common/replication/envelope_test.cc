@@ -104,6 +104,8 @@ std::vector<Case> cases() {
   const Vector vector{{{dunlin::test::test_log(kControlTrack), 2, sha256(as_bytes("two")), {}},
                        {log, 300, sha256(as_bytes("three hundred")), set_of({{41, 50}, {60, 60}})}},
                       false};
+  Digest with_holes = sample_walk(vector.logs.back());
+  with_holes.leaves.front().logs.front().deleted = set_of({{101, 110}});
   return {
       {"hello_up",
        "Hello of an agent with two logs; five bytes stand for its certificate; the signature is "
@@ -119,6 +121,9 @@ std::vector<Case> cases() {
        "Digest with the children of place 1a, and of leaf 0b one log: head 300, missing 41-50 and "
        "60, nothing below 21",
        {nonce, 28, sample_walk(vector.logs.back())}},
+      {"digest_deleted",
+       "the same of minor version 4, whose sender has deleted 101-110",
+       {nonce, 28, with_holes}},
       {"vector",
        "Vector of two logs, not all; of track 1: head 300, missing 41-50 and 60",
        {nonce, 18, vector}},

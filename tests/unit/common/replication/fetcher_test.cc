@@ -98,6 +98,25 @@ TEST_F(OffersTest, LeaveOutTheirGaps) {
   EXPECT_EQ(wanted(fetches[0].fetch, far.log()), expected);
 }
 
+TEST_F(OffersTest, PurgedEntriesInTheMiddleAreNoGap) {
+  start_between();
+  Peer far;
+  const SegmentRecord open = far.open(), old = far.samples(4);
+  far.samples(6);
+  const SegmentRecord fresh = far.samples(10);
+  Digest::Log offered = log_of(fresh);
+  offered.deleted = set_of(5, 10);
+  offer(first_, {log_of(open), offered});
+  pass(500ms);
+  const std::vector<Asked> fetches = asked();
+  ASSERT_EQ(fetches.size(), 1u);
+  answer(first_, {open, fresh, old}, fetches[0].fetch.request);
+  EXPECT_EQ(status(far.log()).missing_entries, 6u);
+  offer(first_, {log_of(open), offered});
+  EXPECT_EQ(status(far.log()).missing_entries, 0u);
+  EXPECT_EQ(status(far.log()).released_entries, 6u);
+}
+
 // This gateway joins the fleet late, when all other nodes have deleted a log's first entries.
 TEST_F(OffersTest, EntriesThatGatewaysDeletedAreNoGap) {
   start_between();
