@@ -79,6 +79,8 @@ class BlockWriter {
   // Chunks must come in the order of their series.
   Result<void> add(NewChunk chunk);
   std::uint64_t readings() const { return readings_; }
+  std::int64_t id() const { return id_; }  // valid after publish()
+  std::int64_t bytes() const { return bytes_; }
   // Makes the block visible, with the entries and segment ids of `place`. `replace` runs in the
   // same transaction, and removes what the block replaces. It returns by how many bytes the log has
   // grown through that.

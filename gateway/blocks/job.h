@@ -87,6 +87,11 @@ Result<Packed> pack_segments(Job& job, const Loose& loose);
 // waits until eight can be merged.
 Result<bool> merge_blocks(Job& job, bool eagerly);
 
+// Replaces a block with several that have the entries of `pieces`. These must cover the block, and
+// begin and end with its segments.
+Result<void> split_block(Job& job, const storage::Block& block,
+                         const std::vector<storage::Block>& pieces);
+
 // ---- expire.cc ----
 
 // Replaces the readings of a block that retention has released with their summaries. These follow
@@ -96,6 +101,11 @@ Result<void> summarise_block(Job& job, std::int64_t block, const query::Catalog&
 Result<void> note_corrections(Job& job, const query::Catalog& corrected);
 // Deletes an unused block, and the series that are in no block any more.
 Result<void> delete_block(Job& job, std::int64_t block);
+
+// ---- purger.cc ----
+
+// Gives up an expiring block without summaries, if a purge has released it. Returns whether so.
+Result<bool> discard_if_purged(Job& job, std::int64_t block);
 
 // ---- old_summaries.cc ----
 

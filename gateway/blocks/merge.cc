@@ -154,13 +154,10 @@ Result<void> merge_series(Job& job, std::int64_t series, std::vector<ChunkCursor
   return flush_all();
 }
 
-}  // namespace
-
-Result<bool> merge_blocks(Job& job, bool eagerly) {
-  DUNLIN_ASSIGN(const std::vector<storage::Block> merged, choose_blocks(job, eagerly));
-  if (merged.empty()) return false;
+// Passes the readings of the blocks' `entries` to a writer.
+Result<void> copy_readings(Job& job, const std::vector<storage::Block>& merged,
+                           BlockWriter& writer) {
   std::vector<ChunkCursor> cursors(merged.begin(), merged.end());
-  BlockWriter writer(job);
   while (true) {
     std::optional<std::int64_t> series;
     for (ChunkCursor& cursor : cursors) {
@@ -173,6 +170,39 @@ Result<bool> merge_blocks(Job& job, bool eagerly) {
   std::uint64_t readings = 0;
   for (const storage::Block& block : merged) readings += block.readings;
   if (writer.readings() != readings) return {Errc::corrupt, "a block lacks some of its chunks"};
+  return {};
+}
+
+}  // namespace
+
+Result<void> split_block(Job& job, const storage::Block& block,
+                         const std::vector<storage::Block>& pieces) {
+  std::vector<std::int64_t> written;
+  std::int64_t growth = -storage::stored(block.bytes);
+  for (storage::Block piece : pieces) {
+    piece.id = block.id;
+    BlockWriter writer(job);
+    DUNLIN_TRY(copy_readings(job, {piece}, writer));
+    DUNLIN_TRY(writer.publish(storage::BlockState::unused, piece,
+                              [](Connection&) -> Result<std::int64_t> { return 0; }));
+    written.push_back(writer.id());
+    growth += writer.bytes();
+  }
+  const auto replace = [&](Connection& db) -> Result<std::int64_t> {
+    DUNLIN_TRY(db.run("UPDATE log_blocks SET state = 3 WHERE id = ?1 AND state = 0", block.id));
+    if (sqlite3_changes(db.raw()) != 1) return log_changed();
+    for (const std::int64_t id : written)
+      DUNLIN_TRY(db.run("UPDATE log_blocks SET state = 0 WHERE id = ?1", id));
+    return growth;
+  };
+  return job.change(replace, false);
+}
+
+Result<bool> merge_blocks(Job& job, bool eagerly) {
+  DUNLIN_ASSIGN(const std::vector<storage::Block> merged, choose_blocks(job, eagerly));
+  if (merged.empty()) return false;
+  BlockWriter writer(job);
+  DUNLIN_TRY(copy_readings(job, merged, writer));
   const auto replace = [&merged](Connection& db) -> Result<std::int64_t> {
     std::int64_t growth = 0;
     for (const storage::Block& block : merged) {

@@ -4,7 +4,9 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <thread>
 
+#include "common/base/wall_clock.h"
 #include "common/storage/row_values.h"
 #include "common/storage/set_aside.h"
 #include "common/telemetry/log.h"
@@ -38,6 +40,46 @@ bool has_readings(Track track) {
   return track != kControlTrack && !holds_tables(track);
 }
 
+// Does the work of Purger::Release.
+Result<std::uint64_t> release_within(const Packer::UseStore& use_store, const Packer::Retire& retire,
+                                     const LogId& log, const IntervalSet& entries) {
+  constexpr std::uint64_t kListedBytes = 16 << 20;
+  constexpr Duration kPatience = seconds(30);
+  std::uint64_t bytes = 0;
+  for (const Interval& range : entries.intervals()) {
+    for (Seq from = range.first; from <= range.last;) {
+      std::vector<OldSegment> found;
+      const auto list = [&](LogStore& store) -> Result<void> {
+        DUNLIN_ASSIGN(found, store.oldest(log, kListedBytes, from));
+        return {};
+      };
+      DUNLIN_TRY(use_store(list, false));
+      from = found.empty() ? kSeqMax + 1 : std::max(from, found.back().release.interval.last) + 1;
+      std::erase_if(found, [&range](const OldSegment& old) {
+        return old.release.interval.first < range.first || old.release.interval.last > range.last;
+      });
+      if (found.empty()) continue;
+      for (const OldSegment& old : found) bytes += old.bytes;
+      DUNLIN_TRY(retire(found));
+      // No job may merge or pack the segments until they are gone.
+      bool waits = true;
+      const auto look = [&](LogStore& store) -> Result<void> {
+        // The replica releases all of them in one commit.
+        waits = std::ranges::none_of(found, [&](const OldSegment& old) {
+          return store.state(log)->released().contains(old.release.interval);
+        });
+        return {};
+      };
+      for (const Instant end = steady_now() + kPatience; waits;) {
+        if (steady_now() >= end) return {Errc::timeout, "the node does not release the entries"};
+        std::this_thread::sleep_for(std::chrono::milliseconds(10));
+        DUNLIN_TRY(use_store(look, false));
+      }
+    }
+  }
+  return bytes;
+}
+
 }  // namespace
 
 // Loose readings make queries slow, and short chunks make packing slow.
@@ -57,12 +99,17 @@ Packer::Packer(std::string path, query::Follower follower, Limits limits, UseSto
       limits_(std::move(limits)),
       use_store_(std::move(use_store)) {}
 
-Result<Packer> Packer::open(const std::string& path, Limits limits, UseStore use_store) {
+Result<Packer> Packer::open(const std::string& path, Limits limits, UseStore use_store, Retire retire) {
   DUNLIN_ASSIGN(query::Follower follower, query::Follower::open(path));
   DUNLIN_ASSIGN(const bool has_blocks, storage::has_blocks(follower.db()));
   if (!has_blocks)
     return {Errc::storage_full, "the disk had no room for new tables when the gateway started"};
-  return Packer(path, std::move(follower), std::move(limits), std::move(use_store));
+  Packer packer(path, std::move(follower), std::move(limits), use_store);
+  if (retire) {
+    packer.purger_ = std::make_unique<Purger>(
+        path, std::bind_front(release_within, std::move(use_store), std::move(retire)));
+  }
+  return packer;
 }
 
 // Loads the catalog with corrections, if there are any, and notes where in the logs they end.
@@ -244,6 +291,7 @@ Result<void> Packer::tick(Instant now, const std::stop_token& stop) {
   for (; !newest_.empty() && newest_.front().first + kSettle <= now; newest_.pop_front())
     DUNLIN_TRY(count_arrivals(newest_.front().second));
   DUNLIN_TRY(clean_up());
+  DUNLIN_TRY(purge());
   for (const Catalog::Log& known : catalog_->logs()) {
     const auto found = logs_.find(known.id);
     if (found == logs_.end() || !has_readings(known.log.track) || stop.stop_requested()) continue;
@@ -285,6 +333,26 @@ Result<void> Packer::pack_everything() {
   return shrink();
 }
 
+Result<void> Packer::purge() {
+  if (purger_ == nullptr || now_ < next_purge_) return {};
+  const auto run_job = [this](const LogId& log, const std::function<Result<void>(Job&)>& run) {
+    const Catalog::Log* const known = catalog_->find(log);
+    return known != nullptr ? with_job(*known, run) : log_changed();
+  };
+  const Result<void> done = purger_->tick(run_job, stop_);
+  if (done.ok() || done.error().code == Errc::closed) {
+    purge_failure_.reset();
+    return clean_up();
+  }
+  next_purge_ = now_ + kRetryAfterFailure;
+  if (!purge_failure_) log::warn("purge_failed", {{"error", done.error().message()}});
+  purge_failure_ = {Problem::Severity::warning, "purge_failed",
+                    "The gateway cannot free the room of purged readings: " + done.error().context,
+                    "Check the gateway's disk, which needs room for one block. The gateway tries"
+                    " again each minute."};
+  return clean_up();
+}
+
 Result<void> Packer::clean_up() {
   Connection& db = follower_.db();
   const query::Catalog::Definitions no_definitions;
@@ -317,7 +385,11 @@ ORDER BY b.arrived, b.time_max LIMIT 1)sql",
     expired_ = expired_ || state != storage::BlockState::unused;
     const Catalog::Log* const known = catalog_->find(id);
     const Result<void> done = with_job(known != nullptr ? *known : unknown, [&](Job& job) {
-      if (state == storage::BlockState::expiring) return summarise_block(job, block, *corrected_);
+      if (state == storage::BlockState::expiring) {
+        const Result<bool> purged = discard_if_purged(job, block);
+        if (!purged.ok()) return Result<void>(purged.error());
+        return *purged ? Result<void>() : summarise_block(job, block, *corrected_);
+      }
       if (state == storage::BlockState::unused) return delete_block(job, block);
       const auto give_up = [block](Connection& writer) -> Result<std::int64_t> {
         DUNLIN_TRY(writer.run("UPDATE log_blocks SET state = 3 WHERE id = ?1", block));
@@ -378,13 +450,15 @@ std::size_t Packer::pending() const {
   const auto waiting = std::ranges::count_if(logs_, [this](const auto& each) {
     return each.second.wants_tidying(now_) || each.second.loose >= each.second.threshold();
   });
-  return std::max<std::size_t>(static_cast<std::size_t>(waiting), unsettled || freed_ ? 1 : 0);
+  return std::max<std::size_t>(static_cast<std::size_t>(waiting), unsettled || freed_ || (purger_ && purger_->is_busy()) ? 1 : 0);
 }
 
 std::vector<Problem> Packer::problems() const {
   constexpr std::size_t kProblemsMax = 100;
   std::vector<Problem> all;
   if (import_failure_) all.push_back(*import_failure_);
+  if (purge_failure_) all.push_back(*purge_failure_);
+  if (const auto purged = purger_ ? purger_->notice() : std::nullopt) all.push_back(*purged);
   for (const auto& [id, log] : logs_) {
     if (log.failure) all.push_back(*log.failure);
     for (const auto& [stream, crowded] : log.crowded) all.push_back(crowded.second);

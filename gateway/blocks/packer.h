@@ -4,7 +4,7 @@
 #include <stop_token>
 
 #include "common/base/problem.h"
-#include "gateway/blocks/job.h"
+#include "gateway/blocks/purger.h"
 
 namespace dunlin::gateway::blocks {
 
@@ -18,8 +18,12 @@ class Packer {
   using Task = std::function<Result<void>(storage::LogStore&)>;
   using UseStore = std::function<Result<void>(const Task&, bool grows)>;
 
-  // Returns the errors of query::Follower::open().
-  static Result<Packer> open(const std::string& path, Limits limits, UseStore use_store);
+  // Releases segments, so that the node's replica learns of it. It need not wait for the disk.
+  using Retire = std::function<Result<void>(std::vector<OldSegment>)>;
+
+  // Returns the errors of query::Follower::open(). Without `retire`, purges free nothing.
+  static Result<Packer> open(const std::string& path, Limits limits, UseStore use_store,
+                             Retire retire = {});
 
   // Does all work that is due. Call it about once a second. A log that fails is tried again later
   // and appears in problems(); only errors that concern all logs are returned.
@@ -56,6 +60,7 @@ class Packer {
   Result<void> work_on(const query::Catalog::Log& known, Log& log, bool all, bool eagerly);
   void note_failure(const query::Catalog::Log& known, Log& log, const Error& error);
   Result<void> import_old_summaries();
+  Result<void> purge();
   Result<void> clean_up();
   Result<void> shrink();
 
@@ -78,7 +83,9 @@ class Packer {
   std::int64_t pressed_ = 0;          // a size limit will soon take the segments up to this id
   std::map<std::int64_t, Log> logs_;  // by row id
   bool imported_ = false, freed_ = false, expired_ = true;
-  std::optional<Problem> import_failure_;
+  std::optional<Problem> import_failure_, purge_failure_;
+  std::unique_ptr<Purger> purger_;
+  Instant next_purge_{};
 };
 
 }  // namespace dunlin::gateway::blocks
