@@ -8,12 +8,12 @@ dunlin_drivers(SINK drivers
 )
 
 dunlin_library(outputs
-  SOURCES batch.cc journal.cc output.cc series_limit.cc ${drivers}
+  SOURCES batch.cc journal.cc output.cc selection.cc series_limit.cc ${drivers}
   DEPS dunlin::gateway PostgreSQL::PostgreSQL
   PRIVATE_DEPS dunlin::export_format nlohmann_json::nlohmann_json dunlin_snappy)
 dunlin_library(gateway_sinks
   SOURCES
-    backlog.cc feature.cc progress.cc quota.cc sink.cc sink_check.cc sink_config.cc stored_logs.cc
+    backlog.cc correcting.cc feature.cc progress.cc quota.cc sink.cc sink_check.cc sink_config.cc stored_logs.cc
     table_copies.cc
   DEPS dunlin::outputs
   PRIVATE_DEPS nlohmann_json::nlohmann_json)

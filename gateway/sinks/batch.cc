@@ -33,7 +33,7 @@ std::int64_t Block::nanos(std::size_t at) const {
 }
 
 bool is_measured(const Field& field) {
-  return field.type != FieldType::tag && field.name != kNanosField;
+  return field.type != FieldType::tag && field.name != kNanosField && !field.name.empty();
 }
 
 // A name with "__" gets a hash, too. So a device cannot choose a name that collides with a name
@@ -58,7 +58,7 @@ std::string column_of_field(std::string_view field) {
 std::string tag_list(const std::vector<Field>& fields) {
   std::string list;
   for (const Field& field : fields) {
-    if (field.type == FieldType::tag)
+    if (field.type == FieldType::tag && !field.name.empty())
       list += (list.empty() ? "" : " ") + column_of_field(field.name);
   }
   return list;

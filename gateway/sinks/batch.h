@@ -34,7 +34,8 @@ struct Block {
   std::int64_t logged =
       0;  // when the device logged the entry, by its logical clock in milliseconds
 
-  // Returns the tags and fields. A tag has the type FieldType::tag.
+  // Returns the tags and fields. A tag has the type FieldType::tag. A field that a correction has
+  // joined into another has no name and no values.
   const std::vector<Field>& fields() const { return part.columns->shape->fields; }
   // Returns the values of fields()[field], or null if the block has none. A value may have another
   // type than its field.
@@ -62,6 +63,8 @@ struct Batch {
   std::map<std::string, std::vector<Block>> streams;
   Entries entries;  // includes entries whose readings the filter removed
   std::size_t readings = 0;
+  // Only on request: the readings of all streams, with those that corrections have deleted.
+  std::vector<Block> with_deleted;
 
   // The blocks point into these objects.
   std::shared_ptr<const query::Catalog> catalog;

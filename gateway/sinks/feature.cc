@@ -157,6 +157,9 @@ void Sinks::add_status(feature::Status& status) const {
     if (!sink.problem.empty())
       out.push_back({warning, "sink_problem", subject + " reports: " + sink.problem,
                      "Run `dunlin sink check` to see which devices this concerns."});
+    for (const std::string& failure : sink.not_corrected)
+      out.push_back({notice, "sink_not_corrected", subject + " " + failure + ".",
+                     "Correct the output by hand if you need that. This notice ends after a week."});
     if (sink.lost_entries > 0)
       out.push_back({notice, "sink_lost",
                      subject + " has lost readings, because the gateway had to delete them first.",
@@ -188,6 +191,9 @@ Result<SqlResult> Sinks::list() const {
   const auto number = [](std::uint64_t value) { return static_cast<std::int64_t>(value); };
   for (const std::unique_ptr<Sink>& sink : sinks_) {
     const SinkState state = sink->state();
+    std::string problem = state.error.empty() ? state.problem : state.error;
+    for (const std::string& failure : state.not_corrected)
+      problem += (problem.empty() ? "" : "; ") + failure;
     out.rows.push_back({state.name, state.type,
                         state.up              ? "up"
                         : state.error.empty() ? "starting"
@@ -195,7 +201,7 @@ Result<SqlResult> Sinks::list() const {
                         number(state.gateways), std::int64_t{state.lag / std::chrono::seconds(1)},
                         number(state.waiting_entries), number(state.replay_entries),
                         number(state.skipped_entries), number(state.lost_entries),
-                        state.error.empty() ? state.problem : state.error});
+                        problem});
   }
   return out;
 }
@@ -243,6 +249,19 @@ query::HistoryAnswer Sinks::history(const query::SeriesRequest& question) const 
                        (late ? " in time" : ": " + lines.error().context);
       continue;
     }
+    // Read the corrections anew, because the sink may not have noticed the latest one yet.
+    const auto corrections = query::CorrectionWatch(log_path_).get();
+    const auto replaced = query::Replacements::beside(log_path_);
+    if (!corrections.ok() || !replaced.ok()) {
+      answer.failure = "the corrections cannot be read";
+      continue;
+    }
+    // An answer that was cut must keep its length.
+    const std::string doubt =
+        lines->size() >= query::kHistoryLinesMax
+            ? ""
+            : sink->correcting().screen(**corrections, *replaced, question, *lines);
+    if (!doubt.empty()) answer.failure = "the sink " + config.name + " " + doubt;
     answer.outputs.push_back(*std::move(lines));
   }
   return answer;

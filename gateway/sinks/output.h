@@ -2,16 +2,17 @@
 
 #include <functional>
 #include <optional>
+#include <set>
 #include <stop_token>
 
 #include "common/config/table.h"
 #include "common/query/history.h"
-#include "gateway/sinks/batch.h"
+#include "gateway/sinks/selection.h"
 
 namespace dunlin::gateway {
 
 // One connection to the system that a sink feeds (docs/internals/sinks.md). One thread uses it.
-// That thread destroys it after any error, except when a write returns `exists` or
+// That thread destroys it after any error, except when write() or replace() returns `exists` or
 // `invalid_argument`. Each call ends soon after a stop request, and gives up when the system does
 // not answer. Errors say what to do and contain no secret.
 class Output {
@@ -65,6 +66,31 @@ class Output {
   // Replaces the output's copy of a replicated table.
   virtual Result<void> write_table(const TableCopy&) { return {}; }
 
+  // The next six functions let an output follow corrections (docs/internals/sinks.md). The first
+  // three are called only with OutputConfig::replaces.
+
+  // Like write(), for entries that the output has already. Their rows in `streams` go first, also
+  // where the batch has none. The batch has `with_deleted`, except for entries that are purged.
+  // Returns `exists` if the cursors lack one of the entries.
+  virtual Result<Refused> replace(const Batch&, const std::set<std::string>& /*streams*/) {
+    return Refused{};
+  }
+  // Removes what the output keeps for series that a correction, or its undoing, drops or renames.
+  virtual Result<void> end_series(const query::Correction&) { return {}; }
+  // Deletes the selected readings, or sets some fields. Returns false if the output cannot.
+  virtual Result<bool> change(const Selection&, const Constants& /*set*/) { return false; }
+  // Returns a span with the times of the selected readings, or nothing if the output has none.
+  virtual Result<std::optional<TimeSpan>> find(const Selection& selection) {
+    return std::optional(selection.times);
+  }
+  // Each gateway keeps a text in the output that says which corrections it has followed, so that a
+  // backup has the text that fits its rows. Returns the texts by Writer::id, or nothing if the
+  // output keeps none.
+  using Notes = std::map<std::string, std::string>;
+  virtual Result<std::optional<Notes>> followed() { return {std::nullopt}; }
+  // Replaces this gateway's text. Returns false instead while the output is still changing rows.
+  virtual Result<bool> set_followed(const std::string&) { return true; }
+
   // The next two functions only read. They get a connection of their own, without a heartbeat().
 
   // Counts the stored readings of these entries, by log. Returns nothing if the output cannot.
@@ -105,6 +131,7 @@ struct OutputConfig {
   bool takes_tables =
       false;  // the output implements write_table(), and has a table for each stream
   bool answers_series = false;  // the output implements series()
+  bool replaces = false;        // the output implements replace()
 };
 
 // A reading counts as dated in the future if its time is more than this ahead of the gateway's

@@ -112,6 +112,14 @@ Result<void> ProgressFile::set_output_state(std::string_view state) {
   return storage::write_meta(db_, "output", state);
 }
 
+Result<std::string> ProgressFile::followed() {
+  return storage::read_meta(db_, "corrections");
+}
+
+Result<void> ProgressFile::set_followed(std::string_view text) {
+  return storage::write_meta(db_, "corrections", text);
+}
+
 Result<void> ProgressFile::write_rows(const ProgressByLog& changed) {
   DUNLIN_ASSIGN(auto replace, db_.prepare("REPLACE INTO logs VALUES(?, ?, ?, ?, ?)"));
   for (const auto& [log, progress] : changed) {

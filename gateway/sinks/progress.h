@@ -46,6 +46,9 @@ class ProgressFile {
   // These two read and replace the state of the output; see OutputUser.
   Result<std::string> output_state();
   Result<void> set_output_state(std::string_view state);
+  // These two read and replace the text that says which corrections the sink has followed.
+  Result<std::string> followed();
+  Result<void> set_followed(std::string_view text);
 
  private:
   explicit ProgressFile(storage::Connection db) : db_(std::move(db)) {}

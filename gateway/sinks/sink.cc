@@ -102,6 +102,9 @@ Result<void> Sink::step(const std::stop_token& stop) {
   }
   if (!cursors_read_ || steady_now() >= next_heartbeat_) DUNLIN_TRY(heartbeat());
   const std::size_t full = config_.output.batch_readings;
+  // A pass must begin before the next write, or it would take that write for an uncorrected one.
+  if (steady_now() >= next_correction_)
+    DUNLIN_TRY(correct(steady_now() - last_live_ < kLiveFor ? full / kBacklogShare : full));
   if (steady_now() >= next_live_) DUNLIN_TRY(send(Lane::live, full));
   const bool live = steady_now() - last_live_ < kLiveFor;
   DUNLIN_TRY(send(Lane::backlog, live ? full / kBacklogShare : full));
@@ -117,6 +120,7 @@ void Sink::wait(const std::stop_token& stop) {
   Instant until = backlog_->has_work(Lane::backlog) ? Instant() : next_heartbeat_;
   if (backlog_->has_work(Lane::live)) until = std::min(until, next_live_);
   if (backlog_->has_work(Lane::replay)) until = std::min(until, next_replay_);
+  if (correcting_.due_since()) until = std::min(until, next_correction_);
   if (more_tables_) until = std::min(until, next_table_);
   const Instant now = steady_now();
   // New readings need not wake us before `next_live_`, because OutputConfig::gather delays them.
@@ -134,6 +138,8 @@ Result<void> Sink::open() {
   DUNLIN_ASSIGN(const UtcMicros added, file.time("added"));
   DUNLIN_ASSIGN(const UtcMicros behind, file.time("behind"));
   DUNLIN_ASSIGN(const std::vector<Quota::Charge> charges, file.charges());
+  DUNLIN_ASSIGN(const std::string followed, file.followed());
+  correcting_.restore(followed);
   if (config_.output.takes_tables) quota_.emplace(config_.limits, charges);
   if (behind > 0) lag_at_start_ = Duration(std::max<UtcMicros>(utc_now() - behind, 0));
   const std::scoped_lock lock(save_mutex_, mutex_);
@@ -151,17 +157,26 @@ Result<void> Sink::poll_logs(bool all) {
     DUNLIN_ASSIGN(logs_, StoredLogs::open(log_path_, config_.filter));
   }
   locked([&](Backlog&) { stored_ = false; });
+  const auto corrections = watch_.get();
+  const bool corrected = corrections.ok() && *corrections != corrections_;
+  if (corrections.ok()) logs_->follow(*corrections);
   const std::uint64_t version = logs_->catalog_version();
-  const Result<std::vector<StoredLog>> changed = logs_->changed(all || first);
+  const Result<std::vector<StoredLog>> changed =
+      corrections.ok() ? logs_->changed(all || first || corrected) : corrections.error();
   if (!changed.ok()) {
     logs_.reset();
     return changed.error();
   }
   const Instant now = steady_now();
+  if (corrected) {
+    corrections_ = *corrections;
+    correcting_.learn(corrections_, *changed);
+    next_correction_ = {};
+  }
   const Duration lag = std::exchange(lag_at_start_, {});
   locked([&](Backlog& backlog) {
     for (const StoredLog& log : *changed) backlog.stored(log, !first, now - lag);
-    if (version != logs_->catalog_version()) backlog.retry(false);
+    if (corrected || version != logs_->catalog_version()) backlog.retry(false);
   });
   if (first) review();
   if (!all) return {};
@@ -195,6 +210,7 @@ Result<void> Sink::heartbeat() {
   DUNLIN_ASSIGN(const Output::Heartbeat heartbeat,
                 output_->heartbeat(behind && steady_now() - last_write_ < kStuckAfter));
   next_heartbeat_ = steady_now() + kHeartbeatEvery;
+  if (heartbeat.rewound || !cursors_read_) correcting_.rewind();
   if (heartbeat.rewound) log::warn("sink_rewound", {{"sink", config_.name}});
   const bool regrouped =
       locked([&](Backlog& backlog) { return backlog.set_others(heartbeat.others); });
@@ -207,6 +223,7 @@ Result<void> Sink::heartbeat() {
   if (regrouped || now >= next_gateways_) refresh_gateways(heartbeat.others);
   if (now >= next_cursors_) {
     DUNLIN_TRY(read_cursors({}));
+    DUNLIN_TRY(correcting_.read(*output_, writer_));
     cursors_read_ = true;
     next_cursors_ = now + kCursorsEvery;
   }
@@ -305,6 +322,42 @@ Result<void> Sink::erase() {
   log::info("sink_erased", {{"sink", config_.name}, {"logs", invalid.size()}});
   next_scan_ = {};  // makes the next step() save the progress
   return {};
+}
+
+// Does a part of the work that corrections make for the readings that the output has already.
+Result<void> Sink::correct(std::size_t weight_max) {
+  const auto admit = [this](Batch& batch) -> Result<void> {
+    if (quota_) hold_back(batch);
+    if (!batch.entries.empty()) return {};
+    return {Errc::invalid_argument, "a device has reached its quota"};
+  };
+  const auto keep = [this](const std::string& text) -> Result<void> {
+    std::unique_lock lock(save_mutex_);
+    const Result<void> saved = file_->set_followed(text);
+    lock.unlock();
+    if (!saved.ok()) complain("cannot save the sink's progress: " + saved.error().context);
+    return {};
+  };
+  const bool shared = locked([this](Backlog&) { return state_.gateways > 1; });
+  const Result<bool> more = correcting_.step(
+      {*output_, *logs_, writer_, shared, weight_max,
+       [this] { return locked([](Backlog& backlog) { return backlog.progress(); }); }, admit, keep});
+  if (more.ok()) {
+    const bool waits = !*more && correcting_.due_since();
+    next_correction_ = waits ? steady_now() + kHeartbeatEvery : Instant();
+    return {};
+  }
+  const Errc code = more.error().code;
+  if (code != Errc::exists && code != Errc::invalid_argument) {
+    // Let new readings through before the next attempt, which may fail in the same way.
+    next_correction_ = steady_now() + kScanEvery;
+    return more.error();
+  }
+  if (code == Errc::invalid_argument) {
+    complain("corrections wait: " + more.error().context);
+    next_correction_ = steady_now() + Backlog::kSetAsideFor;
+  }
+  return read_cursors({});
 }
 
 Result<void> Sink::read_cursors(const std::vector<LogId>& logs) {
@@ -445,7 +498,8 @@ SinkState Sink::state() const {
   const std::lock_guard lock(mutex_);
   SinkState state = state_;
   const Instant now = steady_now();
-  state.lag = now - waits_since_.value_or(now);
+  state.lag = now - std::min(waits_since_.value_or(now), correcting_.due_since().value_or(now));
+  state.not_corrected = correcting_.failures();
   if (config_.output.takes_tables)
     state.lag = std::max<Duration>(state.lag, now - tables_.waits_since().value_or(now));
   if (state.up) state.error.clear();
@@ -454,6 +508,7 @@ SinkState Sink::state() const {
 }
 
 bool Sink::is_settled(const LogId& log, const Interval& entries) const {
+  if (config_.output.deletes && correcting_.due_since()) return false;
   const std::lock_guard lock(mutex_);
   return backlog_ && backlog_->is_settled(log, entries, utc_now() - added_ < kTimeToReplay.count());
 }

@@ -6,6 +6,7 @@
 #include "common/telemetry/rate_limit.h"
 #include "dunlin/database.h"
 #include "gateway/sinks/backlog.h"
+#include "gateway/sinks/correcting.h"
 #include "gateway/sinks/table_copies.h"
 
 namespace dunlin::gateway {
@@ -19,6 +20,7 @@ struct SinkState {
   Duration lag{0};
   std::uint64_t waiting_entries = 0, replay_entries = 0, skipped_entries = 0, lost_entries = 0;
   std::uint64_t readings = 0, refused_readings = 0, failures = 0;
+  std::vector<std::string> not_corrected = {};  // see Correcting::failures()
 };
 
 // Feeds one output from the gateway's logs (docs/internals/sinks.md). One thread calls run(); any
@@ -37,6 +39,7 @@ class Sink {
 
   const SinkConfig& config() const { return config_; }
   SinkState state() const;
+  const Correcting& correcting() const { return correcting_; }
   // Returns whether the sink no longer needs these entries, so that retention may delete them.
   bool is_settled(const LogId& log, const Interval& entries) const;
 
@@ -55,6 +58,7 @@ class Sink {
   Result<void> poll_logs(bool all);
   Result<void> heartbeat();
   Result<void> erase();
+  Result<void> correct(std::size_t weight_max);
   Result<void> read_cursors(const std::vector<LogId>& logs);
   void review();
   Result<void> save();
@@ -78,10 +82,14 @@ class Sink {
   const SinkConfig config_;
   const std::string log_path_, folder_, filter_hash_;
   TableCopies tables_;
+  Correcting correcting_{config_, log_path_};
 
   // Only the thread of run() uses these members.
   ProgressByLog at_start_;  // the progress of a new sink
   std::unique_ptr<StoredLogs> logs_;
+  query::CorrectionWatch watch_{log_path_};
+  std::shared_ptr<const query::Corrections> corrections_;  // those that `logs_` follows
+  Instant next_correction_{};
   std::unique_ptr<Output> output_;
   bool cursors_read_ = false;  // the backlog has the cursors of this connection
   std::set<LogId> suspects_;   // logs of a batch that the output refused; each is now sent alone

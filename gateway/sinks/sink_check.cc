@@ -51,6 +51,8 @@ Result<SqlResult> check_sink(const Sink& sink, const std::string& log_path, UtcM
                              const std::stop_token& stop) {
   DUNLIN_ASSIGN(const std::unique_ptr<Output> output, sink.connect(stop));
   DUNLIN_ASSIGN(const auto logs, StoredLogs::open(log_path, sink.config().filter));
+  DUNLIN_ASSIGN(const auto corrections, query::CorrectionWatch(log_path).get());
+  logs->follow(corrections);
   DUNLIN_ASSIGN(const std::vector<StoredLog> stored, logs->changed(true));
   DUNLIN_ASSIGN(Entries recent, logs->entries_since(from));
   DUNLIN_ASSIGN(ProgressByLog all, sink.progress());

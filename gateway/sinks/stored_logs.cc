@@ -4,7 +4,10 @@
 
 #include "common/base/wall_clock.h"
 #include "common/log/points.h"
+#include "common/query/corrector.h"
+#include "common/storage/purged.h"
 #include "common/storage/row_values.h"
+#include "gateway/sinks/progress.h"
 
 namespace dunlin::gateway {
 
@@ -50,7 +53,7 @@ Result<std::map<Seq, std::int64_t>> logged_times(const query::FollowedSegment& s
 
 Result<std::unique_ptr<StoredLogs>> StoredLogs::open(const std::string& path, SinkFilter filter) {
   DUNLIN_ASSIGN(query::Follower follower, query::Follower::open(path));
-  return std::unique_ptr<StoredLogs>(new StoredLogs(std::move(follower), std::move(filter)));
+  return std::unique_ptr<StoredLogs>(new StoredLogs(path, std::move(follower), std::move(filter)));
 }
 
 std::string StoredLogs::name_of(const NodeId& node) const {
@@ -59,23 +62,86 @@ std::string StoredLogs::name_of(const NodeId& node) const {
   return found != catalog_->logs().end() && found->log.node == node ? found->name : "";
 }
 
+void StoredLogs::follow(std::shared_ptr<const query::Corrections> corrections) {
+  corrections_changed_ = corrections_changed_ || corrections != corrections_;
+  corrections_ = std::move(corrections);
+}
+
+bool StoredLogs::selects(const query::Correction& correction, const LogId& log) const {
+  const std::string node = log.node.to_string();
+  return (correction.entries.empty() || correction.entries.contains(log)) &&
+         (correction.nodes.empty() || std::ranges::count(correction.nodes, node) > 0 ||
+          std::ranges::count(correction.nodes, replaced_.present(node)) > 0);
+}
+
+Result<std::optional<bool>> StoredLogs::is_before(const query::FollowedLog& log, Seq seq,
+                                                  const query::Correction& correction) {
+  IntervalSet wanted;
+  wanted.insert(Interval{seq, seq});
+  DUNLIN_ASSIGN(const auto segment, follower_.next(log, wanted.complement({1, kSeqMax})));
+  if (!segment) return {std::nullopt};
+  const Result<std::vector<Entry>> entries = segment->entries();
+  if (!entries.ok() || entries->empty()) return {std::nullopt};
+  const auto lag = correction.lags.find(log.log.node.to_string());
+  const UtcMicros clock = static_cast<UtcMicros>(entries->front().hlc.millis()) * 1000;
+  const UtcMicros behind =
+      lag == correction.lags.end() ? 0 : std::clamp<UtcMicros>(lag->second, 0, kLatestUtc);
+  return std::optional(clock + behind < correction.written_before);
+}
+
 Result<std::vector<StoredLog>> StoredLogs::changed(bool all) {
   if (all) follower_.rescan();
   DUNLIN_ASSIGN(std::vector<query::FollowedLog> logs, follower_.poll());
   // Limit how often the catalog is loaded. Loading is slow in a large fleet, and any device can
   // make the catalog stale at any time.
   const Instant began = steady_now();
-  if (catalog_version_ != follower_.catalog_version() && (all || began >= next_load_)) {
-    DUNLIN_ASSIGN(catalog_, follower_.catalog());
+  if (corrections_changed_ ||
+      (catalog_version_ != follower_.catalog_version() && (all || began >= next_load_))) {
+    DUNLIN_ASSIGN(catalog_, follower_.catalog({}, corrections_));
+    corrections_changed_ = false;
     next_load_ = began + kCatalogRest * (steady_now() - began);
     catalog_version_ = follower_.catalog_version();
+  }
+  if (all && corrections_ != nullptr && !corrections_->empty()) {
+    DUNLIN_ASSIGN(replaced_, query::Replacements::beside(path_));
+  }
+  const auto has_released = [](const query::FollowedLog& log) { return !log.released.empty(); };
+  std::map<LogId, IntervalSet> purged;
+  if (std::ranges::any_of(logs, has_released)) {
+    DUNLIN_ASSIGN(purged, storage::read_purged(follower_.db()));
   }
   std::vector<StoredLog> out;
   for (query::FollowedLog& log : logs) {
     const query::Catalog::Log* const known = catalog_->find(log.log);
     out.push_back({std::move(log), known != nullptr && !filter_.devices.matches(known->name)});
+    StoredLog& stored = out.back();
+    if (const auto holes = purged.find(stored.log); holes != purged.end()) {
+      stored.purged = both(stored.released, holes->second);
+      stored.released.erase(stored.purged);
+    }
   }
   return out;
+}
+
+Result<std::vector<query::SegmentRows::Part>> StoredLogs::decode(
+    const query::FollowedSegment& segment, const query::Catalog::Log& log, bool values,
+    query::SegmentRows& rows) {
+  // Outputs get the board that took a reading, but corrections name devices as queries do.
+  std::optional<query::Catalog::Log> shown;
+  query::Corrector corrector(follower_.db(), *catalog_);
+  bool touched = false;
+  if (log.corrected) {
+    shown = log;
+    shown->node = replaced_.present(log.node);
+    shown->name = replaced_.name_of(shown->node, log.name);
+    DUNLIN_ASSIGN(touched, corrector.touches(*shown, segment.interval));
+  }
+  values = values || touched;
+  DUNLIN_TRY(rows.decode(segment.body, log, segment.interval.first, segment.interval.last,
+                         {.columns = std::vector<bool>(values ? 0 : 1), .times = values}));
+  std::vector<query::SegmentRows::Part> parts = rows.parts();
+  if (touched) DUNLIN_TRY(corrector.apply(*shown, rows));
+  return parts;
 }
 
 std::optional<std::size_t> StoredLogs::add(const query::FollowedSegment& segment,
@@ -83,18 +149,18 @@ std::optional<std::size_t> StoredLogs::add(const query::FollowedSegment& segment
   const query::Catalog::Log* const log = catalog_->find(request.log.log);
   if (log != nullptr && !filter_.devices.matches(log->name)) return kSegmentWeight;
   auto rows = std::make_unique<query::SegmentRows>();
+  std::vector<query::SegmentRows::Part> written;
   if (log != nullptr) {
-    const Result<void> decoded = rows->decode(
-        segment.body, *log, segment.interval.first, segment.interval.last,
-        {.columns = std::vector<bool>(request.values ? 0 : 1), .times = request.values});
+    auto decoded = decode(segment, *log, request.values, *rows);
     if (!decoded.ok()) {
       out.damage = decoded.error().context;
       return std::nullopt;
     }
+    written = *std::move(decoded);
   }
   std::uint64_t defined = 0;
   bool timed = true;
-  for (const query::SegmentRows::Part& part : rows->parts()) {
+  for (const query::SegmentRows::Part& part : written) {
     defined += part.end - part.begin;
     timed = timed && (part.started || !segment.fresh.contains(part.seq));
   }
@@ -113,12 +179,16 @@ std::optional<std::size_t> StoredLogs::add(const query::FollowedSegment& segment
     logged = *std::move(times);
   }
   std::size_t weight = kSegmentWeight;
+  for (const query::SegmentRows::Part& part : written) {
+    // Count the readings that are not wanted, too, because the batch keeps the whole segment.
+    weight += (part.end - part.begin) * (1 + part.columns->fields.size() / kFieldsPerWeight);
+    weight += text_bytes_of(part) / kTextBytesPerWeight;
+    if (request.with_deleted && segment.fresh.contains(part.seq))
+      batch.with_deleted.push_back({log, part});
+  }
   const query::SegmentRows::Columns* columns = nullptr;
   std::vector<Block>* blocks = nullptr;
   for (const query::SegmentRows::Part& part : rows->parts()) {
-    // Count the entries that are not wanted, too, because the batch keeps the whole segment.
-    weight += (part.end - part.begin) * (1 + part.columns->fields.size() / kFieldsPerWeight);
-    weight += text_bytes_of(part) / kTextBytesPerWeight;
     if (!segment.fresh.contains(part.seq)) continue;
     if (std::exchange(columns, part.columns) != part.columns) {
       const std::string& stream = columns->shape->stream->name;
@@ -155,15 +225,15 @@ Result<StoredLogs::Collected> StoredLogs::collect(const Request& request, Batch&
   return out;
 }
 
-Result<Entries> StoredLogs::entries_since(UtcMicros time) {
+Result<Entries> StoredLogs::entries_since(UtcMicros time, UtcMicros until) {
   // Some readings have only a time since their device's boot. Include their segments if their UTC
   // time is still unknown, or is not before `time`.
   DUNLIN_ASSIGN(storage::Statement select, follower_.db().prepare(R"sql(
 SELECT node, epoch, track, first, last FROM segments s JOIN logs l ON l.id = s.log
-WHERE track NOT IN (0, 2) AND (time_max >= ?1 AND time_max >= time_min OR readings = 0 OR s.id IN
-  (SELECT segment FROM boot_spans LEFT JOIN anchored_spans a USING (segment)
+WHERE track NOT IN (0, 2) AND (time_max >= ?1 AND time_min <= min(?2, time_max) OR readings = 0
+  OR s.id IN (SELECT segment FROM boot_spans LEFT JOIN anchored_spans a USING (segment)
    WHERE ifnull(a.time_max >= ?1, true))))sql",
-                                                                  time));
+                                                                  time, until));
   Entries entries;
   DUNLIN_FOR_EACH_ROW(select) {
     DUNLIN_ASSIGN(const LogId log, storage::read_log_id(select, 0));

@@ -10,6 +10,7 @@ namespace dunlin::gateway {
 // What the gateway stores of one log of readings.
 struct StoredLog : query::FollowedLog {
   bool excluded = false;  // the sink's filter leaves the device out
+  IntervalSet purged = {};  // a purge has deleted these entries; `released` leaves them out
 };
 
 // Reads the gateway's logs of readings for a sink, with a read-only connection of its own. Not
@@ -22,6 +23,14 @@ class StoredLogs {
   // it returns every log. Only such a call shows which entries retention and rollbacks have
   // removed.
   Result<std::vector<StoredLog>> changed(bool all);
+  // Makes collect() apply these corrections, from the next changed() on.
+  void follow(std::shared_ptr<const query::Corrections> corrections);
+  const query::Catalog& catalog() const { return *catalog_; }  // as of the last changed()
+  // Returns whether a correction selects a log, be it under the id of a later board.
+  bool selects(const query::Correction& correction, const LogId& log) const;
+  // Returns whether a stored entry was written before a correction; nothing if it is not stored.
+  Result<std::optional<bool>> is_before(const query::FollowedLog& log, Seq seq,
+                                        const query::Correction& correction);
   // Counts how often streams, clocks or names of devices have changed.
   std::uint64_t catalog_version() const { return catalog_version_; }
   std::string name_of(const NodeId& node) const;
@@ -33,6 +42,7 @@ class StoredLogs {
     IntervalSet overdue = {};
     std::size_t weight_max = std::numeric_limits<std::size_t>::max();
     bool values = true;  // false decodes only enough to count readings
+    bool with_deleted = false;  // fills Batch::with_deleted
   };
   struct Collected {
     // The work for an output, in readings. A wide reading or a small segment counts as several.
@@ -45,20 +55,27 @@ class StoredLogs {
   // calls for one batch.
   Result<Collected> collect(const Request& request, Batch& batch);
 
-  // Returns the entries of all segments that may have readings from this time on.
-  Result<Entries> entries_since(UtcMicros time);
+  // Returns the entries of all segments that may have readings from `time` to `until`.
+  Result<Entries> entries_since(UtcMicros time, UtcMicros until = TimeSpan().last);
 
  private:
-  StoredLogs(query::Follower follower, SinkFilter filter)
-      : follower_(std::move(follower)), filter_(std::move(filter)) {}
+  StoredLogs(std::string path, query::Follower follower, SinkFilter filter)
+      : path_(std::move(path)), follower_(std::move(follower)), filter_(std::move(filter)) {}
   // Adds a segment's readings to the batch, and returns their weight. Returns nothing if the
   // segment is damaged, or if a time or a stream definition is still unknown.
   std::optional<std::size_t> add(const query::FollowedSegment& segment, const Request& request,
                                  Batch& batch, Collected& out);
 
+  // Decodes and corrects a segment. Returns the parts as they were before any was deleted.
+  Result<std::vector<query::SegmentRows::Part>> decode(const query::FollowedSegment& segment, const query::Catalog::Log& log, bool values, query::SegmentRows& rows);
+
+  const std::string path_;
   query::Follower follower_;
   const SinkFilter filter_;
   std::shared_ptr<const query::Catalog> catalog_;
+  std::shared_ptr<const query::Corrections> corrections_;
+  bool corrections_changed_ = false;
+  query::Replacements replaced_;  // read only if there are corrections
   std::uint64_t catalog_version_ = 0;
   Instant next_load_{};
 };

@@ -115,6 +115,60 @@ class ClickHouse final : public Output {
     return cursors_.erase(entries);
   }
 
+  // If this ends early, the cursors lack the entries, and the sink sends them as a backlog. The
+  // rows of other streams stay, and merge with their copies.
+  Result<Refused> replace(const Batch& batch, const std::set<std::string>& streams) override {
+    DUNLIN_TRY(cursors_.erase(batch.entries));
+    DUNLIN_TRY(readings_.erase(batch.entries, &streams));
+    return write(batch);
+  }
+
+  Result<bool> change(const Selection& selection, const Constants& set) override {
+    return readings_.change(selection, set);
+  }
+
+  Result<std::optional<TimeSpan>> find(const Selection& selection) override {
+    return readings_.find(selection);
+  }
+
+  // Each shard has a copy of the text. The oldest counts, because its shard was restored.
+  Result<std::optional<Notes>> followed() override {
+    DUNLIN_ASSIGN(const std::vector<Row> rows,
+                  client_.select("SELECT hex(feeder), hex(argMin(text, version)), count(), max(version) FROM"
+                                 " (SELECT feeder, slot, max(serial) AS version, argMax(followed, serial) AS text"
+                                 " FROM " + client_.table(schema_.all(kFollowed)) +
+                                     " GROUP BY feeder, slot) GROUP BY feeder",
+                                 4));
+    Notes notes;
+    for (const Row& row : rows) {
+      DUNLIN_ASSIGN(const std::string feeder, row.unhex(0));
+      DUNLIN_ASSIGN(const auto shards, row.number<std::size_t>(2));
+      DUNLIN_ASSIGN(const auto serial, row.number<std::uint64_t>(3));
+      if (feeder == user_.writer) followed_serial_ = std::max(followed_serial_, serial);
+      if (shards < slots_.size()) continue;
+      DUNLIN_ASSIGN(notes[feeder], row.unhex(1));
+    }
+    return std::optional(std::move(notes));
+  }
+
+  Result<bool> set_followed(const std::string& text) override {
+    DUNLIN_ASSIGN(const bool changing, readings_.is_changing());
+    if (changing) return false;
+    NativeBlock block;
+    auto &feeder = block.add("feeder", "String"), &slots = block.add("slot", "UInt32"),
+         &serial = block.add("serial", "UInt64"), &texts = block.add("followed", "String");
+    followed_serial_ = std::max(followed_serial_ + 1, std::uint64_t{clock_.now} << 16);
+    for (const std::uint32_t slot : slots_) {
+      feeder.add_text(user_.writer);
+      slots.add(slot);
+      serial.add(followed_serial_);
+      texts.add_text(text);
+    }
+    block.rows = slots_.size();
+    DUNLIN_TRY(client_.insert(schema_.all(kFollowed), block));
+    return true;
+  }
+
   // Each server gets a whole copy of the table, so that queries can join it with local readings.
   Result<void> write_table(const TableCopy& table) override {
     NativeBlock block = block_of(table);
@@ -260,7 +314,7 @@ class ClickHouse final : public Output {
   std::vector<std::uint32_t> slots_;  // for each shard, a sharding key that selects it
   Clock clock_;                       // ClickHouse's clock at the last heartbeat()
   std::uint32_t settled_ = 0, probed_ = 0, probe_seconds_ = kProbeSecondsMin;
-  std::uint64_t serial_ = 0;
+  std::uint64_t serial_ = 0, followed_serial_ = 0;
 };
 
 }  // namespace
@@ -279,7 +333,8 @@ OutputConfig read_clickhouse(config::Table& table, Duration timeout) {
           .gather = std::chrono::seconds(1),  // each insert makes files that ClickHouse must merge
           .deletes = true,
           .takes_tables = true,
-          .answers_series = true};
+          .answers_series = true,
+.replaces = true};
 }
 
 }  // namespace dunlin::gateway

@@ -68,7 +68,7 @@ class ReadingsBlock {
     row_.add_each(part.begin, part.end, [&](std::size_t at) { return block.row(at); });
     std::vector<Place*>& places = places_of_shape_[part.columns->shape];
     for (std::size_t i = places.size(); i < block.fields().size(); ++i)
-      places.push_back(place_of(block.fields()[i].name));
+      places.push_back(block.fields()[i].name.empty() ? &unused_place_ : place_of(block.fields()[i].name));
     for (std::size_t i = 0; i < places.size(); ++i) {
       // A schema may name a field twice. Its first value counts.
       if (places[i] == nullptr || block.values(i) == nullptr || places[i]->end > native.rows)
@@ -176,6 +176,7 @@ class ReadingsBlock {
   std::map<const query::Catalog::Shape*, std::vector<Place*>> places_of_shape_;
   std::map<const query::Catalog::Shape*, std::string> tag_lists_;
   Place tags_place_{kTagsColumn}, logged_place_{kLoggedColumn};
+  Place unused_place_{.name = "", .end = SIZE_MAX};  // of fields that were joined into others
   NativeBlock::Column &time_ = native.add("time", "DateTime"),
                       &micros_ = native.add("time__us", "Nullable(Int64)"),
                       &odd_ = native.add("time__odd", "UInt8"),
@@ -248,6 +249,31 @@ std::optional<std::string> selection_of(const query::SeriesRequest& request,
          joined(wanted, " AND ");
 }
 
+// Returns the part of a selection's condition that does not concern its entries.
+std::string condition_sql(const Selection& selection, const std::set<std::string>& columns) {
+  std::string sql;
+  if (selection.times != TimeSpan()) {
+    // Old versions cannot parse the least integer.
+    sql += " AND isNotNull(time__us) AND assumeNotNull(time__us) >= " +
+           std::to_string(std::max(selection.times.first, -INT64_MAX)) +
+           " AND assumeNotNull(time__us) <= " + std::to_string(selection.times.last);
+  }
+  for (const query::TagCondition& condition : selection.tags) {
+    const std::string tag = tag_sql(column_of_field(condition.key), columns).value_or("''");
+    sql += " AND " + (condition.values.empty() ? "0" : is_one_of(tag, condition.values));
+  }
+  if (selection.condition.empty()) return sql;
+  sql += " AND (";
+  for (const auto& [field, text] : selection.condition) {
+    const std::string column = field.empty() ? "" : number_column(field);
+    const std::string number = "ifNull(" + sql_name(column) + ", nan)";
+    sql += field.empty()               ? " " + text + " "
+           : !columns.contains(column) ? "0"
+                                       : "(NOT isNaN(" + number + ") AND " + number + " " + text + ")";
+  }
+  return sql + ")";
+}
+
 // Returns SQL for a key that only the writes of one point share, among the rows of a node and time.
 std::string point_key_sql(const std::set<std::string>& columns) {
   std::vector<std::string> parts{"if(isNull(" + std::string(kLoggedColumn) +
@@ -315,7 +341,7 @@ Result<void> Readings::write_units(const Batch& batch) {
     for (const Block& readings : blocks) {
       if (!seen.insert(readings.part.columns->shape).second) continue;
       for (const Field& field : readings.fields()) {
-        if (!units_.emplace(stream, field.name, field.unit).second) continue;
+        if (field.name.empty() || !units_.emplace(stream, field.name, field.unit).second) continue;
         streams.add_text(stream);
         fields.add_text(field.name);
         units.add_text(field.unit);
@@ -382,11 +408,15 @@ Result<Output::Refused> Readings::write(const Batch& batch) {
   return refused;
 }
 
-Result<void> Readings::erase(const Entries& entries) {
+Result<void> Readings::erase(const Entries& entries, const std::set<std::string>* streams) {
+  const auto is_meant = [streams](const std::string& table) {
+    return streams == nullptr || std::ranges::count(*streams, table, table_of_stream) > 0;
+  };
   DUNLIN_TRY(schema_.repair());  // finds the tables that other gateways have made
   return schema_.on_each_server([&](Client& server) -> Result<void> {
     for (const std::string& condition : conditions_of(entries)) {
       for (const auto& [table, columns] : schema_.streams()) {
+        if (!is_meant(table)) continue;
         // A deletion rewrites files, so skip the tables that have nothing to delete.
         const std::string local = server.table(table + "__local");
         DUNLIN_ASSIGN(
@@ -398,6 +428,65 @@ Result<void> Readings::erase(const Entries& entries) {
     }
     return {};
   });
+}
+
+Result<std::optional<TimeSpan>> Readings::find(const Selection& selection) {
+  DUNLIN_TRY(schema_.read(client_));
+  std::optional<TimeSpan> span;
+  const auto table = schema_.streams().find(table_of_stream(selection.stream));
+  if (table == schema_.streams().end()) return span;
+  for (const std::string& of_entries : conditions_of(selection.entries)) {
+    DUNLIN_ASSIGN(const std::vector<Row> rows,
+                  client_.select("SELECT count(), min(ifNull(time__us, 0)), max(ifNull(time__us, 0)) FROM " +
+                                     client_.table(schema_.all(table->first)) + " WHERE (" +
+                                     of_entries + ")" + condition_sql(selection, table->second),
+                                 3));
+    if (rows.empty() || rows[0].cells[0] == "0") continue;
+    DUNLIN_ASSIGN(const auto first, rows[0].number<UtcMicros>(1));
+    DUNLIN_ASSIGN(const auto last, rows[0].number<UtcMicros>(2));
+    span = {std::min(first, span ? span->first : first), std::max(last, span ? span->last : last)};
+  }
+  return span;
+}
+
+Result<bool> Readings::change(const Selection& selection, const Constants& set) {
+  DUNLIN_TRY(schema_.repair());
+  const std::string table = table_of_stream(selection.stream);
+  if (!schema_.streams().contains(table)) return true;
+  const std::set<std::string> columns = schema_.streams().at(table);
+  std::vector<std::string> changes;
+  for (const auto& [field, number] : set) {
+    const std::string column = number_column(field);
+    if (!number.empty() && !columns.contains(column)) return false;
+    if (columns.contains(column))
+      changes.push_back(sql_name(column) + " = CAST(" + (number.empty() ? "NULL" : number) +
+                        " AS Nullable(Float64))");
+    if (columns.contains(column + kTextSuffix))
+      changes.push_back(sql_name(column + kTextSuffix) + " = CAST(NULL AS Nullable(String))");
+  }
+  if (changes.empty() && !set.empty()) return true;
+  DUNLIN_TRY(schema_.on_each_server([&](Client& server) -> Result<void> {
+    for (const std::string& of_entries : conditions_of(selection.entries)) {
+      DUNLIN_TRY(server.run("ALTER TABLE " + server.table(table + "__local") +
+                            (set.empty() ? " DELETE" : " UPDATE " + joined(changes)) + " WHERE (" +
+                            of_entries + ")" + condition_sql(selection, columns)));
+    }
+    return {};
+  }));
+  return true;
+}
+
+Result<bool> Readings::is_changing() {
+  bool changing = false;
+  DUNLIN_TRY(schema_.on_each_server([&](Client& server) -> Result<void> {
+    DUNLIN_ASSIGN(const std::vector<Row> rows,
+                  server.select("SELECT table FROM system.mutations WHERE is_done = 0 AND database = " +
+                                    literal(server.database()) + " AND table LIKE 'stream_%' LIMIT 1",
+                                1));
+    changing = changing || !rows.empty();
+    return {};
+  }));
+  return changing;
 }
 
 Result<Output::Counts> Readings::count(const Entries& entries) {

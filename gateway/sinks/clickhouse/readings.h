@@ -15,7 +15,12 @@ class Readings {
   Result<Output::Refused> write(const Batch& batch);
   // Starts the deletion. ClickHouse finishes it in the background, and does not delete rows
   // inserted later.
-  Result<void> erase(const Entries& entries);
+  Result<void> erase(const Entries& entries, const std::set<std::string>* streams = nullptr);
+  // Starts the change in the same way.
+  Result<bool> change(const Selection& selection, const Constants& set);
+  // Returns whether a server has not finished one of these deletions or changes.
+  Result<bool> is_changing();
+  Result<std::optional<TimeSpan>> find(const Selection& selection);
   Result<Output::Counts> count(const Entries& entries);
   Result<std::vector<Output::Line>> series(const query::SeriesRequest& request);
   // Makes the next write() store the units of its fields again.

@@ -8,7 +8,7 @@
 namespace dunlin::gateway::clickhouse {
 
 inline constexpr char kCursors[] = "dunlin_cursors", kWritersTable[] = "dunlin_feeders",
-                      kFields[] = "dunlin_fields";
+                      kFields[] = "dunlin_fields", kFollowed[] = "dunlin_corrections";
 
 struct Layout;
 

@@ -71,7 +71,7 @@ std::vector<Field> declared_fields(const query::Catalog& catalog, const std::str
 // Returns each tag and field of a schema once.
 std::vector<Field> distinct_fields(std::vector<Field> fields) {
   std::set<std::string> seen;
-  std::erase_if(fields, [&](const Field& field) { return !seen.insert(field.name).second; });
+  std::erase_if(fields, [&](const Field& field) { return field.name.empty() || !seen.insert(field.name).second; });
   return with_tags_first(std::move(fields));
 }
 
@@ -196,6 +196,18 @@ class Files final : public Output {
     return update::replace_file(own_ + "cursors", journal.text());
   }
 
+  // The text lies in the folder, so a folder that is written anew needs no correction.
+  Result<std::optional<Notes>> followed() override {
+    const Result<Bytes> text = update::read_part(followed_path(), {0, SIZE_MAX});
+    if (!text.ok() && text.error().code != Errc::not_found) return text.error();
+    return std::optional(Notes{{user_.writer, text.ok() ? std::string(as_text(*text)) : ""}});
+  }
+
+  Result<bool> set_followed(const std::string& text) override {
+    DUNLIN_TRY(update::replace_file(followed_path(), text));
+    return true;
+  }
+
   Result<void> write_table(const TableCopy& table) override {
     query::Table text{{}, table.rows};
     for (const TableCopy::Column& column : table.columns) text.columns.push_back(column.name);
@@ -213,6 +225,8 @@ class Files final : public Output {
     std::string header, bytes;  // the header line and the readings, both compressed
     std::string text = {};      // readings that are not compressed yet
   };
+
+  std::string followed_path() const { return own_ + "corrections-" + identifier(user_.writer); }
 
   Result<void> make_own_folder() const {
     const Result<void> made = make_folder(folder_ + ".dunlin");
@@ -259,7 +273,7 @@ class Files final : public Output {
     if (!formats_.contains(stream))
       formats_.try_emplace(stream, options_.format, declared_fields(*catalog_, stream));
     const query::ExportFormat& shared = formats_.at(stream);
-    const auto fits = [&](const Field& field) { return shared.has_field(field.name); };
+    const auto fits = [&](const Field& field) { return field.name.empty() || shared.has_field(field.name); };
     if (std::ranges::all_of(block.fields(), fits)) return shared;
     return own_formats_
         .try_emplace(block.part.columns->shape, options_.format, distinct_fields(block.fields()))

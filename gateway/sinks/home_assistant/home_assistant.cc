@@ -81,6 +81,57 @@ std::vector<SeriesRows> series_in(const Block& block) {
   return all;
 }
 
+// An entity, as its retained configuration on the broker describes it.
+struct Announced {
+  std::string config_topic, name;
+
+  // `tag` is a key with "=", or with `whole`, also its value.
+  bool has_tag(const std::string& tag, bool whole) const {
+    for (const std::string before : {" (", ", "}) {
+      if (!whole && name.find(before + tag) != name.npos) return true;
+      if (name.find(before + tag + ", ") != name.npos || name.ends_with(before + tag + ")"))
+        return true;
+    }
+    return false;
+  }
+  bool meets(const query::TagCondition& condition) const {
+    return std::ranges::any_of(condition.values, [&](const std::string& value) {
+      return value.empty() ? !has_tag(condition.key + "=", false)
+                           : has_tag(condition.key + "=" + value, true);
+    });
+  }
+};
+
+// Returns whether a correction, or its undoing, ends an entity. `path` is the topic of its state
+// from the node on, and `shown` is the time of that state.
+bool ends_entity(const query::Correction& correction, const std::string& path, UtcMicros shown,
+                 const Announced& entity) {
+  using Action = query::Correction::Action;
+  const std::string node = path.substr(0, path.find('/'));
+  const auto is_in = [&](const std::string& stream, const std::string& field = "") {
+    return (path + "/").starts_with(node + "/" + identifier(stream) + "/" + field);
+  };
+  if (correction.action == Action::rename_stream && correction.undone) return is_in(correction.new_name);
+  const auto stream = std::ranges::find_if(correction.streams, is_in);
+  if (stream == correction.streams.end() ||
+      (!correction.nodes.empty() && std::ranges::count(correction.nodes, node) == 0))
+    return false;
+  if (correction.action == Action::rename_stream) return true;
+  if (correction.action == Action::rename_field) {
+    const std::string& name = correction.undone ? correction.new_name : correction.old_name;
+    return is_in(*stream, identifier(name) + "/") || entity.has_tag(name + "=", false);
+  }
+  if (correction.undone) {
+    return correction.sets_tags() && std::ranges::all_of(correction.set, [&](const auto& each) {
+             return entity.meets({correction.column(each.column)->declared, {each.value}});
+           });
+  }
+  return (correction.action == Action::remove || correction.sets_tags()) && correction.condition.empty() &&
+         !correction.has_time_range() && correction.entries.empty() &&
+         (correction.is_standing() || shown < correction.written_before) &&
+         std::ranges::all_of(correction.tags, std::bind_front(&Announced::meets, &entity));
+}
+
 struct HomeOptions {
   TransportOptions broker;
   std::string prefix, topic;
@@ -150,6 +201,74 @@ class HomeAssistant final : public Output, private TransportEvents {
   }
 
   Result<Refused> write(const Batch& batch) override {
+    Refused refused = take(batch);
+    DUNLIN_TRY(flush());
+    return refused;
+  }
+
+  // An entity that shows one of the readings gets its new value, or none.
+  Result<Refused> replace(const Batch& batch, const std::set<std::string>& streams) override {
+    std::map<std::string, UtcMicros> shown;
+    for (const Block& block : batch.with_deleted) {
+      if (!streams.contains(block.part.columns->shape->stream->name)) continue;
+      for (const SeriesRows& series : series_in(block)) {
+        const auto [begin, end] = topic_around_field(block, series.tags);
+        for (const Field& field : block.fields()) {
+          const std::string topic = begin + identifier(field.name) + end;
+          const UtcMicros time = time_on_broker(topic);
+          const auto is_shown = [&](std::size_t at) { return block.part.time(at) == time; };
+          if (time != 0 && std::ranges::any_of(series.rows, is_shown)) shown[topic] = time;
+        }
+      }
+    }
+    const auto no_value = [](UtcMicros time) {
+      return home_json({{"time", time}, {"value", nullptr}});
+    };
+    for (const auto& [topic, time] : shown) {
+      const auto entity = options_.entities->find(topic);
+      if (entity != options_.entities->end()) entity->second.newest = {time - 1};
+    }
+    Refused refused = take(batch);
+    for (const auto& [topic, time] : shown) {
+      const auto entity = options_.entities->find(topic);
+      if (entity == options_.entities->end()) {
+        DUNLIN_TRY(publish(topic, no_value(time)));
+        continue;
+      }
+      if (entity->second.newest.time < time) {
+        entity->second.newest = {time};
+        entity->second.state = no_value(time);
+      }
+      entity->second.replaces = true;
+    }
+    DUNLIN_TRY(flush());
+    return refused;
+  }
+
+  Result<void> end_series(const query::Correction& correction) override {
+    std::unique_lock lock(mutex_);
+    const std::map<std::string, Announced> all = announced_;
+    lock.unlock();
+    for (const auto& [topic, entity] : all) {
+      if (!ends_entity(correction, topic.substr(options_.topic.size() + 1), time_on_broker(topic),
+                       entity))
+        continue;
+      options_.entities->erase(topic);
+      configs_sent_.erase(topic);
+      lock.lock();
+      announced_.erase(topic);
+      lock.unlock();
+      DUNLIN_TRY(publish(entity.config_topic, ""));
+      DUNLIN_TRY(publish(topic, ""));
+    }
+    return await_echoes(0);
+  }
+
+  // The output keeps no past.
+  Result<std::optional<TimeSpan>> find(const Selection&) override { return {std::nullopt}; }
+
+ private:
+  Refused take(const Batch& batch) {
     Refused refused;
     const UtcMicros latest = utc_now() + kClockLeadMax;
     for (const auto& [stream, blocks] : batch.streams) {
@@ -160,17 +279,18 @@ class HomeAssistant final : public Output, private TransportEvents {
     if (const std::string crowded = options_.limit->take_refusals(); !crowded.empty())
       refused.reason = "there are too many entities in " + crowded +
                        "; make such a tag a field, set streams, or raise entities_per_device";
-    DUNLIN_TRY(flush());
     return refused;
   }
 
- private:
+  // Returns the parts of a state's topic before and after the name of the field.
+  std::pair<std::string, std::string> topic_around_field(const Block& block, const Tags& tags) const {
+    return {options_.topic + "/" + block.log->node + "/" +
+                identifier(block.part.columns->shape->stream->name) + "/",
+            tags.empty() ? "" : "/" + to_hex(sha256(as_bytes(tags_json(tags)))).substr(0, 16)};
+  }
+
   void take(const Block& block, const SeriesRows& series, UtcMicros latest, Refused& refused) {
-    const std::string begin = options_.topic + "/" + block.log->node + "/" +
-                              identifier(block.part.columns->shape->stream->name) + "/";
-    const std::string end =
-        series.tags.empty() ? ""
-                            : "/" + to_hex(sha256(as_bytes(tags_json(series.tags)))).substr(0, 16);
+    const auto [begin, end] = topic_around_field(block, series.tags);
     bool fits = true;
     for (std::size_t i = 0; i < block.fields().size() && block.values(i) != nullptr; ++i) {
       const Field& field = block.fields()[i];
@@ -296,7 +416,8 @@ class HomeAssistant final : public Output, private TransportEvents {
 
   UtcMicros time_on_broker(const std::string& topic) {
     const std::lock_guard lock(mutex_);
-    return times_on_broker_[topic];
+    const auto found = times_on_broker_.find(topic);
+    return found == times_on_broker_.end() ? 0 : found->second;
   }
 
   Result<void> publish(const std::string& topic, const std::string& payload) {
@@ -337,6 +458,8 @@ class HomeAssistant final : public Output, private TransportEvents {
     if (!retained && awaited != unconfirmed_.end() && awaited->second == payload)
       unconfirmed_.erase(awaited);
     if (topic == status_topic_ && !retained && payload != "online") online_ = false;
+    if (payload.empty()) times_on_broker_.erase(topic);
+    if (payload.starts_with(R"({"name":)")) note_config(topic, payload);
     if (payload.starts_with(kStateStart) &&
         (times_on_broker_.size() < 2 * kEntitiesMax || times_on_broker_.contains(topic))) {
       UtcMicros time = 0;
@@ -344,6 +467,20 @@ class HomeAssistant final : public Output, private TransportEvents {
       times_on_broker_[topic] = time <= utc_now() + kClockLeadMax ? time : 0;
     }
     changed_.notify_all();
+  }
+
+  // Call it with the mutex held.
+  void note_config(const std::string& topic, std::string_view payload) {
+    constexpr std::size_t kConfigBytesMax = 8192;
+    if (payload.size() > kConfigBytesMax) return;
+    const nlohmann::json config = nlohmann::json::parse(payload, nullptr, false);
+    const auto text = [&config](const char* key) {
+      return config.contains(key) && config[key].is_string() ? config[key].get<std::string>() : "";
+    };
+    const std::string state = text("state_topic");
+    if (state.starts_with(options_.topic + "/") && state.find_first_of("+#") == state.npos &&
+        (announced_.size() < 2 * kEntitiesMax || announced_.contains(state)))
+      announced_[state] = {topic, text("name")};
   }
 
   const HomeOptions options_;
@@ -361,6 +498,7 @@ class HomeAssistant final : public Output, private TransportEvents {
   std::optional<Error> lost_;
   std::map<std::string, std::string> unconfirmed_;  // payloads by topic
   std::map<std::string, UtcMicros> times_on_broker_;
+  std::map<std::string, Announced> announced_;  // by the topic of the state
   std::unique_ptr<Transport> transport_;
 };
 
@@ -391,7 +529,8 @@ OutputConfig read_home_assistant(config::Table& table, Duration timeout) {
   return {.connect = [options](const OutputUser& user) -> Result<std::unique_ptr<Output>> {
             return {std::make_unique<HomeAssistant>(options, user)};
           },
-          .gather = table.duration("interval", std::chrono::seconds(1))};
+          .gather = table.duration("interval", std::chrono::seconds(1)),
+.replaces = true};
 }
 
 }  // namespace dunlin::gateway

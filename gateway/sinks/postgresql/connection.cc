@@ -119,11 +119,13 @@ Result<PgConnection::Rows> PgConnection::results() {
 
 // The statement timeout is 80% of our own. So the server cancels a slow change before we give up
 // waiting, and the connection survives.
+std::string PgConnection::limit_statements() const {
+  return "SET LOCAL statement_timeout = " + std::to_string(timeout_.count() / 1250) + ";";
+}
+
 std::string PgConnection::begin_change(const std::string& schema) const {
   return "BEGIN; SET LOCAL lock_timeout = '2s'; SET LOCAL idle_in_transaction_session_timeout = "
-         "'10s';"
-         " SET LOCAL statement_timeout = " +
-         std::to_string(timeout_.count() / 1250) + "; SELECT pg_advisory_xact_lock(hashtext(" +
+         "'10s';" + limit_statements() + "SELECT pg_advisory_xact_lock(hashtext(" +
          pg_literal("dunlin " + schema) + "));";
 }
 

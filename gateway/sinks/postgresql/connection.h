@@ -36,6 +36,8 @@ class PgConnection {
   // time makes such changes. The transaction waits only briefly for a reader's lock, because new
   // readers would queue behind it.
   std::string begin_change(const std::string& schema) const;
+  // Returns SQL that lets the later statements of a transaction fail before the connection would.
+  std::string limit_statements() const;
   // Returns the column that the last error of the server named, or "".
   const std::string& failed_column() const { return failed_column_; }
 

@@ -28,6 +28,7 @@ CREATE TABLE IF NOT EXISTS @dunlin_fields (
 CREATE TABLE IF NOT EXISTS @dunlin_replaced (
   node text, epoch text, track bigint, seq bigint, readings bigint NOT NULL,
   PRIMARY KEY (node, epoch, track, seq));
+CREATE TABLE IF NOT EXISTS @dunlin_corrections (feeder text PRIMARY KEY, followed text NOT NULL);
 )sql";
 
 // Returns the values of the columns node, epoch and track.
@@ -51,6 +52,16 @@ std::string pg_values(const Entries& entries) {
   return values;
 }
 
+// Returns a condition that holds if the row `t` belongs to one of the entries.
+std::string pg_of_entries(const Entries& entries) {
+  std::string nodes;
+  for (const auto& [log, set] : entries)
+    nodes += (nodes.empty() ? "'" : ", '") + log.node.to_string() + "'";
+  return "t.node IN (" + nodes + ") AND EXISTS (SELECT FROM (" + pg_values(entries) +
+         ") v (node, epoch, track, entries) WHERE (t.node, t.epoch, t.track) ="
+         " (v.node, v.epoch, v.track) AND v.entries @> t.seq)";
+}
+
 // Reads the columns node, epoch and track at the start of a row.
 Result<LogId> log_of_row(const std::vector<std::string>& row) {
   const Result<NodeId> node = NodeId::from_string(row.at(0));
@@ -71,6 +82,17 @@ class Postgres final : public Output {
   Result<Refused> write(const Batch& batch) override;
   Result<void> erase(const Entries& entries) override;
   Result<void> write_table(const TableCopy& table) override;
+  Result<Refused> replace(const Batch& batch, const std::set<std::string>& streams) override;
+  Result<bool> change(const Selection& selection, const Constants& set) override {
+    return PgStreamTable(*db_, pg_name(schema_), selection.stream)
+        .change_rows(selection, pg_of_entries(selection.entries), set);
+  }
+  Result<std::optional<TimeSpan>> find(const Selection& selection) override {
+    return PgStreamTable(*db_, pg_name(schema_), selection.stream)
+        .find(selection, pg_of_entries(selection.entries));
+  }
+  Result<std::optional<Notes>> followed() override;
+  Result<bool> set_followed(const std::string& text) override;
   Result<std::optional<Counts>> count(const Entries& entries) override;
   Result<std::vector<Line>> series(const query::SeriesRequest& question) override {
     return PgStreamTable(*db_, pg_name(schema_), question.stream).series(question);
@@ -81,7 +103,9 @@ class Postgres final : public Output {
     return pg_name(schema_) + "." + pg_name(name);
   }
   Result<void> create_bookkeeping();
-  Result<void> try_write(const Batch& batch);
+  // `removal` is SQL that deletes the rows that the batch replaces; "" if its entries are new.
+  Result<void> try_write(const Batch& batch, const std::string& removal);
+  Result<Refused> store(const Batch& batch, const std::string& removal);
   Result<std::vector<std::string>> stream_tables();
 
   const std::unique_ptr<PgConnection> db_;
@@ -109,7 +133,7 @@ Result<void> Postgres::create_bookkeeping() {
 Result<Output::Heartbeat> Postgres::heartbeat(bool behind) {
   if (!heartbeats_) {
     DUNLIN_ASSIGN(const auto found,
-                  db_->run("SELECT 1 WHERE to_regclass(" + pg_literal(table("dunlin_replaced")) +
+                  db_->run("SELECT 1 WHERE to_regclass(" + pg_literal(table("dunlin_corrections")) +
                            ") IS NOT NULL"));
     if (found.empty()) DUNLIN_TRY(create_bookkeeping());
   }
@@ -136,7 +160,10 @@ Result<Output::Heartbeat> Postgres::heartbeat(bool behind) {
   if (!beats) return {Errc::corrupt, "PostgreSQL did not count the sink's heartbeat"};
   heartbeat.rewound = heartbeats_ && *beats != *heartbeats_ + 1;
   heartbeats_ = beats;
-  if (heartbeat.rewound) streams_.clear();
+  if (heartbeat.rewound) {
+    streams_.clear();
+    DUNLIN_TRY(create_bookkeeping());  // the backup may be older than one of the tables
+  }
   for (const auto& [stream, its] : streams_) {
     if (heartbeat.problem.empty()) heartbeat.problem = its.problem();
   }
@@ -164,19 +191,20 @@ Result<std::optional<Entries>> Postgres::cursors(const std::vector<LogId>& logs)
   return std::optional(std::move(entries));
 }
 
-Result<void> Postgres::try_write(const Batch& batch) {
+Result<void> Postgres::try_write(const Batch& batch, const std::string& removal) {
   for (const auto& [stream, blocks] : batch.streams)
     DUNLIN_TRY(
         streams_.try_emplace(stream, *db_, pg_name(schema_), stream).first->second.prepare(blocks));
-  std::string begin = "BEGIN;";
+  std::string begin = "BEGIN;" + removal;
   for (const auto& [stream, blocks] : batch.streams)
     DUNLIN_TRY(streams_.at(stream).copy(blocks, std::exchange(begin, "")));
   // Add the entries to the cursors. If a cursor already has one of them, the CASE gives NULL. That
-  // violates the column's NOT NULL constraint, and rolls back the whole transaction.
+  // violates the column's NOT NULL constraint, and rolls back the whole transaction. Replaced
+  // entries must be in the cursors already.
+  const std::string fits = removal.empty() ? "NOT c.dunlin_entries &&" : "c.dunlin_entries @>";
   const auto committed = db_->run(
       begin + "INSERT INTO " + table("dunlin_cursors") + " AS c " + pg_values(batch.entries) +
-      " ON CONFLICT (node, epoch, track) DO UPDATE SET dunlin_entries = CASE WHEN NOT "
-      "c.dunlin_entries &&"
+      " ON CONFLICT (node, epoch, track) DO UPDATE SET dunlin_entries = CASE WHEN " + fits +
       " excluded.dunlin_entries THEN c.dunlin_entries + excluded.dunlin_entries END; COMMIT");
   if (committed.ok()) return {};
   if (committed.error().code == Errc::invalid_argument && db_->failed_column() == "dunlin_entries")
@@ -185,13 +213,53 @@ Result<void> Postgres::try_write(const Batch& batch) {
 }
 
 Result<Output::Refused> Postgres::write(const Batch& batch) {
-  Result<void> written = try_write(batch);
+  return store(batch, "");
+}
+
+// Readers see the old rows until the commit. The lock makes gateways take turns.
+Result<Output::Refused> Postgres::replace(const Batch& batch, const std::set<std::string>& streams) {
+  const std::string of_entries = pg_of_entries(batch.entries);
+  std::string removal = "SELECT pg_advisory_xact_lock(hashtext(" + pg_literal(schema_) +
+                        "), 2); DELETE FROM " + table("dunlin_replaced") + " t WHERE " + of_entries +
+                        ";";
+  std::set<std::string> all = streams;
+  for (const auto& [stream, blocks] : batch.streams) all.insert(stream);
+  const TimeSpan times = batch.with_deleted.empty() ? TimeSpan() : span_of(batch.with_deleted);
+  for (const std::string& stream : all) {
+    // A table that is missing now may get rows from another gateway before we have the lock.
+    if (const auto blocks = batch.streams.find(stream); blocks != batch.streams.end())
+      DUNLIN_TRY(streams_.try_emplace(stream, *db_, pg_name(schema_), stream)
+                     .first->second.prepare(blocks->second));
+    DUNLIN_ASSIGN(const std::string sql,
+                  PgStreamTable(*db_, pg_name(schema_), stream).removal(of_entries, times));
+    removal += sql;
+  }
+  return store(batch, removal);
+}
+
+Result<std::optional<Output::Notes>> Postgres::followed() {
+  DUNLIN_ASSIGN(const auto rows,
+                db_->run("SELECT feeder, followed FROM " + table("dunlin_corrections")));
+  Notes notes;
+  for (const auto& row : rows) notes[row.at(0)] = row.at(1);
+  return std::optional(std::move(notes));
+}
+
+Result<bool> Postgres::set_followed(const std::string& text) {
+  DUNLIN_TRY(db_->run("INSERT INTO " + table("dunlin_corrections") + " VALUES (" +
+                      pg_literal(user_.writer) + ", " + pg_literal(text) +
+                      ") ON CONFLICT (feeder) DO UPDATE SET followed = excluded.followed"));
+  return true;
+}
+
+Result<Output::Refused> Postgres::store(const Batch& batch, const std::string& removal) {
+  Result<void> written = try_write(batch, removal);
   if (!written.ok() && written.error().code == Errc::invalid_argument) {
     // Read the tables' layouts again and retry once. Another gateway or a user may have changed
     // them.
     for (const auto& [stream, blocks] : batch.streams)
       if (streams_.contains(stream)) streams_.at(stream).forget();
-    written = try_write(batch);
+    written = try_write(batch, removal);
   }
   if (!written.ok()) return written.error();
   return Refused{};
@@ -329,7 +397,7 @@ OutputConfig read_postgresql(config::Table& table, Duration timeout) {
     DUNLIN_ASSIGN(auto db, PgConnection::open(parameters, timeout, user.stop));
     return {std::make_unique<Postgres>(std::move(db), schema, user)};
   };
-  return {.connect = connect, .deletes = true, .takes_tables = true, .answers_series = true};
+  return {.connect = connect, .deletes = true, .takes_tables = true, .answers_series = true, .replaces = true};
 }
 
 }  // namespace dunlin::gateway

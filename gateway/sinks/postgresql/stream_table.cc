@@ -422,17 +422,88 @@ std::string PgStreamTable::condition_sql(const query::TagCondition& condition) c
   return " AND t." + pg_name(column) + " IN " + values + exact;
 }
 
+std::string PgStreamTable::number_sql(const std::string& field) const {
+  const std::string column = column_of_field(field), type = type_of(column);
+  if (type.empty() || type == "text") return "";
+  std::string sql =
+      "coalesce(t." + pg_name(column) + (type == "boolean" ? "::int::float8" : "::float8");
+  if (types_.contains(column + kWideSuffix))
+    sql += ", t." + pg_name(column + kWideSuffix) + "::float8";
+  return sql + ")";
+}
+
+std::string PgStreamTable::selection_sql(const Selection& selection) const {
+  std::string sql;
+  if (selection.times != TimeSpan())
+    sql += " AND t.time BETWEEN " + pg_time(selection.times.first) + " AND " +
+           pg_time(selection.times.last);
+  for (const query::TagCondition& condition : selection.tags)
+    sql += condition.values.empty() ? " AND false" : condition_sql(condition);
+  if (selection.condition.empty()) return sql;
+  sql += " AND (";
+  for (const auto& [field, text] : selection.condition) {
+    const std::string number = field.empty() ? "" : number_sql(field);
+    sql += field.empty()    ? " " + text + " "
+           : number.empty() ? "false"
+                            : "nullif(" + number + ", 'NaN') " + text;
+  }
+  return sql + ")";
+}
+
+Result<std::string> PgStreamTable::removal(const std::string& of_entries, const TimeSpan& times) {
+  DUNLIN_TRY(read_columns());
+  if (types_.empty()) return std::string();
+  return "DELETE FROM " + quoted() + " t WHERE " + of_entries +
+         " AND (t.time IS NULL OR t.time BETWEEN " + pg_time(times.first) + " AND " +
+         pg_time(times.last) + ");";
+}
+
+Result<std::optional<TimeSpan>> PgStreamTable::find(const Selection& selection,
+                                                    const std::string& of_entries) {
+  DUNLIN_TRY(read_columns());
+  if (types_.empty()) return {std::nullopt};
+  const auto rows = db_.run(db_.limit_statements() +
+                            "SELECT (extract(epoch FROM min(t.time)) * 1000000)::bigint,"
+                            " (extract(epoch FROM max(t.time)) * 1000000)::bigint FROM " +
+                            quoted() + " t WHERE " + of_entries + selection_sql(selection) +
+                            " HAVING count(*) > 0");
+  if (!rows.ok() && rows.error().code == Errc::too_large) return std::optional(selection.times);
+  DUNLIN_TRY(rows);
+  if (rows->empty()) return {std::nullopt};
+  return std::optional(
+      TimeSpan{std::atoll(rows->front().at(0).c_str()), std::atoll(rows->front().at(1).c_str())});
+}
+
+Result<bool> PgStreamTable::change_rows(const Selection& selection, const std::string& of_entries,
+                                        const Constants& set) {
+  DUNLIN_TRY(read_columns());
+  std::string changes;
+  for (const auto& [field, number] : set) {
+    const std::string column = column_of_field(field), type = type_of(column);
+    const bool fits = type == "double precision" || type == "numeric" ||
+                      (type == "bigint" && number.find_first_of(".eE") == number.npos);
+    if (!number.empty() && !fits) return false;
+    for (const std::string& name : columns_beside(column)) {
+      const bool takes = !number.empty() && name == pg_name(column);
+      append_to_list(changes, name + " = " + (takes ? number : "NULL"));
+    }
+  }
+  if (types_.empty() || (changes.empty() && !set.empty())) return true;
+  const auto done = db_.run(
+      db_.limit_statements() +
+      (set.empty() ? "DELETE FROM " + quoted() + " t" : "UPDATE " + quoted() + " t SET " + changes) +
+      " WHERE " + of_entries + selection_sql(selection));
+  if (done.ok()) return true;
+  const Errc code = done.error().code;
+  return code == Errc::too_large || code == Errc::invalid_argument ? Result<bool>(false) : done.error();
+}
+
 Result<std::vector<query::HistoryLine>> PgStreamTable::series(const query::SeriesRequest& request) {
   DUNLIN_TRY(read_columns());
   std::string values;
   for (std::size_t i = 0; i < request.fields.size(); ++i) {
-    const std::string column = column_of_field(request.fields[i]), type = type_of(column);
-    if (type.empty() || type == "text") continue;
-    values += (values.empty() ? "(" : ", (") + std::to_string(i) + ", coalesce(t." +
-              pg_name(column) + (type == "boolean" ? "::int::float8" : "::float8");
-    if (types_.contains(column + kWideSuffix))
-      values += ", t." + pg_name(column + kWideSuffix) + "::float8";
-    values += "))";
+    const std::string number = number_sql(request.fields[i]);
+    if (!number.empty()) append_to_list(values, "(" + std::to_string(i) + ", " + number + ")");
   }
   std::vector<query::HistoryLine> lines;
   if (values.empty()) return lines;

@@ -3,6 +3,7 @@
 #include "common/query/history.h"
 #include "gateway/sinks/postgresql/connection.h"
 #include "gateway/sinks/postgresql/rows.h"
+#include "gateway/sinks/selection.h"
 
 namespace dunlin::gateway {
 
@@ -25,6 +26,15 @@ class PgStreamTable {
   // blocks to prepare() first. Runs the SQL `before` first, and must run in a transaction.
   Result<void> copy(const std::vector<Block>& blocks, const std::string& before);
   Result<std::vector<query::HistoryLine>> series(const query::SeriesRequest& request);
+
+  // In the next three functions, `of_entries` is a condition on the row `t`.
+
+  // Returns SQL that deletes the rows whose time is in `times` or unknown; "" without a table.
+  Result<std::string> removal(const std::string& of_entries, const TimeSpan& times);
+  // These two do what Output::find() and Output::change() do.
+  Result<std::optional<TimeSpan>> find(const Selection& selection, const std::string& of_entries);
+  Result<bool> change_rows(const Selection& selection, const std::string& of_entries,
+                           const Constants& set);
 
  private:
   std::string quoted(const std::string& suffix = {}) const {
@@ -50,6 +60,9 @@ class PgStreamTable {
   // the result of column_of_field().
   std::string tag_sql(const std::string& column) const;
   std::string condition_sql(const query::TagCondition& condition) const;
+  // Returns SQL for the number that a field has in the row `t`, or "" if no row has one.
+  std::string number_sql(const std::string& field) const;
+  std::string selection_sql(const Selection& selection) const;
 
   PgConnection& db_;
   const std::string schema_, stream_, name_;

@@ -1,0 +1,663 @@
+#include "gateway/sinks/correcting.h"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "common/base/wall_clock.h"
+#include "common/formats/format_table.h"
+#include "common/storage/purged.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+using query::Correction;
+using query::Corrections;
+using Action = Correction::Action;
+
+// Retention cannot have deleted an entry that was written after a correction as young as this.
+constexpr UtcMicros kCorrectionIsNewFor = 60'000'000;
+constexpr UtcMicros kFailureShownFor = 7 * kUtcDay;
+// How long a pass waits for entries that another gateway has delivered to reach this one, too.
+constexpr Duration kAbsentAwaitedFor = std::chrono::seconds(30);
+constexpr std::size_t kChangedLogsMax = 32;
+
+constexpr char kCannotChange[] = "its output cannot change the readings that it has";
+constexpr char kOnlyInOutput[] = "the gateway no longer has some readings to send them again";
+constexpr char kNameNotTaken[] = "its key `streams` does not take the new name";
+
+std::string outcomes_text(const Correcting::Outcomes& outcomes) {
+  nlohmann::json all = nlohmann::json::object();
+  for (const auto& [id, each] : outcomes) {
+    nlohmann::json changed = nlohmann::json::object();
+    for (const auto& [log, entries] : each.changed)
+      changed[log.to_string()] = storage::intervals_text(entries);
+    all[id] = {{"undone", each.undone}, {"at", each.at}, {"changed", changed}};
+    if (each.again) all[id]["again"] = true;
+    if (each.everywhere) all[id]["everywhere"] = true;
+    if (!each.failure.empty())
+      all[id].update({{"failure", each.failure}, {"from", each.times.first}, {"to", each.times.last}});
+  }
+  return all.dump(-1, ' ', true, nlohmann::json::error_handler_t::replace);
+}
+
+// A damaged text gives no outcomes, so all corrections are due.
+Correcting::Outcomes outcomes_in(const std::string& text) {
+  Correcting::Outcomes outcomes;
+  try {
+    const nlohmann::json all = nlohmann::json::parse(text);
+    for (const auto& [id, each] : all.items()) {
+      Correcting::Outcome& outcome = outcomes[id];
+      outcome = {.undone = each.at("undone"),
+                 .again = each.value("again", false),
+                 .failure = each.value("failure", ""),
+                 .times = {each.value("from", TimeSpan().first), each.value("to", TimeSpan().last)},
+                 .at = each.at("at"),
+                 .everywhere = each.value("everywhere", false)};
+      for (const auto& [name, entries] : each.at("changed").items()) {
+        const Result<LogId> log = LogId::from_string(name);
+        const Result<IntervalSet> set = storage::intervals_from(entries.get<std::string>());
+        if (!log.ok() || !set.ok()) return {};
+        outcome.changed[*log] = *set;
+      }
+    }
+  } catch (const nlohmann::json::exception&) {
+    return {};
+  }
+  return outcomes;
+}
+
+// Returns the names with all others that renames connect them to, also the undone ones.
+std::set<std::string> related_names(const Corrections& all, const std::vector<std::string>& names) {
+  std::set<std::string> related(names.begin(), names.end());
+  const auto is_related = [&related](const std::string& name) { return related.contains(name); };
+  for (std::size_t before = 0; std::exchange(before, related.size()) != related.size();) {
+    for (const Correction& each : all) {
+      if (each.action != Action::rename_stream ||
+          (!is_related(each.new_name) && std::ranges::none_of(each.streams, is_related)))
+        continue;
+      related.insert(each.streams.begin(), each.streams.end());
+      related.insert(each.new_name);
+    }
+  }
+  return related;
+}
+
+std::string present_name(const Corrections& all, std::string name) {
+  for (const Correction& each : all) {
+    if (each.action == Action::rename_stream && !each.undone &&
+        std::ranges::count(each.streams, name) > 0)
+      name = each.new_name;
+  }
+  return name;
+}
+
+// Returns whether a correction concerns all readings of its streams, whatever it selects.
+bool takes_whole_streams(const Correction& correction) {
+  return correction.action == Action::rename_stream || correction.action == Action::rename_field ||
+         correction.action == Action::unknown;
+}
+
+TimeSpan times_of(const Correction& correction) {
+  return {correction.time_min, correction.time_max};
+}
+
+// Returns whether a log defines one of the streams, or with `points`, one with points.
+bool defines(const query::Catalog::Log& log, const std::set<std::string>& streams, bool points) {
+  return std::ranges::any_of(*log.definitions, [&](const auto& each) {
+    return streams.contains(each.second->stream->name) && (!points || each.second->has_points());
+  });
+}
+
+bool has_points(const query::Catalog& catalog, const std::set<std::string>& streams) {
+  return std::ranges::any_of(catalog.logs(),
+                             [&](const auto& log) { return defines(log, streams, true); });
+}
+
+// Returns the tags and fields that a correction changes, and with `reads`, those that it reads.
+std::set<std::string> names_in(const Correction& correction, bool reads) {
+  std::set<std::string> names{correction.old_name, correction.new_name};
+  for (const auto& [name, value] : correction.set) names.insert(correction.column(name)->declared);
+  if (reads) {
+    for (const Correction::Column& column : correction.columns) names.insert(column.declared);
+    for (const query::TagCondition& tag : correction.tags) names.insert(tag.key);
+  }
+  names.erase("");
+  return names;
+}
+
+IntervalSet entries_of(const Entries& entries, const LogId& log) {
+  const auto found = entries.find(log);
+  return found == entries.end() ? IntervalSet() : found->second;
+}
+
+void add_entries(Entries& entries, const LogId& log, const IntervalSet& more) {
+  if (!more.empty()) entries[log].insert(more);
+}
+
+void remove_from(Entries& entries, const Entries& gone) {
+  for (const auto& [log, set] : gone) {
+    const auto found = entries.find(log);
+    if (found == entries.end()) continue;
+    found->second.erase(set);
+    if (found->second.empty()) entries.erase(found);
+  }
+}
+
+// Fills a batch with some of the `wanted` entries. Returns those that cannot be read.
+Result<Entries> collect_some(StoredLogs& from, const std::map<LogId, StoredLog>& logs,
+                             const Entries& wanted, std::size_t weight_max, Batch& batch) {
+  Entries unreadable;
+  std::size_t weight = 0;
+  for (auto next = wanted.begin(); next != wanted.end() && weight < weight_max; ++next) {
+    const auto& [log, entries] = *next;
+    DUNLIN_ASSIGN(
+        const StoredLogs::Collected found,
+        from.collect({logs.at(log), entries, entries, weight_max - weight, true, true}, batch));
+    weight += found.weight;
+    add_entries(unreadable, log,
+                found.more ? found.unready : without(entries, entries_of(batch.entries, log)));
+  }
+  return unreadable;
+}
+
+}  // namespace
+
+void Correcting::restore(const std::string& saved) {
+  const std::lock_guard lock(mutex_);
+  outcomes_ = outcomes_in(saved);
+}
+
+bool Correcting::is_due(const Correction& correction) const {
+  const auto found = outcomes_.find(correction.id);
+  return found == outcomes_.end() || found->second.again ||
+         found->second.undone != correction.undone;
+}
+
+// A gateway that was restored from a backup may have forgotten corrections for a while.
+void Correcting::review() {
+  std::map<std::string_view, bool> undone;
+  for (const Correction& each : *corrections_) undone[each.id] = each.undone;
+  const std::lock_guard lock(mutex_);
+  for (auto& [id, outcome] : outcomes_) {
+    if (!undone.contains(id) && !std::exchange(outcome.again, true)) unsaved_ = true;
+  }
+  const bool due = std::ranges::any_of(*corrections_, std::bind_front(&Correcting::is_due, this));
+  due_since_ = due ? std::optional(due_since_.value_or(steady_now())) : std::nullopt;
+}
+
+void Correcting::learn(std::shared_ptr<const Corrections> corrections,
+                       const std::vector<StoredLog>& logs) {
+  pass_.reset();
+  const auto released = std::make_shared<Entries>();
+  for (const StoredLog& log : logs) add_entries(*released, log.log, log.released);
+  for (const Correction& each : *corrections) {
+    if (is_due(each) && std::abs(utc_now() - each.time) < kCorrectionIsNewFor)
+      released_before_.try_emplace(each.id, released);
+  }
+  std::unique_lock lock(mutex_);
+  corrections_ = std::move(corrections);
+  lock.unlock();
+  review();
+}
+
+Result<void> Correcting::read(Output& output, const std::string& writer) {
+  unread_ = corrections_->empty();
+  if (unread_) return {};
+  DUNLIN_ASSIGN(std::optional<Output::Notes> notes, output.followed());
+  if (!notes) return {};
+  Outcomes own = outcomes_in((*notes)[writer]);
+  notes->erase(writer);
+  by_others_.clear();
+  for (const auto& [other, text] : *notes) {
+    for (const auto& [id, outcome] : outcomes_in(text)) {
+      if (outcome.failure.empty() && config_.output.replaces) by_others_.emplace(id, outcome.undone);
+    }
+  }
+  for (auto& [id, outcome] : own) {
+    if (unsaved_ && outcomes_.contains(id) && outcomes_.at(id).again) outcome.again = true;
+    // Another gateway may have had the readings that this one lacks.
+    if (by_others_.contains({id, outcome.undone}) && outcome.failure == kOnlyInOutput)
+      outcome.failure.clear();
+  }
+  const auto state_of = [](const auto& each) {
+    return std::tuple(each.first, each.second.undone, each.second.again);
+  };
+  if (!std::ranges::equal(own, outcomes_, {}, state_of, state_of)) pass_.reset();
+  std::unique_lock lock(mutex_);
+  outcomes_ = std::move(own);
+  lock.unlock();
+  review();
+  return {};
+}
+
+Result<bool> Correcting::step(const Means& means) {
+  if (unread_) DUNLIN_TRY(read(means.output, means.writer));
+  if (unsaved_) {
+    DUNLIN_ASSIGN(const bool saved, means.output.set_followed(outcomes_text(outcomes_)));
+    DUNLIN_TRY(means.save(outcomes_text(outcomes_)));
+    unsaved_ = !saved;
+  }
+  if (!due_since_) return false;
+  if (!pass_) {
+    const Result<void> begun = begin(means);
+    if (!begun.ok()) pass_.reset();
+    DUNLIN_TRY(begun);
+  }
+  if (!pass_->to_probe.empty()) {
+    DUNLIN_TRY(probe(means));
+  } else if (!pass_->to_replace.empty()) {
+    DUNLIN_TRY(replace(means));
+  } else {
+    return finish(means);
+  }
+  return true;
+}
+
+// The probe finds the entries to replace. It turns each correction that may have changed rows of
+// the output into a deletion. The first of them that acts on a reading sees it as it was written,
+// so the probe deletes every reading that any mixture of these corrections would change.
+Result<void> Correcting::begin(const Means& means) {
+  Pass& pass = pass_.emplace();
+  pass.began = steady_now();
+  Corrections deletions;
+  TimeSpan times{TimeSpan().last, TimeSpan().first};
+  for (const Correction& each : *corrections_) {
+    const bool due = is_due(each);
+    if (due) {
+      pass.due.push_back({&each, related_names(*corrections_, each.streams)});
+      times = {std::min(times.first, each.time_min), std::max(times.last, each.time_max)};
+    }
+    if (takes_whole_streams(each)) {
+      if (!each.undone) deletions.push_back(each);
+      continue;
+    }
+    if (!due && (each.undone || each.action == Action::remove)) continue;
+    Correction& deletion = deletions.emplace_back(each);
+    // The points of an import may have replaced earlier ones, which the output needs again.
+    if (!each.entries.empty() && due && has_points(means.logs.catalog(), pass.due.back().streams))
+      deletion.entries.clear();
+    if (each.is_standing() || !each.entries.empty()) deletion.written_before = kLatestUtc;
+    deletion.action = Action::remove;
+    deletion.set.clear();
+    deletion.undone = false;
+  }
+  DUNLIN_ASSIGN(pass.probe, StoredLogs::open(log_path_, config_.filter));
+  pass.probe->follow(std::make_shared<const Corrections>(std::move(deletions)));
+  DUNLIN_ASSIGN(std::vector<StoredLog> logs, pass.probe->changed(true));
+  for (StoredLog& log : logs) pass.logs[log.log] = std::move(log);
+  DUNLIN_ASSIGN(const Entries in_time, pass.probe->entries_since(times.first, times.last));
+  const ProgressByLog progress = means.progress();
+  for (const auto& [id, each] : progress) {
+    const auto stored = pass.logs.find(id);
+    IntervalSet absent = without(each.taken, each.to_erase);
+    if (stored != pass.logs.end())
+      absent = without(without(absent, stored->second.held), stored->second.purged);
+    if (stored == pass.logs.end() || !stored->second.excluded) add_entries(pass.absent, id, absent);
+  }
+  for (Due& due : pass.due) {
+    plan(due, in_time, progress);
+    if (config_.output.replaces) DUNLIN_TRY(means.output.end_series(*due.correction));
+  }
+  return {};
+}
+
+void Correcting::plan(Due& due, const Entries& in_time, const ProgressByLog& progress) {
+  Pass& pass = *pass_;
+  const Correction& correction = *due.correction;
+  // Rows under a name whose readings the filter no longer takes could not be sent again.
+  std::set<std::string> taken;
+  for (const std::string& name : due.streams) {
+    if (config_.filter.takes_stream(present_name(*corrections_, name))) taken.insert(name);
+  }
+  pass.streams.insert(taken.begin(), taken.end());
+  for (const auto& [id, stored] : pass.logs) {
+    const query::Catalog::Log* const log = pass.probe->catalog().find(id);
+    const auto sent = progress.find(id);
+    if (log == nullptr || stored.excluded || sent == progress.end() || !defines(*log, taken, false))
+      continue;
+    const bool widened = !correction.entries.empty() && defines(*log, taken, true);
+    if (!widened && !pass.probe->selects(correction, id)) continue;
+    const IntervalSet delivered = without(sent->second.taken, sent->second.to_erase);
+    IntervalSet changed = correction.purged ? both(delivered, stored.purged) : IntervalSet();
+    const IntervalSet held = both(delivered, stored.held);
+    if (takes_whole_streams(correction)) {
+      changed = held;
+    } else {
+      add_entries(pass.to_probe, id, both(held, entries_of(in_time, id)));
+    }
+    add_entries(due.changed, id, changed);
+    if (config_.output.replaces) add_entries(pass.to_replace, id, changed);
+  }
+}
+
+Result<void> Correcting::probe(const Means& means) {
+  Pass& pass = *pass_;
+  Batch batch;
+  DUNLIN_ASSIGN(const Entries unreadable,
+                collect_some(*pass.probe, pass.logs, pass.to_probe, means.weight_max, batch));
+  std::map<const query::SegmentRows::Columns*, std::vector<bool>> kept;
+  for (const auto& segment : batch.segments) {
+    for (const query::SegmentRows::Part& part : segment->parts()) {
+      kept[part.columns].resize(part.columns->rows);
+      for (std::size_t at = part.begin; at < part.end; ++at) kept[part.columns][at] = true;
+    }
+  }
+  const auto note = [&](Due& due, const LogId& log, const IntervalSet& entries) {
+    add_entries(due.changed, log, entries);
+    if (config_.output.replaces) add_entries(pass.to_replace, log, entries);
+  };
+  for (const Block& block : batch.with_deleted) {
+    const std::vector<bool>& stays = kept[block.part.columns];
+    const std::string& stream = block.part.columns->shape->stream->name;
+    for (Due& due : pass.due) {
+      const Correction& correction = *due.correction;
+      if (!due.streams.contains(stream) || !pass.streams.contains(stream)) continue;
+      if (correction.entries.empty() && !pass.probe->selects(correction, block.log->log)) continue;
+      bool changes = false;
+      for (std::size_t at = block.part.begin; at < block.part.end && !changes; ++at) {
+        const UtcMicros time = block.part.time(at).value_or(correction.time_min);
+        changes = (stays.empty() || !stays[at]) && time >= correction.time_min &&
+                  time <= correction.time_max;
+      }
+      IntervalSet entry;
+      entry.insert(Interval{block.part.seq, block.part.seq});
+      if (changes) note(due, block.log->log, entry);
+    }
+  }
+  // The probe may have failed on a correction that is undone by now, so try to send these entries.
+  for (const auto& [log, entries] : unreadable) {
+    for (Due& due : pass.due) note(due, log, entries);
+  }
+  remove_from(pass.to_probe, batch.entries);
+  remove_from(pass.to_probe, unreadable);
+  return {};
+}
+
+Result<void> Correcting::replace(const Means& means) {
+  Pass& pass = *pass_;
+  ProgressByLog progress = means.progress();
+  Entries lacking, purged;
+  for (const auto& [log, entries] : pass.to_replace) {
+    // The sink sends what the output has lost meanwhile like any other backlog.
+    add_entries(lacking, log, without(entries, progress[log].taken));
+    add_entries(purged, log, both(both(entries, progress[log].taken), pass.logs.at(log).purged));
+  }
+  remove_from(pass.to_replace, lacking);
+  Batch batch;
+  batch.entries = purged;
+  if (purged.empty()) {
+    DUNLIN_ASSIGN(const Entries unreadable,
+                  collect_some(means.logs, pass.logs, pass.to_replace, means.weight_max, batch));
+    // A purge may have taken some of them just now. The next call deletes their rows.
+    if (!unreadable.empty()) {
+      DUNLIN_ASSIGN(const std::vector<StoredLog> logs, pass.probe->changed(true));
+      for (const StoredLog& log : logs) pass.logs[log.log] = log;
+    }
+    for (const auto& [log, entries] : unreadable)
+      add_entries(pass.unreadable, log, without(entries, pass.logs.at(log).purged));
+    remove_from(pass.to_replace, pass.unreadable);
+    if (batch.entries.empty()) return {};
+    DUNLIN_TRY(means.admit(batch));
+  }
+  DUNLIN_TRY(means.output.replace(batch, pass.streams));
+  remove_from(pass.to_replace, batch.entries);
+  return {};
+}
+
+Result<bool> Correcting::finish(const Means& means) {
+  if (!pass_->outcomes) {
+    DUNLIN_TRY(read(means.output, means.writer));
+    if (!pass_) return true;
+    Pass& pass = *pass_;
+    DUNLIN_ASSIGN(const std::vector<StoredLog> logs, pass.probe->changed(true));
+    Entries arrived, awaited = pass.absent, released;
+    for (const StoredLog& log : logs) {
+      pass.logs[log.log] = log;
+      add_entries(arrived, log.log, log.held);
+      add_entries(released, log.log, log.released);
+    }
+    // The gateway that has delivered these entries corrects them, too.
+    remove_from(pass.absent, arrived);
+    remove_from(awaited, arrived);
+    remove_from(awaited, released);
+    const auto is_done = [this](const Due& due) {
+      return by_others_.contains({due.correction->id, due.correction->undone});
+    };
+    if (means.shared && !awaited.empty() && !std::ranges::all_of(pass.due, is_done) &&
+        steady_now() - pass.began < kAbsentAwaitedFor)
+      return false;
+    Outcomes outcomes = outcomes_;
+    for (const Due& due : pass.due) {
+      DUNLIN_ASSIGN(Outcome outcome, outcome_of(due, means.output, outcomes));
+      outcomes[due.correction->id] = std::move(outcome);
+    }
+    pass.outcomes = std::move(outcomes);
+  }
+  const std::string text = outcomes_text(*pass_->outcomes);
+  DUNLIN_ASSIGN(const bool saved, means.output.set_followed(text));
+  if (!saved) return false;
+  for (const Due& due : pass_->due) {
+    const std::string& id = due.correction->id;
+    const std::string& failure = pass_->outcomes->at(id).failure;
+    released_before_.erase(id);
+    if (failure.empty()) continue;
+    log::warn("sink_not_corrected", {{"sink", config_.name}, {"correction", id}, {"error", failure}});
+  }
+  log::info("sink_corrected", {{"sink", config_.name}, {"corrections", pass_->due.size()}});
+  std::unique_lock lock(mutex_);
+  outcomes_ = *std::move(pass_->outcomes);
+  lock.unlock();
+  pass_.reset();
+  review();
+  DUNLIN_TRY(means.save(text));
+  return false;
+}
+
+// The clock of a log never goes back. So a stored entry tells whether those on one side of it were
+// written before the correction.
+Result<Correcting::Unsent> Correcting::unsent_of(const Due& due) {
+  Pass& pass = *pass_;
+  const Correction& correction = *due.correction;
+  Entries all = pass.absent;
+  for (const auto& [log, entries] : pass.unreadable) add_entries(all, log, entries);
+  const auto early = released_before_.find(correction.id);
+  Unsent unsent;
+  for (auto& [id, entries] : all) {
+    const query::Catalog::Log* const log = pass.probe->catalog().find(id);
+    if (!pass.probe->selects(correction, id) || (log != nullptr && !defines(*log, due.streams, false)))
+      continue;
+    const auto head = correction.heads.find(id);
+    if (!correction.entries.empty()) entries = both(entries, correction.entries.at(id));
+    const bool by_clock = !correction.is_standing() && correction.entries.empty();
+    if (by_clock && head != correction.heads.end() && head->second < kSeqMax)
+      entries.erase({head->second + 1, kSeqMax});
+    if (!by_clock || head != correction.heads.end()) {
+      add_entries(unsent.covered, id, entries);
+      continue;
+    }
+    if (early != released_before_.end()) {
+      add_entries(unsent.covered, id, both(entries, entries_of(*early->second, id)));
+      entries.erase(entries_of(*early->second, id));
+    }
+    const auto stored = pass.logs.find(id);
+    for (const Interval& range : entries.intervals()) {
+      std::optional<bool> next, previous;
+      if (stored != pass.logs.end()) {
+        const IntervalSet& held = stored->second.held;
+        const Seq later = held.complement({1, kSeqMax}).first_absent(range.last + 1);
+        if (later <= kSeqMax) {
+          DUNLIN_ASSIGN(next, pass.probe->is_before(stored->second, later, correction));
+        }
+        if (held.contains(range.first - 1)) {
+          DUNLIN_ASSIGN(previous, pass.probe->is_before(stored->second, range.first - 1, correction));
+        }
+      }
+      if (previous.value_or(true))
+        (next.value_or(false) ? unsent.covered : unsent.doubtful)[id].insert(range);
+    }
+  }
+  return unsent;
+}
+
+Result<Correcting::Outcome> Correcting::outcome_of(const Due& due, Output& output,
+                                                   const Outcomes& so_far) {
+  const Correction& correction = *due.correction;
+  const auto found = outcomes_.find(correction.id);
+  const Outcome* const before = found == outcomes_.end() ? nullptr : &found->second;
+  if (before != nullptr && before->undone == correction.undone) {
+    Outcome same = *before;
+    same.again = false;
+    return same;
+  }
+  Outcome outcome{.undone = correction.undone, .times = times_of(correction), .at = utc_now()};
+  const auto takes = [this](const std::string& name) { return config_.filter.takes_stream(name); };
+  if (std::ranges::none_of(due.streams, takes)) return outcome;
+  DUNLIN_ASSIGN(const Unsent unsent, unsent_of(due));
+  const bool by_others = by_others_.contains({correction.id, correction.undone});
+  if (correction.undone) {
+    if (before == nullptr || by_others) return outcome;
+    if (!config_.output.replaces) {
+      // The output has kept the readings as they were, except for those that it got since.
+      if (correction.is_standing() && !due.changed.empty()) outcome.failure = kCannotChange;
+      return outcome;
+    }
+    for (const Entries* const entries : {&unsent.covered, &unsent.doubtful}) {
+      for (const auto& [log, set] : *entries) {
+        if (config_.output.deletes &&
+            (before->everywhere || !both(set, entries_of(before->changed, log)).empty()))
+          outcome.failure = kOnlyInOutput;
+      }
+    }
+    outcome.times.last = std::min(outcome.times.last, utc_now());
+    return outcome;
+  }
+  outcome.everywhere = due.changed.size() > kChangedLogsMax;
+  for (const auto& [log, entries] : due.changed) {
+    if (!outcome.everywhere)
+      outcome.changed[log].insert({*entries.first(), correction.is_standing() ? kSeqMax : *entries.last()});
+  }
+  if (correction.action == Action::rename_stream && !takes(present_name(*corrections_, correction.new_name))) {
+    if (std::ranges::any_of(correction.streams, takes)) outcome.failure = kNameNotTaken;
+  } else if (!config_.output.replaces && !due.changed.empty()) {
+    outcome.failure = kCannotChange;
+  } else if (!by_others) {
+    DUNLIN_TRY(correct_in_output(due, unsent, output, so_far, outcome));
+  }
+  return outcome;
+}
+
+// Returns whether the rows that only the output has may differ from the readings that the
+// correction sees, in a name that it uses.
+bool Correcting::depends_on_others(const Due& due, const Outcomes& so_far) const {
+  const std::set<std::string> used = names_in(*due.correction, true);
+  const auto is_used = [&used](const std::string& name) { return used.contains(name); };
+  const auto is_ours = [&due](const std::string& name) { return due.streams.contains(name); };
+  return std::ranges::any_of(*corrections_, [&](const Correction& other) {
+    const auto outcome = so_far.find(other.id);
+    if (&other == due.correction || outcome == so_far.end() ||
+        std::ranges::none_of(other.streams, is_ours))
+      return false;
+    const bool failed = !outcome->second.failure.empty();
+    const bool differs = &other < due.correction ? failed : failed || !outcome->second.undone;
+    return differs &&
+           (other.action == Action::rename_stream || other.action == Action::unknown ||
+            std::ranges::any_of(names_in(other, false), is_used));
+  });
+}
+
+Result<void> Correcting::correct_in_output(const Due& due, const Unsent& unsent, Output& output,
+                                           const Outcomes& so_far, Outcome& outcome) {
+  const Correction& correction = *due.correction;
+  const bool depends = depends_on_others(due, so_far);
+  const auto condition = simple_condition(correction);
+  const std::optional<Constants> set = constants_of(correction);
+  // A row holds only one write of a point, so its values do not say what the point has.
+  const bool by_values = !correction.condition.empty() || !correction.set.empty();
+  const bool simple = config_.output.replaces && !depends && !correction.is_standing() &&
+                      condition && set &&
+                      !(by_values && has_points(pass_->probe->catalog(), due.streams));
+  std::optional<TimeSpan> left;
+  for (const std::string& stream : due.streams) {
+    if (!depends && std::ranges::count(correction.streams, stream) == 0) continue;
+    for (const Entries* const entries : {&unsent.covered, &unsent.doubtful}) {
+      if (entries->empty()) continue;
+      Selection selection{stream, *entries, times_of(correction)};
+      if (!depends) {
+        selection.tags = correction.tags;
+        selection.condition = condition.value_or(std::vector<Selection::Term>());
+      }
+      DUNLIN_ASSIGN(const std::optional<TimeSpan> span, output.find(selection));
+      if (!span) continue;
+      if (simple && entries == &unsent.covered) {
+        DUNLIN_ASSIGN(const bool changed, output.change(selection, *set));
+        outcome.everywhere = outcome.everywhere || changed;
+        if (changed) continue;
+      }
+      left = {std::min(span->first, left.value_or(*span).first),
+              std::max(span->last, left.value_or(*span).last)};
+    }
+  }
+  if (!left) return {};
+  outcome.failure = config_.output.replaces ? kOnlyInOutput : kCannotChange;
+  outcome.times = *left;
+  return {};
+}
+
+std::optional<Instant> Correcting::due_since() const {
+  const std::lock_guard lock(mutex_);
+  return due_since_;
+}
+
+std::vector<std::string> Correcting::failures() const {
+  constexpr std::size_t kShownMax = 3, kDescriptionBytesMax = 200;
+  const std::lock_guard lock(mutex_);
+  std::vector<std::string> texts;
+  for (auto each = corrections_->rbegin(); each != corrections_->rend(); ++each) {
+    if (is_due(*each)) continue;
+    const Outcome& outcome = outcomes_.at(each->id);
+    if (outcome.failure.empty() || utc_now() - outcome.at > kFailureShownFor) continue;
+    if (texts.size() == kShownMax) {
+      texts.back() += "; the gateway's log names earlier corrections";
+      break;
+    }
+    texts.push_back(query::printable(
+        std::string("cannot follow ") + (each->undone ? "the undoing of " : "") +
+        "the correction " + each->id + " (" + each->describe().substr(0, kDescriptionBytesMax) +
+        "), because " + outcome.failure));
+  }
+  return texts;
+}
+
+std::string Correcting::screen(const Corrections& corrections, const query::Replacements& replaced,
+                               const query::SeriesRequest& question,
+                               std::vector<Output::Line>& lines) const {
+  const std::set<std::string> streams = related_names(corrections, {question.stream});
+  const auto is_asked = [&streams](const std::string& name) { return streams.contains(name); };
+  const std::lock_guard lock(mutex_);
+  std::string reason;
+  for (const Correction& each : corrections) {
+    const bool due = is_due(each);
+    if (std::ranges::none_of(each.streams, is_asked) ||
+        (!due && outcomes_.at(each.id).failure.empty()))
+      continue;
+    const TimeSpan times = due ? times_of(each) : outcomes_.at(each.id).times;
+    if (times.last < question.time_min || times.first > question.time_max) continue;
+    reason = query::printable((due ? "has not yet followed" : "cannot follow") +
+                              (" the correction " + each.id));
+    // An output that only lacks readings has no wrong ones.
+    if (each.undone && each.action == Action::remove) continue;
+    const std::set<std::string> fields = names_in(each, false);
+    const bool sets_fields = each.action == Action::update && !each.sets_tags();
+    std::erase_if(lines, [&](const Output::Line& line) {
+      return line.time <= times.last && line.time + question.bucket > times.first &&
+             (!sets_fields || fields.contains(line.field)) &&
+             (each.nodes.empty() || std::ranges::count(each.nodes, line.node) > 0 ||
+              std::ranges::count(each.nodes, replaced.present(line.node)) > 0);
+    });
+  }
+  return reason;
+}
+
+}  // namespace dunlin::gateway

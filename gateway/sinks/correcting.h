@@ -1,0 +1,112 @@
+#pragma once
+
+#include <mutex>
+
+#include "gateway/sinks/progress.h"
+
+namespace dunlin::gateway {
+
+// Makes an output follow corrections in the readings that it has already
+// (docs/internals/sinks.md, "Corrections"). A correction is *due* until a *pass* has dealt with it,
+// and again after it was undone. A pass may be repeated without harm.
+//
+// Only the sink's thread calls the functions up to step(). Any thread may call the later ones.
+class Correcting {
+ public:
+  // What a pass has done about one correction.
+  struct Outcome {
+    bool undone = false;  // the state of the correction that the pass has followed
+    bool again = false;   // the gateway has sent readings since then without knowing the correction
+    std::string failure = {};  // why the output still has other readings; "" if it has none
+    TimeSpan times = {};       // of these readings
+    UtcMicros at = 0;
+    // To undo the correction, the gateway needs these entries, or with `everywhere`, all entries.
+    Entries changed = {};
+    bool everywhere = false;
+  };
+  using Outcomes = std::map<std::string, Outcome>;  // by the id of the correction
+
+  Correcting(const SinkConfig& config, std::string log_path)
+      : config_(config), log_path_(std::move(log_path)) {}
+
+  // Takes the text that the sink has saved in its progress.db.
+  void restore(const std::string& saved);
+  // Takes the present corrections. `logs` must be all logs, as they are now.
+  void learn(std::shared_ptr<const query::Corrections> corrections,
+             const std::vector<StoredLog>& logs);
+  // Reads which corrections the output has followed. Call it whenever the cursors are read anew.
+  Result<void> read(Output& output, const std::string& writer);
+  // Begins the pass anew, because the output has lost writes.
+  void rewind() { pass_.reset(); }
+
+  struct Means {
+    Output& output;
+    StoredLogs& logs;  // follows the present corrections
+    const std::string& writer;
+    bool shared;  // other gateways feed the output
+    std::size_t weight_max;
+    std::function<ProgressByLog()> progress;
+    std::function<Result<void>(Batch&)> admit;  // takes out the entries that must wait
+    std::function<Result<void>(const std::string&)> save;
+  };
+  // Does a part of the pass, and returns whether it can go on at once. Errors are those of the
+  // output and the logs. After any of them, a later call goes on.
+  Result<bool> step(const Means& means);
+
+  std::optional<Instant> due_since() const;
+  // Returns a sentence without subject for each recent correction that the output cannot follow.
+  std::vector<std::string> failures() const;
+  // Removes the lines of an answer that may contradict the corrections. Returns a sentence without
+  // subject if the answer may lack readings for that reason, else "".
+  std::string screen(const query::Corrections& corrections, const query::Replacements& replaced,
+                     const query::SeriesRequest& question, std::vector<Output::Line>& lines) const;
+
+ private:
+  struct Due {
+    const query::Correction* correction;
+    std::set<std::string> streams;  // all names that its streams have ever had
+    Entries changed = {};
+  };
+  struct Pass {
+    std::vector<Due> due;
+    std::unique_ptr<StoredLogs> probe;
+    std::map<LogId, StoredLog> logs;
+    Entries to_probe, to_replace;
+    Entries absent, unreadable;     // the output has them, but the gateway cannot send them
+    std::set<std::string> streams;  // whose rows the pass replaces
+    std::optional<Outcomes> outcomes;
+    Instant began;
+  };
+  // The entries of `Pass::absent` and `Pass::unreadable` that a correction may cover.
+  struct Unsent {
+    Entries covered, doubtful;
+  };
+
+  bool is_due(const query::Correction& correction) const;
+  void review();
+  Result<void> begin(const Means& means);
+  void plan(Due& due, const Entries& in_time, const ProgressByLog& progress);
+  Result<void> probe(const Means& means);
+  Result<void> replace(const Means& means);
+  Result<bool> finish(const Means& means);
+  Result<Unsent> unsent_of(const Due& due);
+  Result<Outcome> outcome_of(const Due& due, Output& output, const Outcomes& so_far);
+  Result<void> correct_in_output(const Due& due, const Unsent& unsent, Output& output,
+                                 const Outcomes& so_far, Outcome& outcome);
+  bool depends_on_others(const Due& due, const Outcomes& so_far) const;
+
+  const SinkConfig& config_;
+  const std::string log_path_;
+  std::optional<Pass> pass_;
+  // For corrections that were new when we learnt them: the entries that retention had deleted.
+  std::map<std::string, std::shared_ptr<const Entries>> released_before_;
+  bool unread_ = true, unsaved_ = false;
+  std::set<std::pair<std::string, bool>> by_others_;  // followed by another gateway: id and undone
+
+  mutable std::mutex mutex_;  // the sink's thread needs it only to write the members below
+  std::shared_ptr<const query::Corrections> corrections_ = std::make_shared<query::Corrections>();
+  Outcomes outcomes_;
+  std::optional<Instant> due_since_;
+};
+
+}  // namespace dunlin::gateway
