@@ -68,6 +68,12 @@ Correcting::Outcomes outcomes_in(const std::string& text) {
   return outcomes;
 }
 
+bool is_due_after(const Correcting::Outcomes& outcomes, const Correction& correction) {
+  const auto found = outcomes.find(correction.id);
+  return found == outcomes.end() || found->second.again ||
+         found->second.undone != correction.undone;
+}
+
 // Returns the names with all others that renames connect them to, also the undone ones.
 std::set<std::string> related_names(const Corrections& all, const std::vector<std::string>& names) {
   std::set<std::string> related(names.begin(), names.end());
@@ -170,9 +176,7 @@ void Correcting::restore(const std::string& saved) {
 }
 
 bool Correcting::is_due(const Correction& correction) const {
-  const auto found = outcomes_.find(correction.id);
-  return found == outcomes_.end() || found->second.again ||
-         found->second.undone != correction.undone;
+  return is_due_after(outcomes_, correction);
 }
 
 // A gateway that was restored from a backup may have forgotten corrections for a while.
@@ -630,19 +634,23 @@ std::vector<std::string> Correcting::failures() const {
   return texts;
 }
 
-std::string Correcting::screen(const Corrections& corrections, const query::Replacements& replaced,
+Correcting::Outcomes Correcting::outcomes() const {
+  const std::lock_guard lock(mutex_);
+  return outcomes_;
+}
+
+std::string Correcting::screen(const Outcomes& outcomes, const Corrections& corrections, const query::Replacements& replaced,
                                const query::SeriesRequest& question,
-                               std::vector<Output::Line>& lines) const {
+                               std::vector<Output::Line>& lines) {
   const std::set<std::string> streams = related_names(corrections, {question.stream});
   const auto is_asked = [&streams](const std::string& name) { return streams.contains(name); };
-  const std::lock_guard lock(mutex_);
   std::string reason;
   for (const Correction& each : corrections) {
-    const bool due = is_due(each);
+    const bool due = is_due_after(outcomes, each);
     if (std::ranges::none_of(each.streams, is_asked) ||
-        (!due && outcomes_.at(each.id).failure.empty()))
+        (!due && outcomes.at(each.id).failure.empty()))
       continue;
-    const TimeSpan times = due ? times_of(each) : outcomes_.at(each.id).times;
+    const TimeSpan times = due ? times_of(each) : outcomes.at(each.id).times;
     if (times.last < question.time_min || times.first > question.time_max) continue;
     reason = query::printable((due ? "has not yet followed" : "cannot follow") +
                               (" the correction " + each.id));

@@ -54,12 +54,14 @@ class Correcting {
   Result<bool> step(const Means& means);
 
   std::optional<Instant> due_since() const;
+  Outcomes outcomes() const;
   // Returns a sentence without subject for each recent correction that the output cannot follow.
   std::vector<std::string> failures() const;
   // Removes the lines of an answer that may contradict the corrections. Returns a sentence without
   // subject if the answer may lack readings for that reason, else "".
-  std::string screen(const query::Corrections& corrections, const query::Replacements& replaced,
-                     const query::SeriesRequest& question, std::vector<Output::Line>& lines) const;
+  // Take `outcomes` before you ask the output.
+  static std::string screen(const Outcomes& outcomes, const query::Corrections& corrections, const query::Replacements& replaced,
+                     const query::SeriesRequest& question, std::vector<Output::Line>& lines);
 
  private:
   struct Due {

@@ -240,6 +240,7 @@ query::HistoryAnswer Sinks::history(const query::SeriesRequest& question) const 
   for (const std::unique_ptr<Sink>& sink : sinks_) {
     const SinkConfig& config = sink->config();
     if (!config.output.answers_series || !config.filter.takes_stream(question.stream)) continue;
+    const Correcting::Outcomes followed = sink->correcting().outcomes();
     const auto output = sink->state().up ? sink->connect(deadline.token())
                                          : Error{Errc::not_connected, "it is not connected"};
     auto lines = output.ok() ? (*output)->series(question) : output.error();
@@ -260,7 +261,7 @@ query::HistoryAnswer Sinks::history(const query::SeriesRequest& question) const 
     const std::string doubt =
         lines->size() >= query::kHistoryLinesMax
             ? ""
-            : sink->correcting().screen(**corrections, *replaced, question, *lines);
+            : Correcting::screen(followed, **corrections, *replaced, question, *lines);
     if (!doubt.empty()) answer.failure = "the sink " + config.name + " " + doubt;
     answer.outputs.push_back(*std::move(lines));
   }

@@ -1,4 +1,5 @@
 #include "tests/engines/fed_by_gateway.h"
+#include "tests/support/corrections.h"
 
 namespace dunlin::test {
 namespace {
@@ -81,6 +82,26 @@ TEST_F(HomeAssistantSink, AnnouncesEachFieldWithItsUnitAndClass) {
   EXPECT_TRUE(await_metric("refused_readings_total", 1));
   EXPECT_EQ(configs("binary_sensor").size(), 0U);
   EXPECT_EQ(configs("sensor").size(), 6U);
+}
+
+TEST_F(HomeAssistantSink, FollowsCorrections) {
+  start();
+  ASSERT_TRUE(agent_->say("air,room=hall n=1i\nair,room=loft n=2i\nair n=3i,spike=655i\n"));
+  ASSERT_TRUE(await_metric("readings_total", 3));
+  ASSERT_EQ(gateway_->stop(), 0);
+  DUNLIN_ASSERT_OK(gateway_->start());
+  correct(*gateway_, R"({"action":"delete","streams":["air"],"tags":{"room":["hall"]}})");
+  correct(*gateway_, R"({"action":"rename_tag","streams":["air"],"tags":{"room":["loft"]},)"
+                     R"("set":{"room":"attic"}})");
+  correct(*gateway_, R"({"action":"update","streams":["air"],"where":"spike > 100",)"
+                     R"("set":{"n":"4","spike":"NULL"}})");
+  EXPECT_SOON(state("n") + " " + state("spike"), "4 null");
+  const auto names = [&] {
+    std::string text;
+    for (const auto& [name, config] : configs("sensor")) text += name + "\n";
+    return text;
+  };
+  EXPECT_SOON(names(), "air n\nair n (room=attic)\nair spike\n");
 }
 
 TEST_F(HomeAssistantSink, GivesEachSeriesItsEntitiesAndKeepsThemThroughAFlood) {
