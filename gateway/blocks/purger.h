@@ -9,7 +9,7 @@
 namespace dunlin::gateway::blocks {
 
 // Releases the segments all of whose readings purged deletions remove
-// (docs/internals/corrections.md). A signature covers a whole segment, so a segment with any other
+// (docs/internals/replication.md, "Purges"). A signature covers a whole segment, so a segment with any other
 // reading stays. Use it on the packer's thread, between the packer's jobs.
 class Purger {
  public:
