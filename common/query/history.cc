@@ -7,8 +7,8 @@
 #include <numeric>
 #include <set>
 
-#include "common/codec/entry_codec.h"
 #include "common/log/points.h"
+#include "common/query/samples_table.h"
 #include "common/query/summary.h"
 
 namespace dunlin::query {
@@ -76,20 +76,21 @@ struct DeclaredNames {
 
 // Returns the names in all versions of a stream, because old readings have old versions.
 Result<DeclaredNames> declared_names(Reader& reader, const std::string& stream) {
-  const Value name[] = {stream};
-  DUNLIN_ASSIGN(const Table versions,
-                reader.query("SELECT DISTINCT definition FROM streams WHERE name = ?"
-                             " AND present_definition(node, epoch, id)",
-                             name, {.rows_max = 1'000'000, .bytes_max = 64 << 20}));
-  if (versions.truncated) return {Errc::too_large, "the stream has too many versions"};
   DeclaredNames names;
-  for (const SqlValues& row : versions.rows) {
-    const Result<Op> op = decode_op(std::get<Bytes>(row[0]));
-    const auto* define = op.ok() ? std::get_if<Define>(&*op) : nullptr;
-    if (define == nullptr) return {Errc::corrupt, "cannot read the definition of a stream"};
-    for (const Field& field : define->schema.fields)
-      (field.type == FieldType::tag ? names.tags : names.fields).insert(field.name);
-  }
+  DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&](SamplesContext& context) -> Result<void> {
+    std::set<const Catalog::Shape*> seen;
+    for (const Catalog::Log& log : context.catalog->logs()) {
+      for (const auto& [id, shape] : *log.definitions) {
+        if (shape->stream->name != stream || !seen.insert(shape).second) continue;
+        for (std::size_t i = 0; i < shape->fields.size(); ++i) {
+          const Field& field = shape->fields[i];
+          if (shape->shows(i))
+            (field.type == FieldType::tag ? names.tags : names.fields).insert(field.name);
+        }
+      }
+    }
+    return {};
+  }));
   return names;
 }
 
