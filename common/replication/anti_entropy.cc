@@ -171,7 +171,8 @@ Digest::Log AntiEntropy::log_of(const LogId& log) const {
   deleted.erase(state.held());
   for (const Interval& hole : deleted.intervals()) {
     if (out.deleted.intervals().size() == kListedGapsMax || hole.first > out.item.head) break;
-    if (hole.first >= out.floor) out.deleted.insert({hole.first, std::min(hole.last, out.item.head)});
+    if (hole.first >= out.floor)
+      out.deleted.insert({hole.first, std::min(hole.last, out.item.head)});
   }
   return out;
 }

@@ -113,7 +113,7 @@ struct Digest {
   };
   struct Log {
     Vector::Item item;
-    Seq floor = 1;  // the sender has deleted or lost all entries before this one
+    Seq floor = 1;             // the sender has deleted or lost all entries before this one
     IntervalSet deleted = {};  // later entries that the sender has deleted; since protocol 1.4
     bool operator==(const Log&) const = default;
   };

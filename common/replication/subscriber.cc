@@ -55,7 +55,7 @@ void Subscriber::await(const NodeId& gateway, const Digest::Leaf& leaf) {
   if (found == catch_ups_.end()) return;
   CatchUp& catch_up = found->second;
   catch_up.answered = leaf.logs.size() < kFollowAnswerLogs;
-  for (const auto& [item, floor] : leaf.logs) {
+  for (const auto& [item, floor, deleted] : leaf.logs) {
     if (holds_tables(item.log.track) && floor <= item.head && catch_up.awaited.size() < kAwaitedMax)
       catch_up.awaited[item.log] = item.missing.complement({floor, item.head});
   }

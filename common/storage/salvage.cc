@@ -9,8 +9,8 @@
 #include "common/codec/log_state_codec.h"
 #include "common/codec/segment_codec.h"
 #include "common/log/chain.h"
-#include "common/storage/schema.h"
 #include "common/storage/purged.h"
+#include "common/storage/schema.h"
 
 namespace dunlin::storage {
 

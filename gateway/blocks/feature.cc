@@ -38,7 +38,8 @@ class Packing {
     if (!packer_) {
       node::Disk& disk = context_.database().node().disk();
       DUNLIN_ASSIGN(packer_, blocks::Packer::open(context_.log_path(), limits_,
-                                                  std::bind_front(&node::Disk::use_store, &disk), std::bind_front(&node::Disk::purge, &disk)));
+                                                  std::bind_front(&node::Disk::use_store, &disk),
+                                                  std::bind_front(&node::Disk::purge, &disk)));
     }
     return packer_->tick(node::Node::now().mono, stop);
   }

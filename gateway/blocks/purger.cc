@@ -171,7 +171,8 @@ Result<void> Purger::start(const query::Corrections& all) {
     lists[shown].push_back(each);
     if (each.action == Correction::Action::update) continue;
     lists[without_updates].push_back(each);
-    if (!each.purged || std::ranges::none_of(each.columns, is_field)) lists[of_points].push_back(each);
+    if (!each.purged || std::ranges::none_of(each.columns, is_field))
+      lists[of_points].push_back(each);
   }
   const std::string purges = ids.empty() ? "" : to_hex(sha256(as_bytes(ids))).substr(0, 16);
   if (purges == purges_) return {};
@@ -191,8 +192,9 @@ Result<void> Purger::start(const query::Corrections& all) {
 }
 
 Result<void> Purger::load_progress() {
-  DUNLIN_ASSIGN(Statement select, follower_->db().prepare("SELECT substr(key, 7), value FROM meta"
-                                                          " WHERE key > 'purge ' AND key < 'purge!'"));
+  DUNLIN_ASSIGN(Statement select,
+                follower_->db().prepare("SELECT substr(key, 7), value FROM meta"
+                                        " WHERE key > 'purge ' AND key < 'purge!'"));
   DUNLIN_FOR_EACH_ROW(select) {
     std::istringstream in{std::string(select.text(1))};
     Progress read;
@@ -266,13 +268,15 @@ Result<void> Purger::examine_next(Work& work) {
   const query::Catalog::Log* const log = catalogs_[shown]->find(work.log.log);
   bool touched = false;
   if (log != nullptr) {
-    DUNLIN_ASSIGN(touched, query::Corrector(follower_->db(), *catalogs_[shown]).touches(*log, range));
+    DUNLIN_ASSIGN(touched,
+                  query::Corrector(follower_->db(), *catalogs_[shown]).touches(*log, range));
   }
   DUNLIN_ASSIGN(Statement select,
                 follower_->db().cached("SELECT last, time_min, time_max, id IN (SELECT segment"
                                        " FROM boot_spans) FROM segments WHERE log = ?1"
                                        " AND first >= ?2 AND last >= ?3 ORDER BY first, last"));
-  select.with(work.log.id, range.first - std::min<Seq>(range.first, kSegmentEntriesMax), range.first);
+  select.with(work.log.id, range.first - std::min<Seq>(range.first, kSegmentEntriesMax),
+              range.first);
   DUNLIN_ASSIGN(const bool found, select.step());
   if (!touched || !found) {
     work.examined.insert(range);

@@ -9,15 +9,16 @@
 namespace dunlin::gateway::blocks {
 
 // Releases the segments all of whose readings purged deletions remove
-// (docs/internals/replication.md, "Purges"). A signature covers a whole segment, so a segment with any other
-// reading stays. Use it on the packer's thread, between the packer's jobs.
+// (docs/internals/replication.md, "Purges"). A signature covers a whole segment, so a segment with
+// any other reading stays. Use it on the packer's thread, between the packer's jobs.
 class Purger {
  public:
   // The most holes that purges make in one log. A Digest names no more (anti_entropy.cc).
   static constexpr std::size_t kHolesMax = 64;
 
   // Runs a job on a log, as the packer does.
-  using WithJob = std::function<Result<void>(const LogId&, const std::function<Result<void>(Job&)>&)>;
+  using WithJob =
+      std::function<Result<void>(const LogId&, const std::function<Result<void>(Job&)>&)>;
   // Releases the loose segments and blocks that lie within some entries, and waits for that.
   // Returns the bytes of the released blocks and loose segments.
   using Release = std::function<Result<std::uint64_t>(const LogId&, const IntervalSet&)>;

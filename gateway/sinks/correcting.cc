@@ -37,7 +37,8 @@ std::string outcomes_text(const Correcting::Outcomes& outcomes) {
     if (each.again) all[id]["again"] = true;
     if (each.everywhere) all[id]["everywhere"] = true;
     if (!each.failure.empty())
-      all[id].update({{"failure", each.failure}, {"from", each.times.first}, {"to", each.times.last}});
+      all[id].update(
+          {{"failure", each.failure}, {"from", each.times.first}, {"to", each.times.last}});
   }
   return all.dump(-1, ' ', true, nlohmann::json::error_handler_t::replace);
 }
@@ -216,7 +217,8 @@ Result<void> Correcting::read(Output& output, const std::string& writer) {
   by_others_.clear();
   for (const auto& [other, text] : *notes) {
     for (const auto& [id, outcome] : outcomes_in(text)) {
-      if (outcome.failure.empty() && config_.output.replaces) by_others_.emplace(id, outcome.undone);
+      if (outcome.failure.empty() && config_.output.replaces)
+        by_others_.emplace(id, outcome.undone);
     }
   }
   for (auto& [id, outcome] : own) {
@@ -447,7 +449,8 @@ Result<bool> Correcting::finish(const Means& means) {
     const std::string& failure = pass_->outcomes->at(id).failure;
     released_before_.erase(id);
     if (failure.empty()) continue;
-    log::warn("sink_not_corrected", {{"sink", config_.name}, {"correction", id}, {"error", failure}});
+    log::warn("sink_not_corrected",
+              {{"sink", config_.name}, {"correction", id}, {"error", failure}});
   }
   log::info("sink_corrected", {{"sink", config_.name}, {"corrections", pass_->due.size()}});
   std::unique_lock lock(mutex_);
@@ -470,7 +473,8 @@ Result<Correcting::Unsent> Correcting::unsent_of(const Due& due) {
   Unsent unsent;
   for (auto& [id, entries] : all) {
     const query::Catalog::Log* const log = pass.probe->catalog().find(id);
-    if (!pass.probe->selects(correction, id) || (log != nullptr && !defines(*log, due.streams, false)))
+    if (!pass.probe->selects(correction, id) ||
+        (log != nullptr && !defines(*log, due.streams, false)))
       continue;
     const auto head = correction.heads.find(id);
     if (!correction.entries.empty()) entries = both(entries, correction.entries.at(id));
@@ -495,7 +499,8 @@ Result<Correcting::Unsent> Correcting::unsent_of(const Due& due) {
           DUNLIN_ASSIGN(next, pass.probe->is_before(stored->second, later, correction));
         }
         if (held.contains(range.first - 1)) {
-          DUNLIN_ASSIGN(previous, pass.probe->is_before(stored->second, range.first - 1, correction));
+          DUNLIN_ASSIGN(previous,
+                        pass.probe->is_before(stored->second, range.first - 1, correction));
         }
       }
       if (previous.value_or(true))
@@ -540,9 +545,11 @@ Result<Correcting::Outcome> Correcting::outcome_of(const Due& due, Output& outpu
   outcome.everywhere = due.changed.size() > kChangedLogsMax;
   for (const auto& [log, entries] : due.changed) {
     if (!outcome.everywhere)
-      outcome.changed[log].insert({*entries.first(), correction.is_standing() ? kSeqMax : *entries.last()});
+      outcome.changed[log].insert(
+          {*entries.first(), correction.is_standing() ? kSeqMax : *entries.last()});
   }
-  if (correction.action == Action::rename_stream && !takes(present_name(*corrections_, correction.new_name))) {
+  if (correction.action == Action::rename_stream &&
+      !takes(present_name(*corrections_, correction.new_name))) {
     if (std::ranges::any_of(correction.streams, takes)) outcome.failure = kNameNotTaken;
   } else if (!config_.output.replaces && !due.changed.empty()) {
     outcome.failure = kCannotChange;
@@ -565,9 +572,8 @@ bool Correcting::depends_on_others(const Due& due, const Outcomes& so_far) const
       return false;
     const bool failed = !outcome->second.failure.empty();
     const bool differs = &other < due.correction ? failed : failed || !outcome->second.undone;
-    return differs &&
-           (other.action == Action::rename_stream || other.action == Action::unknown ||
-            std::ranges::any_of(names_in(other, false), is_used));
+    return differs && (other.action == Action::rename_stream || other.action == Action::unknown ||
+                       std::ranges::any_of(names_in(other, false), is_used));
   });
 }
 
@@ -639,7 +645,8 @@ Correcting::Outcomes Correcting::outcomes() const {
   return outcomes_;
 }
 
-std::string Correcting::screen(const Outcomes& outcomes, const Corrections& corrections, const query::Replacements& replaced,
+std::string Correcting::screen(const Outcomes& outcomes, const Corrections& corrections,
+                               const query::Replacements& replaced,
                                const query::SeriesRequest& question,
                                std::vector<Output::Line>& lines) {
   const std::set<std::string> streams = related_names(corrections, {question.stream});

@@ -60,8 +60,9 @@ class Correcting {
   // Removes the lines of an answer that may contradict the corrections. Returns a sentence without
   // subject if the answer may lack readings for that reason, else "".
   // Take `outcomes` before you ask the output.
-  static std::string screen(const Outcomes& outcomes, const query::Corrections& corrections, const query::Replacements& replaced,
-                     const query::SeriesRequest& question, std::vector<Output::Line>& lines);
+  static std::string screen(const Outcomes& outcomes, const query::Corrections& corrections,
+                            const query::Replacements& replaced,
+                            const query::SeriesRequest& question, std::vector<Output::Line>& lines);
 
  private:
   struct Due {

@@ -158,8 +158,9 @@ void Sinks::add_status(feature::Status& status) const {
       out.push_back({warning, "sink_problem", subject + " reports: " + sink.problem,
                      "Run `dunlin sink check` to see which devices this concerns."});
     for (const std::string& failure : sink.not_corrected)
-      out.push_back({notice, "sink_not_corrected", subject + " " + failure + ".",
-                     "Correct the output by hand if you need that. This notice ends after a week."});
+      out.push_back(
+          {notice, "sink_not_corrected", subject + " " + failure + ".",
+           "Correct the output by hand if you need that. This notice ends after a week."});
     if (sink.lost_entries > 0)
       out.push_back({notice, "sink_lost",
                      subject + " has lost readings, because the gateway had to delete them first.",
@@ -200,8 +201,7 @@ Result<SqlResult> Sinks::list() const {
                                               : "down",
                         number(state.gateways), std::int64_t{state.lag / std::chrono::seconds(1)},
                         number(state.waiting_entries), number(state.replay_entries),
-                        number(state.skipped_entries), number(state.lost_entries),
-                        problem});
+                        number(state.skipped_entries), number(state.lost_entries), problem});
   }
   return out;
 }

@@ -341,7 +341,8 @@ Result<void> Sink::correct(std::size_t weight_max) {
   const bool shared = locked([this](Backlog&) { return state_.gateways > 1; });
   const Result<bool> more = correcting_.step(
       {*output_, *logs_, writer_, shared, weight_max,
-       [this] { return locked([](Backlog& backlog) { return backlog.progress(); }); }, admit, keep});
+       [this] { return locked([](Backlog& backlog) { return backlog.progress(); }); }, admit,
+       keep});
   if (more.ok()) {
     const bool waits = !*more && correcting_.due_since();
     next_correction_ = waits ? steady_now() + kHeartbeatEvery : Instant();

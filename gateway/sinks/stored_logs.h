@@ -9,7 +9,7 @@ namespace dunlin::gateway {
 
 // What the gateway stores of one log of readings.
 struct StoredLog : query::FollowedLog {
-  bool excluded = false;  // the sink's filter leaves the device out
+  bool excluded = false;    // the sink's filter leaves the device out
   IntervalSet purged = {};  // a purge has deleted these entries; `released` leaves them out
 };
 
@@ -41,7 +41,7 @@ class StoredLogs {
     // collect() adds these entries even if their readings have no time.
     IntervalSet overdue = {};
     std::size_t weight_max = std::numeric_limits<std::size_t>::max();
-    bool values = true;  // false decodes only enough to count readings
+    bool values = true;         // false decodes only enough to count readings
     bool with_deleted = false;  // fills Batch::with_deleted
   };
   struct Collected {
@@ -67,7 +67,9 @@ class StoredLogs {
                                  Batch& batch, Collected& out);
 
   // Decodes and corrects a segment. Returns the parts as they were before any was deleted.
-  Result<std::vector<query::SegmentRows::Part>> decode(const query::FollowedSegment& segment, const query::Catalog::Log& log, bool values, query::SegmentRows& rows);
+  Result<std::vector<query::SegmentRows::Part>> decode(const query::FollowedSegment& segment,
+                                                       const query::Catalog::Log& log, bool values,
+                                                       query::SegmentRows& rows);
 
   const std::string path_;
   query::Follower follower_;

@@ -65,8 +65,8 @@ class CorrectedSink : public FedByGateway {
     EXPECT_EQ(expect_same(), "r0|20|20|570\nr1|20|20|590\nr2|20|20|610");
     ASSERT_TRUE(!restores || server.backup().ok());
 
-    const std::string deletion =
-        correct(*gateway_, R"({"action":"delete","streams":["air"],"where":"n % 2 = 1 AND n > 40"})");
+    const std::string deletion = correct(
+        *gateway_, R"({"action":"delete","streams":["air"],"where":"n % 2 = 1 AND n > 40"})");
     correct(*gateway_, R"({"action":"update","streams":["air"],"set":{"n":"n * 10"},"to":)" +
                            time_of(3) + "}");
     EXPECT_EQ(expect_same(), "r0|17|17|417\nr1|17|17|452\nr2|16|16|428");
@@ -75,7 +75,8 @@ class CorrectedSink : public FedByGateway {
     correct(*gateway_, R"({"action":"rename_tag","streams":["air"],"tags":{"room":["r1"]},)"
                        R"("set":{"room":"r0"}})");
     undo(*gateway_, deletion);
-    correct(*gateway_, R"({"action":"rename_field","streams":["air"],"old_name":"n","new_name":"m"})");
+    correct(*gateway_,
+            R"({"action":"rename_field","streams":["air"],"old_name":"n","new_name":"m"})");
     const std::string moved =
         correct(*gateway_, R"({"action":"rename_stream","streams":["air"],"new_name":"climate"})");
     DUNLIN_ASSERT_OK(fleet_->start());
@@ -96,8 +97,9 @@ class CorrectedSink : public FedByGateway {
     }
     for (const Member* const gateway : {gateway_, &second}) {
       EXPECT_TRUE(has_followed(*gateway));
-      EXPECT_TRUE(eventually([&] { return gateway->dunlin({"sink", "check"}).code == 0; }))
-          << gateway->dunlin({"sink", "check"}).text;
+      EXPECT_TRUE(eventually([&] {
+        return gateway->dunlin({"sink", "check"}).code == 0;
+      })) << gateway->dunlin({"sink", "check"}).text;
       EXPECT_EQ(problems_of(*gateway, "sink_not_corrected"), "");
     }
     EXPECT_EQ(ask_("SELECT count(*) FROM dunlin.stream_other"), "3");
@@ -122,7 +124,8 @@ class CorrectedSink : public FedByGateway {
     take(0, 30);
     ASSERT_TRUE(await_metric("readings_total", 31));
     ASSERT_EQ(gateway_->stop(), 0);
-    gateway_->configure([](Member::Options& options) { options.track_keys = "max_age = \"1s\"\n"; });
+    gateway_->configure(
+        [](Member::Options& options) { options.track_keys = "max_age = \"1s\"\n"; });
     DUNLIN_ASSERT_OK(gateway_->start());
     ASSERT_TRUE(eventually([&] { return gateway_->readings() == 0; }, std::chrono::seconds(60)));
 
@@ -201,7 +204,8 @@ TEST_F(CorrectedSink, FilesGetCorrectedLateReadingsAndSayWhatTheyKeep) {
   take(0, 3);
   ASSERT_TRUE(await_metric("readings_total", 4));
   const std::string id = correct(
-      *gateway_, R"({"action":"rename_tag","streams":["air"],"tags":{"room":["r1"]},"set":{"room":"hall"}})");
+      *gateway_,
+      R"({"action":"rename_tag","streams":["air"],"tags":{"room":["r1"]},"set":{"room":"hall"}})");
   correct(*gateway_, R"({"action":"delete","streams":["air"],"where":"n > 1000"})");
   EXPECT_TRUE(has_followed(*gateway_));
   take(3, 6);

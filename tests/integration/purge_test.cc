@@ -33,8 +33,10 @@ std::int64_t stored_readings(const Member& gateway) {
 
 // Returns the sum of one number over all logs of /v1/nodes.
 std::int64_t sum_over_logs(const nlohmann::json& json, const std::string& key) {
-  std::int64_t sum = json.contains(key) && json.contains("track") ? json[key].get<std::int64_t>() : 0;
-  for (const nlohmann::json& each : json) sum += each.is_structured() ? sum_over_logs(each, key) : 0;
+  std::int64_t sum =
+      json.contains(key) && json.contains("track") ? json[key].get<std::int64_t>() : 0;
+  for (const nlohmann::json& each : json)
+    sum += each.is_structured() ? sum_over_logs(each, key) : 0;
   return sum;
 }
 

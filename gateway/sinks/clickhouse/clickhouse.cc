@@ -133,12 +133,14 @@ class ClickHouse final : public Output {
 
   // Each shard has a copy of the text. The oldest counts, because its shard was restored.
   Result<std::optional<Notes>> followed() override {
-    DUNLIN_ASSIGN(const std::vector<Row> rows,
-                  client_.select("SELECT hex(feeder), hex(argMin(text, version)), count(), max(version) FROM"
-                                 " (SELECT feeder, slot, max(serial) AS version, argMax(followed, serial) AS text"
-                                 " FROM " + client_.table(schema_.all(kFollowed)) +
-                                     " GROUP BY feeder, slot) GROUP BY feeder",
-                                 4));
+    DUNLIN_ASSIGN(
+        const std::vector<Row> rows,
+        client_.select(
+            "SELECT hex(feeder), hex(argMin(text, version)), count(), max(version) FROM"
+            " (SELECT feeder, slot, max(serial) AS version, argMax(followed, serial) AS text"
+            " FROM " +
+                client_.table(schema_.all(kFollowed)) + " GROUP BY feeder, slot) GROUP BY feeder",
+            4));
     Notes notes;
     for (const Row& row : rows) {
       DUNLIN_ASSIGN(const std::string feeder, row.unhex(0));
@@ -334,7 +336,7 @@ OutputConfig read_clickhouse(config::Table& table, Duration timeout) {
           .deletes = true,
           .takes_tables = true,
           .answers_series = true,
-.replaces = true};
+          .replaces = true};
 }
 
 }  // namespace dunlin::gateway

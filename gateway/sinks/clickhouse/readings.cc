@@ -68,7 +68,8 @@ class ReadingsBlock {
     row_.add_each(part.begin, part.end, [&](std::size_t at) { return block.row(at); });
     std::vector<Place*>& places = places_of_shape_[part.columns->shape];
     for (std::size_t i = places.size(); i < block.fields().size(); ++i)
-      places.push_back(block.fields()[i].name.empty() ? &unused_place_ : place_of(block.fields()[i].name));
+      places.push_back(block.fields()[i].name.empty() ? &unused_place_
+                                                      : place_of(block.fields()[i].name));
     for (std::size_t i = 0; i < places.size(); ++i) {
       // A schema may name a field twice. Its first value counts.
       if (places[i] == nullptr || block.values(i) == nullptr || places[i]->end > native.rows)
@@ -267,9 +268,10 @@ std::string condition_sql(const Selection& selection, const std::set<std::string
   for (const auto& [field, text] : selection.condition) {
     const std::string column = field.empty() ? "" : number_column(field);
     const std::string number = "ifNull(" + sql_name(column) + ", nan)";
-    sql += field.empty()               ? " " + text + " "
-           : !columns.contains(column) ? "0"
-                                       : "(NOT isNaN(" + number + ") AND " + number + " " + text + ")";
+    sql += field.empty() ? " " + text + " "
+           : !columns.contains(column)
+               ? "0"
+               : "(NOT isNaN(" + number + ") AND " + number + " " + text + ")";
   }
   return sql + ")";
 }
@@ -436,11 +438,12 @@ Result<std::optional<TimeSpan>> Readings::find(const Selection& selection) {
   const auto table = schema_.streams().find(table_of_stream(selection.stream));
   if (table == schema_.streams().end()) return span;
   for (const std::string& of_entries : conditions_of(selection.entries)) {
-    DUNLIN_ASSIGN(const std::vector<Row> rows,
-                  client_.select("SELECT count(), min(ifNull(time__us, 0)), max(ifNull(time__us, 0)) FROM " +
-                                     client_.table(schema_.all(table->first)) + " WHERE (" +
-                                     of_entries + ")" + condition_sql(selection, table->second),
-                                 3));
+    DUNLIN_ASSIGN(
+        const std::vector<Row> rows,
+        client_.select("SELECT count(), min(ifNull(time__us, 0)), max(ifNull(time__us, 0)) FROM " +
+                           client_.table(schema_.all(table->first)) + " WHERE (" + of_entries +
+                           ")" + condition_sql(selection, table->second),
+                       3));
     if (rows.empty() || rows[0].cells[0] == "0") continue;
     DUNLIN_ASSIGN(const auto first, rows[0].number<UtcMicros>(1));
     DUNLIN_ASSIGN(const auto last, rows[0].number<UtcMicros>(2));
@@ -479,10 +482,11 @@ Result<bool> Readings::change(const Selection& selection, const Constants& set) 
 Result<bool> Readings::is_changing() {
   bool changing = false;
   DUNLIN_TRY(schema_.on_each_server([&](Client& server) -> Result<void> {
-    DUNLIN_ASSIGN(const std::vector<Row> rows,
-                  server.select("SELECT table FROM system.mutations WHERE is_done = 0 AND database = " +
-                                    literal(server.database()) + " AND table LIKE 'stream_%' LIMIT 1",
-                                1));
+    DUNLIN_ASSIGN(
+        const std::vector<Row> rows,
+        server.select("SELECT table FROM system.mutations WHERE is_done = 0 AND database = " +
+                          literal(server.database()) + " AND table LIKE 'stream_%' LIMIT 1",
+                      1));
     changing = changing || !rows.empty();
     return {};
   }));

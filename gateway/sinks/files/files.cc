@@ -71,7 +71,9 @@ std::vector<Field> declared_fields(const query::Catalog& catalog, const std::str
 // Returns each tag and field of a schema once.
 std::vector<Field> distinct_fields(std::vector<Field> fields) {
   std::set<std::string> seen;
-  std::erase_if(fields, [&](const Field& field) { return field.name.empty() || !seen.insert(field.name).second; });
+  std::erase_if(fields, [&](const Field& field) {
+    return field.name.empty() || !seen.insert(field.name).second;
+  });
   return with_tags_first(std::move(fields));
 }
 
@@ -273,7 +275,9 @@ class Files final : public Output {
     if (!formats_.contains(stream))
       formats_.try_emplace(stream, options_.format, declared_fields(*catalog_, stream));
     const query::ExportFormat& shared = formats_.at(stream);
-    const auto fits = [&](const Field& field) { return field.name.empty() || shared.has_field(field.name); };
+    const auto fits = [&](const Field& field) {
+      return field.name.empty() || shared.has_field(field.name);
+    };
     if (std::ranges::all_of(block.fields(), fits)) return shared;
     return own_formats_
         .try_emplace(block.part.columns->shape, options_.format, distinct_fields(block.fields()))

@@ -111,7 +111,8 @@ bool ends_entity(const query::Correction& correction, const std::string& path, U
   const auto is_in = [&](const std::string& stream, const std::string& field = "") {
     return (path + "/").starts_with(node + "/" + identifier(stream) + "/" + field);
   };
-  if (correction.action == Action::rename_stream && correction.undone) return is_in(correction.new_name);
+  if (correction.action == Action::rename_stream && correction.undone)
+    return is_in(correction.new_name);
   const auto stream = std::ranges::find_if(correction.streams, is_in);
   if (stream == correction.streams.end() ||
       (!correction.nodes.empty() && std::ranges::count(correction.nodes, node) == 0))
@@ -126,8 +127,9 @@ bool ends_entity(const query::Correction& correction, const std::string& path, U
              return entity.meets({correction.column(each.column)->declared, {each.value}});
            });
   }
-  return (correction.action == Action::remove || correction.sets_tags()) && correction.condition.empty() &&
-         !correction.has_time_range() && correction.entries.empty() &&
+  return (correction.action == Action::remove || correction.sets_tags()) &&
+         correction.condition.empty() && !correction.has_time_range() &&
+         correction.entries.empty() &&
          (correction.is_standing() || shown < correction.written_before) &&
          std::ranges::all_of(correction.tags, std::bind_front(&Announced::meets, &entity));
 }
@@ -283,7 +285,8 @@ class HomeAssistant final : public Output, private TransportEvents {
   }
 
   // Returns the parts of a state's topic before and after the name of the field.
-  std::pair<std::string, std::string> topic_around_field(const Block& block, const Tags& tags) const {
+  std::pair<std::string, std::string> topic_around_field(const Block& block,
+                                                         const Tags& tags) const {
     return {options_.topic + "/" + block.log->node + "/" +
                 identifier(block.part.columns->shape->stream->name) + "/",
             tags.empty() ? "" : "/" + to_hex(sha256(as_bytes(tags_json(tags)))).substr(0, 16)};
@@ -530,7 +533,7 @@ OutputConfig read_home_assistant(config::Table& table, Duration timeout) {
             return {std::make_unique<HomeAssistant>(options, user)};
           },
           .gather = table.duration("interval", std::chrono::seconds(1)),
-.replaces = true};
+          .replaces = true};
 }
 
 }  // namespace dunlin::gateway

@@ -125,7 +125,8 @@ std::string PgConnection::limit_statements() const {
 
 std::string PgConnection::begin_change(const std::string& schema) const {
   return "BEGIN; SET LOCAL lock_timeout = '2s'; SET LOCAL idle_in_transaction_session_timeout = "
-         "'10s';" + limit_statements() + "SELECT pg_advisory_xact_lock(hashtext(" +
+         "'10s';" +
+         limit_statements() + "SELECT pg_advisory_xact_lock(hashtext(" +
          pg_literal("dunlin " + schema) + "));";
 }
 

@@ -217,11 +217,12 @@ Result<Output::Refused> Postgres::write(const Batch& batch) {
 }
 
 // Readers see the old rows until the commit. The lock makes gateways take turns.
-Result<Output::Refused> Postgres::replace(const Batch& batch, const std::set<std::string>& streams) {
+Result<Output::Refused> Postgres::replace(const Batch& batch,
+                                          const std::set<std::string>& streams) {
   const std::string of_entries = pg_of_entries(batch.entries);
   std::string removal = "SELECT pg_advisory_xact_lock(hashtext(" + pg_literal(schema_) +
-                        "), 2); DELETE FROM " + table("dunlin_replaced") + " t WHERE " + of_entries +
-                        ";";
+                        "), 2); DELETE FROM " + table("dunlin_replaced") + " t WHERE " +
+                        of_entries + ";";
   std::set<std::string> all = streams;
   for (const auto& [stream, blocks] : batch.streams) all.insert(stream);
   const TimeSpan times = batch.with_deleted.empty() ? TimeSpan() : span_of(batch.with_deleted);
@@ -397,7 +398,11 @@ OutputConfig read_postgresql(config::Table& table, Duration timeout) {
     DUNLIN_ASSIGN(auto db, PgConnection::open(parameters, timeout, user.stop));
     return {std::make_unique<Postgres>(std::move(db), schema, user)};
   };
-  return {.connect = connect, .deletes = true, .takes_tables = true, .answers_series = true, .replaces = true};
+  return {.connect = connect,
+          .deletes = true,
+          .takes_tables = true,
+          .answers_series = true,
+          .replaces = true};
 }
 
 }  // namespace dunlin::gateway

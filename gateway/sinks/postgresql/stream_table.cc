@@ -489,13 +489,14 @@ Result<bool> PgStreamTable::change_rows(const Selection& selection, const std::s
     }
   }
   if (types_.empty() || (changes.empty() && !set.empty())) return true;
-  const auto done = db_.run(
-      db_.limit_statements() +
-      (set.empty() ? "DELETE FROM " + quoted() + " t" : "UPDATE " + quoted() + " t SET " + changes) +
-      " WHERE " + of_entries + selection_sql(selection));
+  const auto done = db_.run(db_.limit_statements() +
+                            (set.empty() ? "DELETE FROM " + quoted() + " t"
+                                         : "UPDATE " + quoted() + " t SET " + changes) +
+                            " WHERE " + of_entries + selection_sql(selection));
   if (done.ok()) return true;
   const Errc code = done.error().code;
-  return code == Errc::too_large || code == Errc::invalid_argument ? Result<bool>(false) : done.error();
+  return code == Errc::too_large || code == Errc::invalid_argument ? Result<bool>(false)
+                                                                   : done.error();
 }
 
 Result<std::vector<query::HistoryLine>> PgStreamTable::series(const query::SeriesRequest& request) {

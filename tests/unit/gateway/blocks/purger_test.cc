@@ -52,10 +52,11 @@ class PurgerTest : public storage::fleet::FleetTest {
     ASSERT_TRUE(loose || test::pack_everything(*store_).ok());
   }
   void add_row(const std::string& id, std::string_view action, const std::string& details) {
-    ASSERT_TRUE(tables_
-                    .run("INSERT INTO fleet_corrections VALUES(?1, ?2, ?3, '[\"air\"]', ?4, '', 0, '')",
-                         id, ++time_, action, details)
-                    .ok());
+    ASSERT_TRUE(
+        tables_
+            .run("INSERT INTO fleet_corrections VALUES(?1, ?2, ?3, '[\"air\"]', ?4, '', 0, '')", id,
+                 ++time_, action, details)
+            .ok());
   }
   void add(Correction correction, bool purges) {
     const std::string id = "c" + std::to_string(time_);
@@ -107,9 +108,10 @@ TEST_F(PurgerTest, CutsDeadSegmentsOutOfABlock) {
   EXPECT_EQ(number("SELECT sum(readings) FROM log_chunks"), 6);
   EXPECT_EQ(number("SELECT count(*) FROM log_blocks WHERE state <> 0"), 0);
   EXPECT_EQ(number("SELECT count(*) FROM series_index"), 2);
-  EXPECT_EQ(number("SELECT sum(bytes) FROM logs WHERE track = 1"),
-            number("SELECT sum(bytes) + (SELECT sum(length(body)) FROM segments WHERE streams = x'')"
-                   " FROM log_blocks"));
+  EXPECT_EQ(
+      number("SELECT sum(bytes) FROM logs WHERE track = 1"),
+      number("SELECT sum(bytes) + (SELECT sum(length(body)) FROM segments WHERE streams = x'')"
+             " FROM log_blocks"));
   const std::vector<StoredSegment> after = *store_->read(log, {1, 10}, 1 << 20);
   ASSERT_EQ(after.size(), 3U);
   for (std::size_t i = 0; i < after.size(); ++i) EXPECT_EQ(after[i].bytes, before[2 * i].bytes);
@@ -124,7 +126,8 @@ TEST_F(PurgerTest, CutsDeadSegmentsOutOfABlock) {
 }
 
 TEST_F(PurgerTest, KeepsWhatAnUndoCouldBringBack) {
-  const std::vector<Correction::Column> columns{{"t", Correction::Column::Kind::field, "t", "INTEGER"}};
+  const std::vector<Correction::Column> columns{
+      {"t", Correction::Column::Kind::field, "t", "INTEGER"}};
   for (const char* const room : {"hall", "deleted", "updated", "junk", "hall"}) write({room}, true);
   add({.tags = {{"room", {"deleted", "junk"}}}}, false);
   add({.action = Correction::Action::update,

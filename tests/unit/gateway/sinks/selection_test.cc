@@ -21,7 +21,8 @@ std::string translated(const std::string& condition) {
   const auto terms = simple_condition(correction);
   if (!terms) return "no";
   std::string text;
-  for (const auto& [field, sql] : *terms) text += field.empty() ? sql : "[" + field + " " + sql + "]";
+  for (const auto& [field, sql] : *terms)
+    text += field.empty() ? sql : "[" + field + " " + sql + "]";
   return text;
 }
 
@@ -34,10 +35,26 @@ TEST(Selection, TranslatesComparisonsOfFieldsWithNumbers) {
 }
 
 TEST(Selection, RefusesAllElse) {
-  for (const char* const condition :
-       {"NOT t > 1", "t > 1 + 1", "t > \"a b\"", "abs(t) > 1", "t IS NULL", "room = 1", "note > 1",
-        "t > 010", "t > 0x10", "t > inf", "t > 9007199254740993", "t > 1; DROP TABLE x", "(t > 1",
-        "t > 1)", "t >", "t << 1", "t > 1 AND", "t > 1--", "other > 1", "\"t > 1"})
+  for (const char* const condition : {"NOT t > 1",
+                                      "t > 1 + 1",
+                                      "t > \"a b\"",
+                                      "abs(t) > 1",
+                                      "t IS NULL",
+                                      "room = 1",
+                                      "note > 1",
+                                      "t > 010",
+                                      "t > 0x10",
+                                      "t > inf",
+                                      "t > 9007199254740993",
+                                      "t > 1; DROP TABLE x",
+                                      "(t > 1",
+                                      "t > 1)",
+                                      "t >",
+                                      "t << 1",
+                                      "t > 1 AND",
+                                      "t > 1--",
+                                      "other > 1",
+                                      "\"t > 1"})
     EXPECT_EQ(translated(condition), "no") << condition;
 }
 
