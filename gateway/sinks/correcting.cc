@@ -265,7 +265,7 @@ Result<bool> Correcting::step(const Means& means) {
 // the output into a deletion. The first of them that acts on a reading sees it as it was written,
 // so the probe deletes every reading that any mixture of these corrections would change.
 Result<void> Correcting::begin(const Means& means) {
-  Pass& pass = pass_.emplace();
+  Pass& pass = pass_.emplace(Pass());
   pass.began = steady_now();
   Corrections deletions;
   TimeSpan times{TimeSpan().last, TimeSpan().first};
@@ -434,12 +434,18 @@ Result<bool> Correcting::finish(const Means& means) {
     if (means.shared && !awaited.empty() && !std::ranges::all_of(pass.due, is_done) &&
         steady_now() - pass.began < kAbsentAwaitedFor)
       return false;
-    Outcomes outcomes = outcomes_;
-    for (const Due& due : pass.due) {
-      DUNLIN_ASSIGN(Outcome outcome, outcome_of(due, means.output, outcomes));
-      outcomes[due.correction->id] = std::move(outcome);
+    pass.outcomes = outcomes_;
+  }
+  for (Pass& pass = *pass_; pass.concluded < pass.due.size(); ++pass.concluded) {
+    // A correction must see the rows that the output makes of the previous one.
+    if (pass.output_changes) {
+      DUNLIN_ASSIGN(const bool done, means.output.set_followed(outcomes_text(*pass.outcomes)));
+      if (!done) return false;
+      pass.output_changes = false;
     }
-    pass.outcomes = std::move(outcomes);
+    const Due& due = pass.due[pass.concluded];
+    DUNLIN_ASSIGN(Outcome outcome, outcome_of(due, means.output, *pass.outcomes));
+    (*pass.outcomes)[due.correction->id] = std::move(outcome);
   }
   const std::string text = outcomes_text(*pass_->outcomes);
   DUNLIN_ASSIGN(const bool saved, means.output.set_followed(text));
@@ -603,6 +609,7 @@ Result<void> Correcting::correct_in_output(const Due& due, const Unsent& unsent,
       if (simple && entries == &unsent.covered) {
         DUNLIN_ASSIGN(const bool changed, output.change(selection, *set));
         outcome.everywhere = outcome.everywhere || changed;
+        pass_->output_changes = true;
         if (changed) continue;
       }
       left = {std::min(span->first, left.value_or(*span).first),

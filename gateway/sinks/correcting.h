@@ -78,6 +78,8 @@ class Correcting {
     Entries absent, unreadable;     // the output has them, but the gateway cannot send them
     std::set<std::string> streams;  // whose rows the pass replaces
     std::optional<Outcomes> outcomes;
+    std::size_t concluded = 0;    // this many of `due` are in `outcomes`
+    bool output_changes = false;  // the output may still be applying a correction
     Instant began;
   };
   // The entries of `Pass::absent` and `Pass::unreadable` that a correction may cover.

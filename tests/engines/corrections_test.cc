@@ -73,7 +73,7 @@ class CorrectedSink : public FedByGateway {
 
     second.kill();
     correct(*gateway_, R"({"action":"rename_tag","streams":["air"],"tags":{"room":["r1"]},)"
-                       R"("set":{"room":"r0"}})");
+                       R"("set":{"room":"'r0'"}})");
     undo(*gateway_, deletion);
     correct(*gateway_,
             R"({"action":"rename_field","streams":["air"],"old_name":"n","new_name":"m"})");
@@ -205,7 +205,7 @@ TEST_F(CorrectedSink, FilesGetCorrectedLateReadingsAndSayWhatTheyKeep) {
   ASSERT_TRUE(await_metric("readings_total", 4));
   const std::string id = correct(
       *gateway_,
-      R"({"action":"rename_tag","streams":["air"],"tags":{"room":["r1"]},"set":{"room":"hall"}})");
+      R"({"action":"rename_tag","streams":["air"],"tags":{"room":["r1"]},"set":{"room":"'hall'"}})");
   correct(*gateway_, R"({"action":"delete","streams":["air"],"where":"n > 1000"})");
   EXPECT_TRUE(has_followed(*gateway_));
   take(3, 6);
@@ -214,7 +214,7 @@ TEST_F(CorrectedSink, FilesGetCorrectedLateReadingsAndSayWhatTheyKeep) {
   for (const auto& file :
        std::filesystem::directory_iterator(gateway_->data_dir() + "/sinks/store/files/stream_air"))
     text << std::ifstream(file.path()).rdbuf();
-  EXPECT_THAT(text.str(), testing::AllOf(HasSubstr("r1,1\n"), HasSubstr("hall,4\n")));
+  EXPECT_THAT(text.str(), testing::AllOf(HasSubstr("r1,1\r"), HasSubstr("hall,4\r")));
   const std::string notices = problems_of(*gateway_, "sink_not_corrected");
   EXPECT_THAT(notices, HasSubstr(id));
   EXPECT_EQ(std::ranges::count(notices, '\n'), 1) << notices;

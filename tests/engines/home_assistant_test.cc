@@ -92,7 +92,7 @@ TEST_F(HomeAssistantSink, FollowsCorrections) {
   DUNLIN_ASSERT_OK(gateway_->start());
   correct(*gateway_, R"({"action":"delete","streams":["air"],"tags":{"room":["hall"]}})");
   correct(*gateway_, R"({"action":"rename_tag","streams":["air"],"tags":{"room":["loft"]},)"
-                     R"("set":{"room":"attic"}})");
+                     R"("set":{"room":"'attic'"}})");
   correct(*gateway_, R"({"action":"update","streams":["air"],"where":"spike > 100",)"
                      R"("set":{"n":"4","spike":"NULL"}})");
   EXPECT_SOON(state("n") + " " + state("spike"), "4 null");

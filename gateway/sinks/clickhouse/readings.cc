@@ -461,11 +461,12 @@ Result<bool> Readings::change(const Selection& selection, const Constants& set) 
   for (const auto& [field, number] : set) {
     const std::string column = number_column(field);
     if (!number.empty() && !columns.contains(column)) return false;
-    if (columns.contains(column))
-      changes.push_back(sql_name(column) + " = CAST(" + (number.empty() ? "NULL" : number) +
-                        " AS Nullable(Float64))");
+    // Old versions cannot set a Nullable column to a constant.
+    const std::string value = number.empty() ? "nullIf(materialize(toFloat64(0)), 0)"
+                                             : "materialize(toNullable(toFloat64(" + number + ")))";
+    if (columns.contains(column)) changes.push_back(sql_name(column) + " = " + value);
     if (columns.contains(column + kTextSuffix))
-      changes.push_back(sql_name(column + kTextSuffix) + " = CAST(NULL AS Nullable(String))");
+      changes.push_back(sql_name(column + kTextSuffix) + " = nullIf(materialize(''), '')");
   }
   if (changes.empty() && !set.empty()) return true;
   DUNLIN_TRY(schema_.on_each_server([&](Client& server) -> Result<void> {
