@@ -269,7 +269,13 @@ Result<void> Correcting::begin(const Means& means) {
   pass.began = steady_now();
   Corrections deletions;
   TimeSpan times{TimeSpan().last, TimeSpan().first};
+  const ProgressByLog progress = means.progress();
+  // An output that cannot follow gets a pass for each correction, so that a notice names the right
+  // one.
+  const auto has_some = [](const auto& each) { return !each.second.taken.empty(); };
+  const bool singly = !config_.output.replaces && std::ranges::any_of(progress, has_some);
   for (const Correction& each : *corrections_) {
+    if (singly && !pass.due.empty()) break;
     const bool due = is_due(each);
     if (due) {
       pass.due.push_back({&each, related_names(*corrections_, each.streams)});
@@ -281,6 +287,7 @@ Result<void> Correcting::begin(const Means& means) {
     }
     if (!due && (each.undone || each.action == Action::remove)) continue;
     Correction& deletion = deletions.emplace_back(each);
+    if (singly && !due) continue;
     // The points of an import may have replaced earlier ones, which the output needs again.
     if (!each.entries.empty() && due && has_points(means.logs.catalog(), pass.due.back().streams))
       deletion.entries.clear();
@@ -294,7 +301,6 @@ Result<void> Correcting::begin(const Means& means) {
   DUNLIN_ASSIGN(std::vector<StoredLog> logs, pass.probe->changed(true));
   for (StoredLog& log : logs) pass.logs[log.log] = std::move(log);
   DUNLIN_ASSIGN(const Entries in_time, pass.probe->entries_since(times.first, times.last));
-  const ProgressByLog progress = means.progress();
   for (const auto& [id, each] : progress) {
     const auto stored = pass.logs.find(id);
     IntervalSet absent = without(each.taken, each.to_erase);
@@ -465,7 +471,7 @@ Result<bool> Correcting::finish(const Means& means) {
   pass_.reset();
   review();
   DUNLIN_TRY(means.save(text));
-  return false;
+  return due_since_.has_value();
 }
 
 // The clock of a log never goes back. So a stored entry tells whether those on one side of it were

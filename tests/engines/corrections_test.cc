@@ -81,7 +81,8 @@ class CorrectedSink : public FedByGateway {
         correct(*gateway_, R"({"action":"rename_stream","streams":["air"],"new_name":"climate"})");
     DUNLIN_ASSERT_OK(fleet_->start());
     take(60, 63);
-    ASSERT_TRUE(eventually([&] { return gateway_->readings() == 66; }));
+    ASSERT_TRUE(eventually(
+        [&] { return gateway_->sql_integer("SELECT count(*) FROM stream_climate") == 63; }));
     EXPECT_EQ(expect_same("climate", "m"), "r0|42|42|1290\nr2|21|21|690");
     EXPECT_SOON(in_output(), "");
 
