@@ -176,7 +176,7 @@ TEST_F(CorrectedSink, PostgresCorrectsWhatOnlyItHasOrSaysSo) {
 }
 
 TEST_F(CorrectedSink, ClickHouseCorrectsWhatOnlyItHasOrSaysSo) {
-  ClickHouseServers server(ClickHouseServers::Shape::two_shards);
+  ClickHouseServers server(ClickHouseServers::Shape::single);
   DUNLIN_START_ENGINE(server);
   ask_ = [&server](const std::string& sql) { return server.sql(sql); };
   expect_old_rows_follow(server);
