@@ -15,7 +15,7 @@ namespace dunlin::query {
 
 namespace {
 
-using nlohmann::json;
+using Json = nlohmann::json;
 using Action = Correction::Action;
 
 // These lists follow the order of their enums.
@@ -40,7 +40,7 @@ std::string sql_text(const std::string& text) {
 
 // Each of these functions reads one member of `details`, and returns false if it is invalid.
 
-bool read_entries(const json& value, Correction& out) {
+bool read_entries(const Json& value, Correction& out) {
   for (const auto& [name, ranges] : value.items()) {
     const Result<LogId> log = LogId::from_string(name);
     if (!log.ok()) return false;
@@ -52,7 +52,7 @@ bool read_entries(const json& value, Correction& out) {
   return !out.entries.empty();
 }
 
-bool read_heads(const json& value, Correction& out) {
+bool read_heads(const Json& value, Correction& out) {
   for (const auto& [name, last] : value.items()) {
     const Result<LogId> log = LogId::from_string(name);
     if (!log.ok()) return false;
@@ -61,7 +61,7 @@ bool read_heads(const json& value, Correction& out) {
   return true;
 }
 
-bool read_columns(const json& value, Correction& out) {
+bool read_columns(const Json& value, Correction& out) {
   for (const auto& [name, kind, declared, type] :
        value.get<std::vector<std::array<std::string, 4>>>()) {
     const auto* const known = std::ranges::find(kKinds, kind);
@@ -72,14 +72,14 @@ bool read_columns(const json& value, Correction& out) {
   return true;
 }
 
-bool read_member(const std::string& key, const json& value, Correction& out) {
+bool read_member(const std::string& key, const Json& value, Correction& out) {
   if (key == "entries") return read_entries(value, out);
   if (key == "heads") return read_heads(value, out);
   if (key == "columns") return read_columns(value, out);
   if (key == "tags") {
-    for (const json& tag : value) out.tags.push_back({tag.at(0), tag.at(1)});
+    for (const Json& tag : value) out.tags.push_back({tag.at(0), tag.at(1)});
   } else if (key == "set") {
-    for (const json& each : value) out.set.push_back({each.at(0), each.at(1)});
+    for (const Json& each : value) out.set.push_back({each.at(0), each.at(1)});
   } else if (key == "nodes") {
     value.get_to(out.nodes);
   } else if (key == "lags") {
@@ -99,10 +99,10 @@ bool read_member(const std::string& key, const json& value, Correction& out) {
 }
 
 // An operator can write the table with SQL, so a row may hold anything.
-json parse_flat(std::string_view text) {
+Json parse_flat(std::string_view text) {
   constexpr int kDepthMax = 8;
-  const auto shallow = [](int depth, json::parse_event_t, json&) { return depth < kDepthMax; };
-  return json::parse(text, shallow, false);
+  const auto shallow = [](int depth, Json::parse_event_t, Json&) { return depth < kDepthMax; };
+  return Json::parse(text, shallow, false);
 }
 
 Correction correction_in(const storage::Statement& row) {
@@ -111,12 +111,12 @@ Correction correction_in(const storage::Statement& row) {
                  .requested_by = std::string(row.text(6)),
                  .reason = std::string(row.text(5))};
   const auto* const action = std::ranges::find(kActions, row.text(2));
-  const json details = parse_flat(row.text(4));
+  const Json details = parse_flat(row.text(4));
   bool valid = action != std::end(kActions) && details.is_object();
   try {
     parse_flat(row.text(3)).get_to(out.streams);
     for (const auto& [key, value] : details.items()) valid = valid && read_member(key, value, out);
-  } catch (const json::exception&) {
+  } catch (const Json::exception&) {
     valid = false;
   }
   for (const Correction::Assignment& each : out.set) valid = valid && out.column(each.column);
@@ -151,9 +151,9 @@ std::optional<Action> Correction::action_of(std::string_view name) {
 
 std::string Correction::details() const {
   const Correction plain;
-  json out = json::object();
+  Json out = Json::object();
   if (!nodes.empty()) out["nodes"] = nodes;
-  for (const auto& [key, values] : tags) out["tags"].push_back(json::array({key, values}));
+  for (const auto& [key, values] : tags) out["tags"].push_back(Json::array({key, values}));
   if (time_min != plain.time_min) out["time_min"] = time_min;
   if (time_max != plain.time_max) out["time_max"] = time_max;
   if (!condition.empty()) out["condition"] = condition;
@@ -161,7 +161,7 @@ std::string Correction::details() const {
     for (const Interval& range : ranges.intervals())
       out["entries"][log.to_string()].push_back({range.first, range.last});
   }
-  for (const auto& [name, value] : set) out["set"].push_back(json::array({name, value}));
+  for (const auto& [name, value] : set) out["set"].push_back(Json::array({name, value}));
   for (const auto& [name, kind, declared, type] : columns)
     out["columns"].push_back({name, kKinds[static_cast<std::size_t>(kind)], declared, type});
   if (!old_name.empty()) out["old_name"] = old_name;
@@ -169,7 +169,7 @@ std::string Correction::details() const {
   if (written_before != 0) out["written_before"] = written_before;
   for (const auto& [log, last] : heads) out["heads"][log.to_string()] = last;
   if (!lags.empty()) out["lags"] = lags;
-  return out.dump(-1, ' ', false, json::error_handler_t::replace);
+  return out.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
 std::string Correction::describe() const {
@@ -188,7 +188,8 @@ std::string Correction::describe() const {
   if (!nodes.empty()) tests.push_back("node in (" + listed(nodes) + ")");
   for (auto [key, values] : tags) {
     for (std::string& value : values) value = sql_text(value);
-    tests.push_back(key + (values.size() == 1 ? " = " + values[0] : " in (" + listed(values) + ")"));
+    tests.push_back(key +
+                    (values.size() == 1 ? " = " + values[0] : " in (" + listed(values) + ")"));
   }
   if (time_min != Correction().time_min) tests.push_back("time >= " + utc_text(time_min));
   if (time_max != Correction().time_max) tests.push_back("time < " + utc_text(time_max + 1));

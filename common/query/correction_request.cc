@@ -32,7 +32,8 @@ Error refusal(std::string why) {
 // Returns the text of the words from `first` up to `end`, without that one.
 std::string text_between(const std::string& sql, const Words& words, std::size_t first,
                          std::size_t end) {
-  return first >= end ? "" : sql.substr(words[first].begin, words[end - 1].end - words[first].begin);
+  return first >= end ? ""
+                      : sql.substr(words[first].begin, words[end - 1].end - words[first].begin);
 }
 
 // Returns a name as it was written, without its quotes.
@@ -146,14 +147,16 @@ Result<void> read_clauses(const std::string& sql, const Words& words, std::size_
   for (std::size_t i = at; i < words.size(); ++i) {
     for (const char* const clause : {"returning", "limit", "order", "from", ";"}) {
       if (!is(words, i, clause) || words[i].depth != 0 || is(words, i - 1, "distinct")) continue;
-      return refusal(std::string("a correction of readings is one statement without RETURNING, "
-                                 "FROM, ORDER BY and LIMIT"));
+      return refusal(
+          std::string("a correction of readings is one statement without RETURNING, "
+                      "FROM, ORDER BY and LIMIT"));
     }
   }
   const bool updates = is(words, 0, "update");
   if (where + 1 == words.size() || (is(words, 0, "drop") && at < words.size()) ||
       (updates ? !is(words, at, "set") || at + 1 == where : where != at))
-    return refusal("write DELETE FROM stream WHERE ..., or UPDATE stream SET field = ... WHERE ...");
+    return refusal(
+        "write DELETE FROM stream WHERE ..., or UPDATE stream SET field = ... WHERE ...");
   out.condition = text_between(sql, words, where + 1, words.size());
   if (!updates) return {};
   out.action = Correction::Action::update;
@@ -180,7 +183,7 @@ class Planner {
     DUNLIN_TRY(resolve_assignments());
     DUNLIN_TRY(use_columns(out_.condition));
     Preview preview;
-    DUNLIN_TRY(reader_.scan(kCountTimeMax, [&](SamplesContext& context) -> Result<void> {
+    const auto count_all = [&](SamplesContext& context) -> Result<void> {
       // The catalog's cache must not see a correction that ends before the catalog does.
       CorrectionSql sql;
       DUNLIN_TRY(sql.compile(out_));
@@ -191,7 +194,8 @@ class Planner {
         if (preview.counted_all) DUNLIN_TRY(count(context, corrector, stream, preview));
       }
       return {};
-    }));
+    };
+    DUNLIN_TRY(reader_.scan(kCountTimeMax, count_all));
     preview.correction = std::move(out_);
     return preview;
   }
@@ -204,13 +208,15 @@ class Planner {
     for (const std::string& pattern : out_.streams) {
       bool any = false;
       for (const auto& [name, stream] : all) {
-        if (is_internal_stream(name) || (all.contains(pattern) ? name != pattern
-                                         : ::fnmatch(pattern.c_str(), name.c_str(), 0) != 0))
+        if (is_internal_stream(name) ||
+            (all.contains(pattern) ? name != pattern
+                                   : ::fnmatch(pattern.c_str(), name.c_str(), 0) != 0))
           continue;
         any = true;
         found.insert(name);
       }
-      if (!any) return Error{Errc::invalid_argument, "there is no stream '" + pattern + "'", kNoSuchStream};
+      if (!any)
+        return Error{Errc::invalid_argument, "there is no stream '" + pattern + "'", kNoSuchStream};
     }
     if (found.empty()) return refusal("name a stream");
     out_.streams.assign(found.begin(), found.end());
@@ -226,7 +232,8 @@ class Planner {
           first.mixed = first.mixed || first.kind != column.kind;
           first.one_name = first.one_name && first.declared == column.declared;
           if (first.type != column.type)
-            first.type = first.mixed || first.type == "TEXT" || column.type == "TEXT" ? "NUMERIC" : "REAL";
+            first.type =
+                first.mixed || first.type == "TEXT" || column.type == "TEXT" ? "NUMERIC" : "REAL";
         }
       }
     }
@@ -256,7 +263,8 @@ class Planner {
   }
 
   Result<void> check_action() {
-    const bool renames = out_.action == Correction::Action::rename_stream || out_.action == Correction::Action::rename_field;
+    const bool renames = out_.action == Correction::Action::rename_stream ||
+                         out_.action == Correction::Action::rename_field;
     Correction selection = out_;
     selection.action = Correction::Action::remove;
     if (renames && !selection.drops_streams())
@@ -267,7 +275,8 @@ class Planner {
         out_.old_name.empty() == (out_.action == Correction::Action::rename_field))
       return refusal("a stream's rename takes a new name, and a field's also the old one");
     if (out_.action == Correction::Action::rename_stream) {
-      if (out_.streams == std::vector{out_.new_name}) return refusal("the stream has this name already");
+      if (out_.streams == std::vector{out_.new_name})
+        return refusal("the stream has this name already");
       return check_name(out_.new_name);
     }
     if (out_.action != Correction::Action::rename_field) return {};
@@ -281,7 +290,8 @@ class Planner {
         return refusal("a tag and a field cannot be joined");
       out_.new_name = to->declared;
     }
-    if (out_.old_name == kDatabaseTag || out_.old_name == kNanosField) return check_name(out_.old_name);
+    if (out_.old_name == kDatabaseTag || out_.old_name == kNanosField)
+      return check_name(out_.old_name);
     return check_name(out_.new_name);
   }
 
@@ -315,15 +325,16 @@ class Planner {
                                 std::size_t end, const char* type = nullptr) {
     // These operators bind less tightly than the comparison before the expression.
     static const std::set<std::string_view> kLoose = {
-        "<",    ">",    "=",      "!",     "is",      "in",     "not",     "like",   "and",
-        "glob", "or",   "regexp", "match", "between", "isnull", "notnull", "collate"};
+        "<",    ">",  "=",      "!",     "is",      "in",     "not",     "like",   "and",
+        "glob", "or", "regexp", "match", "between", "isnull", "notnull", "collate"};
     for (std::size_t i = first; i < end; ++i) {
-      if (words[i].depth == words[first].depth && !words[i].quoted && kLoose.contains(words[i].text))
+      if (words[i].depth == words[first].depth && !words[i].quoted &&
+          kLoose.contains(words[i].text))
         return std::nullopt;
     }
     const std::string value = "(" + text_between(sql, words, first, end) + ")";
-    const Result<Table> found =
-        reader_.query("SELECT " + (type == nullptr ? value : "CAST(" + value + " AS " + type + ")"));
+    const Result<Table> found = reader_.query(
+        "SELECT " + (type == nullptr ? value : "CAST(" + value + " AS " + type + ")"));
     if (!found.ok() || found->rows.size() != 1) return std::nullopt;
     return found->rows[0][0];
   }
@@ -346,7 +357,8 @@ class Planner {
                   std::size_t rest) {
     if (!sign.empty()) return narrow_time(sign, constant(sql, words, rest, words.size()));
     std::size_t second = 2;
-    while (second < words.size() && !(is(words, second, "and") && words[second].depth == 0)) ++second;
+    while (second < words.size() && !(is(words, second, "and") && words[second].depth == 0))
+      ++second;
     // If only the first half works, it does no harm beside the whole condition.
     return is(words, 1, "between") && second < words.size() &&
            narrow_time(">=", constant(sql, words, 2, second)) &&
@@ -393,8 +405,10 @@ class Planner {
     if (column == nullptr || words.size() < 3) return false;
     std::string sign;
     std::size_t rest = 1;
-    while (is(words, rest, "<") || is(words, rest, ">") || is(words, rest, "=")) sign += words[rest++].text;
-    if (!sign.empty() && !std::set<std::string>{"<", "<=", ">", ">=", "=", "=="}.contains(sign)) return false;
+    while (is(words, rest, "<") || is(words, rest, ">") || is(words, rest, "="))
+      sign += words[rest++].text;
+    if (!sign.empty() && !std::set<std::string>{"<", "<=", ">", ">=", "=", "=="}.contains(sign))
+      return false;
     if (column->kind == SqlColumn::Kind::time) return takes_time(sql, words, sign, rest);
     const bool is_tag = column->kind == SqlColumn::Kind::tag && !column->mixed && column->one_name;
     const bool is_device = column->kind == SqlColumn::Kind::device && out_.nodes.empty();
@@ -404,14 +418,18 @@ class Planner {
     return texts && (is_tag || !out_.nodes.empty());
   }
 
-  // In SQLite every number is less than every text, so `time < '2026-03-01'` holds for all readings.
+  // In SQLite every number is less than every text, so `time < '2026-03-01'` holds for all
+  // readings.
   Result<void> check_times(const std::string& sql) {
     const Words words = storage::words_of(sql);
     const auto is_time = [&](std::size_t i) {
       return sql[words[i].begin] != '\'' && words[i].text == "time";
     };
     const auto is_text = [&](std::size_t i) {
-      const bool called = is(words, i + 1, "(") && std::set<std::string>{"date", "datetime", "strftime", "time_text"}.contains(words[i].text);
+      const bool called =
+          is(words, i + 1, "(") &&
+          std::set<std::string>{"date", "datetime", "strftime", "time_text"}.contains(
+              words[i].text);
       return called || sql[words[i].begin] == '\'';
     };
     for (std::size_t i = 0, next = 1; next < words.size(); next = ++i + 1) {
@@ -438,13 +456,15 @@ class Planner {
     }
     out_.condition.clear();
     for (const std::string& each : left)
-      out_.condition += left.size() == 1 ? each : (out_.condition.empty() ? "(" : " AND (") + each + ")";
+      out_.condition +=
+          left.size() == 1 ? each : (out_.condition.empty() ? "(" : " AND (") + each + ")";
     return {};
   }
 
   Result<void> use(const TableColumn& column) {
     if (!column.one_name) {
-      return refusal("the column " + column.name + " shows fields whose names differ in case; join them with a rename first");
+      return refusal("the column " + column.name +
+                     " shows fields whose names differ in case; join them with a rename first");
     }
     if (out_.column(column.name) != nullptr) return {};
     out_.columns.push_back(column);
@@ -455,7 +475,8 @@ class Planner {
   Result<void> use_columns(const std::string& sql) {
     const Words words = storage::words_of(sql);
     for (const storage::Word& word : words) {
-      const TableColumn* const column = sql[word.begin] == '\'' ? nullptr : find(name_in(sql, word));
+      const TableColumn* const column =
+          sql[word.begin] == '\'' ? nullptr : find(name_in(sql, word));
       if (column != nullptr) DUNLIN_TRY(use(*column));
     }
     return {};
@@ -532,7 +553,8 @@ class Planner {
     Catalog::Step step = Catalog::Step::of(out_, shape.fields);
     if (out_.action == Correction::Action::rename_field) {
       const auto field = std::ranges::find(shape.fields, out_.old_name, &Field::name);
-      step.fields = {field == shape.fields.end() ? -1 : static_cast<int>(field - shape.fields.begin())};
+      step.fields = {field == shape.fields.end() ? -1
+                                                 : static_cast<int>(field - shape.fields.begin())};
     }
     return step;
   }
@@ -548,16 +570,18 @@ class Planner {
                       .time_min = out_.time_min,
                       .time_max = out_.time_max};
     for (const Catalog::Column& column : found->second.columns) {
-      filter.wanted.columns.push_back(column.name == out_.old_name ||
-                                      std::ranges::count(out_.columns, column.name, &SqlColumn::declared) > 0);
+      filter.wanted.columns.push_back(
+          column.name == out_.old_name ||
+          std::ranges::count(out_.columns, column.name, &SqlColumn::declared) > 0);
     }
     SegmentScan scan(*context.db, context.segments_decoded);
     DUNLIN_TRY(scan.start(*context.catalog, filter));
     while (preview.counted_all) {
       DUNLIN_ASSIGN(const bool more, scan.next());
       if (!more) break;
-      DUNLIN_ASSIGN(const std::size_t selected,
-                    corrector.count(step_for(*scan.part().columns->shape), scan.log(), scan.part()));
+      DUNLIN_ASSIGN(
+          const std::size_t selected,
+          corrector.count(step_for(*scan.part().columns->shape), scan.log(), scan.part()));
       preview.readings += selected;
       preview.counted_all = !context.expired();
     }
@@ -583,7 +607,8 @@ class Planner {
         DUNLIN_ASSIGN(const std::vector<ChunkIndex::Chunk> chunks, index.chunks(block, ids));
         for (const ChunkIndex::Chunk& chunk : chunks) {
           DUNLIN_ASSIGN(const Tags tags, tags_from_json(series.at(chunk.series)));
-          DUNLIN_ASSIGN(const std::size_t hours, corrector.count_hours(step_for(*chunk.shape), chunk, tags));
+          DUNLIN_ASSIGN(const std::size_t hours,
+                        corrector.count_hours(step_for(*chunk.shape), chunk, tags));
           preview.summarised_hours += hours;
         }
       }
@@ -613,14 +638,16 @@ Result<std::optional<CorrectionRequest>> correction_in_sql(Reader& reader, const
   const Value name[] = {table};
   // An ordinary table hides the stream of its name.
   for (const std::string schema : {"main", "tables"}) {
-    const Result<Table> found = reader.query("SELECT 1 FROM " + schema + ".sqlite_schema WHERE lower(name) = ?", name);
+    const Result<Table> found =
+        reader.query("SELECT 1 FROM " + schema + ".sqlite_schema WHERE lower(name) = ?", name);
     if (!found.ok()) return found.error();
     if (!found->rows.empty()) return {std::nullopt};
   }
   CorrectionRequest out{{}, table.starts_with("stream_")};
   DUNLIN_TRY(reader.scan(kCountTimeMax, [&](SamplesContext& context) -> Result<void> {
     for (const auto& [stream, columns] : context.catalog->streams()) {
-      if ((out.prefixed ? "stream_" : "") + lower(stream) == table && (out.prefixed || has_plain_table(table)))
+      if ((out.prefixed ? "stream_" : "") + lower(stream) == table &&
+          (out.prefixed || has_plain_table(table)))
         out.correction.streams.push_back(stream);
     }
     return {};
@@ -650,7 +677,8 @@ const Correction* dependent_of(const Correction& correction, const Corrections& 
              std::ranges::count(later.columns, correction.new_name, &SqlColumn::declared) > 0;
     }
     return correction.sets_tags() && std::ranges::any_of(correction.set, [&](const auto& each) {
-             const auto tag = std::ranges::find(later.tags, correction.column(each.column)->declared, &TagCondition::key);
+             const auto tag = std::ranges::find(
+                 later.tags, correction.column(each.column)->declared, &TagCondition::key);
              return tag != later.tags.end() && std::ranges::count(tag->values, each.value) > 0;
            });
   };
