@@ -308,7 +308,7 @@ void add_correction_commands(CLI::App& app, Command& chosen) {
   add_delete_command(app, chosen);
   add_rename_command(app, chosen);
   CLI::App& group =
-      *app.add_subcommand("corrections", "List, undo and purge the corrections of readings")
+      *app.add_subcommand("corrections", "List the corrections of readings, and undo or purge them")
            ->require_subcommand(1);
   NodeCommand(group, chosen, "list", "List the corrections with their author, time and reason",
               list_corrections)

@@ -6,7 +6,6 @@
 #include "common/formats/text.h"
 #include "common/log/internal_stream.h"
 #include "common/log/points.h"
-#include "common/query/inspect.h"
 
 namespace dunlin::influxql {
 
@@ -278,6 +277,8 @@ query::SeriesRequest Measurement::request(TimeRange range, const Expr* condition
 
 // The index keeps a series whose readings were deleted one by one, so this looks for a value.
 Result<void> Measurement::for_each_series_left(const Where& where, const Take& take) const {
+  DUNLIN_ASSIGN(const bool is_left, session_->streams_left.has(*stream_));
+  if (!is_left) return {};
   Slots slots{{stream_, {}}};
   std::optional<Expr> condition = where.rest;
   if (condition) bind(*condition, slots, true);
@@ -361,8 +362,7 @@ Result<std::set<std::string>> Measurement::tag_keys(const Where& where) const {
 Result<std::map<std::string, Type>> Measurement::field_keys() const {
   DUNLIN_TRY(session_->check_time());
   std::map<std::string, Type> keys;
-  DUNLIN_ASSIGN(const bool is_left,
-                has_deletions() ? query::has_readings(session_->context, *stream_) : true);
+  DUNLIN_ASSIGN(const bool is_left, has_deletions() ? session_->streams_left.has(*stream_) : true);
   if (!is_left) return keys;
   Slots slots{{stream_, {}}};
   for (std::size_t i = 0; i < stream_->columns.size(); ++i) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "common/influxql/influxql.h"
+#include "common/query/inspect.h"
 
 namespace dunlin::influxql {
 
@@ -14,6 +15,7 @@ struct Session {
   Writer& out;
   // Returns whether the time is up. Once it has returned true, it always does.
   std::function<bool()> expired = {};
+  query::StreamsLeft streams_left{context};
 
   Result<void> check_time() const {
     if (expired()) return {Errc::timeout, "the query took too long"};

@@ -57,30 +57,57 @@ bool has_deletions(const Catalog::Shape& shape) {
   });
 }
 
-Result<bool> has_readings(SamplesContext& context, const Catalog::Stream& stream) {
-  ScanFilter filter{.wanted = {.stream = stream.name, .columns = {false}}};
-  SegmentScan scan(*context.db, context.segments_decoded);
-  DUNLIN_TRY(scan.start(*context.catalog, filter));
+Result<bool> StreamsLeft::has(const Catalog::Stream& stream) {
+  const auto [known, first] = known_.try_emplace(&stream, true);
+  if (!first || context_.expired()) return known->second;
+  DUNLIN_ASSIGN(const bool indexed, has_indexed(stream));
+  DUNLIN_ASSIGN(known->second, indexed ? true : has_unindexed(stream));
+  return known->second;
+}
+
+// Each search reads the same segments. So after a few, one search serves all further streams.
+Result<bool> StreamsLeft::has_unindexed(const Catalog::Stream& stream) {
+  constexpr std::size_t kSingleSearchesMax = 8;
+  if (unindexed_) return unindexed_->contains(&stream);
+  const bool single = empty_ < kSingleSearchesMax;
+  ScanFilter filter{.wanted = {.stream = {}, .columns = {false}}, .only_unindexed = true};
+  if (single) filter.wanted.stream = stream.name;
+  SegmentScan scan(*context_.db, context_.segments_decoded);
+  DUNLIN_TRY(scan.start(*context_.catalog, filter));
+  std::set<const Catalog::Stream*> found;
   for (bool more = true; more;) {
     DUNLIN_ASSIGN(more, scan.next());
-    if (more && scan.part().end > scan.part().begin) return true;
+    if (more && scan.part().end > scan.part().begin)
+      found.insert(scan.part().columns->shape->stream);
+    if (context_.expired() || (single && !found.empty())) return true;
   }
-  filter.summaries = true;
-  ChunkIndex index(*context.db);
-  DUNLIN_TRY(index.start(*context.catalog, filter));
+  empty_ += 1;
+  if (!single) unindexed_ = found;
+  return found.contains(&stream);
+}
+
+Result<bool> StreamsLeft::has_indexed(const Catalog::Stream& stream) {
+  ChunkIndex index(*context_.db);
+  DUNLIN_TRY(index.start(*context_.catalog, {.wanted = {.stream = stream.name, .columns = {false}},
+                                             .summaries = true}));
   std::map<const ChunkIndex::Log*, std::vector<std::int64_t>> indexed;
   DUNLIN_TRY(index.for_each_series([&indexed](const ChunkIndex::Series& series) -> Result<void> {
     indexed[series.log].push_back(series.id);
     return {};
   }));
+  SegmentRows rows;
+  const auto has_rows = [](const SegmentRows::Part& part) { return part.end > part.begin; };
   for (auto& [log, series] : indexed) {
     std::ranges::sort(series);
     DUNLIN_ASSIGN(const std::vector<ChunkIndex::Block> blocks, index.blocks(*log));
     for (const ChunkIndex::Block& block : blocks) {
-      if (!block.released) continue;
       DUNLIN_ASSIGN(const std::vector<ChunkIndex::Chunk> chunks, index.chunks(block, series));
-      if (std::ranges::any_of(chunks, [](const auto& chunk) { return !chunk.hours.empty(); }))
-        return true;
+      for (const ChunkIndex::Chunk& chunk : chunks) {
+        if (chunk.released && chunk.hours.empty()) continue;
+        if (chunk.released || !chunk.mixed || context_.expired()) return true;
+        DUNLIN_TRY(index.decode(chunk, index.filter().wanted, rows));
+        if (std::ranges::any_of(rows.parts(), has_rows)) return true;
+      }
     }
   }
   return false;
@@ -115,7 +142,7 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
     }
   };
   DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&](SamplesContext& context) -> Result<void> {
-    std::map<const Catalog::Stream*, bool> is_left;
+    StreamsLeft left(context);
     for (const std::vector<Value>& row : latest.rows) {
       NodeId author;
       const Bytes& id = std::get<Bytes>(row[0]);
@@ -126,12 +153,8 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
       const Catalog::Shape* const shape =
           context.catalog->definition(author, Epoch{number(1)}, number(2));
       if (shape == nullptr || is_internal_stream(shape->stream->name)) continue;
-      // When the time is up, the further streams count as not empty.
-      const auto [known, first] = is_left.try_emplace(shape->stream, true);
-      if (first && has_deletions(*shape) && !context.expired()) {
-        DUNLIN_ASSIGN(known->second, has_readings(context, *shape->stream));
-      }
-      if (known->second) add_fields(*shape);
+      DUNLIN_ASSIGN(const bool is_left, has_deletions(*shape) ? left.has(*shape->stream) : true);
+      if (is_left) add_fields(*shape);
     }
     return {};
   }));

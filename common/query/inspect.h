@@ -1,5 +1,8 @@
 #pragma once
 
+#include <map>
+#include <optional>
+#include <set>
 #include <string>
 
 #include "common/query/catalog.h"
@@ -20,7 +23,24 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node);
 
 // Returns whether a correction deletes readings of a schema, so that none may be left.
 bool has_deletions(const Catalog::Shape& shape);
-// Returns whether a stream has a reading or a summary. Errors are those of SegmentScan.
-Result<bool> has_readings(SamplesContext& context, const Catalog::Stream& stream);
+
+// Tells which streams have a reading or a summary left, within one snapshot.
+class StreamsLeft {
+ public:
+  // `context` must outlive this object.
+  explicit StreamsLeft(SamplesContext& context) : context_(context) {}
+  // Once the context has expired, returns true for all further streams. Errors are those of
+  // SegmentScan.
+  Result<bool> has(const Catalog::Stream& stream);
+
+ private:
+  Result<bool> has_unindexed(const Catalog::Stream& stream);
+  Result<bool> has_indexed(const Catalog::Stream& stream);
+
+  SamplesContext& context_;
+  std::map<const Catalog::Stream*, bool> known_;
+  std::size_t empty_ = 0;  // how many streams we have searched for unindexed readings in vain
+  std::optional<std::set<const Catalog::Stream*>> unindexed_;  // all that have such readings
+};
 
 }  // namespace dunlin::query

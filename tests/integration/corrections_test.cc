@@ -157,7 +157,7 @@ TEST_F(LoneGateway, ImportsAFileAgainAfterItsUndo) {
 
 TEST_F(LoneGateway, RenamesUpdatesAndDropsStreams) {
   sh(R"(printf '%s 1700000000000000000\n' 'air,room=kitchn temp=1i' 'air,room=hall temp=2i' \
-          'car1 p=1' 'car2 p=1' | dunlin import -
+          'car'{1..12}' p=1' | dunlin import -
         dunlin rename air --tag room=kitchn kitchen --yes
         dunlin rename air --field temp t --yes
         dunlin rename air climate --yes)");
@@ -178,8 +178,8 @@ TEST_F(LoneGateway, RenamesUpdatesAndDropsStreams) {
               Not(HasSubstr("exit")));
   EXPECT_THAT(lists(),
               testing::AllOf(HasSubstr("kitchen"), Not(HasSubstr("car")), Not(HasSubstr("hall"))));
-  sh("dunlin append car2 p=2");
-  EXPECT_THAT(lists(), testing::AllOf(HasSubstr("car2"), Not(HasSubstr("car1"))));
+  sh("dunlin append car9 p=2");
+  EXPECT_THAT(lists(), testing::AllOf(HasSubstr("car9"), Not(HasSubstr("car1"))));
 }
 
 TEST_F(LoneGateway, InfluxQlDeletesOnlyPointsAndNeedsTheRightToWrite) {
