@@ -291,12 +291,18 @@ Result<bool> Corrector::touches(const Catalog::Log& log, Interval entries,
 }
 
 Result<std::size_t> Corrector::generation(const Catalog::Log& log, const Catalog::Shape& shape,
-                                          Seq seq, UtcMicros time) {
+                                          Seq seq, UtcMicros time, const Tags& tags) {
   std::size_t covering = 0;
+  bool retagged = false;  // an earlier step may have changed the tags, so any step may select them
   for (const Step& step : shape.steps) {
+    const bool unknown_tags = retagged;
+    retagged =
+        retagged || step.correction->sets_tags() || step.correction->action == Action::rename_field;
     if (step.correction->is_standing() || !overlaps_time(*step.correction, time, time)) continue;
     DUNLIN_ASSIGN(const Reach reached, reach_in_log(*step.correction, log, {seq, seq}));
-    covering += reached == Reach::all ? 1 : 0;
+    if (reached != Reach::all) continue;
+    DUNLIN_ASSIGN(const bool selected, unknown_tags ? true : selects_series(step, log, tags));
+    covering += selected ? 1 : 0;
   }
   return covering;
 }

@@ -29,7 +29,8 @@ class Corrector {
   using Chunk = ChunkIndex::Chunk;
 
   // The arguments must outlive the object. `sql` is for corrections that the catalog does not own.
-  Corrector(storage::Connection& db, const Catalog& catalog, CorrectionSql* sql = nullptr) : db_(db), catalog_(catalog), sql_(sql) {}
+  Corrector(storage::Connection& db, const Catalog& catalog, CorrectionSql* sql = nullptr)
+      : db_(db), catalog_(catalog), sql_(sql) {}
 
   // ---- decoded readings ----
 
@@ -37,9 +38,10 @@ class Corrector {
   Result<bool> touches(const Catalog::Log& log, Interval entries, const WantedFields& wanted = {});
   // Corrects readings that were decoded with WantedFields::corrected, or with all columns.
   Result<void> apply(const Catalog::Log& log, SegmentRows& rows);
-  // Returns a number that differs for two writes of a point if a correction came between them.
+  // Returns a number that differs for two writes of a point if a correction of its series came
+  // between them. `tags` are those that the point was written with.
   Result<std::size_t> generation(const Catalog::Log& log, const Catalog::Shape& shape, Seq seq,
-                                 UtcMicros time);
+                                 UtcMicros time, const Tags& tags);
 
   // ---- indexed series and their chunks ----
 
@@ -82,7 +84,8 @@ class Corrector {
   // ---- previews ----
 
   // These functions count what a further step would select. They ignore when it was written.
-  Result<std::size_t> count(const Step& step, const Catalog::Log& log, const SegmentRows::Part& part);
+  Result<std::size_t> count(const Step& step, const Catalog::Log& log,
+                            const SegmentRows::Part& part);
   Result<std::size_t> count_hours(const Step& step, const Chunk& chunk, const Tags& tags);
   // Returns the newest entry of a log that the database has, with its clock; {0, 0} if it has none.
   Result<std::pair<Seq, UtcMicros>> newest_entry(const Catalog::Log& log);

@@ -105,8 +105,8 @@ std::vector<Write> writes_in(const SegmentRows& rows, const Catalog::Log& log,
   return writes;
 }
 
-// Returns whether a correction has deleted the entry of a write, as the undo of an import does. Such
-// a write replaces no other.
+// Returns whether a correction has deleted the entry of a write, as the undo of an import does.
+// Such a write replaces no other.
 bool is_withdrawn(const Write& write, const Catalog::Log& log) {
   return std::ranges::any_of(write.columns->shape->steps, [&](const Catalog::Step& step) {
     const Correction& each = *step.correction;
@@ -150,8 +150,12 @@ class Duplicates {
 
   // Looks only at the pairs that are not `separated`; with `across`, only at those that are.
   Duplicates(const SegmentRows& rows, Origin origin, Separated separated = {}, bool across = false)
-      : rows_(rows), origin_(origin), separated_(std::move(separated)), across_(across),
-        moves_(!origin.released && !across), own_(writes_in(rows, *origin.log)) {
+      : rows_(rows),
+        origin_(origin),
+        separated_(std::move(separated)),
+        across_(across),
+        moves_(!origin.released && !across),
+        own_(writes_in(rows, *origin.log)) {
     for (const Write& write : own_) times_.push_back(write.time);
     std::ranges::sort(times_);
     if (!across && std::ranges::adjacent_find(own_, {}, &Write::point) != own_.end())
@@ -244,7 +248,8 @@ class Duplicates {
       const FieldColumn* const column =
           place < fields_in(*other.columns) ? &other.columns->fields[place] : nullptr;
       const bool other_has = column != nullptr && column->tag(other.row) != CellTag::missing;
-      slot.replaced = moves_ ? later && column != nullptr : other_has && (later || (!from.released && !across_));
+      slot.replaced = moves_ ? later && column != nullptr
+                             : other_has && (later || (!from.released && !across_));
       survives = survives || (!slot.replaced && (moves_ || has));
       if (later || !moves_ || has || !other_has || (slot.taken && *slot.taken > order)) continue;
       slot.taken = order;
@@ -438,7 +443,8 @@ Result<const PointMerger::Digest*> PointMerger::digest_of(const Source& source) 
       }
       digest.extents.push_back({write.series, write.time, write.time});
       if (!series_.contains(write.series))
-        remember(write.series, write.columns->shape->written, written_tags(*write.columns, write.row));
+        remember(write.series, write.columns->shape->written,
+                 written_tags(*write.columns, write.row));
     }
   }
   cached_bytes_ += 100 + digest.extents.size() * sizeof(Extent);
@@ -534,7 +540,7 @@ Result<bool> PointMerger::merge(const Source& own, bool repeats, SegmentRows& ro
   if (rivals.empty() && !repeats) return false;
   const auto origin_of = [](const Source& source) {
     return Duplicates::Origin{source.chunk.log, source.chunk.definition, source.key(),
-                               source.chunk.released};
+                              source.chunk.released};
   };
   SegmentRows whole, other;
   const auto compare_rivals = [&](Duplicates& duplicates) -> Result<void> {
@@ -550,16 +556,17 @@ Result<bool> PointMerger::merge(const Source& own, bool repeats, SegmentRows& ro
   const bool corrects = std::ranges::any_of(
       whole.parts(), [](const auto& part) { return !part.columns->shape->steps.empty(); });
   std::optional<Error> failure;
-  const auto generation = [&](const Write& write, const Catalog::Log& of) {
+  const auto generation = [&](const Write& write, const Catalog::Log& of, const Tags& tags) {
     const Result<std::size_t> found =
-        corrector_.generation(of, *write.columns->shape, write.seq, write.time);
+        corrector_.generation(of, *write.columns->shape, write.seq, write.time, tags);
     if (!found.ok()) failure = found.error();
     return found.ok() ? *found : 0;
   };
   const Duplicates::Separated separated = [&](const Write& ours, const Write& theirs,
                                               const Duplicates::Origin& from) {
-    return generation(ours, log) != generation(theirs, *from.log) || is_withdrawn(ours, log) ||
-           is_withdrawn(theirs, *from.log);
+    const Tags tags = written_tags(*theirs.columns, theirs.row);  // corrections may change ours
+    return generation(ours, log, tags) != generation(theirs, *from.log, tags) ||
+           is_withdrawn(ours, log) || is_withdrawn(theirs, *from.log);
   };
   const Duplicates::Separated replaces = [&](const Write& ours, const Write& theirs,
                                              const Duplicates::Origin& from) {
