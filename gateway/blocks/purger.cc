@@ -6,6 +6,7 @@
 #include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/log/import_marks.h"
 #include "common/query/corrector.h"
 #include "common/storage/meta.h"
 #include "common/storage/purged.h"
@@ -28,6 +29,13 @@ std::uint64_t readings_in(const query::SegmentRows& rows) {
   std::uint64_t readings = 0;
   for (const query::SegmentRows::Part& part : rows.parts()) readings += part.end - part.begin;
   return readings;
+}
+
+// No correction deletes the mark of an import, which goes with the readings of its entry.
+bool has_more_than_marks(const query::SegmentRows& rows) {
+  return std::ranges::any_of(rows.parts(), [](const query::SegmentRows::Part& part) {
+    return part.end > part.begin && part.columns->shape->written != kImportMarks;
+  });
 }
 
 // Returns the longest ranges of `dead` that leave the log with at most Purger::kHolesMax holes.
@@ -312,7 +320,7 @@ Result<void> Purger::examine(const query::FollowedSegment& segment, Work& work) 
       has_points = has_points || part.columns->shape->has_points();
     DUNLIN_TRY(query::Corrector(follower_->db(), *catalogs_[list]).apply(*log, rows));
     if (list == shown) work.deleted += defined - readings_in(rows);
-    if (defined == 0 || defined != segment.readings || readings_in(rows) > 0) return {};
+    if (defined == 0 || defined != segment.readings || has_more_than_marks(rows)) return {};
   }
   work.dead.insert(segment.interval);
   return {};

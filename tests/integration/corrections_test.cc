@@ -155,6 +155,17 @@ TEST_F(LoneGateway, ImportsAFileAgainAfterItsUndo) {
   }
 }
 
+TEST_F(LoneGateway, PurgesAnUndoneImport) {
+  folder_.write("air.csv", "time,t\n2026-03-02 08:00,1\n2026-03-02 08:10,2\n");
+  const std::string undo = word_after(sh("dunlin import air.csv --yes"), "import, run: ");
+  const std::string purge =
+      "dunlin corrections purge " + word_after(sh(undo + " --yes"), "corrections undo ");
+  EXPECT_THAT(sh(purge + " </dev/null"), HasSubstr("use --yes"));
+  EXPECT_THAT(sh(purge + " --yes"), Not(HasSubstr("exit")));
+  EXPECT_TRUE(eventually(
+      [&] { return sh("dunlin export air --original").find("2026") == std::string::npos; }));
+}
+
 TEST_F(LoneGateway, RenamesUpdatesAndDropsStreams) {
   sh(R"(printf '%s 1700000000000000000\n' 'air,room=kitchn temp=1i' 'air,room=hall temp=2i' \
           'car'{1..12}' p=1' | dunlin import -
