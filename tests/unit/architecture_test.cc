@@ -98,7 +98,7 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
      {"common/feature", "common/formats", "common/base", "common/log", "common/replication",
       "common/security", "common/query", "common/node", "common/daemon", "common/table/service",
       "common/telemetry", "common/http", "common/storage", "common/console", "common/manage",
-      "common/influxql", "common/inputs", "common/table"}},
+      "common/influxql", "common/inputs", "common/table", "common/codec"}},
     {"agent",
      {"common/feature", "common/formats", "common/update", "common/base", "common/codec",
       "common/security", "common/manage", "common/node", "common/daemon", "common/table/service",
