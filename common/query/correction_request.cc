@@ -653,6 +653,11 @@ Result<std::optional<CorrectionRequest>> correction_in_sql(Reader& reader, const
     return {};
   }));
   if (out.correction.streams.empty()) return {std::nullopt};
+  if (is(words, place + 1, ".")) {
+    return refusal(
+        "name the stream without a dot; to remove a field's values, use UPDATE with "
+        "SET field = NULL");
+  }
   DUNLIN_ASSIGN(const std::string plain, plain_sql(sql, parameters, table));
   words = storage::words_of(plain);
   DUNLIN_TRY(is(words, 0, "alter") ? read_rename(plain, words, place + 1, out)
