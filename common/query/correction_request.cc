@@ -344,6 +344,7 @@ class Planner {
     constexpr double kFar = 9e18;
     const auto* const integer = value ? std::get_if<std::int64_t>(&*value) : nullptr;
     const auto* const real = value ? std::get_if<double>(&*value) : nullptr;
+    if (value && std::holds_alternative<std::string>(*value)) time_meets_text_ = true;
     if (!integer && !real) return false;
     if (!(std::fabs(integer ? static_cast<double>(*integer) : *real) < kFar)) return false;
     const UtcMicros below = integer ? *integer : static_cast<UtcMicros>(std::floor(*real));
@@ -418,6 +419,12 @@ class Planner {
     return texts && (is_tag || !out_.nodes.empty());
   }
 
+  static Error time_is_no_text() {
+    return refusal(
+        "time is a number of microseconds, so compare it with time_of('2026-03-01 08:30') or "
+        "now() - days(7), and not with a text");
+  }
+
   // In SQLite every number is less than every text, so `time < '2026-03-01'` holds for all
   // readings.
   Result<void> check_times(const std::string& sql) {
@@ -438,9 +445,7 @@ class Planner {
         ++next;
       if (next > i + 1 && next < words.size() &&
           ((is_time(i) && is_text(next)) || (sql[words[i].begin] == '\'' && is_time(next)))) {
-        return refusal(
-            "time is a number of microseconds, so compare it with time_of('2026-03-01 08:30') or "
-            "now() - days(7), and not with a text");
+        return time_is_no_text();
       }
     }
     return {};
@@ -454,6 +459,7 @@ class Planner {
     for (const std::string& conjunct : all) {
       if (!takes(conjunct)) left.push_back(conjunct);
     }
+    if (time_meets_text_) return time_is_no_text();
     out_.condition.clear();
     for (const std::string& each : left)
       out_.condition +=
@@ -619,6 +625,7 @@ class Planner {
   Reader& reader_;
   Correction out_;
   const bool prefixed_;
+  bool time_meets_text_ = false;  // a limit of the time has turned out to be a text
   std::map<std::string, TableColumn> columns_;            // by their names in lower case
   std::map<std::string, std::set<std::string>> devices_;  // the authors for each name and id
 };

@@ -390,6 +390,8 @@ TEST_F(CorrectedReadings, RefusesWhatWouldDeleteOtherReadingsThanItSeemsTo) {
   EXPECT_THAT(refusal("UPDATE air SET room = upper(room)"), HasSubstr("one text"));
   EXPECT_THAT(refusal("ALTER TABLE air RENAME room TO a"), HasSubstr("cannot be joined"));
   EXPECT_THAT(refusal("DELETE FROM air.a"), HasSubstr("without a dot"));
+  EXPECT_THAT(refusal("DELETE FROM air WHERE time BETWEEN 0 AND '2020-01-01'"),
+              HasSubstr("time_of"));
   EXPECT_EQ(correct("DELETE FROM air WHERE device = 'nobody'"), 0);
   EXPECT_THAT(values(), ElementsAre("hall 20 -"));
 }
