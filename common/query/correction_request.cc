@@ -224,6 +224,7 @@ class Planner {
     for (const Catalog::Log& log : context.catalog->logs()) {
       for (const std::string& name : {log.name, log.node, log.log.node.to_string()})
         devices_[name].insert(log.log.node.to_string());
+      present_nodes_.insert(log.node);
       for (const auto& [id, shape] : *log.definitions) {
         if (!found.contains(shape->stream->name) || !tables.insert(shape->table).second) continue;
         for (TableColumn& column : columns_of(*shape->table, prefixed_)) {
@@ -413,9 +414,14 @@ class Planner {
     if (column->kind == SqlColumn::Kind::time) return takes_time(sql, words, sign, rest);
     const bool is_tag = column->kind == SqlColumn::Kind::tag && !column->mixed && column->one_name;
     const bool is_device = column->kind == SqlColumn::Kind::device && out_.nodes.empty();
-    const auto texts = is_tag || is_device ? allowed_texts(sql, words, sign, rest) : std::nullopt;
+    // The column `node` changes when a board is replaced, so the record must name the authors.
+    const bool is_node = column->kind == SqlColumn::Kind::node && out_.nodes.empty();
+    if (!is_tag && !is_device && !is_node) return false;
+    std::optional<std::vector<std::string>> texts = allowed_texts(sql, words, sign, rest);
+    if (texts && is_node)
+      std::erase_if(*texts, [this](const std::string& id) { return !present_nodes_.contains(id); });
     if (texts && is_tag) out_.tags.push_back({column->declared, *texts});
-    if (texts && is_device) select_devices(*texts);
+    if (texts && !is_tag) select_devices(*texts);
     return texts && (is_tag || !out_.nodes.empty());
   }
 
@@ -628,6 +634,7 @@ class Planner {
   bool time_meets_text_ = false;  // a limit of the time has turned out to be a text
   std::map<std::string, TableColumn> columns_;            // by their names in lower case
   std::map<std::string, std::set<std::string>> devices_;  // the authors for each name and id
+  std::set<std::string> present_nodes_;                   // the values of the column `node`
 };
 
 }  // namespace
