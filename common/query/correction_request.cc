@@ -551,8 +551,10 @@ class Planner {
         ahead.emplace(newest.second, std::pair(log.log, newest.first));
     }
     // One fast clock can push the logical clocks of a whole fleet ahead, by up to a minute.
+    // A clock beyond that must not move `written_before`, which would delete future readings.
+    constexpr UtcMicros kPushedMax = 120'000'000;
     for (const auto& [clock, head] : ahead) {
-      if (out_.heads.size() < kListedMax) {
+      if (out_.heads.size() < kListedMax || clock - kPushedMax > out_.time) {
         out_.heads.insert(head);
       } else {
         out_.written_before = std::max(out_.written_before, clock + 1000);
