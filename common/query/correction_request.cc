@@ -459,6 +459,9 @@ class Planner {
 
   Result<void> split_condition() {
     DUNLIN_TRY(check_times(out_.condition));
+    for (const storage::Word& word : storage::words_of(out_.condition)) {
+      if (word.depth < 0) return refusal("the condition closes a parenthesis that is not open");
+    }
     const std::vector<std::string> all = conjuncts_of(out_.condition);
     if (all.empty() && !out_.condition.empty()) return refusal("the condition is empty");
     std::vector<std::string> left;

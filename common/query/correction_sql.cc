@@ -111,6 +111,9 @@ std::vector<std::string> conjuncts_of(std::string_view sql) {
   const auto text = [&](std::size_t first, std::size_t last) {
     return std::string(sql.substr(words[first].begin, words[last].end - words[first].begin));
   };
+  // Each level of parentheses costs a call and a copy of the words.
+  const auto is_deep = [](const Word& word) { return word.depth > 16; };
+  if (std::ranges::any_of(words, is_deep)) return {text(0, words.size() - 1)};
   const auto outside = [](const Word& word) { return word.depth == 0; };
   if (words.size() > 2 && storage::is(words, 0, "(") && std::ranges::count_if(words, outside) == 2 &&
       storage::is(words, words.size() - 1, ")"))

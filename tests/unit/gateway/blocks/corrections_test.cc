@@ -392,6 +392,7 @@ TEST_F(CorrectedReadings, RefusesWhatWouldDeleteOtherReadingsThanItSeemsTo) {
   EXPECT_THAT(refusal("DELETE FROM air.a"), HasSubstr("without a dot"));
   EXPECT_THAT(refusal("DELETE FROM air WHERE time BETWEEN 0 AND '2020-01-01'"),
               HasSubstr("time_of"));
+  EXPECT_THAT(refusal("DELETE FROM air WHERE time > 5) + (1"), HasSubstr("not open"));
   EXPECT_EQ(correct("DELETE FROM air WHERE device = 'nobody'"), 0);
   EXPECT_THAT(values(), ElementsAre("hall 20 -"));
 }
