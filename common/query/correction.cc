@@ -120,6 +120,9 @@ Correction correction_in(const storage::Statement& row) {
     valid = false;
   }
   for (const Correction::Assignment& each : out.set) valid = valid && out.column(each.column);
+  // Catalog::Step has no places for the columns of such a rename.
+  if (row.text(2) == "rename_field" || row.text(2) == "rename_stream")
+    valid = valid && out.columns.empty() && out.condition.empty();
   // Limit the times, so that sums of them cannot overflow.
   out.written_before = std::clamp<UtcMicros>(out.written_before, 0, kLatestUtc);
   if (!valid) out = {out.id, out.time, out.requested_by, out.reason, {}, out.streams};
@@ -193,7 +196,8 @@ std::string Correction::describe() const {
   }
   if (time_min != Correction().time_min) tests.push_back("time >= " + utc_text(time_min));
   if (time_max != Correction().time_max) tests.push_back("time < " + utc_text(time_max + 1));
-  if (!tests.empty() && time_min == time_max) {
+  if (time_min == time_max && time_min != Correction().time_min &&
+      time_max != Correction().time_max) {
     tests.pop_back();
     tests.back() = "time = " + utc_text(time_min);
   }
