@@ -30,6 +30,12 @@ Result<std::string> tag_in_sql(const Expr& name, const Measurement& measurement)
       (name.cast != Cast::none && name.cast != Cast::tag))
     return invalid(
         "fields not supported in WHERE clause during deletion; `dunlin delete --where` has them");
+  // SQL ignores case, so it might read the other column.
+  const auto is_twin = [&name](const query::Catalog::Column& other) {
+    return other.name != name.text && lower(other.name) == lower(name.text);
+  };
+  if (known && column->is_tag && std::ranges::any_of(columns, is_twin))
+    return invalid("a deletion cannot select by a tag if another key differs from it only in case");
   if (known && column->is_tag) return "coalesce(" + double_quoted(name.text) + ", '')";
   return name.text == measurement.device_key() ? name.text : "''";
 }
