@@ -51,7 +51,8 @@ void read_entries(Body& body, Correction& out) {
     const Result<LogId> log = LogId::from_string(
         each.contains("log") && each["log"].is_string() ? each["log"].get<std::string>() : "");
     const Interval range{number("first"), number("last")};
-    const bool valid = log.ok() && range.first > 0 && range.first <= range.last && range.last <= kSeqMax;
+    const bool valid =
+        log.ok() && range.first > 0 && range.first <= range.last && range.last <= kSeqMax;
     body.require(valid, R"(each of the entries is {"log": text, "first": N, "last": N})");
     if (valid) out.entries[*log].insert(range);
   }
@@ -62,7 +63,8 @@ Result<json> post_correction(query::Reader& reader, const CorrectionWriter& writ
   using Texts = std::vector<std::string>;
   Body body(request);
   const auto action = Correction::action_of(body.get<std::string>("action"));
-  body.require(action.has_value(), "action is delete, update, rename_tag, rename_field or rename_stream");
+  body.require(action.has_value(),
+               "action is delete, update, rename_tag, rename_field or rename_stream");
   Correction correction{.reason = body.get<std::string>("reason", ""),
                         .action = action.value_or(Correction::Action::unknown),
                         .streams = body.get<Texts>("streams"),
@@ -78,21 +80,24 @@ Result<json> post_correction(query::Reader& reader, const CorrectionWriter& writ
     const json time = body.take(end ? "to" : "from");
     const bool valid = time.is_number_integer() && std::fabs(time.get<double>()) < 9e18;
     body.require(valid || time.is_null(), "from and to are microseconds since 1970");
-    if (valid) (end ? correction.time_max : correction.time_min) = time.get<UtcMicros>() - (end ? 1 : 0);
+    if (valid)
+      (end ? correction.time_max : correction.time_min) = time.get<UtcMicros>() - (end ? 1 : 0);
   }
   read_entries(body, correction);
   const bool dry_run = body.get<bool>("dry_run", false);
   DUNLIN_TRY(body.check());
-  DUNLIN_ASSIGN(const MadeCorrection made, make_correction(reader, writer, {std::move(correction)}, dry_run));
+  DUNLIN_ASSIGN(const MadeCorrection made,
+                make_correction(reader, writer, {std::move(correction)}, dry_run));
   return describe(made.preview);
 }
 
 Result<query::Corrections> corrections_of(query::Reader& reader) {
   query::Corrections all;
-  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&all](query::SamplesContext& context) -> Result<void> {
-    all = context.catalog->corrections();
-    return {};
-  }));
+  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max,
+                         [&all](query::SamplesContext& context) -> Result<void> {
+                           all = context.catalog->corrections();
+                           return {};
+                         }));
   return all;
 }
 
@@ -108,7 +113,9 @@ Result<json> settle_correction(const std::string& action, query::Reader& reader,
   const auto found = std::ranges::find(all, id, &Correction::id);
   if (found == all.end()) return {Errc::not_found, "there is no correction " + id};
   if (found->purged || found->undone) {
-    return {Errc::invalid_argument, "the correction " + id + " was " + (found->purged ? "purged, so its readings are gone" : "undone already")};
+    return {Errc::invalid_argument,
+            "the correction " + id + " was " +
+                (found->purged ? "purged, so its readings are gone" : "undone already")};
   }
   if (action == "purge" && found->action != Correction::Action::remove)
     return {Errc::invalid_argument, "only a deletion can be purged"};
@@ -117,8 +124,9 @@ Result<json> settle_correction(const std::string& action, query::Reader& reader,
                                         ") uses the new name; undo that one first, or rename back"};
   }
   const UtcMicros now = utc_now();
-  DUNLIN_TRY(writer.tables.write_as(writer.user, kInsertCorrection,
-                                    {new_id(now), now, action, std::string("[]"), id, reason, SqlValue()}));
+  DUNLIN_TRY(writer.tables.write_as(
+      writer.user, kInsertCorrection,
+      {new_id(now), now, action, std::string("[]"), id, reason, SqlValue()}));
   return json{{"id", id}, {"description", found->describe()}};
 }
 
@@ -128,18 +136,19 @@ Result<query::Table> list_corrections(query::Reader& reader) {
                     "settled", "settled_by", "settled_reason"},
                    {}};
   if (all.empty()) return out;
-  DUNLIN_ASSIGN(const query::Table rows, reader.query(R"sql(
+  DUNLIN_ASSIGN(const query::Table rows,
+                reader.query(R"sql(
 SELECT c.id, c.readings, s.time, s.requested_by, s.reason FROM fleet_corrections c LEFT JOIN
   (SELECT details, min(time) AS time, requested_by, reason FROM fleet_corrections
    WHERE action IN ('undo', 'purge') GROUP BY details) s ON s.details = c.id)sql",
-                                                      {}, {.rows_max = 1'000'000, .bytes_max = 64 << 20}));
+                             {}, {.rows_max = 1'000'000, .bytes_max = 64 << 20}));
   std::map<SqlValue, SqlValues> by_id;
   for (const SqlValues& row : rows.rows) by_id[row[0]] = row;
   for (const Correction& each : all) {
     SqlValues& row = by_id[each.id];
     row.resize(5);
-    const std::string state = each.purged   ? "purged"
-                              : each.undone ? "undone"
+    const std::string state = each.purged                                  ? "purged"
+                              : each.undone                                ? "undone"
                               : each.action == Correction::Action::unknown ? "broken"
                                                                            : "active";
     out.rows.push_back({each.id, each.time, state, each.describe(), row[1], each.requested_by,
@@ -158,17 +167,25 @@ Result<MadeCorrection> make_correction(query::Reader& reader, const CorrectionWr
     // The skew is measured over the network, so only a clear one counts.
     constexpr Duration kSlow = std::chrono::seconds(2);
     const node::NodeReport report = writer.node->report();
-    if (!report.utc) return {Errc::invalid_argument, "this node's clock is not set, so it cannot tell which readings were written before a correction"};
+    if (!report.utc)
+      return {Errc::invalid_argument,
+              "this node's clock is not set, so it cannot tell which readings were written before "
+              "a correction"};
     for (const replication::NodeStatus& node : report.nodes) {
-      if (node.skew && *node.skew < -kSlow) request.correction.lags[node.node.to_string()] = -node.skew->count();
+      if (node.skew && *node.skew < -kSlow)
+        request.correction.lags[node.node.to_string()] = -node.skew->count();
     }
   }
   request.correction.time = utc_now();
   DUNLIN_ASSIGN(query::Preview preview, query::preview_correction(reader, std::move(request)));
   Correction& correction = preview.correction;
   const std::string id = new_id(correction.time);
-  const SqlValues values{id, correction.time, std::string(correction.action_name()),
-                         json_text(correction.streams), correction.details(), correction.reason,
+  const SqlValues values{id,
+                         correction.time,
+                         std::string(correction.action_name()),
+                         json_text(correction.streams),
+                         correction.details(),
+                         correction.reason,
                          static_cast<std::int64_t>(preview.readings)};
   const auto explained = [](Error error) {
     if (error.code == Errc::too_large)
@@ -176,11 +193,13 @@ Result<MadeCorrection> make_correction(query::Reader& reader, const CorrectionWr
     return error;
   };
   if (dry_run) {
-    const Result<SqlResult> tried = writer.tables.dry_run_as(writer.user, kInsertCorrection, values);
+    const Result<SqlResult> tried =
+        writer.tables.dry_run_as(writer.user, kInsertCorrection, values);
     if (!tried.ok()) return explained(tried.error());
     return MadeCorrection{std::move(preview)};
   }
-  const Result<SharedTables::Written> written = writer.tables.write_as(writer.user, kInsertCorrection, values);
+  const Result<SharedTables::Written> written =
+      writer.tables.write_as(writer.user, kInsertCorrection, values);
   if (!written.ok()) return explained(written.error());
   correction.id = id;
   return MadeCorrection{std::move(preview), *written};
@@ -190,11 +209,13 @@ http::Response correct_by_sql(Queries& queries, CorrectionWriter writer, table::
                               http::Response refused) {
   const auto respond = [writer = std::move(writer), write = std::move(write),
                         refused = std::move(refused)](query::Reader& reader) -> http::Response {
-    Result<std::optional<query::CorrectionRequest>> request = query::correction_in_sql(reader, write.sql, write.values);
+    Result<std::optional<query::CorrectionRequest>> request =
+        query::correction_in_sql(reader, write.sql, write.values);
     if (!request.ok()) return http::problem(request.error());
     if (!*request) return refused;
     (*request)->correction.reason = write.reason;
-    const Result<MadeCorrection> made = make_correction(reader, writer, **std::move(request), write.dry_run);
+    const Result<MadeCorrection> made =
+        make_correction(reader, writer, **std::move(request), write.dry_run);
     if (!made.ok()) return plan_problem(made.error());
     const query::Preview& preview = made->preview;
     json answer{{"changed", preview.readings}, {"entry", made->written.entry},
@@ -210,22 +231,23 @@ http::Response correct_by_sql(Queries& queries, CorrectionWriter writer, table::
     return table::answer_written(writer.tables, write, made->written, json_text(answer) + "\n");
   };
   return queries.submit(QueryPool::Kind::other,
-                        [respond](query::Reader& reader, http::Deferred& out, const std::stop_token&) {
-                          end_with(out, respond(reader));
-                        });
+                        [respond](query::Reader& reader, http::Deferred& out,
+                                  const std::stop_token&) { end_with(out, respond(reader)); });
 }
 
 void add_correction_endpoints(std::vector<feature::Route>& routes,
                               const std::shared_ptr<Queries>& queries, SharedTables* tables,
                               node::NodeView& node) {
-  using Handle = std::function<Result<json>(query::Reader&, const CorrectionWriter&, const http::Request&)>;
+  using Handle =
+      std::function<Result<json>(query::Reader&, const CorrectionWriter&, const http::Request&)>;
   const auto posts = [&](const char* path, const Handle& handle) {
     const auto handler = [queries, tables, &node, handle](const http::Request& request) {
       if (tables == nullptr) return Queries::no_tables();
       return queries->submit(
           QueryPool::Kind::other,
-          [handle, writer = CorrectionWriter{*tables, request.user, &node}, asked = http::Request{.body = request.body}](
-              query::Reader& reader, http::Deferred& out, const std::stop_token&) {
+          [handle, writer = CorrectionWriter{*tables, request.user, &node},
+           asked = http::Request{.body = request.body}](query::Reader& reader, http::Deferred& out,
+                                                        const std::stop_token&) {
             const Result<json> answer = handle(reader, writer, asked);
             end_with(out, answer.ok() ? http::Response{.body = json_text(*answer) + "\n"}
                                       : plan_problem(answer.error()));

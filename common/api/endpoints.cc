@@ -227,10 +227,10 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
   get("/v1/lag", with_report(lag));
   get("/v1/gaps", with_report(gaps));
   // Only the statement tells whether the request writes, so this handler asks the guard itself.
-  routes.push_back(
-      {"POST", "/v1/sql", Permission::read, [queries, &guard, tables, &node](const Request& request) {
-         return queries->sql(request, guard, tables, &node);
-       }});
+  routes.push_back({"POST", "/v1/sql", Permission::read,
+                    [queries, &guard, tables, &node](const Request& request) {
+                      return queries->sql(request, guard, tables, &node);
+                    }});
   get("/v1/series", std::bind_front(&Queries::series, queries));
   get("/v1/completeness", std::bind_front(&Queries::completeness, queries));
   get("/v1/fields", std::bind_front(&Queries::fields, queries));

@@ -29,7 +29,8 @@ class Queries {
 
   // Runs an SQL statement. A write gets an error response if `tables` is null or `guard` refuses.
   // A write to the table of a stream becomes a correction.
-  http::Response sql(const http::Request& request, Guard& guard, SharedTables* tables, node::NodeView* node = nullptr);
+  http::Response sql(const http::Request& request, Guard& guard, SharedTables* tables,
+                     node::NodeView* node = nullptr);
   http::Response series(const http::Request& request);
   http::Response fields(const http::Request& request);
   http::Response completeness(const http::Request& request);

@@ -220,12 +220,13 @@ Result<void> ChunkIndex::for_each_series(const std::function<Result<void>(const 
   const std::vector<const Catalog::Shape*> streams = written_streams();
   const LongValues long_values(*db_);
   DUNLIN_ASSIGN(const TagCondition* const indexed, best_condition(streams));
-  DUNLIN_ASSIGN(storage::Statement select,
-                db_->cached(std::string("SELECT s.id, s.log, s.last, s.tags, s.newest, s.time_max FROM ") +
-                            (indexed != nullptr ? "series_tags t CROSS JOIN series_index s"
-                                                  " ON s.id = t.series WHERE t.key = ?1"
-                                                : "series_index s WHERE s.log = ?1") +
-                            " AND s.stream = ?2 AND s.time_max >= ?3"));
+  DUNLIN_ASSIGN(
+      storage::Statement select,
+      db_->cached(std::string("SELECT s.id, s.log, s.last, s.tags, s.newest, s.time_max FROM ") +
+                  (indexed != nullptr ? "series_tags t CROSS JOIN series_index s"
+                                        " ON s.id = t.series WHERE t.key = ?1"
+                                      : "series_index s WHERE s.log = ?1") +
+                  " AND s.stream = ?2 AND s.time_max >= ?3"));
   const auto read = [&](std::int64_t key, const Catalog::Shape& stream) -> Result<void> {
     select.with(key, stream.written, filter_.time_min);
     DUNLIN_FOR_EACH_ROW(select) {
@@ -305,7 +306,8 @@ Result<std::vector<ChunkIndex::Chunk>> ChunkIndex::chunks(const Block& block) {
   };
   if (!by_series || (log.unindexed && !block.released)) {
     DUNLIN_TRY(add_range(block, storage::kUnindexed,
-                         by_series ? storage::kUnindexed : ScanFilter::kHighest, false, wanted, {}, found));
+                         by_series ? storage::kUnindexed : ScanFilter::kHighest, false, wanted, {},
+                         found));
   }
   if (by_series && !filter_.only_unindexed)
     DUNLIN_TRY(add_chunks(block, *log.series, false, found));
@@ -354,8 +356,8 @@ ORDER BY series, id)sql"));
   }
   const LongValues long_values(*db_);
   const Catalog::Log& log = *block.log->log;
-  storage::Statement& row =
-      select_chunks_.with(block.id, first, last, filter_.time_min, filter_.time_max, hours || log.corrected);
+  storage::Statement& row = select_chunks_.with(block.id, first, last, filter_.time_min,
+                                                filter_.time_max, hours || log.corrected);
   DUNLIN_FOR_EACH_ROW(row) {
     const std::uint64_t definition = loaded(row.integer(2));
     const auto shape = log.definitions->find(definition);
@@ -364,11 +366,21 @@ ORDER BY series, id)sql"));
       continue;
     const bool cut = loaded(row.integer(5)) > block.entries.last;
     if (cut && block.released) continue;
-    Chunk chunk{&log, shape->second, row.integer(0), row.integer(1), row.integer(3),
-                   row.integer(4), cut ? std::optional(block.entries.last) : std::nullopt,
-                   block.released, row.integer(6), row.integer(7), row.integer(8),
-                   Bytes(row.blob(9).begin(), row.blob(9).end()), definition, block.id,
-                   {block.entries.first, std::min(loaded(row.integer(5)), block.entries.last)}};
+    Chunk chunk{&log,
+                shape->second,
+                row.integer(0),
+                row.integer(1),
+                row.integer(3),
+                row.integer(4),
+                cut ? std::optional(block.entries.last) : std::nullopt,
+                block.released,
+                row.integer(6),
+                row.integer(7),
+                row.integer(8),
+                Bytes(row.blob(9).begin(), row.blob(9).end()),
+                definition,
+                block.id,
+                {block.entries.first, std::min(loaded(row.integer(5)), block.entries.last)}};
     if (chunk.shape->steps.empty()) {
       out.push_back(std::move(chunk));
     } else {
@@ -385,23 +397,25 @@ Result<void> ChunkIndex::add_corrected(Chunk chunk, std::span<const std::int64_t
                                        std::vector<Chunk>& out) {
   DUNLIN_ASSIGN(const Corrector::Verdict verdict, corrector().verdict(chunk));
   // Points also get values from their duplicates, of which the verdict knows nothing.
-  DUNLIN_ASSIGN(const bool has_rivals, chunk.shape->has_points() && chunk.part != 0 &&
-                                               (verdict.touched || !parts.empty())
-                                           ? points().has_rivals(chunk)
-                                           : false);
+  DUNLIN_ASSIGN(const bool has_rivals,
+                chunk.shape->has_points() && chunk.part != 0 && (verdict.touched || !parts.empty())
+                    ? points().has_rivals(chunk)
+                    : false);
   chunk.corrected = verdict.touched || has_rivals;
   chunk.mixed = verdict.mixed || has_rivals;
   if (verdict.gone && !has_rivals) return {};
   std::vector<Tags> outcomes;
   Tags tags = verdict.tags;
   if (!parts.empty()) {
-    DUNLIN_ASSIGN(const auto* const known, corrector().series(*chunk.log, *chunk.shape, chunk.series));
+    DUNLIN_ASSIGN(const auto* const known,
+                  corrector().series(*chunk.log, *chunk.shape, chunk.series));
     outcomes = known->outcomes;
     if (!verdict.touched) tags = known->tags;
   }
   const bool split = outcomes.size() > 1;
   for (std::size_t i = 0; i < (split ? outcomes.size() : 1); ++i) {
-    const std::int64_t id = chunk.series + (static_cast<std::int64_t>(split ? i + 1 : 0) << kPartShift);
+    const std::int64_t id =
+        chunk.series + (static_cast<std::int64_t>(split ? i + 1 : 0) << kPartShift);
     if (split && (!std::ranges::binary_search(parts, id) || (!chunk.mixed && outcomes[i] != tags)))
       continue;
     Chunk& added = out.emplace_back(chunk);
@@ -430,8 +444,8 @@ Result<bool> ChunkIndex::has_stale_hours(const Chunk& chunk) {
   return points().has_rivals(chunk);
 }
 
-Result<void> ChunkIndex::decode(SegmentLoader& loader, std::int64_t segment, const Catalog::Log& log,
-                                Interval entries, SegmentRows& out) {
+Result<void> ChunkIndex::decode(SegmentLoader& loader, std::int64_t segment,
+                                const Catalog::Log& log, Interval entries, SegmentRows& out) {
   WantedFields wanted = filter_.wanted;
   if (log.corrected) {
     DUNLIN_ASSIGN(wanted.corrected, corrector().touches(log, entries, wanted));
@@ -458,10 +472,12 @@ Result<void> ChunkIndex::decode(const Chunk& chunk, const WantedFields& wanted, 
   WantedFields needed = wanted;
   needed.corrected = chunk.corrected;
   DUNLIN_TRY(decode_as_written(stored, needed, out));
-  DUNLIN_ASSIGN(const bool corrected, chunk.shape->has_points() ? points().merge(stored, out) : false);
+  DUNLIN_ASSIGN(const bool corrected,
+                chunk.shape->has_points() ? points().merge(stored, out) : false);
   if (chunk.corrected && !corrected) DUNLIN_TRY(corrector().apply(*chunk.log, out));
   if (stored.series == chunk.series || !chunk.mixed) return {};
-  DUNLIN_ASSIGN(const auto* const known, corrector().series(*chunk.log, *chunk.shape, stored.series));
+  DUNLIN_ASSIGN(const auto* const known,
+                corrector().series(*chunk.log, *chunk.shape, stored.series));
   const Tags& tags = known->outcomes.at(static_cast<std::size_t>(chunk.series >> kPartShift) - 1);
   std::vector<SegmentRows::Change> others;
   for (const SegmentRows::Part& part : out.parts()) {

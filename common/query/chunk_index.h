@@ -91,7 +91,7 @@ class ChunkIndex {
     Bytes hours = {};  // see summary.h; may be empty
     std::uint64_t definition = 0;
     std::int64_t block = 0;
-    Interval entries = {};  // its readings are of some of these entries
+    Interval entries = {};   // its readings are of some of these entries
     bool corrected = false;  // corrections change its readings
     bool mixed = false;      // they do so in a way that only decoding can tell
   };
@@ -124,7 +124,8 @@ class ChunkIndex {
   // Does the same for the given series, which must be in ascending order, and adds their `hours`.
   Result<std::vector<Chunk>> chunks(const Block& block, std::span<const std::int64_t> series,
                                     bool hours = true);
-  // Decodes the valid readings of a chunk that still has them, corrected and without replaced points.
+  // Decodes the valid readings of a chunk that still has them, corrected and without replaced
+  // points.
   Result<void> decode(const Chunk& chunk, const WantedFields& wanted, SegmentRows& out);
   Result<void> decode_as_written(const Chunk& chunk, const WantedFields& wanted, SegmentRows& out);
   // Does the same for a segment, with the fields of the filter.
@@ -139,7 +140,8 @@ class ChunkIndex {
   std::vector<const Catalog::Shape*> written_streams() const;
   Result<void> take_corrected(Series series, const Catalog::Shape& shape, UtcMicros time_max,
                               const std::function<Result<void>(const Series&)>& take);
-  Result<void> add_corrected(Chunk chunk, std::span<const std::int64_t> parts, std::vector<Chunk>& out);
+  Result<void> add_corrected(Chunk chunk, std::span<const std::int64_t> parts,
+                             std::vector<Chunk>& out);
   Result<void> find_loose();
   Result<const TagCondition*> best_condition(const std::vector<const Catalog::Shape*>& streams);
   Result<void> add_chunks(const Block& block, std::span<const std::int64_t> series, bool hours,
@@ -150,7 +152,7 @@ class ChunkIndex {
 
   storage::Connection* db_;
   const Catalog* catalog_ = nullptr;
-  std::shared_ptr<PointMerger> points_;  // null until the scan meets a point
+  std::shared_ptr<PointMerger> points_;   // null until the scan meets a point
   std::shared_ptr<Corrector> corrector_;  // null until it meets a correction
   ScanFilter filter_;
   bool packed_ = false;

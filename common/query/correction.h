@@ -81,7 +81,7 @@ struct Correction {
     return time_min != std::numeric_limits<UtcMicros>::min() ||
            time_max != std::numeric_limits<UtcMicros>::max();
   }
-  bool sets_tags() const;  // `set` has either only tags or only fields
+  bool sets_tags() const;                             // `set` has either only tags or only fields
   const Column* column(std::string_view name) const;  // null if `columns` lacks it
 
   // Returns the columns `action` and `details` of the correction's row.

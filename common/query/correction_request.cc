@@ -636,8 +636,8 @@ class Planner {
   Reader& reader_;
   Correction out_;
   const bool prefixed_;
-  bool time_meets_text_ = false;  // a limit of the time has turned out to be a text
-  std::map<std::string, TableColumn> columns_;            // by their names in lower case
+  bool time_meets_text_ = false;                // a limit of the time has turned out to be a text
+  std::map<std::string, TableColumn> columns_;  // by their names in lower case
   std::map<std::string, std::set<std::string>> devices_;  // the authors for each name and id
   std::set<std::string> present_nodes_;                   // the values of the column `node`
 };

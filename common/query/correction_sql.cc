@@ -83,7 +83,8 @@ std::optional<std::set<double>> turning_points(std::string_view sql, const std::
       points.insert(number);
     } else if ((word.text != column || first == '\'') && !is_any_of(word, {")", "null"})) {
       // Two signs in a row would be a shift.
-      if (!is_any_of(word, {"<", ">", "=", "!", "(", ",", "and", "or", "not", "between", "in", "is"}) ||
+      if (!is_any_of(word,
+                     {"<", ">", "=", "!", "(", ",", "and", "or", "not", "between", "in", "is"}) ||
           sql.substr(word.begin, 2) == "<<" || sql.substr(word.begin, 2) == ">>")
         return std::nullopt;
       after_operand = false;
@@ -115,8 +116,8 @@ std::vector<std::string> conjuncts_of(std::string_view sql) {
   const auto is_deep = [](const Word& word) { return word.depth > 16; };
   if (std::ranges::any_of(words, is_deep)) return {text(0, words.size() - 1)};
   const auto outside = [](const Word& word) { return word.depth == 0; };
-  if (words.size() > 2 && storage::is(words, 0, "(") && std::ranges::count_if(words, outside) == 2 &&
-      storage::is(words, words.size() - 1, ")"))
+  if (words.size() > 2 && storage::is(words, 0, "(") &&
+      std::ranges::count_if(words, outside) == 2 && storage::is(words, words.size() - 1, ")"))
     return conjuncts_of(text(1, words.size() - 2));
   std::vector<std::size_t> splits;
   for (std::size_t i = 0, between = 0, cases = 0; i < words.size(); ++i) {
@@ -174,7 +175,8 @@ Result<bool> CorrectionSql::Compiled::allows_series(const Row& row) {
 
 Result<void> CorrectionSql::open() {
   constexpr int kValueBytesMax = 256 * 1024;
-  DUNLIN_ASSIGN(storage::Connection db, storage::Connection::open(":memory:", SQLITE_OPEN_READWRITE));
+  DUNLIN_ASSIGN(storage::Connection db,
+                storage::Connection::open(":memory:", SQLITE_OPEN_READWRITE));
   DUNLIN_TRY(storage::enter_sandbox(db));
   sqlite3_limit(db.raw(), SQLITE_LIMIT_LENGTH, kValueBytesMax);
   sqlite3_limit(db.raw(), SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 1000);
@@ -204,7 +206,8 @@ Result<storage::Statement> CorrectionSql::prepare(const Correction& correction,
     row += " AS " + double_quoted(column.name);
   }
   // The expressions stand where SQLite refuses aggregates. A line break ends a comment.
-  DUNLIN_TRY(db_.prepare("SELECT 1 FROM (SELECT " + row + ") WHERE coalesce(NULL, 1" + results + ")"));
+  DUNLIN_TRY(
+      db_.prepare("SELECT 1 FROM (SELECT " + row + ") WHERE coalesce(NULL, 1" + results + ")"));
   return db_.prepare("SELECT 1" + results + " FROM (SELECT " + row + ") WHERE (" +
                      (condition.empty() ? "1" : condition) + "\n)");
 }
@@ -229,7 +232,8 @@ Result<void> CorrectionSql::add_ranges(const Correction& correction, const std::
     if (met) found.ranges.emplace_back(low, high);
     return {};
   };
-  const bool has_fractions = std::ranges::any_of(*points, [](double n) { return n != std::trunc(n); });
+  const bool has_fractions =
+      std::ranges::any_of(*points, [](double n) { return n != std::trunc(n); });
   double low = -kInfinity;
   for (const double point : *points) {
     DUNLIN_TRY(add_if_met(std::nextafter(low, point), std::nextafter(point, low),

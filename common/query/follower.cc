@@ -125,7 +125,8 @@ Result<std::optional<FollowedSegment>> Follower::next(const FollowedLog& log,
   return {std::nullopt};
 }
 
-Result<std::shared_ptr<const Catalog>> Follower::catalog(const Replacements& replaced, const std::shared_ptr<const Corrections>& corrections) {
+Result<std::shared_ptr<const Catalog>> Follower::catalog(
+    const Replacements& replaced, const std::shared_ptr<const Corrections>& corrections) {
   if (catalog_ == nullptr || corrections != corrections_) {
     DUNLIN_ASSIGN(catalog_, Catalog::load(db_, replaced, corrections));
     corrections_ = corrections;

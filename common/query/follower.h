@@ -75,8 +75,11 @@ class Follower {
   // Counts how often poll() has found that streams, clocks or names of nodes may have changed.
   std::uint64_t catalog_version() const { return catalog_version_; }
   // Returns a catalog that is at least as new as the last poll. Loading takes long in a large
-  // fleet, so it happens only after a change. `replaced` must always be the same. Without `corrections`, it shows all as it was written.
-  Result<std::shared_ptr<const Catalog>> catalog(const Replacements& replaced = {}, const std::shared_ptr<const Corrections>& corrections = {});
+  // fleet, so it happens only after a change. `replaced` must always be the same. Without
+  // `corrections`, it shows all as it was written.
+  Result<std::shared_ptr<const Catalog>> catalog(
+      const Replacements& replaced = {},
+      const std::shared_ptr<const Corrections>& corrections = {});
 
   storage::Connection& db() { return db_; }
 
@@ -96,7 +99,7 @@ class Follower {
   std::map<std::int64_t, storage::Rollbacks> rollbacks_;
   std::map<NodeId, Revoke> revocations_;
   std::map<LogId, Seq> seen_;  // all logs, with the number of entries if they hold definitions
-  std::shared_ptr<const Catalog> catalog_;  // null if it must be loaded
+  std::shared_ptr<const Catalog> catalog_;          // null if it must be loaded
   std::shared_ptr<const Corrections> corrections_;  // those of `catalog_`
   std::uint64_t catalog_version_ = 0;
 };

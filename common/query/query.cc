@@ -231,7 +231,7 @@ struct Reader::Impl {
   ino_t tables_file = 0;  // inode of the attached tables.db
   Replacements replacements;
   std::shared_ptr<const Corrections> corrections = std::make_shared<Corrections>();
-  bool originals = false;  // the catalog leaves out the corrections
+  bool originals = false;            // the catalog leaves out the corrections
   std::int64_t tables_version = -1;  // the data_version of tables.db when we read the replacements
   SamplesContext context;
   // Member order matters: the connection must close after the statements below are destroyed, and
@@ -322,7 +322,8 @@ void Reader::Impl::attach_tables() {
   sqlite3_limit(db.raw(), SQLITE_LIMIT_ATTACHED, 0);
 }
 
-// Makes the next transaction reload the catalog if a device was replaced or readings were corrected since the last query.
+// Makes the next transaction reload the catalog if a device was replaced or readings were corrected
+// since the last query.
 Result<void> Reader::Impl::read_replacements() {
   if (tables_file == 0) return {};
   if (!select_tables_version.prepared()) {
@@ -609,7 +610,8 @@ Result<std::optional<Reader::Span>> Reader::span_of(const std::string& stream) {
       if (shape->stream->name == stream) written.insert(shape->written);
     }
   }
-  const Value names[] = {nlohmann::json(written).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace)};
+  const Value names[] = {
+      nlohmann::json(written).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace)};
   DUNLIN_ASSIGN(const Table summaries, query(R"sql(
 SELECT min(time_min), max(time_max) FROM log_blocks b WHERE state > 0 AND state < 3 AND unindexed = 0
   AND chunks > 0 AND EXISTS (SELECT 1 FROM series_index

@@ -366,7 +366,8 @@ Result<void> SeriesScan::read_batch() {
     }
     const std::vector<ChunkIndex::Block>& newest_first = blocks_[log];
     for (std::size_t i = 0; i < newest_first.size(); ++i) {
-      const ChunkIndex::Block* const block = &newest_first[latest_ ? i : newest_first.size() - 1 - i];
+      const ChunkIndex::Block* const block =
+          &newest_first[latest_ ? i : newest_first.size() - 1 - i];
       if (block->time_max < earliest) continue;
       DUNLIN_TRY(check_time());
       DUNLIN_ASSIGN(const auto chunks, scan_.index().chunks(*block, series));
@@ -388,7 +389,8 @@ Result<void> SeriesScan::read_batch() {
 bool SeriesScan::knows_later(const Group& group, const ChunkIndex::Chunk& chunk) const {
   const std::vector<Point>& last = group.values.last;
   for (std::size_t i = 0; i < fields_.columns.size(); ++i) {
-    if (field_in(*chunk.shape, i) >= 0 && (last.empty() || last[i].log == nullptr || last[i].time <= chunk.time_max))
+    if (field_in(*chunk.shape, i) >= 0 &&
+        (last.empty() || last[i].log == nullptr || last[i].time <= chunk.time_max))
       return false;
   }
   return true;

@@ -146,10 +146,16 @@ std::vector<Reading> Tail::readings_of(const Catalog::Log& log,
       const Catalog::Shape& shape = *log.definitions->at(samples->stream);
       if (!wants(shape)) continue;
       const Rows& rows = samples->rows;
-      const auto fields = std::span(shape.fields).first(std::min(rows.fields(), shape.as_written().size()));
+      const auto fields =
+          std::span(shape.fields).first(std::min(rows.fields(), shape.as_written().size()));
       for (std::size_t row = 0; row < rows.size(); ++row) {
-        readings.push_back({utc_of_row(log, *samples, row), shape.stream->name, log.node, log.name,
-                            {}, entry.hlc.value, tags_of(fields, rows, row)});
+        readings.push_back({utc_of_row(log, *samples, row),
+                            shape.stream->name,
+                            log.node,
+                            log.name,
+                            {},
+                            entry.hlc.value,
+                            tags_of(fields, rows, row)});
         for (std::size_t i = 0; i < fields.size(); ++i) {
           if (rows.cell(row, i).kind == Cell::Kind::missing || fields[i].type == FieldType::tag)
             continue;
@@ -162,7 +168,8 @@ std::vector<Reading> Tail::readings_of(const Catalog::Log& log,
   return readings;
 }
 
-Result<std::vector<Reading>> Tail::corrected_readings(const Catalog& catalog, const Catalog::Log& log,
+Result<std::vector<Reading>> Tail::corrected_readings(const Catalog& catalog,
+                                                      const Catalog::Log& log,
                                                       const FollowedSegment& segment,
                                                       const std::vector<Entry>& entries) {
   SegmentRows rows;
@@ -173,14 +180,20 @@ Result<std::vector<Reading>> Tail::corrected_readings(const Catalog& catalog, co
     const SegmentRows::Columns& columns = *part.columns;
     const std::vector<Field>& fields = columns.shape->fields;
     const auto entry = std::ranges::lower_bound(entries, part.seq, {}, &Entry::seq);
-    if (!segment.fresh.contains(part.seq) || part.seq > log.last || !wants(*columns.shape)) continue;
+    if (!segment.fresh.contains(part.seq) || part.seq > log.last || !wants(*columns.shape))
+      continue;
     for (std::size_t row = part.begin; row < part.end; ++row) {
       readings.push_back({part.time(row) ? Value(*part.time(row)) : Value(),
-                          columns.shape->stream->name, log.node, log.name, {}, entry->hlc.value,
+                          columns.shape->stream->name,
+                          log.node,
+                          log.name,
+                          {},
+                          entry->hlc.value,
                           columns.tags(row)});
       for (std::size_t i = 0; i < std::min(fields.size(), columns.fields.size()); ++i) {
         if (fields[i].type != FieldType::tag && columns.fields[i].tag(row) != CellTag::missing)
-          readings.back().fields.emplace_back(fields[i].name, value_of(columns.fields[i], row, fields[i]));
+          readings.back().fields.emplace_back(fields[i].name,
+                                              value_of(columns.fields[i], row, fields[i]));
       }
     }
   }

@@ -10,7 +10,8 @@
 namespace dunlin::query {
 
 // Follows a database like `tail -f`. It returns each reading that is stored after open() once,
-// including old readings that arrive late. It follows the corrections that exist by then. Not thread-safe.
+// including old readings that arrive late. It follows the corrections that exist by then. Not
+// thread-safe.
 class Tail {
  public:
   // An empty `stream` selects all streams. Returns the errors of Reader::open().
@@ -39,9 +40,11 @@ class Tail {
   // Returns whether the definitions of the entries' streams have arrived.
   static bool is_defined(const Catalog::Log* log, const std::vector<Entry>& entries);
   bool wants(const Catalog::Shape& shape) const;
-  std::vector<Reading> readings_of(const Catalog::Log& log, const std::vector<Entry>& entries) const;
+  std::vector<Reading> readings_of(const Catalog::Log& log,
+                                   const std::vector<Entry>& entries) const;
   Result<std::vector<Reading>> corrected_readings(const Catalog& catalog, const Catalog::Log& log,
-       const FollowedSegment& segment, const std::vector<Entry>& entries);
+                                                  const FollowedSegment& segment,
+                                                  const std::vector<Entry>& entries);
 
   Follower follower_;
   CorrectionWatch watch_;

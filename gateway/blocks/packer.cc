@@ -41,8 +41,9 @@ bool has_readings(Track track) {
 }
 
 // Does the work of Purger::Release.
-Result<std::uint64_t> release_within(const Packer::UseStore& use_store, const Packer::Retire& retire,
-                                     const LogId& log, const IntervalSet& entries) {
+Result<std::uint64_t> release_within(const Packer::UseStore& use_store,
+                                     const Packer::Retire& retire, const LogId& log,
+                                     const IntervalSet& entries) {
   constexpr std::uint64_t kListedBytes = 16 << 20;
   constexpr Duration kPatience = seconds(30);
   std::uint64_t bytes = 0;
@@ -99,7 +100,8 @@ Packer::Packer(std::string path, query::Follower follower, Limits limits, UseSto
       limits_(std::move(limits)),
       use_store_(std::move(use_store)) {}
 
-Result<Packer> Packer::open(const std::string& path, Limits limits, UseStore use_store, Retire retire) {
+Result<Packer> Packer::open(const std::string& path, Limits limits, UseStore use_store,
+                            Retire retire) {
   DUNLIN_ASSIGN(query::Follower follower, query::Follower::open(path));
   DUNLIN_ASSIGN(const bool has_blocks, storage::has_blocks(follower.db()));
   if (!has_blocks)
@@ -122,7 +124,9 @@ Result<void> Packer::follow_corrections() {
     corrected_ = catalog_;
     return {};
   }
-  if (std::exchange(corrected_version_, follower_.catalog_version()) != follower_.catalog_version() || changed) {
+  if (std::exchange(corrected_version_, follower_.catalog_version()) !=
+          follower_.catalog_version() ||
+      changed) {
     DUNLIN_ASSIGN(corrected_, Catalog::load(follower_.db(), {}, corrections_));
   }
   if (!changed && now_ < noted_ + kNoteEvery) return {};
@@ -130,7 +134,8 @@ Result<void> Packer::follow_corrections() {
   for (const Catalog::Log& log : corrected_->logs()) {
     const Catalog::Log* const known = catalog_->find(log.log);
     if (!log.corrected || known == nullptr || !has_readings(log.log.track)) continue;
-    const Result<void> done = with_job(*known, [this](Job& job) { return note_corrections(job, *corrected_); });
+    const Result<void> done =
+        with_job(*known, [this](Job& job) { return note_corrections(job, *corrected_); });
     if (!done.ok()) note_failure(*known, logs_[known->id], done.error());
   }
   return {};
@@ -450,7 +455,8 @@ std::size_t Packer::pending() const {
   const auto waiting = std::ranges::count_if(logs_, [this](const auto& each) {
     return each.second.wants_tidying(now_) || each.second.loose >= each.second.threshold();
   });
-  return std::max<std::size_t>(static_cast<std::size_t>(waiting), unsettled || freed_ || (purger_ && purger_->is_busy()) ? 1 : 0);
+  return std::max<std::size_t>(static_cast<std::size_t>(waiting),
+                               unsettled || freed_ || (purger_ && purger_->is_busy()) ? 1 : 0);
 }
 
 std::vector<Problem> Packer::problems() const {

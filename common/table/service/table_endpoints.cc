@@ -83,10 +83,12 @@ http::Response answer_write(SharedTables& tables, const std::string& user,
   }
   const Result<SharedTables::Written> written = tables.write_as(user, write.sql, write.values);
   if (!written.ok()) return http::problem(written.error());
-  return answer_written(tables, write, *written, write.exact ? exact_answer(*written) : query::format_json(*written) + "\n");
+  return answer_written(tables, write, *written,
+                        write.exact ? exact_answer(*written) : query::format_json(*written) + "\n");
 }
 
-http::Response answer_written(SharedTables& tables, const SqlRequest& write, const SharedTables::Written& written, std::string body) {
+http::Response answer_written(SharedTables& tables, const SqlRequest& write,
+                              const SharedTables::Written& written, std::string body) {
   const bool held = tables.wait_for_gateways(written, write.wait_gateways, kWaitForGateways).ok();
   // The write is stored locally even if the gateways did not confirm it in time. Answer 202 then:
   // an error status would make the client retry and write twice.
