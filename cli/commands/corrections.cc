@@ -264,7 +264,11 @@ void add_delete_command(CLI::App& app, Command& chosen) {
                "Delete only the values of this field; repeat it for several")};
   CLI::Option* const import = added.add_option(
       "--import", options->import, "Delete the readings of the import that has printed this id");
-  for (CLI::Option* const option : selecting) import->excludes(option);
+  // An empty value would select everything, and mostly comes from an unset variable.
+  const auto filled = [](const std::string& text) {
+    return text.empty() ? std::string("the value is empty") : std::string();
+  };
+  for (CLI::Option* const option : selecting) import->excludes(option->check(filled));
   add_preview_options(command, *options);
 }
 

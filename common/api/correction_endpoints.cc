@@ -65,6 +65,13 @@ Result<json> post_correction(query::Reader& reader, const CorrectionWriter& writ
   const auto action = Correction::action_of(body.get<std::string>("action"));
   body.require(action.has_value(),
                "action is delete, update, rename_tag, rename_field or rename_stream");
+  // An empty selection would select everything, and mostly comes from an unset variable.
+  const json given = json::parse(request.body, nullptr, false);
+  for (const std::string key : {"devices", "tags", "where"}) {
+    const bool blank = given.contains(key) &&
+                       (given[key] == "" || (given[key].is_structured() && given[key].empty()));
+    body.require(!blank, key + " is empty; leave it out to select all readings");
+  }
   Correction correction{.reason = body.get<std::string>("reason", ""),
                         .action = action.value_or(Correction::Action::unknown),
                         .streams = body.get<Texts>("streams"),
@@ -121,7 +128,8 @@ Result<json> settle_correction(const std::string& action, query::Reader& reader,
     return {Errc::invalid_argument, "only a deletion can be purged"};
   if (const Correction* const later = query::dependent_of(*found, all); later && action == "undo") {
     return {Errc::invalid_argument, "the later correction " + later->id + " (" + later->describe() +
-                                        ") uses the new name; undo that one first, or rename back"};
+                                        ") selects by what this one has changed; undo that one "
+                                        "first, or change it back with a new correction"};
   }
   const UtcMicros now = utc_now();
   DUNLIN_TRY(writer.tables.write_as(

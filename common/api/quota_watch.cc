@@ -24,6 +24,17 @@ void QuotaWatch::add_to(node::NodeReport& report) {
              "NAME --invalidate-all`.",
          .node = node});
   }
+  const auto corrections = query::CorrectionWatch(database_).get();
+  if (!corrections.ok()) return;  // the tables report their own damage
+  for (const query::Correction& each : **corrections) {
+    if (each.undone || each.action != query::Correction::Action::unknown) continue;
+    report.problems.push_back(
+        {.severity = Problem::Severity::warning,
+         .code = "correction_broken",
+         .cause = "This version cannot read the correction " + foreign_text(each.id) +
+                  ", so queries of its streams fail.",
+         .advice = "Update this node, or run `dunlin corrections undo` with that id."});
+  }
 }
 
 Result<void> QuotaWatch::refresh() {

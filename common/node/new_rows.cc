@@ -10,6 +10,7 @@
 #include "common/codec/entry_codec.h"
 #include "common/log/points.h"
 #include "common/log/tags.h"
+#include "common/query/correction.h"
 #include "common/query/query.h"
 #include "common/storage/log_file.h"
 
@@ -69,21 +70,25 @@ Result<void> add_tags(const query::Value& json, Values& values) {
   return {};
 }
 
-// Returns the stored readings at `times`, which must be sorted.
-Result<Readings> stored_readings(const std::string& path, const NodeId& node,
-                                 const std::string& stream, const std::vector<std::int64_t>& times,
-                                 const std::stop_token& stop) {
-  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(path));
-  Readings found;
+// The readings at each epoch, entry and time.
+using ReadingsByPlace = std::map<std::vector<query::Value>, Readings>;
+
+// Returns the readings that a reader shows at `times`, which must be sorted.
+Result<ReadingsByPlace> shown_readings(query::Reader& reader, const NodeId& node,
+                                       const std::string& stream,
+                                       const std::vector<std::int64_t>& times,
+                                       const std::stop_token& stop) {
+  ReadingsByPlace found;
   std::vector<query::Value> place;  // identifies the reading whose fields are being collected
   std::pair<std::int64_t, Values> reading;
   const auto end_reading = [&] {
-    if (!place.empty()) ++found[std::exchange(reading, {})];
+    if (!place.empty()) ++found[{place[0], place[1], place[3]}][std::exchange(reading, {})];
   };
   const std::string sql =
-      "SELECT epoch, seq, tags, time, field, value, _ns FROM samples('stored') WHERE stream = '" +
-      stream + "' AND node = '" + node.to_string() + "' AND time BETWEEN " +
-      std::to_string(times.front()) + " AND " + std::to_string(times.back());
+      "SELECT epoch, seq, tags, time, field, value, _ns FROM samples('stored') WHERE stream = ?"
+      " AND node = '" +
+      node.to_string() + "' AND time BETWEEN " + std::to_string(times.front()) + " AND " +
+      std::to_string(times.back());
   const auto take = [&](const query::Table& part) -> Result<void> {
     if (stop.stop_requested()) return {Errc::closed, "the program is stopping"};
     for (const std::vector<query::Value>& row : part.rows) {
@@ -102,8 +107,49 @@ Result<Readings> stored_readings(const std::string& path, const NodeId& node,
     }
     return {};
   };
-  DUNLIN_TRY(reader.export_rows(sql, kExportTimeout, take));
+  const query::Value name[] = {stream};
+  DUNLIN_TRY(reader.export_rows(sql, kExportTimeout, take, name));
   end_reading();
+  return found;
+}
+
+// Returns the stored readings at `times`. A reading that corrections have renamed or changed also
+// counts as it was written. A deleted one does not count.
+Result<Readings> stored_readings(const std::string& path, const NodeId& node,
+                                 const std::string& stream, const std::vector<std::int64_t>& times,
+                                 const std::stop_token& stop) {
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(path));
+  std::string name = stream;
+  bool changed = false;
+  // Without tables there are no corrections. A damaged tables.db must not stop an import.
+  const auto corrections = query::CorrectionWatch(path).get();
+  for (const query::Correction& each : corrections.ok() ? **corrections : query::Corrections()) {
+    if (each.undone || each.action == query::Correction::Action::remove ||
+        !std::ranges::binary_search(each.streams, name))
+      continue;
+    changed = true;
+    if (each.action == query::Correction::Action::rename_stream) name = each.new_name;
+  }
+  DUNLIN_ASSIGN(ReadingsByPlace shown, shown_readings(reader, node, name, times, stop));
+  reader.show_originals(true);
+  DUNLIN_ASSIGN(const ReadingsByPlace written,
+                changed ? shown_readings(reader, node, stream, times, stop) : ReadingsByPlace());
+  const auto count = [](const Readings& readings) {
+    int sum = 0;
+    for (const auto& [reading, copies] : readings) sum += copies;
+    return sum;
+  };
+  for (const auto& [place, readings] : written) {
+    Readings& known = shown[place];
+    if (count(known) < count(readings)) continue;
+    for (const auto& [reading, copies] : readings)
+      known[reading] = std::max(known[reading], copies);
+  }
+  Readings found;
+  for (auto& [place, readings] : shown) {
+    found.merge(readings);
+    for (const auto& [reading, copies] : readings) found[reading] += copies;
+  }
   return found;
 }
 

@@ -195,7 +195,10 @@ std::string Correction::describe() const {
                     (values.size() == 1 ? " = " + values[0] : " in (" + listed(values) + ")"));
   }
   if (time_min != Correction().time_min) tests.push_back("time >= " + utc_text(time_min));
-  if (time_max != Correction().time_max) tests.push_back("time < " + utc_text(time_max + 1));
+  if (time_max != Correction().time_max) {
+    const bool whole = (time_max + 1) % 1000 == 0;  // the text has only milliseconds
+    tests.push_back(whole ? "time < " + utc_text(time_max + 1) : "time <= " + utc_text(time_max));
+  }
   if (time_min == time_max && time_min != Correction().time_min &&
       time_max != Correction().time_max) {
     tests.pop_back();

@@ -189,11 +189,7 @@ class Planner {
       DUNLIN_TRY(sql.compile(out_));
       Corrector corrector(*context.db, *context.catalog, &sql);
       DUNLIN_TRY(find_heads(*context.catalog, corrector));
-      for (const std::string& stream : out_.streams) {
-        preview.counted_all = !context.expired();
-        if (preview.counted_all) DUNLIN_TRY(count(context, corrector, stream, preview));
-      }
-      return {};
+      return count(context, corrector, preview);
     };
     DUNLIN_TRY(reader_.scan(kCountTimeMax, count_all));
     preview.correction = std::move(out_);
@@ -447,12 +443,17 @@ class Planner {
     };
     for (std::size_t i = 0, next = 1; next < words.size(); next = ++i + 1) {
       while (is(words, next, "<") || is(words, next, ">") || is(words, next, "=") ||
-             is(words, next, "!") || is(words, next, "between"))
+             is(words, next, "!") || is(words, next, "between") || is(words, next, "not"))
         ++next;
       if (next > i + 1 && next < words.size() &&
           ((is_time(i) && is_text(next)) || (sql[words[i].begin] == '\'' && is_time(next)))) {
         return time_is_no_text();
       }
+      if (!is_time(i) || !is(words, i + (is(words, i + 1, "not") ? 2 : 1), "between")) continue;
+      while (next < words.size() &&
+             !(is(words, next, "and") && words[next].depth == words[i].depth))
+        ++next;
+      if (next + 1 < words.size() && is_text(next + 1)) return time_is_no_text();
     }
     return {};
   }
@@ -576,37 +577,60 @@ class Planner {
     return step;
   }
 
-  Result<void> count(SamplesContext& context, Corrector& corrector, const std::string& stream,
-                     Preview& preview) {
-    const auto found = context.catalog->streams().find(stream);
-    if (found == context.catalog->streams().end()) return {};
-    ScanFilter filter{.wanted = {.stream = stream, .columns = {}, .entries = true, .tags = true},
-                      .logs = [this](const Catalog::Log& log) { return selects_log(out_, log); },
-                      .tags = out_.tags,
-                      .timed = out_.has_time_range(),
-                      .time_min = out_.time_min,
-                      .time_max = out_.time_max};
-    for (const Catalog::Column& column : found->second.columns) {
-      filter.wanted.columns.push_back(
-          column.name == out_.old_name ||
-          std::ranges::count(out_.columns, column.name, &SqlColumn::declared) > 0);
+  Result<void> count(SamplesContext& context, Corrector& corrector, Preview& preview) {
+    // Streams share segments, so one scan of all is faster than a scan for each of very many.
+    constexpr std::size_t kFewStreams = 64;
+    const bool few = out_.streams.size() <= kFewStreams;
+    const ScanFilter all{.wanted = {.stream = {}, .columns = {}, .entries = true, .tags = true},
+                         .logs = [this](const Catalog::Log& log) { return selects_log(out_, log); },
+                         .tags = {},
+                         .timed = out_.has_time_range(),
+                         .time_min = out_.time_min,
+                         .time_max = out_.time_max};
+    if (!few) DUNLIN_TRY(count_readings(context, corrector, all, preview));
+    DUNLIN_ASSIGN(const std::int64_t released,
+                  context.catalog->has_blocks()
+                      ? context.db->query_integer(
+                            "SELECT count(*) FROM log_blocks WHERE state > 0 AND state < 3")
+                      : 0);
+    for (const std::string& stream : out_.streams) {
+      const auto found = context.catalog->streams().find(stream);
+      preview.counted_all = preview.counted_all && !context.expired();
+      if (found == context.catalog->streams().end() || !preview.counted_all) continue;
+      ScanFilter filter = all;
+      filter.wanted.stream = stream;
+      filter.tags = out_.tags;
+      for (const Catalog::Column& column : found->second.columns) {
+        filter.wanted.columns.push_back(
+            column.name == out_.old_name ||
+            std::ranges::count(out_.columns, column.name, &SqlColumn::declared) > 0);
+      }
+      if (few) DUNLIN_TRY(count_readings(context, corrector, filter, preview));
+      if (released == 0) continue;
+      filter.summaries = true;
+      filter.only_unindexed = true;
+      ChunkIndex index(*context.db);
+      DUNLIN_TRY(index.start(*context.catalog, filter));
+      DUNLIN_TRY(count_hours(index, corrector, preview));
     }
+    return {};
+  }
+
+  Result<void> count_readings(SamplesContext& context, Corrector& corrector,
+                              const ScanFilter& filter, Preview& preview) {
     SegmentScan scan(*context.db, context.segments_decoded);
     DUNLIN_TRY(scan.start(*context.catalog, filter));
     while (preview.counted_all) {
       DUNLIN_ASSIGN(const bool more, scan.next());
       if (!more) break;
-      DUNLIN_ASSIGN(
-          const std::size_t selected,
-          corrector.count(step_for(*scan.part().columns->shape), scan.log(), scan.part()));
-      preview.readings += selected;
       preview.counted_all = !context.expired();
+      const Catalog::Shape& shape = *scan.part().columns->shape;
+      if (!std::ranges::binary_search(out_.streams, shape.stream->name)) continue;
+      DUNLIN_ASSIGN(const std::size_t selected,
+                    corrector.count(step_for(shape), scan.log(), scan.part()));
+      preview.readings += selected;
     }
-    filter.summaries = true;
-    filter.only_unindexed = true;
-    ChunkIndex index(*context.db);
-    DUNLIN_TRY(index.start(*context.catalog, filter));
-    return count_hours(index, corrector, preview);
+    return {};
   }
 
   Result<void> count_hours(ChunkIndex& index, Corrector& corrector, Preview& preview) {
@@ -641,6 +665,45 @@ class Planner {
   std::map<std::string, std::set<std::string>> devices_;  // the authors for each name and id
   std::set<std::string> present_nodes_;                   // the values of the column `node`
 };
+
+// ---- undoing ----
+
+bool share_any(const std::vector<std::string>& a, const std::vector<std::string>& b) {
+  return std::ranges::find_first_of(a, b) != a.end();
+}
+
+// Returns whether `later` may do something else without the `columns` that `earlier` changes.
+bool selects_by(const Correction& later, const Correction& earlier,
+                const std::set<std::string>& columns) {
+  const bool renamed = earlier.action == Correction::Action::rename_field;
+  const auto reads = [&](const SqlColumn& column) {
+    return columns.contains(column.declared) && (renamed || !later.condition.empty());
+  };
+  const auto tests = [&](const TagCondition& tag) {
+    if (!columns.contains(tag.key)) return false;
+    // A test for other values than the old and the new one is safe.
+    const auto old = std::ranges::find(earlier.tags, tag.key, &TagCondition::key);
+    const auto is_new = [&tag](const auto& each) { return share_any(tag.values, {each.value}); };
+    return renamed || old == earlier.tags.end() || share_any(old->values, tag.values) ||
+           std::ranges::any_of(earlier.set, is_new);
+  };
+  return (renamed && columns.contains(later.old_name)) ||
+         std::ranges::any_of(later.columns, reads) || std::ranges::any_of(later.tags, tests);
+}
+
+// Returns false if the times, the devices or the tags that stay the same keep two corrections
+// apart.
+bool may_share_readings(const Correction& a, const Correction& b,
+                        const std::set<std::string>& changed) {
+  const auto differs = [&](const TagCondition& tag) {
+    const auto other = std::ranges::find(b.tags, tag.key, &TagCondition::key);
+    return !changed.contains(tag.key) && other != b.tags.end() &&
+           !share_any(tag.values, other->values);
+  };
+  return a.time_min <= b.time_max && b.time_min <= a.time_max &&
+         (a.nodes.empty() || b.nodes.empty() || share_any(a.nodes, b.nodes)) &&
+         std::ranges::none_of(a.tags, differs);
+}
 
 }  // namespace
 
@@ -689,27 +752,26 @@ Result<Preview> preview_correction(Reader& reader, CorrectionRequest request) {
 }
 
 const Correction* dependent_of(const Correction& correction, const Corrections& all) {
-  const auto uses = [&correction](const Correction& later) {
-    const auto has = [&later](const std::string& stream) {
-      return std::ranges::binary_search(later.streams, stream);
-    };
-    if (correction.action == Correction::Action::rename_stream) return has(correction.new_name);
-    if (std::ranges::none_of(correction.streams, has)) return false;
-    if (correction.action == Correction::Action::rename_field) {
-      return later.old_name == correction.new_name ||
-             std::ranges::count(later.tags, correction.new_name, &TagCondition::key) > 0 ||
-             std::ranges::count(later.columns, correction.new_name, &SqlColumn::declared) > 0;
-    }
-    return correction.sets_tags() && std::ranges::any_of(correction.set, [&](const auto& each) {
-             const auto tag = std::ranges::find(
-                 later.tags, correction.column(each.column)->declared, &TagCondition::key);
-             return tag != later.tags.end() && std::ranges::count(tag->values, each.value) > 0;
-           });
-  };
-  for (auto later = all.rbegin(); later != all.rend() && later->id != correction.id; ++later) {
-    if (!later->undone && uses(*later)) return &*later;
+  // These follow the later renames.
+  std::set<std::string> streams(correction.streams.begin(), correction.streams.end()), columns;
+  if (correction.action == Correction::Action::rename_stream) streams = {correction.new_name};
+  if (correction.action == Correction::Action::rename_field)
+    columns = {correction.old_name, correction.new_name};
+  for (const Correction::Assignment& each : correction.set)
+    columns.insert(correction.column(each.column)->declared);
+  const Correction* newest = nullptr;
+  for (auto later = std::ranges::find(all, correction.id, &Correction::id);
+       later != all.end() && ++later != all.end();) {
+    const auto is_ours = [&streams](const std::string& stream) { return streams.contains(stream); };
+    if (later->undone || std::ranges::none_of(later->streams, is_ours)) continue;
+    if (correction.action == Correction::Action::rename_stream ||
+        (selects_by(*later, correction, columns) &&
+         may_share_readings(correction, *later, columns)))
+      newest = &*later;
+    if (later->action == Correction::Action::rename_stream) streams.insert(later->new_name);
+    if (columns.contains(later->old_name)) columns.insert(later->new_name);
   }
-  return nullptr;
+  return newest;
 }
 
 }  // namespace dunlin::query

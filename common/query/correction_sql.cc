@@ -205,11 +205,16 @@ Result<storage::Statement> CorrectionSql::prepare(const Correction& correction,
                                     : ", CAST(" + parameter + " AS NUMERIC)";
     row += " AS " + double_quoted(column.name);
   }
-  // The expressions stand where SQLite refuses aggregates. A line break ends a comment.
-  DUNLIN_TRY(
-      db_.prepare("SELECT 1 FROM (SELECT " + row + ") WHERE coalesce(NULL, 1" + results + ")"));
-  return db_.prepare("SELECT 1" + results + " FROM (SELECT " + row + ") WHERE (" +
-                     (condition.empty() ? "1" : condition) + "\n)");
+  // The expressions first stand where SQLite refuses aggregates. A line break ends a comment.
+  const std::string from = " FROM (SELECT " + row + ") WHERE ";
+  Result<storage::Statement> statement =
+      db_.prepare("SELECT 1" + from + "coalesce(NULL, 1" + results + ")");
+  if (statement.ok())
+    statement = db_.prepare("SELECT 1" + results + from + "(" +
+                            (condition.empty() ? "1" : condition) + "\n)");
+  // The user has not written that statement, so leave it out of the message.
+  if (!statement.ok()) return {statement.error().code, sqlite3_errmsg(db_.raw())};
+  return statement;
 }
 
 Result<void> CorrectionSql::add_ranges(const Correction& correction, const std::string& conjunct,

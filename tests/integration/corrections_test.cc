@@ -155,6 +155,20 @@ TEST_F(LoneGateway, ImportsAFileAgainAfterItsUndo) {
   }
 }
 
+TEST_F(LoneGateway, KnowsAnImportedFileAgainAfterItsReadingsWereChanged) {
+  const std::string import = "dunlin import rooms.csv --tag room --yes";
+  sh("printf '%s\\n' time,room,t '2026-03-01 08:00,a,1' '2026-03-01 08:00,b,2' > rooms.csv");
+  sh(import);
+  for (const char* change : {"rename rooms --tag room=a z --yes",
+                             "sql 'UPDATE rooms SET t = t + 5'", "rename rooms house --yes"}) {
+    sh(std::string("dunlin ") + change);
+    EXPECT_THAT(sh(import), HasSubstr("2 were already there")) << change;
+  }
+  EXPECT_THAT(sh("dunlin delete house --where '' --yes 2>&1 || true"), HasSubstr("is empty"));
+  sh(R"(dunlin sql "INSERT INTO fleet_corrections(id, action) VALUES ('typed', 'erase')") ");
+      EXPECT_THAT(sh("dunlin status || true"), HasSubstr("cannot read the correction"));
+}
+
 TEST_F(LoneGateway, PurgesAnUndoneImport) {
   folder_.write("air.csv", "time,t\n2026-03-02 08:00,1\n2026-03-02 08:10,2\n");
   const std::string undo = word_after(sh("dunlin import air.csv --yes"), "import, run: ");

@@ -397,6 +397,31 @@ TEST_F(CorrectedReadings, RefusesWhatWouldDeleteOtherReadingsThanItSeemsTo) {
   EXPECT_THAT(values(), ElementsAre("hall 20 -"));
 }
 
+TEST_F(CorrectedReadings, AnUndoMustNotChangeWhatALaterCorrectionSelects) {
+  define();
+  write({{kStart, "hall", 20}});
+  deliver();
+  const auto dependent = [&](std::size_t of) {
+    const query::Corrections all = *query::read_corrections(tables_, "main");
+    const query::Correction* const found = query::dependent_of(all.at(of - 1), all);
+    return found == nullptr ? "none" : found->id;
+  };
+  correct("UPDATE air SET room = 'lobby' WHERE room = 'hall'", true);
+  correct("UPDATE air SET a = 21 WHERE room = 'attic' AND time < 5");
+  correct("DELETE FROM air WHERE room = 'attic' AND a > 100 AND time > 5");
+  EXPECT_EQ(dependent(1), "none");
+  EXPECT_EQ(dependent(2), "none");
+  correct("ALTER TABLE air RENAME TO luft");
+  correct("DELETE FROM luft WHERE room != 'lobby'");
+  correct("DELETE FROM luft WHERE a = 20");
+  EXPECT_EQ(dependent(1), "5");
+  EXPECT_EQ(dependent(2), "6");
+  EXPECT_EQ(dependent(3), "none");
+  EXPECT_EQ(dependent(4), "6");
+  EXPECT_THAT(refusal("DELETE FROM luft WHERE a = 1 OR time BETWEEN 5 AND '2020-01-01'"),
+              HasSubstr("time_of"));
+}
+
 TEST_F(CorrectedReadings, ACorrectionThatCannotBeReadStopsTheQueriesOfItsStream) {
   define();
   write({{kStart, "hall", 20}});
