@@ -106,11 +106,14 @@ std::optional<Alert> next_alert(const AlertState& alert_state, const std::string
     alert.episode.id = alert.episode.began = std::max(ended, notified->episode.id + 1);
     return only_if(firing && alert_state.met_at > alert.episode.began);
   }
-  const bool saw_end = alert_state.episode.ended > notified->episode.began;
+  // A point that replaces another ends the episode at a time at which the condition was met.
+  const bool replaced = !firing && alert_state.episode.id == notified->episode.id &&
+                        alert_state.met_at != 0 && alert_state.episode.ended == alert_state.met_at;
+  const bool saw_end = replaced || alert_state.episode.ended > notified->episode.began;
   alert = {"ok", notified->condition, evaluator, notified->episode,
            saw_end ? alert_state.value : ""};
   alert.episode.ended = saw_end ? alert_state.episode.ended : alert_state.well_at;
-  return only_if(alert_state.well_at > notified->episode.began + hold.count());
+  return only_if(replaced || alert_state.well_at > notified->episode.began + hold.count());
 }
 
 }  // namespace dunlin::manage

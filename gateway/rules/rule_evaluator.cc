@@ -249,8 +249,11 @@ void RuleEvaluator::note_change(const manage::Condition& condition, Series& seri
   manage::AlertState& alert_state = series.alert_state;
   alert_state.state = series.watch.firing() ? "firing" : "ok";
   alert_state.value = condition.values_text(series.values);
-  if (series.watch.firing()) alert_state.episode = {time, alert_state.episode.count + 1, time};
-  if (!series.watch.firing()) alert_state.episode.ended = time;
+  manage::Episode& episode = alert_state.episode;
+  // A point that is replaced twice begins two episodes at the same time.
+  const bool again = episode.began == time && episode.ended == time;
+  if (series.watch.firing()) episode = {again ? episode.id + 1 : time, episode.count + 1, time};
+  if (!series.watch.firing()) episode.ended = time;
 }
 
 void RuleEvaluator::decide_missing(Followed& followed, const Observation& observed) {

@@ -92,6 +92,23 @@ TEST_F(RuleEvaluatorTest, RepeatedAndReplacedPointsBeginNoEpisode) {
   EXPECT_EQ(firing(102), "home") << "a correction counts";
 }
 
+TEST_F(RuleEvaluatorTest, EachChangeOfAReplacedPointGivesOneMessage) {
+  follow("air.t < 20 until > 25");
+  std::optional<manage::Alert> notified;
+  const auto next = [&] {
+    return manage::next_alert(evaluator_.alert_states(condition_).at(R"({"_db":"home"})"),
+                              "gateway", {}, notified ? &*notified : nullptr);
+  };
+  for (const double value : {5, 50, 6, 60}) {
+    point_arrives(1, 1, value);
+    state(1);
+    notified = next();
+    ASSERT_TRUE(notified) << value;
+    EXPECT_EQ(notified->state, value < 20 ? "firing" : "ok");
+    EXPECT_FALSE(next()) << value;
+  }
+}
+
 TEST_F(RuleEvaluatorTest, DoesNotMissTheSeriesOfImportedHistory) {
   follow("air missing for 10m");
   arrives_from("hall", 1000, 0);
