@@ -197,6 +197,16 @@ class Planner {
   }
 
  private:
+  // Returns the name that the renames give to the readings that were written under `name`.
+  static std::string present_name(std::string name, const Corrections& corrections) {
+    for (const Correction& each : corrections) {
+      if (each.action == Correction::Action::rename_stream && !each.undone &&
+          std::ranges::binary_search(each.streams, name))
+        name = each.new_name;
+    }
+    return name;
+  }
+
   // Finds the streams, their columns and the devices.
   Result<void> read_names(SamplesContext& context) {
     const auto& all = context.catalog->streams();
@@ -210,6 +220,12 @@ class Planner {
           continue;
         any = true;
         found.insert(name);
+      }
+      // Whoever names entries, such as those of an import, may know only their first names.
+      const std::string present = present_name(pattern, context.catalog->corrections());
+      if (!out_.entries.empty() && present != pattern && all.contains(present)) {
+        any = true;
+        found.insert(present);
       }
       if (!any)
         return Error{Errc::invalid_argument, "there is no stream '" + pattern + "'", kNoSuchStream};
