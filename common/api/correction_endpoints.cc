@@ -141,7 +141,7 @@ Result<json> settle_correction(const std::string& action, query::Reader& reader,
 Result<query::Table> list_corrections(query::Reader& reader) {
   DUNLIN_ASSIGN(const query::Corrections all, corrections_of(reader));
   query::Table out{{"id", "time", "state", "description", "readings", "requested_by", "reason",
-                    "settled", "settled_by", "settled_reason"},
+                    "settled_time", "settled_by", "settled_reason"},
                    {}};
   if (all.empty()) return out;
   DUNLIN_ASSIGN(const query::Table rows,

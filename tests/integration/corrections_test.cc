@@ -169,6 +169,19 @@ TEST_F(LoneGateway, KnowsAnImportedFileAgainAfterItsReadingsWereChanged) {
       EXPECT_THAT(sh("dunlin status || true"), HasSubstr("cannot read the correction"));
 }
 
+TEST_F(LoneGateway, UndoesAnImportWhoseStreamWasRenamed) {
+  folder_.write("air.csv", "time,t\n2026-03-02 08:00,1\n2026-03-02 08:10,2\n");
+  sh("echo 'climate t=7i 1700000000000000000' | dunlin import -");
+  const std::string undo = word_after(sh("dunlin import air.csv --yes"), "import, run: ");
+  sh("dunlin rename air room --yes; dunlin rename room climate --yes");
+  const std::string undone = sh(undo + " --yes");
+  EXPECT_THAT(undone, HasSubstr("affects 2 readings"));
+  EXPECT_EQ(values_at(gateway_, "climate"), "7");
+
+  sh("dunlin corrections undo " + word_after(undone, "corrections undo "));
+  EXPECT_THAT(sh("dunlin corrections list"), testing::ContainsRegex("undone.* 20[0-9][0-9]-"));
+}
+
 TEST_F(LoneGateway, PurgesAnUndoneImport) {
   folder_.write("air.csv", "time,t\n2026-03-02 08:00,1\n2026-03-02 08:10,2\n");
   const std::string undo = word_after(sh("dunlin import air.csv --yes"), "import, run: ");
