@@ -102,6 +102,55 @@ std::string with_long_integers_quoted(std::string_view json) {
   return out;
 }
 
+// Finds how the numbers of a document were written, because the JSON library keeps only their
+// values. The text and the document must outlive this object.
+class Spellings {
+ public:
+  Spellings(std::string_view text, const Json& document) : rest_(text) {
+    visit(document);
+    std::ranges::sort(found_);
+  }
+
+  // Returns "" if the spelling is unknown, or if the number is an integer.
+  std::string_view of(const Json& number) const {
+    const auto at = std::ranges::lower_bound(found_, &number, {}, &Found::first);
+    return at != found_.end() && at->first == &number ? at->second : std::string_view();
+  }
+
+ private:
+  using Found = std::pair<const Json*, std::string_view>;
+
+  void visit(const Json& json) {
+    if (json.is_structured()) {
+      for (const Json& each : json) visit(each);
+    } else if (json.is_number()) {
+      // A repeated member disturbs the order, so compare the values.
+      const std::string_view text = next_number();
+      if (json.is_number_float() && parse_real(text) == json.get<double>())
+        found_.emplace_back(&json, text);
+    }
+  }
+
+  std::string_view next_number() {
+    bool quoted = false;
+    for (std::size_t i = 0; i < rest_.size(); ++i) {
+      const char c = rest_[i];
+      if (quoted && c == '\\') ++i;
+      if (c == '"') quoted = !quoted;
+      if (quoted || c < '0' || c > '9') continue;
+      const std::size_t first = i > 0 && rest_[i - 1] == '-' ? i - 1 : i;
+      const std::size_t end = std::min(rest_.find_first_not_of("0123456789+-.eE", i), rest_.size());
+      const std::string_view number = rest_.substr(first, end - first);
+      rest_.remove_prefix(end);
+      return number;
+    }
+    return rest_ = {};
+  }
+
+  std::string_view rest_;
+  std::vector<Found> found_;
+};
+
 // Returns a scalar as the value of a tag. 9 and 9.0 give the same text, and null gives "".
 std::string tag_text(const Json& json) {
   if (json.is_null()) return "";
@@ -148,7 +197,8 @@ bool is_plain(std::string_view text) {
 }
 
 // Adds a scalar with the type that it has in JSON.
-void add_natural(const std::string& name, const Json& json, Reading& out) {
+void add_natural(const std::string& name, const Json& json, const Spellings& spellings,
+                 Reading& out) {
   constexpr std::int64_t kExact = std::int64_t{1}
                                   << 53;  // doubles cannot represent all larger integers
   if (json.is_null()) out.add_missing(name);
@@ -175,6 +225,7 @@ void add_natural(const std::string& name, const Json& json, Reading& out) {
     out.add_integer(name, *whole);
   } else {
     out.add_real(name, json.get<double>());
+    out.values.back().text = spellings.of(json);
   }
 }
 
@@ -193,6 +244,7 @@ void add_mapped(const Field& field, const Json& json, Reading& out) {
 struct JsonReader::Access {
   const JsonReader& reader;
   const bool wrapped;
+  const Spellings& spellings;
   std::vector<Reading>& out;
 
   const Json* outer = nullptr;  // the document, while the elements of `each` are read
@@ -236,7 +288,7 @@ struct JsonReader::Access {
     }
     if (ignored(name, json)) return {};
     if (!json.is_structured()) {
-      add_natural(name.empty() ? "value" : name, json, to);
+      add_natural(name.empty() ? "value" : name, json, spellings, to);
     } else if (depth == kDepthMax) {
       return {Errc::too_large, "the JSON is nested deeper than 16 levels"};
     }
@@ -265,7 +317,7 @@ struct JsonReader::Access {
       if (value->is_structured()) {
         to.complain({Errc::malformed, excerpt(mapping.key.text) + " is not a single value"});
       } else if (mapping.spec.inferred) {
-        add_natural(mapping.spec.field.name, *value, to);
+        add_natural(mapping.spec.field.name, *value, spellings, to);
       } else {
         add_mapped(mapping.spec.field, *value, to);
       }
@@ -426,14 +478,16 @@ Result<void> JsonReader::read(std::string_view json, const std::string& stream, 
   const std::size_t before = out.size();
   Result<void> read;
   try {
-    Json document = parse(with_long_integers_quoted(json));
+    const std::string text = with_long_integers_quoted(json);
+    Json document = parse(text);
     if (document.is_discarded()) {
       if (!is_plain(json)) return {Errc::malformed, excerpt(json) + " is not JSON"};
       document = std::string(json);
     }
     Reading reading;
     reading.stream = stream;
-    Access access{*this, wrapped, out};
+    const Spellings spellings(text, document);
+    Access access{*this, wrapped, spellings, out};
     read = access.read(document, std::move(reading));
     if (read.ok() && out.size() > before && document.is_structured())
       access.complain_of_unseen(out.back());

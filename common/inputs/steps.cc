@@ -178,6 +178,7 @@ class Steps::Cleaning {
 
   void convert() {
     const FieldType type = steps_.type->type;
+    if (type == FieldType::boolean && is_number(value_)) value_.text.clear();  // 1.0 is true too
     const std::string text = type <= FieldType::decimal ? boolean_as_number() : spelling_of(value_);
     value_.field.type = type;
     value_.field.decimals = steps_.type->decimals;

@@ -75,6 +75,15 @@ TEST(Steps, ADeclaredTypeConverts) {
               ElementsAre(R"(stdin  column_1=9.5  column_2="007"  column_3=7  column_4="007")"));
 }
 
+TEST(Steps, TextsAndTagsKeepTheSpellingOfJsonNumbers) {
+  const std::string types =
+      "clean = {a.type = 'text', b.type = 'tag', c.type = 'text', d.type = 'bool',"
+      " e.type = 'int64'}\n";
+  EXPECT_THAT(
+      cleaned(types, R"({"x1":[7,1.1],"a":1.50,"b":1.10,"c":-1.500,"d":1.0,"e":2.0,"f":2.50})"),
+      ElementsAre(R"(stdin{b=1.10}  x1.0=7  x1.1=1.1  a="1.50"  c="-1.500"  d=true  e=2  f=2.5)"));
+}
+
 TEST(Steps, TakeThePowerOfTenFromAnotherField) {
   const std::string sunspec = "missing = -32768\nclean = {w.exponent = 'sf', sf.drop = true}\n";
   EXPECT_THAT(
