@@ -19,6 +19,15 @@ namespace {
 
 constexpr std::size_t kReadBytes = 128 << 10;
 constexpr std::string_view kGzipMagic = "\x1f\x8b", kZstdMagic = "\x28\xb5\x2f\xfd";
+constexpr std::size_t kMagicBytesMax = 10;
+
+// Returns the command that unpacks a file with this start, if InputFile cannot do so, or "".
+std::string unpacker_for(std::string_view start) {
+  if (start.starts_with("\xfd\x37zXZ")) return "xzcat";
+  if (start.starts_with("PK\x03\x04")) return "unzip -p";
+  const bool is_bzip2 = start.starts_with("BZh") && start.find("1AY&SY") == 4;
+  return is_bzip2 ? "bzcat" : "";
+}
 
 }  // namespace
 
@@ -90,8 +99,12 @@ Result<std::unique_ptr<InputFile>> InputFile::open(const std::string& path) {
   if (file.get() < 0) return {Errc::not_found, "cannot open " + path + ": " + last_os_error()};
   std::unique_ptr<InputFile> input(new InputFile(path, std::move(file)));
   std::string start;
-  for (bool more = true; more && start.size() < kZstdMagic.size();) {
+  for (bool more = true; more && start.size() < kMagicBytesMax;) {
     DUNLIN_ASSIGN(more, input->read_more(start));
+  }
+  if (const std::string unpacker = unpacker_for(start); !unpacker.empty()) {
+    return {Errc::invalid_argument, "this command unpacks only gzip and zstd, so use a pipe: " +
+                                        unpacker + " " + path + " | dunlin import -"};
   }
   if (start.starts_with(kGzipMagic) || start.starts_with(kZstdMagic))
     input->decoder_ = std::make_unique<Decoder>(start.starts_with(kZstdMagic));

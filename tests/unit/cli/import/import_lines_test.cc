@@ -159,6 +159,12 @@ TEST_F(ImportLines, DecompressesAndNoticesDamage) {
   }
 }
 
+TEST_F(ImportLines, NamesThePipeForOtherCompressions) {
+  EXPECT_THAT(sent("\xfd\x37zXZ"), HasSubstr("use a pipe: xzcat "));
+  EXPECT_THAT(sent("BZh91AY&SY"), HasSubstr("use a pipe: bzcat "));
+  EXPECT_THAT(sent("PK\x03\x04"), HasSubstr("use a pipe: unzip -p "));
+}
+
 TEST_F(ImportLines, ResumesAfterTheLastConfirmedBatch) {
   const std::string text = many_lines(5000);
   const LineOptions options{.database = "d", .precision = "ns"};
