@@ -183,6 +183,29 @@ Result<int> acknowledge_rule(const NodeArguments& args, const RuleArguments& giv
   return kOk;
 }
 
+// Returns whether no series has had a tag, given as KEY=VALUE. Returns false if that is costly to
+// find out.
+Result<bool> is_unknown_tag(const NodeArguments& args, const std::string& tag) {
+  constexpr std::size_t kStreamsMax = 20;
+  const std::string key = tag.substr(0, tag.find('=')), value = tag.substr(key.size() + 1);
+  DUNLIN_ASSIGN(const SqlResult fields, ask_gateway(args, "/v1/fields"));
+  std::set<std::string> streams;
+  for (const SqlValues& row : fields.rows) {
+    const std::string stream = query::plain_text(row.at(0));
+    if (key == manage::kStreamTag && stream == value) return false;
+    if (query::plain_text(row.at(1)) == key && query::plain_text(row.at(2)) == "tag")
+      streams.insert(stream);
+  }
+  if (streams.size() > kStreamsMax) return false;
+  for (const std::string& stream : streams) {
+    const std::string path = "/v1/series?points=2&values=count&stream=" + client::escaped(stream) +
+                             "&tag." + client::escaped(key) + "=" + client::escaped(value);
+    DUNLIN_ASSIGN(const SqlResult series, ask_gateway(args, path));
+    if (!series.rows.empty()) return false;
+  }
+  return true;
+}
+
 Result<int> silence_rule(const NodeArguments& args, const RuleArguments& given) {
   DUNLIN_ASSIGN(nlohmann::json body, selected_series(args, given));
   DUNLIN_ASSIGN(const Duration duration, parse_duration(given.duration));
@@ -190,6 +213,13 @@ Result<int> silence_rule(const NodeArguments& args, const RuleArguments& given) 
   DUNLIN_ASSIGN(const nlohmann::json answer, call_gateway(args, "POST", "/v1/silences", body));
   std::printf("Silenced until %s. Outputs still switch.\n",
               utc_second_text(answer.value("expires", UtcMicros{0})).c_str());
+  std::fflush(stdout);
+  for (const std::string& tag : given.tags) {
+    // An error only skips the note, because the silence is already saved.
+    if (const Result<bool> unknown = is_unknown_tag(args, tag); unknown.ok() && *unknown)
+      std::fprintf(stderr, "Note: No series has had the tag %s yet. Check its spelling.\n",
+                   query::printable(tag).c_str());
+  }
   return kOk;
 }
 

@@ -96,6 +96,17 @@ TEST_F(AlertsOfOneGateway, LimitsComeFromATable) {
   ASSERT_TRUE(hears("warm firing on home/hall; "));
 }
 
+TEST_F(AlertsOfOneGateway, ASilenceNamesATagThatNoSeriesHas) {
+  start("");
+  write("air,room=south t=9");
+  run({"rule", "add", "warm", "air.t > 5"});
+  const auto silence = [&](const char* tag) {
+    return gateway_.dunlin({"rule", "silence", "warm", "--for", "1h", "--tag", tag}).text;
+  };
+  EXPECT_THAT(silence("room=suoth"), testing::HasSubstr("No series has had the tag room=suoth"));
+  EXPECT_THAT(silence("room=south"), testing::Not(testing::HasSubstr("No series")));
+}
+
 TEST_F(AlertsOfOneGateway, AlertsRepeatUntilAcknowledgedAndWaitForTheEndOfASilence) {
   const test::Webhook reminded;
   start(webhook_.channel("ops") + reminded.channel("reminded") + "repeat = '1s'\n");
