@@ -165,8 +165,8 @@ TEST_F(LoneGateway, KnowsAnImportedFileAgainAfterItsReadingsWereChanged) {
     EXPECT_THAT(sh(import), HasSubstr("2 were already there")) << change;
   }
   EXPECT_THAT(sh("dunlin delete house --where '' --yes 2>&1 || true"), HasSubstr("is empty"));
-  sh(R"(dunlin sql "INSERT INTO fleet_corrections(id, action) VALUES ('typed', 'erase')") ");
-      EXPECT_THAT(sh("dunlin status || true"), HasSubstr("cannot read the correction"));
+  sh("dunlin sql \"INSERT INTO fleet_corrections(id, action) VALUES ('typed', 'erase')\"");
+  EXPECT_THAT(sh("dunlin status || true"), HasSubstr("cannot read the correction"));
 }
 
 TEST_F(LoneGateway, UndoesAnImportWhoseStreamWasRenamed) {
