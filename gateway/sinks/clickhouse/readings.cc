@@ -469,14 +469,15 @@ Result<bool> Readings::change(const Selection& selection, const Constants& set) 
       changes.push_back(sql_name(column + kTextSuffix) + " = nullIf(materialize(''), '')");
   }
   if (changes.empty() && !set.empty()) return true;
-  DUNLIN_TRY(schema_.on_each_server([&](Client& server) -> Result<void> {
+  const auto done = schema_.on_each_server([&](Client& server) -> Result<void> {
     for (const std::string& of_entries : conditions_of(selection.entries)) {
       DUNLIN_TRY(server.run("ALTER TABLE " + server.table(table + "__local") +
                             (set.empty() ? " DELETE" : " UPDATE " + joined(changes)) + " WHERE (" +
                             of_entries + ")" + condition_sql(selection, columns)));
     }
     return {};
-  }));
+  });
+  DUNLIN_TRY(done);
   return true;
 }
 
