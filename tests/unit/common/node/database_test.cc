@@ -137,7 +137,7 @@ TEST_F(DatabaseTest, TypesWidenWithoutChangingValues) {
   ASSERT_TRUE((*database)->flush(10s).ok());
 
   std::string values;
-  for (const auto& row : query("SELECT ifnull(v, 'missing') || ' ' FROM stream_x").rows)
+  for (const auto& row : query("SELECT ifnull(v, 'missing') || ' ' FROM stream_x('stored')").rows)
     values += std::get<std::string>(row[0]);
   EXPECT_EQ(values,
             "missing 537 540.5 off 3.9 3.899 3.9 1 9.22337203685478e+18 "
