@@ -7,7 +7,7 @@ import { Page } from "../page";
 import { editRow, textOf } from "./row_editor";
 
 const PAGE_ROWS = 50, CONFLICTS_SHOWN = 20;
-const BUILT_IN = /^fleet_(alerts|commands|replacements|rollouts|rules|settings)$/;
+const BUILT_IN = /^fleet_(alerts|commands|corrections|replacements|rollouts|rules|settings|silences)$/;
 
 const show = (literal: string) => (literal === "NULL" ? muted("NULL") : textOf(literal));
 

@@ -418,7 +418,7 @@ TEST_F(PackerTest, AnyEntriesComeBackBitForBit) {
     EXPECT_EQ(decode_segment(*parse_segment(segment.bytes))->info.after,
               origin_.hash_of(segment.interval.last));
   }
-  EXPECT_EQ(answer("SELECT sum(t) FROM air('1h', 'count')"),
+  EXPECT_EQ(answer("SELECT coalesce(sum(t), 0) FROM air('1h', 'count')"),
             answer("SELECT count(t) FROM air('stored') WHERE time IS NOT NULL"));
 }
 
