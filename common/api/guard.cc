@@ -10,6 +10,7 @@
 #include "common/base/wall_clock.h"
 #include "common/http/host.h"
 #include "common/http/json_text.h"
+#include "common/security/bundle.h"
 #include "common/security/certificate.h"
 #include "common/telemetry/log.h"
 
@@ -129,6 +130,12 @@ Result<http::Response> revoke_token(AccessTokens& tokens, const http::Request& r
   return http::Response{.status = 204};
 }
 
+bool is_managing_gateway(const DatabaseOptions& database) {
+  if (database.role != Role::gateway) return false;
+  const auto membership = security::load_membership(database.data_dir);
+  return membership.ok() && (!*membership || (*membership)->certificate.member()->may_manage());
+}
+
 }  // namespace
 
 Guard::Guard(node::NodeView& node, const daemon::NodeConfig& config, std::string tokens_file)
@@ -138,6 +145,7 @@ Guard::Guard(node::NodeView& node, const daemon::NodeConfig& config, std::string
       plain_(config.http_plain),
       anonymous_readings_(config.http_anonymous_readings),
       anonymous_writes_(config.http_anonymous_writes),
+      manages_(is_managing_gateway(config.database)),
       tokens_(std::move(tokens_file)) {}
 
 Identity Guard::identity_of(const http::Request& request) const {
@@ -301,7 +309,8 @@ http::Response Guard::sign_in(const http::Request& request) {
 }
 
 http::Response Guard::describe_session(const http::Request& request) const {
-  nlohmann::json session{{"may_write", writer_of(request).has_value()}};
+  const bool may_write = writer_of(request).has_value();
+  nlohmann::json session{{"may_write", may_write}, {"may_manage", may_write && manages_}};
   const Identity client = identity_of(request);
   if (!client.local_user.empty()) session["name"] = client.local_user;
   if (const auto member = member_of(client.certificate)) {

@@ -76,6 +76,7 @@ class Guard {
   node::NodeView& node_;
   const std::vector<std::string> cells_, hosts_;
   const bool plain_, anonymous_readings_, anonymous_writes_;
+  const bool manages_;  // this node may change settings, rules and readings of the fleet
   AccessTokens tokens_;
   RefusedWriters refused_writers_;
   Sessions sessions_;

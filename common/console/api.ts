@@ -12,7 +12,9 @@ export class Refusal extends Error {
   }
 }
 
-export const session: { may_write: boolean; name?: string; role?: string } = { may_write: false };
+// `may_write` covers shared tables. `may_manage` covers settings, rules, commands and corrections.
+export const session: { may_write: boolean; may_manage: boolean; name?: string; role?: string } =
+  { may_write: false, may_manage: false };
 
 // Parses JSON. Integers beyond 2^53, such as generated row ids, stay exact where browsers allow it.
 function parse(text: string) {
@@ -48,6 +50,13 @@ export async function request<Answer>(
     await new Promise(resume => setTimeout(resume, 1000));
   }
 }
+
+export const send = <Answer = unknown>(method: string, path: string, body: object) =>
+  request<Answer>(method, path, JSON.stringify(body));
+
+// Turns each row into an object, with the names of the columns as keys.
+export const records = <Record>({ columns, rows }: Rows) => rows.map(row =>
+  Object.fromEntries(columns.map((name, index) => [name, row[index]])) as Record);
 
 // Runs a statement. The caller must tell the user if the answer is `truncated`.
 export function anySql<Row = Value[]>(text: string, params: Value[] = [], options: Options = {}) {

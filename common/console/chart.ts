@@ -1,7 +1,7 @@
 // Draws lines over time with dygraphs. A band around each line shows its minimum and maximum.
 import Dygraph from "dygraphs";
 import { Field } from "./api";
-import { h, muted, update } from "./dom";
+import { h, muted, svg, update } from "./dom";
 import { measured, moment, symbol } from "./format";
 import { Point, Range, runsOf } from "./series";
 import "./chart.css";
@@ -224,11 +224,6 @@ function scaleOf(points: Point[]) {
 
 // Returns a small chart without axes.
 export function sparkline(points: Point[], [from, to]: Range) {
-  const svg = (tag: string, attributes: Record<string, string>) => {
-    const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
-    for (const name in attributes) element.setAttribute(name, attributes[name]);
-    return element;
-  };
   const [low, high] = scaleOf(points);
   const place = ({ time, mean }: Point) =>
     [Math.max(0, (time - from) / (to - from)), (high - mean) / (high - low)]

@@ -59,6 +59,24 @@ export function table(label: string, columns: string[], rows: Child[][]) {
         row.map((cell, index) => h("td", { "data-label": columns[index] }, cell)))))));
 }
 
+// Creates an element of SVG.
+export function svg(tag: string, attributes: Record<string, string | number>, ...children: Element[]) {
+  const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
+  for (const name in attributes) element.setAttribute(name, String(attributes[name]));
+  element.append(...children);
+  return element;
+}
+
+// Returns an icon of lines, from a path in a square of 24 units.
+export const icon = (path: string) =>
+  svg("svg", { class: "icon", viewBox: "0 0 24 24", "aria-hidden": "true" }, svg("path", { d: path }));
+
+// Returns the head of a page: its title on the left, and its controls on the right.
+export const heading = (title: Child, ...controls: Child[]) =>
+  h("div", { class: "row spread heading" }, h("h1", {}, title), h("div", { class: "row" }, controls));
+
+export const badge = (kind: string, text: string) => h("span", { class: `badge ${kind}` }, text);
+
 // Sets the parts of a text that stand between backticks as code.
 export function prose(text: string): Child {
   return text.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : part));

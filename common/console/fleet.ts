@@ -38,6 +38,10 @@ let clockOffset = 0;
 // Returns the node's time, because the browser's clock may be wrong.
 export const now = () => Date.now() + clockOffset;
 
+// Returns whether this node works without a broker. Pages then avoid the words of a fleet.
+export const isAlone = () => !status.has_broker;
+export const isGateway = () => members.get(status.self)?.role === "gateway";
+
 export function ago(time: number) {
   const age = now() - time;
   if (Math.abs(age) < MINUTE) return "just now";

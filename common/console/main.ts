@@ -1,36 +1,27 @@
 // Signs in, connects to the node, and shows the page that the address names.
-import { Refusal, request, session, setToken } from "./api";
-import { button, fill, h, muted, placeholder, update } from "./dom";
-import { connect, disconnect, listen, status } from "./fleet";
-import { Page } from "./page";
-import { device } from "./pages/device";
-import { events } from "./pages/events";
-import { home } from "./pages/home";
-import { query } from "./pages/query";
-import { readings } from "./pages/readings";
-import { browse } from "./pages/tables";
 import "./style.css";
+import { Refusal, request, session, setToken } from "./api";
+import { button, fill, h, muted, placeholder, prose, update } from "./dom";
+import { connect, disconnect, listen, status } from "./fleet";
+import { PAGES, showLinks } from "./navigation";
+import { Page } from "./page";
 import "./pages/pages.css";
-
-const PAGES = new Map<string, [string, (page: Page) => void]>([
-  ["/", ["Home", home]], ["/readings", ["Readings", readings]], ["/device", ["Device", device]],
-  ["/sql", ["SQL", query]], ["/tables", ["Tables", browse]], ["/events", ["Events", events]],
-]);
 
 const element = (selector: string) => document.querySelector<HTMLElement>(selector)!;
 const main = element("main");
 let page: Page | undefined;
 let admitted = false;
+let shown = "/";  // the path of the present page
 
 function showPage() {
-  const [path, ...params] = (location.hash.slice(1) || "/").split("?");
-  const [title, show] = PAGES.get(path) ?? PAGES.get("/")!;
+  const [named, ...params] = (location.hash.slice(1) || "/").split("?");
+  // Version 0.1 called Explore "readings", and people have kept such links.
+  shown = named === "/readings" ? "/explore" : PAGES.has(named) ? named : "/";
+  const { title, show } = PAGES.get(shown)!;
   page?.leave();
-  page = new Page(path, new URLSearchParams(params.join("?")));
+  page = new Page(shown, new URLSearchParams(params.join("?")));
   document.title = `${title} · Dunlin`;
-  for (const link of document.querySelectorAll<HTMLAnchorElement>("#top nav a")) {
-    link.setAttribute("aria-current", link.hash === `#${path}` ? "page" : "false");
-  }
+  showLinks(shown);
   main.replaceChildren(page.errors, page.root);
   show(page);
 }
@@ -48,6 +39,7 @@ function showSignIn(reason?: string) {
   page?.leave();
   page = undefined;
   showConnection("");
+  showLinks();
   fill(element("#session"));
   fill(main, h("div", { class: "page" }, h("h1", {}, "Sign in"),
     reason && h("p", { class: "error", role: "alert" }, `Access refused: ${reason}.`),
@@ -60,7 +52,9 @@ function showSignIn(reason?: string) {
 async function checkSession(failure?: string) {
   try {
     const known = await request<typeof session>("GET", "v1/session");
+    const changed = known.may_write !== session.may_write;
     Object.assign(session, { name: undefined, role: undefined }, known);
+    if (changed && page) showPage();
   } catch (error) {
     const { status, message } = error as Refusal;
     if (status === 401 || status === 403) showSignIn(status === 403 ? message : failure);
@@ -72,17 +66,18 @@ async function checkSession(failure?: string) {
     await start();
   });
   const rights = session.name ? "read-only"
-    : `read-only: ${failure ?? "`dunlin console` prints a link that signs you in"}`;
+    : `Read-only: ${failure ?? "`dunlin console` prints a link that signs you in"}.`;
   update(element("#session"),
-    muted([session.name, !session.may_write && rights].filter(Boolean).join(", ")),
+    muted(prose([session.name, !session.may_write && rights].filter(Boolean).join(", "))),
     session.name && button("Sign out", signOut));
 }
 
-async function start() {
+// After a sign-in, the console shows the address `back`.
+async function start(back = "#/") {
   const ticket = /^#ticket=(.*)/.exec(location.hash)?.[1];
   let failure: string | undefined;
   if (ticket) {
-    history.replaceState(null, "", "#/");
+    history.replaceState(null, "", back);
     await request<{ token?: string }>("POST", "v1/sign-in", ticket)
       .then(answer => setToken(answer.token), error => (failure = error.message));
   }
@@ -99,9 +94,13 @@ listen("connected", connected => {
   else if (!page) queueMicrotask(showPage);
 });
 
-addEventListener("hashchange", () => {
-  if (!admitted || location.hash.startsWith("#ticket=")) return void start();
+listen("nodes", () => page && showLinks(shown));
+
+addEventListener("hashchange", ({ oldURL }) => {
+  const back = new URL(oldURL).hash;
+  if (!admitted || location.hash.startsWith("#ticket=")) return void start(back || "#/");
   if (!status) return;
+  document.querySelectorAll("dialog").forEach(dialog => dialog.close());
   main.focus({ preventScroll: true });
   scrollTo(0, 0);
   showPage();

@@ -760,7 +760,7 @@ paths:
         "200": {$ref: "#/components/responses/Object"}
         default: {$ref: "#/components/responses/Problem"}
   /v1/session:
-    get: {operationId: getSession, tags: [access], summary: Says who the client is and whether it `may_write`., responses: *object}
+    get: {operationId: getSession, tags: [access], summary: Says who the client is and whether it `may_write` and `may_manage`., responses: *object}
     delete: {operationId: signOut, tags: [access], summary: Ends the session., responses: *done}
   /v1/authority:
     get:

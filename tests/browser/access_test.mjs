@@ -64,10 +64,10 @@ scenario('plain HTTP writes only after a link from the socket', async (fleet, br
   await eventually(() => fleet.dunlin('get', 'a') === '1');
 
   const guest = await browser.open(link);
-  await shows(guest, '#session', /read-only.*already used/);
+  await shows(guest, '#session', /Read-only.*already used/);
   assert.equal(await statusOf(guest, 'v1/sql', WRITE), 403);
   await click(owner, 'Sign out');
-  await shows(owner, '#session', /read-only/);
+  await shows(owner, '#session', /Read-only/);
 });
 
 scenario('browsers get their own certificate, and devices that of the fleet', async (fleet, browser) => {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import test from 'node:test';
+import axe from 'axe-core';
 import { chromium } from 'playwright-core';
 import { Fleet, eventually } from './fleet.mjs';
 
@@ -64,3 +65,11 @@ export const shows = (page, selector, wanted) => eventually(async () => {
   if (wanted instanceof RegExp) assert.match(texts.join('\n'), wanted);
   else assert.deepEqual(texts, wanted);
 });
+
+// Fails if axe finds a violation on the page as it is now, or if the page is wider than the screen.
+export async function isAccessible(page) {
+  await page.evaluate(axe.source);
+  const { violations } = await page.evaluate('axe.run()');
+  assert.deepEqual(violations.map(({ id, nodes }) => `${page.url()}: ${id}: ${nodes[0].html}`), []);
+  assert(await page.evaluate('document.documentElement.scrollWidth <= innerWidth'), page.url());
+}

@@ -48,6 +48,14 @@ class Member {
   get = async (path) => (await fetch(this.url + path)).json();
   sql = async (sql, ...params) => (await post(this.port, '/v1/sql', { sql, params })).rows;
 
+  // Posts readings in line protocol, with times in milliseconds. With `db`, they are points.
+  async write(lines, db) {
+    const answer = await fetch(`${this.url}v1/readings?precision=ms${db ? `&db=${db}` : ''}`,
+      { method: 'POST', headers: { 'Content-Type': 'text/plain' }, body: lines.join('\n') });
+    const result = await answer.json();
+    if (!answer.ok || result.refused) throw new Error(JSON.stringify(result));
+  }
+
   // Hands readings in line protocol, with times in milliseconds, to an agent.
   say(...lines) {
     return eventually(() => once(
@@ -60,8 +68,10 @@ export class Fleet {
   folder = fs.mkdtempSync(`${os.tmpdir()}/dunlin-browser-`);
   #endings = [];
 
-  static async start({ certificates = false } = {}) {
-    const fleet = Object.assign(new Fleet(), { certificates, port: await freePort() });
+  // With `alone`, there is no broker, so the fleet can have only one gateway.
+  static async start({ certificates = false, alone = false } = {}) {
+    const fleet = Object.assign(new Fleet(), { certificates, alone, port: await freePort() });
+    if (alone) return fleet;
     if (certificates) fleet.dunlin('fleet', 'init', 'farm', '--port', `${fleet.port}`);
     fs.writeFileSync(`${fleet.folder}/open.conf`,
       `listener ${fleet.port} ${HOST}\nallow_anonymous true\nset_tcp_nodelay true\n`);
@@ -108,7 +118,7 @@ export class Fleet {
       data_dir = "${name}"
       ${nodeKeys}
       ${this.certificates ? `bundle = "${name}.bundle"`
-        : `[broker]\nurl = "mqtt://${HOST}:${(member.link ?? this).port}"`}
+        : this.alone ? '' : `[broker]\nurl = "mqtt://${HOST}:${(member.link ?? this).port}"`}
       [storage]
       max_bytes = 0
       [http]

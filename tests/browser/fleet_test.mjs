@@ -1,7 +1,6 @@
 // Tests the pages about nodes: Home, a device, and Events.
 import assert from 'node:assert/strict';
-import axe from 'axe-core';
-import { click, scenario, shows } from './browser.mjs';
+import { click, isAccessible, scenario, shows } from './browser.mjs';
 import { introduce, sendBadSegment } from './crowd.mjs';
 import { eventually } from './fleet.mjs';
 import { loaded, pagesOf, thousand, trouble } from './scenes.mjs';
@@ -120,15 +119,12 @@ scenario('every page is accessible and fits a phone, in dark and light', async (
   for (const phone of [false, true]) {
     const page = await browser.open(gateway.url, { phone, dark: phone });
     await equalsApi(page, gateway);
-    await page.evaluate(axe.source);
     for (const [name, url] of await pagesOf(gateway)) {
       await page.goto(url);
       await loaded(page, name);
       if (name === 'tables') await shows(page, '.kept b, .lost b', ['lettuce', 'peppers']);
       if (name === 'device') await shows(page, '.value:has(path[d^=M])', /temperature [\d.]+ °C/);
-      const { violations } = await page.evaluate('axe.run()');
-      assert.deepEqual(violations.map(({ id, nodes }) => `${name}: ${id}: ${nodes[0].html}`), []);
-      assert(await page.evaluate('document.documentElement.scrollWidth <= innerWidth'), name);
+      await isAccessible(page);
       await shows(page, '.error', []);
     }
   }

@@ -1,0 +1,119 @@
+// Dialogs that ask before a change, and short notices after it.
+import { Refusal } from "./api";
+import { Child, button, fill, h, muted, prose, update } from "./dom";
+
+export interface Question {
+  title: string;
+  body: Child;
+  action: string;  // the label of the main button; it should name the effect
+  danger?: boolean;
+  wide?: boolean;
+  aside?: Child;  // a further button, such as Delete
+  // Makes the change. If it throws, the dialog stays open and shows the error.
+  submit: () => Promise<unknown>;
+}
+
+type Control = HTMLInputElement | HTMLSelectElement | HTMLTextAreaElement;
+const isSwitch = (control: Control): control is HTMLInputElement =>
+  control.type === "checkbox" || control.type === "radio";
+
+// Keeps what the user has entered in the browser's storage, so that it survives a reload and the
+// end of a session. A draft applies only to the same form with the same initial values. Returns a
+// function that discards the draft.
+function keepDraft(form: HTMLFormElement, title: string, onRestore: () => void) {
+  const controls = () => [...form.querySelectorAll<Control>("input, select, textarea")];
+  const values = () => controls().map(each => (isSwitch(each) ? each.checked : each.value));
+  const key = JSON.stringify([title, values()]);
+  const draft = JSON.parse(localStorage.getItem("draft") ?? "{}");
+  if (draft.key === key) {
+    // A restored choice may add controls, so look them up again for each value.
+    (draft.values as (string | boolean)[]).forEach((value, index) => {
+      const control = controls()[index];
+      if (!control || values()[index] === value) return;
+      if (isSwitch(control)) control.checked = Boolean(value);
+      else control.value = String(value);
+      for (const type of ["input", "change"]) control.dispatchEvent(new Event(type, { bubbles: true }));
+    });
+    onRestore();
+  }
+  form.addEventListener("input",
+    () => localStorage.setItem("draft", JSON.stringify({ key, values: values() })));
+  return () => localStorage.getItem("draft")?.includes(JSON.stringify(key)) &&
+    localStorage.removeItem("draft");
+}
+
+// Opens a modal form. It stays open if the session ends, so the user can sign in and go on.
+export function ask({ title, body, action, danger, wide, aside, submit }: Question) {
+  const message = h("div", { role: "alert" });
+  const confirm = h("button", { class: danger ? "primary danger" : "primary" }, action);
+  let busy = false;
+
+  async function onsubmit(event: Event) {
+    event.preventDefault();
+    if (busy) return;
+    busy = true;
+    confirm.setAttribute("aria-busy", "true");
+    try {
+      await submit();
+      dialog.close();
+    } catch (error) {
+      const { status, code, message: text } = error as Refusal;
+      const signedOut = status === 401 || (status === 403 && code !== "untrusted");
+      update(message, h("p", { class: "error" }, prose(!signedOut ? text
+        : `Your session has ended. Open a new link from \`dunlin console\`, and press ` +
+          `"${action}" again. This form keeps what you have entered.`)));
+    }
+    confirm.removeAttribute("aria-busy");
+    busy = false;
+  }
+
+  const form = h("form", { onsubmit }, h("h2", {}, title), body, message,
+    h("div", { class: "row spread buttons" },
+      h("div", { class: "row" }, confirm, button("Cancel", () => dialog.close())), aside));
+  const dialog: HTMLDialogElement =
+    h("dialog", { class: wide ? "card wide" : "card", "aria-label": title }, form);
+  document.body.append(dialog);
+  const discard = keepDraft(form, title,
+    () => update(message, muted("This form shows an edit that you did not save.")));
+  dialog.onclose = () => {
+    discard();
+    dialog.remove();
+  };
+  dialog.showModal();
+  return { close: () => dialog.close(), form, confirm };
+}
+
+// Returns a control with its label, and an optional hint below it.
+export const field = (label: string, control: Element, hint?: Child) =>
+  h("div", { class: "field" }, h("label", {}, h("span", {}, label), control), hint && muted(hint));
+
+export function select(options: [value: string, label: string][], value = options[0]?.[0]) {
+  return h("select", {}, options.map(([each, label]) =>
+    h("option", { value: each, selected: each === value }, label)));
+}
+
+let fading = 0;
+
+// Confirms a change at the bottom of the screen. A notice with `undo` stays until it is closed.
+export function notify(text: Child, undo?: () => Promise<unknown>) {
+  const place = document.querySelector("#notice")!;
+  const close = () => fill(place);
+  const revert = () => undo!().then(() => notify("The change is undone."),
+    error => notify(`The change is not undone: ${error.message}`, undo));
+  clearTimeout(fading);
+  if (!undo) fading = setTimeout(close, 8000);
+  fill(place, h("div", { class: "row" }, h("span", {}, text), undo && button("Undo", revert),
+    button("×", close, { "aria-label": "Close the notice" })));
+}
+
+// Shows a command with a button that copies it.
+export function copyable(text: string) {
+  const code = h("pre", { tabindex: 0 }, h("code", {}, text));
+  const copy = async () => {
+    getSelection()?.selectAllChildren(code);
+    // Browsers offer the clipboard only on secure addresses.
+    const copied = await navigator.clipboard?.writeText(text).then(() => true, () => false);
+    notify(copied || document.execCommand("copy") ? "Copied." : "Press Ctrl+C to copy the text.");
+  };
+  return h("div", { class: "copyable" }, code, button("Copy", copy));
+}

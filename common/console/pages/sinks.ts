@@ -1,0 +1,6 @@
+import { fill, heading } from "../dom";
+import { Page } from "../page";
+
+export function sinks(page: Page) {
+  fill(page.root, heading("Sinks"));
+}
