@@ -3,7 +3,8 @@
 export type Value = string | number | bigint | null;
 export interface Rows<Row = Value[]> { columns: string[]; rows: Row[]; truncated: boolean }
 export interface Field { stream: string; name: string; type: string; unit: string }
-interface Options { limit?: number; signal?: AbortSignal }
+// With `readOnly`, the node refuses a statement that writes.
+interface Options { limit?: number; signal?: AbortSignal; readOnly?: boolean }
 
 // An error response of the node.
 export class Refusal extends Error {
@@ -60,8 +61,10 @@ export const records = <Record>({ columns, rows }: Rows) => rows.map(row =>
 
 // Runs a statement. The caller must tell the user if the answer is `truncated`.
 export function anySql<Row = Value[]>(text: string, params: Value[] = [], options: Options = {}) {
-  const { limit = 10_000, signal } = options, body = JSON.stringify({ sql: text, params });
-  return request<Rows<Row> & { changed?: number }>("POST", `v1/sql?limit=${limit}`, body, signal);
+  const { limit = 10_000, signal, readOnly } = options;
+  const path = `v1/sql?limit=${limit}${readOnly ? "&write=false" : ""}`;
+  return request<Rows<Row> & { changed?: number; completeness?: { note: string } }>(
+    "POST", path, JSON.stringify({ sql: text, params }), signal);
 }
 
 // Runs a statement, and throws if the node left out rows.

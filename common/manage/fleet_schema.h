@@ -46,6 +46,10 @@ inline constexpr FleetTable kFleetTables[] = {
                    " streams TEXT, details TEXT, reason TEXT, readings INTEGER, asked_by TEXT)"
                    " WRITERS operator",
      .reaches_devices = true},
+    {"fleet_dashboards",
+     "CREATE TABLE fleet_dashboards(id TEXT PRIMARY KEY, dashboard TEXT, position INTEGER,"
+     " kind TEXT, title TEXT, query TEXT, wide INTEGER, asked_by TEXT, time INTEGER)"
+     " WRITERS gateways"},
     {"fleet_commands",
      "CREATE TABLE fleet_commands(id TEXT, scope TEXT, name TEXT, argument TEXT, expires INTEGER,"
      " asked_by TEXT, time INTEGER, PRIMARY KEY(id, scope)) WRITERS operator"},

@@ -208,7 +208,7 @@ paths:
         - {name: reason, in: query, description: Why a statement corrects readings., schema: {type: string}}
         - {name: dry_run, in: query, description: Writes nothing., schema: {type: boolean}}
         - {name: limit, in: query, description: The most rows., schema: {type: integer}}
-        - {name: write, in: query, description: Runs any SQL as a write., schema: {type: boolean}}
+        - {name: write, in: query, description: "`true` runs any SQL as a write; `false` refuses writes.", schema: {type: boolean}}
       requestBody:
         required: true
         content:

@@ -7,7 +7,9 @@ import { Page } from "../page";
 import { editRow, textOf } from "./row_editor";
 
 const PAGE_ROWS = 50, CONFLICTS_SHOWN = 20;
-const BUILT_IN = /^fleet_(alerts|commands|corrections|replacements|rollouts|rules|settings|silences)$/;
+// The built-in tables have pages of their own, so they get a tab only by a link.
+const BUILT_IN = ["alerts", "commands", "corrections", "dashboards", "replacements", "rollouts",
+  "rules", "settings", "silences"].map(name => `fleet_${name}`);
 
 const show = (literal: string) => (literal === "NULL" ? muted("NULL") : textOf(literal));
 
@@ -49,9 +51,10 @@ export function browse(page: Page) {
     { type: "search", placeholder: "Find rows", "aria-label": "Find rows" });
   const list = h("section"), conflicts = h("section", { class: "stacked" });
   let name = page.params.get("table") ?? "", columns: Column[] = [], offset = 0;
+  // Edits of built-in tables would skip the checks of their own pages.
+  const editable = session.may_write && !BUILT_IN.includes(name);
   const toolbar = h("div", { class: "row spread", hidden: true }, search,
-    session.may_write &&
-      button("Add row", () => editRow(page.root, name, columns), { class: "primary" }));
+    editable && button("Add row", () => editRow(name, columns), { class: "primary" }));
 
   function turnTo(row: number) {
     offset = row;
@@ -63,8 +66,7 @@ export function browse(page: Page) {
     name ||= [...all.keys()][0] ?? "";
     columns = all.get(name) ?? [];
     toolbar.hidden = !columns.length;
-    // The tables that manage devices have commands of their own, so they get a tab only by a link.
-    const shown = [...all.keys()].filter(each => each === name || !BUILT_IN.test(each));
+    const shown = [...all.keys()].filter(each => each === name || !BUILT_IN.includes(each));
     update(tabs, shown.map(each =>
       h("a", { href: `#/tables?table=${each}`, "aria-current": each === name && "page" }, each)));
     if (!columns.length) {
@@ -73,11 +75,11 @@ export function browse(page: Page) {
     }
     const { rows, total } = await rowsOf(name, columns, search.value, offset);
     if (!rows.length && offset) return turnTo(0);
-    const edit = (row: string[]) => button("Edit", () => editRow(page.root, name, columns, row),
+    const edit = (row: string[]) => button("Edit", () => editRow(name, columns, row),
       { "aria-label": `Edit ${row.filter((_, index) => columns[index].key).map(textOf)}` });
     update(list,
-      table(name, [...columns.map(column => column.name), ...(session.may_write ? ["Action"] : [])],
-        rows.map(row => [...row.map(show), ...(session.may_write ? [edit(row)] : [])])),
+      table(name, [...columns.map(column => column.name), ...(editable ? ["Action"] : [])],
+        rows.map(row => [...row.map(show), ...(editable ? [edit(row)] : [])])),
       h("div", { class: "row" },
         total > PAGE_ROWS && [
           button("Previous", () => turnTo(Math.max(0, offset - PAGE_ROWS)), { disabled: !offset }),

@@ -1,0 +1,65 @@
+// The panels of dashboards, which are the rows of the shared table fleet_dashboards.
+import { records, sql } from "../api";
+import { ask, field, notify, select } from "../dialog";
+import { h } from "../dom";
+
+// The `query` of a chart or a value has the parameters of Explore. That of the other kinds is SQL.
+export type Kind = "chart" | "value" | "sql" | "sql-chart";
+export interface Pinned {
+  id: string; dashboard: string; position: number; kind: Kind; title: string; query: string;
+  wide: number;
+}
+
+// Returns all panels in their order. Anybody may have written the rows with SQL, so the query
+// gives each column its type.
+export const allPinned = async () => records<Pinned>(await sql(`
+  SELECT id, ifnull(dashboard, '') AS dashboard, ifnull(position, 0) AS position,
+    ifnull(kind, '') AS kind, ifnull(title, '') AS title, ifnull(query, '') AS query,
+    ifnull(wide, 0) AS wide
+  FROM tables.fleet_dashboards ORDER BY 2, 3, id`));
+
+export async function store(panels: Pinned[]) {
+  await sql(`
+    INSERT INTO fleet_dashboards(id, dashboard, position, kind, title, query, wide, time)
+    SELECT value ->> 'id', value ->> 'dashboard', value ->> 'position', value ->> 'kind',
+      value ->> 'title', value ->> 'query', value ->> 'wide', ?2
+    FROM json_each(?1)`, JSON.stringify(panels), Date.now() * 1000);
+}
+
+export const addressOf = (name: string) => `#/dashboards?${new URLSearchParams({ name })}`;
+
+// Returns the choices of how a panel shows its query.
+export const kindChoice = (kind: Kind) => select(kind.startsWith("sql")
+  ? [["sql", "Table"], ["sql-chart", "Chart"]] : [["chart", "Chart"], ["value", "Latest value"]], kind);
+
+// Returns a field for the name of a dashboard, which suggests those that exist.
+export function dashboardChoice(names: string[], value: string) {
+  const input = h("input", { value, required: true, pattern: ".*\\S.*", maxlength: 80, list: "dashboards" });
+  const element = field("Dashboard", input, "A new name makes a new dashboard.");
+  element.append(h("datalist", { id: "dashboards" }, names.map(name => h("option", { value: name }))));
+  return { input, element };
+}
+
+export const endOf = (all: Pinned[], dashboard: string) =>
+  1 + Math.max(0, ...all.filter(each => each.dashboard === dashboard).map(each => each.position));
+
+// Asks for a dashboard, and adds a panel at its end.
+export async function pin({ kind, title, query }: { kind: Kind; title: string; query: string }) {
+  // If this request fails, so does the one that stores the panel, which shows the error.
+  const names = [...new Set((await allPinned().catch(() => [])).map(each => each.dashboard))];
+  const last = localStorage.getItem("dashboard") ?? "";
+  const name = dashboardChoice(names, names.includes(last) ? last : names[0] ?? "Home");
+  const caption = h("input", { value: title, maxlength: 200 }), form = kindChoice(kind);
+  ask({
+    title: "Pin to a dashboard", action: "Pin",
+    body: [name.element, field("Title", caption), field("Show as", form)],
+    submit: async () => {
+      const dashboard = name.input.value.trim();
+      const id = [...crypto.getRandomValues(new Uint32Array(2))].map(each => each.toString(16)).join("");
+      await store([{ id, dashboard, position: endOf(await allPinned(), dashboard),
+        kind: form.value as Kind, title: caption.value, query, wide: 0 }]);
+      localStorage.setItem("dashboard", dashboard);
+      notify(["Pinned to ", h("a", { href: addressOf(dashboard) }, dashboard), "."]);
+    },
+  });
+}
