@@ -1,0 +1,88 @@
+// The series for which rules fire or have fired, from GET /v1/alerts.
+import { Field, Refusal, Rows, isTag, records, request, streams } from "./api";
+import { isGateway, now } from "./fleet";
+import { MINUTE } from "./format";
+import { Tags, parseTags } from "./tags";
+
+// One rule and one series. Times are in milliseconds.
+export interface Alert {
+  rule: string;
+  node: string;
+  stream: string;  // the first stream that the condition names
+  fields: Field[];  // its fields in the condition; none if the whole stream is missing
+  tags: Tags;
+  ruleTags: Tags;  // the tags that select this alert in a silence; may include `_stream`
+  value: string;  // of the reading that began or ended the alert; "" for missing readings
+  since?: number;  // absent if the device did not know the time
+  until?: number;  // absent while the rule fires
+  acknowledgedBy?: string;
+  silencedBy?: string;
+  silencedUntil?: number;
+}
+
+interface Row {
+  rule: string; node: string; subjects: string; tags: string; value: string;
+  began: number | null; ended: number | null;
+  acknowledged_by: string | null; silenced_by: string | null; silenced_until: number | null;
+}
+
+// A subject is STREAM.FIELD or STREAM. Both names may contain dots, so we look it up.
+let subjects = new Map<string, { stream: string; field?: Field }>();
+
+async function learnSubjects() {
+  const found: typeof subjects = new Map();
+  for (const [stream, fields] of await streams()) {
+    found.set(stream, { stream });
+    for (const field of fields) {
+      if (!isTag(field)) found.set(`${stream}.${field.name}`, { stream, field });
+    }
+  }
+  subjects = found;
+}
+
+function alertOf(row: Row): Alert {
+  const named = (JSON.parse(row.subjects) as string[])
+    .map(subject => subjects.get(subject) ?? { stream: subject });
+  const { stream } = named[0], tags = parseTags(row.tags);
+  const time = (micros: number | null) => (micros === null ? undefined : micros / 1000);
+  delete tags._stream;
+  return {
+    rule: row.rule, node: row.node, stream, tags, ruleTags: parseTags(row.tags), value: row.value,
+    fields: named.flatMap(({ field }) => (field?.stream === stream ? [field] : [])),
+    since: time(row.began), until: time(row.ended),
+    acknowledgedBy: row.acknowledged_by ?? undefined,
+    silencedBy: row.silenced_by ?? undefined, silencedUntil: time(row.silenced_until),
+  };
+}
+
+// Returns the alerts in a state, the newest first. The caller must tell the user if the list is
+// `truncated`. Throws Refusal on an agent.
+export async function listAlerts(state: "firing" | "ended", rule?: string) {
+  const query = new URLSearchParams(rule ? { state, rule } : { state });
+  const answer = await request<Rows>("GET", `v1/alerts?${query}`);
+  const rows = records<Row>(answer);
+  const named = [...new Set(rows.map(row => row.subjects))].flatMap(json => JSON.parse(json));
+  if (named.some(subject => !subjects.has(subject))) await learnSubjects();
+  return Object.assign(rows.map(alertOf), { truncated: answer.truncated });
+}
+
+// Returns up to 10,000 series that fire now. Only gateways know them, so an agent gives none.
+export async function firingSeries(): Promise<Alert[] & { truncated?: boolean }> {
+  if (!isGateway()) return [];
+  return listAlerts("firing").catch((error: Refusal) => {
+    if (error.status === 404) return [];
+    throw error;
+  });
+}
+
+// Returns the address of a chart that shows an alert and the time around it.
+export function chartOf({ stream, fields, node, tags, since = now(), until }: Alert) {
+  const length = (until ?? now()) - since, margin = Math.max(length / 2, 15 * MINUTE);
+  const end = until !== undefined && until + margin < now() ? until + margin : undefined;
+  return "#/explore?" + new URLSearchParams([
+    ["stream", stream], ...fields.map(field => ["field", field.name]), ["node", node],
+    ...Object.entries(tags).map(([key, value]) => [`tag.${key}`, value]),
+    ["span", String(Math.round((end ?? now()) - since + margin))],
+    ...(end ? [["end", String(Math.round(end))]] : []),
+  ]);
+}

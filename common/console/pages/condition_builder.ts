@@ -1,0 +1,174 @@
+// Simple controls that write the condition of a rule, and follow its text where they can.
+import { Field, anySql, isNumeric, isTag } from "../api";
+import { field, select } from "../dialog";
+import { button, fill, h, muted } from "../dom";
+import { symbol } from "../format";
+import { Condition, inOrder } from "../tags";
+
+// One comparison. `test` is a sign or "missing", and `hold` is a duration such as "10m" or "".
+export interface Comparison {
+  stream: string; field: string; test: string; limit: string; hold: string; tags: Condition[];
+}
+type Catalog = Map<string, Field[]>;
+
+const TESTS: [string, string][] = [
+  [">", "is above"], ["<", "is below"], [">=", "is at least"], ["<=", "is at most"],
+  ["==", "is"], ["!=", "is not"], ["missing", "is silent"],
+];
+const HOLDS: [string, string][] = [
+  ["", "one reading"], ["30s", "30 seconds"], ["2m", "2 minutes"], ["10m", "10 minutes"],
+  ["30m", "30 minutes"], ["1h", "1 hour"], ["6h", "6 hours"], ["1d", "1 day"],
+];
+const ANY = "*";
+
+const inQuotes = (text: string) => (text.includes("'") ? `"${text}"` : `'${text}'`);
+const word = (text: string) => (/^[\w./-]+$/.test(text) ? text : inQuotes(text));
+const unquoted = (text: string) => text.replace(/^(['"])(.*)\1$/, "$2");
+const subjectOf = (stream: string, name: string) =>
+  (stream === ANY ? ANY : word(stream)) + (name && `.${word(name)}`);
+
+function fieldsOf(catalog: Catalog, stream: string) {
+  const all = stream === ANY ? [...catalog.values()].flat() : catalog.get(stream) ?? [];
+  return all.filter(each => !isTag(each) && each.name !== "_ns");
+}
+
+export function conditionText(catalog: Catalog, parts: Comparison) {
+  const { stream, test, limit, hold, tags } = parts;
+  const known = fieldsOf(catalog, stream).find(each => each.name === parts.field);
+  const selector = tags.map(([key, value]) => `${key}=${word(value)}`).join(", ");
+  const isText = known && !isNumeric(known) && !/^(?!(true|false|for)$)[a-z]\w*$|^$/i.test(limit);
+  return [
+    subjectOf(stream, parts.field) + (selector && `{${selector}}`), test,
+    test !== "missing" && (isText ? inQuotes(limit) : limit), hold && `for ${hold}`,
+  ].filter(Boolean).join(" ");
+}
+
+// Reverses conditionText(). Returns nothing for any text that the controls would not write.
+function comparisonIn(catalog: Catalog, text: string): Comparison | undefined {
+  const match =
+    /^(.+?)(?:\{(.*)\})? (missing|[<>]=?|[=!]=)(?: (?!for )('.*'|".*"|\S+))?(?: for (\w+))?$/
+      .exec(text);
+  if (!match) return undefined;
+  const [, subject, selector = "", test, limit = "", hold = ""] = match;
+  const tags = [...selector.matchAll(/([^=]+)=('[^']*'|"[^"]*"|[^,]+)(?:, |$)/g)]
+    .map(([, key, value]) => [key, unquoted(value)] as Condition);
+  for (const stream of [ANY, ...catalog.keys()]) {
+    if (!subject.startsWith(subjectOf(stream, ""))) continue;
+    const names = ["", ...fieldsOf(catalog, stream).map(each => each.name)];
+    const name = names.find(each => subjectOf(stream, each) === subject);
+    if (name === undefined || (!name && test !== "missing")) continue;
+    const parts = { stream, field: name, test, limit: unquoted(limit), hold, tags };
+    const hasControls = new Map(tags).size === tags.length && tags.every(([, value]) => value);
+    if (hasControls && conditionText(catalog, parts) === text) return parts;
+  }
+  return undefined;
+}
+
+// Returns the controls, and the input `text` that they write. `comparison` returns what the
+// controls say, or nothing while the text has more than they can show.
+export function conditionBuilder(catalog: Catalog, initial: string) {
+  const text = h("textarea", {
+    rows: 1, required: true, spellcheck: "false", autocapitalize: "off", maxlength: 512,
+  });
+  const names = [...catalog.keys()].sort(inOrder);
+  const stream = select([...names.map(name => [name, name] as Condition), [ANY, "Any stream"]]);
+  const name = select([]), test = select(TESTS), hold = select(HOLDS);
+  const limit = h("input", { autocomplete: "off" });
+  const limitField = field("Limit", limit), tagFields = h("div", { class: "rule-tags" });
+  const controls = h("fieldset", { class: "rule-builder", "aria-label": "Comparison" },
+    h("div", { class: "rule-comparison" }, field("Stream", stream), field("Field", name),
+      field("Test", test), limitField, field("For", hold)),
+    tagFields);
+  const note = h("div", { class: "row rule-note" });
+  let tags: [key: string, input: HTMLInputElement][] = [];
+
+  const read = (): Comparison => ({
+    stream: stream.value, field: name.value, test: test.value, limit: limit.value.trim(),
+    hold: hold.value,
+    tags: tags.filter(([, input]) => input.value).map(([key, input]) => [key, input.value]),
+  });
+
+  function tagField([key, input]: typeof tags[0], index: number) {
+    const values = h("datalist", { id: `rule-tag-${index}` });
+    const suggest = async () => {
+      const { rows } = await anySql<string[]>(
+        "SELECT DISTINCT tag.value FROM latest(?) l, json_each(l.tags) tag WHERE tag.key = ?" +
+        " ORDER BY 1", [stream.value, key], { limit: 200 });
+      fill(values, rows.map(([value]) => h("option", { value })));
+    };
+    input.setAttribute("list", values.id);
+    // The suggestions are optional, and the preview shows whether a value matches.
+    input.addEventListener("focus", () => suggest().catch(() => {}), { once: true });
+    return h("div", {}, field(`Only ${key}`, input), values);
+  }
+
+  function showStream(chosen: Pick<Comparison, "field" | "tags">) {
+    const fields = [...new Set(fieldsOf(catalog, stream.value).map(each => each.name))];
+    fill(name, fields.map(each => h("option", { value: each }, each)),
+      h("option", { value: "" }, "Any field"));
+    if (!chosen.field || fields.includes(chosen.field)) name.value = chosen.field;
+    const values = new Map(chosen.tags);
+    const declared = (catalog.get(stream.value) ?? []).filter(isTag).map(each => each.name);
+    tags = [...new Set([...values.keys(), ...declared])].map(key =>
+      [key, h("input", { value: values.get(key), placeholder: "any", autocomplete: "off" })]);
+    fill(tagFields, tags.map(tagField));
+  }
+
+  function showLimit() {
+    const units = new Set(fieldsOf(catalog, stream.value)
+      .filter(each => each.name === name.value).map(each => symbol(each.unit)));
+    limit.placeholder = units.size === 1 ? [...units][0] : "";
+    limit.disabled = test.value === "missing";
+  }
+
+  function write(changed?: EventTarget | null) {
+    if (changed === stream) showStream({ field: name.value, tags: [] });
+    // Only a silence can be about a whole stream, and it needs a duration.
+    if (!name.value && changed === test && test.value !== "missing") name.selectedIndex = 0;
+    if (!name.value) test.value = "missing";
+    if (test.value === "missing") hold.value ||= "10m";
+    text.value = conditionText(catalog, read());
+    showLimit();
+  }
+
+  function useControls() {
+    write();
+    text.dispatchEvent(new Event("input", { bubbles: true }));
+    stream.focus();
+  }
+
+  function follow() {
+    text.value = text.value.replaceAll("\n", " ");
+    const parts = comparisonIn(catalog, text.value.trim());
+    controls.disabled = !parts;
+    fill(note, parts ? muted("You may edit this text, and add ", h("code", {}, "and"), ", ",
+      h("code", {}, "or"), " or ", h("code", {}, "until"), ".")
+      : [muted("The controls cannot show this text."), button("Use the controls", useControls)]);
+    if (!parts) return;
+    stream.value = parts.stream;
+    showStream(parts);
+    test.value = parts.test;
+    limit.value = parts.limit;
+    if (![...hold.options].some(option => option.value === parts.hold)) {
+      hold.length = HOLDS.length;
+      hold.append(h("option", {}, parts.hold));
+    }
+    hold.value = parts.hold;
+    showLimit();
+  }
+
+  controls.oninput = event => write(event.target);
+  text.oninput = follow;
+  text.onkeydown = event => {
+    if (event.key !== "Enter") return;
+    event.preventDefault();
+    text.form!.requestSubmit();
+  };
+  text.value = initial;
+  showStream({ field: fieldsOf(catalog, stream.value)[0]?.name ?? "", tags: [] });
+  follow();
+  return {
+    text, comparison: () => (controls.disabled ? undefined : read()),
+    body: [controls, h("div", { class: "field" }, field("Condition", text), note)],
+  };
+}

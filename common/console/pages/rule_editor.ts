@@ -1,0 +1,175 @@
+// The dialogs that add, change and delete a rule.
+import "./rule_editor.css";
+import { Refusal, Rows, isNumeric, isTag, records, request, send, sql, streams } from "../api";
+import { ask, field, notify, select } from "../dialog";
+import { h, muted, prose, update } from "../dom";
+import { byName, isAlone, members, nameOf } from "../fleet";
+import { count } from "../format";
+import { Condition } from "../tags";
+import { Comparison, conditionBuilder, conditionText } from "./condition_builder";
+import { RulePreview } from "./rule_preview";
+
+// The body of PUT /v1/rules/NAME.
+interface Rule { condition: string; scope: string; notify: string; switch: string }
+
+// With `name`, the editor changes that rule. The other members suggest a new one.
+export interface Suggestion {
+  name?: string; stream?: string; field?: string; tags?: Condition[]; nodes?: string[];
+  threshold?: number;
+}
+
+const pathOf = (name: string) => `v1/rules/${encodeURIComponent(name)}`;
+export const channelsIn = (list: string) => list.split(",").map(each => each.trim()).filter(Boolean);
+
+export function scopeText(scope: string) {
+  const [, kind, name] = /^(\w+):(.*)$/.exec(scope) ?? [];
+  if (!kind) return scope === "fleet" ? "all devices" : scope;
+  return kind === "device" ? (members.has(name) ? nameOf(name) : name) : `${kind} ${name}`;
+}
+
+async function storedRules() {
+  const rows = records<Rule & { name: string }>(await sql(
+    `SELECT name, ifnull(condition, '') AS condition, ifnull(scope, '') AS scope,
+      ifnull(notify, '') AS notify, ifnull(switch, '') AS switch FROM fleet_rules`));
+  return new Map(rows.map(({ name, ...rule }) => [name, rule]));
+}
+
+// Returns the ids of the nodes in each scope.
+async function scopes() {
+  const found = new Map<string, string[]>();
+  if (isAlone()) return found;
+  const { nodes } =
+    await request<{ nodes: { node: string; capabilities: string[] | null }[] }>("GET", "v1/nodes");
+  for (const { node, capabilities } of nodes.sort((a, b) => byName(a.node, b.node))) {
+    const member = members.get(node);
+    if (!member || member.condition === "revoked") continue;
+    const classes = (capabilities ?? []).filter(each => each.startsWith("class/"));
+    const groups = member.role !== "agent" ? []
+      : ["fleet", `cell:${member.cell}`, ...classes.map(each => each.replace("/", ":"))];
+    for (const scope of [...groups, `device:${node}`, `device:${member.name}`]) {
+      if (!found.has(scope)) found.set(scope, []);
+      found.get(scope)!.push(node);
+    }
+  }
+  return found;
+}
+
+function scopePicker(nodesIn: Map<string, string[]>, chosen: string) {
+  const groups = [...nodesIn.keys()].filter(scope => /^(cell|class):./.test(scope)).sort();
+  const singles = [...nodesIn.keys()].filter(scope => members.has(scope.replace("device:", "")));
+  return select([...new Set(["fleet", ...groups, ...singles, chosen])].map(scope => {
+    const devices = nodesIn.get(scope)?.length ?? 0;
+    const single = scope.startsWith("device:") && devices === 1;
+    return [scope, scopeText(scope) + (single ? "" : ` (${count(devices, "device")})`)];
+  }), chosen);
+}
+
+async function channelNames() {
+  const answer = await request<Rows<string[]>>("GET", "v1/channels").catch((error: Refusal) => {
+    if (error.status === 404) return { rows: [] };
+    throw error;
+  });
+  return answer.rows.map(([name]) => name);
+}
+
+// Returns a name such as "temperature-high" that no rule has.
+function freeName({ stream, field, test }: Comparison, rules: Map<string, Rule>) {
+  const ending = test === "missing" ? "silent" : { ">": "high", "<": "low" }[test[0]];
+  const base = [(field || stream).replace(/[^\w.-]+/g, "").slice(0, 48) || "sensor", ending]
+    .filter(Boolean).join("-");
+  let name = base;
+  for (let number = 2; rules.has(name); number++) name = `${base}-${number}`;
+  return name;
+}
+
+async function openEditor(given: Suggestion) {
+  const [catalog, stored, nodesIn, configured] =
+    await Promise.all([streams(), storedRules(), scopes(), channelNames()]);
+  let rules = stored;
+  const edited = given.name ? rules.get(given.name) : undefined;
+  const stream = given.stream ?? [...catalog.keys()][0] ?? "*";
+  const fields = (catalog.get(stream) ?? []).filter(each => !isTag(each));
+  const watched = given.field ?? (fields.find(isNumeric) ?? fields[0])?.name ?? "";
+  const isText = fields.some(each => each.name === watched && !isNumeric(each));
+  const builder = conditionBuilder(catalog, edited?.condition ?? conditionText(catalog, {
+    stream, field: watched, test: !watched ? "missing" : isText ? "==" : ">",
+    limit: String(given.threshold ?? ""), hold: watched ? "" : "10m", tags: given.tags ?? [],
+  }));
+  const name = h("input", {
+    value: given.name, required: true, readonly: Boolean(edited), maxlength: 64,
+    pattern: "[\\w.\\-]+", title: "Use letters, digits, '_', '.' and '-'.", autocomplete: "off",
+  });
+  const only = given.nodes?.length === 1 && !isAlone() && `device:${given.nodes[0]}`;
+  const scope = scopePicker(nodesIn, edited?.scope ?? (only || "fleet"));
+  const chosen = channelsIn(edited?.notify ?? "");
+  const channels = [...new Set([...chosen, ...configured])].map(value => h("input",
+    { type: "checkbox", value, checked: edited ? chosen.includes(value) : configured.length === 1 }));
+  const preview = new RulePreview(), warning = h("div", { role: "status" });
+  let suggested = "", tested = "", warnedOf = "";
+
+  function refresh() {
+    const comparison = builder.comparison(), condition = builder.text.value.trim();
+    if (name.value === suggested && document.activeElement !== name) {
+      suggested = comparison ? freeName(comparison, rules) : suggested;
+      name.value = suggested;
+    }
+    const other = edited ? undefined : rules.get(name.value);
+    warnedOf = other ? name.value : "";
+    update(warning, other && h("p", { class: "rule-warning" },
+      `Saving replaces the rule ${name.value}: `, h("code", {}, other.condition),
+      other.switch && `. The output ${other.switch} then follows the new condition.`));
+    if (tested === `${scope.value} ${condition}`) return;
+    tested = `${scope.value} ${condition}`;
+    if (!condition || (comparison && comparison.test !== "missing" && !comparison.limit)) {
+      preview.explain("Enter a limit to see when this rule would have fired.");
+    } else {
+      preview.show(condition, scope.value === "fleet" ? undefined : nodesIn.get(scope.value) ?? []);
+    }
+  }
+
+  async function submit() {
+    const saved = name.value;
+    rules = await storedRules();
+    if (!edited && rules.has(saved) && warnedOf !== saved) {
+      suggested = "";
+      refresh();
+      throw new Error("Somebody has just added a rule with this name. Save again to replace it.");
+    }
+    const { replaced } = await send<{ replaced: Rule | null }>("PUT", pathOf(saved), {
+      ...rules.get(saved), condition: builder.text.value.trim(), scope: scope.value,
+      notify: channels.filter(box => box.checked).map(box => box.value).join(","),
+    });
+    notify(["The rule ", h("a", { href: `#/alerts?rule=${saved}` }, saved), " is saved."],
+      () => (replaced ? send("PUT", pathOf(saved), replaced) : request("DELETE", pathOf(saved))));
+  }
+
+  refresh();
+  const { form } = ask({
+    title: edited ? `Edit the rule ${given.name}` : "New rule", wide: true, action: "Save rule",
+    submit,
+    body: h("div", { class: "rule-editor", oninput: refresh }, builder.body, preview.root,
+      h("div", { class: "rule-pair" }, field("Name", name), !isAlone() && field("Applies to", scope)),
+      h("fieldset", { class: "rule-channels" }, h("legend", {}, "Notify"),
+        channels.map(box => h("label", {}, box, box.value)),
+        !channels.length && muted(prose("The configuration has no `[[channel]]`, so alerts show " +
+          "only here. A channel sends them to your phone, a chat or a mailbox."))),
+      edited?.switch && muted(`This rule also switches the output ${edited.switch}.`),
+      warning),
+  });
+  form.parentElement!.addEventListener("close", () => preview.stop());
+}
+
+// Opens the editor. It needs a gateway and `session.may_manage`, and shows its own errors.
+export const editRule = (given: Suggestion = {}) =>
+  openEditor(given).catch(error => notify(`The rule editor cannot open: ${error.message}`));
+
+// Asks before it deletes a rule. `effect` says what else the user will notice.
+export function deleteRule(name: string, effect: string) {
+  ask({
+    title: `Delete the rule ${name}?`, body: h("p", {}, effect), action: "Delete rule", danger: true,
+    async submit() {
+      const { removed } = await request<{ removed: Rule }>("DELETE", pathOf(name));
+      notify(`The rule ${name} is deleted.`, () => send("PUT", pathOf(name), removed));
+    },
+  });
+}

@@ -1,0 +1,100 @@
+// Shows when a condition would have fired in the past month, from GET /v1/episodes.
+import { Refusal, Rows, records, request } from "../api";
+import { Child, fill, h, muted, svg } from "../dom";
+import { isAlone, nameOf, now } from "../fleet";
+import { DAY, SECOND, count, duration, moment } from "../format";
+import { parseTags, tagsText } from "../tags";
+
+interface Episode {
+  time: number; state: string; value: string; seconds: number | null; node: string; tags: string;
+}
+
+const SPAN = 30 * DAY, SLOTS = 180, LISTED = 4;
+
+export const sentence = (text: string) =>
+  text[0].toUpperCase() + text.slice(1) + (text.endsWith(".") ? "" : ".");
+
+// Returns a bar in which each slot of four hours is marked if any episode touches it.
+function timeline(episodes: Episode[]) {
+  const slotOf = (time: number) =>
+    Math.max(0, Math.min(SLOTS - 1, Math.floor((1 - (now() - time) / SPAN) * SLOTS)));
+  const marked = Array<boolean>(SLOTS).fill(false);
+  for (const { time, seconds } of episodes) {
+    marked.fill(true, slotOf(time / 1000), slotOf(time / 1000 + seconds! * SECOND) + 1);
+  }
+  const d = marked.map((is, slot) => (is ? `M${slot} 0h1v1h-1z` : "")).join("");
+  return h("div", { class: "rule-timeline", "aria-hidden": "true" },
+    svg("svg", { viewBox: `0 0 ${SLOTS} 1`, preserveAspectRatio: "none" }, svg("path", { d })),
+    h("div", { class: "row spread" }, muted("30 days ago"), muted("now")));
+}
+
+function line({ time, state, value, seconds, node, tags }: Episode) {
+  const sensor = [!isAlone() && nameOf(node), tagsText(parseTags(tags))].filter(Boolean).join(" · ");
+  const length = state === "firing" ? "still firing"
+    : seconds ? `for ${duration(seconds * SECOND)}` : "for a moment";
+  return h("li", {}, h("span", {}, moment(time / 1000).slice(0, -3)), h("span", {}, sensor),
+    muted([value, length].filter(Boolean).join(", ")));
+}
+
+function summary(rows: Episode[], truncated: boolean): Child {
+  const episodes = rows.filter(each => each.state !== "no limit").reverse();
+  const series = new Set(episodes.map(each => each.node + each.tags)).size;
+  const times = (truncated ? "at least " : "") + count(episodes.length, "time");
+  const unlimited = rows.length - episodes.length, more = episodes.length - LISTED;
+  return [
+    h("p", { role: "status" }, h("strong", {}, episodes.length || truncated
+      ? `It would have fired ${times} in the past 30 days` +
+        (series > 1 ? `, for ${count(series, "sensor")}.` : ".")
+      : "It would not have fired in the past 30 days.")),
+    truncated && muted("The test keeps only the newest 10,000 alerts."),
+    unlimited > 0 && muted(`The table has no limit for ${count(unlimited, "sensor")}.`),
+    timeline(episodes),
+    episodes.length > 0 && h("ul", {}, episodes.slice(0, LISTED).map(line)),
+    more > 0 && muted(`and ${count(more, "earlier alert")}`),
+  ];
+}
+
+export class RulePreview {
+  readonly root = h("div", { class: "rule-preview" });
+  private test = new AbortController();
+  private timer = 0;
+
+  stop() {
+    clearTimeout(this.timer);
+    this.test.abort();
+    this.root.removeAttribute("aria-busy");
+  }
+
+  explain(text: string) {
+    this.stop();
+    fill(this.root, h("p", { role: "status" }, muted(text)));
+  }
+
+  // Tests a condition once the user has paused. With `nodes`, counts only these devices.
+  show(condition: string, nodes?: string[]) {
+    this.stop();
+    this.root.setAttribute("aria-busy", "true");
+    if (!this.root.firstChild) fill(this.root, muted("Testing the stored readings…"));
+    this.timer = setTimeout(() => this.run(condition, nodes), 250);
+  }
+
+  private async run(condition: string, nodes?: string[]) {
+    this.test = new AbortController();
+    const { signal } = this.test, query = new URLSearchParams({ condition });
+    if (nodes?.length === 1) query.set("device", nameOf(nodes[0]));
+    let result: Child;
+    try {
+      const answer = await request<Rows>("GET", `v1/episodes?${query}`, undefined, signal);
+      const wanted = nodes && new Set(nodes);
+      result = summary(records<Episode>(answer).filter(each => wanted?.has(each.node) ?? true),
+        answer.truncated);
+    } catch (error) {
+      const { status, message } = error as Refusal;
+      result = h("p", { role: "status", class: status === 400 ? "error" : "rule-warning" },
+        sentence(message));
+    }
+    if (signal.aborted) return;
+    this.root.removeAttribute("aria-busy");
+    fill(this.root, result);
+  }
+}
