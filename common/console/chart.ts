@@ -1,28 +1,43 @@
-// Draws lines over time with dygraphs. A band around each line shows its minimum and maximum.
+// Shows a drawing over an axis of time, with dygraphs. All charts of a page share one cursor.
 import Dygraph from "dygraphs";
 import { Field } from "./api";
-import { h, muted, svg, update } from "./dom";
-import { measured, moment, symbol } from "./format";
+import { bandDrawing } from "./band";
+import { fill, h, muted, svg, update } from "./dom";
+import { Drawing, LINES_MAX, Line, linesDrawing, scaleOf } from "./drawing";
+import { moment, symbol } from "./format";
 import { Point, Range, runsOf } from "./series";
 import "./chart.css";
+
+export { LINES_MAX };
+export type { Line };
 
 // The legend of dygraphs needs inline styles, which our content security policy forbids.
 Dygraph.PLUGINS = [Dygraph.Plugins.Axes, Dygraph.Plugins.Grid];
 
-export const LINES_MAX = 8;  // chart.css has this many colours
-export interface Line { name: string; points: Point[] }
+// A range of time and a range of values. An open end of the values is infinite.
+export interface Box { times: Range; values: Range }
+type Pixel = [x: number, y: number];
 
-export const swatch = (index: number) => h("i", { class: `swatch line-${index}` });
+const LANE_PIXELS = 40, AXIS_PIXELS = 22;
+const charts = new Set<Chart>();
+let cursor: number | undefined;  // the time under the pointer
+
+function moveCursor(time?: number) {
+  cursor = time;
+  charts.forEach(chart => chart.showCursor());
+}
+
+const ordered = (a: number, b: number): Range => (a < b ? [a, b] : [b, a]);
 
 // Returns a row for each time. Dygraphs draws a line through null, and breaks it at NaN.
-function rowsOf(lines: Line[], split: typeof runsOf) {
+function rowsOf(lines: Line[]) {
   const rows = new Map<number, (number[] | null)[]>();
   lines.forEach((line, index) => {
     const set = (time: number, value: number[]) => {
       if (!rows.has(time)) rows.set(time, lines.map(() => null));
       rows.get(time)![index] = value;
     };
-    for (const run of split(line.points)) {
+    for (const run of runsOf(line.points)) {
       for (const { time, min, mean, max } of run) set(time, [min, mean, max]);
       set(run[run.length - 1].time + 1, [NaN, NaN, NaN]);
     }
@@ -38,188 +53,230 @@ function axisLabel(value: number) {
 
 export class Chart {
   readonly element: HTMLElement;
+  readonly heading = h("h2");
+  readonly buttons = h("div", { class: "chart-buttons" });  // at the end of the caption
   private readonly plot = h("div", { class: "plot", role: "img", tabindex: 0 });
   private readonly legend = h("ul", { class: "legend" });
-  private readonly when = muted();
+  private readonly when = h("span", { class: "chart-when", hidden: true });
+  private readonly hairline = h("div", { class: "chart-cursor", hidden: true });
   private readonly selection = h("div", { class: "selection", hidden: true });
   private readonly unsettled =
     h("div", { class: "unsettled", hidden: true, title: "Readings of this time may still arrive" });
   private readonly resizing = new ResizeObserver(() => {
     this.graph?.resize();
-    this.shade(this.changesFrom);
+    this.placeOverlays();
   });
   private readonly scheme = matchMedia("(prefers-color-scheme: dark)");
   private graph?: Dygraph;
-  private lines: Line[] = [];
-  private range: Range = [0, 1];
+  private drawing?: Drawing;
+  private legendKey = "";
   private changesFrom = Infinity;
-  private pointer?: number;  // pixels from the left edge, while the pointer is over the chart
+  private box?: Box;
+  private onBox?: (box: Box) => void;
+  private dragStart?: Pixel;
 
   // With `onZoom`, the user can select a range by dragging, or with Ctrl and the wheel.
-  constructor(private field: Omit<Field, "stream">, onZoom?: (range: Range) => void) {
-    const { name: title, unit } = field;
-    const area = h("div", { class: "area" }, this.plot, this.unsettled, this.selection);
+  // `continued` marks the further steps of one turn of the wheel.
+  constructor(private field: Omit<Field, "stream">,
+    private readonly onZoom?: (range: Range, continued: boolean) => void) {
+    const area = h("div", { class: "area" },
+      this.plot, this.unsettled, this.selection, this.hairline, this.when);
+    fill(this.heading, field.name, " ", muted(symbol(field.unit)));
     this.element = h("figure", { class: "card chart" },
-      h("figcaption", {}, h("h2", {}, title, " ", muted(symbol(unit))), this.when),
-      area, this.legend);
-    area.addEventListener("pointermove", event => this.hover(this.pixelsOf(event)));
-    area.addEventListener("pointerleave", () => this.hover(undefined));
-    this.plot.onblur = () => this.hover(undefined);
-    // The arrow keys move the chart's cursor, as the mouse does.
+      h("figcaption", {}, this.heading, this.buttons), area, this.legend);
+    this.plot.setAttribute("aria-label", `Chart of ${field.name}.`);
+    for (const type of ["pointermove", "pointerdown"] as const) {
+      area.addEventListener(type, event => moveCursor(this.timeAt(this.pixelOf(event)[0])));
+    }
+    // A finger leaves when it is lifted, and its owner then wants to read the values.
+    area.onpointerleave = ({ pointerType }) => pointerType === "touch" || moveCursor();
+    this.plot.onblur = () => moveCursor();
     this.plot.onkeydown = ({ key }) => {
-      const step = { ArrowLeft: -10, ArrowRight: 10 }[key], width = this.plot.clientWidth;
-      if (step) this.hover(Math.min(width, Math.max(0, (this.pointer ?? width) + step)));
+      const step = key === "ArrowLeft" ? -10 : key === "ArrowRight" ? 10 : 0;
+      if (!step || !this.graph) return;
+      moveCursor(this.timeAt(this.graph.toDomXCoord(cursor ?? this.drawing!.range[1]) + step));
     };
-    if (onZoom) this.allowZoom(area, onZoom);
+    if (onZoom) this.allowGestures(area);
     this.resizing.observe(area);
-    this.scheme.onchange = () => this.draw(this.lines, this.range);
-  }
-
-  private get isSwitch() {
-    return this.field.type === "bool";
-  }
-
-  // Splits a line at gaps in its data. An on/off sensor may report only when its state changes, so
-  // its line is never split.
-  private split = (points: Point[]) => (this.isSwitch && points.length ? [points] : runsOf(points));
-
-  private text(value: number) {
-    return (this.isSwitch && ["off", "on"][value]) || measured(value, this.field.unit);
+    this.scheme.onchange = () => this.drawing && this.show(this.drawing);
+    charts.add(this);
   }
 
   destroy() {
+    charts.delete(this);
+    if (!charts.size) cursor = undefined;
     this.resizing.disconnect();
     this.scheme.onchange = null;
     this.graph?.destroy();
     this.graph = undefined;
   }
 
-  // The element must be in the document.
+  // Draws lines, or a band if there are more than LINES_MAX. The element must be in the document.
   draw(lines: Line[], range: Range) {
-    this.lines = lines;
-    this.range = range;
+    this.show((lines.length > LINES_MAX ? bandDrawing : linesDrawing)(lines, range, this.field.unit));
+  }
+
+  show(drawing: Drawing) {
+    const { range, lanes, scale, description } = drawing;
+    const lines = drawing.lines.length ? drawing.lines : [{ name: "", points: [] }];
+    if (lanes !== this.drawing?.lanes) {
+      this.element.classList.toggle("lanes", Boolean(lanes));
+      this.plot.style.setProperty("--lanes", `${(lanes ?? 0) * LANE_PIXELS + AXIS_PIXELS}px`);
+      this.graph?.destroy();
+      this.graph = undefined;
+    }
+    this.drawing = drawing;
     const style = getComputedStyle(this.element);
     const colour = (name: string) => style.getPropertyValue(name).trim();
-    const rows = rowsOf(lines, this.split);
+    const rows = rowsOf(lines);
     const file = rows.length ? rows : [[new Date(range[0]), ...lines.map(() => null)]];
+    const paint = (event: { seriesIndex: number; drawingContext: CanvasRenderingContext2D;
+      dygraph: Dygraph }) => event.seriesIndex === 0 && drawing.paint?.({
+      context: event.drawingContext, colour,
+      x: time => event.dygraph.toDomXCoord(time), y: value => event.dygraph.toDomYCoord(value),
+    });
     const options = {
       labels: ["time", ...lines.map((_, index) => String(index))],
       colors: lines.map((_, index) => colour(`--line-${index}`)),
       gridLineColor: colour("--border"), axisLineColor: colour("--border"),
       drawPoints: lines.every(line => line.points.length <= 90),
-      dateWindow: [...range],
-      valueRange: this.isSwitch ? [0, 1] : scaleOf(lines.flatMap(line => line.points)),
+      dateWindow: [...range], valueRange: [...scale],
+      plotter: [paint, Dygraph.Plotters.errorPlotter, Dygraph.Plotters.linePlotter],
     };
     if (this.graph) this.graph.updateOptions({ ...options, file });
     this.graph ??= new Dygraph(this.plot, file, {
       ...options, customBars: true, connectSeparatedPoints: true, drawGapEdgePoints: true,
-      strokeWidth: 1.6, pointSize: 1.8, fillAlpha: 0.13, gridLineWidth: 1, yRangePad: 12,
-      axisLabelFontSize: 12, interactionModel: {}, stepPlot: this.isSwitch,
+      strokeWidth: 1.6, pointSize: 1.8, fillAlpha: 0.2, gridLineWidth: 1, yRangePad: lanes ? 0 : 12,
+      axisLabelFontSize: 12, interactionModel: {},
       axes: {
         x: { drawGrid: false, pixelsPerLabel: 62, axisLabelWidth: 84 },
-        y: { axisLabelWidth: 48, pixelsPerLabel: 30, axisLabelFormatter: axisLabel },
+        y: lanes ? { drawGrid: false, axisLabelWidth: 0, axisLabelFormatter: () => "" }
+          : { axisLabelWidth: 48, pixelsPerLabel: 30, axisLabelFormatter: axisLabel },
       },
     });
-    this.element.classList.toggle("blank", !rows.length);
-    this.plot.setAttribute("aria-label",
-      `Chart of ${this.field.name}. ${lines.map(line => this.describe(line)).join(" ")}`);
-    this.hover(this.pointer);
+    this.element.classList.toggle("blank", !description);
+    this.plot.setAttribute("aria-label", `Chart of ${this.field.name}. ${description}`);
+    this.placeOverlays();
   }
 
-  // Shades the time from which readings may still arrive. Call it after draw().
+  // Shades the time from which readings may still arrive.
   shade(from: number) {
     this.changesFrom = from;
-    this.unsettled.hidden = !this.graph || from >= this.range[1];
-    if (this.unsettled.hidden) return;
-    const left = this.graph!.toDomXCoord(Math.max(from, this.range[0]));
-    const right = this.graph!.toDomXCoord(this.range[1]);
-    Object.assign(this.unsettled.style, { left: `${left}px`, width: `${right - left}px` });
+    this.placeOverlays();
   }
 
-  // Sums up a line for screen readers.
-  private describe({ name, points }: Line) {
-    if (!points.length) return `${name}: no readings.`;
-    const low = this.text(Math.min(...points.map(point => point.min)));
-    const high = this.text(Math.max(...points.map(point => point.max)));
-    return `${name}: from ${low} to ${high}, gaps: ${this.split(points).length - 1}.`;
+  // With `onBox`, dragging selects a box instead of zooming. `box` is the present selection.
+  select(onBox?: (box: Box) => void, box?: Box) {
+    this.onBox = onBox;
+    this.box = box;
+    this.element.classList.toggle("selecting", Boolean(onBox));
+    this.placeOverlays();
   }
 
-  // Shows the values under the pointer in the legend, or else the last values.
-  private hover(pointer?: number) {
-    this.pointer = pointer;
-    const span = this.range[1] - this.range[0];
-    const time = pointer === undefined ? undefined : this.graph?.toDataXCoord(pointer);
-    const pick = (points: Point[]) => {
-      if (time === undefined) return points[points.length - 1];
-      const distance = (point: Point) => Math.abs(point.time - time);
-      return points.filter(point => distance(point) < span / Math.min(50, points.length))
-        .sort((a, b) => distance(a) - distance(b))[0];
-    };
-    update(this.when, time !== undefined && moment(time, span < 60_000));
-    update(this.legend, this.lines.map(({ name, points }, index) => {
-      const point = pick(points);
-      return h("li", {}, swatch(index), name, " ",
-        h("b", {}, point ? this.text(+point.mean.toFixed(decimalsOf(point))) : "–"));
-    }));
+  // Shows the values under the cursor in the legend, or else the last values.
+  showCursor() {
+    if (!this.graph) return;
+    const { range: [from, to], legend, when } = this.drawing!;
+    const time = cursor !== undefined && cursor >= from && cursor <= to ? cursor : undefined;
+    this.hairline.hidden = this.when.hidden = time === undefined;
+    if (time !== undefined) {
+      const left = this.graph.toDomXCoord(time);
+      this.hairline.style.left = this.when.style.left = `${left}px`;
+      this.when.classList.toggle("before", time > (from + to) / 2);
+      update(this.when, when?.(time) ?? moment(time, to - from < 60_000));
+    }
+    // The names stay in place while the values change, so that a click on a name is never lost.
+    const entries = legend(time);
+    const key = JSON.stringify(entries.map(({ name, swatch, href }) => [name, swatch, href]));
+    if (key !== this.legendKey) {
+      fill(this.legend, entries.map(({ name, swatch, href }) =>
+        h("li", {}, h("i", { class: `swatch ${swatch}` }),
+          href ? h("a", { href, title: "Show only this series" }, name) : name, " ", h("b"))));
+    }
+    this.legendKey = key;
+    this.legend.querySelectorAll("b").forEach((place, index) => update(place, entries[index].value));
   }
 
-  private pixelsOf(event: MouseEvent) {
-    return event.clientX - this.plot.getBoundingClientRect().left;
+  private placeOverlays() {
+    if (!this.graph) return;
+    const { graph, box } = this, [from, to] = this.drawing!.range;
+    const across = (times: Range) =>
+      times.map(time => graph.toDomXCoord(Math.min(to, Math.max(from, time)))) as Range;
+    this.unsettled.hidden = this.changesFrom >= to;
+    if (!this.unsettled.hidden) this.place(this.unsettled, across([this.changesFrom, to]));
+    if (!this.dragStart) this.selection.hidden = !box;
+    if (box && !this.dragStart) {
+      const [bottom, top] = box.values.map(value =>
+        (isFinite(value) ? graph.toDomYCoord(value) : -value));
+      const [left, right] = across(box.times);
+      this.place(this.selection, [left - 3, right + 3], [top, bottom]);
+    }
+    this.showCursor();
   }
 
-  private allowZoom(area: HTMLElement, onZoom: (range: Range) => void) {
-    let start: number | undefined;
-    const ends = (event: PointerEvent) => [start!, this.pixelsOf(event)].sort((a, b) => a - b);
+  private place(element: HTMLElement, [left, right]: Range, heights: Range = [0, Infinity]) {
+    const [top, bottom] = heights.map(y => Math.min(this.graph!.getArea().h, Math.max(0, y)));
+    Object.assign(element.style, {
+      left: `${left}px`, width: `${right - left}px`, top: `${top}px`, height: `${bottom - top}px`,
+    });
+  }
+
+  private pixelOf({ clientX, clientY }: MouseEvent): Pixel {
+    const { left, top } = this.plot.getBoundingClientRect();
+    return [clientX - left, clientY - top];
+  }
+
+  private timeAt(x: number) {
+    if (!this.graph) return undefined;
+    const [from, to] = this.drawing!.range;
+    return Math.min(to, Math.max(from, this.graph.toDataXCoord(x)));
+  }
+
+  private endDrag(xs: Range, [top, bottom]: Range) {
+    const graph = this.graph!, times = xs.map(x => this.timeAt(x)) as Range;
+    if (!this.onBox) return xs[1] - xs[0] > 8 && times[1] > times[0] && this.onZoom!(times, false);
+    if (bottom - top < 4) return;
+    // A box that reaches an edge of the chart has no limit on that side.
+    this.onBox({ times, values: [bottom >= graph.getArea().h ? -Infinity : graph.toDataYCoord(bottom),
+      top <= 0 ? Infinity : graph.toDataYCoord(top)] });
+  }
+
+  private allowGestures(area: HTMLElement) {
+    const sides = (event: PointerEvent) =>
+      this.pixelOf(event).map((end, axis) => ordered(this.dragStart![axis], end));
     const cancel = () => {
-      start = undefined;
-      this.selection.hidden = true;
+      this.dragStart = undefined;
+      this.placeOverlays();
     };
     area.onpointerdown = event => {
       if (event.button !== 0 || !this.graph) return;
-      start = this.pixelsOf(event);
+      this.dragStart = this.pixelOf(event);
       area.setPointerCapture(event.pointerId);
     };
     area.onpointermove = event => {
-      if (start === undefined) return;
-      const [left, right] = ends(event);
-      Object.assign(this.selection.style, { left: `${left}px`, width: `${right - left}px` });
+      if (!this.dragStart) return;
+      const [xs, ys] = sides(event);
+      this.place(this.selection, xs, this.onBox && ys);
       this.selection.hidden = false;
     };
     area.onpointerup = event => {
-      if (start === undefined) return;
-      const [left, right] = ends(event);
+      if (!this.dragStart) return;
+      const [xs, ys] = sides(event);
       cancel();
-      if (right - left > 8) onZoom([left, right].map(x => this.graph!.toDataXCoord(x)) as Range);
+      this.endDrag(xs, ys);
     };
     area.onpointercancel = cancel;
+    let turnedAt = -Infinity;
     area.onwheel = event => {
       if (!event.ctrlKey || !this.graph) return;
       event.preventDefault();
-      const centre = this.graph.toDataXCoord(this.pixelsOf(event));
+      const centre = this.timeAt(this.pixelOf(event)[0])!;
       const factor = Math.exp(Math.max(-0.5, Math.min(0.5, event.deltaY / 100)));
-      onZoom(this.range.map(end => centre + (end - centre) * factor) as Range);
+      const range = this.drawing!.range.map(end => centre + (end - centre) * factor) as Range;
+      this.onZoom!(range, event.timeStamp - turnedAt < 600);
+      turnedAt = event.timeStamp;
     };
   }
-}
-
-// Returns how many decimals the sensor seems to report, and at least one.
-function decimalsOf({ min, max }: Point) {
-  const decimals = (text: string) => (text.includes("e") ? 30 : text.split(".")[1]?.length ?? 1);
-  return Math.max(decimals(String(min)), decimals(String(max)));
-}
-
-// Returns the range of the vertical axis. It spans at least 15 times the sensor's resolution, so
-// that noise in the last digit does not look like a large change.
-function scaleOf(points: Point[]) {
-  let low = Infinity, high = -Infinity, decimals = 0;
-  for (const point of points) {
-    low = Math.min(low, point.min);
-    high = Math.max(high, point.max);
-  }
-  for (const point of points.slice(-50)) decimals = Math.max(decimals, decimalsOf(point));
-  const height = Math.max(high - low, 15 / 10 ** decimals, Math.abs(high) / 1e9);
-  const bottom = Math.max((low + high - height) / 2, low < 0 ? -Infinity : 0);
-  return points.length ? [bottom, bottom + height] : [0, 1];
 }
 
 // Returns a small chart without axes.

@@ -3,11 +3,15 @@ declare module "dygraphs" {
   export default class Dygraph {
     static PLUGINS: unknown[];
     static Plugins: Record<"Axes" | "Grid", unknown>;
+    static Plotters: Record<"errorPlotter" | "linePlotter", unknown>;
     constructor(element: HTMLElement, data: unknown[], options: object);
     updateOptions(options: object): void;
     resize(): void;
     destroy(): void;
     toDomXCoord(time: number): number;
     toDataXCoord(pixels: number): number;
+    toDomYCoord(value: number): number;
+    toDataYCoord(pixels: number): number;
+    getArea(): { x: number; y: number; w: number; h: number };
   }
 }

@@ -1,23 +1,30 @@
 // Loads readings for charts from GET /v1/series.
-import { Rows, request } from "./api";
+import { Rows, Value, request } from "./api";
 import { DAY, HOUR, MINUTE, SECOND } from "./format";
 import { Condition, Tags, parseTags, tagsId } from "./tags";
 
-export interface Point { time: number; count: number; mean: number; min: number; max: number }
-// No `nodes` means all devices. With `group`, series that agree in these tags are averaged.
+// A bucket that begins at `time`. Another aggregate takes the places of mean, min and max.
+export interface Point {
+  time: number; count: number; mean: number; min: number; max: number;
+  states?: [value: string, seconds: number][];  // only for "durations"; the last state comes last
+}
+// No `nodes` means all devices. With `group`, series that agree in these tags are joined;
+// the group [""] joins all. `byDevice` keeps the groups of different devices apart.
 export interface Selection {
   stream: string; fields: string[]; nodes: string[]; where?: Condition[]; group?: string[];
+  byDevice?: boolean;
 }
 // A series, or a group of them. A group has no node.
 export interface Source { node: string; tags: Tags }
 export const idOf = ({ node, tags }: Source) => node + tagsId(tags);
 // What a point shows: by default the mean with its band, for a period that fits the chart.
-export interface View { aggregate?: string; period?: string }
+export interface View { aggregate?: string; period?: string; limit?: number }
 export type Range = [from: number, to: number];
 // What a node says about readings that it lacks. It says nothing about a complete answer.
 interface Completeness { note: string; may_change_from_us: number | null }
 type Row = [time: number, node: string | null, name: string, field: string, count: number,
-  mean: number | null, min: number, max: number, tags: string];
+  ...valuesAndTags: Value[]];
+type Answer = Rows<Row> & { incomplete?: string; completeness?: Completeness };
 
 // The lengths of time over which a chart may average readings. Above ten minutes we use only whole
 // hours, which the node answers quickly from hourly summaries. Twelve hours is left out, because
@@ -27,11 +34,12 @@ const BUCKETS = [
   ...[1, 2, 5, 10].map(n => n * MINUTE), ...[1, 2, 3, 6].map(n => n * HOUR),
 ];
 
-const ROWS_MAX = 14_000;  // more rows make a page slow
+export const ROWS_MAX = 30_000;  // more rows make a page slow
+export const POINTS_MIN = 25;  // with fewer points, a chart says too little
 
 // Returns the shortest round bucket that divides a span of time into at most `wanted` buckets.
 export function bucketFor(span: number, wanted: number, lines: number) {
-  const points = Math.min(wanted, ROWS_MAX / lines);
+  const points = Math.min(wanted, Math.max(POINTS_MIN, ROWS_MAX / lines));
   return BUCKETS.find(length => span / length <= points) ?? Math.ceil(span / points / DAY) * DAY;
 }
 
@@ -50,6 +58,36 @@ export function runsOf(points: Point[]): Point[][] {
   return runs;
 }
 
+function queryOf(selection: Selection, [from, to]: Range, bucket: number, view: View) {
+  const { aggregate, period, limit } = view;
+  // The URL's comma-separated list of fields cannot hold names with commas or surrounding blanks.
+  // Request all fields in that case.
+  const odd = selection.fields.some(name => /,|^\s|\s$/.test(name));
+  const query = new URLSearchParams([
+    ["stream", selection.stream], ["fields", odd ? "*" : selection.fields.join(",")],
+    ["from", `${from}000`], ["to", `${Math.ceil(to)}000`], ["bucket", period || `${bucket}ms`],
+    ...selection.nodes.map(node => ["node", node]),
+    ...(selection.where ?? []).map(([tag, value]) => [`tag.${tag}`, value]),
+    ...(selection.group ?? []).map(tag => ["group_by", tag]),
+  ]);
+  if (period) query.set("timezone", Intl.DateTimeFormat().resolvedOptions().timeZone);
+  if (aggregate) query.set("values", `count,${aggregate}${aggregate === "durations" ? ",last" : ""}`);
+  if (selection.byDevice) query.set("by_device", "true");
+  if (limit) query.set("limit", String(limit));
+  return query;
+}
+
+function pointOf([micros, , , , count, value, ...more]: Row, aggregate?: string): Point | undefined {
+  if (value === null) return undefined;
+  const time = micros / 1000, mean = Number(value);
+  if (!aggregate) return { time, count, mean, min: Number(more[0]), max: Number(more[1]) };
+  if (aggregate !== "durations") return { time, count, mean, min: mean, max: mean };
+  const isLast = (state: string) => Number(state === String(more[0]));
+  const states = Object.entries<number>(JSON.parse(value as string))
+    .sort(([a], [b]) => isLast(a) - isLast(b));
+  return { time, count, mean: 0, min: 0, max: 0, states };
+}
+
 // The buckets of one stream's fields and series. A load requests only what may have changed.
 export class Series {
   private key = "";
@@ -57,6 +95,7 @@ export class Series {
   private lines = new Map<string, Source & { fields: Map<string, Point[]> }>();
   private loaded: Range = [0, 0];
   private staleFrom = 0;
+  seen = 0;  // the number of series in the last answer, even if that was too large
   incomplete = "";  // why older readings may be missing
   note = "";  // which devices are behind or silent, or have lost readings
   changesFrom = Infinity;  // readings from this time on may still arrive
@@ -75,32 +114,25 @@ export class Series {
     this.staleFrom = Math.min(this.staleFrom, this.loaded[1]);
   }
 
+  // Returns false and keeps the old points if the answer has more than `view.limit` rows.
   async load(selection: Selection, [from, to]: Range, bucket: number, view: View = {}) {
     const { aggregate, period } = view;
-    const key = JSON.stringify([selection, bucket, view]);
+    const key = JSON.stringify([selection, bucket, aggregate, period]);
     const same = key === this.key && from >= this.loaded[0];
-    if (same && to <= this.loaded[1] && this.staleFrom > this.loaded[1] + bucket) return;
+    if (same && to <= this.loaded[1] && this.staleFrom > this.loaded[1] + bucket) return true;
     // With other views, a new reading may also change earlier points.
     const kept = same && !aggregate && !period;
     const first = kept ? Math.max(from, Math.min(this.staleFrom, this.loaded[1], to)) : from;
-    const start = Math.max(0, Math.floor(first / bucket) * bucket);
+    const start = Math.max(0, period ? Math.floor(from) : Math.floor(first / bucket) * bucket);
     this.key = "";  // after a failure, the next load requests everything
     this.staleFrom = Infinity;
-    // The URL's comma-separated list of fields cannot hold names with commas or surrounding blanks.
-    // Request all fields in that case.
-    const odd = selection.fields.some(name => /,|^\s|\s$/.test(name));
-    const query = new URLSearchParams([
-      ["stream", selection.stream], ["fields", odd ? "*" : selection.fields.join(",")],
-      ["from", `${start}000`], ["to", `${Math.ceil(to)}000`], ["bucket", period || `${bucket}ms`],
-      ...(period ? [["timezone", Intl.DateTimeFormat().resolvedOptions().timeZone]] : []),
-      // Another aggregate takes the places of the mean, the minimum and the maximum.
-      ...(aggregate ? [["values", ["count", aggregate, aggregate, aggregate].join(",")]] : []),
-      ...selection.nodes.map(node => ["node", node]),
-      ...(selection.where ?? []).map(([tag, value]) => [`tag.${tag}`, value]),
-      ...(selection.group ?? []).map(tag => ["group_by", tag]),
-    ]);
-    let { rows, incomplete = "", completeness } = await request<
-      Rows<Row> & { incomplete?: string; completeness?: Completeness }>("GET", `v1/series?${query}`);
+    const answer =
+      await request<Answer>("GET", `v1/series?${queryOf(selection, [start, to], bucket, view)}`);
+    if (answer.truncated) {
+      this.seen = new Set(answer.rows.map(row => `${row[1]}${row[row.length - 1]}`)).size;
+      return false;
+    }
+    let { completeness } = answer;
     // That answer tells only about the part that we have loaded again.
     if (start > from && (this.note || completeness)) {
       completeness = await request<Completeness>("GET", `v1/completeness?${new URLSearchParams([
@@ -110,19 +142,22 @@ export class Series {
     this.note = completeness?.note ?? "";
     this.changesFrom = Number(completeness?.may_change_from_us ?? Infinity) / 1000;
     const earlier = ([time]: Row) => kept && time / 1000 > from - bucket && time / 1000 < start;
-    this.rows = this.rows.filter(earlier).concat(rows);
-    this.index(Boolean(selection.group?.length));
-    this.incomplete = incomplete;
-    if (!incomplete) this.key = key;  // otherwise the next load asks for the older readings again
+    this.rows = this.rows.filter(earlier).concat(answer.rows);
+    this.index(selection, aggregate);
+    this.incomplete = answer.incomplete ?? "";
+    if (!this.incomplete) this.key = key;  // otherwise the next load asks for older readings again
     this.loaded = [from, to];
+    return true;
   }
 
-  private index(grouped: boolean) {
+  private index({ group, byDevice, fields: wanted }: Selection, aggregate?: string) {
     const ids = new Map<string, string>();
     this.lines.clear();
-    for (const [time, device, , field, count, mean, min, max, tags] of this.rows) {
-      if (mean === null) continue;
-      const node = grouped ? "" : device ?? "";
+    for (const row of this.rows) {
+      const point = pointOf(row, aggregate), field = row[3];
+      if (!point || !wanted.includes(field)) continue;
+      const node = group?.length && !byDevice ? "" : row[1] ?? "";
+      const tags = row[row.length - 1] as string;
       if (!ids.has(node + tags)) {
         const source = { node, tags: parseTags(tags), fields: new Map() };
         ids.set(node + tags, idOf(source));
@@ -130,9 +165,9 @@ export class Series {
       }
       const { fields } = this.lines.get(ids.get(node + tags)!)!;
       if (!fields.has(field)) fields.set(field, []);
-      fields.get(field)!
-        .push({ time: time / 1000, count, mean: Number(mean), min: Number(min), max: Number(max) });
+      fields.get(field)!.push(point);
     }
+    this.seen = this.lines.size;
   }
 
   get sources(): Source[] {

@@ -1,5 +1,5 @@
 import { Field, isNumeric, isTag, sql, streams } from "../api";
-import { LINES_MAX, swatch } from "../chart";
+import { LINES_MAX } from "../chart";
 import { h, muted, toggle, update } from "../dom";
 import { byName, nameOf } from "../fleet";
 import { number } from "../format";
@@ -171,7 +171,7 @@ export class Picker {
     else if (!this.tags.groups.parentNode) this.element.append(...this.tagRows);
     update(this.deviceList, this.tagged && !nodes.length && muted("All, or only"),
       offered.map(node => Object.assign(
-        toggle([!this.compared.length && !this.tagged && swatch(nodes.indexOf(node)), nameOf(node)],
+        toggle([nameOf(node)],
           nodes.includes(node), () => this.choose("nodes", node, LINES_MAX)), { value: node })),
       found.length > DEVICES_OFFERED && muted(`of ${number(found.length)}`));
   }

@@ -13,8 +13,15 @@ const clamp = (value: number, low: number, high: number) => Math.min(high, Math.
 export class TimeWindow {
   span = HOUR;
   private end?: number;
+  readonly changes = new EventTarget();  // sends "change" to the panels that share this window
 
-  constructor(params: URLSearchParams, private readonly onChange: () => void) {
+  // `onChange` follows each change by the user. `continued` marks further steps of one gesture.
+  constructor(params: URLSearchParams, private readonly onChange: (continued: boolean) => void) {
+    this.read(params);
+  }
+
+  // Takes `span` and `end` from an address, both in milliseconds.
+  read(params: URLSearchParams) {
     this.set(Number(params.get("span")) || HOUR, Number(params.get("end")) || undefined);
   }
 
@@ -35,17 +42,18 @@ export class TimeWindow {
   private set(span: number, end?: number) {
     this.span = Math.round(clamp(span, SECOND, 30 * 365 * DAY));
     this.end = end === undefined ? end : Math.round(clamp(end, this.span, Date.UTC(2200, 0)));
+    this.changes.dispatchEvent(new Event("change"));
   }
 
-  show(span: number, end?: number) {
+  show(span: number, end?: number, continued = false) {
     this.set(span, end);
-    this.onChange();
+    this.onChange(continued);
   }
 
-  // Chooses a window for readings that exist from `first` to `last`.
-  fit(first: number, last: number) {
-    if (now() - last > DAY) return this.set(clamp(last - first, MINUTE, 7 * DAY), last);
-    this.set(PRESETS.find(([, span]) => span >= Math.min(now() - first, DAY))![1]);
+  // Chooses a window for readings that exist from `first` to `last`. It prefers `longest`.
+  fit(first: number, last: number, longest = DAY) {
+    if (now() - last > DAY) return this.set(clamp(last - first, MINUTE, 7 * longest), last);
+    this.set(PRESETS.find(([, span]) => span >= Math.min(now() - first, longest))![1]);
   }
 
   controls() {

@@ -1,0 +1,58 @@
+// Recognises counters, and divides time into the local periods for which they get bars.
+import { Field } from "./api";
+import { DAY, HOUR, moment } from "./format";
+import { Point, Range } from "./series";
+
+const UNITS = /^([kMG]?(W\.?h|VAh|varh|J)|m?Ah|m3|m³|[lL]|gal|ft3|count)$/;
+const NAMES = /energy|total|count|consum|meter|pulses|rain|(^|_)k?wh$/i;
+
+// Returns whether the unit of a field fits a counter. Without a unit, the name decides.
+export const mayCount = ({ name, unit }: Field) =>
+  UNITS.test(unit) || /_total$/.test(name) || (["", "1", "mm"].includes(unit) && NAMES.test(name));
+
+// Returns whether these series rise, and never fall except at a few resets.
+export function onlyRises(series: Point[][]) {
+  let rises = 0, resets = 0;
+  for (const points of series) {
+    for (let index = 1; index < points.length; index++) {
+      const { min, max } = points[index], before = points[index - 1];
+      if (min < 0) return false;
+      // A reset within a bucket gives it a low minimum and a high maximum. It counts only once.
+      const counted = index > 1 && before.min < points[index - 2].max / 2 && max > before.min;
+      if (min < before.max / 2) resets += counted && before.max >= points[index - 2].max ? 0 : 1;
+      else if (min < before.max) return false;
+      else if (max > before.max) rises++;
+    }
+  }
+  return rises > 0 && rises >= 3 * resets;
+}
+
+export const PERIODS = new Map([
+  ["1h", "hour"], ["1d", "day"], ["1w", "week"], ["1mo", "month"], ["1y", "year"]]);
+
+// Returns the period of bars that suits a span of time, or "" if hours are too long.
+export function periodFor(span: number) {
+  if (span < 6 * HOUR) return "";
+  return span < 3 * DAY ? "1h" : span <= 100 * DAY ? "1d" : span <= 6 * 365 * DAY ? "1mo" : "1y";
+}
+
+// Returns the local period that contains a time. A day may have 23 or 25 hours.
+export function periodAround(time: number, period: string): Range {
+  const date = new Date(time), year = date.getFullYear(), month = date.getMonth();
+  if (period === "1h") {
+    const start = +date - (date.getMinutes() * 60 + date.getSeconds()) * 1000 - date.getMilliseconds();
+    return [start, start + HOUR];
+  }
+  const day = date.getDate(), monday = day - (date.getDay() + 6) % 7;
+  const start = (later: number) => +(period === "1d" ? new Date(year, month, day + later)
+    : period === "1w" ? new Date(year, month, monday + 7 * later)
+    : period === "1mo" ? new Date(year, month + later) : new Date(year + later, 0));
+  return [start(0), start(1)];
+}
+
+// Names the period that contains a time, such as "2026-11" for a month.
+export function periodText(time: number, period: string) {
+  const text = moment(periodAround(time, period)[0]);
+  const length = { "1h": 16, "1mo": 7, "1y": 4 }[period] ?? 10;
+  return (period === "1w" ? "Week of " : "") + text.slice(0, length);
+}

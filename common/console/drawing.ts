@@ -1,0 +1,113 @@
+// What a chart shows: lines, or bars. band.ts and timeline.ts have further drawings.
+import { measured } from "./format";
+import { Point, Range, runsOf } from "./series";
+
+export const LINES_MAX = 8;  // chart.css has this many colours
+export interface Line { name: string; points: Point[]; href?: string }
+
+// `x` and `y` turn a time and a value into pixels. `colour` looks up a variable of CSS.
+export interface Canvas {
+  context: CanvasRenderingContext2D;
+  x: (time: number) => number;
+  y: (value: number) => number;
+  colour: (name: string) => string;
+}
+// An item of a legend. `swatch` is a class of chart.css.
+export interface Entry { name: string; swatch: string; value: string; href?: string }
+
+export interface Drawing {
+  range: Range;
+  scale: Range;  // of the vertical axis
+  lines: Line[];  // dygraphs draws these, above what `paint` draws
+  lanes?: number;  // a timeline has this many lanes in place of a vertical axis
+  paint?: (canvas: Canvas) => void;
+  legend: (time?: number) => Entry[];  // without a time, it has the last values
+  when?: (time: number) => string;  // names the time under the cursor
+  description: string;  // for screen readers; empty if there is nothing to draw
+}
+
+// Returns how many decimals the sensor seems to report, and at least one.
+export function decimalsOf({ min, max }: Point) {
+  const decimals = (text: string) => (text.includes("e") ? 30 : text.split(".")[1]?.length ?? 1);
+  return Math.max(decimals(String(min)), decimals(String(max)));
+}
+
+// Returns the range of the vertical axis. It spans at least 15 times the sensor's resolution, so
+// that noise in the last digit does not look like a large change.
+export function scaleOf(points: Point[]): Range {
+  let low = Infinity, high = -Infinity, decimals = 0;
+  for (const point of points) {
+    low = Math.min(low, point.min);
+    high = Math.max(high, point.max);
+  }
+  for (const point of points.slice(-50)) decimals = Math.max(decimals, decimalsOf(point));
+  const height = Math.max(high - low, 15 / 10 ** decimals, Math.abs(high) / 1e9);
+  const bottom = Math.max((low + high - height) / 2, low < 0 ? -Infinity : 0);
+  return points.length ? [bottom, bottom + height] : [0, 1];
+}
+
+// Rounds a mean to the sensor's resolution.
+export const valueText = (point: Point | undefined, unit: string) =>
+  (point ? measured(+point.mean.toFixed(decimalsOf(point)), unit) : "–");
+
+// Returns the point nearest to a time unless it is far away, or without a time the last point.
+export function nearest<Item extends { time: number }>(points: Item[], range: Range, time?: number) {
+  if (time === undefined) return points[points.length - 1] as Item | undefined;
+  let best: Item | undefined, distance = (range[1] - range[0]) / Math.min(50, points.length);
+  for (const point of points) {
+    if (Math.abs(point.time - time) >= distance) continue;
+    best = point;
+    distance = Math.abs(point.time - time);
+  }
+  return best;
+}
+
+function extremes({ name, points }: Line, unit: string) {
+  if (!points.length) return `${name}: no readings`;
+  const low = points.reduce((least, point) => Math.min(least, point.min), Infinity);
+  const high = points.reduce((most, point) => Math.max(most, point.max), -Infinity);
+  return `${name}: from ${measured(low, unit)} to ${measured(high, unit)}`;
+}
+
+// Draws up to LINES_MAX lines. A band around each line shows its minimum and maximum.
+export function linesDrawing(lines: Line[], range: Range, unit: string): Drawing {
+  const describe = (line: Line) =>
+    `${extremes(line, unit)}, gaps: ${Math.max(0, runsOf(line.points).length - 1)}.`;
+  return {
+    range, lines, scale: scaleOf(lines.flatMap(line => line.points)),
+    legend: time => lines.map(({ name, points, href }, index) => (
+      { name, href, swatch: `line-${index}`, value: valueText(nearest(points, range, time), unit) })),
+    description: lines.some(line => line.points.length) ? lines.map(describe).join(" ") : "",
+  };
+}
+
+// Draws up to LINES_MAX series as bars side by side. `around` returns the period of a time.
+export function barsDrawing(
+  lines: Line[], [from, to]: Range, unit: string, around: (time: number) => Range,
+): Drawing {
+  const all = lines.flatMap(line => line.points);
+  const low = all.reduce((least, point) => Math.min(least, point.mean), 0);
+  const high = all.reduce((most, point) => Math.max(most, point.mean), 0);
+  const total = (points: Point[]) => points.reduce((sum, point) => sum + point.mean, 0);
+  const text = (points: Point[], time?: number) => {
+    if (time === undefined) return `${measured(total(points), unit)} in all`;
+    const [start] = around(time), point = points.find(each => each.time === start);
+    return point ? measured(point.mean, unit) : "–";
+  };
+  const describe = (line: Line) =>
+    `${extremes(line, unit)}, bars: ${line.points.length}, ${text(line.points)}.`;
+  return {
+    range: [around(from)[0], around(to - 1)[1]], lines: [], scale: [low, high > low ? high : 1],
+    paint: ({ context, x, y, colour }) => lines.forEach(({ points }, index) => {
+      context.fillStyle = colour(`--line-${index}`);
+      for (const { time, mean } of points) {
+        const [left, right] = around(time).map(x), width = 0.8 * (right - left) / lines.length;
+        context.fillRect(left + 0.1 * (right - left) + index * width, y(0),
+          Math.max(1, width), y(mean) - y(0) || -1);
+      }
+    }),
+    legend: time => lines.map(({ name, points, href }, index) =>
+      ({ name, href, swatch: `line-${index}`, value: text(points, time) })),
+    description: all.length ? lines.map(describe).join(" ") : "",
+  };
+}

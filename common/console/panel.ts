@@ -1,0 +1,248 @@
+// A live chart of one field, which loads its own data. Explore and dashboards consist of panels.
+import { Field, isTag } from "./api";
+import { bandDrawing } from "./band";
+import { Chart } from "./chart";
+import {
+  AGGREGATES, Options, Subject, catalog, mayBeCorrected, optionsOf, paramsOf, subjectsOf,
+} from "./chart_query";
+import { PERIODS, mayCount, onlyRises, periodAround, periodFor, periodText } from "./counter";
+import { Child, fill, h, muted, update } from "./dom";
+import { Drawing, LINES_MAX, Line, barsDrawing, linesDrawing } from "./drawing";
+import { nameOf } from "./fleet";
+import { HOUR, SECOND, duration, number, symbol } from "./format";
+import { Page } from "./page";
+import { TimeWindow } from "./pages/time_window";
+import { POINTS_MIN, ROWS_MAX, Range, Series, Source, bucketFor } from "./series";
+import { Condition, inOrder, namingKeys, tagsText } from "./tags";
+import { LANES_MAX, timelineDrawing } from "./timeline";
+
+export interface PanelOptions {
+  title?: Child;  // replaces the name of the field
+  buttons?: Child;  // stand at the end of the caption
+  onDraw?: () => void;
+}
+export interface SourceLine extends Line, Source { stream: string }
+// What the points are. The aggregate "" is the mean with its band, and "durations" a timeline.
+// `bucket` is their length in milliseconds, unless `period` names a local period.
+interface Shown { aggregate: string; period: string; bucket: number }
+
+const AS_BARS = ["increase", "integral", "sum", "count"];
+
+// What earlier panels have learned about a query. It saves requests, and keeps a counter a counter
+// when the user zooms into a time in which it stood still.
+const learned = new Map<string, { lines: number; isCounter: boolean }>();
+
+function unitOf(unit: string, aggregate: string) {
+  if (aggregate === "count") return "";
+  if (aggregate === "rate") return `${symbol(unit)}/s`;
+  if (aggregate !== "integral") return unit;
+  return /^[kMm]?[WA]$/.test(unit) ? `${unit}h` : [symbol(unit), "h"].filter(Boolean).join("·");
+}
+
+export class Panel {
+  readonly element: HTMLElement;
+  readonly chart: Chart;
+  readonly subject: Subject;
+  readonly options: Options;
+  field?: Field;
+  lines: SourceLine[] = [];
+  shown?: Shown;  // undefined until the first answer
+  private readonly life = new Page("", new URLSearchParams());
+  private readonly series = new Map<string, Series>();
+  private readonly note = h("p", { class: "chart-note" });
+  private readonly meaning = h("p", { class: "chart-meaning" });
+  private readonly known: { lines: number; isCounter: boolean };
+  private readonly loading = this.life.task(() => this.load());
+  private raw = false;
+  private stale = false;
+  private drawnAt = 0;
+  private preview = 0;
+
+  // `params` are those of an address of Explore; the panel shows their first field. Put `element`
+  // into the document at once. The panel ends with the page, or with destroy().
+  constructor(page: Page, params: URLSearchParams, private readonly window: TimeWindow,
+    private readonly extras: PanelOptions = {}) {
+    [this.subject] = subjectsOf(params);
+    this.options = optionsOf(params);
+    const key = JSON.stringify([this.subject, { ...this.options, aggregate: "", period: "" }]);
+    this.known = learned.get(key) ?? { lines: 1, isCounter: false };
+    learned.set(key, this.known);
+    for (const stream of [this.subject.stream, ...this.subject.others]) this.series.set(stream, new Series());
+    this.chart = new Chart({ name: this.subject.field, type: "", unit: "" },
+      ([from, to], continued) => window.show(to - from, to, continued));
+    this.element = this.chart.element;
+    this.element.setAttribute("aria-busy", "true");
+    this.element.append(this.life.errors, this.note, this.meaning);
+    if (extras.title) fill(this.chart.heading, extras.title);
+    fill(this.chart.buttons, extras.buttons);
+    page.signal.addEventListener("abort", () => this.destroy(), { signal: this.life.signal });
+    this.follow();
+  }
+
+  destroy() {
+    this.life.leave();
+    this.chart.destroy();
+  }
+
+  // Shows the readings themselves in place of the chosen aggregate, or returns to that.
+  showRaw(raw: boolean) {
+    this.raw = raw;
+    this.loading.now();
+  }
+
+  // Loads all points again.
+  reload() {
+    this.series.forEach(each => each.outdate({ "*": 0 }, []));
+    this.loading.now();
+  }
+
+  private follow() {
+    const { life, window, loading } = this, all = [...this.series.values()];
+    // A long range changes little with each reading, so it waits for the timer below.
+    const refresh = () => (window.span <= HOUR ? loading.soon() : (this.stale = true));
+    const recheck = () => {
+      all.forEach(each => each.recheck());
+      refresh();
+    };
+    window.changes.addEventListener("change", () => {
+      loading.now();
+      // If loading is slow, the chart meanwhile shows the old data, rescaled.
+      this.preview ||= setTimeout(() => this.draw(), 150);
+    }, { signal: life.signal });
+    life.on("readings", event =>
+      all.filter(each => each.outdate(event, this.options.nodes)).length && refresh());
+    life.on("tables", tables => mayBeCorrected(tables) && this.reload());
+    life.on("nodes", recheck);  // a device that leaves or returns changes what the chart shades
+    life.every(10 * SECOND, () => all.some(each => each.note) && recheck());
+    // Keep a chart that ends at the current time moving, even while no readings arrive.
+    life.every(SECOND, () => (this.stale ||
+      (window.live && Date.now() - this.drawnAt > Math.max(SECOND, window.span / 1000))) && loading.soon());
+  }
+
+  private async load() {
+    this.stale = false;
+    const { stream, field: name } = this.subject;
+    const find = async (age?: number) =>
+      (await catalog(age)).get(stream)?.find(field => field.name === name && !isTag(field));
+    const field = this.field = await find() ?? await find(SECOND) ?? { stream, name, type: "", unit: "" };
+    const { aggregate: chosen, period } = this.raw ? { aggregate: "mean", period: "" } : this.options;
+    try {
+      if (field.type === "text" || (field.type === "bool" && !chosen)) {
+        return await this.request(chosen === "count" ? chosen : "durations", chosen === "count" ? period : "");
+      }
+      if (chosen) return await this.request(chosen === "mean" ? "" : chosen, period);
+      if (!this.known.isCounter) {
+        await this.request("", period);
+        this.known.isCounter = mayCount(field) && onlyRises(this.lines.map(line => line.points));
+      }
+      if (this.known.isCounter) await this.request("increase", period);
+    } finally {
+      this.element.removeAttribute("aria-busy");
+      this.draw();
+    }
+  }
+
+  // Loads the points. Only the answer tells how many series there are, so a first request for very
+  // many of them is cut short, and we ask again for longer buckets.
+  private async request(aggregate: string, chosenPeriod: string) {
+    const { span, range } = this.window, { known, options } = this;
+    const asBars = AS_BARS.includes(aggregate), asStates = aggregate === "durations";
+    const period = chosenPeriod || (asBars ? periodFor(span) : "");
+    const wanted = asBars ? 60 : asStates || this.element.clientWidth < 700 ? 400 : 1000;
+    const fitting = () => (period ? 1 : bucketFor(span, wanted, known.lines));
+    const { nodes, where } = options;
+    const { group, byDevice } = asStates ? { group: [], byDevice: false } : options;
+    for (let attempt = 1; !this.life.signal.aborted; attempt++) {
+      const bucket = fitting();
+      const limit = period ? 4 * ROWS_MAX : Math.round(1.2 * Math.max(ROWS_MAX, POINTS_MIN * known.lines));
+      const whole = (await Promise.all([...this.series].map(([stream, series]) => series.load(
+        { stream, fields: [this.subject.field], nodes, where, byDevice,
+          group: byDevice && !group.length ? [""] : group },
+        range, bucket, { aggregate, period, limit })))).every(Boolean);
+      const seen = [...this.series.values()].reduce((sum, series) => sum + series.seen, 0);
+      known.lines = whole ? Math.max(1, seen) : Math.max(seen, 2 * known.lines);
+      if (whole && (attempt > 1 || fitting() === bucket)) {
+        this.shown = { aggregate, period, bucket };
+        this.lines = this.linesOf(range[0] - (period ? Infinity : bucket), range[1]);
+        return;
+      }
+      if (!whole && (period || attempt === 5)) {
+        this.lines = [];
+        throw new Error("This chart has too many points. Filter or group its series, or choose a shorter time.");
+      }
+    }
+  }
+
+  private linesOf(after: number, until: number): SourceLine[] {
+    const { subject, options } = this;
+    const all = [...this.series].flatMap(([stream, series]) => series.sources.map(source => ({
+      stream, node: source.node, tags: source.tags,
+      points: series.points(subject.field, source).filter(({ time }) => time > after && time <= until),
+    }))).filter(line => line.points.length);
+    const keys = (all.length > 1 ? namingKeys(all.map(line => line.tags)) : Object.keys(all[0]?.tags ?? {}))
+      .filter(key => key !== "_db" || all.some(line => line.tags._db !== all[0].tags._db));
+    const devices = new Set(all.map(line => line.node)).size, compares = this.series.size > 1;
+    const tagKeys = [...new Set(all.flatMap(line => Object.keys(line.tags)))];
+    return all.map(line => {
+      const label = tagsText(line.tags, keys);
+      const device = line.node && (devices > 1 || (!compares && !label)) && nameOf(line.node);
+      const name = [device, compares && line.stream, label].filter(Boolean).join(": ") ||
+        (all.length > 1 ? "(none)" : "All series");
+      const where = [...options.where.filter(([key]) => !tagKeys.includes(key)),
+        ...tagKeys.map((key): Condition => [key, line.tags[key] ?? ""])];
+      const params = paramsOf([{ ...subject, stream: line.stream, others: [] }],
+        { ...options, where, nodes: line.node ? [line.node] : options.nodes });
+      const href = `#/explore?${new URLSearchParams([...params, ...this.window.params])}`;
+      return { ...line, name, href: all.length > 1 ? href : undefined };
+    }).sort((a, b) => inOrder(a.name, b.name));
+  }
+
+  // Returns the drawing, and sentences that say what it shows.
+  private drawingOf({ aggregate, period, bucket }: Shown, unit: string): [Drawing, string] {
+    const { lines } = this, { range } = this.window, { group, byDevice } = this.options;
+    if (aggregate === "durations") {
+      return [timelineDrawing(lines, range, bucket, this.field!.type === "bool"),
+        "A state holds until the next reading."];
+    }
+    const asBars = AS_BARS.includes(aggregate) && lines.length <= LINES_MAX;
+    const shared = [...group.filter(Boolean), ...(byDevice ? ["device"] : [])].join(" and ");
+    const text = [
+      `Each ${asBars ? "bar" : "point"} is the ${AGGREGATES.get(aggregate || "mean")!.toLowerCase()} of ${
+        period ? `a local ${PERIODS.get(period)}` : duration(bucket)}.`,
+      (shared || group.length > 0) && `It joins all series${shared && ` with the same ${shared}`}.`,
+      ["integral", "time_mean"].includes(aggregate) && "A value holds until the next reading.",
+    ].filter(Boolean).join(" ");
+    const when = period ? (time: number) => periodText(time, period) : undefined;
+    const around = (time: number): Range => (period ? periodAround(time, period)
+      : [Math.floor(time / bucket) * bucket, (Math.floor(time / bucket) + 1) * bucket]);
+    if (asBars) return [{ ...barsDrawing(lines, range, unit, around), when }, text];
+    const whole: Range = period ? [around(range[0])[0], range[1]] : range;
+    if (lines.length <= LINES_MAX) return [linesDrawing(lines, whole, unit), text];
+    const band = bandDrawing(lines, whole, unit);
+    return [band, `${text} ${band.summary}`];
+  }
+
+  private draw() {
+    clearTimeout(this.preview);
+    this.preview = 0;
+    if (this.life.signal.aborted || !this.shown) return;
+    const { stream, field, others } = this.subject, all = [...this.series.values()];
+    const unit = unitOf(this.field!.unit, this.shown.aggregate);
+    const [drawing, meaning] = this.drawingOf(this.shown, unit);
+    const origin = others.length ? `${others.length + 1} streams` : stream;
+    update(this.chart.heading, this.extras.title ?? field, " ",
+      muted([symbol(unit), !this.extras.title && origin].filter(Boolean).join(" · ")));
+    this.chart.show(drawing);
+    this.chart.shade(Math.min(...all.map(each => each.changesFrom)));
+    const incomplete = all.find(each => each.incomplete)?.incomplete;
+    update(this.note, [
+      !this.field!.type && `No stream "${stream}" with a field "${field}" is known here.`,
+      ...new Set(all.map(each => each.note)), incomplete && `Note: ${incomplete}.`,
+      drawing.lanes && this.lines.length > LANES_MAX &&
+        `The timeline shows ${LANES_MAX} of ${number(this.lines.length)} series. Filter to see the others.`,
+    ].filter(Boolean).join(" "));
+    update(this.meaning, meaning);
+    this.drawnAt = Date.now();
+    this.extras.onDraw?.();
+  }
+}

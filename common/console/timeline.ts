@@ -1,0 +1,81 @@
+// Draws the states of switches and texts over time, with a lane for each series.
+import { Drawing, LINES_MAX, Line } from "./drawing";
+import { duration } from "./format";
+import { Point, Range } from "./series";
+import { inOrder } from "./tags";
+
+export const LANES_MAX = 16;
+interface Stretch { from: number; to: number; state: string }
+
+// Turns the seconds of each state in each bucket into stretches of time. They are exact unless a
+// bucket has several changes; then only the share of each state is.
+function stretchesOf(points: Point[], bucket: number, label: (state: string) => string) {
+  const stretches: Stretch[] = [];
+  for (const { time, states = [] } of points) {
+    const previous = stretches[stretches.length - 1];
+    const goesOn = ([state]: [string, number]) => Number(label(state) === previous?.state);
+    // If the bucket begins and ends in the same state, that state surrounds the others.
+    const parts = [...states], last = parts[parts.length - 1];
+    if (parts.length > 1 && goesOn(last)) {
+      parts.splice(-1, 1, [last[0], last[1] / 2]);
+      parts.unshift([last[0], last[1] / 2]);
+    } else parts.sort((a, b) => goesOn(b) - goesOn(a));
+    // The first state of a series begins within its bucket, and the newest one ends there.
+    const length = parts.reduce((sum, [, seconds]) => sum + seconds * 1000, 0);
+    let from = !previous && points.length > 1 ? time + bucket - length : time;
+    for (const [value, seconds] of parts) {
+      const to = from + seconds * 1000, state = label(value), open = stretches[stretches.length - 1];
+      if (open?.state === state && from - open.to < 1) open.to = to;
+      else stretches.push({ from, to, state });
+      from = to;
+    }
+  }
+  return stretches;
+}
+
+// Draws the first LANES_MAX lines, whose points have `states` for buckets of this length.
+export function timelineDrawing(all: Line[], range: Range, bucket: number, isSwitch: boolean): Drawing {
+  const label = (state: string) =>
+    (!isSwitch ? state || "(empty)" : state === "0" || state === "false" ? "off" : "on");
+  const lanes = all.slice(0, LANES_MAX).map(line => ({
+    ...line, stretches: stretchesOf(line.points, bucket, label).filter(({ to }) => to > range[0]),
+  }));
+  const totals = (stretches: Stretch[]) => {
+    const sums = new Map<string, number>();
+    for (const { from, to, state } of stretches) {
+      sums.set(state, (sums.get(state) ?? 0) + Math.min(to, range[1]) - Math.max(from, range[0]));
+    }
+    return [...sums].sort((a, b) => b[1] - a[1]);
+  };
+  const states = totals(lanes.flatMap(lane => lane.stretches)).map(([state]) => state);
+  const coloured = isSwitch ? ["on"] : states.slice(0, LINES_MAX).sort(inOrder);
+  const swatch = (state: string) =>
+    (coloured.includes(state) ? `line-${coloured.indexOf(state)}` : "state-off");
+  const stateAt = (stretches: Stretch[], time?: number) => (time === undefined
+    ? stretches[stretches.length - 1] : stretches.find(({ from, to }) => time >= from && time < to));
+  return {
+    range, lines: [], lanes: Math.max(1, lanes.length), scale: [0, Math.max(1, lanes.length)],
+    paint: ({ context, x, y, colour }) => lanes.forEach(({ name, stretches }, index) => {
+      const top = y(lanes.length - index);
+      context.font = "12px Inter, system-ui, sans-serif";
+      context.fillStyle = colour("--muted");
+      context.fillText(name, x(range[0]) + 4, top + 13);
+      // Short stretches come last and get a whole pixel, so that no change is hidden.
+      for (const { from, to, state } of [...stretches].sort((a, b) => b.to - b.from - a.to + a.from)) {
+        const left = Math.max(x(from), x(range[0])), width = Math.max(1, x(to) - left);
+        context.fillStyle = colour(`--${swatch(state)}`);
+        context.fillRect(left, top + 17, width, 19);
+        context.fillStyle = colour(coloured.includes(state) ? "--on-solid" : "--text");
+        if (context.measureText(state).width + 12 < width) context.fillText(state, left + 6, top + 31);
+      }
+    }),
+    legend: time => [
+      ...(isSwitch ? ["on", "off"] : coloured).map(name => ({ name, swatch: swatch(name), value: "" })),
+      ...(states.length > LINES_MAX ? [{ name: "others", swatch: "state-off", value: "" }] : []),
+      ...lanes.map(({ name, href, stretches }) =>
+        ({ name, href, swatch: "state-none", value: stateAt(stretches, time)?.state ?? "–" }))],
+    description: !states.length ? "" : lanes.map(({ name, stretches }) => `${name}: ${
+      totals(stretches).slice(0, LINES_MAX)
+        .map(([state, length]) => `${state} for ${duration(Math.round(length))}`).join(", ")}.`).join(" "),
+  };
+}
