@@ -2,26 +2,43 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import test from 'node:test';
 import axe from 'axe-core';
-import { chromium } from 'playwright-core';
+import playwright from 'playwright-core';
 import { Fleet, eventually } from './fleet.mjs';
 
-// A Chromium that collects script errors, violations of the security policy, and requests to other
-// hosts in `faults`.
+function installed(program) {
+  const found = process.env.PATH.split(':').map((folder) => `${folder}/${program}`)
+    .find((path) => fs.existsSync(path));
+  assert(found, `${program} is not installed`);
+  return found;
+}
+
+function launchChromium() {
+  const args = ['--disable-gpu', '--disable-quic', '--no-proxy-server',
+    '--host-resolver-rules=MAP *localhost 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'];
+  return playwright.chromium.launch({ executablePath: installed('chromium'), args });
+}
+
+// Playwright drives an unpatched Firefox through WebDriver BiDi. The proxy is a closed port, so
+// Firefox reaches nothing beyond this machine.
+const launchFirefox = () => playwright._bidiFirefox.launch({
+  channel: 'moz-firefox', executablePath: installed('firefox-esr'),
+  firefoxUserPrefs: { 'network.proxy.type': 1, 'network.proxy.socks': '127.0.0.1',
+    'network.proxy.socks_port': 1, 'network.proxy.socks5_remote_dns': true },
+});
+
+// A browser that collects script errors, violations of the security policy, and requests to other
+// hosts in `faults`. It is Chromium, unless DUNLIN_BROWSER is `firefox`.
 export class Browser {
   faults = [];
 
   static async start() {
-    const executablePath = process.env.PATH.split(':').map((folder) => `${folder}/chromium`)
-      .find((path) => fs.existsSync(path));
-    assert(executablePath, 'chromium is not installed');
-    const args = ['--disable-gpu', '--disable-quic', '--no-proxy-server',
-      '--host-resolver-rules=MAP *localhost 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'];
-    return Object.assign(new Browser(), { chromium: await chromium.launch({ executablePath, args }) });
+    const launch = process.env.DUNLIN_BROWSER === 'firefox' ? launchFirefox : launchChromium;
+    return Object.assign(new Browser(), { engine: await launch() });
   }
 
   // Opens a page that shares no cookies with other pages.
   async open(url, { phone = false, dark = false } = {}) {
-    const context = await this.chromium.newContext({
+    const context = await this.engine.newContext({
       viewport: phone ? { width: 375, height: 760 } : { width: 1280, height: 800 },
       hasTouch: phone, colorScheme: dark ? 'dark' : 'light', timezoneId: 'UTC',
       ignoreHTTPSErrors: true,
@@ -50,7 +67,7 @@ export async function withFleet(work, options) {
     await work(fleet, browser);
     assert.deepEqual(browser.faults, []);
   } finally {
-    await browser?.chromium.close();
+    await browser?.engine.close();
     fleet.stop();
   }
 }
