@@ -8,7 +8,8 @@ interface Options { limit?: number; signal?: AbortSignal; readOnly?: boolean }
 
 // An error response of the node.
 export class Refusal extends Error {
-  constructor(readonly status: number, readonly code: string, detail: string) {
+  constructor(readonly status: number, readonly code: string, detail: string,
+    readonly reason = "") {
     super(detail);
   }
 }
@@ -46,7 +47,8 @@ export async function request<Answer>(
       ? parse(await response.text().catch(noAnswer("The node's answer broke off."))) : {};
     if (response.ok) return answer;
     if (answer.code !== "busy" || attempt === 3) {
-      throw new Refusal(response.status, answer.code, answer.detail ?? `HTTP ${response.status}`);
+      throw new Refusal(response.status, answer.code, answer.detail ?? `HTTP ${response.status}`,
+        answer.reason);
     }
     await new Promise(resume => setTimeout(resume, 1000));
   }

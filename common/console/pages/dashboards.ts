@@ -1,6 +1,196 @@
-import { fill, heading } from "../dom";
+// Dashboards: named pages of pinned charts, values and results of queries.
+import { session, sql } from "../api";
+import { ask, field, notify } from "../dialog";
+import { button, fill, h, placeholder, toggle, update } from "../dom";
+import { now } from "../fleet";
+import { DAY, SECOND, count, moment } from "../format";
 import { Page } from "../page";
+import { panelOf } from "./dashboard_panels";
+import { Pinned, addressOf, allPinned, dashboardChoice, endOf, kindChoice, store } from "./pin";
+import { TimeWindow } from "./time_window";
+import "./dashboards.css";
+
+const PANELS_SHOWN = 48;
+const namesOf = (all: Pinned[]) => [...new Set(all.map(each => each.dashboard))];
+
+async function remove(panels: Pinned[], what: string) {
+  await sql("DELETE FROM fleet_dashboards WHERE id IN (SELECT value FROM json_each(?))",
+    JSON.stringify(panels.map(each => each.id)));
+  notify(`${what} is removed for everybody.`, () => store(panels));
+}
+
+// Moves a panel by one place. Numbering all panels anew also separates those of equal position.
+function move(panels: Pinned[], id: string, step: number) {
+  const ids = panels.map(each => each.id), from = ids.indexOf(id);
+  ids.splice(Math.max(0, from + step), 0, ...ids.splice(from, 1));
+  return sql(`UPDATE fleet_dashboards
+    SET position = (SELECT key FROM json_each(?1) WHERE value = fleet_dashboards.id)
+    WHERE id IN (SELECT value FROM json_each(?1))`, JSON.stringify(ids));
+}
+
+function editPanel(panel: Pinned, all: Pinned[]) {
+  const title = h("input", { value: panel.title, maxlength: 200 }), kind = kindChoice(panel.kind);
+  const name = dashboardChoice(namesOf(all), panel.dashboard);
+  const wide = h("input", { type: "checkbox", checked: panel.wide > 0 });
+  ask({
+    title: "Edit the panel", action: "Save",
+    body: [field("Title", title), field("Show as", kind), name.element,
+      h("label", { class: "row" }, wide, "Twice as wide")],
+    submit: async () => {
+      const dashboard = name.input.value.trim();
+      const { changed } = await sql(`UPDATE fleet_dashboards
+        SET (title, kind, wide, dashboard, position) = (?, ?, ?, ?, ?) WHERE id = ?`,
+      title.value, kind.value, Number(wide.checked), dashboard,
+      dashboard === panel.dashboard ? panel.position : endOf(all, dashboard), panel.id);
+      if (!changed && !(await allPinned()).some(each => each.id === panel.id)) {
+        throw new Error("Somebody has removed this panel meanwhile.");
+      }
+    },
+  });
+}
+
+function editDashboard(name: string, all: Pinned[]) {
+  const input = h("input", { value: name, required: true, pattern: ".*\\S.*", maxlength: 80 });
+  const panels = all.filter(each => each.dashboard === name);
+  const discard = (): unknown => ask({
+    title: `Delete ${name}?`, action: "Delete the dashboard", danger: true,
+    body: h("p", {}, `This removes ${count(panels.length, "panel")} for everybody. The readings stay.`),
+    submit: async () => {
+      await remove(panels, name);
+      location.hash = "#/dashboards";
+      editor.close();
+    },
+  });
+  const editor = ask({
+    title: "Rename the dashboard", action: "Save",
+    body: field("Name", input, "The name of another dashboard joins the two."),
+    aside: button("Delete", discard, { class: "danger" }),
+    submit: async () => {
+      await sql("UPDATE fleet_dashboards SET dashboard = ? WHERE dashboard = ?", input.value.trim(), name);
+      location.hash = addressOf(input.value.trim());
+    },
+  });
+}
+
+// Returns the number of columns with which `amount` panels come closest to a shape of 16 to 9.
+const columnsFor = (amount: number) => Math.min(amount,
+  Math.max(1, Math.round(Math.sqrt(amount * innerWidth / innerHeight * 9 / 16))));
 
 export function dashboards(page: Page) {
-  fill(page.root, heading("Dashboards"));
+  const title = h("h1"), tabs = h("nav", { class: "row tabs", "aria-label": "Dashboards" });
+  const actions = h("div", { class: "row" }), times = h("div", { class: "row dashboard-times" });
+  const grid = h("div", { class: "dashboard" }), rest = h("section");
+  const cells = new Map<string, { element: HTMLElement; tools: HTMLElement; life: Page }>();
+  let name = page.params.get("name") ?? "", all: Pinned[] = [];
+  let editing = false, wall = page.params.has("wall");
+  let awake: Promise<{ release(): void } | undefined> | undefined;
+
+  const window = new TimeWindow(new URLSearchParams(
+    [...page.params, ["span", localStorage.getItem("dashboard span") ?? String(DAY)]]), () => {
+    if (window.live) localStorage.setItem("dashboard span", String(window.span));
+    remember();
+    show();
+  });
+  const remember = () => page.remember([["name", name], ...window.params, ...(wall ? [["wall", ""]] : [])]);
+  const change = (work: () => Promise<unknown>) => () =>
+    page.attempt("change", () => work().finally(load.now));
+  const panels = () => all.filter(each => each.dashboard === name);
+
+  // Browsers may refuse a full screen or a wake lock. The wall works without them.
+  function showWall(on: boolean) {
+    wall = on;
+    document.body.classList.toggle("wall", on);
+    awake?.then(lock => lock?.release());
+    awake = on ? (navigator as any).wakeLock?.request("screen").catch(() => {}) : undefined;
+    if (!on && document.fullscreenElement) document.exitFullscreen();
+  }
+
+  function setWall(on: boolean) {
+    editing = false;
+    showWall(on);
+    if (on) document.documentElement.requestFullscreen?.().catch(() => {});
+    remember();
+    show();
+    actions.querySelector<HTMLElement>("button:last-child")?.focus();
+  }
+
+  function toolsOf({ id, title: caption }: Pinned, index: number, amount: number) {
+    const label = caption || "the panel", present = () => all.find(each => each.id === id)!;
+    const mover = (sign: string, word: string, step: number) =>
+      button(sign, change(() => move(panels(), id, step)), { "aria-label": `Move ${label} ${word}`,
+        "aria-disabled": !(index + step >= 0 && index + step < amount) && "true" });
+    return [mover("←", "earlier", -1), mover("→", "later", 1),
+      button("Edit", () => editPanel(present(), all), { "aria-label": `Edit ${label}` }),
+      button("Remove", change(() => remove([present()], caption || "The panel")),
+        { class: "danger", "aria-label": `Remove ${label}` })];
+  }
+
+  // Keeps the panels that have not changed, so that they need not load again.
+  function showPanels(shown: Pinned[]) {
+    const keyOf = ({ id, kind, title: caption, query }: Pinned) => JSON.stringify([id, kind, caption, query]);
+    const focused = document.activeElement as HTMLElement, keys = shown.map(keyOf);
+    for (const [key, { element, life }] of cells) {
+      if (keys.includes(key)) continue;
+      life.leave();
+      element.remove();
+      cells.delete(key);
+    }
+    shown.forEach((panel, index) => {
+      if (!cells.has(keys[index])) {
+        const life = new Page("", page.params), tools = h("div", { class: "row dashboard-tools" });
+        cells.set(keys[index], { life, tools, element: h("div", {}, tools, panelOf(life, panel, window)) });
+      }
+      const { element, tools } = cells.get(keys[index])!;
+      element.dataset.columns = String((panel.kind === "value" ? 1 : 2) * (panel.wide ? 2 : 1));
+      if (grid.children[index] !== element) grid.insertBefore(element, grid.children[index] ?? null);
+      update(tools, editing && toolsOf(panel, index, shown.length));
+    });
+    if (grid.contains(focused)) focused.focus();
+    grid.style.setProperty("--columns", String(columnsFor(shown.length)));
+  }
+
+  function show() {
+    const own = panels(), names = namesOf(all);
+    update(title, own.length ? name : "Dashboards");
+    tabs.hidden = names.length < (own.length ? 2 : 1);
+    update(tabs, names.map(each =>
+      h("a", { href: addressOf(each), "aria-current": each === name && "page" }, each)));
+    update(times, own.some(each => each.kind === "chart") && window.controls());
+    update(actions, wall ? [h("time", {}, moment(now()).slice(0, -3)), button("Leave", () => setWall(false))]
+      : own.length > 0 && [
+        editing && button("Rename or delete", () => editDashboard(name, all)),
+        session.may_write && toggle("Arrange", editing, () => {
+          editing = !editing;
+          show();
+        }),
+        button("Wall screen", () => setWall(true))]);
+    showPanels(own.slice(0, PANELS_SHOWN));
+    update(rest, own.length > PANELS_SHOWN &&
+      placeholder(`A dashboard shows ${PANELS_SHOWN} panels`, `This one has ${own.length}.`),
+    !own.length && placeholder(name ? `There is no dashboard ${name}` : "No dashboards yet",
+      `Press Pin on a chart in Explore, or on a result in SQL.${
+        session.may_write ? "" : " That needs a sign-in link from `dunlin console`."}`));
+  }
+
+  const load = page.task(async () => {
+    all = await allPinned();
+    if (page.signal.aborted) return;
+    const last = localStorage.getItem("dashboard") ?? "";
+    name ||= namesOf(all).includes(last) ? last : all[0]?.dashboard ?? "";
+    if (panels().length) localStorage.setItem("dashboard", name);
+    show();
+  });
+
+  fill(page.root, h("div", { class: "row spread" }, title, actions), tabs, times, grid, rest);
+  update(title, name || "Dashboards");
+  showWall(wall);
+  const { signal } = page;
+  addEventListener("keydown", event => wall && event.key === "Escape" && setWall(false), { signal });
+  addEventListener("resize", show, { signal });
+  page.every(10 * SECOND, () => wall && show());
+  page.on("tables", tables => (!tables.length || tables.includes("fleet_dashboards")) && load.soon());
+  signal.addEventListener("abort", () => {
+    showWall(false);
+    showPanels([]);
+  });
 }

@@ -1,78 +1,40 @@
 // SQL: an editor with the names of streams and tables beside it, and the result.
-import { Rows, Value, anySql, quoted, streams, tables } from "../api";
-import { Chart, LINES_MAX, Line } from "../chart";
-import { button, download, fill, h, muted, table, toggle, update } from "../dom";
-import { SECOND, count, moment, number } from "../format";
+import { Refusal, Rows, anySql, quoted, send, session, streams, tables } from "../api";
+import { ask } from "../dialog";
+import { button, download, fill, h, muted, toggle, update } from "../dom";
+import { isGateway } from "../fleet";
+import { SECOND, count, number } from "../format";
 import { Page } from "../page";
-import { Point } from "../series";
+import { pin } from "./pin";
+import { SqlResult } from "./sql_result";
 
-const ROWS_SHOWN = 500;
-let draft = "";  // the editor's text, kept while the user visits other pages
+interface Written { changed?: number; correction?: { readings: number; counted_all: boolean } }
 
-const isTime = (column: string) => /(^|_)time$|^(min|max)\(time\)$/.test(column);
-
-function cell(value: Value, column: string) {
-  if (value === null) return muted("NULL");
-  const time = isTime(column) && typeof value === "number" && value > 1e14;
-  return time ? moment(value / 1000, true) : String(value);
-}
-
-// Turns a query's result into chart lines: one for each numeric column and each distinct
-// combination of values in the text columns.
-function linesOf({ columns, rows }: Rows): Line[] {
-  const at = columns.findIndex(isTime);
-  const skipped = ["epoch", "seq", "row", columns.includes("name") && "node"];
-  const used = [...columns.keys()]
-    .filter(index => index !== at && !skipped.includes(columns[index]));
-  const lines = new Map<string, Point[]>();
-  for (const row of rows) {
-    const time = row[at];
-    const labels = used.map(index => row[index]).filter(value => typeof value === "string");
-    for (const index of used) {
-      const mean = row[index], name = [...labels, columns[index]].join(" ");
-      if (typeof time !== "number" || typeof mean !== "number") continue;
-      if (!lines.has(name)) lines.set(name, []);
-      lines.get(name)!
-        .push({ time: Math.floor(time / 1000), count: 1, mean, min: mean, max: mean });
-    }
-  }
-  return [...lines].map(([name, points]) =>
-    ({ name, points: points.sort((a, b) => a.time - b.time) }));
-}
-
-// Shows rows as a table or as a chart.
+// Shows rows, with the controls that choose their form, save them and pin their query.
 class Result {
-  readonly element = h("section");
-  private chart?: Chart;
+  private readonly controls = h("div", { class: "row spread" });
+  private readonly rows = new SqlResult("Result");
+  readonly element = h("section", {}, this.controls, this.rows.element);
   private asChart = false;
 
   clear() {
-    this.chart?.destroy();
-    fill(this.element);
+    fill(this.controls);
+    this.rows.clear();
   }
 
-  show(result: Rows) {
-    const { columns, rows } = result, lines = linesOf(result);
-    const choice = (name: string, asChart: boolean) =>
-      toggle(name, this.asChart === asChart, () => { this.asChart = asChart; this.show(result); });
-    this.chart?.destroy();
-    this.chart = this.asChart && lines.length
-      ? new Chart({ name: "Result", type: "double", unit: "" }) : undefined;
-    fill(this.element,
-      h("div", { class: "row spread" },
-        h("div", { class: "joined" }, choice("Table", false), choice("Chart", true)),
-        button("Download CSV", () => download(result.truncated ? "query-incomplete" : "query", [columns, ...rows]))),
-      this.asChart ? [
-        this.chart?.element ?? muted("A chart needs a column named time, and one with numbers."),
-        lines.length > LINES_MAX && muted(`The chart has ${LINES_MAX} of ${lines.length} lines.`),
-      ] : [
-        table("Result", columns, rows.slice(0, ROWS_SHOWN)
-          .map(row => row.map((value, index) => cell(value, columns[index])))),
-        rows.length > ROWS_SHOWN && muted(`These are the first ${ROWS_SHOWN}; the CSV has ${rows.length}.`),
-      ]);
-    const drawn = lines.slice(0, LINES_MAX);
-    const ends = drawn.flatMap(({ points }) => [points[0].time, points[points.length - 1].time]);
-    this.chart?.draw(drawn, [Math.min(...ends), Math.max(...ends) + 1]);
+  show(query: string, result: Rows) {
+    const choice = (name: string, asChart: boolean) => toggle(name, this.asChart === asChart, () => {
+      this.asChart = asChart;
+      this.show(query, result);
+    });
+    fill(this.controls,
+      h("div", { class: "joined" }, choice("Table", false), choice("Chart", true)),
+      h("div", { class: "row" },
+        session.may_write && isGateway() &&
+          button("Pin", () => pin({ kind: this.asChart ? "sql-chart" : "sql", title: "", query })),
+        button("Download CSV", () =>
+          download(result.truncated ? "query-incomplete" : "query", [result.columns, ...result.rows]))));
+    this.rows.show(result, this.asChart);
   }
 }
 
@@ -83,25 +45,43 @@ export function query(page: Page) {
   const outcome = h("span", { class: "muted", role: "status" }), result = new Result();
   let running = false, listed = false;
 
+  // A write runs dry first, so that the user can confirm what it changes.
+  async function write(text: string) {
+    const changesOf = ({ changed = 0, correction }: Written) => (!correction ? count(changed, "row")
+      : `${correction.counted_all ? "" : "at least "}${count(correction.readings, "reading")}`);
+    const preview = await send<Written>("POST", "v1/sql?dry_run=true", { sql: text });
+    update(outcome);
+    ask({
+      title: "Run this statement?", action: "Run the statement", danger: true,
+      body: h("p", {}, preview.changed || preview.correction
+        ? `It changes ${changesOf(preview)}, in every copy of the data.`
+        : "It changes no rows now. A new definition applies to every copy of the data."),
+      submit: async () => update(outcome,
+        `${changesOf(await send<Written>("POST", "v1/sql", { sql: text }))} changed`),
+    });
+  }
+
+  async function read(text: string) {
+    const began = performance.now();
+    const answer = await anySql(text, [], { signal: page.signal, readOnly: true });
+    if (page.signal.aborted) return;
+    const took = `${number(Math.round(performance.now() - began))} ms`;
+    update(outcome, `${count(answer.rows.length, "row")} in ${took}`,
+      answer.truncated && ". Further rows are left out; narrow the query",
+      answer.completeness?.note && `. ${answer.completeness.note}`);
+    result.show(text, answer);
+  }
+
   async function run() {
     if (running) return;
     running = true;
-    page.remember([["q", editor.value]]);
+    const text = editor.value;
+    page.remember([["q", text]]);
     result.clear();
     update(outcome, "Running…");
-    const began = performance.now();
-    try {
-      const answer = await anySql(editor.value, [], { signal: page.signal });
-      const took = `${number(Math.round(performance.now() - began))} ms`;
-      if (answer.changed !== undefined) update(outcome, `${count(answer.changed, "row")} changed`);
-      else if (!page.signal.aborted) {
-        update(outcome, `${count(answer.rows.length, "row")} in ${took}`,
-          answer.truncated && ". The node left out further rows; narrow the query.");
-        result.show(answer);
-      }
-    } catch (error) {
-      update(outcome, h("span", { class: "error" }, (error as Error).message));
-    }
+    await read(text)
+      .catch((error: Refusal) => (error.reason === "writes" ? write(text) : Promise.reject(error)))
+      .catch(error => update(outcome, h("span", { class: "error" }, error.message)));
     running = false;
   }
 
@@ -133,7 +113,8 @@ export function query(page: Page) {
   }, 10 * SECOND);
 
   // Put SQL from the URL into the editor, but never run it unasked: a link could delete rows.
-  editor.value = page.params.get("q") ?? draft;
+  editor.value = page.params.get("q") ?? localStorage.getItem("sql") ?? "";
+  editor.oninput = () => localStorage.setItem("sql", editor.value);
   editor.onkeydown = event => {
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) run();
   };
@@ -145,5 +126,5 @@ export function query(page: Page) {
     names));
   page.on("readings", catalog.soon);
   page.on("tables", changed => changed.includes("sqlite_schema") && catalog.now());
-  page.signal.addEventListener("abort", () => { draft = editor.value; result.clear(); });
+  page.signal.addEventListener("abort", () => result.clear());
 }
