@@ -32,9 +32,10 @@ export function setToken(token?: string) {
   else localStorage.removeItem("token");
 }
 
-// Throws Refusal. Aborting `signal` cancels the query in the node.
+// Throws Refusal. Aborting `signal` cancels the query in the node. `read` gets the body of JSON.
 export async function request<Answer>(
   method: string, path: string, body?: string, signal?: AbortSignal,
+  read = (response: Response) => response.text(),
 ): Promise<Answer> {
   const noAnswer = (detail: string) => () => { throw new Refusal(0, "no_answer", detail); };
   for (let attempt = 1; ; attempt++) {
@@ -44,7 +45,7 @@ export async function request<Answer>(
       .catch(noAnswer("The node does not answer."));
     const json = response.headers.get("Content-Type")?.includes("json");
     const answer = json
-      ? parse(await response.text().catch(noAnswer("The node's answer broke off."))) : {};
+      ? parse(await read(response).catch(noAnswer("The node's answer broke off."))) : {};
     if (response.ok) return answer;
     if (answer.code !== "busy" || attempt === 3) {
       throw new Refusal(response.status, answer.code, answer.detail ?? `HTTP ${response.status}`,

@@ -101,6 +101,8 @@ addEventListener("hashchange", ({ oldURL }) => {
   if (!admitted || location.hash.startsWith("#ticket=")) return void start(back || "#/");
   if (!status) return;
   document.querySelectorAll("dialog").forEach(dialog => dialog.close());
+  const [named, ...params] = location.hash.slice(1).split("?");
+  if (named === shown && page?.onAddress) return page.onAddress(new URLSearchParams(params.join("?")));
   main.focus({ preventScroll: true });
   scrollTo(0, 0);
   showPage();

@@ -8,7 +8,7 @@ import { dashboards } from "./pages/dashboards";
 import { device } from "./pages/device";
 import { devices } from "./pages/devices";
 import { events } from "./pages/events";
-import { readings } from "./pages/readings";
+import { explore } from "./pages/explore";
 import { home } from "./pages/home";
 import { query } from "./pages/query";
 import { rollouts } from "./pages/rollouts";
@@ -26,7 +26,7 @@ interface Entry {
 
 export const PAGES = new Map<string, Entry>([
   ["/", { title: "Overview", show: home, icon: "M4 11l8-7 8 7v9h-5v-6H9v6H4z" }],
-  ["/explore", { title: "Explore", show: readings, icon: "M3 15l5-7 5 10 4-12 4 6" }],
+  ["/explore", { title: "Explore", show: explore, icon: "M3 15l5-7 5 10 4-12 4 6" }],
   ["/dashboards", { title: "Dashboards", show: dashboards, offered: isGateway,
     icon: "M4 4h7v9H4zM4 17h7v3H4zM15 4h5v3h-5zM15 11h5v9h-5z" }],
   ["/alerts", { title: "Alerts", show: alerts, offered: isGateway,

@@ -8,6 +8,8 @@ export class Page {
   private readonly visit = new AbortController();
   private readonly failures = new Map<unknown, string>();
   readonly signal = this.visit.signal;
+  // If a page sets this, it stays in place when only the parameters of its address change.
+  onAddress?: (params: URLSearchParams) => void;
 
   constructor(private readonly path: string, readonly params: URLSearchParams) {}
 
@@ -16,9 +18,12 @@ export class Page {
   }
 
   // Stores the page's state in the address, so that a copy of the address shows the same view.
-  remember(params: string[][]) {
+  // With `asStep`, the browser's Back button returns to the former state.
+  remember(params: string[][], asStep = false) {
     if (this.signal.aborted) return;
-    history.replaceState(null, "", `#${this.path}?${new URLSearchParams(params)}`);
+    const address = `#${this.path}?${new URLSearchParams(params)}`;
+    if (asStep && address !== location.hash) history.pushState(null, "", address);
+    else history.replaceState(null, "", address);
   }
 
   on<Name extends keyof Events>(name: Name, listener: (data: Events[Name]) => unknown) {

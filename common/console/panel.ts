@@ -12,7 +12,7 @@ import { nameOf } from "./fleet";
 import { HOUR, SECOND, duration, number, symbol } from "./format";
 import { Page } from "./page";
 import { TimeWindow } from "./pages/time_window";
-import { POINTS_MIN, ROWS_MAX, Range, Series, Source, bucketFor } from "./series";
+import { Range, Series, Source, bucketFor, countSeries } from "./series";
 import { Condition, inOrder, namingKeys, tagsText } from "./tags";
 import { LANES_MAX, timelineDrawing } from "./timeline";
 
@@ -21,12 +21,14 @@ export interface PanelOptions {
   buttons?: Child;  // stand at the end of the caption
   onDraw?: () => void;
 }
-export interface SourceLine extends Line, Source { stream: string }
+// `filter` selects only this line among those of its stream.
+export interface SourceLine extends Line, Source { stream: string; filter: Pick<Options, "nodes" | "where"> }
 // What the points are. The aggregate "" is the mean with its band, and "durations" a timeline.
 // `bucket` is their length in milliseconds, unless `period` names a local period.
 interface Shown { aggregate: string; period: string; bucket: number }
 
 const AS_BARS = ["increase", "integral", "sum", "count"];
+const POINTS_MAX = 300_000;  // of all series of a chart together
 
 // What earlier panels have learned about a query. It saves requests, and keeps a counter a counter
 // when the user zooms into a time in which it stood still.
@@ -128,7 +130,7 @@ export class Panel {
     const { aggregate: chosen, period } = this.raw ? { aggregate: "mean", period: "" } : this.options;
     try {
       if (field.type === "text" || (field.type === "bool" && !chosen)) {
-        return await this.request(chosen === "count" ? chosen : "durations", chosen === "count" ? period : "");
+        return await (chosen === "count" ? this.request(chosen, period) : this.request("durations", ""));
       }
       if (chosen) return await this.request(chosen === "mean" ? "" : chosen, period);
       if (!this.known.isCounter) {
@@ -142,35 +144,41 @@ export class Panel {
     }
   }
 
-  // Loads the points. Only the answer tells how many series there are, so a first request for very
-  // many of them is cut short, and we ask again for longer buckets.
+  // Loads the points, mostly with one request. Only the answer tells how many series there are. If
+  // it has far more than we expected, we count them and ask again for longer buckets.
   private async request(aggregate: string, chosenPeriod: string) {
-    const { span, range } = this.window, { known, options } = this;
+    const { span, range } = this.window, { known, options } = this, all = [...this.series];
     const asBars = AS_BARS.includes(aggregate), asStates = aggregate === "durations";
     const period = chosenPeriod || (asBars ? periodFor(span) : "");
     const wanted = asBars ? 60 : asStates || this.element.clientWidth < 700 ? 400 : 1000;
-    const fitting = () => (period ? 1 : bucketFor(span, wanted, known.lines));
-    const { nodes, where } = options;
-    const { group, byDevice } = asStates ? { group: [], byDevice: false } : options;
-    for (let attempt = 1; !this.life.signal.aborted; attempt++) {
-      const bucket = fitting();
-      const limit = period ? 4 * ROWS_MAX : Math.round(1.2 * Math.max(ROWS_MAX, POINTS_MIN * known.lines));
-      const whole = (await Promise.all([...this.series].map(([stream, series]) => series.load(
-        { stream, fields: [this.subject.field], nodes, where, byDevice,
-          group: byDevice && !group.length ? [""] : group },
-        range, bucket, { aggregate, period, limit })))).every(Boolean);
-      const seen = [...this.series.values()].reduce((sum, series) => sum + series.seen, 0);
-      known.lines = whole ? Math.max(1, seen) : Math.max(seen, 2 * known.lines);
-      if (whole && (attempt > 1 || fitting() === bucket)) {
-        this.shown = { aggregate, period, bucket };
-        this.lines = this.linesOf(range[0] - (period ? Infinity : bucket), range[1]);
-        return;
-      }
-      if (!whole && (period || attempt === 5)) {
-        this.lines = [];
-        throw new Error("This chart has too many points. Filter or group its series, or choose a shorter time.");
-      }
+    const fitting = () => {
+      if (!period) return bucketFor(span, wanted, known.lines);
+      const [start, end] = periodAround(range[0], period);
+      return end - start;
+    };
+    const { nodes, where } = options, byDevice = options.byDevice && !asStates;
+    const group = asStates ? [] : byDevice && !options.group.length ? [""] : options.group;
+    const selection = (stream: string) =>
+      ({ stream, fields: [this.subject.field], nodes, where, group, byDevice });
+    let bucket = fitting();
+    const loadAll = async (bytesMax?: number) => (await Promise.all(all.map(([stream, series]) =>
+      series.load(selection(stream), range, bucket, { aggregate, period, bytesMax })))).every(Boolean);
+    const whole = await loadAll(Math.max(2e6, 400 * known.lines * span / bucket));
+    const counts = whole ? all.map(([, series]) => series.sources.length)
+      : await Promise.all(all.map(([stream]) => countSeries(selection(stream), range)));
+    const lines = counts.reduce((sum, each) => sum + each);
+    known.lines = Math.max(1, lines);
+    if (lines * span / fitting() > POINTS_MAX) {
+      known.lines = 1;
+      this.lines = [];
+      throw new Error(`${number(lines)} series are too many for this chart. Filter or group them.`);
     }
+    if (!whole || fitting() !== bucket) {
+      bucket = fitting();
+      await loadAll();
+    }
+    this.shown = { aggregate, period, bucket };
+    this.lines = this.linesOf(period ? -Infinity : range[0] - bucket, range[1]);
   }
 
   private linesOf(after: number, until: number): SourceLine[] {
@@ -190,10 +198,10 @@ export class Panel {
         (all.length > 1 ? "(none)" : "All series");
       const where = [...options.where.filter(([key]) => !tagKeys.includes(key)),
         ...tagKeys.map((key): Condition => [key, line.tags[key] ?? ""])];
-      const params = paramsOf([{ ...subject, stream: line.stream, others: [] }],
-        { ...options, where, nodes: line.node ? [line.node] : options.nodes });
+      const filter = { where, nodes: line.node ? [line.node] : options.nodes };
+      const params = paramsOf([{ ...subject, stream: line.stream, others: [] }], { ...options, ...filter });
       const href = `#/explore?${new URLSearchParams([...params, ...this.window.params])}`;
-      return { ...line, name, href: all.length > 1 ? href : undefined };
+      return { ...line, name, filter, href: all.length > 1 ? href : undefined };
     }).sort((a, b) => inOrder(a.name, b.name));
   }
 

@@ -18,7 +18,7 @@ export interface Selection {
 export interface Source { node: string; tags: Tags }
 export const idOf = ({ node, tags }: Source) => node + tagsId(tags);
 // What a point shows: by default the mean with its band, for a period that fits the chart.
-export interface View { aggregate?: string; period?: string; limit?: number }
+export interface View { aggregate?: string; period?: string; bytesMax?: number }
 export type Range = [from: number, to: number];
 // What a node says about readings that it lacks. It says nothing about a complete answer.
 interface Completeness { note: string; may_change_from_us: number | null }
@@ -34,8 +34,8 @@ const BUCKETS = [
   ...[1, 2, 5, 10].map(n => n * MINUTE), ...[1, 2, 3, 6].map(n => n * HOUR),
 ];
 
-export const ROWS_MAX = 30_000;  // more rows make a page slow
-export const POINTS_MIN = 25;  // with fewer points, a chart says too little
+const ROWS_MAX = 30_000;  // more rows make a page slow
+const POINTS_MIN = 25;  // with fewer points, a chart says too little
 
 // Returns the shortest round bucket that divides a span of time into at most `wanted` buckets.
 export function bucketFor(span: number, wanted: number, lines: number) {
@@ -59,7 +59,7 @@ export function runsOf(points: Point[]): Point[][] {
 }
 
 function queryOf(selection: Selection, [from, to]: Range, bucket: number, view: View) {
-  const { aggregate, period, limit } = view;
+  const { aggregate, period } = view;
   // The URL's comma-separated list of fields cannot hold names with commas or surrounding blanks.
   // Request all fields in that case.
   const odd = selection.fields.some(name => /,|^\s|\s$/.test(name));
@@ -73,8 +73,27 @@ function queryOf(selection: Selection, [from, to]: Range, bucket: number, view: 
   if (period) query.set("timezone", Intl.DateTimeFormat().resolvedOptions().timeZone);
   if (aggregate) query.set("values", `count,${aggregate}${aggregate === "durations" ? ",last" : ""}`);
   if (selection.byDevice) query.set("by_device", "true");
-  if (limit) query.set("limit", String(limit));
   return query;
+}
+
+// Returns the body of an answer. Cancels an answer that is too large, and returns "null" for it.
+async function readUpTo(response: Response, bytesMax = Infinity) {
+  const reader = response.body!.getReader(), decoder = new TextDecoder();
+  let text = "";
+  while (text.length <= bytesMax) {
+    const { done, value } = await reader.read();
+    if (done) return text;
+    text += decoder.decode(value, { stream: true });
+  }
+  await reader.cancel();
+  return "null";
+}
+
+// Counts the series or groups that have readings around a range of time.
+export async function countSeries(selection: Selection, [from, to]: Range) {
+  const series = new Series(), bucket = Math.ceil((to - from) / 2 / HOUR) * HOUR;
+  await series.load(selection, [from, to], bucket, { aggregate: "count" });
+  return series.sources.length;
 }
 
 function pointOf([micros, , , , count, value, ...more]: Row, aggregate?: string): Point | undefined {
@@ -95,7 +114,6 @@ export class Series {
   private lines = new Map<string, Source & { fields: Map<string, Point[]> }>();
   private loaded: Range = [0, 0];
   private staleFrom = 0;
-  seen = 0;  // the number of series in the last answer, even if that was too large
   incomplete = "";  // why older readings may be missing
   note = "";  // which devices are behind or silent, or have lost readings
   changesFrom = Infinity;  // readings from this time on may still arrive
@@ -114,7 +132,7 @@ export class Series {
     this.staleFrom = Math.min(this.staleFrom, this.loaded[1]);
   }
 
-  // Returns false and keeps the old points if the answer has more than `view.limit` rows.
+  // Returns false and keeps the old points if the answer has more than `view.bytesMax`.
   async load(selection: Selection, [from, to]: Range, bucket: number, view: View = {}) {
     const { aggregate, period } = view;
     const key = JSON.stringify([selection, bucket, aggregate, period]);
@@ -126,12 +144,10 @@ export class Series {
     const start = Math.max(0, period ? Math.floor(from) : Math.floor(first / bucket) * bucket);
     this.key = "";  // after a failure, the next load requests everything
     this.staleFrom = Infinity;
-    const answer =
-      await request<Answer>("GET", `v1/series?${queryOf(selection, [start, to], bucket, view)}`);
-    if (answer.truncated) {
-      this.seen = new Set(answer.rows.map(row => `${row[1]}${row[row.length - 1]}`)).size;
-      return false;
-    }
+    const path = `v1/series?${queryOf(selection, [start, to], bucket, view)}`;
+    const answer = await request<Answer | null>("GET", path, undefined, undefined,
+      response => readUpTo(response, view.bytesMax));
+    if (!answer) return false;
     let { completeness } = answer;
     // That answer tells only about the part that we have loaded again.
     if (start > from && (this.note || completeness)) {
@@ -167,7 +183,6 @@ export class Series {
       if (!fields.has(field)) fields.set(field, []);
       fields.get(field)!.push(point);
     }
-    this.seen = this.lines.size;
   }
 
   get sources(): Source[] {

@@ -21,12 +21,13 @@ function amount({ readings, summarised_hours: hours, counted_all }: Effect, noun
 }
 
 // Makes a correction and shows a notice with Undo. Calls `changed` after each of the two.
-async function correct(body: object, done: (effect: Effect) => string, changed?: () => unknown) {
+async function correct(body: object, done: (effect: Effect) => string,
+  changed?: (undone: boolean) => unknown) {
   const effect = await send<Effect>("POST", "v1/corrections", body);
-  changed?.();
+  changed?.(false);
   notify(done(effect), async () => {
     await send("POST", "v1/corrections/undo", { id: effect.id, reason: "undone in the console" });
-    changed?.();
+    changed?.(true);
   });
 }
 
@@ -108,12 +109,15 @@ export function deleteReadings(deletion: Deletion, changed?: () => unknown) {
   }, error => update(preview, failure(error)));
 }
 
+// The tag `key` has changed its value. Without a key, a stream has changed its name.
+export interface Renamed { key?: string; from: string; to: string }
+
 // Asks for a new value of one of a sensor's tags, or for a new name of a stream without tags.
 // `tags` are all tags of the series, and `key` is the one to offer first. Needs
 // `session.may_manage`. Calls `changed` after the rename, and again after its undo.
 export function renameSensor(
   { stream, node, tags, key }: { stream: string; node: string; tags: Tags; key?: string },
-  changed?: () => unknown,
+  changed?: (renamed: Renamed) => unknown,
 ) {
   const keys = Object.keys(tags).filter(each => each !== "_db" && tags[each]);
   const tag = select(keys.map(each => [each, `${each} (${tags[each]})`]), key);
@@ -185,7 +189,9 @@ export function renameSensor(
     ],
     submit: async () => {
       const done = `Renamed “${oldName()}” to “${newName()}”.`;
-      await correct({ ...await request(), reason: reason.value }, () => done, changed);
+      const key = keys.length ? tag.value : undefined, from = oldName(), to = newName();
+      await correct({ ...await request(), reason: reason.value }, () => done,
+        undone => changed?.(undone ? { key, from: to, to: from } : { key, from, to }));
     },
   });
   for (const control of [tag, name, scope]) control.addEventListener("input", showPreview);

@@ -1,0 +1,253 @@
+// Explore: finds fields, and shows a panel for each. The address has the whole state of the page.
+import { isTag, sql } from "../api";
+import {
+  AGGREGATES, Catalog, Options, Subject, catalog, mayBeCorrected, optionsOf, paramsOf, subjectsOf,
+} from "../chart_query";
+import { Combobox } from "../combobox";
+import { PERIODS, mayCount } from "../counter";
+import { notify, select } from "../dialog";
+import { button, download, fill, h, heading, muted, placeholder, update } from "../dom";
+import { nameOf, now } from "../fleet";
+import { DAY, HOUR, SECOND, moment } from "../format";
+import { Page } from "../page";
+import { Panel } from "../panel";
+import { Condition } from "../tags";
+import { Renamed } from "./corrections";
+import { chartWithActions } from "./explore_actions";
+import { SeriesIndex, findFields, findFilters } from "./explore_search";
+import { TimeWindow } from "./time_window";
+import "./explore.css";
+
+const CHARTS_MAX = 12, CHARTS_AT_FIRST = 4;
+const same = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b);
+const including = <Item>(list: Item[], item: Item) => [...without(list, item), item];
+const without = <Item>(list: Item[], item: Item) => list.filter(each => !same(each, item));
+
+// Fills in the stream and the fields that an address leaves open.
+function completed(wanted: Subject[], known: Catalog) {
+  const fieldsOf = (stream: string) =>
+    (known.get(stream) ?? []).filter(field => !isTag(field)).map(field => field.name);
+  return wanted.flatMap(({ stream, field, others }) => {
+    stream ||= [...known.keys()].find(name => fieldsOf(name).some(each => !field || each === field)) ?? "";
+    const fields = field ? [field] : fieldsOf(stream).slice(0, CHARTS_AT_FIRST);
+    return stream ? fields.map(each => ({ stream, field: each, others })) : [];
+  });
+}
+
+function downloadCsv(panels: Panel[]) {
+  const rows = panels.flatMap(({ lines, shown, subject }) => lines.flatMap(({ name, stream, points }) =>
+    points.flatMap(({ time, count, mean, min, max, states }) => {
+      const head = [new Date(time).toISOString(), stream, name, subject.field, count];
+      if (states) return states.map(([state, seconds]) => [...head, `duration(${state})`, seconds, null, null]);
+      return [[...head, shown!.aggregate || "mean", mean, ...(shown!.aggregate ? [null, null] : [min, max])]];
+    })));
+  download(panels[0].subject.stream,
+    [["time", "stream", "source", "field", "count", "aggregate", "value", "min", "max"], ...rows]);
+}
+
+class Explorer {
+  private known: Catalog = Object.assign(new Map(), { truncated: false });
+  private subjects: Subject[] = [];
+  private options: Options;
+  private address?: URLSearchParams;  // an address that we have yet to show
+  private fieldsChosen = false;  // otherwise the first choice replaces the charts
+  private windowChosen = false;  // otherwise the window fits the readings of the first chart
+  private panels = new Map<string, Panel>();
+  private readonly window: TimeWindow;
+  private readonly loading: ReturnType<Page["task"]>;
+  private readonly times = h("div", { class: "row explore-times" });
+  private readonly chips = h("div", { class: "row explore-chips" });
+  private readonly area = h("div", { class: "explore-charts" });
+  private readonly grouping = h("select", { "aria-label": "Group by" });
+  private readonly aggregate = select([["", "Automatic"], ...AGGREGATES]);
+  private readonly period = select([["", "Any period"],
+    ...[...PERIODS].map(([value, name]): [string, string] => [value, `By ${name}`])]);
+  private readonly tools = h("div", { class: "explore-tools", hidden: true });
+  private readonly exports = h("div", { class: "row", hidden: true });
+
+  constructor(private readonly page: Page) {
+    this.options = optionsOf(page.params);
+    this.address = page.params;
+    this.window = new TimeWindow(page.params, continued => {
+      this.windowChosen = true;
+      this.changed(!continued);
+    });
+    this.loading = page.task(() => this.load(), 10 * SECOND);
+    this.build();
+    page.onAddress = params => {
+      this.address = params;
+      this.loading.now();
+    };
+    page.on("readings", () => this.subjects.length || this.loading.now());
+    page.on("tables", tables => mayBeCorrected(tables) && this.loading.now());
+  }
+
+  private build() {
+    const everything = new SeriesIndex(), ofCharts = new SeriesIndex();
+    const finder = new Combobox("Find a field",
+      words => findFields(this.known, everything, words, (subject, tag) => this.add(subject, tag)),
+      () => Promise.all([everything.load(["*"]), catalog(0).then(known => (this.known = known))]));
+    const filter = new Combobox("Filter by tag or device",
+      (words, text) => findFilters(ofCharts, words, text,
+        tag => this.set({ where: including(this.options.where, tag) }),
+        node => this.set({ nodes: including(this.options.nodes, node) })),
+      () => ofCharts.load(this.streams));
+    this.aggregate.setAttribute("aria-label", "Aggregate");
+    this.period.setAttribute("aria-label", "Period");
+    this.aggregate.onchange = () => this.set({ aggregate: this.aggregate.value });
+    this.period.onchange = () => this.set({ period: this.period.value });
+    this.grouping.onchange = () => {
+      const { value } = this.grouping, keys = this.options.group.filter(Boolean);
+      this.grouping.selectedIndex = 0;
+      if (value === "all") this.set({ group: [""], byDevice: false });
+      else if (value === "device") this.set({ group: keys, byDevice: true });
+      else this.set({ group: including(keys, value.slice("tag.".length)) });
+    };
+    // Phones show the options only on request, so that the first screen has a chart.
+    const more = button("Options", () =>
+      more.setAttribute("aria-expanded", String(this.tools.classList.toggle("expanded"))),
+    { class: "explore-more", "aria-expanded": "false" });
+    fill(this.tools, finder.element, more,
+      h("div", { class: "explore-options" }, filter.element, this.grouping, this.aggregate, this.period),
+      this.times, this.chips);
+    fill(this.exports, button("Copy link", () => this.copyLink()),
+      button("Download CSV", () => downloadCsv([...this.panels.values()])));
+    this.page.root.classList.add("explore");
+    fill(this.page.root, heading("Explore", this.exports), this.tools, this.area);
+  }
+
+  private get streams() {
+    return [...new Set(this.subjects.flatMap(({ stream, others }) => [stream, ...others]))];
+  }
+
+  private tagsOf(streams: string[]) {
+    return new Set(streams.flatMap(name => this.known.get(name) ?? []).filter(isTag).map(tag => tag.name));
+  }
+
+  private async load() {
+    this.known = await catalog(this.subjects.length ? undefined : 0);
+    const { address } = this;
+    if (address) {
+      const subjects = completed(subjectsOf(address), this.known);
+      if (subjects.length > CHARTS_MAX) notify(`The page shows the first ${CHARTS_MAX} fields of this link.`);
+      this.options = optionsOf(address);
+      this.subjects = subjects.slice(0, CHARTS_MAX);
+      this.fieldsChosen = address.has("field");
+      this.windowChosen = address.has("span");
+      if (this.windowChosen) this.window.read(address);
+      else await this.fit();
+      if (subjects.length && address === this.address) this.address = undefined;
+    }
+    this.show();
+  }
+
+  // Moves the window to where the first chart has readings. Ignores readings from the future.
+  private async fit() {
+    if (!this.subjects.length) return;
+    const { stream, field } = this.subjects[0], { nodes } = this.options;
+    const { rows: [[first, last]] } = await sql<number[]>(
+      "SELECT min(time), max(time) FROM samples WHERE stream = ?1 AND time < ?2" +
+      (nodes.length === 1 ? " AND node = ?3" : ""),
+      stream, Math.round(now() + HOUR) * 1000, ...(nodes.length === 1 ? nodes : []));
+    // A counter should show several days.
+    const counts = this.known.get(stream)?.some(each => each.name === field && mayCount(each));
+    if (last) this.window.fit(Number(first) / 1000, Number(last) / 1000, counts ? 30 * DAY : DAY);
+  }
+
+  private remember(asStep: boolean) {
+    this.page.remember([...paramsOf(this.subjects, this.options), ...this.window.params], asStep);
+  }
+
+  private changed(asStep = true) {
+    this.remember(asStep);
+    this.show();
+  }
+
+  private set(change: Partial<Options>) {
+    this.options = { ...this.options, ...change };
+    this.changed();
+  }
+
+  // The new chart comes first, where a phone shows it.
+  private add(subject: Subject, tag?: Condition) {
+    const kept = this.fieldsChosen ? without(this.subjects, subject) : [];
+    if (kept.length >= CHARTS_MAX) return notify(`A page has at most ${CHARTS_MAX} charts. Remove one first.`);
+    this.subjects = [subject, ...kept];
+    this.fieldsChosen = true;
+    this.set(tag ? { where: including(this.options.where, tag) } : {});
+    if (this.windowChosen || kept.length) return;
+    this.page.attempt("fit", async () => {
+      await this.fit();
+      this.changed(false);
+    });
+  }
+
+  // Keeps a sensor in view after its rename.
+  private follow({ key, from, to }: Renamed) {
+    const renamed = (name: string) => (name === from ? to : name);
+    if (key === undefined) {
+      this.subjects = this.subjects.map(each =>
+        ({ ...each, stream: renamed(each.stream), others: each.others.map(renamed) }));
+    }
+    this.options.where = this.options.where.map(tag => (tag[0] === key ? [key, renamed(tag[1])] : tag));
+    this.changed(false);
+  }
+
+  private async copyLink() {
+    this.remember(false);
+    const done = await navigator.clipboard?.writeText(location.href).then(() => true, () => false);
+    notify(done ? "Copied." : "Copy the link from the address bar.");
+  }
+
+  // Returns the options for one chart. A tag that only other charts have does not apply to it.
+  private optionsFor({ stream, others }: Subject): Options {
+    const own = this.tagsOf([stream, ...others]), all = this.tagsOf(this.streams);
+    const applies = (key: string) => own.has(key) || !all.has(key);
+    const { where, group } = this.options;
+    return { ...this.options, where: where.filter(([key]) => applies(key)), group: group.filter(applies) };
+  }
+
+  private showCharts() {
+    const former = this.panels;
+    this.panels = new Map(this.subjects.map(subject => {
+      const params = new URLSearchParams(paramsOf([subject], this.optionsFor(subject)));
+      const remove = () => {
+        this.subjects = without(this.subjects, subject);
+        this.fieldsChosen = true;
+        this.changed();
+      };
+      return [`${params}`, former.get(`${params}`) ??
+        chartWithActions(this.page, params, this.window, remove, renamed => this.follow(renamed))];
+    }));
+    former.forEach((panel, key) => this.panels.has(key) || panel.destroy());
+    if (!this.panels.size) {
+      update(this.area, placeholder("No readings yet",
+        "Add an `[[input]]` to the configuration. Every field becomes a chart here."));
+    } else if (!same([...former.keys()], [...this.panels.keys()])) {
+      fill(this.area, [...this.panels.values()].map(panel => panel.element));
+    }
+  }
+
+  private show() {
+    if (this.page.signal.aborted) return;
+    const { nodes, where, group, byDevice, aggregate, period } = this.options, { live, range } = this.window;
+    this.tools.hidden = this.exports.hidden = !this.subjects.length;
+    this.aggregate.value = aggregate;
+    this.period.value = period;
+    update(this.grouping, h("option", { disabled: true, selected: true }, "Group by"),
+      [...this.tagsOf(this.streams)].sort().map(key => h("option", { value: `tag.${key}` }, key)),
+      h("option", { value: "device" }, "Device"), h("option", { value: "all" }, "Join all series"));
+    update(this.times, this.window.controls(), !live && muted(`${moment(range[0])} to ${moment(range[1])}`));
+    const chip = (text: string, change: () => Partial<Options>) =>
+      button([text, h("span", { "aria-hidden": "true" }, "×")], () => this.set(change()),
+        { "aria-label": `Remove ${text}` });
+    fill(this.chips,
+      where.map(tag => chip(`${tag[0]}=${tag[1] || "(none)"}`, () => ({ where: without(where, tag) }))),
+      nodes.map(node => chip(nameOf(node), () => ({ nodes: without(nodes, node) }))),
+      group.map(key => chip(key ? `by ${key}` : "all joined", () => ({ group: without(group, key) }))),
+      byDevice && chip("by device", () => ({ byDevice: false })));
+    this.showCharts();
+  }
+}
+
+export const explore = (page: Page) => void new Explorer(page);

@@ -1,0 +1,59 @@
+// The buttons in the caption of a chart of Explore.
+import { session } from "../api";
+import { button, h, icon } from "../dom";
+import { isGateway, nameOf } from "../fleet";
+import { Page } from "../page";
+import { Panel } from "../panel";
+import { Renamed, renameSensor } from "./corrections";
+import { pin } from "./pin";
+import { editRule } from "./rule_editor";
+import { SpikeSelector } from "./spike";
+import { TimeWindow } from "./time_window";
+
+const action = (name: string, path: string, onclick: () => unknown) =>
+  button([icon(path), h("span", {}, name)], onclick, { "aria-label": name, title: name });
+
+// Returns a panel with the actions that the user may take.
+export function chartWithActions(page: Page, params: URLSearchParams, window: TimeWindow,
+  onRemove: () => void, onRename: (renamed: Renamed) => void) {
+  let selector: SpikeSelector | undefined;
+
+  const rule = action("Make a rule", "M4 17h16l-2-3v-4a6 6 0 00-12 0v4zM10 21h4", () => {
+    const { subject: { stream, field }, options: { where, nodes } } = panel;
+    editRule({ stream, field, tags: where, nodes });
+  });
+  const pinning = action("Pin", "M8 3h8M10 3v6l-4 5h12l-4-5V3M12 14v7", () => {
+    const { subject: { field }, options: { where, nodes } } = panel;
+    const names = [...where.filter(([key]) => key !== "_db").map(([, value]) => value), ...nodes.map(nameOf)];
+    pin({ kind: "chart", title: [field, ...names].filter(Boolean).join(", "), query: `${params}` });
+  });
+  const rename = action("Rename", "M4 20l1-5L16 4l4 4L9 19zM14 6l4 4", () => {
+    const [{ stream, node, tags }] = panel.lines;
+    const key = panel.options.where.map(([each]) => each).reverse().find(each => each !== "_db" && tags[each]);
+    renameSensor({ stream, node, tags, key }, onRename);
+  });
+  const deletion = action("Delete values", "M4 7h16M9 7V4h6v3M6 7l1 13h10l1-13", () => {
+    if (selector) return selector.close();
+    deletion.setAttribute("aria-pressed", "true");
+    selector = new SpikeSelector(panel, () => {
+      selector = undefined;
+      deletion.removeAttribute("aria-pressed");
+      deletion.focus();
+    });
+  });
+  const remove = button(icon("M6 6l12 12M18 6L6 18"), onRemove,
+    { class: "explore-remove", "aria-label": "Remove the chart", title: "Remove the chart" });
+
+  function onDraw() {
+    const { lines, field, options, subject } = panel;
+    rename.hidden = lines.length !== 1 || options.group.length > 0 || options.byDevice;
+    deletion.hidden = !selector && (!lines.length || ["text", "bool"].includes(field!.type));
+    rule.hidden = subject.others.length > 0;  // a rule watches one stream
+    selector?.onDraw();
+  }
+
+  rename.hidden = deletion.hidden = true;
+  const panel: Panel = new Panel(page, params, window, { onDraw, buttons: [
+    session.may_manage && [rename, deletion, rule], session.may_write && isGateway() && pinning, remove] });
+  return panel;
+}
