@@ -1,6 +1,7 @@
 #pragma once
 
 #include "common/manage/fleet_tables.h"
+#include "gateway/feature.h"
 #include "gateway/rules/notifier.h"
 #include "gateway/rules/rule_manager.h"
 
@@ -19,6 +20,11 @@ class Alerts {
   void on_event(const Event& event);
   // Returns one row for each rule: where it fires, and what is wrong. Any thread may call it.
   Result<SqlResult> list();
+  // Returns one row for each series that fires, or with `state=ended` for each series whose last
+  // episode has ended. The newest come first. Any thread may call it.
+  Result<SqlResult> list_series(const http::Request& request);
+  // Returns the names of the channels of this gateway, and of the gateways in `report`.
+  SqlResult list_channels(const node::NodeReport& report);
 
  private:
   void run(const std::stop_token& stop);
@@ -51,6 +57,7 @@ class Alerts {
   const manage::Silence* acknowledgement_of(const Watched& watched,
                                             const manage::Episode& episode) const;
   SqlValues row_of(const ManagedRule& rule) const;
+  SqlValues row_of(const Watched& watched, const manage::AlertState& state) const;
   std::vector<std::string> problems_of(const ManagedRule& rule) const;
   // Lists the firing rules, and the problems of rules, in the node's status.
   void show_problems(const Result<void>& last_pass);

@@ -1,5 +1,7 @@
 #include "gateway/rules/channel.h"
 
+#include <sstream>
+
 #include "common/node/topics.h"
 
 namespace dunlin::gateway {
@@ -54,6 +56,15 @@ std::string capability_of(const Channels& channels) {
 bool announces(const std::string& capability, const std::string& channel) {
   return capability.starts_with(kChannelsCapability) &&
          capability.find("," + channel + ",") != capability.npos;
+}
+
+std::set<std::string> announced_channels(const std::string& capability) {
+  std::set<std::string> names;
+  std::istringstream list(capability);
+  for (std::string name; std::getline(list, name, ',');) {
+    if (!name.empty() && announces(capability, name)) names.insert(name);
+  }
+  return names;
 }
 
 }  // namespace dunlin::gateway

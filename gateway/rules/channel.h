@@ -2,6 +2,7 @@
 
 #include <map>
 #include <memory>
+#include <set>
 #include <stop_token>
 #include <string>
 
@@ -35,6 +36,8 @@ Channels read_channels(config::Table& root);
 // A gateway announces the names of its channels as one capability, such as "channels/,mail,ops,".
 std::string capability_of(const Channels& channels);
 bool announces(const std::string& capability, const std::string& channel);
+// Returns the names in such a capability, or none for any other capability.
+std::set<std::string> announced_channels(const std::string& capability);
 
 // Each of these functions reads the keys of one type of channel.
 std::shared_ptr<Channel> make_webhook_channel(config::Table& table, Duration timeout);

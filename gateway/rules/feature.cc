@@ -19,6 +19,14 @@ Feature rules_feature(config::Table& root) {
             context.on_event(std::bind_front(&Alerts::on_event, &alerts));
             context.route("GET", "/v1/rules", Permission::read,
                           [&alerts](const http::Request&) { return respond(alerts.list()); });
+            context.route("GET", "/v1/alerts", Permission::read,
+                          [&alerts](const http::Request& request) {
+                            return respond(alerts.list_series(request));
+                          });
+            context.route("GET", "/v1/channels", Permission::read,
+                          [&alerts, &database = context.database()](const http::Request&) {
+                            return respond(alerts.list_channels(database.node().report()));
+                          });
             PastEpisodes& past = context.keep(std::make_unique<PastEpisodes>(
                 context.log_path(), context.config().database.data_dir, *context.find<Controller>(),
                 context.stopping()));

@@ -1,0 +1,105 @@
+// The answers to GET /v1/alerts and GET /v1/channels (docs/internals/rules.md, "HTTP and log").
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "gateway/rules/alerts.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+constexpr std::size_t kFiringRowsMax = 10'000, kEndedAlertRowsMax = 1000;
+
+// Returns the subjects of a condition as JSON, with the stream of the series in place of "*".
+std::string subjects_json(const manage::Condition& condition, const std::string& series) {
+  std::vector<std::string> subjects = condition.subjects;
+  if (condition.any_stream) {
+    const Tags tags = manage::tags_of_series(series);
+    for (std::string& subject : subjects)
+      subject = std::string(tag_value(tags, manage::kStreamTag)) + subject.substr(1);
+  }
+  return nlohmann::json(subjects).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+}
+
+SqlValue time_or_null(UtcMicros time) {
+  return time == 0 ? SqlValue() : SqlValue(time);
+}
+
+}  // namespace
+
+SqlValues Alerts::row_of(const Watched& watched, const manage::AlertState& state) const {
+  const bool fires = state.state == "firing";
+  const manage::Silence* const acknowledged =
+      fires ? acknowledgement_of(watched, state.episode) : nullptr;
+  const manage::Silence* const silenced =
+      fires ? silence_of(watched, manager_.nodes().now.utc) : nullptr;
+  return {watched.rule.rule.rule.name,
+          watched.instance.device,
+          watched.node.to_string(),
+          subjects_json(*watched.rule.condition, watched.series),
+          watched.series.empty() ? "{}" : watched.series,
+          state.value,
+          time_or_null(state.episode.began),
+          time_or_null(state.episode.ended),
+          acknowledged != nullptr ? SqlValue(acknowledged->requested_by) : SqlValue(),
+          silenced != nullptr ? SqlValue(silenced->requested_by) : SqlValue(),
+          time_or_null(silenced != nullptr ? silenced->until : 0)};
+}
+
+Result<SqlResult> Alerts::list_series(const http::Request& request) {
+  const std::string wanted = request.parameter("state").value_or("firing");
+  if (wanted != "firing" && wanted != "ended")
+    return {Errc::invalid_argument, "state must be firing or ended"};
+  const bool firing = wanted == "firing";
+  const std::optional<std::string> only = request.parameter("rule");
+  const std::lock_guard lock(work_mutex_);
+  // A client that has just acknowledged an alert must see that, so read the table again.
+  if (!manager_.rules().empty()) {
+    DUNLIN_ASSIGN(silences_, manage::read_silences(options_.data_dir));
+  }
+  struct Found {
+    const ManagedRule* rule;
+    const NodeId* node;
+    const AlertInstance* instance;
+    const std::string* series;
+    const manage::AlertState* state;
+  };
+  std::vector<Found> found;
+  for (const auto& [name, rule] : manager_.rules()) {
+    if (only && *only != name) continue;
+    for (const auto& [node, each] : rule.instances) {
+      for (const auto& [series, state] : each.series) {
+        if (firing ? state.state == "firing" : state.state == "ok" && state.episode.count > 0)
+          found.push_back({&rule, &node, &each, &series, &state});
+      }
+    }
+  }
+  std::ranges::stable_sort(found, std::greater<>(), [&](const Found& each) {
+    return firing ? each.state->episode.began : each.state->episode.ended;
+  });
+  SqlResult out{{"rule", "device", "node", "subjects", "tags", "value", "began", "ended",
+                 "acknowledged_by", "silenced_by", "silenced_until"},
+                {}};
+  const std::size_t rows_max = firing ? kFiringRowsMax : kEndedAlertRowsMax;
+  out.truncated = found.size() > rows_max;
+  found.resize(std::min(found.size(), rows_max));
+  for (const Found& each : found)
+    out.rows.push_back(row_of({*each.rule, *each.node, *each.instance, *each.series}, *each.state));
+  return out;
+}
+
+SqlResult Alerts::list_channels(const node::NodeReport& report) {
+  const std::lock_guard lock(work_mutex_);
+  std::set<std::string> names;
+  for (const auto& [name, notifier] : notifiers_) names.insert(name);
+  for (const replication::NodeStatus& node : report.nodes) {
+    if (node.role != Role::gateway || node.revoked || node.speaks == nullptr) continue;
+    for (const std::string& capability : node.speaks->capabilities)
+      names.merge(announced_channels(capability));
+  }
+  SqlResult out{{"channel"}, {}};
+  for (const std::string& name : names) out.rows.push_back({name});
+  return out;
+}
+
+}  // namespace dunlin::gateway
