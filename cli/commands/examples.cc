@@ -73,6 +73,7 @@ dunlin results 1a1f2c3d4e5f60 --output
 dunlin update new.img.xz --cell north --first 5% --from old.img.xz
 dunlin update dunlin-agent-arm64.tar.xz shed
 dunlin rollout
+dunlin rollout 1a1f2c3d4e5f60 --pause
 dunlin rollout 1a1f2c3d4e5f60 --stop
 dunlin fleet init mountain --broker broker.example.org
 dunlin fleet show

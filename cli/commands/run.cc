@@ -15,7 +15,7 @@ struct RunArguments {
   ScopeArguments scope;
   std::vector<std::string> words;
   std::string expires = "1h";
-  bool output = false, stop = false;
+  bool output = false, stop = false, pause = false, resume = false;
 };
 
 bool has_ended(const SqlValues& result) {
@@ -117,9 +117,10 @@ Result<int> print_results(const NodeArguments& args, const RunArguments& given) 
 }
 
 Result<int> print_rollout(const NodeArguments& args, const RunArguments& given) {
-  if (given.stop) {
-    if (!args.text) return {Errc::invalid_argument, "name the rollout to stop by its id"};
-    DUNLIN_TRY(call_gateway(args, "POST", "/v1/rollouts/stop", {{"id", *args.text}}));
+  if (given.stop || given.pause || given.resume) {
+    const std::string action = given.stop ? "stop" : given.pause ? "pause" : "resume";
+    if (!args.text) return {Errc::invalid_argument, "name the rollout to " + action + " by its id"};
+    DUNLIN_TRY(call_gateway(args, "POST", "/v1/rollouts/" + action, {{"id", *args.text}}));
   }
   DUNLIN_ASSIGN(
       const SqlResult table,
@@ -155,9 +156,18 @@ void add_run_commands(CLI::App& app, Command& chosen) {
   add("results", "List the latest commands, or the results of one", print_results)
       .with_text("id", "Id of the command")
       .app->add_flag("--output", given->output, "Print the output of programs and diagnoses");
-  add("rollout", "List the rollouts of updates, or the devices of one", print_rollout)
-      .with_text("id", "Id of the rollout")
-      .app->add_flag("--stop", given->stop, "Let no further device begin the update");
+  CLI::App* const rollout =
+      add("rollout", "List the rollouts of updates, or the devices of one", print_rollout)
+          .with_text("id", "Id of the rollout")
+          .app;
+  CLI::Option* const pause = rollout->add_flag(
+      "--pause", given->pause, "Let no further device begin the update until --resume");
+  CLI::Option* const resume =
+      rollout->add_flag("--resume", given->resume, "Go on after --pause")->excludes(pause);
+  rollout
+      ->add_flag("--stop", given->stop, "End the rollout for good; devices abandon their downloads")
+      ->excludes(pause)
+      ->excludes(resume);
 }
 
 }  // namespace dunlin::cli

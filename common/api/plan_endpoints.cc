@@ -160,6 +160,14 @@ Result<json> stop_rollout(const PlanWriter& plan, const http::Request& request) 
   return json::object();
 }
 
+Result<json> pause_rollout(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const auto id = body.get<std::string>("id");
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(plan.pause_rollout(id, request.path == "/v1/rollouts/pause"));
+  return json::object();
+}
+
 Result<json> put_replacement(const PlanWriter& plan, const http::Request& request) {
   Body body(request);
   const auto successor = body.get<std::string>("new_node");
@@ -220,6 +228,8 @@ void add_plan_endpoints(std::vector<feature::Route>& routes,
   writes("POST", "/v1/silences/end", end_silences);
   writes("POST", "/v1/commands", post_command);
   writes("POST", "/v1/rollouts", post_rollout);
+  writes("POST", "/v1/rollouts/pause", pause_rollout);
+  writes("POST", "/v1/rollouts/resume", pause_rollout);
   writes("POST", "/v1/rollouts/stop", stop_rollout);
   writes("PUT", "/v1/replacements/*", put_replacement);
   writes("DELETE", "/v1/replacements/*", delete_replacement);

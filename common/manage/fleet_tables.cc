@@ -12,6 +12,14 @@ namespace dunlin::manage {
 
 namespace {
 
+// A table's definition never changes, so the column `stopped` of fleet_rollouts also records a
+// pause. Its first word is then "paused" or "resumed". Any other text means that the rollout has
+// stopped. These are SQL expressions.
+constexpr char kIsPaused[] = "(stopped || ' ' GLOB 'paused *')";
+constexpr char kHasStopped[] =
+    "(ifnull(stopped, '') <> '' AND stopped || ' ' NOT GLOB 'paused *'"
+    " AND stopped || ' ' NOT GLOB 'resumed *')";
+
 // One row of a query. Users may write these tables with SQL, so any cell may be NULL or absurd.
 struct PlanRow {
   storage::Statement& select;
@@ -99,8 +107,9 @@ Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before) {
   DUNLIN_TRY(for_each_row(
       db,
       "SELECT id, manifest, healthy_for, rollback_after, scope, class, version, first_percent,"
-      " failures_percent, stopped, requested_by, time FROM fleet_rollouts ORDER BY time DESC, id "
-      "DESC",
+      " failures_percent, iif(" +
+          std::string(kHasStopped) + ", stopped, ''), requested_by, time, iif(" + kIsPaused +
+          ", stopped, '') FROM fleet_rollouts ORDER BY time DESC, id DESC",
       [&](const PlanRow& row) {
         plan.rollouts.push_back(
             {{row.text(0), row.text(1), Duration(row.time(2)), Duration(row.time(3))},
@@ -111,7 +120,8 @@ Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before) {
              row.percent(8),
              row.text(9),
              row.text(10),
-             row.time(11)});
+             row.time(11),
+             row.text(12)});
       }));
   return plan;
 }
@@ -172,8 +182,8 @@ Result<void> forget_alert(SharedTables& tables, const AlertKey& key) {
 
 Result<bool> halt_rollout(SharedTables& tables, const std::string& id, const std::string& reason) {
   DUNLIN_ASSIGN(const SharedTables::Written written,
-                tables.write("UPDATE fleet_rollouts SET stopped = ?2"
-                             " WHERE id = ?1 AND ifnull(stopped, '') = ''",
+                tables.write("UPDATE fleet_rollouts SET stopped = ?2 WHERE id = ?1 AND NOT " +
+                                 std::string(kHasStopped),
                              {id, reason}));
   return written.rows > 0;
 }
@@ -292,6 +302,22 @@ Result<void> PlanWriter::stop_rollout(const std::string& id) const {
           user, "UPDATE fleet_rollouts SET stopped = 'stopped' WHERE id = ? RETURNING id", {id}));
   if (written.returned.rows.empty()) return {Errc::not_found, "no rollout has the id " + id};
   return {};
+}
+
+Result<void> PlanWriter::pause_rollout(const std::string& id, bool paused) const {
+  const std::string applies = paused ? "NOT " + std::string(kHasStopped) : kIsPaused;
+  DUNLIN_TRY(tables.write_as(user,
+                             "UPDATE fleet_rollouts SET stopped = ?2 WHERE id = ?1 AND " + applies,
+                             {id, std::string(paused ? "paused" : "resumed")}));
+  DUNLIN_ASSIGN(const SqlResult found,
+                tables.query("SELECT iif(" + std::string(kHasStopped) +
+                                 ", stopped, '') FROM fleet_rollouts WHERE id = ?",
+                             {id}));
+  if (found.rows.empty()) return {Errc::not_found, "no rollout has the id " + id};
+  const std::string reason = text_in(found.rows[0][0]);
+  if (reason.empty()) return {};
+  return {Errc::invalid_argument, "the rollout has stopped for good (" + reason +
+                                      "); start a new one with `dunlin update`"};
 }
 
 Result<void> PlanWriter::replace_board(const NodeId& old_node, const NodeId& new_node,

@@ -33,7 +33,7 @@ Result<void> record_alert(SharedTables& tables, const AlertKey& key, const Alert
                           const std::string& gateway);
 // Deletes the row about a series that has ended.
 Result<void> forget_alert(SharedTables& tables, const AlertKey& key);
-// Stops a rollout for a reason, unless it has stopped before. Returns whether it was running.
+// Stops a rollout for a reason, unless it has stopped before. Returns whether it has done so.
 Result<bool> halt_rollout(SharedTables& tables, const std::string& id, const std::string& reason);
 
 // Lists the newest 50 commands, or the one with `id` unless that is empty.
@@ -65,6 +65,8 @@ struct PlanWriter {
   // With `dry_run`, only checks that this node may write the row.
   Result<void> add_rollout(const Plan::Rollout& rollout, bool dry_run) const;
   Result<void> stop_rollout(const std::string& id) const;
+  // Pauses or resumes a rollout. Returns `not_found`, or `invalid_argument` if it has stopped.
+  Result<void> pause_rollout(const std::string& id, bool paused) const;
   Result<void> replace_board(const NodeId& old_node, const NodeId& new_node,
                              const std::string& name) const;
   // Takes back the newest replacement in which a board took part. Returns the id of the board that

@@ -86,6 +86,7 @@ struct Plan {
     std::string stopped = {};     // why the rollout has stopped; empty while it may go on
     std::string requested_by = {};
     UtcMicros time = 0;
+    std::string paused = {};  // such as "paused by ada"; empty unless the rollout is paused
   };
 
   std::multimap<std::string, Setting> settings;  // by scope

@@ -54,6 +54,12 @@ std::optional<Problem> firing_problem(const std::string& rule, const SeriesState
 }
 
 std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const RolloutStep& step) {
+  if (!rollout.paused.empty())
+    return Problem{Problem::Severity::notice, "rollout_paused",
+                   "The rollout " + rollout.update.rollout + " of version " + rollout.version +
+                       " was " + rollout.paused + ".",
+                   "No further device updates until you run `dunlin rollout " +
+                       rollout.update.rollout + " --resume`."};
   if (rollout.stopped.empty()) return std::nullopt;
   const auto failed = step.counts.find(Phase::failed);
   const bool fails = failed != step.counts.end() && failed->second > 0;

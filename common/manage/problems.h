@@ -14,7 +14,8 @@ std::optional<Problem> settings_problem(const std::string& state, const std::str
 Problem signer_problem();
 // Returns a problem if the rule fires for any series of a device. It names the first few.
 std::optional<Problem> firing_problem(const std::string& rule, const SeriesStates& series);
-// Returns a problem if the rollout has stopped. It is a notice if no device has failed.
+// Returns a warning if the rollout has stopped after failures, or a notice if it has stopped
+// without any or is paused.
 std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const RolloutStep& step);
 // Returns the parts of the plan that a device has not carried out. Each problem names the device.
 std::vector<Problem> device_problems(const Plan& plan, const Device& device, const Moment& now);

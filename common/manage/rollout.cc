@@ -69,6 +69,7 @@ RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
     step.offered.clear();
     return step;
   }
+  if (!rollout.paused.empty()) return step;
   const std::size_t at_once = own_ended < first ? first - own_ended : std::max(first, kept);
   const std::size_t places = std::min(ready.size(), at_once - std::min(at_once, busy));
   const auto turn = static_cast<std::uint64_t>(std::max<UtcMicros>(now.utc - rollout.time, 0) /

@@ -32,7 +32,7 @@ struct RolloutStep {
 //
 // A first group of devices updates alone. After that, the number of simultaneous updates grows with
 // the number of successful ones. A device that is off, or that does not answer, does not hold the
-// others up.
+// others up. While a rollout is paused, only the devices that have begun go on.
 RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
                          const std::map<NodeId, Device>& devices, const Moment& now);
 

@@ -542,6 +542,21 @@ paths:
             example: {condition: freezer.temperature > -15 for 10m, scope: fleet}
       responses: *object
     delete: {operationId: deleteRule, tags: [management], summary: Removes a rule., responses: *object}
+  /v1/alerts:
+    get:
+      operationId: listAlerts
+      tags: [management, gateway]
+      summary: Lists the series that fire, or those whose last episode has ended.
+      parameters:
+        - {name: state, in: query, schema: {type: string, enum: [firing, ended], default: firing}}
+        - {name: rule, in: query, schema: {type: string}}
+      responses: *rows
+  /v1/channels:
+    get:
+      operationId: listChannels
+      tags: [management, gateway]
+      summary: Lists the names of the channels of all gateways.
+      responses: *rows
   /v1/episodes:
     get:
       operationId: listEpisodes
@@ -677,6 +692,24 @@ paths:
                 healthy_for_seconds: {type: integer, default: 120}
                 rollback_after_seconds: {type: integer, default: 600}
                 dry_run: {type: boolean}
+      responses: *object
+  /v1/rollouts/pause:
+    post:
+      operationId: pauseRollout
+      tags: [management]
+      summary: Lets no further device begin the update.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, required: [id], properties: {id: {type: string}}}}}
+      responses: *object
+  /v1/rollouts/resume:
+    post:
+      operationId: resumeRollout
+      tags: [management]
+      summary: Lets a paused rollout go on.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object, required: [id], properties: {id: {type: string}}}}}
       responses: *object
   /v1/rollouts/stop:
     post:

@@ -155,6 +155,29 @@ TEST_F(RolloutTest, FailuresThatAnotherGatewayHearsCountToo) {
   EXPECT_NE(step().stop, "");
 }
 
+TEST_F(RolloutTest, APauseLetsNoDeviceBeginAndTheOthersFinish) {
+  reports(1, "kept");
+  reports(2, "kept");
+  reports(3, "kept");
+  reports(4, "downloading");
+  reports(5, "trying");
+  EXPECT_THAT(offered(), ElementsAre(4, 5, 6));
+  plan_.rollouts.back().paused = "paused by ada";
+  EXPECT_THAT(offered(), ElementsAre(4, 5));
+  reports(4, "kept");
+  reports(5, "kept");
+  EXPECT_THAT(offered(), ElementsAre());
+  EXPECT_EQ(step().stop, "");
+  plan_.rollouts.back().paused.clear();
+  EXPECT_THAT(offered(), ElementsAre(6, 7, 8, 9, 10));
+}
+
+TEST_F(RolloutTest, FailuresStopAPausedRollout) {
+  plan_.rollouts.back().paused = "paused by ada";
+  reports(1, "failed");
+  EXPECT_EQ(step().stop, "the update failed on 1 of 2 devices");
+}
+
 TEST_F(RolloutTest, ANewerRolloutTakesTheDevices) {
   plan_.rollouts.insert(plan_.rollouts.begin(), {{"r2"}, "fleet", "pi", "0.3.1"});
   EXPECT_THAT(offered(), ElementsAre());
