@@ -22,9 +22,9 @@ export function h<Tag extends keyof HTMLElementTagNameMap>(
 }
 
 // Replaces the children of an element. The keyboard focus moves to the new control with the same
-// label, so that live updates do not throw a keyboard user out.
+// label or `data-key`, so that live updates do not throw a keyboard user out.
 export function fill(parent: Element, ...children: Child[]) {
-  const label = (control: Element) =>
+  const label = (control: Element) => control.getAttribute("data-key") ??
     control.getAttribute("href") ?? control.getAttribute("aria-label") ?? control.textContent;
   const focused = parent.contains(document.activeElement) ? document.activeElement : null;
   const scrolled = parent.querySelector(".scroll")?.scrollLeft;

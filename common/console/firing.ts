@@ -8,6 +8,7 @@ import { Tags, parseTags } from "./tags";
 export interface Alert {
   rule: string;
   node: string;
+  device: string;  // the name of the node
   stream: string;  // the first stream that the condition names
   fields: Field[];  // its fields in the condition; none if the whole stream is missing
   tags: Tags;
@@ -21,7 +22,7 @@ export interface Alert {
 }
 
 interface Row {
-  rule: string; node: string; subjects: string; tags: string; value: string;
+  rule: string; device: string; node: string; subjects: string; tags: string; value: string;
   began: number | null; ended: number | null;
   acknowledged_by: string | null; silenced_by: string | null; silenced_until: number | null;
 }
@@ -47,7 +48,8 @@ function alertOf(row: Row): Alert {
   const time = (micros: number | null) => (micros === null ? undefined : micros / 1000);
   delete tags._stream;
   return {
-    rule: row.rule, node: row.node, stream, tags, ruleTags: parseTags(row.tags), value: row.value,
+    rule: row.rule, node: row.node, device: row.device, value: row.value,
+    stream, tags, ruleTags: parseTags(row.tags),
     fields: named.flatMap(({ field }) => (field?.stream === stream ? [field] : [])),
     since: time(row.began), until: time(row.ended),
     acknowledgedBy: row.acknowledged_by ?? undefined,

@@ -1,6 +1,223 @@
-import { fill, heading } from "../dom";
+// Shows what fires and what has fired, the silences, and the rules.
+import "./alerts.css";
+import { Rows, records, request, session } from "../api";
+import { Child, badge, button, fill, h, heading, muted, placeholder, prose, update } from "../dom";
+import { Alert, chartOf, listAlerts } from "../firing";
+import { ago, isAlone, isGateway, localWords } from "../fleet";
+import { count, duration, measured, moment, number } from "../format";
 import { Page } from "../page";
+import { tagsId, tagsText } from "../tags";
+import { channelsIn, deleteRule, editRule, scopeText } from "./rule_editor";
+import { RulePreview } from "./rule_preview";
+import { shortLists } from "./short_list";
+import {
+  Selection, Silence, acknowledge, endSilence, isInForce, selectionOf, selectionText, silence,
+  storedSilences, wholeRule,
+} from "./silences";
+
+interface Rule {
+  rule: string; condition: string; scope: string; notify: string; switch: string;
+  state: "firing" | "ok" | "waiting" | "broken"; devices: number; problems: string;
+}
+
+const STATES = {
+  broken: ["critical", "Broken"], firing: ["critical", "Firing"], waiting: ["notice", "No data"],
+  ok: ["ok", "Quiet"],
+};
+const urgency = (rule: Rule) =>
+  2 * Object.keys(STATES).indexOf(rule.state) + (rule.problems ? 0 : 1);
+
+const minute = (time: number) => moment(time).slice(0, -3);
+const ruleLink = (rule: string) =>
+  h("a", { href: `#/alerts?${new URLSearchParams({ rule })}` }, rule);
+const sensorText = ({ device, stream, tags }: Alert) =>
+  [!isAlone() && device, stream, tagsText(tags)].filter(Boolean).join(" · ");
+const sensorLink = (alert: Alert) => h("a",
+  { href: chartOf(alert), "data-key": alert.rule + alert.node + tagsId(alert.ruleTags) },
+  sensorText(alert));
+const when = (time: number) => h("span", { class: "muted", title: moment(time) }, ago(time));
+const isHandled = (alert: Alert) => (alert.acknowledgedBy ?? alert.silencedBy) !== undefined;
+
+function valueText({ value, fields }: Alert) {
+  const isNumber = fields.length === 1 && fields[0].type !== "text" && isFinite(Number(value));
+  if (value === "") return fields[0]?.type === "text" ? "" : "No readings";
+  return isNumber ? measured(Number(value), fields[0].unit) : value;
+}
 
 export function alerts(page: Page) {
-  fill(page.root, heading("Alerts"));
+  if (!isGateway()) {
+    return fill(page.root, heading("Alerts"),
+      placeholder("An agent does not list alerts", "Open the console of a gateway."));
+  }
+  const only = page.params.get("rule") ?? undefined;
+  const search = h("input", {
+    type: "search", placeholder: "Find an alert", "aria-label": "Find an alert",
+    value: page.params.get("q") ?? "",
+  });
+  const [firingPart, silencePart, rulePart, endedPart] =
+    ["Firing now", "Silences", "Rules", "Ended"].map(name => h("section", { "aria-label": name }));
+  const pastPart = h("section"), past = new RulePreview();
+  const short = shortLists(show);
+  let rules: Rule[] | undefined, silences: Silence[] = [], tested = "";
+  let firing = Object.assign([] as Alert[], { truncated: false }), ended = firing;
+
+  const matches = (...texts: string[]) => search.value.toLowerCase().split(" ")
+    .every(word => texts.some(text => text.toLowerCase().includes(word)));
+  const found = (all: Alert[]) =>
+    (search.value ? all.filter(alert => matches(alert.rule, sensorText(alert))) : all);
+  const actions = (...buttons: Child[]) =>
+    session.may_manage && h("div", { class: "row alert-actions" }, buttons);
+  // The key lets a live update keep the focus on the same button.
+  const action = (label: string, key: unknown, work: () => unknown) =>
+    button(label, work, { "data-key": JSON.stringify([label, key]) });
+  const quieten = (selection: Selection, suffix: string, all: Alert[]) => actions(
+    all.some(alert => alert.acknowledgedBy === undefined) &&
+      action(`Acknowledge${suffix}`, selection, () => acknowledge(selection, firing)),
+    action(`Silence${suffix}`, selection, () => silence(selection, firing)));
+
+  function firingRow(alert: Alert) {
+    const { since, acknowledgedBy, silencedBy, silencedUntil } = alert;
+    return h("li", {},
+      h("div", { class: "alert-name" }, sensorLink(alert),
+        acknowledgedBy !== undefined && muted(`Acknowledged by ${acknowledgedBy}`),
+        silencedBy !== undefined &&
+          muted(`Silenced by ${silencedBy} until ${minute(silencedUntil!)}`)),
+      h("strong", { title: "The value when the rule fired" }, valueText(alert)),
+      since === undefined ? muted("start unknown") : h("span", { class: "muted" }, "began ", when(since)),
+      quieten(selectionOf(alert), "", [alert]));
+  }
+
+  function firingGroup([name, all]: [string, Alert[]]) {
+    const condition = rules!.find(each => each.rule === name)?.condition;
+    return h("div", { class: `card alert-group ${all.every(isHandled) ? "notice" : "critical"}` },
+      h("div", { class: "row spread" },
+        h("div", { class: "row" }, h("h3", {}, ruleLink(name)), h("code", {}, condition),
+          all.length > 1 && badge("", count(all.length, "sensor"))),
+        all.length > 1 && !search.value && quieten(wholeRule(name), " all", all)),
+      short(`firing ${name}`, all, only ? 20 : 5,
+        shown => h("ul", { class: "alert-list" }, shown.map(firingRow))));
+  }
+
+  function firingList() {
+    const groups = new Map<string, Alert[]>();
+    for (const alert of [...found(firing)].sort((a, b) => +isHandled(a) - +isHandled(b))) {
+      if (!groups.has(alert.rule)) groups.set(alert.rule, []);
+      groups.get(alert.rule)!.push(alert);
+    }
+    return [
+      h("h2", {}, "Firing now ", firing.length > 0 && muted(number(firing.length))),
+      firing.truncated && h("p", { class: "rule-warning" },
+        `This page has only the newest ${count(firing.length, "alert")}, and counts only these.`),
+      !groups.size && h("p", { class: "card alert-calm" },
+        firing.length ? "No alert matches your search." : "No rule is firing."),
+      short("groups", [...groups], 10, shown => shown.map(firingGroup)),
+    ];
+  }
+
+  function silenceRow(each: Silence) {
+    const { kind, by, expires, reason, rule, device, tags } = each;
+    return h("li", {},
+      h("div", { class: "alert-name" }, h("span", {},
+        `${kind === "silence" ? "Silence" : "Acknowledgement"} of ${selectionText(each)}`),
+      muted([by, reason].filter(Boolean).join(": "))),
+      muted(kind === "silence" ? `until ${minute(expires)}` : "until the alerts end"),
+      actions(action("End", [kind, rule, device, tags], () => endSilence(each, silences))));
+  }
+
+  function remove(name: string) {
+    const { devices, switch: output } = rules!.find(each => each.rule === name)!;
+    const withdrawn = firing.filter(alert => alert.rule === name).length;
+    deleteRule(name, [
+      isAlone() ? "The rule stops watching the readings."
+        : `The rule stops watching ${count(devices, "device")}.`,
+      withdrawn > 0 && `This withdraws ${count(withdrawn, "firing alert")}.`,
+      output && `The output ${output} goes off, unless another rule switches it.`,
+    ].filter(Boolean).join(" "));
+  }
+
+  function ruleRow(row: Rule) {
+    const { rule: name, problems } = row, channels = channelsIn(row.notify).join(", ");
+    return h("li", {},
+      badge(...STATES[row.state] as [string, string]),
+      h("div", { class: "alert-name" },
+        h("div", { class: "row" }, h("strong", {}, ruleLink(name)), h("code", {}, row.condition)),
+        muted([
+          !isAlone() && `Watches ${count(row.devices, "device")}` +
+            (row.scope === "fleet" ? "" : ` (${scopeText(row.scope)})`),
+          channels ? `Notifies ${channels}` : "Notifies nobody",
+          row.switch && `Switches ${row.switch}`,
+        ].filter(Boolean).join(" · ")),
+        problems && problems.split("\n").map(problem =>
+          h("p", { class: "alert-problem" }, "Problem: ", prose(localWords(problem))))),
+      actions(action("Edit", name, () => editRule({ name })),
+        row.state !== "firing" && action("Silence", name, () => silence(wholeRule(name), firing)),
+        action("Delete", name, () => remove(name))));
+  }
+
+  const endedRow = (alert: Alert) => h("li", {},
+    h("div", { class: "alert-name" }, sensorLink(alert), muted(alert.rule)),
+    muted(alert.since && alert.until ? `lasted ${duration(alert.until - alert.since)}` : ""),
+    alert.until ? h("span", { class: "muted" }, "ended ", when(alert.until)) : muted("ended"));
+
+  const part = <Item>(title: string, items: Item[], first: number, row: (item: Item) => Child) =>
+    items.length > 0 && [h("h2", {}, title), short(title, items, first,
+      shown => h("ul", { class: "card alert-list" }, shown.map(row)))];
+
+  function show() {
+    if (!rules) return;
+    // Replacing a button while the user presses it would lose the click.
+    if (page.root.querySelector("a:active, button:active:not(.short-list *)")) {
+      return void setTimeout(show, 200);
+    }
+    search.hidden = !search.value && firing.length + ended.length + rules.length <= 10;
+    update(firingPart, rules.length ? firingList()
+      : only ? placeholder(`No rule is called ${only}`, "Somebody may have deleted it.")
+        : placeholder("There are no rules yet", "A rule tells you when a value passes a limit, " +
+          "or when a sensor falls silent. " + (session.may_manage
+          ? "Add one here, or from a chart in Explore." : "`dunlin rule add` adds one.")));
+    update(silencePart, part("Silences", silences.filter(each =>
+      (!only || [only, "*"].includes(each.rule)) && matches(selectionText(each))), 5, silenceRow));
+    update(rulePart, part(only ? "Rule" : "Rules",
+      rules.filter(each => only || matches(each.rule, each.condition)), 20, ruleRow));
+    update(endedPart, part("Ended", found(ended), 10, endedRow), found(ended).length > 0 &&
+      muted(ended.truncated ? `These are the newest ${count(ended.length, "alert")}. ` : "",
+        "Each sensor shows only its last alert. Open a rule to see its past month."));
+  }
+
+  // Replays the readings only when the rule has changed, because that can take seconds.
+  function showPast(rule?: Rule) {
+    const wanted = rule ? `${rule.scope} ${rule.condition}` : "";
+    if (wanted === tested) return;
+    tested = wanted;
+    fill(pastPart, rule && [h("h2", {}, "Past month"), past.root]);
+    if (rule) past.show({ rule: rule.rule });
+  }
+
+  const load = page.task(async () => {
+    // This request makes the gateway read its rules again, so it comes first.
+    const all = records<Rule>(await request<Rows>("GET", "v1/rules"));
+    [firing, ended, silences] = await Promise.all(
+      [listAlerts("firing", only), listAlerts("ended", only), storedSilences()]);
+    silences = silences.filter(each => isInForce(each, firing));
+    rules = all.filter(each => !only || each.rule === only).sort((a, b) => urgency(a) - urgency(b));
+    show();
+    if (only && !page.signal.aborted) showPast(rules[0]);
+  }, 1000);
+
+  search.hidden = true;
+  search.oninput = () => {
+    page.remember([["rule", only ?? ""], ["q", search.value]].filter(([, value]) => value));
+    show();
+  };
+  page.on("nodes", load.soon);
+  page.on("tables", names => {
+    if (!names.length || names.includes("fleet_rules") || names.includes("fleet_silences")) load.now();
+  });
+  page.every(5000, load.soon);
+  page.signal.addEventListener("abort", () => past.stop());
+  page.root.classList.add("alerts");
+  fill(page.root,
+    heading(only ? [h("a", { href: "#/alerts" }, "Alerts"), ` / ${only}`] : "Alerts", search,
+      session.may_manage && button("New rule", () => editRule(), { class: "primary" })),
+    firingPart, silencePart, rulePart, pastPart, endedPart);
 }

@@ -123,7 +123,8 @@ async function openEditor(given: Suggestion) {
     if (!condition || (comparison && comparison.test !== "missing" && !comparison.limit)) {
       preview.explain("Enter a limit to see when this rule would have fired.");
     } else {
-      preview.show(condition, scope.value === "fleet" ? undefined : nodesIn.get(scope.value) ?? []);
+      preview.show({ condition },
+        scope.value === "fleet" ? undefined : nodesIn.get(scope.value) ?? []);
     }
   }
 

@@ -9,10 +9,12 @@ interface Episode {
   time: number; state: string; value: string; seconds: number | null; node: string; tags: string;
 }
 
+type Tested = { condition: string } | { rule: string };
+
 const SPAN = 30 * DAY, SLOTS = 180, LISTED = 4;
 
 export const sentence = (text: string) =>
-  text[0].toUpperCase() + text.slice(1) + (text.endsWith(".") ? "" : ".");
+  text.charAt(0).toUpperCase() + text.slice(1) + (text.endsWith(".") ? "" : ".");
 
 // Returns a bar in which each slot of four hours is marked if any episode touches it.
 function timeline(episodes: Episode[]) {
@@ -70,17 +72,18 @@ export class RulePreview {
     fill(this.root, h("p", { role: "status" }, muted(text)));
   }
 
-  // Tests a condition once the user has paused. With `nodes`, counts only these devices.
-  show(condition: string, nodes?: string[]) {
+  // Tests a condition or a stored rule once the user has paused. With `nodes`, counts only
+  // these devices.
+  show(tested: Tested, nodes?: string[]) {
     this.stop();
     this.root.setAttribute("aria-busy", "true");
     if (!this.root.firstChild) fill(this.root, muted("Testing the stored readings…"));
-    this.timer = setTimeout(() => this.run(condition, nodes), 250);
+    this.timer = setTimeout(() => this.run(tested, nodes), 250);
   }
 
-  private async run(condition: string, nodes?: string[]) {
+  private async run(tested: Tested, nodes?: string[]) {
     this.test = new AbortController();
-    const { signal } = this.test, query = new URLSearchParams({ condition });
+    const { signal } = this.test, query = new URLSearchParams(tested);
     if (nodes?.length === 1) query.set("device", nameOf(nodes[0]));
     let result: Child;
     try {
