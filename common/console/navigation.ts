@@ -9,7 +9,7 @@ import { device } from "./pages/device";
 import { devices } from "./pages/devices";
 import { events } from "./pages/events";
 import { explore } from "./pages/explore";
-import { home } from "./pages/home";
+import { overview } from "./pages/overview";
 import { query } from "./pages/query";
 import { rollouts } from "./pages/rollouts";
 import { sinks } from "./pages/sinks";
@@ -25,7 +25,7 @@ interface Entry {
 }
 
 export const PAGES = new Map<string, Entry>([
-  ["/", { title: "Overview", show: home, icon: "M4 11l8-7 8 7v9h-5v-6H9v6H4z" }],
+  ["/", { title: "Overview", show: overview, icon: "M4 11l8-7 8 7v9h-5v-6H9v6H4z" }],
   ["/explore", { title: "Explore", show: explore, icon: "M3 15l5-7 5 10 4-12 4 6" }],
   ["/dashboards", { title: "Dashboards", show: dashboards, offered: isGateway,
     icon: "M4 4h7v9H4zM4 17h7v3H4zM15 4h5v3h-5zM15 11h5v9h-5z" }],

@@ -7,6 +7,8 @@ const DAY = 86_400;
 const holds = (gateway, readings) => eventually(async () =>
   (await gateway.sql('SELECT count(*) FROM stream_air'))[0][0] >= readings);
 
+export { house, sensors } from './house.mjs';
+
 export const empty = (fleet) => fleet.gateway();
 
 export async function one(fleet) {
@@ -62,7 +64,7 @@ export async function pagesOf(gateway) {
 
 // Waits until a page has loaded its contents.
 export async function loaded(page, name) {
-  const sign = { home: '.tiles', readings: '.legend li, .placeholder', device: 'dd',
+  const sign = { home: '.sensor, .sensors .placeholder', readings: '.legend li, .placeholder', device: 'dd',
     sql: '.names h2', tables: 'th', events: 'section h2' }[name];
   await page.locator(sign).first().waitFor();
   await page.locator('.value:empty').first().waitFor({ state: 'detached' });

@@ -7,7 +7,7 @@ import { HOUR, MINUTE, SECOND, bytes, count, duration, measured, moment, number 
 import { Page } from "../page";
 import { Range, Series, bucketFor } from "../series";
 import { inOrder, parseTags, tagsText } from "../tags";
-import { problemList } from "./home";
+import { problemList } from "../problems";
 
 interface Log {
   head: number; missing_entries: number; unacked_entries: number; lost_readings: number;

@@ -1,0 +1,81 @@
+// The Overview page: the overall health, what needs attention, and a card for each sensor.
+import { Child, fill, h, icon, muted, update } from "../dom";
+import { CONDITIONS, Condition, isAlone, isGateway, members, nameOf, status } from "../fleet";
+import { SECOND, count, number } from "../format";
+import { Page } from "../page";
+import { ProblemSummary } from "../problems";
+import { Tally, sensorCards } from "../sensors";
+import "./overview.css";
+
+const SIGNS = { ok: "M6 12.5l4 4 8-9", notice: "M6 12h.1M12 12h.1M18 12h.1", trouble: "M12 6v7M12 18h.1" };
+
+function devicesByState() {
+  const amounts = new Map<Condition, number>();
+  for (const { condition } of members.values()) amounts.set(condition, (amounts.get(condition) ?? 0) + 1);
+  return amounts;
+}
+
+// `tally` is absent while the sensors load.
+function headline(tally?: Tally) {
+  const { devices, reporting, attention, problems, problems_total } = status;
+  const { all = 0, firing = 0, silent = 0 } = tally ?? {};
+  const remote = devicesByState().get("remote");
+  if (isAlone() || !isGateway() || (!devices && all > 0)) {
+    if (!tally) return "Overview";
+    const others = problems.filter(({ severity, code }) =>
+      severity !== "notice" && !(firing && code === "rule_firing")).length;
+    const troubles = [firing && count(firing, "alarm"), silent && `${number(silent)} silent`,
+      others && count(others, "problem")].filter(Boolean).join(", ");
+    if (!all) return troubles ? `No readings yet; ${troubles}` : "No readings yet";
+    return `${count(all, "sensor")}; ${troubles || "all is well"}`;
+  }
+  const reports = devices ? count(reporting, "device reports", "devices report") : "No devices yet";
+  if (attention) return `${reports}; ${count(attention, "needs", "need")} attention`;
+  if (silent) return `${reports}; ${count(silent, "sensor is", "sensors are")} silent`;
+  if (remote) return `${reports} here; ${number(remote)} elsewhere`;
+  if (problems_total) return `${reports}; ${count(problems_total, "note")}`;
+  return devices && tally ? `${reports}; all is well` : reports;
+}
+
+function fleetLine(): Child {
+  const amounts = devicesByState();
+  return members.size > 1 && [
+    (Object.keys(CONDITIONS) as Condition[]).filter(state => amounts.has(state)).map(state =>
+      h("a", { class: state, href: `#/devices?state=${state}` },
+        `${CONDITIONS[state]} `, h("b", {}, number(amounts.get(state)!)))),
+    h("span", {}, `Seen from ${nameOf(status.self)}`)];
+}
+
+function welcome() {
+  const waits = isAlone() || status.devices > 0 || !isGateway();
+  return h("div", { class: "card placeholder overview-welcome" },
+    icon("M2 13h4l3-8 5 15 3-7h5"),
+    h("strong", {}, waits ? "Waiting for the first reading" : "Waiting for the first device"),
+    muted("Each sensor gets a card here as soon as it reports. You need not configure this page."),
+    isGateway() && h("a", { class: "button primary", href: "#/add-device" }, "Add a device"));
+}
+
+export function overview(page: Page) {
+  const title = h("h1", { "aria-live": "polite" }), about = h("p", { class: "muted" });
+  const sign = h("i"), problems = new ProblemSummary();
+  let tally: Tally | undefined;
+
+  function show() {
+    const calm = tally?.silent ? "warning" : tally && (tally.all || status.devices) ? "ok" : "notice";
+    const state = status.attention ? status.problems[0].severity : calm;
+    sign.className = state;
+    update(sign, icon(SIGNS[state === "ok" || state === "notice" ? state : "trouble"]));
+    update(title, headline(tally));
+    update(about, fleetLine());
+    problems.show();
+  }
+
+  show();
+  fill(page.root, h("div", { class: "overview-head" }, sign, h("div", {}, title, about)),
+    problems.element, sensorCards(page, { empty: welcome, counted: fresh => {
+      tally = fresh;
+      show();
+    } }));
+  page.on("nodes", show);
+  page.every(30 * SECOND, show);
+}

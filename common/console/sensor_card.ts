@@ -1,0 +1,122 @@
+// The card of one sensor: its name, latest values, sparkline and state.
+import { session } from "./api";
+import { mayCount } from "./counter";
+import { button, h, icon, svg, update } from "./dom";
+import { ago, isGateway, members, now } from "./fleet";
+import { DAY, HOUR, MINUTE, bytes, duration, moment, number, symbol } from "./format";
+import { renameSensor } from "./pages/corrections";
+import { Trend } from "./sensor_history";
+import { Latest, Sensor, isState } from "./sensor_list";
+
+const VALUES_SHOWN = 4;
+const WIDTH = 200, HEIGHT = 40;
+
+// Returns a value and its unit.
+function textOf({ field, value }: Latest): [string, string] {
+  if (field.type === "bool" && typeof value === "number") return [value ? "on" : "off", ""];
+  if (typeof value !== "number") return [String(value), ""];
+  if (symbol(field.unit) === "B") return bytes(value).split(" ") as [string, string];
+  return [number(Math.abs(value) < 1000 ? +value.toPrecision(4) : value), symbol(field.unit)];
+}
+
+// Draws a number as a line, a counter as bars of its increase, and a state as a tick at each change.
+function sparkline(latest: Latest, { buckets, bucket, to }: Trend) {
+  const from = buckets[0].time, end = Math.max(to, latest.time, from + 1);
+  const x = (time: number) => (WIDTH * (time - from) / (end - from)).toFixed(1);
+  const path = (kind: string, d: string) => svg("path", { class: kind, d });
+  const bars = (heights: number[]) => [path("base", `M0 ${HEIGHT}H${WIDTH}`), path("bars",
+    heights.map((height, index) =>
+      (height > 0 ? `M${x(buckets[index].time)} ${HEIGHT}v-${(HEIGHT * height).toFixed(1)}` : "")).join(""))];
+  if (isState(latest)) {
+    return bars(buckets.map(({ values: [first, last] }, index) =>
+      (first !== last || (index > 0 && first !== buckets[index - 1].values[1]) ? 0.6 : 0)));
+  }
+  const points = buckets.filter(each => each.values[0] !== null)
+    .map(each => [each.time, Number(each.values[0])]);
+  const steps = points.map(([, value], index) => (index ? value - points[index - 1][1] : 0));
+  if (mayCount(latest.field) && steps.length > 12 && steps.length === buckets.length &&
+      Math.min(...steps) >= 0) {
+    return bars(steps.map(step => step / Math.max(...steps)));
+  }
+  points.push([latest.time, Number(latest.value)]);
+  const values = points.map(([, value]) => value);
+  const low = Math.min(...values), high = Math.max(...values);
+  const y = (value: number) =>
+    (high > low ? 2 + (HEIGHT - 10) * (high - value) / (high - low) : HEIGHT / 2).toFixed(1);
+  // The line breaks at pauses that are much longer than the usual one.
+  const pauses = points.map(([time], index) => (index ? time - points[index - 1][0] : 0));
+  const longest = 4 * Math.max(bucket, [...pauses].sort((a, b) => a - b)[pauses.length >> 1]);
+  const runs: number[][][] = [];
+  points.forEach((point, index) =>
+    (index && pauses[index] <= longest ? runs[runs.length - 1].push(point) : runs.push([point])));
+  const line = (run: number[][]) => `M${run.map(([time, value]) => `${x(time)} ${y(value)}`).join(" ")}h0`;
+  return [path("area", runs.map(run => `${line(run)}V${HEIGHT}H${x(run[0][0])}z`).join("")),
+    path("line", runs.map(line).join(""))];
+}
+
+function spanText(span: number) {
+  if (span < MINUTE) return `${Math.ceil(span / 1000)} s`;
+  return span < 2 * HOUR ? `${Math.round(span / MINUTE)} min` : `${Math.min(24, Math.round(span / HOUR))} h`;
+}
+
+function addressOf({ stream, node, tags, values, time }: Sensor, trend?: Trend) {
+  const isShort = trend?.buckets.length && trend.to - trend.buckets[0].time < HOUR;
+  return "#/explore?" + new URLSearchParams([
+    ["stream", stream], ...values.slice(0, VALUES_SHOWN).map(each => ["field", each.field.name]),
+    ["node", node], ...Object.entries(tags).map(([key, value]) => [`tag.${key}`, value]),
+    ["span", String(isShort ? HOUR : DAY)],
+    ...time < now() - DAY / 2 ? [["end", String(Math.ceil(time + HOUR / 4))]] : []]);
+}
+
+// The parts of a card change separately, so that a new value does not disturb a click on a link.
+export class SensorCard {
+  private readonly head = h("header");
+  private readonly values = h("div", { class: "sensor-values" });
+  private readonly trend = h("div", { class: "sensor-trend" });
+  private readonly state = h("div", { class: "sensor-state" });
+  private readonly foot = h("footer");
+  readonly element = h("article", {}, this.head, this.values, this.state, this.trend, this.foot);
+
+  // Calls `renamed` after a rename, and after its undo.
+  constructor(private readonly renamed: () => unknown) {}
+
+  // The name leaves out what the heading of the card's `grouping` says.
+  show(sensor: Sensor, grouping: string, trend?: Trend) {
+    const { alerts, silent, time, values: [main, ...others] } = sensor;
+    const words = sensor.words.filter(word => word.from !== grouping);
+    const [title, ...rest] = words.length ? words : sensor.words;
+    const about = rest.map(word => word.text).join(" · ");
+    const fullName = sensor.words.map(word => word.text).join(", ");
+    const key = sensor.words.find(word => word.from.startsWith("tag."))?.from.slice("tag.".length);
+    this.element.className = `card sensor ${alerts.length ? "critical" : silent ? "warning" : ""}`;
+    update(this.head,
+      h("h3", {}, h("a", { href: addressOf(sensor, trend), title: fullName }, title.text)),
+      about && h("p", {}, about),
+      session.may_manage && isGateway() && button(icon("M4 20h4L19 9l-4-4L4 16zM13 7l4 4"),
+        () => renameSensor({ ...sensor, key }, this.renamed),
+        { "aria-label": `Rename ${fullName}`, title: "Rename" }));
+
+    // A field may be much older than the others, and must not pass for a present value.
+    const label = (each: Latest) => each.label + (each.time < time - DAY ? ` (${ago(each.time)})` : "");
+    const [amount, unit] = textOf(main), more = others.length - (VALUES_SHOWN - 1);
+    update(this.values,
+      h("p", { class: "sensor-main" }, h("b", {}, amount, unit && h("small", {}, ` ${unit}`)), " ",
+        label(main) !== title.text && h("span", {}, label(main))),
+      others.length > 0 && h("ul", {}, others.slice(0, VALUES_SHOWN - 1).map(each =>
+        h("li", {}, h("span", {}, label(each)), " ", h("b", {}, textOf(each).join(" ").trim()))),
+      more > 0 && h("li", {}, h("span", {}, `${number(more)} more`))));
+
+    const offline = members.get(sensor.node)?.condition === "offline";
+    update(this.state, [...new Set(alerts.map(alert => alert.rule))].map(rule =>
+      h("a", { class: "badge", href: `#/alerts?${new URLSearchParams({ rule })}` }, `${rule} fires`)),
+    silent && h("span", { class: "badge warning" },
+      offline ? "Device offline" : `Silent for ${duration(now() - time)}`));
+
+    const drawn = trend?.field === main.field.name && trend.buckets.length > 0;
+    update(this.trend, drawn && svg("svg",
+      { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", "aria-hidden": "true" },
+      ...sparkline(main, trend)));
+    update(this.foot, h("span", {}, drawn && spanText(trend.to - trend.buckets[0].time)),
+      h("time", { datetime: moment(time) }, ago(time)));
+  }
+}
