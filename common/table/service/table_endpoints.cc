@@ -51,7 +51,7 @@ Result<SqlRequest> read_sql_request(const http::Request& request) {
   SqlRequest out{.sql = body["sql"], .exact = request.parameter("write") == "true"};
   out.writes = out.exact || query::kind_of_statement(out.sql) != query::StatementKind::reads;
   if (out.writes && request.parameter("write") == "false")
-    return {Errc::invalid_argument, "only a statement that reads may run here", "writes"};
+    return Error{Errc::invalid_argument, "only a statement that reads may run here", "writes"};
   out.dry_run = request.parameter("dry_run").value_or("false") != "false";
   out.reason = request.parameter("reason").value_or("");
   for (const auto& [name, value] : body.items()) {
