@@ -17,7 +17,8 @@ const putRule = (gateway, name, rule) => eventually(async () => (await fetch(
   `${gateway.url}v1/rules/${name}`,
   { method: 'PUT', body: JSON.stringify({ scope: 'fleet', ...rule }) })).ok);
 const control = (page, label) => page.locator('dialog .field')
-  .filter({ has: page.getByText(label, { exact: true }) }).locator('input, select, textarea').first();
+  .filter({ has: page.getByText(label, { exact: true }) })
+  .locator('input, select, textarea').first();
 const condition = (page) => control(page, 'Condition').inputValue();
 
 async function confirm(page, name) {
@@ -25,7 +26,7 @@ async function confirm(page, name) {
   await page.locator('dialog').waitFor({ state: 'detached' });
 }
 
-scenario('a rule is made, fires, and is acknowledged, silenced and deleted', async (fleet, browser) => {
+scenario('a user makes a rule, silences its alert and deletes it', async (fleet, browser) => {
   const gateway = await fleet.gateway({ name: 'home', toml: CHANNEL });
   const start = Date.now() - 10 * HOUR, unit = `it's <b>, left`;
   const values = [-20, -10, -20, -12, -11, -20, -9];
@@ -36,11 +37,17 @@ scenario('a rule is made, fires, and is acknowledged, silenced and deleted', asy
   await shows(page, '.placeholder strong', ['There are no rules yet']);
 
   await click(page, 'New rule');
+  await control(page, 'Test').selectOption('missing');
+  assert.equal(await condition(page), 'deep.freezer.t missing for 10m');
+  await control(page, 'Test').selectOption('>');
+  await control(page, 'For').selectOption('');
   await control(page, 'Limit').fill('-15');
   await control(page, 'Only unit').fill(unit);
+  await page.locator('datalist option[value=right]').waitFor({ state: 'attached' });
   assert.equal(await condition(page), `deep.freezer.t{unit="${unit}"} > -15`);
   const episodes = values.filter((value, n) => value > -15 && values[n - 1] <= -15).length;
-  await shows(page, '.rule-preview strong', [`It would have fired ${episodes} times in the past 30 days.`]);
+  await shows(page, '.rule-preview strong',
+    [`It would have fired ${episodes} times in the past 30 days.`]);
   await isAccessible(page);
   await control(page, 'Condition').fill('deep.freezer.t > -15 four 1h');
   await shows(page, '.rule-preview .error', /^Cannot understand "four 1h"/);
@@ -89,13 +96,14 @@ scenario('a rule is made, fires, and is acknowledged, silenced and deleted', asy
   await shows(page, '[aria-label=Rules] a', ['lost', 't-high']);
 }, { alone: true });
 
-scenario('many alerts stay short, and an edit keeps what it does not show', async (fleet, browser) => {
+scenario('a list of many alerts is short, and an edit keeps the output', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   await gateway.write(Array.from({ length: 1200 }, (_, n) => `air,room=r${n} t=${n}`));
   const pond = await fleet.agent('pond');
   await pond.say('water level=3');
   await putRule(gateway, 'hot', { condition: 'air.t >= 100' });
-  await putRule(gateway, 'dry', { condition: '*.level < 5 until > 6', notify: 'gone', switch: 'pump' });
+  await putRule(gateway, 'dry',
+    { condition: '*.level < 5 until > 6', notify: 'gone', switch: 'pump' });
   const page = await browser.open(`${gateway.url}#/alerts`, { phone: true });
   await shows(page, '[aria-label="Firing now"] h2', ['Firing now 1,101']);
   assert.equal(await page.locator('.alert-group li').count(), 6);
@@ -114,7 +122,7 @@ scenario('many alerts stay short, and an edit keeps what it does not show', asyn
   await control(page, 'Applies to').selectOption({ label: 'cell default (1 device)' });
   await confirm(page, 'Save rule');
   assert.deepEqual(
-    await gateway.sql("SELECT condition, scope, notify, switch FROM fleet_rules WHERE name = 'dry'"),
+    await gateway.sql("SELECT condition, scope, notify, switch FROM fleet_rules WHERE name='dry'"),
     [['*.level < 5 until > 6', 'cell:default', 'gone', 'pump']]);
   await click(page, 'New rule');
   await control(page, 'Name').fill('hot');
@@ -129,7 +137,8 @@ scenario('many alerts stay short, and an edit keeps what it does not show', asyn
 // These agents run from no archive, so each fails as soon as it gets the update.
 scenario('a paused rollout reaches no device until it is resumed', async (fleet, browser) => {
   const gateway = await fleet.gateway();
-  const [, late, away] = await Promise.all(['early', 'late', 'away'].map((name) => fleet.agent(name)));
+  const [, late, away] =
+    await Promise.all(['early', 'late', 'away'].map((name) => fleet.agent(name)));
   const connected = (amount) =>
     eventually(async () => (await gateway.get('v1/status')).reporting === amount);
   await connected(3);
@@ -182,17 +191,19 @@ scenario('sinks show their errors, and a check counts the readings', async (flee
   const page = await browser.open(`${gateway.url}#/sinks`);
   const archive = page.getByRole('region', { name: 'archive', exact: true });
   await shows(archive, '.badge', ['Up']);
+  await shows(page, '[aria-label=charts] .badge', ['Down']);
   await gateway.write(['air,room=a t=1', 'air,room=b t=2', 'air,room=c t=3']);
   await eventually(async () =>
     (await rowsOf(gateway, 'v1/sinks/check?name=archive'))[0].delivered === 3);
   await archive.getByLabel('Readings to check').selectOption({ label: 'The last hour' });
   await click(archive, 'Check');
-  await shows(archive, '[role=status] p', /^The sink has delivered 3 readings\. This output cannot/);
-  await shows(page, '[aria-label=charts] .badge', ['Down']);
+  await shows(archive, '[role=status] p',
+    /^The sink has delivered 3 readings\. This output cannot/);
   await eventually(async () => {
     const [, { problem, waiting_entries: waiting }] = await rowsOf(gateway, 'v1/sinks');
     const text = await page.getByRole('region', { name: 'charts' }).textContent();
-    return waiting > 0 && text.includes(problem.slice(1)) && text.includes(`Waiting${waiting} entr`);
+    return waiting > 0 && text.includes(problem.slice(1)) &&
+      text.includes(`Waiting${waiting} entr`);
   });
   assert.doesNotMatch(await page.locator('main').innerText(), /gateway|cell|broker/i);
   await isAccessible(page);

@@ -40,7 +40,7 @@ const isHandled = (alert: Alert) => (alert.acknowledgedBy ?? alert.silencedBy) !
 
 function valueText({ value, fields }: Alert) {
   const isNumber = fields.length === 1 && fields[0].type !== "text" && isFinite(Number(value));
-  if (value === "") return fields[0]?.type === "text" ? "" : "No readings";
+  if (value === "") return fields[0]?.type === "text" ? "" : "no readings";
   return isNumber ? measured(Number(value), fields[0].unit) : value;
 }
 
@@ -56,7 +56,7 @@ export function alerts(page: Page) {
   });
   const [firingPart, silencePart, rulePart, endedPart] =
     ["Firing now", "Silences", "Rules", "Ended"].map(name => h("section", { "aria-label": name }));
-  const pastPart = h("section"), past = new RulePreview();
+  const pastPart = h("section"), past = new RulePreview(20);
   const short = shortLists(show);
   let rules: Rule[] | undefined, silences: Silence[] = [], tested = "";
   let firing = Object.assign([] as Alert[], { truncated: false }), ended = firing;
@@ -76,14 +76,14 @@ export function alerts(page: Page) {
     action(`Silence${suffix}`, selection, () => silence(selection, firing)));
 
   function firingRow(alert: Alert) {
-    const { since, acknowledgedBy, silencedBy, silencedUntil } = alert;
+    const { since, acknowledgedBy, silencedBy, silencedUntil } = alert, value = valueText(alert);
     return h("li", {},
       h("div", { class: "alert-name" }, sensorLink(alert),
         acknowledgedBy !== undefined && muted(`Acknowledged by ${acknowledgedBy}`),
         silencedBy !== undefined &&
           muted(`Silenced by ${silencedBy} until ${minute(silencedUntil!)}`)),
-      h("strong", { title: "The value when the rule fired" }, valueText(alert)),
-      since === undefined ? muted("start unknown") : h("span", { class: "muted" }, "began ", when(since)),
+      muted("began ", since === undefined ? "at an unknown time" : when(since),
+        value && [" with ", h("strong", {}, value)]),
       quieten(selectionOf(alert), "", [alert]));
   }
 
@@ -150,14 +150,14 @@ export function alerts(page: Page) {
         problems && problems.split("\n").map(problem =>
           h("p", { class: "alert-problem" }, "Problem: ", prose(localWords(problem))))),
       actions(action("Edit", name, () => editRule({ name })),
-        row.state !== "firing" && action("Silence", name, () => silence(wholeRule(name), firing)),
+        action("Silence rule", name, () => silence(wholeRule(name), firing)),
         action("Delete", name, () => remove(name))));
   }
 
   const endedRow = (alert: Alert) => h("li", {},
     h("div", { class: "alert-name" }, sensorLink(alert), muted(alert.rule)),
     muted(alert.since && alert.until ? `lasted ${duration(alert.until - alert.since)}` : ""),
-    alert.until ? h("span", { class: "muted" }, "ended ", when(alert.until)) : muted("ended"));
+    alert.until ? muted("ended ", when(alert.until)) : muted("ended"));
 
   const part = <Item>(title: string, items: Item[], first: number, row: (item: Item) => Child) =>
     items.length > 0 && [h("h2", {}, title), short(title, items, first,
@@ -211,7 +211,7 @@ export function alerts(page: Page) {
   };
   page.on("nodes", load.soon);
   page.on("tables", names => {
-    if (!names.length || names.includes("fleet_rules") || names.includes("fleet_silences")) load.now();
+    if (names.includes("fleet_rules") || names.includes("fleet_silences")) load.now();
   });
   page.every(5000, load.soon);
   page.signal.addEventListener("abort", () => past.stop());

@@ -38,7 +38,7 @@ const NAMED_DEVICES = 8;
 
 const total = (rollout: Rollout) => SEGMENTS.reduce((sum, [key]) => sum + rollout[key], 0);
 const target = (rollout: Rollout) =>
-  scopeText(rollout.scope) + (rollout.class && ` of the class ${rollout.class}`);
+  scopeText(rollout.scope) + (rollout.class && `, class ${rollout.class}`);
 
 function bar(rollout: Rollout) {
   const label = SEGMENTS.map(([key, name]) => `${rollout[key]} ${name}`).join(", ");
@@ -72,7 +72,8 @@ function change(verb: "Pause" | "Resume" | "Stop", rollout: Rollout, devices: De
     ],
     async submit() {
       await send("POST", `v1/rollouts/${verb.toLowerCase()}`, { id: rollout.rollout });
-      notify(`The rollout ${{ Pause: "is paused", Resume: "goes on", Stop: "has stopped" }[verb]}.`);
+      const outcome = { Pause: "is paused", Resume: "goes on", Stop: "has stopped" }[verb];
+      notify(`The rollout ${outcome}.`);
     },
   });
 }
@@ -101,6 +102,7 @@ export function rollouts(page: Page) {
   const [summaryPart, failurePart, devicePart, listPart] =
     ["Progress", "Failures", "Devices in this rollout", "All rollouts"]
       .map(name => h("section", { "aria-label": name }));
+  devicePart.className = "rollout-devices";
   const short = shortLists(show);
   let all: Rollout[] = [], chosen: Rollout | undefined, devices: Device[] = [];
 
@@ -110,7 +112,8 @@ export function rollouts(page: Page) {
       button(verb, () => change(verb, chosen!, devices), { class: kind });
     return h("div", { class: "card rollout-summary" },
       h("div", { class: "row spread" },
-        h("div", { class: "row" }, h("h2", {}, `Version ${rollout.version}`), badge(...STATES[state])),
+        h("div", { class: "row" }, h("h2", {}, `Version ${rollout.version}`),
+          badge(...STATES[state])),
         session.may_manage && state !== "stopped" && h("div", { class: "row" },
           state === "paused" ? action("Resume", "primary") : action("Pause"),
           action("Stop", "danger"))),
@@ -156,7 +159,8 @@ export function rollouts(page: Page) {
     const phases = Object.keys(PHASES);
     devices = !wanted ? [] : records<Device>(
       await request<Rows>("GET", `v1/rollouts?${new URLSearchParams({ id: wanted.rollout })}`))
-      .sort((a, b) => phases.indexOf(a.state) - phases.indexOf(b.state) || inOrder(a.device, b.device));
+      .sort((a, b) => phases.indexOf(a.state) - phases.indexOf(b.state) ||
+        inOrder(a.device, b.device));
     all = listed;
     chosen = wanted;
     show();

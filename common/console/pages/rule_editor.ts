@@ -19,7 +19,8 @@ export interface Suggestion {
 }
 
 const pathOf = (name: string) => `v1/rules/${encodeURIComponent(name)}`;
-export const channelsIn = (list: string) => list.split(",").map(each => each.trim()).filter(Boolean);
+export const channelsIn = (list: string) =>
+  list.split(",").map(each => each.trim()).filter(Boolean);
 
 export function scopeText(scope: string) {
   const [, kind, name] = /^(\w+):(.*)$/.exec(scope) ?? [];
@@ -60,7 +61,8 @@ function scopePicker(nodesIn: Map<string, string[]>, chosen: string) {
   return select([...new Set(["fleet", ...groups, ...singles, chosen])].map(scope => {
     const devices = nodesIn.get(scope)?.length ?? 0;
     const single = scope.startsWith("device:") && devices === 1;
-    return [scope, scopeText(scope) + (single ? "" : ` (${count(devices, "device")})`)];
+    const name = scope === "fleet" ? "whole fleet" : scopeText(scope);
+    return [scope, single ? name : `${name} (${count(devices, "device")})`];
   }), chosen);
 }
 
@@ -103,8 +105,9 @@ async function openEditor(given: Suggestion) {
   const scope = scopePicker(nodesIn, edited?.scope ?? (only || "fleet"));
   const chosen = channelsIn(edited?.notify ?? "");
   const channels = [...new Set([...chosen, ...configured])].map(value => h("input",
-    { type: "checkbox", value, checked: edited ? chosen.includes(value) : configured.length === 1 }));
-  const preview = new RulePreview(), warning = h("div", { role: "status" });
+    { type: "checkbox", value,
+      checked: edited ? chosen.includes(value) : configured.length === 1 }));
+  const preview = new RulePreview(3), warning = h("div", { role: "status" });
   let suggested = "", tested = "", warnedOf = "";
 
   function refresh() {
@@ -149,12 +152,14 @@ async function openEditor(given: Suggestion) {
     title: edited ? `Edit the rule ${given.name}` : "New rule", wide: true, action: "Save rule",
     submit,
     body: h("div", { class: "rule-editor", oninput: refresh }, builder.body, preview.root,
-      h("div", { class: "rule-pair" }, field("Name", name), !isAlone() && field("Applies to", scope)),
+      h("div", { class: "rule-pair" }, field("Name", name),
+        !isAlone() && field("Applies to", scope)),
       h("fieldset", { class: "rule-channels" }, h("legend", {}, "Notify"),
         channels.map(box => h("label", {}, box, box.value)),
         !channels.length && muted(prose("The configuration has no `[[channel]]`, so alerts show " +
           "only here. A channel sends them to your phone, a chat or a mailbox."))),
-      edited?.switch && muted(`This rule also switches the output ${edited.switch}.`),
+      edited && muted(edited.switch && `This rule also switches the output ${edited.switch}. `,
+        "Saving ends its acknowledgements, and a new condition withdraws its alerts."),
       warning),
   });
   form.parentElement!.addEventListener("close", () => preview.stop());
@@ -167,7 +172,8 @@ export const editRule = (given: Suggestion = {}) =>
 // Asks before it deletes a rule. `effect` says what else the user will notice.
 export function deleteRule(name: string, effect: string) {
   ask({
-    title: `Delete the rule ${name}?`, body: h("p", {}, effect), action: "Delete rule", danger: true,
+    title: `Delete the rule ${name}?`, body: h("p", {}, effect),
+      action: "Delete rule", danger: true,
     async submit() {
       const { removed } = await request<{ removed: Rule }>("DELETE", pathOf(name));
       notify(`The rule ${name} is deleted.`, () => send("PUT", pathOf(name), removed));

@@ -11,10 +11,10 @@ interface Episode {
 
 type Tested = { condition: string } | { rule: string };
 
-const SPAN = 30 * DAY, SLOTS = 180, LISTED = 4;
+const SPAN = 30 * DAY, SLOTS = 180;
 
 export const sentence = (text: string) =>
-  text.charAt(0).toUpperCase() + text.slice(1) + (text.endsWith(".") ? "" : ".");
+  text.charAt(0).toUpperCase() + text.slice(1) + (/[.?!]$/.test(text) ? "" : ".");
 
 // Returns a bar in which each slot of four hours is marked if any episode touches it.
 function timeline(episodes: Episode[]) {
@@ -31,18 +31,20 @@ function timeline(episodes: Episode[]) {
 }
 
 function line({ time, state, value, seconds, node, tags }: Episode) {
-  const sensor = [!isAlone() && nameOf(node), tagsText(parseTags(tags))].filter(Boolean).join(" · ");
+  const sensor =
+    [!isAlone() && nameOf(node), tagsText(parseTags(tags))].filter(Boolean).join(" · ");
   const length = state === "firing" ? "still firing"
     : seconds ? `for ${duration(seconds * SECOND)}` : "for a moment";
-  return h("li", {}, h("span", {}, moment(time / 1000).slice(0, -3)), h("span", {}, sensor),
+  return h("li", {}, h("span", {}, moment(time / 1000).slice(0, -3)),
+    h("span", { title: sensor }, sensor),
     muted([value, length].filter(Boolean).join(", ")));
 }
 
-function summary(rows: Episode[], truncated: boolean): Child {
+function summary(rows: Episode[], truncated: boolean, listed: number): Child {
   const episodes = rows.filter(each => each.state !== "no limit").reverse();
   const series = new Set(episodes.map(each => each.node + each.tags)).size;
   const times = (truncated ? "at least " : "") + count(episodes.length, "time");
-  const unlimited = rows.length - episodes.length, more = episodes.length - LISTED;
+  const unlimited = rows.length - episodes.length, more = episodes.length - listed;
   return [
     h("p", { role: "status" }, h("strong", {}, episodes.length || truncated
       ? `It would have fired ${times} in the past 30 days` +
@@ -51,7 +53,7 @@ function summary(rows: Episode[], truncated: boolean): Child {
     truncated && muted("The test keeps only the newest 10,000 alerts."),
     unlimited > 0 && muted(`The table has no limit for ${count(unlimited, "sensor")}.`),
     timeline(episodes),
-    episodes.length > 0 && h("ul", {}, episodes.slice(0, LISTED).map(line)),
+    episodes.length > 0 && h("ul", {}, episodes.slice(0, listed).map(line)),
     more > 0 && muted(`and ${count(more, "earlier alert")}`),
   ];
 }
@@ -60,6 +62,9 @@ export class RulePreview {
   readonly root = h("div", { class: "rule-preview" });
   private test = new AbortController();
   private timer = 0;
+
+  // The list shows the newest `listed` alerts.
+  constructor(private readonly listed: number) {}
 
   stop() {
     clearTimeout(this.timer);
@@ -90,7 +95,7 @@ export class RulePreview {
       const answer = await request<Rows>("GET", `v1/episodes?${query}`, undefined, signal);
       const wanted = nodes && new Set(nodes);
       result = summary(records<Episode>(answer).filter(each => wanted?.has(each.node) ?? true),
-        answer.truncated);
+        answer.truncated, this.listed);
     } catch (error) {
       const { status, message } = error as Refusal;
       result = h("p", { role: "status", class: status === 400 ? "error" : "rule-warning" },

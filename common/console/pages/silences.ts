@@ -76,7 +76,7 @@ export function silence(selection: Selection, firing: Alert[]) {
   ask({
     title: `Silence ${selectionText(selection)}`, action: "Start the silence",
     body: [h("p", {}, "Channels get no new alerts and no reminders. " +
-      (alerts ? `This includes ${count(alerts, "alert that fires", "alerts that fire")} now. ` : "") +
+      (alerts ? `This includes ${count(alerts, "firing alert")}. ` : "") +
       "Outputs go on switching."), field("For", length), field("Reason (optional)", reason)],
     async submit() {
       const { expires } = await send<{ expires: number }>("POST", "v1/silences",

@@ -35,7 +35,8 @@ const PERIODS: [string, string][] = [
 ];
 
 function stateOf({ state, lag_seconds, problem }: Sink) {
-  if (state !== "up") return state === "down" ? badge("critical", "Down") : badge("notice", "Starting");
+  if (state === "down") return badge("critical", "Down");
+  if (state === "starting") return badge("notice", "Starting");
   if (lag_seconds * SECOND > 10 * MINUTE) return badge("warning", "Behind");
   return problem ? badge("warning", "Has a problem") : badge("ok", "Up");
 }
@@ -51,7 +52,8 @@ function figures(sink: Sink) {
     sink.problem && h("p", { class: sink.state === "down" ? "error" : "rule-warning" },
       prose(sentence(localWords(sink.problem)))),
     h("dl", {},
-      figure("Lag", sink.lag_seconds ? duration(sink.lag_seconds * SECOND) : "None", "the longest wait"),
+      figure("Lag", sink.lag_seconds ? duration(sink.lag_seconds * SECOND) : "None",
+        "the longest wait"),
       figure("Waiting", entries(sink.waiting_entries), "yet to be sent"),
       figure("Replaying", entries(sink.replay_entries), "older ones to be sent"),
       figure("Skipped", entries(sink.skipped_entries), "from before the sink"),
@@ -76,7 +78,8 @@ function findings(name: string, rows: Checked[]): Child {
   return [
     !counted && say(`The sink has delivered ${readings("delivered")}. This output cannot count ` +
       "its rows, so the check cannot tell whether they are still there."),
-    counted && !differs && say(`The output has all ${count(sum("delivered"), "delivered reading")}.`),
+    counted && !differs &&
+      say(`The output has all ${count(sum("delivered"), "delivered reading")}.`),
     sum("waiting") > 0 && say(`The sink has yet to send ${readings("waiting")}.`),
     sum("skipped") > 0 && say(`The sink skipped ${readings("skipped")} from before its start. ` +
       `\`${replay}\` sends older readings.`),
@@ -98,7 +101,8 @@ function card(name: string, signal: AbortSignal) {
   let rows: Checked[] = [];
 
   function showRows() {
-    const keys = (Object.keys(COUNTS) as Count[]).filter(key => rows.some(row => row[key] !== null));
+    const keys =
+      (Object.keys(COUNTS) as Count[]).filter(key => rows.some(row => row[key] !== null));
     fill(details, rows.length > 1 && short("devices", rows, 10, shown => table(`Check of ${name}`,
       ["Device", ...keys.map(key => COUNTS[key])],
       shown.map(row => [linkTo(row.node), ...keys.map(key => number(row[key] ?? 0))]))));
@@ -125,7 +129,8 @@ function card(name: string, signal: AbortSignal) {
 
   period.setAttribute("aria-label", "Readings to check");
   return {
-    root: h("section", { class: "card sink", "aria-label": name }, state, controls, result, details),
+    root: h("section", { class: "card sink", "aria-label": name },
+      state, controls, result, details),
     show(sink: Sink) {
       update(state, figures(sink));
       controls.hidden = sink.state === "down";
