@@ -79,7 +79,7 @@ export async function firingSeries(): Promise<Alert[] & { truncated?: boolean }>
 
 // Returns the address of a chart that shows an alert and the time around it.
 export function chartOf({ stream, fields, node, tags, since = now(), until }: Alert) {
-  const length = (until ?? now()) - since, margin = Math.max(length / 2, 15 * MINUTE);
+  const length = (until ?? now()) - since, margin = Math.max(2 * length, 30 * MINUTE);
   const end = until !== undefined && until + margin < now() ? until + margin : undefined;
   return "#/explore?" + new URLSearchParams([
     ["stream", stream], ...fields.map(field => ["field", field.name]), ["node", node],

@@ -58,7 +58,7 @@ export function alerts(page: Page) {
     ["Firing now", "Silences", "Rules", "Ended"].map(name => h("section", { "aria-label": name }));
   const pastPart = h("section"), past = new RulePreview(20);
   const short = shortLists(show);
-  let rules: Rule[] | undefined, silences: Silence[] = [], tested = "";
+  let rules: Rule[] | undefined, silences: Silence[] = [], tested = "", ruleProblems = "";
   let firing = Object.assign([] as Alert[], { truncated: false }), ended = firing;
 
   const matches = (...texts: string[]) => search.value.toLowerCase().split(" ")
@@ -209,7 +209,12 @@ export function alerts(page: Page) {
     page.remember([["rule", only ?? ""], ["q", search.value]].filter(([, value]) => value));
     show();
   };
-  page.on("nodes", load.soon);
+  // Listing the rules is work for the gateway, so other changes of the status do not cause it.
+  page.on("nodes", ({ problems }) => {
+    const present = JSON.stringify(problems.filter(each => each.code.startsWith("rule_")));
+    if (present !== ruleProblems) load.soon();
+    ruleProblems = present;
+  });
   page.on("tables", names => {
     if (names.includes("fleet_rules") || names.includes("fleet_silences")) load.now();
   });

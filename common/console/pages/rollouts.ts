@@ -166,8 +166,7 @@ export function rollouts(page: Page) {
     show();
   }, 1000);
 
-  page.on("tables", names => (!names.length || names.includes("fleet_rollouts")) && load.now());
-  page.on("nodes", load.soon);
+  page.on("tables", names => names.includes("fleet_rollouts") && load.now());
   page.every(2000, load.soon);  // a report of progress causes no event
   fill(page.root, heading("Rollouts"), summaryPart, failurePart, devicePart, listPart);
 }
