@@ -18,7 +18,7 @@ function placeOf({ code, node }: Problem): [href: string, name: string] {
   if (code === "settings_refused") return [`${device}&tab=settings`, "Settings"];
   if (code.startsWith("rule_")) return ["#/alerts", "Alerts"];
   if (code.startsWith("sink_")) return ["#/sinks", "Sinks"];
-  if (code === "rollout_stopped" || code === "update_failed") return ["#/rollouts", "Rollouts"];
+  if (code.startsWith("rollout_") || code === "update_failed") return ["#/rollouts", "Rollouts"];
   return [device, isAlone() ? "Details" : "Device"];
 }
 
