@@ -6,6 +6,7 @@
 
 #include "agent/footprint.h"
 #include "agent/manage/commands.h"
+#include "agent/manage/input_reports.h"
 #include "agent/manage/reconciler.h"
 #include "agent/manage/rules.h"
 #include "agent/manage/settings.h"
@@ -26,11 +27,13 @@ void attach_inputs(feature::Context& context, inputs::Sampler& sampler,
   context.appender = feature::make_appender(context.database(), context.config().database,
                                             sampler.on_readings(), stop);
   context.on_metrics(std::bind_front(&inputs::Sampler::add_metrics, &sampler));
+  context.inputs = [&sampler] { return manage::inputs_text(sampler.states()); };
 }
 
 // Serves HTTP, tables and the desired state while the database is open. Returns when the program
 // stops, or when the device must open its database anew.
-Result<void> serve(Device& device, Reconciler& reconciler, const std::stop_token& stop) {
+Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_reports,
+                   const std::stop_token& stop) {
   const daemon::NodeConfig config = device.config().node;
   Database& database = device.database();
   std::stop_source session = device.session();
@@ -79,9 +82,12 @@ Result<void> serve(Device& device, Reconciler& reconciler, const std::stop_token
     if (pause == Handler::kIdle) drop_startup_pages();  // frees the pages of code that rarely runs
     return pause;
   };
+  bool ticked = false;
   const auto tick = [&] {
     device.sampler().supervise();
     reconciler.tick();
+    // Inputs need a moment to fail after a start, so leave the first check to work().
+    if (std::exchange(ticked, true)) input_reports.check();
     start_http();
   };
   daemon::serve_until(session.get_token(), database, config,
@@ -100,10 +106,11 @@ int run(AgentConfig config, inputs::RunningInputs& inputs, const std::stop_token
   Commands commands(device);
   Rules rules(device);
   Updates updates(device);
-  Reconciler reconciler(device, {&settings, &rules, &commands, &updates});
+  InputReports input_reports(device);
+  Reconciler reconciler(device, {&settings, &rules, &commands, &updates, &input_reports});
   while (true) {
     Result<void> served = device.open();
-    if (served.ok()) served = serve(device, reconciler, stop);
+    if (served.ok()) served = serve(device, reconciler, input_reports, stop);
     const bool ends = served.ok() ? stop.stop_requested() || device.restarts()
                                   : !settings.revert(served.error().context);
     const bool reloads =

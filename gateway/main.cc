@@ -55,6 +55,7 @@ Result<void> serve(Database& database, const daemon::NodeConfig& config, Gateway
   Context context({database.node(), config, database.path(), tables.get(), &database});
   for (const Feature& feature : own.features) DUNLIN_TRY(feature.start(context));
   context.on_metrics(std::bind_front(&inputs::Sampler::add_metrics, &sampler));
+  context.inputs = [&sampler] { return manage::inputs_text(sampler.states()); };
   context.appender = feature::make_appender(database, config.database, sampler.on_readings(), stop);
   DUNLIN_ASSIGN(api::HttpApi* const http, api::HttpApi::start(context));
   if (!config.http_listen.empty()) DUNLIN_TRY(http->listen(config.http_listen));

@@ -53,6 +53,13 @@ Result<void> Device::open() {
     options.capabilities = {manage::kManagedCapability, manage::kConditionsCapability};
     if (!config_.device_class.empty())
       options.capabilities.push_back(manage::kClassCapability + config_.device_class);
+    announced_inputs_.clear();
+    for (const inputs::ConfiguredInput& each : config_.inputs)
+      announced_inputs_.push_back({each.id, each.type});
+    std::ranges::stable_sort(announced_inputs_, {}, &manage::InputState::id);
+    const std::optional<std::string> listed = manage::inputs_capability(announced_inputs_);
+    if (listed) options.capabilities.push_back(*listed);
+    if (!listed) announced_inputs_.clear();
   }
   DUNLIN_ASSIGN(database_, Database::open(std::move(options)));
   session_ = {};

@@ -36,6 +36,8 @@ class Device {
 
   const AgentConfig& config() const { return config_; }
   inputs::Sampler& sampler() { return sampler_; }
+  // Returns the inputs that the Hello lists, sorted by id; none if they do not fit into it.
+  const manage::InputStates& announced_inputs() const { return announced_inputs_; }
   Database& database() { return *database_; }  // exists only between open() and close()
   // Shows a problem in this agent's own status, or removes it if there is none. Gateways learn of
   // such a problem from the reports.
@@ -96,6 +98,7 @@ class Device {
   std::unique_ptr<Database> database_;
   inputs::DatabaseGate& gate_;
   inputs::Sampler& sampler_;
+  manage::InputStates announced_inputs_;
   bool inputs_applied_ = false;  // the sampler runs the inputs of `config_`
   bool opened_before_ = false;
   std::stop_source session_;

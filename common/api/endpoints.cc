@@ -6,6 +6,7 @@
 #include "common/api/change_streams.h"
 #include "common/api/console.h"
 #include "common/api/correction_endpoints.h"
+#include "common/api/device_list.h"
 #include "common/api/key_value_endpoints.h"
 #include "common/api/node_state.h"
 #include "common/api/plan_endpoints.h"
@@ -224,6 +225,7 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
       }));
   get("/v1/stream", [&events](const Request&) { return events.open(); });
   get("/v1/nodes", about_nodes(&nodes));
+  add_device_list(routes, context, queries);
   get("/v1/lag", with_report(lag));
   get("/v1/gaps", with_report(gaps));
   // Only the statement tells whether the request writes, so this handler asks the guard itself.

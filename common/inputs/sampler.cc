@@ -91,6 +91,7 @@ class Sampler::Runner final : public InputSink {
   bool down();
   // Returns what a person should know about this input, for the node's status.
   std::optional<Problem> problem();
+  manage::InputState state();
   void add_cleaning_problems(std::vector<Problem>& problems);
   std::optional<Clock::time_point> stored_at();
 
@@ -117,6 +118,11 @@ class Sampler::Runner final : public InputSink {
   // Notes an error for problem().
   void note(const std::string& what);
   bool hangs() const { return timeout_ && !storing_ && Clock::now() - since_ > *timeout_; }
+  bool fails() const {
+    const bool only_errors = errors_in_a_row_ >= kErrorsInARowMax &&
+                             (!stored_at_ || Clock::now() > *stored_at_ + kRanWell);
+    return failed_ || hangs() || only_errors;
+  }
   void refused(const StreamSchema& schema, const Error& error, std::size_t readings);
   // Limits warnings to one a minute for each source (such as a file) and kind of error. Returns
   // nullopt to suppress this warning, else the number of warnings suppressed before it.
@@ -144,6 +150,10 @@ class Sampler::Runner final : public InputSink {
   // The first error of all, and the first since the latest stored reading. Later errors do not
   // replace them, because each change of a problem costs a message to the gateways.
   std::string first_error_, present_error_;
+  std::string last_error_;
+  Clock::time_point last_error_at_;
+  // When the input started again after a failure. Empty once it has stored a reading.
+  std::optional<Clock::time_point> retried_at_;
   std::uint64_t errors_in_a_row_ = 0;
   std::uint64_t out_of_range_ = 0;
   std::string first_out_of_range_;
@@ -201,6 +211,7 @@ Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t read
   since_ = Clock::now();
   if (result.ok()) {
     stored_at_ = since_;
+    retried_at_.reset();
     errors_in_a_row_ = 0;
     present_error_.clear();
   }
@@ -346,6 +357,8 @@ void Sampler::Runner::recovered() {
 void Sampler::Runner::note(const std::string& what) {
   const std::lock_guard lock(mutex_);
   if (first_error_.empty()) first_error_ = what;
+  last_error_ = what;
+  last_error_at_ = Clock::now();
   if (errors_in_a_row_++ == 0) present_error_ = what;
 }
 
@@ -355,9 +368,7 @@ std::optional<Problem> Sampler::Runner::problem() {
   const char* const advice =
       "Check the sensor and its [[input]]. For all errors, run `sudo journalctl -u 'dunlin-*' -g "
       "input_`.";
-  const bool only_errors = errors_in_a_row_ >= kErrorsInARowMax &&
-                           (!stored_at_ || Clock::now() > *stored_at_ + kRanWell);
-  if (failed_ || hangs() || only_errors) {
+  if (fails()) {
     return Problem{Problem::Severity::warning, "input_failing",
                    input + " fails: " +
                        (present_error_.empty() ? "its sensor does not answer" : present_error_),
@@ -367,6 +378,19 @@ std::optional<Problem> Sampler::Runner::problem() {
   return Problem{
       Problem::Severity::notice, "readings_refused",
       input + " could not read or store everything. Its first error was: " + first_error_, advice};
+}
+
+manage::InputState Sampler::Runner::state() {
+  const std::lock_guard lock(mutex_);
+  const Clock::time_point present = Clock::now();
+  const auto age = [&](Clock::time_point time) {
+    return std::chrono::duration_cast<Duration>(present - time);
+  };
+  if (hangs()) return {id_, type_, "failing", "the sensor does not answer", age(since_)};
+  // A new attempt counts as failing until it has worked, so that the state does not flap.
+  const bool retries = retried_at_ && present < *retried_at_ + kRanWell;
+  const char* const word = fails() ? "failing" : ended_ ? "ended" : retries ? "failing" : "ok";
+  return {id_, type_, word, last_error_, last_error_.empty() ? Duration() : age(last_error_at_)};
 }
 
 void Sampler::Runner::add_cleaning_problems(std::vector<Problem>& problems) {
@@ -417,6 +441,7 @@ void Sampler::Runner::run() {
     const auto set_failed = [&](bool failed) {
       const std::lock_guard lock(mutex_);
       failed_ = failed;
+      if (!failed) retried_at_ = Clock::now();
       present_error_ = result.error().context;
     };
     set_failed(true);
@@ -552,6 +577,14 @@ std::map<std::string, std::chrono::microseconds> Sampler::working() const {
     youngest = std::min(youngest, age);
   }
   return ages;
+}
+
+manage::InputStates Sampler::states() const {
+  manage::InputStates all;
+  const std::lock_guard lock(mutex_);
+  for (const auto& runner : runners_) all.push_back(runner->state());
+  std::ranges::stable_sort(all, {}, &manage::InputState::id);
+  return all;
 }
 
 InputCounts Sampler::counts() const {

@@ -9,6 +9,7 @@
 
 #include "common/inputs/database_gate.h"
 #include "common/inputs/input.h"
+#include "common/manage/input_states.h"
 #include "common/telemetry/metrics_page.h"
 
 namespace dunlin::inputs {
@@ -64,7 +65,8 @@ class Sampler {
   // Each comes with the time since its latest reading.
   std::map<std::string, std::chrono::microseconds> working() const;
 
-  // Any thread may call these two functions.
+  // Any thread may call these three functions.
+  manage::InputStates states() const;  // sorted by id
   InputCounts counts() const;
   void add_metrics(telemetry::MetricsPage& page) const;
 

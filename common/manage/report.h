@@ -18,7 +18,7 @@ inline constexpr char kReports[] = "@reports";
 inline constexpr std::size_t kDetailBytesMax = 1024, kDataBytesMax = 32 * 1024;
 
 struct Report {
-  std::string kind;         // "received", "settings", "command", "rule", "alert" or "update"
+  std::string kind;         // such as "received", "settings", "inputs" or "command"
   std::string subject;      // which command, rule or rollout; empty for the other kinds
   std::string state;        // one word, such as "applied" or "failed"
   std::string detail = {};  // a human-readable reason or result

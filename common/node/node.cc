@@ -33,6 +33,8 @@ constexpr Duration kLiveComes = std::chrono::milliseconds(200);
 constexpr std::size_t kBulkAhead = 4;
 // The event loop processes messages for this long before it checks for completed disk requests.
 constexpr Duration kReadingTime = std::chrono::milliseconds(2);
+// Anybody can invent senders on an open broker, so a gateway counts the traffic of only this many.
+constexpr std::size_t kTrafficSendersMax = 65536;
 
 std::string_view notice_name(Notice::Kind kind) {
   switch (kind) {
@@ -416,7 +418,23 @@ NodeReport Node::report() {
   }
 }
 
+std::map<NodeId, Traffic> Node::traffic() {
+  const std::lock_guard lock(traffic_mutex_);
+  return traffic_;
+}
+
 // ---- the transport's thread ----
+
+void Node::count_traffic(const NodeId& sender, std::size_t bytes) {
+  if (options_.replica.role != Role::gateway) return;
+  const std::lock_guard lock(traffic_mutex_);
+  const auto known = traffic_.find(sender);
+  if (known != traffic_.end()) {
+    known->second.bytes += bytes;
+  } else if (traffic_.size() < kTrafficSendersMax) {
+    traffic_[sender] = {bytes, steady_now()};
+  }
+}
 
 void Node::on_handshake() {
   notify_connection();
@@ -448,6 +466,8 @@ void Node::on_message(std::string_view topic, ByteView payload, bool retained) {
   const std::vector<std::string>& cells = options_.replica.cells;
   const auto cell = std::ranges::find(cells, parsed->cell);
   if (cell == cells.end()) return;
+  // A retained message comes from the broker, and has not crossed the sender's link again.
+  if (!retained) count_traffic(parsed->node, topic.size() + payload.size());
   const std::size_t size = payload.size() + 128;
   const bool bulk = peek_lane(payload) == Lane::bulk;
   const auto task = [&]() -> Task {

@@ -87,6 +87,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   bool keeps_other_cells() override;
   BrokerState broker() const override { return link_.state(); }
   DiskState disk_state() const override { return disk_->state(); }
+  std::map<NodeId, Traffic> traffic() override;
   Disk& disk() { return *disk_; }
   void on_replicated(OnReplicated callback) override;
   void on_readings(OnReadings callback) override;
@@ -114,6 +115,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   void on_disconnected(const Error& reason) override;
   void on_message(std::string_view topic, ByteView payload, bool retained) override;
 
+  void count_traffic(const NodeId& sender, std::size_t bytes);
   void post(Task task);
   void note_own_readings(const replication::Write& write);
   void run_or_post(std::unique_lock<std::mutex> lock, Task task);
@@ -167,6 +169,9 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::condition_variable durable_changed_;
   replication::Ticket last_ticket_ = 0;     // guarded by mutex_
   replication::Ticket durable_ticket_ = 0;  // guarded by mutex_
+
+  std::mutex traffic_mutex_;
+  std::map<NodeId, Traffic> traffic_;  // guarded by traffic_mutex_
 
   std::mutex connection_mutex_;
   std::function<void()> on_connection_;  // guarded by connection_mutex_

@@ -657,6 +657,20 @@ paths:
       summary: Lists the result of a command on each device.
       parameters: &command [{name: id, in: query, required: true, schema: {type: string}}]
       responses: *rows
+  /v1/devices:
+    get:
+      operationId: listDevices
+      tags: [status]
+      summary: Lists each node in one row, with its version, lag, disk and link usage.
+      parameters: [{$ref: "#/components/parameters/node"}]
+      responses: *rows
+  /v1/inputs:
+    get:
+      operationId: listInputs
+      tags: [status]
+      summary: Lists the inputs of one node, each with its state and its latest error.
+      parameters: [{$ref: "#/components/parameters/node"}]
+      responses: *rows
   /v1/outputs:
     get:
       operationId: listOutputs

@@ -186,6 +186,7 @@ TEST_F(ConvergeTest, ReportsItsStatusOverHttp) {
     if (node["role"] == "agent") {
       capabilities.push_back("managed");
       capabilities.push_back("conditions/2");
+      capabilities.push_back("inputs/line_protocol");
     }
     EXPECT_EQ(node["capabilities"], capabilities);
     if (node["role"] == "gateway") continue;

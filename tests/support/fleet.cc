@@ -210,7 +210,7 @@ std::vector<std::vector<query::Value>> Member::samples(const std::string& node) 
 
 std::int64_t Member::readings(const std::string& node) const {
   std::string all;
-  for (const auto& row : sql("SELECT DISTINCT name FROM streams WHERE name <> '@imports'").rows) {
+  for (const auto& row : sql("SELECT DISTINCT name FROM streams WHERE name NOT GLOB '@*'").rows) {
     all += (all.empty() ? "SELECT (" : " + (") +
            ("SELECT count(*) FROM \"stream_" + std::get<std::string>(row[0]) + "\"" +
             where_node(node) + ")");

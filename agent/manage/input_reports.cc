@@ -1,0 +1,79 @@
+#include "agent/manage/input_reports.h"
+
+#include <algorithm>
+
+#include "common/base/files.h"
+#include "common/base/wall_clock.h"
+#include "common/security/private_file.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::agent {
+
+namespace {
+
+constexpr char kInputsFile[] = "inputs";
+constexpr Duration kInputsSettle = std::chrono::seconds(1);
+// A device may send this many reports at once, and then one in each interval.
+constexpr int kInputReportsBurst = 10;
+constexpr Duration kInputReportsInterval = std::chrono::minutes(30);
+constexpr Duration kNewErrorAfter = std::chrono::hours(1);
+// Retention deletes old reports, so the device repeats its latest one.
+constexpr Duration kInputsRepeatAfter = std::chrono::hours(24);
+
+}  // namespace
+
+bool InputReportPolicy::take(const manage::InputStates& known, bool announced,
+                             const manage::InputStates& present, Instant now) {
+  using manage::InputState;
+  const auto same_state = [&](const InputState& a, const InputState& b) {
+    // An input that has read its file to the end is not worth a first report.
+    const bool same = a.state == b.state || (announced && b.state == "ended");
+    return same && a.id == b.id && a.type == b.type && a.error.empty() == b.error.empty();
+  };
+  if (!reported_at_) reported_at_ = now;
+  const Duration passed = now - *reported_at_;
+  const auto has_new_error = [&](const InputState& input) {
+    return !input.error.empty() && input.error_age < passed;
+  };
+  const bool errors_differ =
+      !std::ranges::equal(known, present, {}, &InputState::error, &InputState::error);
+  const bool due =
+      !std::ranges::equal(known, present, same_state) ||
+      (passed >= kNewErrorAfter && errors_differ && std::ranges::any_of(present, has_new_error)) ||
+      (passed >= kInputsRepeatAfter && !announced);
+  const Instant refilled_at = std::max(refilled_at_, now) + kInputReportsInterval;
+  if (!due || refilled_at > now + kInputReportsBurst * kInputReportsInterval) return false;
+  refilled_at_ = refilled_at;
+  reported_at_ = now;
+  return true;
+}
+
+Duration InputReports::work() {
+  const Instant now = steady_now();
+  if (!check_at_) check_at_ = now + kInputsSettle;
+  if (now < *check_at_) return *check_at_ - now;
+  check_at_.reset();
+  check();
+  return kIdle;
+}
+
+void InputReports::check() {
+  if (!device_.config().managed || device_.reopening()) return;
+  if (epoch_.empty()) {
+    // Gateways ignore the reports of an earlier epoch.
+    epoch_ = epoch_text(device_.database().node().report().epoch) + "\n";
+    const Result<std::string> stored = read_small_file(device_.file(kInputsFile));
+    if (stored.ok() && stored->starts_with(epoch_)) reported_ = manage::inputs_from(*stored);
+  }
+  const std::string text = manage::inputs_text(device_.sampler().states());
+  manage::InputStates present = manage::inputs_from(text);
+  const manage::InputStates& known = reported_ ? *reported_ : device_.announced_inputs();
+  if (!policy_.take(known, !reported_, present, steady_now())) return;
+  device_.report({"inputs", "", "changed", "", 0, text});
+  reported_ = std::move(present);
+  const Result<void> stored =
+      security::write_private_file(device_.file(kInputsFile), epoch_ + text);
+  if (!stored.ok()) log::warn("inputs_not_stored", {{"error", stored.error().message()}});
+}
+
+}  // namespace dunlin::agent
