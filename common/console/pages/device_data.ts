@@ -1,0 +1,61 @@
+// What the pages about devices share: the rows of GET /v1/devices, and their texts.
+import { Rows, records, request, session } from "../api";
+import { badge } from "../dom";
+import { Member, ago, isGateway } from "../fleet";
+import { DAY, HOUR, SECOND, bytes, count, duration } from "../format";
+
+// A row of GET /v1/devices. Null means that the answering node does not know the value.
+export interface Device {
+  node: string; name: string; cell: string; class: string | null; managed: number | null;
+  version: string | null; last_seen_us: number; lag_entries: number; lag_seconds: number;
+  log_bytes: number | null; free_bytes: number | null;
+  link_bytes: number | null; link_seconds: number | null;
+}
+
+// Returns the rows of all nodes, or of one, by id.
+export async function loadDevices(node?: string) {
+  const rows = await request<Rows>("GET", node ? `v1/devices?node=${node}` : "v1/devices");
+  return new Map(records<Device>(rows).map(device => [device.node, device]));
+}
+
+// Settings and commands reach only agents, and only a gateway knows their state.
+export const takesOrders = (member: Member) =>
+  member.role === "agent" && member.condition !== "revoked";
+export const mayOrder = () => session.may_manage && isGateway();
+
+// Three digits are enough here, and change less often than four.
+export const size = (amount: number) => bytes(+amount.toPrecision(3));
+
+export const lastSeen = (device: Device) =>
+  (device.last_seen_us ? ago(device.last_seen_us / 1000) : "unknown");
+
+export function lagText(member: Member, device?: Device) {
+  if (!member.lag) return member.condition === "offline" ? "unknown" : "none";
+  const age = device?.lag_seconds ? ` for ${duration(device.lag_seconds * SECOND)}` : "";
+  return count(member.lag, "entry", "entries") + age;
+}
+
+// Returns the disk's figures in bytes. A node that has not measured them yet reports zeros.
+export const diskOf = (device?: Device) => (device?.log_bytes
+  ? { used: Number(device.log_bytes), free: Number(device.free_bytes) } : undefined);
+
+// Returns the bytes per day. Less than an hour counts as an hour, so a connect weighs little.
+export const linkRate = ({ link_bytes: amount, link_seconds: seconds }: Device) =>
+  (amount === null ? undefined : amount * DAY / Math.max(HOUR, seconds! * SECOND));
+
+// The first minutes say little about a day, so they show as a plain sum.
+export function linkText(device: Device) {
+  if (device.link_bytes === null) return undefined;
+  return device.link_seconds! * SECOND < HOUR ? `${size(device.link_bytes)} so far`
+    : `${bytes(+linkRate(device)!.toPrecision(2))}/day`;
+}
+
+const TONES = new Map(Object.entries({
+  ok: "ok", applied: "ok", done: "ok", waiting: "behind", trying: "behind", running: "behind",
+  failing: "critical", failed: "critical", refused: "critical", reverted: "critical",
+  expired: "warning", interrupted: "warning",
+}));
+
+// Shows the state of an input, a setting or a command.
+export const stateBadge = (state: string) => badge(TONES.get(state) ?? "notice",
+  state === "ok" ? "OK" : state.charAt(0).toUpperCase() + state.slice(1));

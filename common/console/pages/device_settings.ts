@@ -1,0 +1,167 @@
+// Shows a device's wanted and reported settings, and changes a setting for any scope.
+import { Rows, anySql, records, request, send, sql } from "../api";
+import { ask, field, notify, select } from "../dialog";
+import { button, h, muted, placeholder, prose, table, update } from "../dom";
+import { SECOND, count } from "../format";
+import { Page } from "../page";
+import { Device, loadDevices, mayOrder, stateBadge } from "./device_data";
+import { loadInputs } from "./device_inputs";
+import {
+  Target, delaysOf, namesOf, obstacleOf, scopeText, scopesOf, targetsFor, writeInBatches,
+} from "./device_scopes";
+
+interface Setting {
+  key: string; wanted: string | null; reported: string | null; scope: string; state: string;
+  why: string;
+}
+
+// Common keys, each with an example of a value.
+const EXAMPLES = new Map(Object.entries({
+  "log.level": "debug", "track.samples.flush_interval": "30s", "track.samples.max_age": "30d",
+  "track.samples.flush_readings": "1000", "storage.max_bytes": "256MiB",
+}));
+const POLLED_TYPES = ["host", "thermal", "hwmon", "iio", "w1", "exec", "modbus"];
+
+// Returns the values of the plan by key and scope, and the former boards of each device.
+async function loadPlan() {
+  const { rows, truncated } = await anySql<string[]>(
+    "SELECT key, scope, value FROM fleet_settings WHERE value IS NOT NULL", [], { limit: 100_000 });
+  if (truncated) throw new Error("The fleet has too many settings for this form. Use dunlin set.");
+  const values = new Map<string, Map<string, string>>();
+  for (const [key, scope, value] of rows) {
+    values.set(key, (values.get(key) ?? new Map()).set(scope, value));
+  }
+  const replaced = await sql<string[]>("SELECT new_node, old_node FROM fleet_replacements");
+  const inherited = (node: string) => {
+    const chain = new Set([node]);
+    for (const board of chain) {
+      for (const [successor, former] of replaced.rows) if (successor === board) chain.add(former);
+    }
+    return [...chain].slice(1);
+  };
+  return { values, scopesOf: (device: Device) => scopesOf(device, inherited(device.node)) };
+}
+
+// Sorts the devices of a target into those whose value changes, and those that a narrower scope
+// decides. `present` has the key's values by scope.
+function effectOf(
+  target: Target, present: Map<string, string>, removes: boolean,
+  scopesOf: (device: Device) => string[],
+) {
+  const changed: Device[] = [], narrower: Device[] = [];
+  for (const device of target.devices) {
+    const scopes = scopesOf(device);
+    const own = target.value || `device:${device.node}`;
+    if (removes && !present.has(own)) continue;
+    const kept = scopes.slice(scopes.indexOf(own) + 1).some(scope => present.has(scope));
+    (kept ? narrower : changed).push(device);
+  }
+  return { changed, narrower };
+}
+
+// Writes the former values back. `before` has them by scope.
+async function restore(key: string, scopes: string[], before: Map<string, string>) {
+  for (const value of new Set(scopes.map(scope => before.get(scope)))) {
+    await writeInBatches(scopes.filter(scope => before.get(scope) === value), new Set(),
+      batch => send("POST", "v1/settings", { scopes: batch, settings: { [key]: value ?? null } }));
+  }
+}
+
+// Opens the form that sets or removes a setting for the devices `ids`, or for a wider scope.
+// Rejects if the plan cannot be loaded.
+export async function changeSetting(ids: string[], edited?: Setting) {
+  const [known, plan, inputs] = await Promise.all([loadDevices(), loadPlan(), loadInputs(ids[0])]);
+  const targets = targetsFor(ids, known);
+  const origin = edited?.scope ?? "";
+  if (origin && !targets.some(({ scopes }) => scopes.includes(origin))) {
+    const devices = targets[targets.length - 1].devices
+      .filter(device => plan.scopesOf(device).includes(origin));
+    targets.splice(1, 0, { value: origin, label: scopeText(origin), scopes: [origin], devices });
+  }
+  const keys = new Set([...plan.values.keys(), ...EXAMPLES.keys(), ...(inputs ?? [])
+    .filter(({ type }) => POLLED_TYPES.includes(type)).map(each => `input.${each.input}.interval`)]);
+  const plain = { autocomplete: "off", autocapitalize: "off", spellcheck: "false", required: true };
+  const key = h("input", { ...plain, list: "setting-keys", value: edited?.key });
+  const value = h("input", { ...plain, value: edited?.wanted ?? "", autofocus: Boolean(edited) });
+  const scope = select(targets.map(each => [each.value, each.label]),
+    targets.some(each => each.value === origin) ? origin : "");
+  const remove = h("input", { type: "checkbox" });
+  const effect = h("p", { class: "device-effect", role: "status" });
+  const target = () => targets[scope.selectedIndex];
+  const present = () => plan.values.get(key.value.trim()) ?? new Map<string, string>();
+  let done = new Set<string>();
+
+  function explain() {
+    done = new Set();
+    value.disabled = remove.checked;
+    value.placeholder = EXAMPLES.get(key.value) ?? (key.value.endsWith("interval") ? "10s" : "");
+    const { changed, narrower } = effectOf(target(), present(), remove.checked, plan.scopesOf);
+    const absent = remove.checked && !target().scopes.some(each => present().has(each));
+    const obstacle = absent ? "This scope has no such setting." : obstacleOf(target());
+    const amount = count(changed.length, "device");
+    confirm.disabled = Boolean(obstacle);
+    update(confirm, remove.checked ? `Remove from ${amount}` : `Set on ${amount}`);
+    update(effect, obstacle ?? [
+      h("b", {}, `This changes ${amount}`), changed.length > 0 && `: ${namesOf(changed)}`, ".",
+      narrower.length > 0 && ` ${count(narrower.length, "device keeps", "devices keep")} ` +
+        `a narrower setting: ${namesOf(narrower)}.`,
+      delaysOf(changed),
+      remove.checked ? " The value of a wider scope then applies, or else the device's own."
+        : target().value && " Other devices in this scope get it too, such as those that join later.",
+    ]);
+  }
+
+  async function submit() {
+    const name = key.value.trim(), before = present();
+    const scopes = target().scopes.filter(each => !remove.checked || before.has(each));
+    const settings = { [name]: remove.checked ? null : value.value.trim() };
+    await writeInBatches(scopes, done,
+      batch => send("POST", "v1/settings", { scopes: batch, settings }));
+    notify(`${name} is ${remove.checked ? "removed" : "set"}.`, () => restore(name, scopes, before));
+  }
+
+  const { form, confirm } = ask({
+    title: "Change a setting", action: "Set", submit,
+    body: [
+      field("Key", key, "The path in agent.toml, such as input.host.interval."),
+      h("datalist", { id: "setting-keys" }, [...keys].sort().map(value => h("option", { value }))),
+      field("Value", value, "Every gateway can read it, so enter no secrets."),
+      field("Scope", scope),
+      h("label", { class: "row" }, remove, "Remove the setting from this scope"),
+      effect,
+    ],
+  });
+  form.addEventListener("input", explain);
+  explain();
+}
+
+export function settingsTab(page: Page, id: string) {
+  const list = h("div", { class: "stacked device-rows" });
+  const change = (edited?: Setting) => page.attempt("change", () => changeSetting([id], edited));
+  const shown = (value: string | null, absent: string) =>
+    (value === null ? muted(absent) : h("code", {}, value));
+  let settings: Setting[] = [];
+
+  const load = page.task(async () => {
+    settings = records<Setting>(await request<Rows>("GET", `v1/settings?scope=device:${id}`));
+    update(list, !settings.length
+      ? placeholder("No setting is changed from here", "The device runs with its own `agent.toml`.")
+      : table("Settings", ["Key", "Wanted", "Reported", "Scope", "State",
+        ...mayOrder() ? ["Action"] : []], settings.map(setting => [
+        h("b", { class: "wrap" }, setting.key),
+        shown(setting.wanted, "removed"),
+        shown(setting.reported, "its own value"),
+        setting.scope === `device:${id}` ? "This device" : setting.scope && scopeText(setting.scope),
+        h("div", { class: "wrap" }, stateBadge(setting.state),
+          setting.why && h("p", { class: "muted" }, prose(setting.why))),
+        ...mayOrder()
+          ? [button("Change", () => change(setting), { "aria-label": `Change ${setting.key}` })] : [],
+      ])));
+  }, SECOND / 2);
+
+  page.on("tables", load.soon);
+  page.every(SECOND,
+    () => settings.some(({ state }) => state === "waiting" || state === "trying") && load.soon());
+  page.every(10 * SECOND, load.soon);
+  return h("section", {}, mayOrder() && button("Change a setting", () => change()), list);
+}

@@ -1,0 +1,164 @@
+// Tests the table of devices, and the page of one device.
+import assert from 'node:assert/strict';
+import fs from 'node:fs';
+import { click, isAccessible, scenario, shows } from './browser.mjs';
+import { cellsOf, crowd, introduce } from './crowd.mjs';
+import { eventually } from './fleet.mjs';
+
+const NAMES = 'td[data-column=name] a';
+const BROKEN_INPUT = '[[input]]\nid = "meter"\ntype = "csv"\nfile = "meter.csv"';
+const column = (label) => `td[data-label="${label}"]`;
+const tab = (page, name) => page.locator('.device-tabs').getByRole('link', { name }).click();
+const plan = (gateway) => gateway.sql(
+  'SELECT scope, key, value FROM fleet_settings WHERE value IS NOT NULL ORDER BY scope, key');
+
+scenario('the table filters, sorts and changes many devices', async (fleet, browser) => {
+  const nodes = crowd(450).map((node, n) =>
+    ({ ...node, down: n % 100 === 70, head: n % 53 === 9 && n }));
+  const gateway = await fleet.gateway({ cells: cellsOf(nodes) });
+  await introduce(gateway, nodes);
+  const names = (some) => some.map(({ name }) => name);
+  const page = await browser.open(`${gateway.url}#/devices?q=station`);
+  await shows(page, NAMES, names(nodes.slice(0, 50)));
+  await shows(page, 'td[data-column=link]', /^\d+ B so far/);
+  await click(page, 'Next');
+  await shows(page, NAMES, names(nodes.slice(50, 100)));
+  await click(page, 'Offline 4');
+  await page.getByLabel('Cell').selectOption('valley-2');
+  await page.reload();
+  await shows(page, NAMES, ['station-271', 'station-371']);
+  await isAccessible(page);
+
+  // A new device and a new state appear, and the other rows stay in their order.
+  await page.goto(`${gateway.url}#/devices?state=behind&sort=lag`);
+  const behind = nodes.filter(({ head }) => head).reverse();
+  await shows(page, NAMES, names(behind));
+  await page.mouse.move(0, 0);
+  const [hostile] = await introduce(gateway, [{ name: '<b>"x', cell: 'valley-1', head: 999 }]);
+  await shows(page, NAMES, names([hostile, ...behind]));
+
+  // The selection needs several writes. The second one fails, and the form continues after it.
+  await page.goto(`${gateway.url}#/devices?q=station`);
+  await page.getByLabel('Select station-1', { exact: true }).press('Space');
+  await click(page, 'Select all 450 that match');
+  await click(page, 'Change a setting');
+  await page.getByLabel('Key').fill('log.level');
+  await page.getByLabel('Value').fill('warn');
+  let writes = 0;
+  await page.route('**/v1/settings', (route) => (++writes === 2 ? route.abort() : route.continue()));
+  await click(page, 'Set on 450 devices');
+  await shows(page, 'dialog .error', /Only 200 of 450 devices have it so far/);
+  assert.equal((await plan(gateway)).length, 200);
+  await click(page, 'Set on 450 devices');
+  await shows(page, '#notice', /log.level is set/);
+  assert.deepEqual(await plan(gateway),
+    nodes.map(({ id }) => `device:${id}`).sort().map((scope) => [scope, 'log.level', 'warn']));
+  await click(page, 'Undo');
+  await shows(page, '#notice', /undone/);
+  assert.deepEqual(await plan(gateway), []);
+
+  await page.setViewportSize({ width: 375, height: 760 });
+  await page.getByLabel('Find a device').fill('station-44');
+  await shows(page, '.devices-actions', /450 selected439 outside the filter/);
+  await isAccessible(page);
+});
+
+scenario('an operator repairs an input, changes settings and runs commands', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const [pond, mast] = await Promise.all([
+    fleet.agent('pond', { toml: `${BROKEN_INPUT}\n[manage]\nclass = "buoy"
+      [[program]]\nname = "greet"\ncommand = ["echo", "<b>hello"]` }),
+    fleet.agent('mast')]);
+  const page = await browser.open(`${gateway.url}#/device?id=${pond.id}&tab=inputs`);
+  await shows(page, column('Input'), ['line_protocol', 'meter']);
+  await shows(page, column('State'), ['OK', 'Failing']);
+  await shows(page, column('Last error'), /^None\n.*meter\.csv/);
+  await shows(page, '.device-facts', /Version\d+\.\d+\.\d+.*Link usage[\d.]+ k?B so far/);
+  fs.writeFileSync(`${fleet.folder}/meter.csv`, 'time,level\n');
+  await click(page, 'Restart meter');
+  await click(page, 'Restart');
+  await shows(page, column('Last error'), ['None', 'None']);
+  // A device without errors lists its inputs in its Hello, and pays for no report.
+  assert.deepEqual((await gateway.get(`v1/inputs?node=${mast.id}`)).rows,
+    [['line_protocol', 'line_protocol', 'ok', null, null, null]]);
+
+  async function set(key, value, scope, action) {
+    await click(page, 'Change a setting');
+    await page.getByLabel('Key', { exact: true }).fill(key);
+    await page.getByLabel('Value', { exact: true }).fill(value);
+    await page.locator('dialog select').selectOption(scope);
+    const effect = await page.locator('.device-effect').textContent();
+    await click(page, action);
+    return effect;
+  }
+  await tab(page, 'Settings');
+  await set('log.level', 'warn', 'class:buoy', 'Set on 1 device');
+  await shows(page, column('Reported'), ['warn']);
+  assert.match(await set('log.level', 'error', 'fleet', 'Set on 1 device'),
+    /1 device: mast\. 1 device keeps a narrower setting: pond/);
+  await click(page, 'Change log.level');
+  await page.getByLabel('Remove the setting').check();
+  await isAccessible(page);
+  await click(page, 'Remove from 1 device');
+  await shows(page, `${column('Reported')}, ${column('State')}`, ['error', 'Applied']);
+  await set('input.meter.colour', 'red', '', 'Set on 1 device');
+  await shows(page, column('State'), /^Refused.*colour.*\nApplied$/);
+  assert.deepEqual(await plan(gateway),
+    [[`device:${pond.id}`, 'input.meter.colour', 'red'], ['fleet', 'log.level', 'error']]);
+
+  await tab(page, 'Commands');
+  await click(page, 'Diagnose');
+  await shows(page, 'details[open] pre', /^version: .*\nclass: buoy/);
+  await click(page, 'Run a program');
+  await page.getByLabel('Program', { exact: true }).fill('greet');
+  await page.keyboard.press('Enter');
+  await shows(page, 'details[open] pre', ['<b>hello\n']);
+  await page.reload();
+  await shows(page, 'summary b', ['greet', 'diagnose', 'restart-input meter']);
+  await isAccessible(page);
+
+  await page.goto(`${gateway.url}#/devices`);
+  await page.getByLabel('Select this page').check();
+  await click(page, 'Run a command');
+  await page.locator('dialog select').first().selectOption('Run a program');
+  await page.getByLabel('Program', { exact: true }).fill('greet');
+  await click(page, 'Run on 2 devices');
+  await shows(page, '[aria-label=Results] :is(a, .badge)', ['mast', 'Failed', 'pond', 'Done']);
+
+  // An agent's own console shows its inputs, and offers nothing that only a gateway can do.
+  const own = await browser.open(`${mast.url}#/device?id=${mast.id}&tab=inputs`);
+  await shows(own, column('State'), ['OK']);
+  await shows(own, '.device-tabs a, main button', ['Sensors', 'Inputs']);
+});
+
+scenario('a reader gets no buttons, and sees a device that ignores commands', async (fleet, browser) => {
+  const gateway = await fleet.gateway({ anonymous: false });
+  const [pond, well] = await Promise.all([fleet.agent('pond'),
+    fleet.agent('well', { toml: '[manage]\nenabled = false' })]);
+  await eventually(async () => (await gateway.get('v1/status')).reporting === 2);
+  const page = await browser.open(`${gateway.url}#/devices`);
+  await shows(page, NAMES, ['gateway', 'pond', 'well']);
+  await shows(page, 'main [type=checkbox]', []);
+  for (const [{ id }, name, text] of [[pond, 'inputs', /line_protocol/],
+    [pond, 'settings', /No setting/], [pond, 'commands', /No commands/],
+    [well, 'inputs', /not listed its inputs/], [well, 'commands', /ignores settings/]]) {
+    await page.goto(`${gateway.url}#/device?id=${id}&tab=${name}`);
+    await shows(page, 'main', text);
+    await shows(page, 'main button, .error', []);
+  }
+});
+
+scenario('one machine shows its own inputs, without the words of a fleet', async (fleet, browser) => {
+  const gateway = await fleet.gateway({ name: 'attic', toml: BROKEN_INPUT });
+  await gateway.write(['water level=1.5']);
+  const page = await browser.open(`${gateway.url}#/devices`, { phone: true, dark: true });
+  await shows(page, NAMES, ['attic']);
+  assert.doesNotMatch(await page.locator('main').textContent(), /cell|gateway|broker/i);
+  await page.locator(NAMES).click();
+  await shows(page, 'main', /level.*1\.5/);
+  await tab(page, 'Inputs');
+  await shows(page, column('Last error'), /meter\.csv.*just now/);
+  await shows(page, '.device-tabs a, main button', ['Sensors', 'Inputs']);
+  assert.doesNotMatch(await page.locator('main').textContent(), /cell|gateway|broker/i);
+  await isAccessible(page);
+}, { alone: true });
