@@ -21,9 +21,11 @@ type Pixel = [x: number, y: number];
 const LANE_PIXELS = 40, AXIS_PIXELS = 22;
 const charts = new Set<Chart>();
 let cursor: number | undefined;  // the time under the pointer
+let pointed: Chart | undefined;  // the chart under it
 
-function moveCursor(time?: number) {
+function moveCursor(time?: number, owner?: Chart) {
   cursor = time;
+  pointed = owner;
   charts.forEach(chart => chart.showCursor());
 }
 
@@ -86,7 +88,7 @@ export class Chart {
       h("figcaption", {}, this.heading, this.buttons), area, this.legend);
     this.plot.setAttribute("aria-label", `Chart of ${field.name}.`);
     for (const type of ["pointermove", "pointerdown"] as const) {
-      area.addEventListener(type, event => moveCursor(this.timeAt(this.pixelOf(event)[0])));
+      area.addEventListener(type, event => moveCursor(this.timeAt(this.pixelOf(event)[0]), this));
     }
     // A finger leaves when it is lifted, and its owner then wants to read the values.
     area.onpointerleave = ({ pointerType }) => pointerType === "touch" || moveCursor();
@@ -94,7 +96,8 @@ export class Chart {
     this.plot.onkeydown = ({ key }) => {
       const step = key === "ArrowLeft" ? -10 : key === "ArrowRight" ? 10 : 0;
       if (!step || !this.graph) return;
-      moveCursor(this.timeAt(this.graph.toDomXCoord(cursor ?? this.drawing!.range[1]) + step));
+      const x = this.graph.toDomXCoord(cursor ?? this.drawing!.range[1]);
+      moveCursor(this.timeAt(x + step), this);
     };
     if (onZoom) this.allowGestures(area);
     this.resizing.observe(area);
@@ -104,7 +107,7 @@ export class Chart {
 
   destroy() {
     charts.delete(this);
-    if (!charts.size) cursor = undefined;
+    if (pointed === this) moveCursor();
     this.resizing.disconnect();
     this.scheme.onchange = null;
     this.graph?.destroy();
@@ -150,7 +153,7 @@ export class Chart {
       axisLabelFontSize: 12, interactionModel: {},
       axes: {
         x: { drawGrid: false, pixelsPerLabel: 62, axisLabelWidth: 84 },
-        y: lanes ? { drawGrid: false, axisLabelWidth: 0, axisLabelFormatter: () => "" }
+        y: lanes ? { drawGrid: false, axisLabelWidth: 48, axisLabelFormatter: () => "" }
           : { axisLabelWidth: 48, pixelsPerLabel: 30, axisLabelFormatter: axisLabel },
       },
     });
@@ -178,7 +181,8 @@ export class Chart {
     if (!this.graph) return;
     const { range: [from, to], legend, when } = this.drawing!;
     const time = cursor !== undefined && cursor >= from && cursor <= to ? cursor : undefined;
-    this.hairline.hidden = this.when.hidden = time === undefined;
+    this.hairline.hidden = time === undefined;
+    this.when.hidden = time === undefined || (pointed !== this && !when);
     if (time !== undefined) {
       const left = this.graph.toDomXCoord(time);
       this.hairline.style.left = this.when.style.left = `${left}px`;

@@ -10,21 +10,20 @@ const NAMES = /energy|total|count|consum|meter|pulses|rain|(^|_)k?wh$/i;
 export const mayCount = ({ name, unit }: Field) =>
   UNITS.test(unit) || /_total$/.test(name) || (["", "1", "mm"].includes(unit) && NAMES.test(name));
 
-// Returns whether these series rise, and never fall except at a few resets.
+// Returns true if these series rise, and never fall except at a few resets. Returns false if one
+// falls as no counter does, and undefined if the points cannot tell.
 export function onlyRises(series: Point[][]) {
   let rises = 0, resets = 0;
   for (const points of series) {
     for (let index = 1; index < points.length; index++) {
-      const { min, max } = points[index], before = points[index - 1];
-      if (min < 0) return false;
-      // A reset within a bucket gives it a low minimum and a high maximum. It counts only once.
-      const counted = index > 1 && before.min < points[index - 2].max / 2 && max > before.min;
-      if (min < before.max / 2) resets += counted && before.max >= points[index - 2].max ? 0 : 1;
-      else if (min < before.max) return false;
-      else if (max > before.max) rises++;
+      const { min, max } = points[index], before = points[index - 1].max;
+      if (min < 0 || (min < before && min >= before / 2)) return false;
+      // A reset within a bucket looks like two: before that bucket, and after it.
+      if (min < before) resets++;
+      else if (max > before) rises++;
     }
   }
-  return rises > 0 && rises >= 3 * resets;
+  return rises >= 3 && rises >= 2 * resets ? true : undefined;
 }
 
 export const PERIODS = new Map([

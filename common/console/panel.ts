@@ -30,9 +30,10 @@ interface Shown { aggregate: string; period: string; bucket: number }
 const AS_BARS = ["increase", "integral", "sum", "count"];
 const POINTS_MAX = 300_000;  // of all series of a chart together
 
-// What earlier panels have learned about a query. It saves requests, and keeps a counter a counter
-// when the user zooms into a time in which it stood still.
-const learned = new Map<string, { lines: number; isCounter: boolean }>();
+// Earlier panels leave what they have learned here, which saves requests. `lineCounts` has the
+// number of series of each query. `counters` has the longest span over which a field only rose, so
+// a counter stays one when the user zooms into a time in which it stood still.
+const lineCounts = new Map<string, number>(), counters = new Map<string, number>();
 
 function unitOf(unit: string, aggregate: string) {
   if (aggregate === "count") return "";
@@ -53,7 +54,6 @@ export class Panel {
   private readonly series = new Map<string, Series>();
   private readonly note = h("p", { class: "chart-note" });
   private readonly meaning = h("p", { class: "chart-meaning" });
-  private readonly known: { lines: number; isCounter: boolean };
   private readonly loading = this.life.task(() => this.load());
   private raw = false;
   private stale = false;
@@ -66,10 +66,8 @@ export class Panel {
     private readonly extras: PanelOptions = {}) {
     [this.subject] = subjectsOf(params);
     this.options = optionsOf(params);
-    const key = JSON.stringify([this.subject, { ...this.options, aggregate: "", period: "" }]);
-    this.known = learned.get(key) ?? { lines: 1, isCounter: false };
-    learned.set(key, this.known);
-    for (const stream of [this.subject.stream, ...this.subject.others]) this.series.set(stream, new Series());
+    const { stream, others } = this.subject;
+    for (const name of [stream, ...others]) this.series.set(name, new Series());
     this.chart = new Chart({ name: this.subject.field, type: "", unit: "" },
       ([from, to], continued) => window.show(to - from, to, continued));
     this.element = this.chart.element;
@@ -129,30 +127,40 @@ export class Panel {
     const field = this.field = await find() ?? await find(SECOND) ?? { stream, name, type: "", unit: "" };
     const { aggregate: chosen, period } = this.raw ? { aggregate: "mean", period: "" } : this.options;
     try {
-      if (field.type === "text" || (field.type === "bool" && !chosen)) {
-        return await (chosen === "count" ? this.request(chosen, period) : this.request("durations", ""));
-      }
-      if (chosen) return await this.request(chosen === "mean" ? "" : chosen, period);
-      if (!this.known.isCounter) {
-        await this.request("", period);
-        this.known.isCounter = mayCount(field) && onlyRises(this.lines.map(line => line.points));
-      }
-      if (this.known.isCounter) await this.request("increase", period);
+      const isState = field.type === "text" ? chosen !== "count" : field.type === "bool" && !chosen;
+      if (isState) await this.request("durations", "");
+      else if (chosen) await this.request(chosen === "mean" ? "" : chosen, period);
+      else await this.requestFitting(field, period);
     } finally {
       this.element.removeAttribute("aria-busy");
       this.draw();
     }
   }
 
+  // Loads the increase of a counter, and the mean of any other field.
+  private async requestFitting(field: Field, period: string) {
+    const key = JSON.stringify(this.subject), { span } = this.window;
+    const joins = this.options.group.length > 0 || this.options.byDevice;
+    if (span > (counters.get(key) ?? 0) && !(joins && counters.has(key))) {
+      await this.request("", period);
+      const rises = mayCount(field) && onlyRises(this.lines.map(line => line.points));
+      if (rises === false) counters.delete(key);
+      else if (rises || counters.has(key)) counters.set(key, span);
+    }
+    if (counters.has(key)) await this.request("increase", period);
+  }
+
   // Loads the points, mostly with one request. Only the answer tells how many series there are. If
   // it has far more than we expected, we count them and ask again for longer buckets.
   private async request(aggregate: string, chosenPeriod: string) {
-    const { span, range } = this.window, { known, options } = this, all = [...this.series];
+    const { span, range } = this.window, { options } = this, all = [...this.series];
+    const key = JSON.stringify([this.subject, options]);
+    let lines = lineCounts.get(key) ?? 1;
     const asBars = AS_BARS.includes(aggregate), asStates = aggregate === "durations";
     const period = chosenPeriod || (asBars ? periodFor(span) : "");
     const wanted = asBars ? 60 : asStates || this.element.clientWidth < 700 ? 400 : 1000;
     const fitting = () => {
-      if (!period) return bucketFor(span, wanted, known.lines);
+      if (!period) return bucketFor(span, wanted, lines);
       const [start, end] = periodAround(range[0], period);
       return end - start;
     };
@@ -163,16 +171,15 @@ export class Panel {
     let bucket = fitting();
     const loadAll = async (bytesMax?: number) => (await Promise.all(all.map(([stream, series]) =>
       series.load(selection(stream), range, bucket, { aggregate, period, bytesMax })))).every(Boolean);
-    const whole = await loadAll(Math.max(2e6, 400 * known.lines * span / bucket));
+    const whole = await loadAll(Math.max(2e6, 400 * lines * span / bucket));
     const counts = whole ? all.map(([, series]) => series.sources.length)
       : await Promise.all(all.map(([stream]) => countSeries(selection(stream), range)));
-    const lines = counts.reduce((sum, each) => sum + each);
-    known.lines = Math.max(1, lines);
+    lines = counts.reduce((sum, each) => sum + each) || 1;
     if (lines * span / fitting() > POINTS_MAX) {
-      known.lines = 1;
       this.lines = [];
       throw new Error(`${number(lines)} series are too many for this chart. Filter or group them.`);
     }
+    lineCounts.set(key, lines);
     if (!whole || fitting() !== bucket) {
       bucket = fitting();
       await loadAll();

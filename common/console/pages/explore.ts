@@ -60,7 +60,7 @@ class Explorer {
   private readonly area = h("div", { class: "explore-charts" });
   private readonly grouping = h("select", { "aria-label": "Group by" });
   private readonly aggregate = select([["", "Automatic"], ...AGGREGATES]);
-  private readonly period = select([["", "Any period"],
+  private readonly period = select([["", "Period"],
     ...[...PERIODS].map(([value, name]): [string, string] => [value, `By ${name}`])]);
   private readonly tools = h("div", { class: "explore-tools", hidden: true });
   private readonly exports = h("div", { class: "row", hidden: true });
@@ -78,7 +78,8 @@ class Explorer {
       this.address = params;
       this.loading.now();
     };
-    page.on("readings", () => this.subjects.length || this.loading.now());
+    // The first readings may bring the stream that the address names.
+    page.on("readings", () => this.address && this.loading[this.known.size ? "soon" : "now"]());
     page.on("tables", tables => mayBeCorrected(tables) && this.loading.now());
   }
 
@@ -151,7 +152,8 @@ class Explorer {
       stream, Math.round(now() + HOUR) * 1000, ...(nodes.length === 1 ? nodes : []));
     // A counter should show several days.
     const counts = this.known.get(stream)?.some(each => each.name === field && mayCount(each));
-    if (last) this.window.fit(Number(first) / 1000, Number(last) / 1000, counts ? 30 * DAY : DAY);
+    if (!last || this.windowChosen) return;
+    this.window.fit(Number(first) / 1000, Number(last) / 1000, counts ? 30 * DAY : DAY);
   }
 
   private remember(asStep: boolean) {
@@ -159,6 +161,7 @@ class Explorer {
   }
 
   private changed(asStep = true) {
+    this.address = undefined;
     this.remember(asStep);
     this.show();
   }
@@ -221,8 +224,10 @@ class Explorer {
     }));
     former.forEach((panel, key) => this.panels.has(key) || panel.destroy());
     if (!this.panels.size) {
-      update(this.area, placeholder("No readings yet",
-        "Add an `[[input]]` to the configuration. Every field becomes a chart here."));
+      update(this.area, this.known.size
+        ? placeholder("This link names nothing that is known here", "Find another field above.")
+        : placeholder("No readings yet",
+          "Add an `[[input]]` to the configuration. Every field becomes a chart here."));
     } else if (!same([...former.keys()], [...this.panels.keys()])) {
       fill(this.area, [...this.panels.values()].map(panel => panel.element));
     }
@@ -231,7 +236,8 @@ class Explorer {
   private show() {
     if (this.page.signal.aborted) return;
     const { nodes, where, group, byDevice, aggregate, period } = this.options, { live, range } = this.window;
-    this.tools.hidden = this.exports.hidden = !this.subjects.length;
+    this.tools.hidden = !this.known.size;
+    this.exports.hidden = !this.subjects.length;
     this.aggregate.value = aggregate;
     this.period.value = period;
     update(this.grouping, h("option", { disabled: true, selected: true }, "Group by"),

@@ -25,7 +25,10 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
   const pinning = action("Pin", "M8 3h8M10 3v6l-4 5h12l-4-5V3M12 14v7", () => {
     const { subject: { field }, options: { where, nodes } } = panel;
     const names = [...where.filter(([key]) => key !== "_db").map(([, value]) => value), ...nodes.map(nameOf)];
-    pin({ kind: "chart", title: [field, ...names].filter(Boolean).join(", "), query: `${params}` });
+    const query = new URLSearchParams(params);
+    // A counter must stay one, also in a range of time that does not show it.
+    if (panel.shown?.aggregate === "increase") query.set("aggregate", "increase");
+    pin({ kind: "chart", title: [field, ...names].filter(Boolean).join(", "), query: `${query}` });
   });
   const rename = action("Rename", "M4 20l1-5L16 4l4 4L9 19zM14 6l4 4", () => {
     const [{ stream, node, tags }] = panel.lines;

@@ -44,11 +44,12 @@ export class SpikeSelector {
     this.form = h("form", {
       class: "explore-spike", "aria-label": "Selection", onsubmit: event => this.submit(event),
       onkeydown: ({ key }) => key === "Escape" && this.close(),
-    }, this.advice,
-    h("div", {}, field("From", from), field("Until", to), field("At least", low), field("At most", high),
-      this.seriesField),
+    },
     h("div", { class: "row" }, h("button", { class: "primary danger" }, "Preview the deletion"),
-      button("Cancel", () => this.close())));
+      button("Cancel", () => this.close())),
+    this.advice,
+    h("div", {}, field("From", from), field("Until", to), field("At least", low), field("At most", high),
+      this.seriesField));
     // An edit changes only its own side of the box, because a local time may be ambiguous.
     for (const side of [0, 1]) {
       const time = this.times[side], value = this.values[side];
@@ -57,6 +58,7 @@ export class SpikeSelector {
         this.edit("values", side, value.value ? value.valueAsNumber : side ? Infinity : -Infinity);
     }
     panel.element.querySelector(".legend")!.after(this.form);
+    this.form.querySelector("button")!.focus();
     panel.showRaw(true);
     this.onDraw();
   }
