@@ -4,6 +4,7 @@ import { count, measured, number } from "./format";
 import { Point, Range, runsOf } from "./series";
 
 const OUTLIERS_MAX = 5, STEPS_MAX = 500;
+const BANDS = [["min", "max", 0.13], ["low", "high", 0.27]] as const;  // with their opacity
 
 // All series at one time. `mean` is their median, and `low` and `high` are the 10th and the 90th
 // percentile. `floor` is the lower quartile of their minima, `ceiling` the upper one of the maxima.
@@ -43,7 +44,8 @@ function slicesOf(lines: Line[], { times, steps }: ReturnType<typeof stepsOf>): 
       .map(part => new Float64Array(points.map(point => point[part])).sort());
     return {
       time: times[step], count: 1, mean: quantile(means, 0.5),
-      min: minima[0], max: quantile(maxima, 1), low: quantile(means, 0.1), high: quantile(means, 0.9),
+      min: minima[0], max: quantile(maxima, 1),
+      low: quantile(means, 0.1), high: quantile(means, 0.9),
       floor: quantile(minima, 0.25), ceiling: quantile(maxima, 0.75),
       spread: quantile(means, 0.75) - quantile(means, 0.25),
     };
@@ -53,7 +55,8 @@ function slicesOf(lines: Line[], { times, steps }: ReturnType<typeof stepsOf>): 
 // Returns the series that leave the quartiles by more than three interquartile ranges (Tukey's far
 // fences), the farthest first.
 function outliersOf(lines: Line[], slices: Slice[], steps: Map<number, number>) {
-  const [low, high] = scaleOf(slices.map(slice => ({ ...slice, min: slice.floor, max: slice.ceiling })));
+  const [low, high] =
+    scaleOf(slices.map(slice => ({ ...slice, min: slice.floor, max: slice.ceiling })));
   // Where most series agree exactly, a difference in the last digit must not make an outlier.
   const least = (high - low) / 30;
   const distance = ({ points }: Line) => points.reduce((most, { time, min, max }) => {
@@ -72,19 +75,20 @@ function highestAndLowest(lines: Line[]) {
 }
 
 // `summary` says in a sentence which series have a line of their own.
-export function bandDrawing(all: Line[], range: Range, unit: string): Drawing & { summary: string } {
+export function bandDrawing(all: Line[], range: Range,
+  unit: string): Drawing & { summary: string } {
   const grid = stepsOf(all), slices = slicesOf(all, grid);
   const outliers = outliersOf(all, slices, grid.steps);
   const named = outliers.length ? outliers.slice(0, OUTLIERS_MAX) : highestAndLowest(all);
   const lines = linesDrawing(all.filter(line => named.includes(line)), range, unit);
-  const summary = `The band covers ${number(all.length)} series. ` + (!outliers.length
-    ? "None is an outlier; the lines are the highest and the lowest."
-    : outliers.length > named.length
-      ? `The lines are the farthest ${named.length} of ${number(outliers.length)} outliers.`
-      : `It has ${count(outliers.length, "outlier")}, drawn as ${named.length > 1 ? "lines" : "a line"}.`);
+  const which = outliers.length > named.length ? `the farthest ${named.length} of ` : "";
+  const summary = `The band covers ${number(all.length)} series. ` + (outliers.length
+    ? `Lines show ${which}${count(outliers.length, "outlier")}.`
+    : "None is an outlier, so lines show the highest and the lowest.");
   const text = (value: number) => measured(+value.toPrecision(4), unit);
   return {
-    ...lines, summary, scale: scaleOf(slices), description: slices.length ? `${summary} ${lines.description}` : "",
+    ...lines, summary, scale: scaleOf(slices),
+    description: slices.length ? `${summary} ${lines.description}` : "",
     paint({ context, x, y, colour }) {
       for (const run of runsOf(slices) as Slice[][]) {
         // A single slice needs some width to be visible.
@@ -92,7 +96,7 @@ export function bandDrawing(all: Line[], range: Range, unit: string): Drawing & 
           .forEach(slice => (run.length > 1 ? [0] : [-3, 3]).forEach(shift =>
             context.lineTo(x(slice.time) + side * shift, y(slice[part] as number))));
         context.fillStyle = colour("--muted");
-        for (const [lower, upper, alpha] of [["min", "max", 0.13], ["low", "high", 0.27]] as const) {
+        for (const [lower, upper, alpha] of BANDS) {
           context.globalAlpha = alpha;
           context.beginPath();
           trace(lower, 1);

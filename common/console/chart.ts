@@ -116,7 +116,8 @@ export class Chart {
 
   // Draws lines, or a band if there are more than LINES_MAX. The element must be in the document.
   draw(lines: Line[], range: Range) {
-    this.show((lines.length > LINES_MAX ? bandDrawing : linesDrawing)(lines, range, this.field.unit));
+    const make = lines.length > LINES_MAX ? bandDrawing : linesDrawing;
+    this.show(make(lines, range, this.field.unit));
   }
 
   show(drawing: Drawing) {
@@ -198,7 +199,8 @@ export class Chart {
           href ? h("a", { href, title: "Show only this series" }, name) : name, " ", h("b"))));
     }
     this.legendKey = key;
-    this.legend.querySelectorAll("b").forEach((place, index) => update(place, entries[index].value));
+    this.legend.querySelectorAll("b")
+      .forEach((place, index) => update(place, entries[index].value));
   }
 
   private placeOverlays() {
@@ -241,8 +243,8 @@ export class Chart {
     if (!this.onBox) return xs[1] - xs[0] > 8 && times[1] > times[0] && this.onZoom!(times, false);
     if (bottom - top < 4) return;
     // A box that reaches an edge of the chart has no limit on that side.
-    this.onBox({ times, values: [bottom >= graph.getArea().h ? -Infinity : graph.toDataYCoord(bottom),
-      top <= 0 ? Infinity : graph.toDataYCoord(top)] });
+    const low = bottom >= graph.getArea().h ? -Infinity : graph.toDataYCoord(bottom);
+    this.onBox({ times, values: [low, top <= 0 ? Infinity : graph.toDataYCoord(top)] });
   }
 
   private allowGestures(area: HTMLElement) {

@@ -48,11 +48,14 @@ export function optionsOf(params: URLSearchParams): Options {
 
 export function paramsOf(subjects: Subject[], options: Options): string[][] {
   const { nodes, where, group, byDevice, aggregate, period } = options;
-  const head = ({ stream, others }: Subject) => [["stream", stream], ...others.map(name => ["with", name])];
+  const head = ({ stream, others }: Subject) =>
+    [["stream", stream], ...others.map(name => ["with", name])];
   const continues = (index: number) =>
-    index > 0 && JSON.stringify(head(subjects[index])) === JSON.stringify(head(subjects[index - 1]));
+    index > 0 &&
+      JSON.stringify(head(subjects[index])) === JSON.stringify(head(subjects[index - 1]));
   return [
-    ...subjects.flatMap((each, index) => [...(continues(index) ? [] : head(each)), ["field", each.field]]),
+    ...subjects.flatMap((each, index) =>
+      [...(continues(index) ? [] : head(each)), ["field", each.field]]),
     ...nodes.map(node => ["node", node]), ...where.map(([key, value]) => [`tag.${key}`, value]),
     ...group.map(key => ["group", key]),
     ...[["by_device", byDevice ? "true" : ""], ["aggregate", aggregate], ["period", period]]
@@ -60,7 +63,8 @@ export function paramsOf(subjects: Subject[], options: Options): string[][] {
 }
 
 // An empty list of changed tables means that events were lost.
-export const mayBeCorrected = (tables: string[]) => !tables.length || tables.includes("fleet_corrections");
+export const mayBeCorrected = (tables: string[]) =>
+  !tables.length || tables.includes("fleet_corrections");
 
 export type Catalog = Awaited<ReturnType<typeof streams>>;
 let cached: { at: number; answer: Promise<Catalog> } | undefined;

@@ -32,8 +32,8 @@ export class Combobox {
     });
     this.list = h("ul", { id: this.id, role: "listbox", "aria-label": "Choices", tabindex: -1 });
     // A click on a choice must leave the focus in the text box.
-    this.popup = h("div", { class: "card", hidden: true, onmousedown: event => event.preventDefault() },
-      this.list, this.status);
+    const onmousedown = (event: Event) => event.preventDefault();
+    this.popup = h("div", { class: "card", hidden: true, onmousedown }, this.list, this.status);
     this.element = h("div", { class: "combobox" }, this.input, this.popup);
   }
 
@@ -65,14 +65,16 @@ export class Combobox {
           h("span", {}, label), " ", muted(detail))));
     }
     this.list.hidden = !choices.length;
-    update(this.status, !choices.length && !note && "Nothing matches.", choices.length > SHOWN_MAX &&
+    update(this.status, !choices.length && !note && "Nothing matches.",
+      choices.length > SHOWN_MAX &&
       `These are the first ${number(SHOWN_MAX)} matches. Type more to find others. `, note);
     this.activate(this.active > 0 ? Math.max(0, this.choices.map(key).indexOf(key(kept))) : 0);
   }
 
   private activate(index: number) {
     this.active = index;
-    [...this.list.children].forEach((item, each) => item.setAttribute("aria-selected", String(each === index)));
+    [...this.list.children]
+      .forEach((item, each) => item.setAttribute("aria-selected", String(each === index)));
     const item = this.list.children[index];
     if (item) this.input.setAttribute("aria-activedescendant", item.id);
     else this.input.removeAttribute("aria-activedescendant");

@@ -39,7 +39,8 @@ export function periodFor(span: number) {
 export function periodAround(time: number, period: string): Range {
   const date = new Date(time), year = date.getFullYear(), month = date.getMonth();
   if (period === "1h") {
-    const start = +date - (date.getMinutes() * 60 + date.getSeconds()) * 1000 - date.getMilliseconds();
+    const start =
+      +date - (date.getMinutes() * 60 + date.getSeconds()) * 1000 - date.getMilliseconds();
     return [start, start + HOUR];
   }
   const day = date.getDate(), monday = day - (date.getDay() + 6) % 7;

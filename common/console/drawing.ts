@@ -51,7 +51,8 @@ export const valueText = (point: Point | undefined, unit: string) =>
   (point ? measured(+point.mean.toFixed(decimalsOf(point)), unit) : "–");
 
 // Returns the point nearest to a time unless it is far away, or without a time the last point.
-export function nearest<Item extends { time: number }>(points: Item[], range: Range, time?: number) {
+export function nearest<Item extends { time: number }>(points: Item[], range: Range,
+  time?: number) {
   if (time === undefined) return points[points.length - 1] as Item | undefined;
   let best: Item | undefined, distance = (range[1] - range[0]) / Math.min(50, points.length);
   for (const point of points) {
@@ -76,7 +77,8 @@ export function linesDrawing(lines: Line[], range: Range, unit: string): Drawing
   return {
     range, lines, scale: scaleOf(lines.flatMap(line => line.points)),
     legend: time => lines.map(({ name, points, href }, index) => (
-      { name, href, swatch: `line-${index}`, value: valueText(nearest(points, range, time), unit) })),
+      { name, href, swatch: `line-${index}`,
+        value: valueText(nearest(points, range, time), unit) })),
     description: lines.some(line => line.points.length) ? lines.map(describe).join(" ") : "",
   };
 }

@@ -102,7 +102,9 @@ addEventListener("hashchange", ({ oldURL }) => {
   if (!status) return;
   document.querySelectorAll("dialog").forEach(dialog => dialog.close());
   const [named, ...params] = location.hash.slice(1).split("?");
-  if (named === shown && page?.onAddress) return page.onAddress(new URLSearchParams(params.join("?")));
+  if (named === shown && page?.onAddress) {
+    return page.onAddress(new URLSearchParams(params.join("?")));
+  }
   main.focus({ preventScroll: true });
   scrollTo(0, 0);
   showPage();

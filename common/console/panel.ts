@@ -22,7 +22,9 @@ export interface PanelOptions {
   onDraw?: () => void;
 }
 // `filter` selects only this line among those of its stream.
-export interface SourceLine extends Line, Source { stream: string; filter: Pick<Options, "nodes" | "where"> }
+export interface SourceLine extends Line, Source {
+  stream: string; filter: Pick<Options, "nodes" | "where">;
+}
 // What the points are. The aggregate "" is the mean with its band, and "durations" a timeline.
 // `bucket` is their length in milliseconds, unless `period` names a local period.
 interface Shown { aggregate: string; period: string; bucket: number }
@@ -115,8 +117,10 @@ export class Panel {
     life.on("nodes", recheck);  // a device that leaves or returns changes what the chart shades
     life.every(10 * SECOND, () => all.some(each => each.note) && recheck());
     // Keep a chart that ends at the current time moving, even while no readings arrive.
-    life.every(SECOND, () => (this.stale ||
-      (window.live && Date.now() - this.drawnAt > Math.max(SECOND, window.span / 1000))) && loading.soon());
+    life.every(SECOND, () => {
+      const due = Date.now() - this.drawnAt > Math.max(SECOND, window.span / 1000);
+      if (this.stale || (window.live && due)) loading.soon();
+    });
   }
 
   private async load() {
@@ -124,8 +128,10 @@ export class Panel {
     const { stream, field: name } = this.subject;
     const find = async (age?: number) =>
       (await catalog(age)).get(stream)?.find(field => field.name === name && !isTag(field));
-    const field = this.field = await find() ?? await find(SECOND) ?? { stream, name, type: "", unit: "" };
-    const { aggregate: chosen, period } = this.raw ? { aggregate: "mean", period: "" } : this.options;
+    const field = this.field = await find() ?? await find(SECOND) ??
+      { stream, name, type: "", unit: "" };
+    const { aggregate: chosen, period } = this.raw
+      ? { aggregate: "mean", period: "" } : this.options;
     try {
       const isState = field.type === "text" ? chosen !== "count" : field.type === "bool" && !chosen;
       if (isState) await this.request("durations", "");
@@ -170,7 +176,8 @@ export class Panel {
       ({ stream, fields: [this.subject.field], nodes, where, group, byDevice });
     let bucket = fitting();
     const loadAll = async (bytesMax?: number) => (await Promise.all(all.map(([stream, series]) =>
-      series.load(selection(stream), range, bucket, { aggregate, period, bytesMax })))).every(Boolean);
+      series.load(selection(stream), range, bucket, { aggregate, period, bytesMax }))))
+        .every(Boolean);
     const whole = await loadAll(Math.max(2e6, 400 * lines * span / bucket));
     const counts = whole ? all.map(([, series]) => series.sources.length)
       : await Promise.all(all.map(([stream]) => countSeries(selection(stream), range)));
@@ -192,12 +199,13 @@ export class Panel {
     const { subject, options } = this;
     const all = [...this.series].flatMap(([stream, series]) => series.sources.map(source => ({
       stream, node: source.node, tags: source.tags,
-      points: series.points(subject.field, source).filter(({ time }) => time > after && time <= until),
+      points: series.points(subject.field, source)
+        .filter(({ time }) => time > after && time <= until),
     }))).filter(line => line.points.length);
-    const keys = (all.length > 1 ? namingKeys(all.map(line => line.tags)) : Object.keys(all[0]?.tags ?? {}))
+    const tagKeys = [...new Set(all.flatMap(line => Object.keys(line.tags)))];
+    const keys = (all.length > 1 ? namingKeys(all.map(line => line.tags)) : tagKeys)
       .filter(key => key !== "_db" || all.some(line => line.tags._db !== all[0].tags._db));
     const devices = new Set(all.map(line => line.node)).size, compares = this.series.size > 1;
-    const tagKeys = [...new Set(all.flatMap(line => Object.keys(line.tags)))];
     return all.map(line => {
       const label = tagsText(line.tags, keys);
       const device = line.node && (devices > 1 || (!compares && !label)) && nameOf(line.node);
@@ -206,7 +214,8 @@ export class Panel {
       const where = [...options.where.filter(([key]) => !tagKeys.includes(key)),
         ...tagKeys.map((key): Condition => [key, line.tags[key] ?? ""])];
       const filter = { where, nodes: line.node ? [line.node] : options.nodes };
-      const params = paramsOf([{ ...subject, stream: line.stream, others: [] }], { ...options, ...filter });
+      const params =
+        paramsOf([{ ...subject, stream: line.stream, others: [] }], { ...options, ...filter });
       const href = `#/explore?${new URLSearchParams([...params, ...this.window.params])}`;
       return { ...line, name, filter, href: all.length > 1 ? href : undefined };
     }).sort((a, b) => inOrder(a.name, b.name));
@@ -221,9 +230,10 @@ export class Panel {
     }
     const asBars = AS_BARS.includes(aggregate) && lines.length <= LINES_MAX;
     const shared = [...group.filter(Boolean), ...(byDevice ? ["device"] : [])].join(" and ");
+    const label = AGGREGATES.get(aggregate || "mean")!.toLowerCase();
+    const length = period ? `a local ${PERIODS.get(period)}` : duration(bucket);
     const text = [
-      `Each ${asBars ? "bar" : "point"} is the ${AGGREGATES.get(aggregate || "mean")!.toLowerCase()} of ${
-        period ? `a local ${PERIODS.get(period)}` : duration(bucket)}.`,
+      `Each ${asBars ? "bar" : "point"} is the ${label} of ${length}.`,
       (shared || group.length > 0) && `It joins all series${shared && ` with the same ${shared}`}.`,
       ["integral", "time_mean"].includes(aggregate) && "A value holds until the next reading.",
     ].filter(Boolean).join(" ");
@@ -254,7 +264,8 @@ export class Panel {
       !this.field!.type && `No stream "${stream}" with a field "${field}" is known here.`,
       ...new Set(all.map(each => each.note)), incomplete && `Note: ${incomplete}.`,
       drawing.lanes && this.lines.length > LANES_MAX &&
-        `The timeline shows ${LANES_MAX} of ${number(this.lines.length)} series. Filter to see the others.`,
+        `The timeline shows ${LANES_MAX} of ${number(this.lines.length)} series. ` +
+        "Filter to see the others.",
     ].filter(Boolean).join(" "));
     update(this.meaning, meaning);
     this.drawnAt = Date.now();

@@ -71,13 +71,16 @@ function queryOf(selection: Selection, [from, to]: Range, bucket: number, view: 
     ...(selection.group ?? []).map(tag => ["group_by", tag]),
   ]);
   if (period) query.set("timezone", Intl.DateTimeFormat().resolvedOptions().timeZone);
-  if (aggregate) query.set("values", `count,${aggregate}${aggregate === "durations" ? ",last" : ""}`);
+  if (aggregate === "durations") query.set("values", "count,durations,last");
+  else if (aggregate) query.set("values", `count,${aggregate}`);
   if (selection.byDevice) query.set("by_device", "true");
   return query;
 }
 
 // Returns the body of an answer. Cancels an answer that is too large, and returns "null" for it.
-async function readUpTo(response: Response, bytesMax = Infinity) {
+async function readUpTo(response: Response, bytesMax?: number) {
+  // The node names the length only of small answers.
+  if (!bytesMax || response.headers.has("Content-Length")) return response.text();
   const reader = response.body!.getReader(), decoder = new TextDecoder();
   let text = "";
   while (text.length <= bytesMax) {
@@ -96,7 +99,8 @@ export async function countSeries(selection: Selection, [from, to]: Range) {
   return series.sources.length;
 }
 
-function pointOf([micros, , , , count, value, ...more]: Row, aggregate?: string): Point | undefined {
+function pointOf([micros, , , , count, value, ...more]: Row,
+  aggregate?: string): Point | undefined {
   if (value === null) return undefined;
   const time = micros / 1000, mean = Number(value);
   if (!aggregate) return { time, count, mean, min: Number(more[0]), max: Number(more[1]) };

@@ -24,7 +24,8 @@ function stretchesOf(points: Point[], bucket: number, label: (state: string) => 
     const length = parts.reduce((sum, [, seconds]) => sum + seconds * 1000, 0);
     let from = !previous && points.length > 1 ? time + bucket - length : time;
     for (const [value, seconds] of parts) {
-      const to = from + seconds * 1000, state = label(value), open = stretches[stretches.length - 1];
+      const to = from + seconds * 1000, state = label(value);
+      const open = stretches[stretches.length - 1];
       if (open?.state === state && from - open.to < 1) open.to = to;
       else stretches.push({ from, to, state });
       from = to;
@@ -34,7 +35,8 @@ function stretchesOf(points: Point[], bucket: number, label: (state: string) => 
 }
 
 // Draws the first LANES_MAX lines, whose points have `states` for buckets of this length.
-export function timelineDrawing(all: Line[], range: Range, bucket: number, isSwitch: boolean): Drawing {
+export function timelineDrawing(all: Line[], range: Range, bucket: number,
+  isSwitch: boolean): Drawing {
   const label = (state: string) =>
     (!isSwitch ? state || "(empty)" : state === "0" || state === "false" ? "off" : "on");
   const lanes = all.slice(0, LANES_MAX).map(line => ({
@@ -52,7 +54,13 @@ export function timelineDrawing(all: Line[], range: Range, bucket: number, isSwi
   const swatch = (state: string) =>
     (coloured.includes(state) ? `line-${coloured.indexOf(state)}` : "state-off");
   const stateAt = (stretches: Stretch[], time?: number) => (time === undefined
-    ? stretches[stretches.length - 1] : stretches.find(({ from, to }) => time >= from && time < to));
+    ? stretches[stretches.length - 1]
+    : stretches.find(({ from, to }) => time >= from && time < to));
+  const describe = ({ name, stretches }: typeof lanes[0]) => {
+    const parts = totals(stretches).slice(0, LINES_MAX)
+      .map(([state, length]) => `${state} for ${duration(Math.round(length))}`);
+    return `${name}: ${parts.join(", ")}.`;
+  };
   return {
     range, lines: [], lanes: Math.max(1, lanes.length), scale: [0, Math.max(1, lanes.length)],
     paint: ({ context, x, y, colour }) => lanes.forEach(({ name, stretches }, index) => {
@@ -61,21 +69,22 @@ export function timelineDrawing(all: Line[], range: Range, bucket: number, isSwi
       context.fillStyle = colour("--muted");
       context.fillText(name, x(range[0]) + 4, top + 13);
       // Short stretches come last and get a whole pixel, so that no change is hidden.
-      for (const { from, to, state } of [...stretches].sort((a, b) => b.to - b.from - a.to + a.from)) {
+      const longestFirst = [...stretches].sort((a, b) => (b.to - b.from) - (a.to - a.from));
+      for (const { from, to, state } of longestFirst) {
         const left = Math.max(x(from), x(range[0])), width = Math.max(1, x(to) - left);
         context.fillStyle = colour(`--${swatch(state)}`);
         context.fillRect(left, top + 17, width, 19);
         context.fillStyle = colour(coloured.includes(state) ? "--on-solid" : "--text");
-        if (context.measureText(state).width + 12 < width) context.fillText(state, left + 6, top + 31);
+        const fits = width > 20 && context.measureText(state).width + 12 < width;
+        if (fits) context.fillText(state, left + 6, top + 31);
       }
     }),
     legend: time => [
-      ...(isSwitch ? ["on", "off"] : coloured).map(name => ({ name, swatch: swatch(name), value: "" })),
+      ...(isSwitch ? ["on", "off"] : coloured)
+        .map(name => ({ name, swatch: swatch(name), value: "" })),
       ...(states.length > LINES_MAX ? [{ name: "others", swatch: "state-off", value: "" }] : []),
       ...lanes.map(({ name, href, stretches }) =>
         ({ name, href, swatch: "state-none", value: stateAt(stretches, time)?.state ?? "–" }))],
-    description: !states.length ? "" : lanes.map(({ name, stretches }) => `${name}: ${
-      totals(stretches).slice(0, LINES_MAX)
-        .map(([state, length]) => `${state} for ${duration(Math.round(length))}`).join(", ")}.`).join(" "),
+    description: states.length ? lanes.map(describe).join(" ") : "",
   };
 }

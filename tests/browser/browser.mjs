@@ -37,10 +37,10 @@ export class Browser {
   }
 
   // Opens a page that shares no cookies with other pages.
-  async open(url, { phone = false, dark = false } = {}) {
+  async open(url, { phone = false, dark = false, timezoneId = 'UTC' } = {}) {
     const context = await this.engine.newContext({
       viewport: phone ? { width: 375, height: 760 } : { width: 1280, height: 800 },
-      hasTouch: phone, colorScheme: dark ? 'dark' : 'light', timezoneId: 'UTC',
+      hasTouch: phone, colorScheme: dark ? 'dark' : 'light', timezoneId,
       ignoreHTTPSErrors: true,
     });
     context.setDefaultTimeout(60_000);

@@ -11,6 +11,7 @@ import { nameOf, now } from "../fleet";
 import { DAY, HOUR, SECOND, moment } from "../format";
 import { Page } from "../page";
 import { Panel } from "../panel";
+import { Point } from "../series";
 import { Condition } from "../tags";
 import { Renamed } from "./corrections";
 import { chartWithActions } from "./explore_actions";
@@ -28,19 +29,24 @@ function completed(wanted: Subject[], known: Catalog) {
   const fieldsOf = (stream: string) =>
     (known.get(stream) ?? []).filter(field => !isTag(field)).map(field => field.name);
   return wanted.flatMap(({ stream, field, others }) => {
-    stream ||= [...known.keys()].find(name => fieldsOf(name).some(each => !field || each === field)) ?? "";
+    stream ||=
+      [...known.keys()].find(name => fieldsOf(name).some(each => !field || each === field)) ?? "";
     const fields = field ? [field] : fieldsOf(stream).slice(0, CHARTS_AT_FIRST);
     return stream ? fields.map(each => ({ stream, field: each, others })) : [];
   });
 }
 
+// Returns the aggregate, its value, the minimum and the maximum; for states, a row for each.
+function cellsOf({ mean, min, max, states }: Point, aggregate: string) {
+  if (states) return states.map(([state, seconds]) => [`duration(${state})`, seconds, null, null]);
+  return [aggregate ? [aggregate, mean, null, null] : ["mean", mean, min, max]];
+}
+
 function downloadCsv(panels: Panel[]) {
-  const rows = panels.flatMap(({ lines, shown, subject }) => lines.flatMap(({ name, stream, points }) =>
-    points.flatMap(({ time, count, mean, min, max, states }) => {
-      const head = [new Date(time).toISOString(), stream, name, subject.field, count];
-      if (states) return states.map(([state, seconds]) => [...head, `duration(${state})`, seconds, null, null]);
-      return [[...head, shown!.aggregate || "mean", mean, ...(shown!.aggregate ? [null, null] : [min, max])]];
-    })));
+  const rows = panels.flatMap(({ lines, shown, subject }) =>
+    lines.flatMap(({ name, stream, points }) => points.flatMap(point =>
+      cellsOf(point, shown!.aggregate).map(cells =>
+        [new Date(point.time).toJSON(), stream, name, subject.field, point.count, ...cells]))));
   download(panels[0].subject.stream,
     [["time", "stream", "source", "field", "count", "aggregate", "value", "min", "max"], ...rows]);
 }
@@ -109,7 +115,8 @@ class Explorer {
       more.setAttribute("aria-expanded", String(this.tools.classList.toggle("expanded"))),
     { class: "explore-more", "aria-expanded": "false" });
     fill(this.tools, finder.element, more,
-      h("div", { class: "explore-options" }, filter.element, this.grouping, this.aggregate, this.period),
+      h("div", { class: "explore-options" }, filter.element, this.grouping, this.aggregate,
+        this.period),
       this.times, this.chips);
     fill(this.exports, button("Copy link", () => this.copyLink()),
       button("Download CSV", () => downloadCsv([...this.panels.values()])));
@@ -122,7 +129,8 @@ class Explorer {
   }
 
   private tagsOf(streams: string[]) {
-    return new Set(streams.flatMap(name => this.known.get(name) ?? []).filter(isTag).map(tag => tag.name));
+    return new Set(streams.flatMap(name => this.known.get(name) ?? []).filter(isTag)
+      .map(tag => tag.name));
   }
 
   private async load() {
@@ -130,7 +138,9 @@ class Explorer {
     const { address } = this;
     if (address) {
       const subjects = completed(subjectsOf(address), this.known);
-      if (subjects.length > CHARTS_MAX) notify(`The page shows the first ${CHARTS_MAX} fields of this link.`);
+      if (subjects.length > CHARTS_MAX) {
+        notify(`The page shows the first ${CHARTS_MAX} fields of this link.`);
+      }
       this.options = optionsOf(address);
       this.subjects = subjects.slice(0, CHARTS_MAX);
       this.fieldsChosen = address.has("field");
@@ -174,7 +184,9 @@ class Explorer {
   // The new chart comes first, where a phone shows it.
   private add(subject: Subject, tag?: Condition) {
     const kept = this.fieldsChosen ? without(this.subjects, subject) : [];
-    if (kept.length >= CHARTS_MAX) return notify(`A page has at most ${CHARTS_MAX} charts. Remove one first.`);
+    if (kept.length >= CHARTS_MAX) {
+      return notify(`A page has at most ${CHARTS_MAX} charts. Remove one first.`);
+    }
     this.subjects = [subject, ...kept];
     this.fieldsChosen = true;
     this.set(tag ? { where: including(this.options.where, tag) } : {});
@@ -192,7 +204,8 @@ class Explorer {
       this.subjects = this.subjects.map(each =>
         ({ ...each, stream: renamed(each.stream), others: each.others.map(renamed) }));
     }
-    this.options.where = this.options.where.map(tag => (tag[0] === key ? [key, renamed(tag[1])] : tag));
+    this.options.where =
+      this.options.where.map(tag => (tag[0] === key ? [key, renamed(tag[1])] : tag));
     this.changed(false);
   }
 
@@ -207,7 +220,8 @@ class Explorer {
     const own = this.tagsOf([stream, ...others]), all = this.tagsOf(this.streams);
     const applies = (key: string) => own.has(key) || !all.has(key);
     const { where, group } = this.options;
-    return { ...this.options, where: where.filter(([key]) => applies(key)), group: group.filter(applies) };
+    return { ...this.options, where: where.filter(([key]) => applies(key)),
+      group: group.filter(applies) };
   }
 
   private showCharts() {
@@ -235,7 +249,8 @@ class Explorer {
 
   private show() {
     if (this.page.signal.aborted) return;
-    const { nodes, where, group, byDevice, aggregate, period } = this.options, { live, range } = this.window;
+    const { nodes, where, group, byDevice, aggregate, period } = this.options;
+    const { live, range } = this.window;
     this.tools.hidden = !this.known.size;
     this.exports.hidden = !this.subjects.length;
     this.aggregate.value = aggregate;
@@ -243,14 +258,17 @@ class Explorer {
     update(this.grouping, h("option", { disabled: true, selected: true }, "Group by"),
       [...this.tagsOf(this.streams)].sort().map(key => h("option", { value: `tag.${key}` }, key)),
       h("option", { value: "device" }, "Device"), h("option", { value: "all" }, "Join all series"));
-    update(this.times, this.window.controls(), !live && muted(`${moment(range[0])} to ${moment(range[1])}`));
+    update(this.times, this.window.controls(),
+      !live && muted(`${moment(range[0])} to ${moment(range[1])}`));
     const chip = (text: string, change: () => Partial<Options>) =>
       button([text, h("span", { "aria-hidden": "true" }, "×")], () => this.set(change()),
         { "aria-label": `Remove ${text}` });
     fill(this.chips,
-      where.map(tag => chip(`${tag[0]}=${tag[1] || "(none)"}`, () => ({ where: without(where, tag) }))),
+      where.map(tag =>
+        chip(`${tag[0]}=${tag[1] || "(none)"}`, () => ({ where: without(where, tag) }))),
       nodes.map(node => chip(nameOf(node), () => ({ nodes: without(nodes, node) }))),
-      group.map(key => chip(key ? `by ${key}` : "all joined", () => ({ group: without(group, key) }))),
+      group.map(key =>
+        chip(key ? `by ${key}` : "all joined", () => ({ group: without(group, key) }))),
       byDevice && chip("by device", () => ({ byDevice: false })));
     this.showCharts();
   }

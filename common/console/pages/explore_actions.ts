@@ -24,7 +24,8 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
   });
   const pinning = action("Pin", "M8 3h8M10 3v6l-4 5h12l-4-5V3M12 14v7", () => {
     const { subject: { field }, options: { where, nodes } } = panel;
-    const names = [...where.filter(([key]) => key !== "_db").map(([, value]) => value), ...nodes.map(nameOf)];
+    const names =
+      [...where.filter(([key]) => key !== "_db").map(([, value]) => value), ...nodes.map(nameOf)];
     const query = new URLSearchParams(params);
     // A counter must stay one, also in a range of time that does not show it.
     if (panel.shown?.aggregate === "increase") query.set("aggregate", "increase");
@@ -32,7 +33,8 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
   });
   const rename = action("Rename", "M4 20l1-5L16 4l4 4L9 19zM14 6l4 4", () => {
     const [{ stream, node, tags }] = panel.lines;
-    const key = panel.options.where.map(([each]) => each).reverse().find(each => each !== "_db" && tags[each]);
+    const key = panel.options.where.map(([each]) => each).reverse()
+      .find(each => each !== "_db" && tags[each]);
     renameSensor({ stream, node, tags, key }, onRename);
   });
   const deletion = action("Delete values", "M4 7h16M9 7V4h6v3M6 7l1 13h10l1-13", () => {
@@ -57,6 +59,7 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
 
   rename.hidden = deletion.hidden = true;
   const panel: Panel = new Panel(page, params, window, { onDraw, buttons: [
-    session.may_manage && [rename, deletion, rule], session.may_write && isGateway() && pinning, remove] });
+    session.may_manage && [rename, deletion, rule], session.may_write && isGateway() && pinning,
+    remove] });
   return panel;
 }

@@ -33,7 +33,8 @@ export class SeriesIndex {
         for (const field of JSON.parse(fields)) found.get(key)!.fields.add(field);
       }
     }
-    this.tags = [...found.values()].sort((a, b) => inOrder(a.condition.join("="), b.condition.join("=")));
+    this.tags =
+      [...found.values()].sort((a, b) => inOrder(a.condition.join("="), b.condition.join("=")));
     this.nodes = [...new Set(rows.map(row => row[1]))].sort(byName);
     this.note = answers.some(answer => answer.truncated)
       ? "There are too many series to search all tags. Type KEY=VALUE into the filter." : "";
@@ -93,13 +94,16 @@ export function findFilters(index: SeriesIndex, words: string[], typed: string,
   byTag: (condition: Condition) => void, byNode: (node: string) => void): Offer {
   const tags = new Map(index.tags.map(({ condition }) => [JSON.stringify(condition), condition]));
   const choices = matching([
-    ...[...tags.values()].map(each => ({ label: each.join("="), detail: "tag", choose: () => byTag(each) })),
-    ...index.nodes.map(node => ({ label: nameOf(node), detail: "device", choose: () => byNode(node) })),
+    ...[...tags.values()]
+      .map(each => ({ label: each.join("="), detail: "tag", choose: () => byTag(each) })),
+    ...index.nodes.map(node =>
+      ({ label: nameOf(node), detail: "device", choose: () => byNode(node) })),
   ], words);
   // The index lacks the series of which only summaries are left, and those without a tag.
   const [, key, value] = /^([^=]+)=(.*)$/.exec(typed.trim()) ?? [];
   if (key && !tags.has(JSON.stringify([key, value]))) {
-    choices.push({ label: `${key}=${value || "(none)"}`, detail: "as typed", choose: () => byTag([key, value]) });
+    choices.push({ label: `${key}=${value || "(none)"}`, detail: "as typed",
+      choose: () => byTag([key, value]) });
   }
   return { choices, note: index.note };
 }

@@ -15,13 +15,16 @@ function largestSpike(lines: SourceLine[]) {
   let best: { line: SourceLine; time: number; values: Range; height: number } | undefined;
   for (const line of lines) {
     line.points.forEach((point, index, all) => {
-      const around = [...all.slice(Math.max(0, index - 3), index), ...all.slice(index + 1, index + 4)];
+      const around =
+        [...all.slice(Math.max(0, index - 3), index), ...all.slice(index + 1, index + 4)];
       if (!around.length) return;
       for (const [part, sign] of [["max", 1], ["min", -1]] as const) {
-        const usual = around.map(each => sign * each[part]).sort((a, b) => a - b)[around.length >> 1];
+        const usual =
+          around.map(each => sign * each[part]).sort((a, b) => a - b)[around.length >> 1];
         const height = sign * point[part] - usual, limit = point[part] - sign * height / 2;
         if (height <= (best?.height ?? 0)) continue;
-        best = { line, time: point.time, height, values: sign > 0 ? [limit, Infinity] : [-Infinity, limit] };
+        best = { line, time: point.time, height,
+          values: sign > 0 ? [limit, Infinity] : [-Infinity, limit] };
       }
     });
   }
@@ -29,8 +32,10 @@ function largestSpike(lines: SourceLine[]) {
 }
 
 export class SpikeSelector {
-  private readonly times = [0, 1].map(() => h("input", { type: "datetime-local", step: "any", required: true }));
-  private readonly values = [0, 1].map(() => h("input", { type: "number", step: "any", placeholder: "No limit" }));
+  private readonly times =
+    [0, 1].map(() => h("input", { type: "datetime-local", step: "any", required: true }));
+  private readonly values =
+    [0, 1].map(() => h("input", { type: "number", step: "any", placeholder: "No limit" }));
   private readonly series = h("select");
   private readonly seriesField = field("Series", this.series);
   private readonly advice = h("p", { class: "muted" });
@@ -48,8 +53,8 @@ export class SpikeSelector {
     h("div", { class: "row" }, h("button", { class: "primary danger" }, "Preview the deletion"),
       button("Cancel", () => this.close())),
     this.advice,
-    h("div", {}, field("From", from), field("Until", to), field("At least", low), field("At most", high),
-      this.seriesField));
+    h("div", {}, field("From", from), field("Until", to), field("At least", low),
+      field("At most", high), this.seriesField));
     // An edit changes only its own side of the box, because a local time may be ambiguous.
     for (const side of [0, 1]) {
       const time = this.times[side], value = this.values[side];
@@ -70,7 +75,8 @@ export class SpikeSelector {
     const spike = largestSpike(lines), { time } = spike ?? lines[0].points[0];
     update(this.advice, spike && "The largest jump is selected. ",
       "Drag a box around the values to delete, or enter its limits.");
-    this.choose({ times: [time, time], values: spike?.values ?? [-Infinity, Infinity] }, spike?.line ?? lines[0]);
+    this.choose({ times: [time, time], values: spike?.values ?? [-Infinity, Infinity] },
+      spike?.line ?? lines[0]);
   }
 
   close() {
@@ -83,7 +89,8 @@ export class SpikeSelector {
 
   // Selects the points that the chart draws within a box. Each covers a whole bucket.
   private choose({ times: [first, last], values }: Box, line?: SourceLine) {
-    const { bucket } = this.panel.shown!, [low, high] = scaleOf(this.panel.lines.flatMap(each => each.points));
+    const { bucket } = this.panel.shown!;
+    const [low, high] = scaleOf(this.panel.lines.flatMap(each => each.points));
     const decimals = Math.min(20, Math.max(0, Math.ceil(Math.log10(300 / (high - low)))));
     const end = (Math.floor(last / bucket) + 1) * bucket;
     this.box = {
@@ -92,7 +99,8 @@ export class SpikeSelector {
     };
     this.box.times.forEach((time, side) =>
       (this.times[side].value = moment(time, bucket < 1000).replace(" ", "T")));
-    this.box.values.forEach((value, side) => (this.values[side].value = isFinite(value) ? String(value) : ""));
+    this.box.values.forEach((value, side) =>
+      (this.values[side].value = isFinite(value) ? String(value) : ""));
     this.show(line);
   }
 
@@ -104,14 +112,17 @@ export class SpikeSelector {
 
   // Draws the box, and offers the series that have values in it.
   private show(chosen?: SourceLine) {
-    const { lines, shown, subject, chart } = this.panel, { times: [from, to], values: [low, high] } = this.box!;
+    const { lines, shown, subject, chart } = this.panel;
+    const { times: [from, to], values: [low, high] } = this.box!;
     const hit = lines.filter(({ points }) => points.some(({ time, min, max }) =>
       time + shown!.bucket > from && time < to && max >= low && min <= high));
-    const own = (hit.length ? hit : lines).filter(line => line.name !== chosen?.name).slice(0, OFFERED_MAX);
+    const own =
+      (hit.length ? hit : lines).filter(line => line.name !== chosen?.name).slice(0, OFFERED_MAX);
     // One deletion covers one stream.
     const all = !subject.others.length && hit.length !== 1 ? [undefined] : [];
     this.offered = chosen ? [chosen, ...own, ...all] : [...all, ...own];
-    fill(this.series, this.offered.map(line => h("option", {}, line?.name ?? "All series of the chart")));
+    fill(this.series,
+      this.offered.map(line => h("option", {}, line?.name ?? "All series of the chart")));
     this.seriesField.hidden = lines.length < 2;
     this.times[1].setCustomValidity(from < to ? "" : "The end must be after the start.");
     chart.select(box => this.choose(box), this.box);
@@ -123,7 +134,8 @@ export class SpikeSelector {
     const { subject, options } = this.panel, line = this.offered[this.series.selectedIndex];
     const { nodes, where } = line?.filter ?? options, [from, to] = this.box.times;
     const [low, high] = this.box.values.map(value => (isFinite(value) ? value : undefined));
-    deleteReadings({ stream: (line ?? subject).stream, field: subject.field, nodes, tags: where, from, to, low, high },
+    deleteReadings({ stream: (line ?? subject).stream, field: subject.field, nodes, tags: where,
+      from, to, low, high },
       () => this.close());
   }
 }

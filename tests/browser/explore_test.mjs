@@ -1,0 +1,223 @@
+// Tests Explore and its charts.
+import assert from 'node:assert/strict';
+import fs from 'node:fs';
+import { click, isAccessible, scenario, shows } from './browser.mjs';
+import { eventually } from './fleet.mjs';
+
+const MINUTE = 60_000, HOUR = 60 * MINUTE, DAY = 24 * HOUR;
+const START = Date.UTC(2025, 9, 24), ALONE = { alone: true };
+const times = (length, make) => Array.from({ length }, (_, n) => make(n));
+const paramsOf = (page) => new URLSearchParams(page.url().split('?')[1]);
+const describes = (page, pattern) => eventually(async () =>
+  assert.match(await page.locator('.plot').first().getAttribute('aria-label'), pattern));
+
+// Returns the rows of the CSV, without its head. No text in these tests has a comma.
+async function downloaded(page) {
+  const [file] = await Promise.all([page.waitForEvent('download'), click(page, 'Download CSV')]);
+  return fs.readFileSync(await file.path(), 'utf8').trim().split('\r\n').slice(1)
+    .map((line) => line.split(',').map((cell) => JSON.parse(cell || 'null')));
+}
+
+// Types into a combobox, and takes its first choice with the keyboard.
+async function choose(page, name, text, first) {
+  await page.getByRole('combobox', { name }).fill(text);
+  await shows(page, '[role=option][aria-selected=true]:visible', first);
+  await page.keyboard.press('Enter');
+}
+
+// Returns the place of the first plot at these shares of its width and height.
+async function at(page, across, down) {
+  const { x, y, width, height } = await page.locator('.plot').first().boundingBox();
+  return { x: x + across * width, y: y + down * height };
+}
+
+async function drag(page, from, to) {
+  await page.mouse.move(from.x, from.y);
+  await page.mouse.down();
+  await page.mouse.move(to.x, to.y);
+  await page.mouse.up();
+}
+
+// Returns whether a line or a bar crosses the middle of the first chart. Grid lines are grey.
+const drawnInMiddle = (page) => page.locator('canvas').first().evaluate((canvas) => {
+  const { data } = canvas.getContext('2d').getImageData(canvas.width / 2, 0, 1, canvas.height);
+  return data.some((blue, n) => n % 4 === 2 && blue - data[n - 2] > 100 && data[n + 1] > 100);
+});
+
+scenario('a chart moves live, fills a gap, and shades silent time', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const page = await browser.open(`${gateway.url}#/readings?span=${HOUR}`);
+  await shows(page, '.placeholder', /No readings yet/);
+  const pond = await fleet.agent('pond');
+  const start = Date.now() - 50 * MINUTE;
+  const lines = times(50, (n) => `water level=${n}.5 ${start + n * MINUTE}`);
+  await pond.say(...lines.slice(0, 10), ...lines.slice(30));
+  await describes(page, /pond: from 0.5 to 49.5, gaps: 1/);
+  assert(!await drawnInMiddle(page));
+  await pond.say('water level=60.25');
+  await shows(page, '.legend li', ['pond 60.25']);
+  await pond.say(...lines.slice(10, 30));
+  await describes(page, /gaps: 0/);
+  assert(await drawnInMiddle(page));
+
+  const { rows } = await gateway.get('v1/series?stream=water&bucket=5s');
+  assert.equal(rows.length, 51);
+  assert.deepEqual(await downloaded(page), rows.map(([time, , name, field, count, ...values]) =>
+    [new Date(time / 1000).toJSON(), 'water', name, field, count, 'mean', ...values.slice(0, 3)]));
+
+  const own = await browser.open(`${pond.url}#/explore`);
+  await shows(own, '.legend li', ['pond 60.25']);
+  await shows(own, '.chart-buttons button:visible', []);
+
+  await page.locator('.unsettled').waitFor({ state: 'hidden' });
+  await pond.stop();
+  await page.getByText('pond is silent since').waitFor();
+  await page.locator('.unsettled').waitFor();
+  await pond.start();
+  await page.locator('.unsettled').waitFor({ state: 'hidden' });
+});
+
+scenario('typing finds fields, charts share a cursor, Back undoes a zoom', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  await gateway.write([
+    ...times(300, (n) => `machine${n} speed=${n} ${START}`),
+    ...times(61, (n) => [`climate,room=hall warmth=${n},x\\,y=1`, 'climate,room=attic warmth=100',
+      `water level=${2 * n}`, 'shed warmth=7'].map((line) => `${line} ${START + n * MINUTE}`))
+        .flat()]);
+  const page = await browser.open(`${gateway.url}#/explore?span=${HOUR}&end=${START + HOUR}`);
+  await choose(page, 'Find a field', 'machine217', /speed machine217/);
+  await shows(page, '.legend li', ['gateway 217']);
+  await choose(page, 'Find a field', 'lev', /level water/);
+  await page.getByRole('button', { name: 'Remove the chart' }).last().click();
+  await choose(page, 'Find a field', 'hall warm', /warmth, room=hall/);
+  await shows(page, '.legend li', ['room=hall 60', 'gateway 120']);
+
+  await page.locator('.plot').first().focus();
+  for (let n = 0; n < 5; n++) await page.keyboard.press('ArrowLeft');
+  const [warmth, level] = (await page.locator('.legend b').allTextContents()).map(Number);
+  assert(warmth < 60);
+  assert.equal(level, 2 * warmth);
+  await page.getByRole('combobox', { name: 'Find a field' }).fill('speed');
+  await shows(page, '.combobox', /first 40 matches/);
+  await isAccessible(page);
+  await page.keyboard.press('Escape');
+
+  const plot = await page.locator('.plot').first().elementHandle();
+  await drag(page, await at(page, 0.4, 0.5), await at(page, 0.6, 0.5));
+  await eventually(() => Number(paramsOf(page).get('span')) < HOUR / 3);
+  await describes(page, /from [12]\d to 3\d/);
+  await page.goBack();
+  await describes(page, /from 0 to 60/);
+  assert(await plot.evaluate((element) => element.isConnected));
+
+  await page.mouse.move(0, 0);
+  await choose(page, 'Filter by tag or device', 'att', /room=attic/);
+  await shows(page, '.legend li', ['room=attic 100', 'room=hall 60', 'gateway 120']);
+  await page.getByLabel('Group by').selectOption('all');
+  await shows(page, '.legend li', ['All series 80', 'All series 120']);
+  await page.getByLabel('Aggregate').selectOption('max');
+  await shows(page, '.legend li', ['All series 100', 'All series 120']);
+  await page.reload();
+  await shows(page, '.legend li', ['All series 100', 'All series 120']);
+
+  await page.goto(`${gateway.url}#/readings?stream=climate&field=warmth&field=x,y&with=shed`);
+  await shows(page, '.legend li',
+    ['climate: room=attic 100', 'climate: room=hall 60', 'shed 7', 'climate: room=hall 1']);
+  await shows(page, '.error', []);
+}, ALONE);
+
+scenario('counters have bars, states a timeline, and many series a band', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  // The meter counts 1 in each hour and has one reset. Summer time ends on the third day.
+  const midnight = START - 2 * HOUR;
+  await gateway.write([
+    ...times(98, (n) =>
+      `power energy=${n < 30 ? 500 + n : n - 29},rain_rate=${5 + n % 3} ${midnight + n * HOUR}`),
+    ...[[-5, false, 'eco'], [2, true, 'eco'], [5, false, 'away']].map(([hour, open, mode]) =>
+      `door,name=front open=${open},mode="${mode}" ${START + hour * HOUR}`),
+    `door,name=back open=true ${START - DAY}`,
+    ...times(300 * 100, (n) => {
+      const unit = n % 300, step = Math.floor(n / 300);
+      const value = unit === 17 && step === 50 ? 90 : unit === 99 ? -40 : unit % 11;
+      return `freezer,unit=f${unit} cold=${value} ${START + step * MINUTE}`;
+    })]);
+  const explore = `${gateway.url}#/explore?`;
+  const page = await browser.open(`${explore}stream=power`, { timezoneId: 'Europe/Berlin' });
+  await shows(page, '.chart-meaning',
+    /bar is the increase of a local day.\nEach point is the mean/);
+  assert.deepEqual((await downloaded(page)).filter((row) => row[3] === 'energy' && row[6] > 0)
+    .map((row) => [row[0].slice(5, 13), row[6]]),
+  [['10-23T22', 24], ['10-24T22', 24], ['10-25T22', 25], ['10-26T23', 24]]);
+  const { x, y } = await at(page, 0.55, 0.5);
+  await page.mouse.move(x, y);
+  await shows(page, '.chart:first-child :is(.chart-when, .legend b)', ['2025-10-26', '25']);
+  await page.mouse.move(0, 0);
+  await click(page, 'Zoom in');
+  await shows(page, '.chart-meaning', /increase of a local hour/);
+  await page.getByLabel('Aggregate').selectOption('mean');
+  await shows(page, '.chart-meaning', /^Each point is the mean/);
+
+  await page.goto(`${explore}stream=door&span=${DAY}&end=${START + DAY}`);
+  await describes(page, /name=back: on for 1 day. name=front: off for 21 hours, on for 3 hours/);
+  await page.getByRole('img', { name: 'front: away for 19 hours, eco for 5 hours' }).waitFor();
+  assert(await drawnInMiddle(page));
+
+  await page.goto(`${explore}stream=freezer&span=${100 * MINUTE}&end=${START + 100 * MINUTE}`);
+  await shows(page, '.legend li',
+    ['Median 5', '10–90 % 1 to 9', 'All 300 -40 to 10', 'unit=f17 6', 'unit=f99 -40']);
+  await isAccessible(page);
+  await page.getByRole('link', { name: 'unit=f17' }).click();
+  await describes(page, /cold. unit=f17: from 6 to 90/);
+}, ALONE);
+
+scenario('mouse, finger and keyboard delete only a spike', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const warmth = (n) => (n === 300 ? 85 : n === 450 ? -60 : 20);
+  await gateway.write(times(600, (n) => [`air,room=hall warmth=${warmth(n)},damp=90`,
+    'air,room=cellar warmth=10,damp=90'].map((line) => `${line} ${START + n * 1000}`)).flat());
+  const address = `${gateway.url}#/explore?stream=air&field=warmth` +
+    `&span=${20 * MINUTE}&end=${START + 15 * MINUTE}`;
+  const stored = async () =>
+    (await gateway.sql('SELECT count(warmth), count(damp), min(warmth), max(warmth) FROM air'))[0];
+
+  const page = await browser.open(address);
+  await click(page, 'Delete values');
+  await page.locator('.selection').waitFor();
+  await drag(page, await at(page, 0.3, 0.25), await at(page, 0.8, -0.05));
+  await isAccessible(page);
+  await click(page, 'Preview the deletion');
+  await click(page, 'Delete 1 value');
+  await describes(page, /hall: from -60 to 20/);
+  assert.deepEqual(await stored(), [1199, 1200, -60, 20]);
+  await click(page, 'Undo');
+  await describes(page, /hall: from -60 to 85/);
+
+  // The keyboard takes the suggestion, which is the largest jump.
+  await page.getByRole('button', { name: 'Delete values' }).press('Enter');
+  await page.locator('.selection').waitFor();
+  await page.keyboard.press('Enter');
+  await page.getByRole('button', { name: 'Delete 1 value' }).press('Enter');
+  await describes(page, /hall: from 20 to 85/);
+
+  const phone = await browser.open(`${address}&tag.room=hall`, { phone: true });
+  await describes(phone, /from 20 to 85/);
+  assert((await at(phone, 0, 1)).y < (await phone.locator('#pages').boundingBox()).y);
+  await phone.getByRole('button', { name: 'Delete values' }).tap();
+  await phone.locator('.selection').waitFor();
+  const finger = await phone.context().newCDPSession(phone);
+  for (const [type, ...touchPoints] of [['touchStart', await at(phone, 0.4, 0.5)],
+    ['touchMove', await at(phone, 0.7, 0.01)], ['touchEnd']]) {
+    await finger.send('Input.dispatchTouchEvent', { type, touchPoints });
+  }
+  await eventually(async () => Number(await phone.getByLabel('At most').inputValue()) > 85);
+  await isAccessible(phone);
+  await click(phone, 'Preview the deletion');
+  await click(phone, 'Delete 1 value');
+  await describes(page, /hall: from 20 to 20/);  // the other page drops its points too
+  assert.deepEqual(await stored(), [1198, 1200, 10, 20]);
+
+  await click(phone, 'Rename');
+  await phone.getByLabel('New name').fill('lobby');
+  await phone.getByRole('dialog').getByRole('button', { name: 'Rename' }).click();
+  await shows(phone, '.legend li', ['room=lobby 20']);
+}, ALONE);
