@@ -77,7 +77,7 @@ scenario('a chart moves live, fills a gap, and shades silent time', async (fleet
   await page.locator('.unsettled').waitFor({ state: 'hidden' });
 });
 
-scenario('typing finds fields, charts share a cursor, Back undoes a zoom', async (fleet, browser) => {
+scenario('typing finds fields, cursors agree, and Back undoes a zoom', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   await gateway.write([
     ...times(300, (n) => `machine${n} speed=${n} ${START}`),
@@ -126,7 +126,7 @@ scenario('typing finds fields, charts share a cursor, Back undoes a zoom', async
   await shows(page, '.error', []);
 }, ALONE);
 
-scenario('counters have bars, states a timeline, and many series a band', async (fleet, browser) => {
+scenario('counters get bars, states lanes, and many series a band', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   // The meter counts 1 in each hour and has one reset. Summer time ends on the third day.
   const midnight = START - 2 * HOUR;
@@ -220,4 +220,10 @@ scenario('mouse, finger and keyboard delete only a spike', async (fleet, browser
   await phone.getByLabel('New name').fill('lobby');
   await phone.getByRole('dialog').getByRole('button', { name: 'Rename' }).click();
   await shows(phone, '.legend li', ['room=lobby 20']);
+  await click(phone, 'Pin');
+  assert.equal(await phone.getByLabel('Title').inputValue(), 'warmth, lobby');
+  await phone.keyboard.press('Escape');
+  await click(phone, 'Make a rule');
+  await eventually(async () => /room.*lobby/.test(await phone.locator('dialog input')
+    .evaluateAll((inputs) => inputs.map((input) => input.value).join(' '))));
 }, ALONE);
