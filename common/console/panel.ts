@@ -44,6 +44,16 @@ function unitOf(unit: string, aggregate: string) {
   return /^[kMm]?[WA]$/.test(unit) ? `${unit}h` : [symbol(unit), "h"].filter(Boolean).join("·");
 }
 
+// The charts of one stream mostly have the same note, so only the first one shows it.
+function hideRepeatedNotes() {
+  const seen = new Set<string>();
+  for (const note of document.querySelectorAll<HTMLElement>(".chart-note")) {
+    const key = JSON.stringify([note.dataset.stream, note.textContent]);
+    note.hidden = seen.has(key);
+    seen.add(key);
+  }
+}
+
 export class Panel {
   readonly element: HTMLElement;
   readonly chart: Chart;
@@ -84,6 +94,8 @@ export class Panel {
   destroy() {
     this.life.leave();
     this.chart.destroy();
+    this.note.remove();
+    hideRepeatedNotes();
   }
 
   // Shows the readings themselves in place of the chosen aggregate, or returns to that.
@@ -267,6 +279,8 @@ export class Panel {
         `The timeline shows ${LANES_MAX} of ${number(this.lines.length)} series. ` +
         "Filter to see the others.",
     ].filter(Boolean).join(" "));
+    this.note.dataset.stream = stream;
+    hideRepeatedNotes();
     update(this.meaning, meaning);
     this.drawnAt = Date.now();
     this.extras.onDraw?.();

@@ -224,6 +224,7 @@ scenario('mouse, finger and keyboard delete only a spike', async (fleet, browser
   assert.equal(await phone.getByLabel('Title').inputValue(), 'warmth, lobby');
   await phone.keyboard.press('Escape');
   await click(phone, 'Make a rule');
-  await eventually(async () => /room.*lobby/.test(await phone.locator('dialog input')
-    .evaluateAll((inputs) => inputs.map((input) => input.value).join(' '))));
+  const inputs = phone.locator('dialog :is(input, textarea)');
+  await eventually(async () => /room.*lobby/.test(await inputs
+    .evaluateAll((all) => all.map((input) => input.value).join(' '))));
 }, ALONE);
