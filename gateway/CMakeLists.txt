@@ -8,6 +8,7 @@ set(features
   enrolment
   segment_import
   sinks
+  timeline
 )
 
 dunlin_library(gateway COLD

@@ -26,6 +26,9 @@ struct Feature {
   std::function<void(Setup&)> prepare = {};  // may be empty
   // An error ends the gateway. Give threads to Context::keep(), so that they stop in time.
   std::function<Result<void>(Context&)> start;
+  // Runs once the HTTP API has attached. Parts that it keeps may call Context::status(), because
+  // they end before all other parts. May be empty.
+  std::function<void(Context&)> serve = {};
 };
 
 // Returns the rows as JSON, or the error as a problem.

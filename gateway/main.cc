@@ -59,6 +59,9 @@ Result<void> serve(Database& database, const daemon::NodeConfig& config, Gateway
   context.appender = feature::make_appender(database, config.database, sampler.on_readings(), stop);
   DUNLIN_ASSIGN(api::HttpApi* const http, api::HttpApi::start(context));
   if (!config.http_listen.empty()) DUNLIN_TRY(http->listen(config.http_listen));
+  for (const Feature& feature : own.features) {
+    if (feature.serve) feature.serve(context);
+  }
   sampler.apply(own.inputs, data_dir, /*revive=*/true);
   if (is_new && config.database.broker_url.empty() && http->port() != 0)
     greet(config, http->port());

@@ -3,6 +3,7 @@
 #include <atomic>
 #include <filesystem>
 
+#include "common/api/deletions.h"
 #include "common/api/endpoints.h"
 #include "common/api/influx_query.h"
 #include "common/api/metrics.h"
@@ -12,6 +13,7 @@
 #include "common/api/replaced_nodes.h"
 #include "common/api/write_endpoints.h"
 #include "common/base/data_files.h"
+#include "common/base/wall_clock.h"
 #include "common/table/service/table_endpoints.h"
 #include "common/telemetry/log.h"
 
@@ -73,7 +75,7 @@ class Serving final : public HttpApi {
  private:
   void add_routes(http::Server& server) {
     guard_.serve(server, guard_.routes());
-    guard_.serve(server, node_routes(context_, guard_, events_, queries_));
+    guard_.serve(server, noting_deletions(node_routes(context_, guard_, events_, queries_)));
     guard_.serve(server, influx_routes_);
     guard_.serve(server, readings_.routes());
     guard_.serve(server, writes_.routes());
@@ -86,6 +88,18 @@ class Serving final : public HttpApi {
                                                          : table_events_.open();
                    }}});
     guard_.serve(server, context_.routes());
+  }
+
+  std::vector<feature::Route> noting_deletions(std::vector<feature::Route> routes) const {
+    Deletions* const deletions = context_.find<Deletions>();
+    for (feature::Route& route : routes) {
+      if (deletions == nullptr || route.method != "DELETE") continue;
+      route.handler = [deletions, handler = route.handler](const http::Request& request) {
+        deletions->note(request.path, request.user, utc_now());
+        return handler(request);
+      };
+    }
+    return routes;
   }
 
   http::Response scrape() {

@@ -650,6 +650,24 @@ paths:
                 argument: {type: string}
                 expires_seconds: {type: integer, default: 3600}
       responses: *object
+  /v1/timeline:
+    get:
+      operationId: listTimeline
+      tags: [management, gateway]
+      summary: Lists who changed what and what happened, newest first.
+      parameters:
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: before, in: query, description: A cursor or a time., schema: {type: string}}
+        - {name: kind, in: query, schema: {$ref: "#/components/schemas/Texts"}}
+        - {name: node, in: query, schema: {type: string}}
+        - {name: text, in: query, schema: {type: string}}
+      responses: *rows
+  /v1/joining:
+    get:
+      operationId: getJoining
+      tags: [management, gateway]
+      summary: Says what a new device has to know, such as the fleet's name and broker.
+      responses: *object
   /v1/results:
     get:
       operationId: listResults

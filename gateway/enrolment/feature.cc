@@ -1,8 +1,11 @@
 #include <httplib.h>
+#include <unistd.h>
 
 #include <chrono>
 #include <fstream>
+#include <nlohmann/json.hpp>
 
+#include "common/base/host_port.h"
 #include "common/base/wall_clock.h"
 #include "gateway/enrolment/enrolment.h"
 
@@ -51,6 +54,37 @@ http::Response authority(const std::string& file) {
   return {.content_type = "application/x-pem-file", .body = text.substr(pem)};
 }
 
+// Answers GET /v1/joining with what a new device has to know. The answer has no secret, because
+// the configuration refuses credentials in the address of a broker.
+http::Response joining(const daemon::NodeConfig& config, const http::Request&) {
+  const DatabaseOptions& options = config.database;
+  const auto membership = security::load_membership(options.data_dir);
+  if (!membership.ok()) return http::problem(membership.error());
+  const std::optional<security::Membership>& member = *membership;
+  std::vector<std::string> brokers = options.transport.more_urls, https_urls;
+  if (!options.broker_url.empty()) brokers.insert(brokers.begin(), options.broker_url);
+  const std::optional<HostPort> https = HostPort::parse(config.https_listen);
+  if (member && https && https->port) {
+    for (const std::string& host : member->certificate.hosts())
+      https_urls.push_back("https://" + HostPort{host}.bracketed() + ":" +
+                           std::to_string(*https->port));
+  }
+  char host_name[256] = {};
+  ::gethostname(host_name, sizeof host_name - 1);
+  const nlohmann::json answer{{"fleet", options.fleet},
+                              {"cells", options.cells},
+                              {"broker_urls", brokers},
+                              {"broker_login", !options.transport.username.empty()},
+                              {"broker_ca", !member && !options.transport.ca_file.empty()},
+                              {"certificates", member.has_value()},
+                              {"enrols", !config.issuer.empty()},
+                              {"https_urls", https_urls},
+                              {"http_listen", config.http_listen},
+                              {"anonymous_readings", config.http_anonymous_readings},
+                              {"host_name", std::string(host_name)}};
+  return {.body = answer.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
+}
+
 }  // namespace
 
 bool EnrolmentLimit::Share::take(const std::string& asker, Instant now) {
@@ -86,7 +120,11 @@ Result<void> start_enrolment(Context& context) {
 }
 
 Feature enrolment_feature(config::Table&) {
-  return {.start = start_enrolment};
+  return {.start = [](Context& context) {
+    context.route("GET", "/v1/joining", Permission::read,
+                  std::bind_front(joining, std::cref(context.config())));
+    return start_enrolment(context);
+  }};
 }
 
 }  // namespace dunlin::gateway

@@ -25,6 +25,11 @@ class Alerts {
   Result<SqlResult> list_series(const http::Request& request);
   // Returns the names of the channels of this gateway, and of the gateways in `report`.
   SqlResult list_channels(const node::NodeReport& report);
+  // Calls `read` with the state of each rule, while the evaluation waits. Any thread may call it.
+  void read_rules(const std::function<void(const ManagedRule&)>& read) {
+    const std::lock_guard lock(work_mutex_);
+    for (const auto& [name, rule] : manager_.rules()) read(rule);
+  }
 
  private:
   void run(const std::stop_token& stop);

@@ -1,0 +1,279 @@
+#include "gateway/timeline/changes.h"
+
+#include "common/base/data_files.h"
+#include "common/base/text.h"
+#include "common/base/wall_clock.h"
+#include "common/manage/alert_state.h"
+#include "common/query/correction.h"
+#include "common/table/change.h"
+#include "common/table/schema.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+// The key and the written cells of one changed row, by the names of their columns.
+struct WrittenRow {
+  std::map<std::string, table::Value> cells;
+  bool deleted = false;
+  UtcMicros time = 0;
+
+  bool has(const char* column) const { return cells.contains(column); }
+  std::int64_t number(const char* column) const {
+    const bool is_number = has(column) && cells.at(column).kind == table::Value::Kind::integer;
+    return is_number ? cells.at(column).number : 0;
+  }
+  std::string text(const char* column) const {
+    if (!has(column) || cells.at(column).is_null()) return "";
+    const table::Value& value = cells.at(column);
+    return value.kind == table::Value::Kind::text ? value.bytes : table::to_text(value);
+  }
+};
+
+// Returns `text` after `prefix`, or nothing if `text` is empty.
+std::string prefixed(const char* prefix, const std::string& text) {
+  return text.empty() ? text : prefix + text;
+}
+
+std::string rounded_length(UtcMicros length) {
+  const std::int64_t seconds = (length + 500'000) / 1'000'000;
+  if (seconds < 120) return count_of(seconds, "second");
+  if (seconds < 7200) return count_of((seconds + 30) / 60, "minute");
+  if (seconds < 72 * 3600) return count_of((seconds + 1800) / 3600, "hour");
+  return count_of((seconds + 43'200) / 86'400, "day");
+}
+
+void describe_silence(const WrittenRow& row, TimelineEntry& out) {
+  const UtcMicros expires = row.number("expires");
+  const bool ends = row.deleted || (expires != 0 && expires <= row.time);
+  out.kind = "silence";
+  out.action = ends ? "ended" : row.text("kind") == "silence" ? "silenced" : "acknowledged";
+  out.subject = row.text("rule");
+  out.scope = prefixed("device:", row.text("device"));
+  out.detail = tags_text(manage::tags_of_series(row.text("tags")));
+  if (ends) return;
+  if (expires != 0)
+    out.detail += (out.detail.empty() ? "for " : " for ") + rounded_length(expires - row.time);
+  out.detail += prefixed(out.detail.empty() ? "" : ": ", row.text("reason"));
+}
+
+void describe_rollout(const WrittenRow& row, TimelineEntry& out) {
+  out.kind = "rollout";
+  out.subject = row.text("id");
+  if (row.deleted) {
+    out.action = "removed";
+  } else if (row.has("manifest")) {
+    out.action = "started";
+    out.detail = "version " + row.text("version") + prefixed(" for the class ", row.text("class"));
+  } else if (row.has("stopped")) {
+    // The column has a gateway's reason, or a word and who wrote it (management.md, "The plan").
+    const std::string stopped = row.text("stopped");
+    out.action = stopped.empty() ? "resumed" : "stopped";
+    out.detail = stopped;
+    for (const std::string word : {"stopped", "paused", "resumed"}) {
+      const std::string start = word + " by ";
+      if (stopped != word && !stopped.starts_with(start)) continue;
+      out.action = word;
+      out.requested_by = stopped.substr(std::min(start.size(), stopped.size()));
+      out.detail.clear();
+    }
+  } else {
+    out.action = "changed";
+  }
+}
+
+// Returns an entry without a kind if the timeline leaves the row out.
+TimelineEntry entry_of_row(const std::string& name, const WrittenRow& row) {
+  TimelineEntry out{.time = row.time,
+                    .kind = "",
+                    .action = "",
+                    .scope = row.text("scope"),
+                    .requested_by = row.text("requested_by"),
+                    .is_change = true};
+  if (name == "fleet_settings") {
+    const bool removes = row.deleted || (row.has("value") && row.cells.at("value").is_null());
+    out.kind = "setting";
+    out.action = removes || (!row.has("value") && row.has("time")) ? "removed" : "set";
+    out.subject = row.text("key");
+    out.detail = row.text("value");
+  } else if (name == "fleet_rules") {
+    out.kind = "rule";
+    out.action = row.deleted ? "removed" : "set";
+    out.subject = row.text("name");
+    out.detail = row.text("condition") + prefixed("; notifies ", row.text("notify")) +
+                 prefixed("; switches ", row.text("switch"));
+  } else if (name == "fleet_commands") {
+    out.kind = "command";
+    out.action = row.deleted ? "removed" : "sent";
+    out.subject = row.text("id");
+    out.detail = row.text("name") + prefixed(" ", row.text("argument"));
+  } else if (name == "fleet_silences") {
+    describe_silence(row, out);
+  } else if (name == "fleet_rollouts") {
+    describe_rollout(row, out);
+  }
+  constexpr std::string_view kDevice = "device:";
+  if (out.scope.starts_with(kDevice) && NodeId::from_string(out.scope.substr(kDevice.size())).ok())
+    out.node = out.scope.substr(kDevice.size());
+  return out;
+}
+
+TimelineEntry entry_of_change(const table::Table& changed, const table::Change& change,
+                              const table::Change::Part& part, const table::Change::Row& row) {
+  WrittenRow written{{}, row.generation % 2 == 0, change.time};
+  for (std::size_t i = 0; i < row.key.size(); ++i)
+    written.cells[changed.definition.key[i].name] = row.key[i];
+  for (const table::Change::Cell& cell : row.cells) {
+    if (const auto column = changed.column(part.columns[cell.column]))
+      written.cells[changed.sql_columns[*column].name] = cell.value;
+  }
+  // A snapshot repeats a row, and only its column `time` says when it was written.
+  const UtcMicros stated = written.number("time");
+  if (change.snapshot_of && stated == 0) return {};
+  if (change.snapshot_of) written.time = stated;
+  TimelineEntry entry = entry_of_row(changed.name, written);
+  const Bytes key = table::encode_key(row.key);
+  entry.identity = changed.name + " " + std::string(key.begin(), key.end()) + " " + entry.action +
+                   " " + std::to_string(stated != 0 ? stated : change.time);
+  return entry;
+}
+
+}  // namespace
+
+Result<void> ChangeRecorder::read_logs() {
+  if (!logs_) {
+    DUNLIN_ASSIGN(logs_, table::TableLogs::open(data_dir_));
+  }
+  DUNLIN_ASSIGN(const std::vector<query::FollowedLog> changed, logs_->follower.poll());
+  for (const query::FollowedLog& log : changed) {
+    if (log.log.track == kManagementTrack) unread_[log.log] = log;
+  }
+  for (auto each = unread_.begin(); each != unread_.end();) {
+    // A log waits until its author's certificate is here.
+    DUNLIN_ASSIGN(const std::optional<table::Author> author, logs_->author_of(each->first));
+    if (author) DUNLIN_TRY(read_log(each->second, *author));
+    each = author ? unread_.erase(each) : std::next(each);
+  }
+  return read_revocations(logs_->follower.db());
+}
+
+Result<void> ChangeRecorder::read_log(const query::FollowedLog& log, const table::Author& author) {
+  if (!logs_) return {};
+  DUNLIN_ASSIGN(auto db,
+                storage::Connection::open(tables_file_in(data_dir_), SQLITE_OPEN_READONLY));
+  table::Schema schema(db);
+  DUNLIN_TRY(schema.load());
+  if (schema.find_name("fleet_rollouts") == nullptr)
+    return {Errc::closed, "the tables do not exist yet"};
+  const auto add = [&](const table::Change& change, const table::Change::Part& part) {
+    const table::Table* const changed = schema.find(part.table);
+    for (const table::Change::Row& row : part.rows) {
+      if (changed == nullptr || row.key.size() != changed->definition.key.size() ||
+          !table::may_write(changed->definition, author, log.log.node, row.key).ok())
+        continue;
+      TimelineEntry entry = entry_of_change(*changed, change, part, row);
+      if (entry.kind == "rule" && entry.action == "removed")
+        entry.requested_by = deletions_.user_of("/v1/rules/" + entry.subject, entry.time);
+      if (!entry.kind.empty()) store_.add(std::move(entry));
+    }
+  };
+  storage::Cursor& cursor = cursors_[log.log];
+  if (cursor.rollbacks != log.rollbacks.times) cursor.taken = {};
+  cursor.rollbacks = log.rollbacks.times;
+  while (true) {
+    DUNLIN_ASSIGN(const auto segment, logs_->follower.next(log, cursor.taken));
+    if (!segment) return {};
+    cursor.taken.insert(segment->fresh);
+    DUNLIN_ASSIGN(const std::vector<Entry> entries, segment->entries());
+    for (const Entry& entry : entries) {
+      const auto bytes = entry.ops.empty() ? std::nullopt : change_in(entry.ops[0]);
+      const Result<table::Change> change = table::decode_change(bytes ? bytes->cbor : ByteView());
+      if (!change.ok()) continue;
+      for (const table::Change::Part& part : change->parts) add(*change, part);
+    }
+  }
+}
+
+Result<void> ChangeRecorder::read_revocations(storage::Connection& db) {
+  DUNLIN_ASSIGN(const std::int64_t count, db.query_integer("SELECT count(*) FROM revocations"));
+  if (count == revocations_) return {};
+  DUNLIN_ASSIGN(auto select,
+                db.prepare("SELECT lower(hex(node)), (hlc >> 16) * 1000 FROM revocations"));
+  DUNLIN_FOR_EACH_ROW(select) {
+    const std::string node(select.text(0));
+    store_.add({.time = select.integer(1),
+                .kind = "revocation",
+                .action = "revoked",
+                .node = node,
+                .identity = "revocation " + node,
+                .is_change = true});
+  }
+  revocations_ = count;
+  return {};
+}
+
+Result<void> ChangeRecorder::read_rows() {
+  DUNLIN_ASSIGN(auto db,
+                storage::Connection::open(tables_file_in(data_dir_), SQLITE_OPEN_READONLY));
+  DUNLIN_ASSIGN(const query::Corrections all, query::read_corrections(db, "main"));
+  std::map<std::string, std::string> descriptions;
+  for (const query::Correction& each : all) descriptions[each.id] = each.describe();
+  DUNLIN_ASSIGN(auto select, db.prepare(R"sql(
+SELECT id, time, CASE action WHEN 'undo' THEN 'undone' WHEN 'purge' THEN 'purged' ELSE 'made' END,
+  iif(action IN ('undo', 'purge'), details, id), reason, requested_by
+FROM fleet_corrections ORDER BY time DESC LIMIT ?)sql",
+                                        TimelineStore::kChangesMax));
+  DUNLIN_FOR_EACH_ROW(select) {
+    const std::string id(select.text(3));
+    store_.add({.time = select.integer(1),
+                .kind = "correction",
+                .action = std::string(select.text(2)),
+                .subject = id,
+                .detail = descriptions[id] + prefixed("; reason: ", std::string(select.text(4))),
+                .requested_by = std::string(select.text(5)),
+                .identity = "correction " + std::string(select.text(0)),
+                .is_change = true});
+  }
+  return read_replacements(db);
+}
+
+// The state of a replacement has the new node as its text, and the time as its number.
+Result<void> ChangeRecorder::read_replacements(storage::Connection& db) {
+  const std::string prefix = "replacement ";
+  // A new tables.db lacks rows until it has applied all logs.
+  DUNLIN_ASSIGN(const std::int64_t building,
+                db.query_integer("SELECT count(*) FROM dunlin_building"));
+  if (building > 0) return {Errc::backpressure, "the tables are being built"};
+  TimelineStore::States gone = store_.states_with(prefix);
+  DUNLIN_ASSIGN(auto select, db.prepare("SELECT old_node, new_node, name, requested_by, time"
+                                        " FROM fleet_replacements"));
+  DUNLIN_FOR_EACH_ROW(select) {
+    const std::string old_node(select.text(0)), new_node(select.text(1));
+    gone.erase(prefix + old_node);
+    store_.set(prefix + old_node, {select.integer(4), new_node});
+    store_.add({.time = select.integer(4),
+                .kind = "replacement",
+                .action = "made",
+                .node = new_node,
+                .subject = old_node,
+                .detail = std::string(select.text(2)),
+                .requested_by = std::string(select.text(3)),
+                .identity = prefix + old_node + " " + std::to_string(select.integer(4)),
+                .is_change = true});
+  }
+  for (const auto& [key, state] : gone) {
+    const std::string old_node = key.substr(prefix.size());
+    std::string user = deletions_.user_of("/v1/replacements/" + state.text, utc_now());
+    if (user.empty()) user = deletions_.user_of("/v1/replacements/" + old_node, utc_now());
+    store_.erase(key);
+    store_.add({.kind = "replacement",
+                .action = "undone",
+                .node = state.text,
+                .subject = old_node,
+                .requested_by = user,
+                .is_change = true});
+  }
+  return {};
+}
+
+}  // namespace dunlin::gateway

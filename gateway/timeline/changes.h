@@ -1,0 +1,39 @@
+#pragma once
+
+#include "common/api/deletions.h"
+#include "common/table/service/table_logs.h"
+#include "gateway/timeline/store.h"
+
+namespace dunlin::gateway {
+
+// Derives the timeline's entries about what people have changed: from the logs of the tables
+// fleet_*, and from the stored corrections, replacements and revocations. After a start it derives
+// all of them again, and the store drops those that it has. Not thread-safe.
+class ChangeRecorder {
+ public:
+  // `store` and `deletions` must outlive the recorder.
+  ChangeRecorder(TimelineStore& store, api::Deletions& deletions, std::string data_dir)
+      : store_(store), deletions_(deletions), data_dir_(std::move(data_dir)) {}
+
+  // Adds the entries for new changes of settings, rules, silences, commands and rollouts, and for
+  // new revocations.
+  Result<void> read_logs();
+  // Adds the entries for corrections and replacements. Their logs also hold the users' tables,
+  // which may be large, so this function reads the rows.
+  Result<void> read_rows();
+
+ private:
+  Result<void> read_log(const query::FollowedLog& log, const table::Author& author);
+  Result<void> read_revocations(storage::Connection& db);
+  Result<void> read_replacements(storage::Connection& db);
+
+  TimelineStore& store_;
+  api::Deletions& deletions_;
+  const std::string data_dir_;
+  std::optional<table::TableLogs> logs_;
+  std::map<LogId, query::FollowedLog> unread_;
+  std::map<LogId, storage::Cursor> cursors_;
+  std::int64_t revocations_ = 0;  // how many the last look has found
+};
+
+}  // namespace dunlin::gateway
