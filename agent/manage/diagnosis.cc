@@ -27,6 +27,9 @@ std::string diagnosis_of(Device& device) {
     line("input " + type,
          (down > 0 ? "failing, " : "running, ") + std::to_string(inputs.errors[type]) + " errors");
   }
+  if (!report.problems.empty()) text += "\n# problems\n";
+  for (const Problem& problem : report.problems)
+    text += problem.cause + "\n  " + problem.advice + "\n";
   text += "\n# latest warnings\n" + log::recent_warnings();
   for (const char* const file :
        {"/proc/version", "/proc/uptime", "/proc/loadavg", "/proc/meminfo", "/proc/self/status",

@@ -52,6 +52,21 @@ Result<int> follow_results(const NodeArguments& args, const std::string& id, Dur
   }
 }
 
+// Prints what the devices' programs wrote, or their diagnoses.
+Result<int> print_output(const NodeArguments& args, const std::string& id) {
+  DUNLIN_ASSIGN(const SqlResult outputs, ask_gateway(args, "/v1/outputs?id=" + id));
+  for (const SqlValues& row : outputs.rows) {
+    std::istringstream lines("== " + query::plain_text(row.at(0)) + ": " +
+                             query::plain_text(row.at(1)));
+    for (std::string line; std::getline(lines, line);) {
+      std::ranges::replace(line, '\t', ' ');
+      std::puts(query::printable(line).c_str());
+    }
+  }
+  if (!outputs.truncated) return kOk;
+  return {Errc::too_large, "there is more output; read it with SQL from \"stream_@reports\""};
+}
+
 Result<int> run_on_devices(const NodeArguments& args, RunArguments given) {
   DUNLIN_ASSIGN(const Duration expires, parse_duration(given.expires));
   DUNLIN_ASSIGN(const Duration timeout, parse_duration(args.timeout));
@@ -77,22 +92,10 @@ Result<int> run_on_devices(const NodeArguments& args, RunArguments given) {
   std::fprintf(args.format == "text" ? stdout : stderr, "command %s\n", id.c_str());
   std::fflush(stdout);
   report_progress("waiting for the devices");
-  return follow_results(args, id, timeout);
-}
-
-// Prints what the devices' programs wrote, or their diagnoses.
-Result<int> print_output(const NodeArguments& args, const std::string& id) {
-  DUNLIN_ASSIGN(const SqlResult outputs, ask_gateway(args, "/v1/outputs?id=" + id));
-  for (const SqlValues& row : outputs.rows) {
-    std::istringstream lines("== " + query::plain_text(row.at(0)) + ": " +
-                             query::plain_text(row.at(1)));
-    for (std::string line; std::getline(lines, line);) {
-      std::ranges::replace(line, '\t', ' ');
-      std::puts(query::printable(line).c_str());
-    }
-  }
-  if (!outputs.truncated) return kOk;
-  return {Errc::too_large, "there is more output; read it with SQL from \"stream_@reports\""};
+  DUNLIN_ASSIGN(const int code, follow_results(args, id, timeout));
+  const bool of_one = scopes.size() == 1 && scopes[0].starts_with("device:");
+  const bool shows = code == kOk && of_one && given.words[0] == "diagnose" && args.format == "text";
+  return shows ? print_output(args, id) : Result<int>(code);
 }
 
 Result<int> print_results(const NodeArguments& args, const RunArguments& given) {

@@ -22,13 +22,28 @@ constexpr std::uint64_t kFreeBytesMin = 64 << 20;
 
 constexpr std::uint64_t kSilentSecondsMax = 3600;
 
+// Returns how to learn more about a node. An agent that takes commands tells it from afar.
+std::string where_to_look(const NodeStatus& node, const node::NodeReport& report) {
+  const bool managed = node.speaks && std::ranges::count(node.speaks->capabilities, "managed") > 0;
+  if (node.role != Role::agent || !managed)
+    return node.node == report.self ? "The log of the service has the details."
+                                    : "It takes no commands, so run `dunlin doctor` there.";
+  // A device chooses its name, and people paste this command into a shell.
+  const bool is_plain = !node.name.empty() && std::ranges::all_of(node.name, [](unsigned char c) {
+    return std::isalnum(c) != 0 || c == '_' || c == '.' || c == '-';
+  });
+  const bool by_name = is_plain && node.name.front() != '-';
+  return "`dunlin run " + (by_name ? node.name : node.node.to_string()) +
+         " diagnose` shows the details.";
+}
+
 void check_identity(const NodeStatus& node, UtcMicros now, Problems& out) {
   if (node.cloned)
     out.push_back({critical, "cloned", "Two machines use this node's key.",
                    "Stop one of them, delete its data directory, and add it as a new device."});
   if (node.turned_away)
     out.push_back({critical, "turned_away",
-                   "The gateway refuses new logs of this node, because it has too many logs.",
+                   "New logs of this node are refused, because it has too many logs.",
                    "Give the node a data directory that survives a restart."});
   if (node.certified_until == 0 || node.certified_until > now + kRenewAhead.count()) return;
   const std::string day = utc_text(node.certified_until).substr(0, 10);
@@ -41,14 +56,18 @@ void check_identity(const NodeStatus& node, UtcMicros now, Problems& out) {
   }
 }
 
-void check_logs(const NodeStatus& node, bool self, Problems& out) {
+void check_logs(const NodeStatus& node, const node::NodeReport& report, Problems& out) {
+  const bool self = node.node == report.self;
   std::uint64_t lost = 0;
   bool forked = false;
   for (const auto& log : node.logs) {
     lost += log.lost_readings;
     forked = forked || log.forked;
   }
-  if (lost > 0)
+  if (lost > 0 && !report.broker.configured)
+    out.push_back({notice, "lost", "The node dropped " + count_of(lost, "reading") + ".",
+                   "Raise `max_bytes` in `[storage]`, or make room on the disk."});
+  if (lost > 0 && report.broker.configured)
     out.push_back({notice, "lost",
                    "The node dropped " + count_of(lost, "reading") + " before a gateway had them.",
                    "Raise `max_bytes` in `[storage]`, so that the node can stay offline longer."});
@@ -66,8 +85,8 @@ void check_logs(const NodeStatus& node, bool self, Problems& out) {
                    "If nobody restored or copied its database, revoke the node."});
 }
 
-void check_running(const NodeStatus& node, const Moment& now, Problems& out) {
-  if (lag_of(node, now).age > kLagMax && !node.turned_away)
+void check_running(const NodeStatus& node, const node::NodeReport& report, Problems& out) {
+  if (lag_of(node, report.now).age > kLagMax && !node.turned_away)
     out.push_back(
         {warning, "behind", "Readings have been missing for more than ten minutes.",
          "A slow link catches up by itself. If a whole cell is behind, check the broker."});
@@ -79,13 +98,13 @@ void check_running(const NodeStatus& node, const Moment& now, Problems& out) {
     out.push_back({warning, "clock_skew",
                    "The clock is " + std::to_string(std::abs(skew)) + " seconds " +
                        (skew > 0 ? "ahead." : "behind."),
-                   "Compare `timedatectl` on the node and on the gateway."});
+                   "Check that both machines reach a time server. " + where_to_look(node, report)});
   }
 }
 
 // Lists the problems that another node has reported. A device chooses these texts, so we show them
 // as quotations, with our own advice, and never as critical.
-void add_reported(const NodeStatus& node, Problems& out) {
+void add_reported(const NodeStatus& node, const node::NodeReport& report, Problems& out) {
   for (const replication::Vector::Problem& said : node.inputs.problems) {
     constexpr std::string_view kOfInputs[] = {
         "input_failing",    "readings_refused",    "series_silent",      "step_unmatched",
@@ -94,7 +113,8 @@ void add_reported(const NodeStatus& node, Problems& out) {
     out.push_back(
         {said.warning ? warning : notice, of_input ? said.code : "reported",
          "The node reports: " + foreign_text(said.cause, replication::kProblemCauseBytesMax),
-         "Run `dunlin status` on the node for advice."});
+         (of_input ? "Check the sensor and the settings of its input. " : "") +
+             where_to_look(node, report)});
   }
 }
 
@@ -107,20 +127,19 @@ void check_inputs(const NodeStatus& node, const node::NodeReport& report, Proble
   // Agents before protocol 1.3 report only the type of a failing input.
   for (const std::string& type : node.inputs.failing) {
     if (has_details("input_failing")) break;
-    out.push_back(
-        {warning, "input_failing", "An input of the type " + foreign_text(type) + " fails.",
-         "The node's log says why: run `sudo journalctl -u dunlin-agent -g input_` there."});
+    out.push_back({warning, "input_failing",
+                   "An input of the type " + foreign_text(type) + " fails.",
+                   "Check the sensor and its cable. " + where_to_look(node, report)});
   }
   if (node.inputs.refused > 0 && !has_details("readings_refused") && !has_details("input_failing"))
     out.push_back({notice, "readings_refused", "Some readings could not be read or stored.",
-                   "The node's log names the input: run `sudo journalctl -u dunlin-" +
-                       std::string(name_of(node.role)) + "` there."});
+                   where_to_look(node, report)});
   for (const auto& [stream, silent] : node.inputs.silent) {
     if (silent <= kSilentSecondsMax || is_internal_stream(stream)) continue;
     out.push_back(
         {notice, "stream_silent",
          "The stream " + foreign_text(stream) + " has had no reading for more than an hour.",
-         "If that is unusual, check the sensor, its cable and the node's log."});
+         "If that is unusual, check the sensor and its cable. " + where_to_look(node, report)});
   }
 }
 
@@ -130,7 +149,7 @@ Problems own_problems(const node::NodeReport& report) {
   Problems out;
   if (!report.disk.writable)
     out.push_back({critical, "store_not_writable", "The disk is full, read-only or broken.",
-                   "Make room or replace the disk. The node's log names the error."});
+                   "Make room, or replace the disk."});
   if (!report.broker.connected && !report.broker.reason.empty())
     out.push_back(
         {critical, "broker_not_connected", "The broker is unreachable: " + report.broker.reason,
@@ -161,11 +180,11 @@ Problems problems_of(const NodeStatus& node, bool offline, const node::NodeRepor
                    "Check its power and its network. It sends its stored readings when it returns.",
                    node.last_seen});
   if (!offline) {
-    check_running(node, report.now, out);
-    if (node.node != report.self) add_reported(node, out);
+    check_running(node, report, out);
+    if (node.node != report.self) add_reported(node, report, out);
     check_inputs(node, report, out);
   }
-  check_logs(node, node.node == report.self, out);
+  check_logs(node, report, out);
   return out;
 }
 

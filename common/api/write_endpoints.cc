@@ -200,7 +200,7 @@ void WriteEndpoints::add_problem(feature::Status& status) {
       disk.disk_free < options.disk_free_min + std::min(options.disk_free_min, kMarginBytes)) {
     status.problems.push_back({Problem::Severity::warning, "disk_low",
                                "The disk has " + std::to_string(disk.disk_free >> 20) +
-                                   " MiB free, and the gateway keeps " +
+                                   " MiB free, and Dunlin keeps " +
                                    std::to_string(options.disk_free_min >> 20) + " MiB of it free.",
                                "Make room, or lower `min_free_bytes` in [storage]."});
   }

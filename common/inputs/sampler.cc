@@ -365,9 +365,7 @@ void Sampler::Runner::note(const std::string& what) {
 std::optional<Problem> Sampler::Runner::problem() {
   const std::lock_guard lock(mutex_);
   const std::string input = title();
-  const char* const advice =
-      "Check the sensor and its [[input]]. For all errors, run `sudo journalctl -u 'dunlin-*' -g "
-      "input_`.";
+  const char* const advice = "Check the sensor, its cable, and its [[input]] in the configuration.";
   if (fails()) {
     return Problem{Problem::Severity::warning, "input_failing",
                    input + " fails: " +
@@ -399,7 +397,7 @@ void Sampler::Runner::add_cleaning_problems(std::vector<Problem>& problems) {
     problems.push_back({Problem::Severity::notice, "step_unmatched",
                         title() + " has a cleaning step for " + foreign_text(unmatched.front()) +
                             ", but no reading has had such a tag or field.",
-                        "Run `dunlin-agent test` on the node to see the names."});
+                        "Compare the name with those that `dunlin streams` lists."});
   }
   const std::lock_guard lock(mutex_);
   if (crowded_) {

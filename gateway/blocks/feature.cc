@@ -54,8 +54,8 @@ class Packing {
       if (!done.ok()) {
         if (!failed) log::warn("packing_failed", {{"error", done.error().message()}});
         problems.push_back({Problem::Severity::warning, "packing_failed",
-                            "The gateway cannot pack or delete readings: " + done.error().context,
-                            "Check the gateway's disk. If it has room, restart the gateway, which"
+                            "Dunlin cannot pack or delete readings: " + done.error().context,
+                            "Check the disk. If it has room, restart Dunlin, which"
                             " checks its files."});
       }
       failed = !done.ok();

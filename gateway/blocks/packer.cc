@@ -278,15 +278,14 @@ void Packer::note_failure(const Catalog::Log& known, Log& log, const Error& erro
   log.not_before = now_ + kRetryAfterFailure;
   if (!log.failure)
     log::warn("packing_failed", {{"log", known.log.to_string()}, {"error", error.message()}});
-  log.failure = {
-      Problem::Severity::warning,
-      "packing_failed",
-      "The gateway cannot pack some readings of this device, so they take more room and"
-      " are slow to query: " +
-          error.context,
-      "Check the gateway's disk. If it has room, restart the gateway, which checks its files.",
-      0,
-      known.log.node};
+  log.failure = {Problem::Severity::warning,
+                 "packing_failed",
+                 "Dunlin cannot pack some readings of this device, so they take more room and"
+                 " are slow to query: " +
+                     error.context,
+                 "Check the disk. If it has room, restart Dunlin, which checks its files.",
+                 0,
+                 known.log.node};
 }
 
 Result<void> Packer::tick(Instant now, const std::stop_token& stop) {
@@ -352,8 +351,8 @@ Result<void> Packer::purge() {
   next_purge_ = now_ + kRetryAfterFailure;
   if (!purge_failure_) log::warn("purge_failed", {{"error", done.error().message()}});
   purge_failure_ = {Problem::Severity::warning, "purge_failed",
-                    "The gateway cannot free the room of purged readings: " + done.error().context,
-                    "Check the gateway's disk, which needs room for one block. The gateway tries"
+                    "Dunlin cannot free the room of purged readings: " + done.error().context,
+                    "Check the disk, which needs room for one block. Dunlin tries"
                     " again each minute."};
   return clean_up();
 }

@@ -377,7 +377,7 @@ std::optional<Problem> Purger::notice() const {
   if (all.time == 0 || utc_now() - all.time > kPurgeShownFor) return std::nullopt;
   Problem notice{Problem::Severity::notice, "purged",
                  "The latest purge has freed " + count_of(all.readings, "reading") + " and " +
-                     count_of(all.bytes, "byte") + " on this gateway" +
+                     count_of(all.bytes, "byte") + " on this machine" +
                      (is_busy() ? " so far." : "."),
                  "This notice ends after a day.", all.time};
   if (all.staying > 0) {

@@ -189,8 +189,8 @@ void Controller::run(const std::stop_token& stop) {
     } else {
       database_.node().problems().set("controller",
                                       {Problem::Severity::warning, "not_managed",
-                                       "The gateway cannot manage devices: " + done.error().context,
-                                       "Check the gateway's disk and its log."});
+                                       "Dunlin cannot manage devices: " + done.error().context,
+                                       "Check the disk of this machine."});
     }
     view.unlock();
     // Lengthen the pause by four times the duration of this pass. In a large fleet a pass is slow,

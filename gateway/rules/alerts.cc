@@ -367,7 +367,10 @@ std::vector<std::string> Alerts::problems_of(const ManagedRule& rule) const {
     if (notifiers_.contains(channel)) {
       problems.push_back(notifiers_.at(channel).problem(rule.rule.rule.name));
     } else if (std::ranges::none_of(manager_.nodes().nodes, has_it)) {
-      problems.push_back("no gateway has a [[channel]] called " + channel);
+      const bool alone = !manager_.nodes().broker.configured;
+      problems.push_back((alone ? "the configuration has no [[channel]] called "
+                                : "no gateway has a [[channel]] called ") +
+                         channel);
     }
   }
   std::map<std::string, std::vector<std::string>> devices;  // by problem
@@ -386,8 +389,8 @@ void Alerts::show_problems(const Result<void>& last_pass) {
   std::vector<Problem> shown;
   if (!last_pass.ok() && last_pass.error().code != Errc::backpressure)
     shown.push_back({warning, "rule_problem",
-                     "The gateway cannot run its rules: " + last_pass.error().context,
-                     "Check the gateway's disk and its log."});
+                     "Dunlin cannot run the rules: " + last_pass.error().context,
+                     "Check the disk of this machine."});
   for (const auto& [name, rule] : manager_.rules()) {
     for (const auto& [node, each] : rule.instances) {
       std::optional<Problem> firing = manage::firing_problem(name, each.series);

@@ -143,7 +143,7 @@ std::string Notifier::problem(const std::string& rule) const {
   const auto failed = std::ranges::any_of(waiting_, [&](const auto& each) {
     return each.first.rule == rule && (each.second.failed || back_off_ > Duration());
   });
-  return failed ? "the channel " + name_ + " fails, and the gateway keeps trying: " + error_ : "";
+  return failed ? "the channel " + name_ + " fails, and Dunlin keeps trying: " + error_ : "";
 }
 
 }  // namespace dunlin::gateway

@@ -347,7 +347,7 @@ void RuleEvaluator::decide(const Observation& observed) {
     if (observed.now.mono >= followed.stored_at + kStoredProblemLasts)
       followed.stored_problem.clear();
     if (!observed.now.synchronised) {
-      followed.problem = "this gateway cannot evaluate the rule until its clock is set";
+      followed.problem = "this machine cannot evaluate the rule until its clock is set";
     } else if (followed.condition.is_missing()) {
       decide_missing(followed, observed);
     } else if (!behind_since_ || observed.now.mono >= *behind_since_ + kBacklogTimeout ||

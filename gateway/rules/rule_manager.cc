@@ -54,7 +54,7 @@ std::optional<AlertInstance> instance_of(const ManagedRule& managed, const manag
   }
   out.series[""] = std::move(said);
   if (device.alerts_refused && out.problem().empty())
-    out.problem() = "rules fire for too many series, so the gateway skips some";
+    out.problem() = "rules fire for too many series, so Dunlin skips some";
   if (!managed.condition->is_missing() && !managed.rule.series_renamed && obstacle.empty() &&
       (out.heard || runs))
     out.evaluator = "device";

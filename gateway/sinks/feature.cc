@@ -148,8 +148,8 @@ void Sinks::add_status(feature::Status& status) const {
     const std::string subject = "The sink " + sink.name;
     if (!sink.error.empty()) {
       out.push_back({warning, "sink_down", subject + " is down: " + sink.error,
-                     "Check its output, or correct its [[sink]] and reload the gateway. The "
-                     "gateway keeps the readings as long as it has room."});
+                     "Check its output, or correct its [[sink]] and reload Dunlin. "
+                     "The readings wait as long as the disk has room."});
     } else if (sink.lag > kSinkLagMax) {
       out.push_back({warning, "sink_behind", subject + " is more than ten minutes behind.",
                      "Run `dunlin sink list`, and check the load of its output."});
@@ -162,9 +162,10 @@ void Sinks::add_status(feature::Status& status) const {
           {notice, "sink_not_corrected", subject + " " + failure + ".",
            "Correct the output by hand if you need that. This notice ends after a week."});
     if (sink.lost_entries > 0)
-      out.push_back({notice, "sink_lost",
-                     subject + " has lost readings, because the gateway had to delete them first.",
-                     "Run `dunlin sink check` to see the devices. Give the gateway more room."});
+      out.push_back(
+          {notice, "sink_lost",
+           subject + " has lost readings, because retention deleted them first.",
+           "Run `dunlin sink check` to see the devices. Raise `max_bytes` in [storage]."});
   }
   status.members["sinks"] = rows.dump();
 }

@@ -288,8 +288,8 @@ void Sink::list_problems() {
     problems.push_back(
         {Problem::Severity::warning, "sink_quota",
          sink + " holds readings back, because the device has reached " + reached.key + ".",
-         "Raise that key of the [[sink]] or narrow its `streams`, and reload the "
-         "gateway. Revoke the device if it is hostile.",
+         "Raise that key of the [[sink]] or narrow its `streams`, and reload "
+         "Dunlin. Revoke the device if it is hostile.",
          0, node});
   }
   for (const auto& [node, readings] :
@@ -297,7 +297,8 @@ void Sink::list_problems() {
     problems.push_back({Problem::Severity::notice, "sink_refused",
                         sink + " could not deliver " + count_of(readings, "reading") +
                             ", because its output refused them.",
-                        "Run `dunlin sink check`. The gateway's log says why.", 0, node});
+                        "Run `dunlin sink check`. The log of the service on this machine says why.",
+                        0, node});
   }
   node_->problems().set("sink " + config_.name, std::move(problems));
 }
@@ -441,7 +442,7 @@ Result<void> Sink::write(const Batch& batch, Lane lane) {
     });
     if (refused->readings > 0)
       complain(count_of(total, "reading was", "readings were") +
-               " refused since the gateway started; the last reason: " + refused->reason);
+               " refused since the start; the last reason: " + refused->reason);
     return {};
   }
   const Error& error = refused.error();
