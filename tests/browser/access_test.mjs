@@ -43,7 +43,7 @@ scenario('a link signs in once, with the role of whoever asked for it', async (f
 
   await operator.getByRole('link', { name: 'Events' }).click();
   fleet.dunlin('device', 'revoke', 'ada');
-  await shows(operator, 'h2', /Revocations 1/);
+  await shows(operator, '.timeline-text', /authority revoked/);
   await shows(guest, 'main', /^Sign in.*revoked/);
 
   await click(operator, 'Sign out');

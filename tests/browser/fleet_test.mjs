@@ -1,7 +1,6 @@
-// Tests the pages about nodes: Home, a device, and Events.
+// Tests the pages about nodes: Home and a device.
 import assert from 'node:assert/strict';
 import { click, isAccessible, scenario, shows } from './browser.mjs';
-import { introduce, sendBadSegment } from './crowd.mjs';
 import { eventually } from './fleet.mjs';
 import { loaded, pagesOf, thousand, trouble } from './scenes.mjs';
 
@@ -71,47 +70,6 @@ scenario('search and keyboard reach one node among a thousand', async (fleet, br
   for (const key of ['Tab', ...Array(9).fill('ArrowRight'), 'Enter']) await page.keyboard.press(key);
   await shows(page, 'h1', ['station-10']);
   await shows(page, 'dd:has(progress)', ['9 entries missing']);
-});
-
-scenario('Events releases and discards a segment of a hostile node', async (fleet, browser) => {
-  const gateway = await fleet.gateway();
-  const page = await browser.open(`${gateway.url}#/events`);
-  const name = '<img src=//example.org/>';
-  const [node] = await introduce(gateway, [{ name, cloned: true }]);
-  await sendBadSegment(fleet, node);
-  await shows(page, 'td a', [name, name]);
-  await click(page, 'Release segment 1');
-  await shows(page, '[data-label=Times]', ['2']);
-  await click(page, 'Discard segment 1');
-  await shows(page, 'h2', /Quarantine none/);
-  assert.deepEqual(await gateway.sql('SELECT * FROM quarantine'), []);
-});
-
-scenario('Events shows a fork that arrives in a file', async (fleet, browser) => {
-  const gateway = await fleet.gateway();
-  const page = await browser.open(`${gateway.url}#/events`);
-  const pond = await fleet.agent('pond', { cuttable: true });
-  const holds = (node, readings) => eventually(async () =>
-    (await node.sql('SELECT * FROM stream_water')).length === readings);
-  await pond.say('water level=1');
-  await holds(gateway, 1);
-  pond.link.cut();
-  await pond.stop();
-  fleet.run('cp', '-a', 'pond', 'backup');
-  for (const level of [2, 3]) {  // the device continues the same log twice
-    fleet.run('rm', '-r', 'pond');
-    fleet.run('cp', '-a', 'backup', 'pond');
-    await pond.start();
-    await pond.say(`water level=${level}`);
-    await holds(pond, 2);
-    await pond.stop();
-    fleet.dunlin('log', 'export', `stick-${level}`, '--data-dir', 'pond');
-  }
-  fleet.dunlin('log', 'import', 'stick-2', '--data-dir', 'gateway');
-  try {
-    fleet.dunlin('log', 'import', 'stick-3', '--data-dir', 'gateway');
-  } catch {}  // the command fails if this branch loses, which depends on its hash
-  await shows(page, '[aria-label=Forks] td', /^pond\n[\da-f]{16}\/1\n2\n/);
 });
 
 scenario('every page is accessible and fits a phone, in dark and light', async (fleet, browser) => {

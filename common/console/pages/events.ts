@@ -1,78 +1,141 @@
-// The Events page. It lists refused log segments, cloned nodes, logs with conflicting histories and
-// revoked nodes, each with its evidence.
-import { request, session, sql } from "../api";
-import { Child, button, fill, h, muted, table, update } from "../dom";
-import { linkTo, status } from "../fleet";
-import { SECOND, bytes, moment, number } from "../format";
+// The Events page: one timeline of who changed what and what happened.
+import { Rows, records, request, send, session } from "../api";
+import { ask, field, notify, select } from "../dialog";
+import { button, fill, h, heading, muted, placeholder, update } from "../dom";
+import { isAlone, isGateway, members, nameOf } from "../fleet";
+import { SECOND, count, number } from "../format";
 import { Page } from "../page";
+import "./events.css";
+import { evidence } from "./evidence";
+import { Entry, timeline } from "./timeline";
 
-function part(title: string, about: string, columns: string[], rows: Child[][]) {
-  return h("section", {},
-    h("h2", {}, title, " ", muted(rows.length ? number(rows.length) : "none")),
-    muted(about), rows.length > 0 && table(title, columns, rows));
+const STEP = 100, SHOWN_MAX = 1000;
+
+const FILTERS: [name: string, label: string, kinds: string[]][] = [
+  ["", "All events", []],
+  ["alerts", "Alerts", ["alert"]],
+  ["problems", "Problems", ["problem"]],
+  ["devices", "Devices", ["device", "replacement", "revocation"]],
+  ["settings", "Settings", ["setting"]],
+  ["rules", "Rules and silences", ["rule", "silence"]],
+  ["commands", "Commands", ["command"]],
+  ["updates", "Updates", ["rollout", "update"]],
+  ["corrections", "Corrections", ["correction"]],
+  ["starts", "Starts", ["program"]],
+];
+const ONLY_IN_FLEETS = ["devices", "settings", "commands", "updates"];
+
+interface Correction { id: string; state: string; description: string; readings: number | null }
+
+function askToUndo({ id, description, readings }: Correction, onChange: () => unknown) {
+  const reason = h("input", { maxlength: 250 });
+  ask({
+    title: "Undo this correction?", action: "Undo the correction",
+    body: [h("p", {}, h("code", {}, description)),
+      readings !== null && h("p", {}, `It affected ${count(readings, "reading")} when it was made.`),
+      field("Reason (optional)", reason)],
+    submit: async () => {
+      await send("POST", "v1/corrections/undo", { id, reason: reason.value });
+      notify("The correction is undone.");
+      onChange();
+    },
+  });
 }
 
-const hash = (hex: string) => h("code", { title: hex }, hex.slice(0, 12));
-
-async function quarantine(settle: (action: string, digest: string) => unknown) {
-  type Row = [number, string, string, string, number, number, number, string, number];
-  const { rows } = await sql<Row>(`
-    SELECT id, lower(hex(peer)), reason, detail, at / 1000, times, length(body), lower(hex(hash)),
-      released
-    FROM main.quarantine ORDER BY at DESC`);
-  const actions = (id: number, digest: string) => h("div", { class: "joined" },
-    button("Release", () => settle("release", digest), { "aria-label": `Release segment ${id}` }),
-    button("Discard", () => confirm("Delete this segment for good?") && settle("discard", digest),
-      { class: "danger", "aria-label": `Discard segment ${id}` }));
-  return part("Quarantine",
-    "Segments of logs that this node refused. Release a segment to have it checked again.",
-    ["Last received", "Sender", "Reason", "Times", "Size", "SHA-256", "Action"],
-    rows.map(([id, peer, reason, detail, at, times, size, digest, released]) => [
-      at ? moment(at) : "unknown", linkTo(peer),
-      h("p", { class: "wrap" }, h("b", {}, reason.replaceAll("_", " ")), " ", muted(detail)),
-      number(times), bytes(size), hash(digest),
-      released ? muted("Being checked")
-        : session.may_write ? actions(id, digest) : muted("Read-only"),
-    ]));
-}
-
-function clones() {
-  return part("Clones", "Nodes whose key is in use on two machines.",
-    ["Node", "Evidence", "What to do"],
-    status.problems.filter(problem => problem.code === "cloned").map(problem => [
-      linkTo(problem.node),
-      h("p", { class: "wrap" }, "Two running programs took turns to sign with the key."),
-      h("p", { class: "wrap" }, problem.advice),
-    ]));
-}
-
-async function forks() {
-  const { rows } = await sql<[string, string, number, string, number]>(`
-    SELECT lower(hex(node)), printf('%016x/%d', epoch, track), seq, lower(hex(hash)), length(body)
-    FROM forks JOIN logs ON logs.id = log ORDER BY 1, 2, 3`);
-  return part("Forks",
-    "Logs with two histories, as after a restored backup. The losing branch is kept as evidence.",
-    ["Node", "Epoch and track", "From entry", "Hash of the branch", "Size"],
-    rows.map(([node, log, entry, digest, size]) =>
-      [linkTo(node), h("code", {}, log), String(entry), hash(digest), bytes(size)]));
-}
-
-async function revocations() {
-  const { rows } = await sql<[string, number]>(
-    "SELECT lower(hex(node)), hlc >> 16 FROM main.revocations ORDER BY hlc DESC");
-  return part("Revocations", "Members that the fleet's authority has removed.",
-    ["Member", "Signed by the authority"], rows.map(([node, at]) => [linkTo(node), moment(at)]));
+// Returns a field that suggests the names of devices. `onChange` gets an id, or "" for all.
+function devicePicker(node: string, onChange: (node: string) => unknown) {
+  const suggestions = h("datalist", { id: "event-devices" });
+  const input = h("input", { type: "search", list: "event-devices", placeholder: "Any device",
+    "aria-label": "Device", value: node && nameOf(node) });
+  const suggest = () => {
+    const typed = input.value.toLowerCase();
+    const found = [...members.values()].filter(({ name }) => name.toLowerCase().includes(typed));
+    update(suggestions, found.slice(0, 50).map(({ name }) => h("option", { value: name })));
+    return found;
+  };
+  input.onfocus = suggest;
+  input.oninput = () => {
+    const chosen = suggest().find(({ name }) => name === input.value)?.id ?? "";
+    input.setAttribute("aria-invalid", String(input.value !== "" && !chosen));
+    if (chosen !== node) onChange(node = chosen);
+  };
+  return [input, suggestions];
 }
 
 export function events(page: Page) {
-  const parts = h("div", { class: "page stacked" });
-  const settle = (action: string, digest: string) => page.attempt("settle", () =>
-    request("POST", `v1/quarantine?action=${action}&hash=${digest}`).finally(load.now));
-  const load: ReturnType<Page["task"]> = page.task(async () => {
-    update(parts, await quarantine(settle), clones(), await forks(), await revocations());
-  }, SECOND);
-  fill(page.root, h("h1", {}, "Events"), parts);
-  page.on("nodes", load.soon);
+  const parts = h("div", { class: "page stacked" }), list = h("div", { class: "page" });
+  const inspect: ReturnType<Page["task"]> =
+    page.task(async () => update(parts, await evidence(() => inspect.now())), 2 * SECOND);
+  page.on("nodes", inspect.soon);
   // Poll as well, because the node sends no event when it refuses the same segment again.
-  page.every(5 * SECOND, load.soon);
+  page.every(5 * SECOND, inspect.soon);
+  if (!isGateway()) {
+    fill(page.root, heading("Events"), parts, placeholder("This device keeps no timeline",
+      isAlone() ? "It only records its readings." : "Open the console of a gateway to see it."));
+    return;
+  }
+
+  const wanted = page.params.get("kind") ?? "";
+  const kind = select(FILTERS.filter(([name]) =>
+    name === wanted || !isAlone() || !ONLY_IN_FLEETS.includes(name)).map(([a, b]) => [a, b]), wanted);
+  kind.setAttribute("aria-label", "Kind");
+  const text = h("input", { type: "search", placeholder: "Search", "aria-label": "Search",
+    value: page.params.get("text") ?? "" });
+  let node = page.params.get("node") ?? "", before = page.params.get("before") ?? "", limit = STEP;
+  const opened = new Set<string>();
+
+  function refilter(from = "") {
+    before = from;
+    limit = STEP;
+    page.remember([["kind", kind.value], ["node", node], ["text", text.value], ["before", before]]
+      .filter(([, value]) => value));
+    load.now();
+  }
+  // The page reads all that it shows again, because an entry may arrive late with an old time.
+  function showOlder(last: Entry) {
+    if (limit >= SHOWN_MAX) {
+      scrollTo(0, 0);
+      return refilter(last.cursor);
+    }
+    limit += limit === STEP ? 2 * STEP : SHOWN_MAX - limit;
+    load.now();
+  }
+
+  const footer = h("div", { class: "row" });
+  let entries: Entry[] = [], corrections: Correction[] = [];
+  const undo = ({ subject }: Entry) =>
+    askToUndo(corrections.find(({ id }) => id === subject)!, load.now);
+  const load = page.task(async () => {
+    const kinds = FILTERS.find(([name]) => name === kind.value)![2].map(each => ["kind", each]);
+    const filters = [...kinds, ["node", node], ["text", text.value.trim()], ["before", before]]
+      .filter(([, value]) => value);
+    const answer = await request<Rows & { problem?: string }>("GET",
+      `v1/timeline?${new URLSearchParams([...filters, ["limit", String(limit)]])}`);
+    const found = records<Entry>(answer);
+    if (session.may_manage && found.some(entry => entry.kind === "correction")) {
+      corrections = records(await request<Rows>("GET", "v1/corrections"));
+    }
+    entries = found;
+    const undoable = new Set(corrections.filter(each => each.state === "active").map(each => each.id));
+    update(list,
+      answer.problem && h("p", { class: "error" }, `New events are not recorded: ${answer.problem}`),
+      timeline(entries, { opened, undoable, undo, hasOlder: answer.truncated }),
+      entries.length === 0 && (filters.length > 0
+        ? placeholder("No event matches", "Choose another kind, or search for something else.")
+        : placeholder("Nothing has happened yet", "Changes, alerts and problems appear here.")));
+    update(footer,
+      answer.truncated && button("Show older", () => showOlder(entries[entries.length - 1])),
+      before && button("Back to the newest", () => refilter()),
+      entries.length > 0 && muted(answer.truncated ? `These are ${number(entries.length)} events.`
+        : "There are no older events."));
+  }, SECOND);
+
+  kind.onchange = text.oninput = () => refilter();
+  const picker = (!isAlone() || node !== "") && devicePicker(node, chosen => {
+    node = chosen;
+    refilter();
+  });
+  fill(page.root, heading("Events", h("div", { class: "row timeline-filters" }, kind, picker, text)),
+    parts, list, footer);
+  page.every(SECOND, load.soon);
 }

@@ -1,0 +1,172 @@
+// Tests the page Events, and the timeline behind it.
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { click, isAccessible, scenario, shows } from './browser.mjs';
+import { crowd, introduce, sendBadSegment } from './crowd.mjs';
+import { eventually } from './fleet.mjs';
+
+async function timeline(gateway, query = 'limit=1000') {
+  const { columns, rows } = await gateway.get(`v1/timeline?${query}`);
+  return rows.map((row) => Object.fromEntries(columns.map((name, n) => [name, row[n]])));
+}
+
+// Waits for an entry, such as "rule set frost", and returns it.
+const recorded = (gateway, text) => eventually(async () => (await timeline(gateway))
+  .find(({ kind, action, subject }) => `${kind} ${action} ${subject}`.startsWith(text)) ?? false);
+
+// Waits until the page lists the same entries as the API.
+const equalsApi = (page, gateway, query) => eventually(async () => assert.deepEqual(
+  await page.locator('[data-cursor]').evaluateAll((all) => all.map((each) => each.dataset.cursor)),
+  (await timeline(gateway, query)).map(({ cursor }) => cursor)));
+
+async function send(gateway, method, path, body) {
+  const answer = await fetch(gateway.url + path, { method, body: JSON.stringify(body) });
+  assert(answer.ok, await answer.clone().text());
+  return answer.json();
+}
+
+scenario('the timeline tells the story of a device once, across restarts', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const page = await browser.open(`${gateway.url}#/events`);
+  const pond = await fleet.agent('pond', { toml: '[[input]]\ntype = "csv"\nfile = "missing.csv"' });
+  const dunlin = (...args) => fleet.dunlin(...args, '--data-dir', 'gateway');
+  await recorded(gateway, 'device appeared');
+  dunlin('rule', 'add', 'flood', 'water.level > 9');
+  dunlin('rule', 'add', 'flood', 'water.level > 5');
+  dunlin('set', 'pond', 'log.level=loud');
+  await send(gateway, 'POST', 'v1/commands', { scopes: ['fleet'], name: 'no-such-program' });
+  await pond.say('water,basin=left level=6');
+  await recorded(gateway, 'alert fired flood');
+  await send(gateway, 'POST', 'v1/silences', { rule: 'flood', seconds: 7200, reason: 'rain' });
+  await send(gateway, 'POST', 'v1/silences/end', { rule: 'flood' });
+  await recorded(gateway, 'setting refused');
+  await recorded(gateway, 'command failed');
+  await recorded(gateway, 'problem began input_failing');
+  const { advice } = (await gateway.get('v1/status')).problems
+    .find(({ code }) => code === 'input_failing');
+  assert.match(advice, /`dunlin run pond diagnose`/);
+  assert.match(dunlin('run', 'pond', 'diagnose'), /# problems\n.*missing.csv/);
+
+  await gateway.stop();
+  await gateway.start();
+  await pond.say('water,basin=left level=1');
+  await recorded(gateway, 'alert ended flood');
+  dunlin('set', 'pond', 'log.level=');
+  dunlin('rule', 'remove', 'flood');
+  await pond.stop();
+  await recorded(gateway, 'device offline');
+  await pond.start();
+  await recorded(gateway, 'device online');
+
+  const all = (await timeline(gateway)).reverse();
+  const story = (...kinds) => all.filter(({ kind }) => kinds.includes(kind))
+    .map(({ action, detail }) => `${action} ${detail}`.trim());
+  assert.deepEqual(story('rule'), ['set water.level > 9', 'set water.level > 5', 'removed']);
+  assert.deepEqual(story('silence'), ['silenced for 2 hours: rain', 'ended']);
+  assert.deepEqual(story('device'), ['appeared default', 'offline', 'online']);
+  assert.match(story('alert').join('\n'), /^fired .*basin=left.* 6.*\nended .*$/);
+  assert.match(story('setting').join('\n'), /^set loud\nrefused .*\nremoved$/);
+  assert.equal(story('program').length, 2);
+  assert.equal(all.filter(({ subject }) => subject === 'input_failing').length, 1);
+  for (const entry of all.filter(({ kind }) => kind === 'rule')) assert.match(entry.requested_by, /@/);
+
+  await equalsApi(page, gateway);
+  await shows(page, '.timeline-text', /@\S+ set log.level to loud for pond/);
+  await isAccessible(page);
+  await page.getByLabel('Device', { exact: true }).fill('pond');
+  await page.getByLabel('Kind').selectOption('Settings');
+  await shows(page, '.timeline-text a', ['pond', 'pond', 'pond']);
+  await page.getByLabel('Search').fill('REFUSED');
+  await page.reload();
+  await shows(page, '.timeline-text a', ['pond']);
+  await page.locator('.timeline-text a').click();
+  assert.match(page.url(), new RegExp(`#/device\\?id=${pond.id}&tab=settings`));
+});
+
+scenario('a crowd folds and pages, and an outage of the broker is one event', async (fleet, browser) => {
+  const gateway = await fleet.gateway({ cells: ['valley-1'] });
+  await introduce(gateway, crowd(150));
+  await eventually(async () => (await timeline(gateway, 'kind=device&limit=999')).length === 150);
+  const page = await browser.open(`${gateway.url}#/events?kind=devices`, { phone: true, dark: true });
+  await shows(page, 'summary', /at least 100 devices appeared/);
+  await page.locator('summary').click();
+  await click(page, 'Show older');
+  await shows(page, 'details[open] summary', /^[\d:]+150 devices appeared/);
+  await equalsApi(page, gateway, 'kind=device&limit=999');
+  const first = await timeline(gateway, 'kind=device&limit=70');
+  const rest = await timeline(gateway, `kind=device&before=${first.at(-1).cursor}`);
+  assert.equal(new Set([...first, ...rest].map(({ node }) => node)).size, 150);
+
+  fleet.broker.kill('SIGKILL');
+  await once(fleet.broker, 'exit');
+  await recorded(gateway, 'problem began broker_not_connected');
+  fleet.launch('broker', 'mosquitto', ['-c', 'open.conf']);
+  await recorded(gateway, 'problem ended broker_not_connected');
+  assert.equal((await timeline(gateway, 'kind=device&limit=999')).length, 150);
+});
+
+scenario('one machine undoes a correction, and lists an alert', async (fleet, browser) => {
+  const machine = await fleet.gateway({ name: 'home' });
+  await machine.write(['air temperature=21', 'air,room=hall temperature=850']);
+  await send(machine, 'POST', 'v1/corrections',
+    { action: 'delete', streams: ['air'], where: 'temperature > 100', reason: '<b>spike' });
+  const page = await browser.open(`${machine.url}#/events`);
+  await page.getByRole('button', { name: /^Undo: delete from air.*<b>spike/ }).click();
+  await shows(page, 'dialog p', /affected 1 reading /);
+  await click(page, 'Undo the correction');
+  await shows(page, '.timeline-text', /^anonymous undid a correction/);
+  await shows(page, '.timeline button', []);
+  assert.equal((await machine.sql('SELECT * FROM air')).length, 2);
+
+  await send(machine, 'PUT', 'v1/rules/frost', { condition: 'air.temperature < 0', scope: 'fleet' });
+  await machine.write(['air temperature=-1']);
+  await recorded(machine, 'alert fired frost');
+  await machine.write(['air temperature=1']);
+  await shows(page, '.timeline-text', /^An alert of the rule frost ended on home/);
+  assert.equal((await timeline(machine, 'kind=alert')).length, 2);
+  assert.doesNotMatch(await page.locator('main').textContent(), /cell|gateway|broker/i);
+}, { alone: true });
+
+scenario('Events releases and discards a segment of a hostile node', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const page = await browser.open(`${gateway.url}#/events`);
+  const name = '<img src=//example.org/>';
+  const [node] = await introduce(gateway, [{ name, cloned: true }]);
+  await sendBadSegment(fleet, node);
+  await shows(page, 'td a', [name, name]);
+  await isAccessible(page);
+  await click(page, 'Release segment 1');
+  await click(page, 'Release');
+  await shows(page, '[data-label=Times]', ['2']);
+  await click(page, 'Discard segment 1');
+  await click(page, 'Discard');
+  await shows(page, '.stacked h2', ['Clones 1']);
+  assert.deepEqual(await gateway.sql('SELECT * FROM quarantine'), []);
+});
+
+scenario('Events shows a fork that arrives in a file', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const page = await browser.open(`${gateway.url}#/events`);
+  const pond = await fleet.agent('pond', { cuttable: true });
+  const holds = (node, readings) => eventually(async () =>
+    (await node.sql('SELECT * FROM stream_water')).length === readings);
+  await pond.say('water level=1');
+  await holds(gateway, 1);
+  pond.link.cut();
+  await pond.stop();
+  fleet.run('cp', '-a', 'pond', 'backup');
+  for (const level of [2, 3]) {  // the device continues the same log twice
+    fleet.run('rm', '-r', 'pond');
+    fleet.run('cp', '-a', 'backup', 'pond');
+    await pond.start();
+    await pond.say(`water level=${level}`);
+    await holds(pond, 2);
+    await pond.stop();
+    fleet.dunlin('log', 'export', `stick-${level}`, '--data-dir', 'pond');
+  }
+  fleet.dunlin('log', 'import', 'stick-2', '--data-dir', 'gateway');
+  try {
+    fleet.dunlin('log', 'import', 'stick-3', '--data-dir', 'gateway');
+  } catch {}  // the command fails if this branch loses, which depends on its hash
+  await shows(page, '[aria-label=Forks] td', /^pond\n[\da-f]{16}\/1\n2\n/);
+});
