@@ -61,6 +61,7 @@ scenario('plain HTTP writes only after a link from the socket', async (fleet, br
   await owner.getByRole('link', { name: 'SQL' }).click();
   await owner.locator('textarea').fill(JSON.parse(WRITE).sql);
   await owner.locator('textarea').press('Control+Enter');
+  await click(owner, 'Run the statement');
   await eventually(() => fleet.dunlin('get', 'a') === '1');
 
   const guest = await browser.open(link);

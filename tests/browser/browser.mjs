@@ -52,7 +52,6 @@ export class Browser {
     page.on('request', (request) => {
       if (new URL(request.url()).origin !== new URL(url).origin) this.faults.push(request.url());
     });
-    page.on('dialog', (dialog) => dialog.accept());
     await page.goto(url);
     return page;
   }

@@ -31,6 +31,14 @@ scenario('SQL shows rows, charts and errors, and a link runs nothing', async (fl
   await click(page, 'Run');
   await shows(page, '.error', ['no such column: depth']);
   assert.deepEqual(await gateway.sql('SELECT * FROM kv'), []);
+
+  await editor.fill('DELETE FROM water WHERE level > 2');
+  await click(page, 'Run');
+  await shows(page, 'dialog p', /changes 1 reading,/);
+  assert.deepEqual(await gateway.sql('SELECT count(*) FROM water'), [[2]]);
+  await click(page, 'Run the statement');
+  await shows(page, 'main [role=status]', ['1 reading changed']);
+  assert.deepEqual(await gateway.sql('SELECT level FROM water'), [[1]]);
 });
 
 scenario('Tables edits rows and shows the changes of others', async (fleet, browser) => {
@@ -61,6 +69,7 @@ scenario('Tables edits rows and shows the changes of others', async (fleet, brow
   await click(page, 'Save');
   await shows(page, 'dialog .error', /changed the row meanwhile/);
   await click(page, 'Delete');
+  await click(page, 'Delete the row');
   await shows(page, 'td', []);
 
   await gateway.sql(`INSERT INTO stock VALUES ${
