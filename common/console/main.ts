@@ -90,8 +90,9 @@ async function start(back = "#/") {
 
 listen("connected", connected => {
   showConnection(connected ? "Live" : "Reconnecting");
-  if (!connected) checkSession();
-  else if (!page) queueMicrotask(showPage);
+  // A session may have expired, or ended with a restart of the node.
+  if (!connected || page) checkSession();
+  else queueMicrotask(showPage);
 });
 
 listen("nodes", () => page && showLinks(shown));

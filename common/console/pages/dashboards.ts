@@ -143,9 +143,9 @@ export function dashboards(page: Page) {
       const { element, tools } = cells.get(keys[index])!;
       element.dataset.columns = String((panel.kind === "value" ? 1 : 2) * (panel.wide ? 2 : 1));
       if (grid.children[index] !== element) grid.insertBefore(element, grid.children[index] ?? null);
+      if (element.contains(focused)) focused.focus();  // moving an element takes its focus
       update(tools, editing && toolsOf(panel, index, shown.length));
     });
-    if (grid.contains(focused)) focused.focus();
     grid.style.setProperty("--columns", String(columnsFor(shown.length)));
   }
 
