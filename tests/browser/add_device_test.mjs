@@ -45,7 +45,8 @@ scenario('the commands for an open fleet add a device', async (fleet, browser) =
   run(fleet, (await blocks(page, 1))[0]);
   startAgent(fleet);
   await arrives(page);
-  assert.equal((await gateway.get('v1/nodes')).nodes.find(({ name }) => name === NAME).cell, 'south');
+  const { nodes } = await gateway.get('v1/nodes');
+  assert.equal(nodes.find(({ name }) => name === NAME).cell, 'south');
   await isAccessible(page);
 
   await page.getByLabel('Address of the broker').fill('mqtt://hub.example.org:1883');
@@ -64,8 +65,9 @@ scenario('the commands for a bundle add a device', async (fleet, browser) => {
 scenario('the commands for a token enrol a device', async (fleet, browser) => {
   const issuer = `${HOST}:${await freePort()}`;
   fleet.launch('issuer', `${BIN}/dunlin`, ['fleet', 'serve', '--listen', issuer]);
-  const gateway = await fleet.gateway({
-    toml: `[https]\nlisten = "${HOST}:${await freePort()}"\n[enrol]\nissuer = "http://${issuer}"` });
+  const toml =
+    `[https]\nlisten = "${HOST}:${await freePort()}"\n[enrol]\nissuer = "http://${issuer}"`;
+  const gateway = await fleet.gateway({ toml });
   const page = await browser.open(`${gateway.url}#/add-device`, { dark: true });
   await page.getByLabel('Name').fill(NAME);
   run(fleet, (await blocks(page, 3)).join('\n'));

@@ -25,7 +25,7 @@ async function send(gateway, method, path, body) {
   return answer.json();
 }
 
-scenario('the timeline tells the story of a device once, across restarts', async (fleet, browser) => {
+scenario('the timeline tells each story once, across restarts', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   const page = await browser.open(`${gateway.url}#/events`);
   const pond = await fleet.agent('pond', { toml: '[[input]]\ntype = "csv"\nfile = "missing.csv"' });
@@ -51,6 +51,7 @@ scenario('the timeline tells the story of a device once, across restarts', async
   await gateway.start();
   await pond.say('water,basin=left level=1');
   await recorded(gateway, 'alert ended flood');
+  assert.equal((await timeline(gateway, 'text=input_failing')).length, 1);
   dunlin('set', 'pond', 'log.level=');
   dunlin('rule', 'remove', 'flood');
   await pond.stop();
@@ -67,8 +68,9 @@ scenario('the timeline tells the story of a device once, across restarts', async
   assert.match(story('alert').join('\n'), /^fired .*basin=left.* 6.*\nended .*$/);
   assert.match(story('setting').join('\n'), /^set loud\nrefused .*\nremoved$/);
   assert.equal(story('program').length, 2);
-  assert.equal(all.filter(({ subject }) => subject === 'input_failing').length, 1);
-  for (const entry of all.filter(({ kind }) => kind === 'rule')) assert.match(entry.requested_by, /@/);
+  for (const entry of all.filter(({ kind }) => kind === 'rule')) {
+    assert.match(entry.requested_by, /@/);
+  }
 
   await equalsApi(page, gateway);
   await shows(page, '.timeline-text', /@\S+ set log.level to loud for pond/);
@@ -83,11 +85,12 @@ scenario('the timeline tells the story of a device once, across restarts', async
   assert.match(page.url(), new RegExp(`#/device\\?id=${pond.id}&tab=settings`));
 });
 
-scenario('a crowd folds and pages, and an outage of the broker is one event', async (fleet, browser) => {
+scenario('a crowd folds, and an outage of the broker is one event', async (fleet, browser) => {
   const gateway = await fleet.gateway({ cells: ['valley-1'] });
-  await introduce(gateway, crowd(150));
+  const [broken, spare] = await introduce(gateway, crowd(150));
   await eventually(async () => (await timeline(gateway, 'kind=device&limit=999')).length === 150);
-  const page = await browser.open(`${gateway.url}#/events?kind=devices`, { phone: true, dark: true });
+  const page =
+    await browser.open(`${gateway.url}#/events?kind=devices`, { phone: true, dark: true });
   await shows(page, 'summary', /at least 100 devices appeared/);
   await page.locator('summary').click();
   await click(page, 'Show older');
@@ -96,6 +99,18 @@ scenario('a crowd folds and pages, and an outage of the broker is one event', as
   const first = await timeline(gateway, 'kind=device&limit=70');
   const rest = await timeline(gateway, `kind=device&before=${first.at(-1).cursor}`);
   assert.equal(new Set([...first, ...rest].map(({ node }) => node)).size, 150);
+
+  await send(gateway, 'PUT', `v1/replacements/${broken.id}`, { new_node: spare.id, name: 'mast' });
+  const { id } = await send(gateway, 'POST', 'v1/rollouts',
+    { scope: 'cell:valley-1', manifest: '0'.repeat(64), version: '1.2.3' });
+  await send(gateway, 'POST', 'v1/rollouts/pause', { id });
+  await send(gateway, 'POST', 'v1/rollouts/stop', { id });
+  await recorded(gateway, 'replacement made');
+  await send(gateway, 'DELETE', `v1/replacements/${spare.id}`);
+  assert.equal((await recorded(gateway, 'replacement undone')).requested_by, 'anonymous');
+  await page.getByLabel('Kind').selectOption('Updates');
+  await shows(page, '.timeline-text > :first-child', ['anonymous stopped a rollout',
+    'anonymous paused a rollout', 'anonymous started a rollout to the cell valley-1']);
 
   fleet.broker.kill('SIGKILL');
   await once(fleet.broker, 'exit');
@@ -114,15 +129,16 @@ scenario('one machine undoes a correction, and lists an alert', async (fleet, br
   await page.getByRole('button', { name: /^Undo: delete from air.*<b>spike/ }).click();
   await shows(page, 'dialog p', /affected 1 reading /);
   await click(page, 'Undo the correction');
-  await shows(page, '.timeline-text', /^anonymous undid a correction/);
+  await shows(page, '.timeline-text', /anonymous undid a correction/);
   await shows(page, '.timeline button', []);
   assert.equal((await machine.sql('SELECT * FROM air')).length, 2);
 
-  await send(machine, 'PUT', 'v1/rules/frost', { condition: 'air.temperature < 0', scope: 'fleet' });
+  await send(machine, 'PUT', 'v1/rules/frost',
+    { condition: 'air.temperature < 0', scope: 'fleet' });
   await machine.write(['air temperature=-1']);
   await recorded(machine, 'alert fired frost');
   await machine.write(['air temperature=1']);
-  await shows(page, '.timeline-text', /^An alert of the rule frost ended on home/);
+  await shows(page, '.timeline-text', /An alert of the rule frost ended on home/);
   assert.equal((await timeline(machine, 'kind=alert')).length, 2);
   assert.doesNotMatch(await page.locator('main').textContent(), /cell|gateway|broker/i);
 }, { alone: true });

@@ -38,7 +38,8 @@ function certifiedSteps(joining: Joining, name: string, cell: string) {
 function addToFleet(page: Page, joining: Joining) {
   const name = h("input", { value: page.params.get("name") ?? "", placeholder: "greenhouse-7",
     autocapitalize: "none", spellcheck: "false" });
-  const cell = select(joining.cells.map(each => [each, each]), page.params.get("cell") ?? undefined);
+  const cell =
+    select(joining.cells.map(each => [each, each]), page.params.get("cell") ?? undefined);
   const broker = h("input", { value: page.params.get("broker") ?? joining.broker_urls.join(" "),
     autocapitalize: "none", spellcheck: "false" });
   const user = h("input", { value: page.params.get("user") ?? "", autocapitalize: "none" });
@@ -94,8 +95,8 @@ function addToFleet(page: Page, joining: Joining) {
     step("See it arrive", arrival.element));
 }
 
-const SOURCES = [["curl", "A script"], ["telegraf", "Telegraf"], ["home-assistant", "Home Assistant"],
-  ["zigbee", "Zigbee2MQTT"]];
+const SOURCES = [["curl", "A script"], ["telegraf", "Telegraf"],
+  ["home-assistant", "Home Assistant"], ["zigbee", "Zigbee2MQTT"]];
 
 function zigbeeSteps() {
   return [
@@ -116,17 +117,17 @@ function writerSteps(joining: Joining, source: string, remote: boolean) {
   const url = `http://${reached}:${port}`;
   const token = remote || !joining.anonymous_readings || !isLoopback(reached);
   return [
-    opens && [say("Dunlin does not listen there yet. Set `listen` in the section `[http]` of its " +
-      "configuration, and restart it:"),
+    opens && [say("Dunlin does not take such connections yet. Set `listen` in the section " +
+      "`[http]` of its configuration, and restart it:"),
       copyable(`[http]\nlisten = "${remote ? "0.0.0.0" : "127.0.0.1"}:${port}"`)],
     token && [say("Make a token on this machine, and put it in place of `TOKEN` below:"),
-      copyable(`sudo dunlin token add ${source} --write`)],
+      copyable(`dunlin token add ${source} --write`)],
     source === "telegraf" ? [say("Add this to `telegraf.conf`, and restart Telegraf:"),
       copyable(writers.telegraf(url, token))]
     : source === "home-assistant" ? [
       say("Add this to `configuration.yaml`, or enter it in the integration InfluxDB:"),
       copyable(writers.homeAssistant(url, token))]
-    : [say("Write a first reading. It needs no setup, and any name works:"),
+    : [say("Write a first reading. Any names of streams, tags and fields work:"),
       copyable(writers.curl(url, token))],
     remote && muted("Plain HTTP does not encrypt, so use it only in your own network."),
   ];
@@ -171,11 +172,13 @@ export function addDevice(page: Page) {
   fill(page.root, heading("Add a device"));
   if (!isGateway()) {
     page.root.append(placeholder("This device cannot add others",
-      isAlone() ? "It only records its own readings." : "Open the console of a gateway to add one."));
+      isAlone() ? "It only records its own readings."
+        : "Open the console of a gateway to add one."));
     return;
   }
   page.task(async () => {
     const joining = await request<Joining>("GET", "v1/joining");
-    fill(page.root, heading("Add a device"), (isAlone() ? addToMachine : addToFleet)(page, joining));
+    const add = isAlone() ? addToMachine : addToFleet;
+    fill(page.root, heading("Add a device"), add(page, joining));
   });
 }

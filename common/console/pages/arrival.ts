@@ -15,7 +15,7 @@ const state = (done: boolean, title: Child, hint?: Child) =>
     h("span", {}, h("b", {}, title), hint && muted(hint)));
 
 const obstacles = (problems: Problem[]) => problems.slice(0, 3).map(({ cause, advice }) =>
-  h("p", { class: "add-warning" }, prose(cause), " ", prose(advice)));
+  h("p", { class: "add-warning" }, cause, h("br"), prose(advice)));
 
 const ownProblems = (...codes: string[]) =>
   obstacles(status.problems.filter(each => each.node === status.self && codes.includes(each.code)));
@@ -27,7 +27,8 @@ function firstReadings(rows: Latest[]) {
       return [
         [h("a", { href: `#/explore?${new URLSearchParams({ stream, field })}` }, stream), " ",
           muted(tagsText(others))],
-        field, typeof value === "number" ? number(value) : String(value), time ? ago(time) : "unknown",
+        field, typeof value === "number" ? number(value) : String(value),
+        time ? ago(time) : "unknown",
       ];
     })), rows.length > SHOWN_MAX && muted(`These are the first ${SHOWN_MAX} values.`)];
 }

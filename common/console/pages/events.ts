@@ -32,7 +32,8 @@ function askToUndo({ id, description, readings }: Correction, onChange: () => un
   ask({
     title: "Undo this correction?", action: "Undo the correction",
     body: [h("p", {}, h("code", {}, description)),
-      readings !== null && h("p", {}, `It affected ${count(readings, "reading")} when it was made.`),
+      readings !== null &&
+        h("p", {}, `It affected ${count(readings, "reading")} when it was made.`),
       field("Reason (optional)", reason)],
     submit: async () => {
       await send("POST", "v1/corrections/undo", { id, reason: reason.value });
@@ -76,8 +77,9 @@ export function events(page: Page) {
   }
 
   const wanted = page.params.get("kind") ?? "";
-  const kind = select(FILTERS.filter(([name]) =>
-    name === wanted || !isAlone() || !ONLY_IN_FLEETS.includes(name)).map(([a, b]) => [a, b]), wanted);
+  const offered = FILTERS.filter(([name]) =>
+    name === wanted || !isAlone() || !ONLY_IN_FLEETS.includes(name));
+  const kind = select(offered.map(([name, label]) => [name, label]), wanted);
   kind.setAttribute("aria-label", "Kind");
   const text = h("input", { type: "search", placeholder: "Search", "aria-label": "Search",
     value: page.params.get("text") ?? "" });
@@ -116,9 +118,11 @@ export function events(page: Page) {
       corrections = records(await request<Rows>("GET", "v1/corrections"));
     }
     entries = found;
-    const undoable = new Set(corrections.filter(each => each.state === "active").map(each => each.id));
+    const undoable =
+      new Set(corrections.filter(each => each.state === "active").map(each => each.id));
     update(list,
-      answer.problem && h("p", { class: "error" }, `New events are not recorded: ${answer.problem}`),
+      answer.problem &&
+        h("p", { class: "error" }, `New events are not recorded: ${answer.problem}`),
       timeline(entries, { opened, undoable, undo, hasOlder: answer.truncated }),
       entries.length === 0 && (filters.length > 0
         ? placeholder("No event matches", "Choose another kind, or search for something else.")
@@ -135,7 +139,7 @@ export function events(page: Page) {
     node = chosen;
     refilter();
   });
-  fill(page.root, heading("Events", h("div", { class: "row timeline-filters" }, kind, picker, text)),
-    parts, list, footer);
+  const controls = h("div", { class: "row timeline-filters" }, kind, picker, text);
+  fill(page.root, heading("Events", controls), parts, list, footer);
   page.every(SECOND, load.soon);
 }

@@ -26,7 +26,8 @@ export const isLoopback = (address: string) =>
   /^(\w+:\/\/)?(localhost|127(\.\d+){3}|\[::1\])(:\d+)?\/?$/.test(address);
 
 // Returns a name that is safe for a file and a host.
-const plainName = (name: string) => name.replace(/[^\w.-]+/g, "-").replace(/^[.-]+/, "") || "device";
+const plainName = (name: string) =>
+  name.replace(/[^\w.-]+/g, "-").replace(/^[.-]+/, "") || "device";
 
 // Returns the command that saves a file in a folder of /etc/dunlin.
 export const saveFile = (path: string, lines: (string | false)[]) => [
@@ -45,7 +46,8 @@ export interface Newcomer { name: string; cell: string }
 export function openCommands(joining: Joining, device: Newcomer, urls: string[], user: string) {
   return [saveFile("agent.d/fleet.toml", [
     "[node]", `name = ${toml(device.name)}`, `fleet = ${toml(joining.fleet)}`,
-    `cell = ${toml(device.cell)}`, "", "[broker]", `url = ${toml(urls.length > 1 ? urls : urls[0])}`,
+    `cell = ${toml(device.cell)}`, "", "[broker]",
+    `url = ${toml(urls.length > 1 ? urls : urls[0])}`,
     urls.some(url => url.startsWith("mqtt:") && !isLoopback(url)) && "plain = true",
     joining.broker_login && `username = ${toml(user)}`,
     joining.broker_login && 'password_file = "/etc/dunlin/broker.password"',

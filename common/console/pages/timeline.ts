@@ -23,7 +23,8 @@ const ICONS = new Map([
 ]);
 const DEVICE_ICON =
   "M6 6h12v12H6zM9 3v3M15 3v3M9 18v3M15 18v3M3 9h3M3 15h3M18 9h3M18 15h3";
-const GOOD_NEWS = ["alert ended", "problem ended", "device online", "device appeared", "update kept"];
+const GOOD_NEWS =
+  ["alert ended", "problem ended", "device online", "device appeared", "update kept"];
 
 // This many similar entries in a row show as one line, which opens.
 const RUN_MIN = 4;
@@ -160,7 +161,8 @@ export function timeline(entries: Entry[], { opened, undoable, undo, hasOlder }:
     // A summary is a button, so it must not contain links.
     const text = h("span", {},
       sentence(run[0], devices > 1 ? least + count(devices, "device") : undefined)).textContent;
-    return h("li", {}, h("details", { ontoggle, open: run.some(({ cursor }) => opened.has(cursor)) },
+    const open = run.some(({ cursor }) => opened.has(cursor));
+    return h("li", {}, h("details", { ontoggle, open },
       h("summary", { class: "timeline-line" },
         line(run[0], text, `${least}${run.length} events since ` +
           moment(run[run.length - 1].time / 1000).slice(11))),
