@@ -357,6 +357,12 @@ class Catalog::Builder {
           *log.definitions, [](const auto& each) { return !each.second->steps.empty(); });
     }
     std::erase_if(catalog_.logs_, [](const Log& log) { return log.definitions == nullptr; });
+    for (std::size_t i = 0; i < catalog_.logs_.size(); ++i) {
+      for (const auto& [id, shape] : *catalog_.logs_[i].definitions) {
+        catalog_.streams_.at(shape->stream->name).definitions.emplace_back(i, id);
+        catalog_.tables_.at(shape->table->name).definitions.emplace_back(i, id);
+      }
+    }
   }
 
   // Finds out when the epochs began, for the devices that have points in several logs.

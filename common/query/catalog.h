@@ -42,6 +42,8 @@ class Catalog {
     // In the order of their declarations: by node, then by log, then by stream version.
     std::vector<Column> columns;
     bool dropped = false;  // a correction has deleted all readings, but later ones may exist
+    // Its definitions in ascending order: the index of a log in logs(), and the definition's id.
+    std::vector<std::pair<std::size_t, std::uint64_t>> definitions = {};
   };
 
   // Says which field of a schema each column shows. Its size depends only on the schema.

@@ -68,18 +68,22 @@ Result<void> ChunkIndex::start(const Catalog& catalog, ScanFilter filter) {
   packed_ = catalog.has_blocks() && !filter_.places;
   logs_.clear();
   by_id_.clear();
-  for (const Catalog::Log& log : catalog.logs()) {
-    if (filter_.logs && !filter_.logs(log)) continue;
-    Log wanted{&log};
-    if (filter_.wanted.stream) {
-      for (const auto& [id, shape] : *log.definitions) {
-        if (!filter_.wanted.includes(*shape)) continue;
-        wanted.ids.push_back(id);
-        if (has_as_field(*shape, filter_.tags)) wanted.untagged.push_back(id);
-      }
-      if (wanted.ids.empty()) continue;
+  const auto& streams = filter_.wanted.table ? catalog.tables() : catalog.streams();
+  if (!filter_.wanted.stream) {
+    for (const Catalog::Log& log : catalog.logs()) {
+      if (!filter_.logs || filter_.logs(log)) logs_.push_back({&log});
     }
-    logs_.push_back(std::move(wanted));
+  } else if (const auto stream = streams.find(*filter_.wanted.stream); stream != streams.end()) {
+    for (const auto& [index, id] : stream->second.definitions) {
+      const Catalog::Log& log = catalog.logs()[index];
+      if (logs_.empty() || logs_.back().log != &log) {
+        if (filter_.logs && !filter_.logs(log)) continue;
+        logs_.push_back({&log});
+      }
+      logs_.back().ids.push_back(id);
+      if (!filter_.tags.empty() && has_as_field(*log.definitions->at(id), filter_.tags))
+        logs_.back().untagged.push_back(id);
+    }
   }
   for (Log& log : logs_) by_id_.emplace_back(log.log->id, &log);
   std::ranges::sort(by_id_);

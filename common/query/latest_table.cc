@@ -34,11 +34,8 @@ struct LatestLine {
   Value value;
 };
 
-Result<void> add_latest(SamplesContext& context, const SeriesRequest& request,
+Result<void> add_latest(SeriesScan& scan, const ChosenFields& fields,
                         std::vector<LatestLine>& out) {
-  DUNLIN_ASSIGN(const ChosenFields fields,
-                choose_fields(*context.catalog, request.stream, request.fields));
-  SeriesScan scan(context, request, fields, SeriesScan::Wanted::latest);
   const std::ptrdiff_t before = std::ssize(out);
   while (true) {
     DUNLIN_ASSIGN(SeriesValues* const series, scan.next());
@@ -59,20 +56,40 @@ Result<void> add_latest(SamplesContext& context, const SeriesRequest& request,
   return {};
 }
 
-// Implements latest('*', fields). Skips the streams that have none of the fields.
-Result<void> add_all_latest(SamplesContext& context, const SeriesRequest& request,
-                            std::vector<LatestLine>& out) {
-  for (const auto& [name, stream] : context.catalog->streams()) {
-    if (is_internal_stream(name)) continue;
-    SeriesRequest one = request;
-    one.stream = name;
-    std::erase_if(one.fields, [&columns = stream.columns](const std::string& field) {
+// Returns the requested fields of each stream. '*' skips the streams that have none of the fields.
+Result<std::vector<ChosenFields>> requested_streams(const Catalog& catalog,
+                                                    const SeriesRequest& request) {
+  std::vector<ChosenFields> chosen;
+  if (request.stream != "*") {
+    DUNLIN_ASSIGN(chosen.emplace_back(), choose_fields(catalog, request.stream, request.fields));
+    return chosen;
+  }
+  for (const auto& [name, stream] : catalog.streams()) {
+    std::vector<std::string> fields = request.fields;
+    std::erase_if(fields, [&columns = stream.columns](const std::string& field) {
       const auto column = std::ranges::find(columns, field, &Catalog::Column::name);
       return column == columns.end() || !column->is_field;
     });
-    if (one.fields.empty() == request.fields.empty()) DUNLIN_TRY(add_latest(context, one, out));
+    if (is_internal_stream(name) || fields.empty() != request.fields.empty()) continue;
+    DUNLIN_ASSIGN(chosen.emplace_back(), choose_fields(catalog, name, fields));
   }
-  return {};
+  return chosen;
+}
+
+Result<std::vector<LatestLine>> latest_lines(SamplesContext& context,
+                                             const SeriesRequest& request) {
+  DUNLIN_ASSIGN(const std::vector<ChosenFields> streams,
+                requested_streams(*context.catalog, request));
+  std::deque<SeriesScan> scans;
+  for (const ChosenFields& fields : streams)
+    scans.emplace_back(context, request, fields, SeriesScan::Wanted::latest);
+  DUNLIN_TRY(SeriesScan::read_together(scans));
+  std::vector<LatestLine> lines;
+  for (const ChosenFields& fields : streams) {
+    DUNLIN_TRY(add_latest(scans.front(), fields, lines));
+    scans.pop_front();
+  }
+  return lines;
 }
 
 struct LatestFunction {
@@ -92,7 +109,6 @@ struct LatestFunction {
                                          sqlite3_value** values) {
     SeriesRequest query;
     std::optional<std::string> node, name;
-    std::vector<Line> lines;
     for (; *plan != 0; plan += 2, ++values) {
       const int column = plan[0] - 'A';
       if (column == kLatestStreamArgument) {
@@ -100,13 +116,12 @@ struct LatestFunction {
       } else if (column == kLatestFieldsArgument) {
         query.fields = field_names(text_of(*values));
       } else if (!equal_text(column == kLatestNode ? node : name, *values)) {
-        return lines;  // no row can match
+        return std::vector<Line>();  // no row can match
       }
     }
     if (node) query.nodes = {*node};
     if (name) query.names = {*name};
-    DUNLIN_TRY((query.stream == "*" ? add_all_latest : add_latest)(context, query, lines));
-    return lines;
+    return latest_lines(context, query);
   }
 
   static void show(const Line& line, int column, const ShowValue& out) {

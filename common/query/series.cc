@@ -23,6 +23,12 @@ bool selects(const std::vector<std::string>& wanted, const std::string& name) {
   return wanted.empty() || std::ranges::count(wanted, name) > 0;
 }
 
+// Returns whether one pass over a log is likely to be faster than one for each stream. Without
+// blocks all segments are loose, so that pass is long.
+bool has_many_streams(const Catalog& catalog, const Catalog::Log& log) {
+  return log.definitions->size() > (catalog.has_blocks() ? 32U : 256U);
+}
+
 std::optional<std::size_t> nanos_column(const Catalog::Stream& stream) {
   const auto found = std::ranges::find(stream.columns, kNanosField, &Catalog::Column::name);
   if (found == stream.columns.end()) return std::nullopt;
@@ -123,6 +129,11 @@ Result<void> SeriesScan::start() {
   if (latest_ && std::ranges::none_of(fields_.stream->columns, &Catalog::Column::is_tag))
     enough = std::bind_front(&SeriesScan::knows_latest, this);
   DUNLIN_TRY(scan_.start(*context_.catalog, filter(), enough));
+  for (ChunkIndex::Log& log : scan_.index().logs()) {
+    if (!read_together_ || !has_many_streams(*context_.catalog, *log.log)) continue;
+    log.loose = false;
+    log.unindexed = false;
+  }
   of_chunks_ = scan_.index().filter().wanted;
   of_chunks_.tags = false;
   DUNLIN_TRY(scan_.index().for_each_series([this](const auto& series) -> Result<void> {
@@ -254,6 +265,34 @@ Result<void> SeriesScan::read_unsorted(SegmentScan& scan) {
     DUNLIN_TRY(add_sorting({scan.log(), part, part.begin, scan.take_adjacent()}));
   }
   return {};
+}
+
+Result<void> SeriesScan::read_together(std::deque<SeriesScan>& scans) {
+  if (scans.size() < 2) return {};
+  std::unordered_map<const Catalog::Stream*, SeriesScan*> by_stream;
+  for (SeriesScan& each : scans) {
+    by_stream[each.fields_.stream] = &each;
+    each.read_together_ = true;
+  }
+  SamplesContext& context = scans.front().context_;
+  ScanFilter all = scans.front().filter();
+  all.wanted.stream.reset();
+  all.wanted.columns.clear();
+  all.logs = [&context, selected = all.logs](const Catalog::Log& log) {
+    return has_many_streams(*context.catalog, log) && selected(log);
+  };
+  SegmentScan scan(*context.db, context.segments_decoded);
+  DUNLIN_TRY(scan.start(*context.catalog, std::move(all)));
+  for (std::int64_t source = 0;;) {
+    DUNLIN_ASSIGN(const bool found, scan.next());
+    if (!found) return {};
+    if (std::exchange(source, scan.source()) != scan.source())
+      DUNLIN_TRY(scans.front().check_time());
+    const SegmentRows::Part part = scan.part();
+    const auto owner = by_stream.find(part.columns->shape->stream);
+    if (owner == by_stream.end()) continue;
+    DUNLIN_TRY(owner->second->add_sorting({scan.log(), part, part.begin, scan.take_adjacent()}));
+  }
 }
 
 // Adds readings of any series.

@@ -56,6 +56,11 @@ class SeriesScan {
   // Makes the scan look for no further series. The request's `label` may call this function.
   void stop() { stopped_ = true; }
 
+  // A segment may hold thousands of streams, and each stream's scan would decode it again. This
+  // function reads the loose segments of logs with many streams once, for all `scans`. They must
+  // want the latest values of different streams, agree in all else, and not have started.
+  static Result<void> read_together(std::deque<SeriesScan>& scans);
+
  private:
   friend class SeriesReadings;
   friend class Timeline;
@@ -105,7 +110,8 @@ class SeriesScan {
   const UtcMicros whole_min_, whole_max_;
   // If set, this function takes all readings, and the scan computes no totals.
   std::function<Result<void>(Group&, const Run&)> divert_;
-  bool for_timeline_ = false;  // start() finds only the indexed series, and released blocks count
+  bool read_together_ = false;  // read_together() has read a part of the logs
+  bool for_timeline_ = false;   // start() finds only the indexed series, and released blocks count
   SegmentScan scan_;
   WantedFields of_chunks_;  // what to decode of an indexed chunk, whose tags are known
   SegmentRows rows_;

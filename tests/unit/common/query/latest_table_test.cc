@@ -157,6 +157,48 @@ TEST_F(LatestTest, DecodesOnlyTheNewestSegments) {
   EXPECT_EQ(decoded_, 0);
 }
 
+TEST_F(LatestTest, DecodesASegmentOfManyStreamsOnce) {
+  open_as_gateway();
+  constexpr std::uint64_t kStreams = 40;
+  Origin receiver(*store_, 10), plain(*store_, 11);
+  define_air(plain);
+  plain.append({t_at(kStart, 7)});
+  plain.flush();
+  for (std::uint64_t id = 1; id <= kStreams; ++id) {
+    receiver.define(id, 1,
+                    {"car" + std::to_string(100 + id),
+                     {{"t", FieldType::decimal, "Cel", 1},
+                      {"h", FieldType::float64, "%", 0},
+                      {"s", FieldType::text, "", 0}}});
+  }
+  const auto write = [&](std::int64_t time, std::uint64_t step) {
+    for (std::uint64_t id = 1; id <= kStreams; id += step) {
+      Samples samples = t_at(kStart + time, time + static_cast<std::int64_t>(id));
+      samples.stream = id;
+      receiver.append({std::move(samples)});
+    }
+    receiver.flush();
+  };
+  const auto one_by_one = [&] {
+    std::string rows = answer("SELECT * FROM latest('air')");
+    for (std::uint64_t id = 1; id <= kStreams; ++id)
+      rows += answer("SELECT * FROM latest('car" + std::to_string(100 + id) + "')");
+    return rows;
+  };
+  write(200, 1);
+  write(300, 2);
+  const std::string all = answer("SELECT * FROM latest('*')");
+  EXPECT_EQ(decoded_, 3);
+  EXPECT_EQ(std::ranges::count(all, '|'), kStreams + 1);
+  EXPECT_EQ(all, one_by_one());
+
+  ASSERT_TRUE(test::pack_everything(*store_).ok());
+  write(100, 3);  // these readings are older than the packed ones
+  write(400, 5);
+  EXPECT_EQ(answer("SELECT * FROM latest('*')"), one_by_one());
+  EXPECT_EQ(answer("SELECT count(*) FROM latest('*') WHERE node = '" + plain.node() + "'"), "1 | ");
+}
+
 TEST_F(LatestTest, FindsDevicesThatStoppedLongAgo) {
   open_as_gateway();
   Origin dead(*store_, 10), live(*store_, 11);
