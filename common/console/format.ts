@@ -17,7 +17,8 @@ export function bytes(amount: number) {
 }
 
 // Symbols for the units of SenML and UCUM whose codes are hard to read.
-const SYMBOLS = new Map([["Cel", "°C"], ["%RH", "%"], ["1", ""], ["/", ""], ["By", "B"]]);
+const SYMBOLS = new Map([["Cel", "°C"], ["%RH", "%"], ["1", ""], ["/", ""], ["By", "B"],
+  ["m3", "m³"]]);
 
 export const symbol = (unit: string) => SYMBOLS.get(unit) ?? unit;
 

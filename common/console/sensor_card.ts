@@ -3,19 +3,25 @@ import { session } from "./api";
 import { mayCount } from "./counter";
 import { button, h, icon, svg, update } from "./dom";
 import { ago, isGateway, members, now } from "./fleet";
-import { DAY, HOUR, MINUTE, bytes, duration, moment, number, symbol } from "./format";
+import { DAY, HOUR, MINUTE, bytes, moment, number, symbol } from "./format";
 import { renameSensor } from "./pages/corrections";
 import { Trend } from "./sensor_history";
 import { Latest, Sensor, isState } from "./sensor_list";
 
 const VALUES_SHOWN = 4;
 const WIDTH = 200, HEIGHT = 40;
+// Sparklines of one kind of quantity share a colour. The patterns match "FIELD UNIT".
+const HUES = Object.entries({
+  water: /humid|moist|rain| (m3|m³|[lL])$/i, power: /power|energy|current| k?(Wh?|V|A)$/,
+  air: /co2|voc|pressure| (ppm|ppb|hPa)$/i,
+});
 
 // Returns a value and its unit.
 function textOf({ field, value }: Latest): [string, string] {
   if (field.type === "bool" && typeof value === "number") return [value ? "on" : "off", ""];
   if (typeof value !== "number") return [String(value), ""];
   if (symbol(field.unit) === "B") return bytes(value).split(" ") as [string, string];
+  if (symbol(field.unit) === "°C") return [value.toFixed(1), "°C"];
   return [number(Math.abs(value) < 1000 ? +value.toPrecision(4) : value), symbol(field.unit)];
 }
 
@@ -74,8 +80,9 @@ export class SensorCard {
   private readonly values = h("div", { class: "sensor-values" });
   private readonly trend = h("div", { class: "sensor-trend" });
   private readonly state = h("div", { class: "sensor-state" });
-  private readonly foot = h("footer");
-  readonly element = h("article", {}, this.head, this.values, this.state, this.trend, this.foot);
+  private readonly age = h("time");
+  readonly element =
+    h("article", {}, this.head, this.values, this.trend, h("footer", {}, this.state, this.age));
 
   // Calls `renamed` after a rename, and after its undo.
   constructor(private readonly renamed: () => unknown) {}
@@ -89,6 +96,8 @@ export class SensorCard {
     const fullName = sensor.words.map(word => word.text).join(", ");
     const key = sensor.words.find(word => word.from.startsWith("tag."))?.from.slice("tag.".length);
     this.element.className = `card sensor ${alerts.length ? "critical" : silent ? "warning" : ""}`;
+    this.element.dataset.hue =
+      HUES.find(([, pattern]) => pattern.test(`${main.label} ${main.field.unit}`))?.[0] ?? "";
     update(this.head,
       h("h3", {}, h("a", { href: addressOf(sensor, trend), title: fullName }, title.text)),
       about && h("p", {}, about),
@@ -101,22 +110,24 @@ export class SensorCard {
     const [amount, unit] = textOf(main), more = others.length - (VALUES_SHOWN - 1);
     update(this.values,
       h("p", { class: "sensor-main" }, h("b", {}, amount, unit && h("small", {}, ` ${unit}`)), " ",
-        label(main) !== title.text && h("span", {}, label(main))),
+        ![title.text, unit === "°C" && "temperature"].includes(label(main)) &&
+          h("span", {}, label(main))),
       others.length > 0 && h("ul", {}, others.slice(0, VALUES_SHOWN - 1).map(each =>
         h("li", {}, h("span", {}, label(each)), " ", h("b", {}, textOf(each).join(" ").trim()))),
       more > 0 && h("li", {}, h("span", {}, `${number(more)} more`))));
 
-    const offline = members.get(sensor.node)?.condition === "offline";
-    update(this.state, [...new Set(alerts.map(alert => alert.rule))].map(rule =>
-      h("a", { class: "badge", href: `#/alerts?${new URLSearchParams({ rule })}` }, `${rule} fires`)),
-    silent && h("span", { class: "badge warning" },
-      offline ? "Device offline" : `Silent for ${duration(now() - time)}`));
-
-    const drawn = trend?.field === main.field.name && trend.buckets.length > 0;
+    const drawn = trend?.field === main.field.name && trend.buckets.length > 1;
     update(this.trend, drawn && svg("svg",
       { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", "aria-hidden": "true" },
       ...sparkline(main, trend)));
-    update(this.foot, h("span", {}, drawn && spanText(trend.to - trend.buckets[0].time)),
-      h("time", { datetime: moment(time) }, ago(time)));
+
+    const offline = members.get(sensor.node)?.condition === "offline";
+    update(this.state,
+      [...new Set(alerts.map(alert => alert.rule))].map(rule => h("a",
+        { class: "badge", href: `#/alerts?${new URLSearchParams({ rule })}` }, `${rule} fires`)),
+      silent && h("span", { class: "badge warning" }, offline ? "Device offline" : "Silent"),
+      drawn && !silent && !alerts.length && spanText(trend.to - trend.buckets[0].time));
+    this.age.dateTime = moment(time);
+    update(this.age, ago(time));
   }
 }

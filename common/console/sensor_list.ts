@@ -2,7 +2,7 @@
 import { Field, Rows, Value, isTag, request } from "./api";
 import { Catalog, catalog } from "./chart_query";
 import { Alert } from "./firing";
-import { nameOf } from "./fleet";
+import { nameOf, status } from "./fleet";
 import { DAY, SECOND } from "./format";
 import { Tags, parseTags, tagsId } from "./tags";
 
@@ -57,6 +57,11 @@ function describeEntity(sensor: Sensor) {
     label: String(find("device_class_str")?.value ?? "") }];
 }
 
+// A short number says nothing without its key, as in "floor 2".
+function tagText({ tags }: Sensor, key: string) {
+  return /^[\d.-]{1,4}$/.test(tags[key]) ? `${key} ${tags[key]}` : tags[key] ?? "";
+}
+
 // Names the sensors of one stream. Tags that tell them apart come before the stream's name.
 function nameAll(sensors: Sensor[], keys: string[], manyNodes: boolean) {
   const variety = new Map(keys.map(key => [key, new Set(sensors.map(each => each.tags[key])).size]));
@@ -73,9 +78,9 @@ function nameAll(sensors: Sensor[], keys: string[], manyNodes: boolean) {
   const spread = sensors.some(each => each.node !== sensors[0].node);
   for (const sensor of sensors) {
     const words = (some: string[]) => some.filter(key => sensor.tags[key])
-      .map(key => ({ from: `tag.${key}`,
-        text: /^[\d.-]{1,4}$/.test(sensor.tags[key]) ? `${key} ${sensor.tags[key]}` : sensor.tags[key] }));
-    const device = manyNodes ? [{ from: "device", text: nameOf(sensor.node) }] : [];
+      .map(key => ({ from: `tag.${key}`, text: tagText(sensor, key) }));
+    const needsDevice = spread || (manyNodes && sensor.node !== status.self);
+    const device = needsDevice ? [{ from: "device", text: nameOf(sensor.node) }] : [];
     const first = words(before), byDevice = spread && !first.length;
     sensor.words = [...byDevice ? device : first, { from: "stream", text: sensor.stream },
       ...words(after), ...byDevice ? [] : device];
@@ -131,7 +136,7 @@ export async function loadSensors(node: string | undefined, signal: AbortSignal)
 export function groupOf(sensor: Sensor, grouping: string) {
   if (grouping === "stream") return sensor.kind;
   if (grouping === "device") return nameOf(sensor.node);
-  return grouping.startsWith("tag.") ? sensor.tags[grouping.slice("tag.".length)] ?? "" : "";
+  return grouping.startsWith("tag.") ? tagText(sensor, grouping.slice("tag.".length)) : "";
 }
 
 // Returns the keys of the tags that these sensors have.
@@ -147,7 +152,8 @@ export function defaultGrouping(sensors: Sensor[]) {
   const place = PLACE_KEYS.find(key => 3 * sensors.filter(each => each.tags[key]).length > sensors.length);
   if (place) return `tag.${place}`;
   return ["tag.host", "device", "stream"].find(grouping => {
-    const { size } = new Set(sensors.map(each => groupOf(each, grouping)));
-    return size > 1 && 2 * size <= sensors.length;
+    const titles = sensors.map(each => groupOf(each, grouping)).filter(Boolean);
+    const { size } = new Set(titles);
+    return size > 1 && 2 * size <= titles.length && 2 * titles.length > sensors.length;
   }) ?? "none";
 }

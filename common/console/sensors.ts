@@ -209,6 +209,7 @@ class Board {
         h("h2", {}, h("span", {}, text), " ", total > this.columns && muted(number(total))),
         sensors.map(sensor => this.cards.get(sensor.id)!.element));
       group.style.setProperty("--columns", String(Math.min(sensors.length, this.columns)));
+      if (urgent && this.columns === 2) group.style.gridColumn = "1 / -1";
       return group;
     }));
     if (this.grid.contains(focused)) focused.focus({ preventScroll: true });

@@ -29,6 +29,7 @@ const round = (value, digits = 1) => +value.toFixed(digits);
 //   air       room; co2
 //   door      room, name; state, which is "open" or "closed"
 //   freezer   room; temperature. It has one spike of 85 °C, at `gateway.spike` (milliseconds).
+//   plug      room, name; power
 //   meter     no tags; power, and the counter energy
 //   water     no tags; the counter volume
 export async function house(fleet) {
@@ -55,6 +56,8 @@ export async function house(fleet) {
   gateway.spike = time(3);
   await store(gateway, 'freezer', ['room'], { temperature: 'Cel' }, rows((age) =>
     ['Kitchen', age === 3 ? 85 : round(-19.5 + 1.6 * (age * 0.5 % 1) + 0.2 * wander(age, 3))]));
+  await store(gateway, 'plug', ['room', 'name'], { power: 'W' }, rows((age) =>
+    ['Kitchen', 'Dishwasher', round(0.8 + 1850 * bump(age, 18, 0.5) + 1700 * bump(age, 7, 0.5))]));
 
   let energy = 8412, volume = 318;
   await store(gateway, 'meter', [], { power: 'W', energy: 'kWh' }, rows((age) => {
