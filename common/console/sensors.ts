@@ -46,6 +46,7 @@ class Board {
   private shown: Sensor[] = [];
   private cards = new Map<string, SensorCard>();
   private trends = new Map<string, Trend>();
+  private hasRhythms = false;
   private layout = "";
   private columns = 0;
   private filter = "";
@@ -71,6 +72,7 @@ class Board {
       loadTrends(this.shown, this.trends, page.signal, () => this.showCards()), SECOND);
     const rhythms = page.task(async () => {
       if (!await learnRhythms(this.sensors ?? [], page.signal)) return;
+      this.hasRhythms = true;
       this.show();
       rhythms.soon();
     });
@@ -154,6 +156,8 @@ class Board {
     const grouping = choices.has(this.grouping) ? this.grouping : defaultGrouping(sensors);
     if (this.groupings.value !== grouping) this.groupings.value = grouping;
     this.tools.hidden = sensors.length < 2 && !this.search.value && !this.filter;
+    // The first count waits for the rhythms, or it would call silent sensors well for a moment.
+    if (!this.hasRhythms && unjudged(sensors).length) return;
     this.options.counted?.(
       { all: sensors.length, firing: amounts.get("firing")!, silent: amounts.get("silent")! });
   }

@@ -1,0 +1,132 @@
+// Tests Overview: the cards of sensors, the list of problems, and renaming.
+import assert from 'node:assert/strict';
+import { click, isAccessible, scenario, shows } from './browser.mjs';
+import { crowd, introduce, sendBadSegment } from './crowd.mjs';
+import { eventually } from './fleet.mjs';
+import { house, sensors } from './scenes.mjs';
+
+const HOUR = 3_600_000;
+const card = (name) => `.sensor:has(h3 a[title="${name}"])`;
+const group = (title) => `.sensor-group:has(h2 > :text-is("${title}"))`;
+const addressOf = async (link) =>
+  [...new URLSearchParams((await link.getAttribute('href')).split('?')[1])];
+
+scenario('a home has a live card for each sensor, and can rename one', async (fleet, browser) => {
+  const gateway = await house(fleet);
+  const page = await browser.open(gateway.url);
+  await shows(page, 'h1', ['14 sensors; 1 silent']);
+  await shows(page, '.sensor-group h2 > :first-child', ['Needs attention', 'Bathroom', 'Bedroom',
+    'Garden', 'Kitchen', 'Living room', 'Office', 'Others']);
+  await shows(page, `${group('Needs attention')} :is(h3, .badge)`, ['Shed', 'Silent']);
+  for (const [room, value] of await gateway.sql(
+    "SELECT tags ->> 'room', value FROM latest('climate', 'temperature')")) {
+    await shows(page, `${card(`${room}, climate`)} .sensor-main b`, [`${value.toFixed(1)} °C`]);
+  }
+  await eventually(async () => await page.locator('.sensor-trend svg').count() === 14);
+  assert.deepEqual(await addressOf(page.locator(`${card('Kitchen, freezer')} h3 a`)), [
+    ['stream', 'freezer'], ['field', 'temperature'], ['node', gateway.id], ['tag.room', 'Kitchen'],
+    ['span', String(24 * HOUR)]]);
+
+  await fetch(`${gateway.url}v1/rules/damp`,
+    { method: 'PUT', body: JSON.stringify({ condition: 'climate.humidity > 80', scope: 'fleet' }) });
+  await page.locator(`${card('Bathroom, climate')} h3 a`).focus();
+  await eventually(async () => {
+    await gateway.write(['climate,room=Bathroom temperature=22.9,humidity=88']);
+    return (await gateway.get('v1/status')).attention === 1;
+  });
+  await shows(page, 'h1', ['14 sensors; 1 alarm, 1 silent']);
+  await shows(page, '.sensor.critical :is(.sensor-main, [href="#/alerts?rule=damp"])',
+    ['88 % humidity', 'damp fires']);
+  await shows(page, `${group('Needs attention')} h3`, ['Bathroom', 'Shed']);
+  await shows(page, ':focus', ['Bathroom']);
+  await shows(page, '.problems a[href="#/alerts"]', ['Alerts']);
+  assert.doesNotMatch(await page.locator('main').innerText(), /\b(cell|gateway|broker)/i);
+  await isAccessible(page);
+
+  const rooms = async () => (await gateway.sql('SELECT DISTINCT room FROM stream_climate')).flat();
+  await click(page, 'Rename Office, climate');
+  await page.getByLabel('New name').fill('Garden');
+  await shows(page, '.correction p', ['This renames 433 readings.',
+    '“Garden” exists already. Both histories become one.']);
+  await page.getByLabel('New name').fill("Ada's <b>");
+  await page.getByLabel('Applies to').selectOption('all');
+  await shows(page, '.correction p', ['This renames 866 readings.']);
+  await click(page, 'Rename');
+  await shows(page, `${group("Ada's <b>")} h3`, ['air', 'climate']);
+  assert(!(await rooms()).includes('Office'));
+  await click(page, 'Undo');
+  await shows(page, `${group('Office')} h3`, ['air', 'climate']);
+  await click(page, 'Rename water');
+  await page.getByLabel('New name').fill('mains');
+  await click(page, 'Rename');
+  await shows(page, `${group('Others')} h3`, ['mains', 'meter']);
+
+  const phone = await browser.open(gateway.url, { phone: true, dark: true });
+  await shows(phone, 'h1', ['14 sensors; 1 alarm, 1 silent']);
+  const { y, height } = await phone.locator('.sensor').first().boundingBox();
+  assert(y + height < (await phone.locator('#pages').boundingBox()).y);
+  await isAccessible(phone);
+}, { alone: true });
+
+scenario('sensors get names, and are silent by their own rhythm', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const page = await browser.open(gateway.url);
+  await shows(page, 'h1', ['No readings yet']);
+  await shows(page, 'main a[href="#/add-device"]', ['Add a device']);
+
+  const now = Date.now(), every = (hours, last, line) => Array.from({ length: 20 },
+    (_, n) => `${line} ${Math.round(now - (last + n * hours) * HOUR)}`);
+  const lines = [
+    '°C,domain=sensor,entity_id=hall_t value=21.5,friendly_name_str="Hall"',
+    'binary_sensor.door,domain=binary_sensor,entity_id=door state="on",value=1',
+    'cpu,cpu=cpu0,host=pi usage_idle=90,usage_user=3', 'cpu,cpu=cpu1,host=pi usage_idle=92,usage_user=7',
+    'zigbee,__proto__=<img>,room=attic battery=97,linkquality=120,humidity=48',
+    ...every(0.1, 2, 'quick level=1'), ...every(6, 9, 'slow level=2'),
+    ...every(24 * 7, 24 * 8, 'weekly level=3')];
+  await gateway.write(lines, 'home');
+  await gateway.write(['twin level=4'], 'first');
+  await gateway.write(['twin level=5'], 'second');
+  await page.getByLabel('Group by').selectOption('none');
+  await shows(page, '.sensor :is(header, .sensor-main b)', [['quick', '1'], ['attic', 'zigbee · <img>', '48'],
+    ['cpu0', 'cpu · pi', '3'], ['cpu1', 'cpu · pi', '7'], ['door', 'on'], ['Hall', 'hall_t', '21.5 °C'],
+    ['slow', '2'], ['twin', 'first', '4'], ['twin', 'second', '5'], ['weekly', '3'],
+  ].flatMap((texts) => [texts.slice(0, -1).join(''), texts.at(-1)]));
+  await shows(page, '.sensor.warning h3', ['quick']);
+  await gateway.write(['quick level=6'], 'home');
+  await shows(page, 'h1', ['10 sensors; all is well']);
+}, { alone: true });
+
+scenario('search, filter and pages reach any of a thousand sensors', async (fleet, browser) => {
+  const gateway = await sensors(fleet, 1000);
+  const page = await browser.open(gateway.url);
+  await shows(page, `${group('Needs attention')} h3`, ['s-7', 's-507']);
+  await click(page, 'Next');
+  await shows(page, '.sensor-pager span', ['49 to 96 of 1,000']);
+  await eventually(async () => await page.locator('.sensor-trend svg').count() === 48);
+  await page.getByLabel('Find a sensor').fill('s-777');
+  await shows(page, '.sensor-group :is(h2, h3)', ['floor 16 ', 's-777']);
+  await page.getByLabel('Find a sensor').fill('');
+  await page.getByLabel('Group by').selectOption('stream');
+  await click(page, 'Silent');
+  await page.reload();
+  await shows(page, '.sensor-group :is(h2, h3)', ['climate ', 's-7', 's-507']);
+  await page.goto(gateway.url);
+  await shows(page, '.sensor-group h2', ['Needs attention ', 'climate 998']);
+}, { alone: true });
+
+scenario('each problem links to its cause, and equal ones share a line', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const page = await browser.open(gateway.url);
+  await shows(page, 'h1', ['No devices yet']);
+  const pond = await fleet.agent('pond', { toml: '[[input]]\ntype = "csv"\nfile = "missing.csv"' });
+  const [node] = await introduce(gateway,
+    crowd(121).map(({ name }, n) => ({ name, down: n > 0 })));
+  await sendBadSegment(fleet, node);
+  await shows(page, 'h1', ['2 devices report; 122 need attention']);
+  await shows(page, '.problems li:has([href="#/devices?state=offline"]) b', ['120 devices are offline']);
+  await shows(page, '.overview-head [href="#/devices?state=offline"]', ['Offline 120']);
+  await shows(page, '.problems li:has([href="#/events"]) p', /quarantine/);
+  await isAccessible(page);
+  await page.locator('.problems li', { hasText: 'missing.csv' }).click();
+  await eventually(() => page.url().endsWith(`#/device?id=${pond.id}&tab=inputs`));
+});
