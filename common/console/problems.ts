@@ -24,7 +24,8 @@ function placeOf({ code, node }: Problem): [href: string, name: string] {
 
 const since = ({ code, since_us }: Problem) => since_us > 0 &&
   ` It ${code === "offline" ? "was last heard" : "began"} ${ago(since_us / 1000)}.`;
-const level = ({ severity }: Problem) => h("span", { class: `badge ${severity}` }, SEVERITIES[severity]);
+const level = ({ severity }: Problem) =>
+  h("span", { class: `badge ${severity}` }, SEVERITIES[severity]);
 
 // Returns the problems in full, with their advice.
 export function problemList(problems: Problem[]) {
@@ -68,7 +69,8 @@ function lineOf(alike: Problem[], unfold: () => void) {
     [index ? ", " : ": ", h("a", { href: placeOf(each)[0] }, nameOf(each.node))]);
   const plural = PLURALS.get(first.code);
   return h("li", {}, level(first),
-    h("p", {}, h("b", {}, isCut && "At least ", `${number(amount)} ${plural ?? "similar problems"}`),
+    h("p", {},
+      h("b", {}, isCut && "At least ", `${number(amount)} ${plural ?? "similar problems"}`),
       !isAlone() && [names, byNode.length > NAMES_SHOWN && " and others"], ". ",
       (!plural || isAlone()) && first.cause),
     offline ? h("a", { class: "problem-place", href: "#/devices?state=offline" }, "Devices")
@@ -107,7 +109,7 @@ export class ProblemSummary {
       h("ul", { class: "card problems brief" }, lines.map(alike => lineOf(alike, setOpen(true)))));
     update(this.footer, this.open ? [button("Show less", setOpen(false)),
       total > problems.length && muted(`${number(total - problems.length)} more are less urgent.`)]
-      : hidden > 0 && button(lines.length ? `Show ${number(hidden)} more` : `Show ${count(hidden, "note")}`,
-        setOpen(true)));
+      : hidden > 0 && button(
+        `Show ${lines.length ? `${number(hidden)} more` : count(hidden, "note")}`, setOpen(true)));
   }
 }

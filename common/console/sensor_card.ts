@@ -25,14 +25,15 @@ function textOf({ field, value }: Latest): [string, string] {
   return [number(Math.abs(value) < 1000 ? +value.toPrecision(4) : value), symbol(field.unit)];
 }
 
-// Draws a number as a line, a counter as bars of its increase, and a state as a tick at each change.
+// Draws a number as a line, a counter as bars of its increase, and a state as ticks at changes.
 function sparkline(latest: Latest, { buckets, bucket, to }: Trend) {
   const from = buckets[0].time, end = Math.max(to, latest.time, from + 1);
   const x = (time: number) => (WIDTH * (time - from) / (end - from)).toFixed(1);
   const path = (kind: string, d: string) => svg("path", { class: kind, d });
-  const bars = (heights: number[]) => [path("base", `M0 ${HEIGHT}H${WIDTH}`), path("bars",
-    heights.map((height, index) =>
-      (height > 0 ? `M${x(buckets[index].time)} ${HEIGHT}v-${(HEIGHT * height).toFixed(1)}` : "")).join(""))];
+  const bar = (height: number, index: number) =>
+    (height > 0 ? `M${x(buckets[index].time)} ${HEIGHT}v-${(HEIGHT * height).toFixed(1)}` : "");
+  const bars = (heights: number[]) =>
+    [path("base", `M0 ${HEIGHT}H${WIDTH}`), path("bars", heights.map(bar).join(""))];
   if (isState(latest)) {
     return bars(buckets.map(({ values: [first, last] }, index) =>
       (first !== last || (index > 0 && first !== buckets[index - 1].values[1]) ? 0.6 : 0)));
@@ -55,14 +56,16 @@ function sparkline(latest: Latest, { buckets, bucket, to }: Trend) {
   const runs: number[][][] = [];
   points.forEach((point, index) =>
     (index && pauses[index] <= longest ? runs[runs.length - 1].push(point) : runs.push([point])));
-  const line = (run: number[][]) => `M${run.map(([time, value]) => `${x(time)} ${y(value)}`).join(" ")}h0`;
+  const line = (run: number[][]) =>
+    `M${run.map(([time, value]) => `${x(time)} ${y(value)}`).join(" ")}h0`;
   return [path("area", runs.map(run => `${line(run)}V${HEIGHT}H${x(run[0][0])}z`).join("")),
     path("line", runs.map(line).join(""))];
 }
 
 function spanText(span: number) {
   if (span < MINUTE) return `${Math.ceil(span / 1000)} s`;
-  return span < 2 * HOUR ? `${Math.round(span / MINUTE)} min` : `${Math.min(24, Math.round(span / HOUR))} h`;
+  return span < 2 * HOUR ? `${Math.round(span / MINUTE)} min`
+    : `${Math.min(24, Math.round(span / HOUR))} h`;
 }
 
 function addressOf({ stream, node, tags, values, time }: Sensor, trend?: Trend) {
@@ -106,7 +109,8 @@ export class SensorCard {
         { "aria-label": `Rename ${fullName}`, title: "Rename" }));
 
     // A field may be much older than the others, and must not pass for a present value.
-    const label = (each: Latest) => each.label + (each.time < time - DAY ? ` (${ago(each.time)})` : "");
+    const label = (each: Latest) =>
+      each.label + (each.time < time - DAY ? ` (${ago(each.time)})` : "");
     const [amount, unit] = textOf(main), more = others.length - (VALUES_SHOWN - 1);
     update(this.values,
       h("p", { class: "sensor-main" }, h("b", {}, amount, unit && h("small", {}, ` ${unit}`)), " ",

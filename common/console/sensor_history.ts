@@ -1,4 +1,4 @@
-// Reads the past of sensors: the points of sparklines, and the rhythm that tells when one is silent.
+// Reads the past of sensors: their sparklines, and the rhythm that tells when one is silent.
 import { Rows, Value, request } from "./api";
 import { now } from "./fleet";
 import { DAY, HOUR, MINUTE, SECOND } from "./format";
@@ -7,7 +7,9 @@ import { parseTags } from "./tags";
 
 // `values` follow the aggregates of the request.
 export interface Bucket { time: number; count: number; values: Value[] }
-export interface Trend { field: string; buckets: Bucket[]; bucket: number; to: number; loaded: number }
+export interface Trend {
+  field: string; buckets: Bucket[]; bucket: number; to: number; loaded: number;
+}
 
 // Splits sensors into batches with the same key, which one request can cover.
 function batchesOf(sensors: Sensor[], keyOf: (sensor: Sensor) => unknown) {
@@ -92,7 +94,8 @@ export async function loadTrends(
   const due = sensors.filter(({ id, values, time }) => {
     const trend = trends.get(id);
     if (trend?.field !== values[0].field.name) return true;
-    const rest = time > trend.to ? Math.min(Math.max(trend.bucket, 3 * SECOND), MINUTE) : 5 * MINUTE;
+    const rest =
+      time > trend.to ? Math.min(Math.max(trend.bucket, 3 * SECOND), MINUTE) : 5 * MINUTE;
     return now() - trend.loaded > rest;
   });
   const batches = batchesOf(due, ({ values, time }) =>
@@ -123,7 +126,8 @@ function usualPause(buckets: Bucket[], length: number) {
 // A sensor is silent after three of its usual pauses, or after a day if it has no known rhythm. A
 // state, such as that of a door, may rest for a day in any case.
 export function isSilent(sensor: Sensor) {
-  const pause = rhythms.get(sensor.id)?.pause, least = isState(sensor.values[0]) ? DAY : SILENCE_MIN;
+  const pause = rhythms.get(sensor.id)?.pause;
+  const least = isState(sensor.values[0]) ? DAY : SILENCE_MIN;
   return now() - sensor.time > (pause === undefined ? DAY : Math.max(3 * pause, least));
 }
 

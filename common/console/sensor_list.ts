@@ -30,7 +30,8 @@ const NAME_KEYS = ["friendly_name", "name", "sensor", "label", "entity_id"];
 const PLACE_KEYS = ["room", "area", "location", "place", "zone", "site", "building", "floor"];
 const MAIN_FIELDS = [/^(contact|occupancy|water_leak|smoke)$/, /^(co2|power)$/, /^temp/i,
   /^(value|state)$/, /^(usage_user|used_percent|load_?1)$/, /^humid/i];
-const MINOR_FIELDS = [/^batt/i, /^(linkquality|rssi|snr|voltage|device_temp|last_seen|update|uptime)/i];
+const MINOR_FIELDS =
+  [/^batt/i, /^(linkquality|rssi|snr|voltage|device_temp|last_seen|update|uptime)/i];
 
 function rankOf({ field, value, time }: Latest, newest: number) {
   if (time < newest - DAY) return 300;
@@ -64,7 +65,8 @@ function tagText({ tags }: Sensor, key: string) {
 
 // Names the sensors of one stream. Tags that tell them apart come before the stream's name.
 function nameAll(sensors: Sensor[], keys: string[], manyNodes: boolean) {
-  const variety = new Map(keys.map(key => [key, new Set(sensors.map(each => each.tags[key])).size]));
+  const variety =
+    new Map(keys.map(key => [key, new Set(sensors.map(each => each.tags[key])).size]));
   const weight = (key: string) => {
     if (NAME_KEYS.includes(key)) return 1e9 - NAME_KEYS.indexOf(key);
     if (["host", "domain", "_db"].includes(key)) return 0;
@@ -122,7 +124,8 @@ function sensorsOf(rows: Row[], known: Catalog) {
 // `truncated`.
 export async function loadSensors(node: string | undefined, signal: AbortSignal) {
   const sql = `
-    SELECT stream, node, tags, field, iif(typeof(value) = 'text', substr(value, 1, 200), value), time
+    SELECT stream, node, tags, field,
+      iif(typeof(value) = 'text', substr(value, 1, 200), value), time
     FROM latest('*') ${node ? "WHERE node = ?" : ""} LIMIT ${VALUES_MAX}`;
   const body = JSON.stringify({ sql, params: node ? [node] : [] });
   const [{ rows }, known] =
@@ -149,7 +152,8 @@ export function tagKeys(sensors: Sensor[]) {
 
 // Chooses a place if many sensors name one. Else chooses what forms groups of several sensors.
 export function defaultGrouping(sensors: Sensor[]) {
-  const place = PLACE_KEYS.find(key => 3 * sensors.filter(each => each.tags[key]).length > sensors.length);
+  const place = PLACE_KEYS.find(key =>
+    3 * sensors.filter(each => each.tags[key]).length > sensors.length);
   if (place) return `tag.${place}`;
   return ["tag.host", "device", "stream"].find(grouping => {
     const titles = sensors.map(each => groupOf(each, grouping)).filter(Boolean);

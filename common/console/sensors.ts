@@ -141,7 +141,8 @@ class Board {
   }
 
   private showTools(sensors: Sensor[]) {
-    const amounts = new Map([...FILTERS].map(([name, [, test]]) => [name, sensors.filter(test).length]));
+    const amounts =
+      new Map([...FILTERS].map(([name, [, test]]) => [name, sensors.filter(test).length]));
     const offered = [...FILTERS].filter(([name]) => amounts.get(name) || name === this.filter);
     update(this.filters, offered.length > 1 && offered.map(([name, [label]]) =>
       button([label, " ", muted(number(amounts.get(name)!))], () => {
@@ -168,8 +169,8 @@ class Board {
     const terms = this.search.value.toLowerCase().split(/\s+/).filter(Boolean);
     const matches = ({ words, values, tags }: Sensor) => {
       const text = [...words.map(word => word.text), ...values.map(each => each.label),
-        ...Object.entries(tags).map(pair => (pair[1] ? pair.join("=") : ""))].join(" ").toLowerCase();
-      return terms.every(term => text.includes(term));
+        ...Object.entries(tags).map(pair => (pair[1] ? pair.join("=") : ""))].join(" ");
+      return terms.every(term => text.toLowerCase().includes(term));
     };
     const found = sensors.filter(FILTERS.get(this.filter)![1])
       .filter(sensor => !terms.length || matches(sensor)).map(sensor => {
@@ -177,7 +178,8 @@ class Board {
         return { sensor, rank, title: rank ? "" : groupOf(sensor, this.groupings.value),
           name: sensor.words.map(word => word.text).join(" ") };
       }).sort((a, b) => b.rank - a.rank || +!a.title - +!b.title ||
-        (a.title === b.title ? inOrder(a.name, b.name) : inOrder(a.title, b.title) || (a.title < b.title ? -1 : 1)));
+        (a.title === b.title ? inOrder(a.name, b.name)
+          : inOrder(a.title, b.title) || (a.title < b.title ? -1 : 1)));
     if (this.first >= found.length) this.first = 0;
     const groups: Group[] = [];
     found.forEach(({ sensor, rank, title }, index) => {
@@ -239,14 +241,17 @@ class Board {
         : !found && placeholder("No sensor matches", "Change the search or the filter."),
       sensors.truncated && h("p", { class: "error" },
         `There are more sensors than these ${number(sensors.length)}. Explore and SQL find them.`),
-      this.alerts.truncated && h("p", { class: "error" }, "More sensors alarm than are marked here."),
-      waiting > PAGE_CARDS && muted(`Still checking whether ${count(waiting, "sensor")} are silent.`));
+      this.alerts.truncated &&
+        h("p", { class: "error" }, "More sensors alarm than are marked here."),
+      waiting > PAGE_CARDS &&
+        muted(`Still checking whether ${count(waiting, "sensor")} are silent.`));
     const turn = (label: string, step: number) => button(label, () => {
       this.turnTo(this.first + step);
       this.element.scrollIntoView();
     }, { disabled: this.first + step < 0 || this.first + step >= found });
     update(this.pager, found > PAGE_CARDS && [turn("Previous", -PAGE_CARDS),
-      muted(`${number(this.first + 1)} to ${number(this.first + this.shown.length)} of ${number(found)}`),
+      muted(`${number(this.first + 1)} to ${number(this.first + this.shown.length)} `,
+        `of ${number(found)}`),
       turn("Next", PAGE_CARDS)]);
   }
 }

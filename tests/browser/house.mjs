@@ -48,7 +48,8 @@ export async function house(fleet) {
       Math.round(humidity - 2 * swing * daily(age) + 2 * wander(age, n + 9)),
       battery + Math.floor(age / 30)], room === 'Shed' ? 5 : 0)));
   await store(gateway, 'air', ['room'], { co2: 'ppm' }, [['Bedroom', 13], ['Office', 4]].flatMap(
-    ([room, at]) => rows((age) => [room, Math.round(520 + 640 * bump(age, at, 3.5) + 40 * wander(age, at))])));
+    ([room, at]) => rows((age) =>
+      [room, Math.round(520 + 640 * bump(age, at, 3.5) + 40 * wander(age, at))])));
   await store(gateway, 'door', ['room', 'name'], { state: '' },
     [48, 24, 0].flatMap((day) => [22.5, 21, 10.2, 9.5, 6, 2.4, 0.8].flatMap((age) => [
       [time(day + age), 'Living room', 'Terrace door', 'open'],
@@ -67,7 +68,8 @@ export async function house(fleet) {
     return [Math.round(power), round(energy, 2)];
   }));
   await store(gateway, 'water', [], { volume: 'm3' }, rows((age) => {
-    volume += 0.001 + 0.016 * bump(age, 9.5, 0.9) + 0.009 * bump(age, 20, 1.6) + 0.006 * bump(age, 3, 1);
+    volume += 0.001 + 0.016 * bump(age, 9.5, 0.9) + 0.009 * bump(age, 20, 1.6) +
+      0.006 * bump(age, 3, 1);
     return [round(volume, 3)];
   }));
   return gateway;
@@ -86,6 +88,7 @@ export async function sensors(fleet, amount = 1000) {
         round(21 + daily(age, n % 7) + wander(age, n)), Math.round(48 + 6 * wander(age, n + 1))]);
     }
   }
-  await store(gateway, 'climate', ['floor', 'sensor'], { temperature: 'Cel', humidity: '%RH' }, rows);
+  await store(gateway, 'climate', ['floor', 'sensor'],
+    { temperature: 'Cel', humidity: '%RH' }, rows);
   return gateway;
 }

@@ -28,7 +28,8 @@ scenario('a home has a live card for each sensor, and can rename one', async (fl
     ['span', String(24 * HOUR)]]);
 
   await fetch(`${gateway.url}v1/rules/damp`,
-    { method: 'PUT', body: JSON.stringify({ condition: 'climate.humidity > 80', scope: 'fleet' }) });
+    { method: 'PUT',
+      body: JSON.stringify({ condition: 'climate.humidity > 80', scope: 'fleet' }) });
   await page.locator(`${card('Bathroom, climate')} h3 a`).focus();
   await eventually(async () => {
     await gateway.write(['climate,room=Bathroom temperature=22.9,humidity=88']);
@@ -79,7 +80,8 @@ scenario('sensors get names, and are silent by their own rhythm', async (fleet, 
   const lines = [
     '°C,domain=sensor,entity_id=hall_t value=21.5,friendly_name_str="Hall"',
     'binary_sensor.door,domain=binary_sensor,entity_id=door state="on",value=1',
-    'cpu,cpu=cpu0,host=pi usage_idle=90,usage_user=3', 'cpu,cpu=cpu1,host=pi usage_idle=92,usage_user=7',
+    'cpu,cpu=cpu0,host=pi usage_idle=90,usage_user=3',
+    'cpu,cpu=cpu1,host=pi usage_idle=92,usage_user=7',
     'zigbee,__proto__=<img>,room=attic battery=97,linkquality=120,humidity=48',
     ...every(0.1, 2, 'quick level=1'), ...every(6, 9, 'slow level=2'),
     ...every(24 * 7, 24 * 8, 'weekly level=3')];
@@ -87,8 +89,9 @@ scenario('sensors get names, and are silent by their own rhythm', async (fleet, 
   await gateway.write(['twin level=4'], 'first');
   await gateway.write(['twin level=5'], 'second');
   await page.getByLabel('Group by').selectOption('none');
-  await shows(page, '.sensor :is(header, .sensor-main b)', [['quick', '1'], ['attic', 'zigbee · <img>', '48'],
-    ['cpu0', 'cpu · pi', '3'], ['cpu1', 'cpu · pi', '7'], ['door', 'on'], ['Hall', 'hall_t', '21.5 °C'],
+  await shows(page, '.sensor :is(header, .sensor-main b)', [
+    ['quick', '1'], ['attic', 'zigbee · <img>', '48'], ['cpu0', 'cpu · pi', '3'],
+    ['cpu1', 'cpu · pi', '7'], ['door', 'on'], ['Hall', 'hall_t', '21.5 °C'],
     ['slow', '2'], ['twin', 'first', '4'], ['twin', 'second', '5'], ['weekly', '3'],
   ].flatMap((texts) => [texts.slice(0, -1).join(''), texts.at(-1)]));
   await shows(page, '.sensor.warning h3', ['quick']);
@@ -119,14 +122,24 @@ scenario('each problem links to its cause, and equal ones share a line', async (
   const page = await browser.open(gateway.url);
   await shows(page, 'h1', ['No devices yet']);
   const pond = await fleet.agent('pond', { toml: '[[input]]\ntype = "csv"\nfile = "missing.csv"' });
-  const [node] = await introduce(gateway,
-    crowd(121).map(({ name }, n) => ({ name, down: n > 0 })));
-  await sendBadSegment(fleet, node);
-  await shows(page, 'h1', ['2 devices report; 122 need attention']);
-  await shows(page, '.problems li:has([href="#/devices?state=offline"]) b', ['120 devices are offline']);
+  await introduce(gateway, crowd(120).map(({ name }) => ({ name, down: true })));
+  await shows(page, 'h1', ['1 device reports; 121 need attention']);
+  await shows(page, '.problems b', ['pond', '120 devices are offline']);
   await shows(page, '.overview-head [href="#/devices?state=offline"]', ['Offline 120']);
-  await shows(page, '.problems li:has([href="#/events"]) p', /quarantine/);
-  await isAccessible(page);
   await page.locator('.problems li', { hasText: 'missing.csv' }).click();
   await eventually(() => page.url().endsWith(`#/device?id=${pond.id}&tab=inputs`));
+
+  await page.goBack();
+  const [node] = await introduce(gateway, [{ name: 'twin', cloned: true }]);
+  await sendBadSegment(fleet, node);
+  await shows(page, '.problems li:has([href="#/events"]) p', /quarantine/);
+  await isAccessible(page);
+  await page.getByRole('button', { name: /^Show \d+ more/ }).click();
+  await eventually(async () => {
+    const { problems, problems_total: total } = await gateway.get('v1/status');
+    const texts = await page.locator('.problems p').allTextContents();
+    assert.equal(texts.length, problems.length);
+    problems.forEach(({ name, cause }, n) => assert(texts[n].startsWith(`${name} ${cause}`)));
+    assert.equal(await page.getByText(`${total - texts.length} more are less urgent.`).count(), 1);
+  });
 });

@@ -12,7 +12,8 @@ interface Effect { id: string; readings: number; summarised_hours: number; count
 const EXAMPLES = 5;
 
 const dryRun = (body: object) => send<Effect>("POST", "v1/corrections", { ...body, dry_run: true });
-const isVoid = (effect: Effect) => !effect.readings && !effect.summarised_hours && effect.counted_all;
+const isVoid = (effect: Effect) =>
+  !effect.readings && !effect.summarised_hours && effect.counted_all;
 const failure = (error: Error) => h("p", { class: "error" }, error.message);
 
 function amount({ readings, summarised_hours: hours, counted_all }: Effect, noun: string) {
@@ -85,7 +86,8 @@ export function deleteReadings(deletion: Deletion, changed?: () => unknown) {
   };
   const limits = [low !== undefined && `at least ${number(low)}`,
     high !== undefined && `at most ${number(high)}`].filter(Boolean).join(" and ");
-  const preview = h("div", { class: "correction", role: "status" }, muted("Counting the values…"));
+  const preview =
+    h("div", { class: "correction", role: "status" }, muted("Counting the values…"));
   const reason = h("input", { maxlength: 250, placeholder: "A spike after a power cut" });
   const { confirm } = ask({
     title: `Delete values of ${name}`, action: "Delete", danger: true,
@@ -131,7 +133,8 @@ export function renameSensor(
 
   async function request() {
     if (!keys.length) return { action: "rename_stream", streams: [stream], new_name: newName() };
-    const rename = { action: "rename_tag", set: { [tag.value]: `'${newName().replaceAll("'", "''")}'` } };
+    const rename =
+      { action: "rename_tag", set: { [tag.value]: `'${newName().replaceAll("'", "''")}'` } };
     if (scope.value === "all") {
       return { ...rename, streams: ["*"], tags: { [tag.value]: [oldName()] } };
     }

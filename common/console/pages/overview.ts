@@ -7,11 +7,14 @@ import { ProblemSummary } from "../problems";
 import { Tally, sensorCards } from "../sensors";
 import "./overview.css";
 
-const SIGNS = { ok: "M6 12.5l4 4 8-9", notice: "M6 12h.1M12 12h.1M18 12h.1", trouble: "M12 6v7M12 18h.1" };
+const SIGNS =
+  { ok: "M6 12.5l4 4 8-9", notice: "M6 12h.1M12 12h.1M18 12h.1", trouble: "M12 6v7M12 18h.1" };
 
 function devicesByState() {
   const amounts = new Map<Condition, number>();
-  for (const { condition } of members.values()) amounts.set(condition, (amounts.get(condition) ?? 0) + 1);
+  for (const { condition } of members.values()) {
+    amounts.set(condition, (amounts.get(condition) ?? 0) + 1);
+  }
   return amounts;
 }
 
@@ -61,7 +64,8 @@ export function overview(page: Page) {
   let tally: Tally | undefined;
 
   function show() {
-    const calm = tally?.silent ? "warning" : tally && (tally.all || status.devices) ? "ok" : "notice";
+    const calm = tally?.silent ? "warning"
+      : tally && (tally.all || status.devices) ? "ok" : "notice";
     const state = status.attention ? status.problems[0].severity : calm;
     sign.className = state;
     update(sign, icon(SIGNS[state === "ok" || state === "notice" ? state : "trouble"]));
