@@ -1,7 +1,7 @@
 // The card of one sensor: its name, latest values, sparkline and state.
 import { session } from "./api";
 import { mayCount } from "./counter";
-import { button, h, icon, svg, update } from "./dom";
+import { h, icon, svg, update } from "./dom";
 import { ago, isGateway, members, now } from "./fleet";
 import { DAY, HOUR, MINUTE, bytes, moment, number, symbol } from "./format";
 import { renameSensor } from "./pages/corrections";
@@ -79,7 +79,12 @@ function addressOf({ stream, node, tags, values, time }: Sensor, trend?: Trend) 
 
 // The parts of a card change separately, so that a new value does not disturb a click on a link.
 export class SensorCard {
-  private readonly head = h("header");
+  private readonly link = h("a");
+  private readonly about = h("p");
+  private readonly rename =
+    h("button", { type: "button", title: "Rename" }, icon("M4 20h4L19 9l-4-4L4 16zM13 7l4 4"));
+  private readonly head = h("header", {}, h("h3", {}, this.link), this.about,
+    session.may_manage && isGateway() && this.rename);
   private readonly values = h("div", { class: "sensor-values" });
   private readonly trend = h("div", { class: "sensor-trend" });
   private readonly state = h("div", { class: "sensor-state" });
@@ -95,18 +100,16 @@ export class SensorCard {
     const { alerts, silent, time, values: [main, ...others] } = sensor;
     const words = sensor.words.filter(word => word.from !== grouping);
     const [title, ...rest] = words.length ? words : sensor.words;
-    const about = rest.map(word => word.text).join(" · ");
     const fullName = sensor.words.map(word => word.text).join(", ");
     const key = sensor.words.find(word => word.from.startsWith("tag."))?.from.slice("tag.".length);
     this.element.className = `card sensor ${alerts.length ? "critical" : silent ? "warning" : ""}`;
     this.element.dataset.hue =
       HUES.find(([, pattern]) => pattern.test(`${main.label} ${main.field.unit}`))?.[0] ?? "";
-    update(this.head,
-      h("h3", {}, h("a", { href: addressOf(sensor, trend), title: fullName }, title.text)),
-      about && h("p", {}, about),
-      session.may_manage && isGateway() && button(icon("M4 20h4L19 9l-4-4L4 16zM13 7l4 4"),
-        () => renameSensor({ ...sensor, key }, this.renamed),
-        { "aria-label": `Rename ${fullName}`, title: "Rename" }));
+    Object.assign(this.link, { href: addressOf(sensor, trend), title: fullName });
+    update(this.link, title.text);
+    update(this.about, rest.map(word => word.text).join(" · "));
+    this.rename.setAttribute("aria-label", `Rename ${fullName}`);
+    this.rename.onclick = () => renameSensor({ ...sensor, key }, this.renamed);
 
     // A field may be much older than the others, and must not pass for a present value.
     const label = (each: Latest) =>

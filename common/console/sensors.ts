@@ -1,6 +1,6 @@
 // The cards of all sensors, or of one device's, with a search, filters, groups and pages.
 import { mayBeCorrected } from "./chart_query";
-import { Child, button, fill, h, muted, placeholder, update } from "./dom";
+import { Child, button, fill, h, muted, placeholder, toggle, update } from "./dom";
 import { Alert, firingSeries } from "./firing";
 import { members, status } from "./fleet";
 import { SECOND, count, number } from "./format";
@@ -144,11 +144,16 @@ class Board {
     const amounts =
       new Map([...FILTERS].map(([name, [, test]]) => [name, sensors.filter(test).length]));
     const offered = [...FILTERS].filter(([name]) => amounts.get(name) || name === this.filter);
+    const hadFocus = this.filters.contains(document.activeElement);
     update(this.filters, offered.length > 1 && offered.map(([name, [label]]) =>
-      button([label, " ", muted(number(amounts.get(name)!))], () => {
+      toggle([label, " ", muted(number(amounts.get(name)!))], name === this.filter, () => {
         this.filter = name;
         this.turnTo(0);
-      }, { "aria-pressed": String(name === this.filter), "aria-label": label })));
+      })));
+    // A new count changes the label of a button, so update() cannot find it again.
+    if (hadFocus && !this.filters.contains(document.activeElement)) {
+      this.filters.querySelector<HTMLElement>("[aria-pressed=true]")?.focus();
+    }
     const several = sensors.some(each => each.node !== sensors[0].node);
     const choices = new Map([["none", "No groups"], ["stream", "By stream"],
       ...several ? [["device", "By device"]] : [],

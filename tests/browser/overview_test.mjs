@@ -110,7 +110,7 @@ scenario('search, filter and pages reach any of a thousand sensors', async (flee
   await shows(page, '.sensor-group :is(h2, h3)', ['floor 16 ', 's-777']);
   await page.getByLabel('Find a sensor').fill('');
   await page.getByLabel('Group by').selectOption('stream');
-  await click(page, 'Silent');
+  await click(page, 'Silent 2');
   await page.reload();
   await shows(page, '.sensor-group :is(h2, h3)', ['climate ', 's-7', 's-507']);
   await page.goto(gateway.url);
