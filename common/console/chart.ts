@@ -2,10 +2,10 @@
 import Dygraph from "dygraphs";
 import { Field } from "./api";
 import { bandDrawing } from "./band";
-import { fill, h, muted, svg, update } from "./dom";
-import { Drawing, LINES_MAX, Line, linesDrawing, scaleOf } from "./drawing";
+import { fill, h, muted, update } from "./dom";
+import { Drawing, LINES_MAX, Line, linesDrawing } from "./drawing";
 import { moment, symbol } from "./format";
-import { Point, Range, runsOf } from "./series";
+import { Range, runsOf } from "./series";
 import "./chart.css";
 
 export { LINES_MAX };
@@ -283,18 +283,4 @@ export class Chart {
       turnedAt = event.timeStamp;
     };
   }
-}
-
-// Returns a small chart without axes.
-export function sparkline(points: Point[], [from, to]: Range) {
-  const [low, high] = scaleOf(points);
-  const place = ({ time, mean }: Point) =>
-    [Math.max(0, (time - from) / (to - from)), (high - mean) / (high - low)]
-      .map(share => (100 * share).toFixed(1));
-  const chart = svg("svg", {
-    class: "sparkline", viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true",
-  });
-  const path = runsOf(points).map(run => `M${run.map(place).join(" ")}h0`).join("");
-  chart.append(svg("path", { d: path }));
-  return chart;
 }
