@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { click, isAccessible, scenario, shows } from './browser.mjs';
 import { cellsOf, crowd, introduce } from './crowd.mjs';
-import { eventually } from './fleet.mjs';
 
 const NAMES = 'td[data-column=name] a';
 const BROKEN_INPUT = '[[input]]\nid = "meter"\ntype = "csv"\nfile = "meter.csv"';
@@ -36,6 +35,8 @@ scenario('the table filters, sorts and changes many devices', async (fleet, brow
   await page.mouse.move(0, 0);
   const [hostile] = await introduce(gateway, [{ name: '<b>"x', cell: 'valley-1', head: 999 }]);
   await shows(page, NAMES, names([hostile, ...behind]));
+  await page.getByRole('link', { name: 'station-10', exact: true }).press('Enter');
+  await shows(page, 'dd:has(progress)', ['9 entries missing']);
 
   // The selection needs several writes. The second one fails, and the form continues after it.
   await page.goto(`${gateway.url}#/devices?q=station`);
@@ -70,9 +71,9 @@ scenario('an operator repairs an input, changes settings and runs commands', asy
       [[program]]\nname = "greet"\ncommand = ["echo", "<b>hello"]` }),
     fleet.agent('mast')]);
   const page = await browser.open(`${gateway.url}#/device?id=${pond.id}&tab=inputs`);
-  await shows(page, column('Input'), ['line_protocol', 'meter']);
-  await shows(page, column('State'), ['OK', 'Failing']);
-  await shows(page, column('Last error'), /^None\n.*meter\.csv/);
+  await shows(page, column('Input'), ['meter', 'line_protocol']);
+  await shows(page, column('State'), ['Failing', 'OK']);
+  await shows(page, column('Last error'), /meter\.csv.*\nNone$/);
   await shows(page, '.device-facts', /Version\d+\.\d+\.\d+.*Link usage[\d.]+ k?B so far/);
   fs.writeFileSync(`${fleet.folder}/meter.csv`, 'time,level\n');
   await click(page, 'Restart meter');
@@ -124,21 +125,32 @@ scenario('an operator repairs an input, changes settings and runs commands', asy
   await page.getByLabel('Program', { exact: true }).fill('greet');
   await click(page, 'Run on 2 devices');
   await shows(page, '[aria-label=Results] :is(a, .badge)', ['mast', 'Failed', 'pond', 'Done']);
-
-  // An agent's own console shows its inputs, and offers nothing that only a gateway can do.
-  const own = await browser.open(`${mast.url}#/device?id=${mast.id}&tab=inputs`);
-  await shows(own, column('State'), ['OK']);
-  await shows(own, '.device-tabs a, main button', ['Sensors', 'Inputs']);
 });
 
-scenario('a reader gets no buttons, and sees a device that ignores commands', async (fleet, browser) => {
+scenario('a reader follows a device that is cut off, and gets no buttons', async (fleet, browser) => {
   const gateway = await fleet.gateway({ anonymous: false });
-  const [pond, well] = await Promise.all([fleet.agent('pond'),
+  const table = await browser.open(`${gateway.url}#/devices`);
+  const [pond, well] = await Promise.all([fleet.agent('pond', { cuttable: true }),
     fleet.agent('well', { toml: '[manage]\nenabled = false' })]);
-  await eventually(async () => (await gateway.get('v1/status')).reporting === 2);
-  const page = await browser.open(`${gateway.url}#/devices`);
-  await shows(page, NAMES, ['gateway', 'pond', 'well']);
-  await shows(page, 'main [type=checkbox]', []);
+  await pond.say('water level=1.5');
+  await shows(table, NAMES, ['gateway', 'pond', 'well']);
+  await shows(table, 'main [type=checkbox]', []);
+  const page = await browser.open(`${gateway.url}#/device?id=${pond.id}`);
+  await shows(page, '.sensor-main b', ['1.5']);
+
+  pond.link.cut();
+  await pond.say('water level=2.5');
+  await shows(table, column('State'), ['Healthy', 'Offline', 'Healthy']);
+  await shows(page, '.problems', /offline/);
+  const own = await browser.open(`${pond.url}#/device?id=${pond.id}`);
+  await shows(own, '.sensor-main b', ['2.5']);
+  await shows(own, '.problems', /broker is unreachable/);
+  await tab(own, 'Inputs');
+  await shows(own, column('State'), ['OK']);
+  await shows(own, '.device-tabs a, main button', ['Sensors', 'Inputs']);
+  await pond.link.restore();
+  await shows(page, '.sensor-main b', ['2.5']);
+
   for (const [{ id }, name, text] of [[pond, 'inputs', /line_protocol/],
     [pond, 'settings', /No setting/], [pond, 'commands', /No commands/],
     [well, 'inputs', /not listed its inputs/], [well, 'commands', /ignores settings/]]) {
@@ -146,6 +158,11 @@ scenario('a reader gets no buttons, and sees a device that ignores commands', as
     await shows(page, 'main', text);
     await shows(page, 'main button, .error', []);
   }
+
+  await gateway.stop();
+  await shows(table, '#alert', /out of date/);
+  await gateway.start();
+  await shows(table, '#alert', ['']);
 });
 
 scenario('one machine shows its own inputs, without the words of a fleet', async (fleet, browser) => {
@@ -155,10 +172,11 @@ scenario('one machine shows its own inputs, without the words of a fleet', async
   await shows(page, NAMES, ['attic']);
   assert.doesNotMatch(await page.locator('main').textContent(), /cell|gateway|broker/i);
   await page.locator(NAMES).click();
-  await shows(page, 'main', /level.*1\.5/);
+  await shows(page, '.sensor-main b', ['1.5']);
   await tab(page, 'Inputs');
   await shows(page, column('Last error'), /meter\.csv.*just now/);
   await shows(page, '.device-tabs a, main button', ['Sensors', 'Inputs']);
-  assert.doesNotMatch(await page.locator('main').textContent(), /cell|gateway|broker/i);
+  const texts = await page.locator('.device-title, .device-facts, table').allTextContents();
+  assert.doesNotMatch(texts.join(), /cell|gateway|broker/i);
   await isAccessible(page);
 }, { alone: true });

@@ -89,6 +89,12 @@ function tabsOf(id: string, known: () => Device) {
 export function device(page: Page) {
   const id = page.params.get("id") ?? "";
   if (!members.has(id)) {
+    let waits = true;
+    page.on("nodes", () => {
+      if (!waits || !members.has(id)) return;
+      waits = false;
+      device(page);
+    });
     return fill(page.root, h("h1", {}, "Unknown device"),
       placeholder("No device with this id is known here",
         isAlone() ? "" : "It may have been replaced, or belong to the cell of another gateway."));
@@ -108,6 +114,7 @@ export function device(page: Page) {
         if (event.ctrlKey || event.metaKey || event.shiftKey) return;
         event.preventDefault();
         open(name);
+        state.soon();  // problems link to the other tabs
       },
     }, name[0].toUpperCase() + name.slice(1),
     marked.includes(name) && h("i", { class: "dot", title: "Has a problem" }))));

@@ -42,6 +42,7 @@ export function inputsTab(
   const load = page.task(async () => {
     const described = await loadInputs(id);
     const inputs = described ?? await failingTypes(id);
+    inputs.sort((a, b) => Number(b.state === "failing") - Number(a.state === "failing"));
     const acts = described && mayRestart();
     update(list,
       inputs.length > 0 && table("Inputs",
