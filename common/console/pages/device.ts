@@ -58,7 +58,8 @@ function facts(device: Device, report: Report, peak: number) {
     "Last seen": device.node !== status.self && lastSeen(device),
     "Lag": backlog(report, peak),
     "Losses": lost > 0 && count(lost, "reading"),
-    "Version": device.version && h("span", { title: `Protocol ${report.protocol}` }, device.version),
+    "Version": device.version &&
+      h("span", { title: `Protocol ${report.protocol}` }, device.version),
     "Disk": disk && `${size(disk.used)} used, ${size(disk.free)} free`,
     "Link usage": linkText(device),
     "Clock": clock(report),

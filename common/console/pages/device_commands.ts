@@ -135,7 +135,8 @@ async function loadRuns(device: Device) {
   const answers = !reports ? [] : (await sql<string[]>(`
     SELECT subject, state, detail FROM "stream_@reports"
     WHERE node = ? AND kind = 'command' AND subject IN (SELECT value FROM json_each(?))
-    ORDER BY state = 'running', time DESC`, device.node, JSON.stringify(runs.map(run => run.id)))).rows;
+    ORDER BY state = 'running', time DESC`,
+  device.node, JSON.stringify(runs.map(run => run.id)))).rows;
   for (const run of runs) {
     const answer = answers.find(([id]) => id === run.id);
     const pending = !answer && run.expires / 1000 > now() &&

@@ -2,6 +2,7 @@
 import { Rows, anySql, records, request, send, sql } from "../api";
 import { ask, field, notify, select } from "../dialog";
 import { button, h, muted, placeholder, prose, table, update } from "../dom";
+import { members } from "../fleet";
 import { SECOND, count } from "../format";
 import { Page } from "../page";
 import { Device, loadDevices, mayOrder, stateBadge } from "./device_data";
@@ -79,7 +80,8 @@ export async function changeSetting(ids: string[], edited?: Setting) {
     targets.splice(1, 0, { value: origin, label: scopeText(origin), scopes: [origin], devices });
   }
   const keys = new Set([...plan.values.keys(), ...EXAMPLES.keys(), ...(inputs ?? [])
-    .filter(({ type }) => POLLED_TYPES.includes(type)).map(each => `input.${each.input}.interval`)]);
+    .filter(({ type }) => POLLED_TYPES.includes(type))
+    .map(each => `input.${each.input}.interval`)]);
   const plain = { autocomplete: "off", autocapitalize: "off", spellcheck: "false", required: true };
   const key = h("input", { ...plain, list: "setting-keys", value: edited?.key });
   const value = h("input", { ...plain, value: edited?.wanted ?? "", autofocus: Boolean(edited) });
@@ -106,8 +108,10 @@ export async function changeSetting(ids: string[], edited?: Setting) {
       narrower.length > 0 && ` ${count(narrower.length, "device keeps", "devices keep")} ` +
         `a narrower setting: ${namesOf(narrower)}.`,
       delaysOf(changed),
+      target().value && [...members.values()].some(({ condition }) => condition === "remote") &&
+        " The count may leave out devices of other gateways.",
       remove.checked ? " The value of a wider scope then applies, or else the device's own."
-        : target().value && " Other devices in this scope get it too, such as those that join later.",
+        : target().value && " Devices that join this scope later get it, too.",
     ]);
   }
 
@@ -117,7 +121,8 @@ export async function changeSetting(ids: string[], edited?: Setting) {
     const settings = { [name]: remove.checked ? null : value.value.trim() };
     await writeInBatches(scopes, done,
       batch => send("POST", "v1/settings", { scopes: batch, settings }));
-    notify(`${name} is ${remove.checked ? "removed" : "set"}.`, () => restore(name, scopes, before));
+    notify(`${name} is ${remove.checked ? "removed" : "set"}.`,
+      () => restore(name, scopes, before));
   }
 
   const { form, confirm } = ask({
@@ -151,11 +156,12 @@ export function settingsTab(page: Page, id: string) {
         h("b", { class: "wrap" }, setting.key),
         shown(setting.wanted, "removed"),
         shown(setting.reported, "its own value"),
-        setting.scope === `device:${id}` ? "This device" : setting.scope && scopeText(setting.scope),
+        setting.scope === `device:${id}` ? "This device"
+          : setting.scope && scopeText(setting.scope),
         h("div", { class: "wrap" }, stateBadge(setting.state),
           setting.why && h("p", { class: "muted" }, prose(setting.why))),
-        ...mayOrder()
-          ? [button("Change", () => change(setting), { "aria-label": `Change ${setting.key}` })] : [],
+        ...mayOrder() ? [button("Change", () => change(setting),
+          { "aria-label": `Change ${setting.key}` })] : [],
       ])));
   }, SECOND / 2);
 

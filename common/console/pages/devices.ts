@@ -1,10 +1,11 @@
 // The table of all nodes. It paints from the status at once, and adds the other columns later.
 import { Child, badge, button, fill, h, heading, muted, placeholder, toggle, update } from "../dom";
 import {
-  CONDITIONS, Condition, Member, byName, isAlone, isGateway, linkTo, members, status,
+  CONDITIONS, Condition, Member, isAlone, isGateway, linkTo, members, nameOf, status,
 } from "../fleet";
 import { SECOND, number } from "../format";
 import { Page } from "../page";
+import { inOrder } from "../tags";
 import { resultsPanel, runCommand } from "./device_commands";
 import {
   Device, diskOf, lagText, lastSeen, linkRate, linkText, loadDevices, mayOrder, size, takesOrders,
@@ -14,7 +15,10 @@ import "./devices.css";
 
 const PAGE_ROWS = 50;
 const URGENCY: Condition[] = ["offline", "trouble", "behind", "remote", "ok", "revoked"];
-const collator = new Intl.Collator("en", { numeric: true });
+
+// Pads numbers, so that "a2" sorts before "a10". A collator is too slow for 10,000 names.
+const natural = (text?: string | null) =>
+  text?.toLowerCase().replace(/\d+/g, digits => digits.padStart(20, "0")) || undefined;
 
 type Key = string | number | undefined;
 interface Column {
@@ -27,31 +31,33 @@ interface Column {
 }
 
 const COLUMNS = new Map(Object.entries<Column>({
-  name: { title: "Name", key: member => member.name, show: ({ id, role }) => [linkTo(id),
-    isAlone() ? id === status.self && muted(" this machine") : role !== "agent" && muted(` (${role})`)] },
+  name: { title: "Name", key: ({ name }) => natural(name),
+    show: ({ id, role }) => [linkTo(id), isAlone() ? id === status.self && muted(" this machine")
+      : role !== "agent" && muted(` (${role})`)] },
   state: { title: "State", key: ({ condition }) => URGENCY.indexOf(condition),
     show: ({ condition }) => badge(condition, CONDITIONS[condition]) },
-  cell: { title: "Cell", fleetOnly: true, key: ({ cell }) => cell || undefined,
+  cell: { title: "Cell", fleetOnly: true, key: ({ cell }) => natural(cell),
     show: ({ cell }) => cell },
   seen: { title: "Last seen", fleetOnly: true, key: (_, device) => device?.last_seen_us,
     show: (_, device) => device && lastSeen(device) },
   lag: { title: "Lag", fleetOnly: true, descending: true, key: ({ lag }) => lag,
     show: (member, device) => (!member.lag ? muted(lagText(member))
       : h("span", { title: lagText(member, device) }, lagText(member))) },
-  version: { title: "Version", key: (_, device) => device?.version ?? undefined,
-    show: (_, device) => device?.version },
+  version: { title: "Version", key: (_, device) => natural(device?.version),
+    show: (_, device) => device?.version && h("span", { title: device.version }, device.version) },
   used: { title: "Disk used", numeric: true, descending: true,
     key: (_, device) => diskOf(device)?.used,
     show: (_, device) => diskOf(device) && size(diskOf(device)!.used) },
   free: { title: "Disk free", numeric: true, key: (_, device) => diskOf(device)?.free,
     show: (_, device) => diskOf(device) && size(diskOf(device)!.free) },
   link: { title: "Link usage", fleetOnly: true, numeric: true, descending: true,
-    key: (_, device) => device && linkRate(device), show: (_, device) => device && linkText(device) },
+    key: (_, device) => device && linkRate(device),
+    show: (_, device) => device && linkText(device) },
 }));
 
 function compare(a: Key, b: Key, sign: number) {
   if (a === undefined || b === undefined) return Number(a === undefined) - Number(b === undefined);
-  return sign * (typeof a === "string" ? collator.compare(a, b as string) : a - (b as number));
+  return a < b ? -sign : a > b ? sign : 0;
 }
 
 class DeviceTable {
@@ -60,11 +66,12 @@ class DeviceTable {
   private readonly search = h("input", { type: "search", placeholder: "Find a device",
     "aria-label": "Find a device", oninput: () => this.filter() });
   private readonly cell = h("select", { "aria-label": "Cell", onchange: () => this.filter() });
-  private readonly order: HTMLSelectElement = h("select", { "aria-label": "Sort by", class: "devices-order",
-    onchange: () => this.sortBy(this.order.value) });
+  private readonly order: HTMLSelectElement = h("select",
+    { "aria-label": "Sort by", class: "devices-order",
+      onchange: () => this.sortBy(this.order.value) });
   private readonly states = h("div", { class: "row", role: "group", "aria-label": "State" });
-  private readonly all: HTMLInputElement = h("input", { type: "checkbox", "aria-label": "Select this page",
-    onchange: () => this.select(this.shown, this.all.checked) });
+  private readonly all: HTMLInputElement = h("input", { type: "checkbox",
+    "aria-label": "Select this page", onchange: () => this.select(this.shown, this.all.checked) });
   private readonly head = h("tr");
   private readonly body = h("tbody");
   private readonly card = h("div", { class: "card scroll devices-table" },
@@ -91,7 +98,8 @@ class DeviceTable {
     const { params } = page;
     this.search.value = params.get("q") ?? "";
     this.state = params.get("state") ?? "";
-    this.sort = COLUMNS.has(params.get("sort")?.replace("-", "") ?? "") ? params.get("sort")! : "name";
+    const sort = params.get("sort") ?? "";
+    this.sort = COLUMNS.has(sort.replace("-", "")) ? sort : "name";
     this.first = Math.max(0, (parseInt(params.get("page") ?? "") || 1) - 1) * PAGE_ROWS;
     this.commands = params.getAll("command");
     this.results = resultsPanel(page, this.commands, () => this.showResults([]));
@@ -116,9 +124,9 @@ class DeviceTable {
     const load = page.task(async () => {
       const first = !this.details;
       this.details = await loadDevices();
-      if (first) this.keys.clear();
-      if (first) this.arrange();
-      else this.follow();
+      if (!first) return this.follow();
+      if (this.column !== COLUMNS.get("name")) this.keys.clear();
+      this.arrange();
     }, 2 * SECOND);
     page.on("nodes", ({ nodes }) => {
       this.follow();
@@ -175,13 +183,14 @@ class DeviceTable {
     if (this.keys.size !== members.size || this.sorted.some(id => !members.has(id))) {
       const before = this.keys, { sign } = this;
       this.keys = new Map([...members.keys()].map(id => [id, before.get(id) ?? this.keyOf(id)]));
-      this.sorted = [...members.keys()]
-        .sort((a, b) => compare(this.keys.get(a), this.keys.get(b), sign) || byName(a, b));
+      this.sorted = [...this.keys].map(([id, key]) => ({ id, key, name: natural(nameOf(id)) }))
+        .sort((a, b) => compare(a.key, b.key, sign) || compare(a.name, b.name, 1))
+        .map(({ id }) => id);
       this.showCells(this.cell.value);
     }
     const words = this.search.value.toLowerCase().split(" ").filter(Boolean);
     const cell = this.cell.value;
-    const matching = this.sorted.filter(id => {
+    const matching = !cell && !words.length ? this.sorted : this.sorted.filter(id => {
       const member = members.get(id)!, device = this.details?.get(id);
       const text = `${member.name} ${device?.class ?? ""} ${device?.version ?? ""}`.toLowerCase();
       return (!cell || member.cell === cell) &&
@@ -204,7 +213,7 @@ class DeviceTable {
     const cells = new Set([chosen, ...[...members.values()].map(({ cell }) => cell)]);
     cells.delete("");
     this.cell.hidden = isAlone() || (cells.size < 2 && !chosen);
-    update(this.cell, !isAlone() && ["", ...[...cells].sort(collator.compare)]
+    update(this.cell, !isAlone() && ["", ...[...cells].sort(inOrder)]
       .map(cell => h("option", { value: cell }, cell || "All cells")));
     this.cell.value = chosen;
   }
@@ -257,8 +266,8 @@ class DeviceTable {
 
   private showFooter() {
     const { first, found, shown, sign } = this;
-    const keys = found.map(id => this.keyOf(id));
-    const outdated = keys.some((key, index) => index > 0 && compare(keys[index - 1], key, sign) > 0);
+    const keys = this.column === COLUMNS.get("name") ? [] : found.map(id => this.keyOf(id));
+    const outdated = keys.some((key, at) => at > 0 && compare(keys[at - 1], key, sign) > 0);
     const turn = (label: string, step: number, disabled: boolean) =>
       button(label, () => {
         this.turnTo(this.first + step * PAGE_ROWS);
@@ -302,10 +311,13 @@ class DeviceTable {
         inFilter < selected.size && muted(`${number(selected.size - inFilter)} outside the filter`),
         inFilter < matching.length && button(`Select all ${number(matching.length)} that match`,
           () => this.select(this.found, true)),
-        button("×", () => this.select([...selected], false), { "aria-label": "Clear the selection" })),
+        button("×", () => this.select([...selected], false),
+          { "aria-label": "Clear the selection" })),
       h("div", { class: "row" },
-        button("Change a setting", () => page.attempt("action", () => changeSetting([...selected]))),
-        button("Run a command", () => page.attempt("action", () => this.run()), { class: "primary" })),
+        button("Change a setting",
+          () => page.attempt("action", () => changeSetting([...selected]))),
+        button("Run a command", () => page.attempt("action", () => this.run()),
+          { class: "primary" })),
     ]);
   }
 
