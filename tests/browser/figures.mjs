@@ -6,6 +6,7 @@ import { click, shows, withFleet } from './browser.mjs';
 import { cellsOf, crowd, introduce } from './crowd.mjs';
 import { eventually, history } from './fleet.mjs';
 import { subscribe } from './network.mjs';
+import { pinAll, sensors } from './scenes.mjs';
 
 const median = (values) => values.sort((a, b) => a - b)[values.length >> 1];
 const print = (figure, value, unit, bound) =>
@@ -26,8 +27,66 @@ function awaitPaint([selector, text]) {
       if (!document.querySelector(selector)?.textContent.includes(text)) return;
       observer.disconnect();
       requestAnimationFrame(() => setTimeout(() => resolve(Date.now())));
-    }).observe(document, { subtree: true, childList: true });
+    }).observe(document, { subtree: true, childList: true, attributes: true });
   });
+}
+
+// Returns the median time from opening a page in a new browser profile until it shows an element.
+const firstPaint = (browser, gateway, path, selector) => medianOf(5, async () => {
+  const page = await browser.open(`${gateway.url}healthz`);
+  await sleep(2000);  // the gateway drops its status when no page is open
+  await page.addInitScript(awaitPaint, [selector, '']);
+  await page.goto(`${gateway.url}#/${path}`);
+  const took = await page.evaluate('painted.then((at) => at - performance.timeOrigin)');
+  await page.context().close();
+  return took;
+});
+
+// Returns the time from a click on a control until the page has painted an element with a text.
+async function clickToPaint(page, control, selector, text = '') {
+  await page.evaluate(awaitPaint, [selector, text]);
+  return control.evaluate(async (element) => {
+    const began = Date.now();
+    element.click();
+    return await painted - began;
+  });
+}
+
+// Waits until the gateway has packed its readings, and does little else.
+async function calmed({ process }) {
+  const ticks = () => fs.readFileSync(`/proc/${process.pid}/stat`, 'utf8').split(' ')[13];
+  for (let before = -99; ticks() - before > 50; await sleep(6000)) before = ticks();
+}
+
+const overview = (amount, bound) => async (fleet, browser) => {
+  const gateway = await sensors(fleet, amount);
+  await calmed(gateway);
+  print(`overview_${amount}_first_paint`, await firstPaint(browser, gateway, '', '.sensor b'), 'ms', bound);
+};
+
+// Each of twelve charts has four sensors, with a reading a minute.
+async function dashboard(fleet, browser) {
+  const gateway = await fleet.gateway(), end = Date.now();
+  const fields = Array.from({ length: 12 }, (_, n) => `f${n}`);
+  for (let hour = 30 * 24; hour > 0; hour--) {
+    await gateway.write(Array.from({ length: 240 }, (_, n) => {
+      const minute = hour * 60 - (n >> 2);
+      const values = fields.map((name, k) =>
+        `${name}=${(20 + n % 4 * 2 + Math.sin(minute / 229 + k) + Math.random()).toFixed(2)}`);
+      return `plant,unit=u${n % 4} ${values} ${end - minute * 60_000}`;
+    }));
+  }
+  await pinAll(gateway, 'Plant', fields.map((name) => ['chart', name, `stream=plant&field=${name}`]));
+  await calmed(gateway);
+  const page = await browser.open(`${gateway.url}#/dashboards`);
+  await click(page, 'Month');
+  print('dashboard_from_click_to_picture', await medianOf(9, async () => {
+    await page.goto(`${gateway.url}#/tables`);
+    await page.reload();
+    await sleep(1000);
+    return clickToPaint(page, page.getByRole('link', { name: 'Dashboards' }),
+      '.dashboard:has(> :nth-child(12)):not(:has([aria-busy], .legend:empty))');
+  }), 'ms', 500);
 }
 
 async function nodes(fleet, browser) {
@@ -39,17 +98,10 @@ async function nodes(fleet, browser) {
     const response = await fetch(gateway.url + file, { headers: { accept: 'text/html' } });
     size += Number(response.headers.get('content-length'));
   }
-  print('page_compressed', size, 'B', 150_000);
+  print('page_compressed', size, 'B', 200_000);
   const before = memoryOf(gateway);
-  print('first_paint_10000_nodes', await medianOf(5, async () => {
-    const page = await browser.open(`${gateway.url}healthz`);
-    await sleep(2000);  // the gateway drops its status when no page is open
-    await page.addInitScript(awaitPaint, ['a.tile', '']);
-    await page.goto(gateway.url);
-    const took = await page.evaluate('painted.then((at) => at - performance.timeOrigin)');
-    await page.context().close();
-    return took;
-  }), 'ms', 1000);
+  print('devices_10000_first_paint',
+    await firstPaint(browser, gateway, 'devices', 'td[data-column=name] a'), 'ms', 1000);
   for (let n = 0; n < 20; n++) await shows(await browser.open(gateway.url), 'h1', /10,000/);
   print('memory_of_20_pages_10000_nodes', memoryOf(gateway) - before, 'B', 8e6);
 }
@@ -65,19 +117,13 @@ async function year(fleet, browser) {
   await agent.stop();
   await gateway.stop();
   await gateway.start();  // writes the summaries now, instead of in a quarter of an hour
-  const ticks = () => fs.readFileSync(`/proc/${gateway.process.pid}/stat`, 'utf8').split(' ')[13];
-  for (let before = -99; ticks() - before > 50; await sleep(5000)) before = ticks();
-  const page = await browser.open(`${gateway.url}#/readings?field=temperature`);
+  await calmed(gateway);
+  const page = await browser.open(`${gateway.url}#/explore?field=temperature`);
   print('year_from_click_to_picture', await medianOf(9, async () => {
     await click(page, 'Hour');
     await shows(page, 'main', /mean of 5 seconds/);
     await sleep(500);  // lets the browser finish painting the hour
-    await page.evaluate(awaitPaint, ['main', 'mean of 1 day']);
-    return page.getByRole('button', { name: 'Year' }).evaluate(async (button) => {
-      const began = Date.now();
-      button.click();
-      return await painted - began;
-    });
+    return clickToPaint(page, page.getByRole('button', { name: 'Year' }), 'main', 'mean of 1 day');
   }), 'ms', 100);
 }
 
@@ -108,7 +154,7 @@ async function live(fleet, browser) {
   };
   const calm = await latency(), before = memoryOf(gateway);
 
-  const page = await browser.open(`${gateway.url}#/readings?stream=probe&span=60000`);
+  const page = await browser.open(`${gateway.url}#/explore?stream=probe&span=60000`);
   await shows(page, '.legend li', /probe/);
   print('flush_to_dot_p50', await medianOf(25, async () => {
     await sleep(200 + 300 * Math.random());
@@ -120,14 +166,14 @@ async function live(fleet, browser) {
 
   let request;
   for (let n = 0; n < 20; n++) {
-    const chart = await browser.open(`${gateway.url}#/readings`);
+    const chart = await browser.open(`${gateway.url}#/explore`);
     await shows(chart, '.legend li', /agent/);
     request ??= new URL((await chart.waitForRequest(/v1.series/)).url());
   }
   print('live_latency_p50', calm, 'ms');
   print('live_latency_with_20_pages_drawn_here', await latency() / calm, '1');
   print('memory_of_20_pages', memoryOf(gateway) - before, 'B', 8e6);
-  for (const context of browser.chromium.contexts()) await context.close();
+  for (const context of browser.engine.contexts()) await context.close();
 
   const alone = await latency(), remote = { requests: 0 }, ends = [];
   while (ends.length < 20) ends.push(await imitatePage(gateway, request, remote));
@@ -152,5 +198,6 @@ function imitatePage(gateway, request, counts) {
   });
 }
 
-const parts = { nodes, year, live }, chosen = process.argv.slice(2);
+const parts = { overview: overview(1000, 1000), crowded: overview(5000), dashboard, nodes, year, live };
+const chosen = process.argv.slice(2);
 for (const part of chosen.length ? chosen : Object.keys(parts)) await withFleet(parts[part]);

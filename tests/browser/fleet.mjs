@@ -102,7 +102,8 @@ export class Fleet {
   dunlin = (...args) => this.run(`${BIN}/dunlin`, ...args);
 
   // With `cuttable`, the member reaches the broker through `member.link`.
-  async #add(role, name, nodeKeys, { toml = '', level = 'info', cuttable, anonymous = true }) {
+  async #add(role, name, nodeKeys, options) {
+    const { toml = '', level = 'info', cuttable, anonymous = true, manages } = options;
     const member = new Member(this, role, name, await freePort());
     if (cuttable) {
       member.link = await startLink(this.port);
@@ -110,7 +111,8 @@ export class Fleet {
     }
     if (this.certificates) {
       this.dunlin('device', 'add', name,
-        ...(role === 'gateway' ? ['--gateway', '--host', 'localhost'] : []));
+        ...(role === 'gateway' ? ['--gateway', '--host', 'localhost'] : []),
+        ...(manages ? ['--manage'] : []));
     }
     fs.writeFileSync(`${this.folder}/${name}.toml`, `
       [node]

@@ -32,8 +32,10 @@ const round = (value, digits = 1) => +value.toFixed(digits);
 //   plug      room, name; power
 //   meter     no tags; power, and the counter energy
 //   water     no tags; the counter volume
-export async function house(fleet) {
-  const gateway = await fleet.gateway({ name: 'home' });
+export const house = async (fleet) => furnish(await fleet.gateway({ name: 'home' }));
+
+// Stores the readings of house() in a gateway, and returns it.
+export async function furnish(gateway) {
   const end = Date.now(), ages = Array.from({ length: 433 }, (_, n) => (432 - n) / 6);
   const time = (age) => Math.round(end - age * HOUR);
   const rows = (values, until = 0) =>

@@ -1,15 +1,43 @@
 // Fleets to look at. Each scene returns its gateway.
 import { cellsOf, crowd, introduce, sendBadSegment } from './crowd.mjs';
 import { eventually, history } from './fleet.mjs';
+import { house, sensors } from './house.mjs';
+import { post } from './network.mjs';
 
 const DAY = 86_400;
 
 const holds = (gateway, readings) => eventually(async () =>
   (await gateway.sql('SELECT count(*) FROM stream_air'))[0][0] >= readings);
 
-export { house, sensors } from './house.mjs';
+export { house, sensors };
 
 export const empty = (fleet) => fleet.gateway();
+
+const addRule = (gateway, name, condition) => fetch(`${gateway.url}v1/rules/${name}`,
+  { method: 'PUT', body: JSON.stringify({ condition, scope: 'fleet' }) });
+
+// Makes a dashboard of panels, each with its kind, title and query.
+export async function pinAll(gateway, dashboard, panels) {
+  for (const [position, panel] of panels.entries()) {
+    await gateway.sql(`INSERT INTO fleet_dashboards(id, dashboard, position, kind, title, query)
+      VALUES (?1 || ?2, ?1, ?2, ?3, ?4, ?5)`, dashboard, position, ...panel);
+  }
+}
+
+// The house, with a dashboard and a rule.
+export async function home(fleet) {
+  const gateway = await house(fleet);
+  await pinAll(gateway, 'Home', [
+    ['value', 'Garden', 'stream=climate&field=temperature&tag.room=Garden'],
+    ['value', 'Power', 'stream=meter&field=power'], ['value', 'Air', 'stream=air&field=co2'],
+    ['value', 'Terrace door', 'stream=door&field=state'],
+    ['chart', 'Rooms', 'stream=climate&field=temperature'],
+    ['chart', 'Electricity', 'stream=meter&field=energy'], ['chart', 'Doors', 'stream=door&field=state'],
+    ['sql', 'Batteries', "SELECT room, battery FROM climate('latest') ORDER BY battery LIMIT 5"]]);
+  await addRule(gateway, 'battery', 'climate.battery < 10');
+  await eventually(async () => (await gateway.get('v1/status')).attention === 1);
+  return gateway;
+}
 
 export async function one(fleet) {
   const gateway = await fleet.gateway();
@@ -27,14 +55,16 @@ export async function thousand(fleet) {
 }
 
 export async function trouble(fleet) {
-  const gateway = await fleet.gateway({ cells: ['north', 'south'] });
+  const gateway = await fleet.gateway({ cells: ['north', 'south'], toml: `[[sink]]
+    name = "charts"\ntype = "prometheus"\nurl = "http://127.0.0.1:1/api/v1/write"` });
   await eventually(() => gateway.sql(
     'CREATE TABLE sensors(name TEXT PRIMARY KEY, crop TEXT, low REAL, checks INTEGER COUNTER)'));
   await gateway.sql(`INSERT INTO sensors VALUES ('greenhouse-1', 'tomatoes', 12, 4),
     ('greenhouse-2', 'cucumbers', 14.5, 2), ('greenhouse-3', 'basil', NULL, 7)`);
   const first = await fleet.agent('greenhouse-1',
     { cell: 'north', cuttable: true, toml: `${history(8640, 20)}\n[tables]` });
-  await fleet.agent('greenhouse-2', { cell: 'north', toml: history(8640, 20, { seed: 2 }) });
+  await fleet.agent('greenhouse-2', { cell: 'north',
+    toml: `${history(8640, 20, { seed: 2 })}\n[[input]]\ntype = "csv"\nfile = "soil.csv"` });
   const last = await fleet.agent('greenhouse-3', { cell: 'south',
     toml: history(6000, 20, { seed: 3, ago: DAY / 2 }) + history(1500, 20, { seed: 3 }) });
   await holds(gateway, 24_780);
@@ -50,24 +80,43 @@ export async function trouble(fleet) {
   const [pump] = await introduce(gateway, [{ name: 'pump-house', cell: 'north', cloned: true },
     { name: 'weather-mast', cell: 'south', skew: 95 }, { name: 'pond', cell: 'south', head: 420 }]);
   await sendBadSegment(fleet, pump);
-  await eventually(async () => (await gateway.get('v1/status')).attention === 4);
+  await addRule(gateway, 'battery', 'air.battery < 5');
+  await post(gateway.port, '/v1/settings',
+    { scopes: [`device:${first.id}`], settings: { 'log.level': 'loud' } });
+  await post(gateway.port, '/v1/rollouts', { scope: 'fleet', version: '0.3.0', manifest: 'ab'.repeat(32) });
+  await pinAll(gateway, 'Greenhouses', [['chart', 'Temperature', 'stream=air&field=temperature'],
+    ['value', 'Humidity', 'stream=air&field=humidity'], ['sql', 'Crops', 'SELECT * FROM sensors']]);
+  await eventually(async () => {
+    const codes = (await gateway.get('v1/status')).problems.map(({ code }) => code);
+    return ['cloned', 'quarantine', 'rule_firing', 'settings_refused', 'input_failing', 'sink_down']
+      .every((code) => codes.includes(code));
+  });
   return gateway;
 }
 
-// Returns the address of each page. The device is the first one by name.
+// Each page has one of these elements once it has loaded its contents.
+const SIGNS = {
+  overview: '.sensor, .placeholder', explore: '.legend li, .placeholder',
+  dashboards: '.legend li, .placeholder', alerts: 'main li, .placeholder', devices: 'td',
+  device: 'dd', 'add-device': '.arrival', rollouts: '.rollout-legend, .copyable', sinks: 'dd, .placeholder',
+  events: '.timeline-text', sql: '.names h2', tables: 'th',
+};
+
+// Returns the name and the address of each page. The device is the first one by name.
 export async function pagesOf(gateway) {
   const [[device] = [gateway.id]] =
     await gateway.sql("SELECT node FROM nodes WHERE name <> 'gateway' ORDER BY name");
-  return ['', 'readings', `device?id=${device}`, 'sql', 'tables', 'events']
-    .map((path) => [path.split('?')[0] || 'home', `${gateway.url}#/${path}`]);
+  const paths = { overview: '', device: `device?id=${device}` };
+  return Object.keys(SIGNS).map((name) => [name, `${gateway.url}#/${paths[name] ?? name}`]);
 }
 
-// Waits until a page has loaded its contents.
-export async function loaded(page, name) {
-  const sign = { home: '.sensor, .sensors .placeholder', readings: '.legend li, .placeholder', device: 'dd',
-    sql: '.names h2', tables: 'th', events: 'section h2' }[name];
-  await page.locator(sign).first().waitFor();
-  await page.locator('.value:empty').first().waitFor({ state: 'detached' });
+// Opens a page, and waits until it has loaded its contents.
+export async function visit(page, name, url) {
+  const before = await page.locator('main > .page').elementHandle();
+  await page.goto(url);
+  if (name !== 'overview') await before.waitForElementState('hidden');
+  await page.locator(SIGNS[name]).first().waitFor();
+  await page.locator('main [aria-busy]').first().waitFor({ state: 'detached' });
   if (name !== 'sql') return;
   await page.getByRole('button', { name: 'Run' }).click();
   await page.locator('th').first().waitFor();
