@@ -32,7 +32,8 @@ for (const phone of [false, true]) {
 
   scenario(`a home user cleans, watches and pins a freezer on ${screen}`, async (fleet, browser) => {
     const home = await fleet.gateway({ name: 'home', anonymous: false });
-    const page = await browser.open(fleet.dunlin('console'), { phone, dark: phone });
+    const page = await browser.open(fleet.dunlin('console', '--data-dir', 'home'),
+      { phone, dark: phone });
     const { use, press, confirm, visit } = userOf(page, phone);
     async function isFine() {
       assert.doesNotMatch(await page.locator('body').innerText(), /\b(cell|gateway|broker)/i);
@@ -109,7 +110,7 @@ for (const phone of [false, true]) {
     fs.writeFileSync(`${fleet.folder}/meter.csv`, 'time,level\n');
     await press('Restart csv');
     await confirm('Restart');
-    await shows(page, 'td[data-label=State]', ['OK', 'OK']);
+    await shows(page, 'td[data-label=State]', ['Ended', 'OK']);
 
     await use(page.locator('.device-tabs').getByRole('link', { name: 'Settings' }));
     await press('Change a setting');

@@ -98,7 +98,8 @@ export async function trouble(fleet) {
 const SIGNS = {
   overview: '.sensor, .placeholder', explore: '.legend li, .placeholder',
   dashboards: '.legend li, .placeholder', alerts: 'main li, .placeholder', devices: 'td',
-  device: 'dd', 'add-device': '.arrival', rollouts: '.rollout-legend, .copyable', sinks: 'dd, .placeholder',
+  device: 'dd', 'add-device': '.arrival', rollouts: '.rollout-legend, .copyable, .placeholder',
+  sinks: 'dd, .placeholder',
   events: '.timeline-text', sql: '.names h2', tables: 'th',
 };
 
