@@ -212,6 +212,7 @@ class Board {
       groups.map(group => ({ ...group, sensors: group.sensors.map(sensor => sensor.id) }))]);
     if (layout === this.layout) return;
     this.layout = layout;
+    if (this.shown.some(sensor => !this.trends.has(sensor.id))) this.history.now();
     this.grid.style.setProperty("--columns", String(this.columns));
     const focused = document.activeElement as HTMLElement;
     fill(this.grid, groups.map(({ title, urgent, total, sensors }) => {
