@@ -40,3 +40,7 @@ export function moment(time: number, milliseconds = false) {
   if (isNaN(+local)) return String(time);
   return local.toISOString().slice(0, milliseconds ? -1 : -5).replace("T", " ");
 }
+
+// Shows the times in a node's text, which are in UTC, as local times.
+export const withLocalTimes = (text = "") =>
+  text.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, time => moment(Date.parse(time)));

@@ -1,6 +1,6 @@
 // Loads readings for charts from GET /v1/series.
 import { Rows, Value, request } from "./api";
-import { DAY, HOUR, MINUTE, SECOND } from "./format";
+import { DAY, HOUR, MINUTE, SECOND, withLocalTimes } from "./format";
 import { Condition, Tags, parseTags, tagsId } from "./tags";
 
 // A bucket that begins at `time`. Another aggregate takes the places of mean, min and max.
@@ -159,7 +159,7 @@ export class Series {
         ["stream", selection.stream], ["from", `${Math.floor(from)}000`],
         ["to", `${Math.ceil(to)}000`], ...selection.nodes.map(node => ["device", node])])}`);
     }
-    this.note = completeness?.note ?? "";
+    this.note = withLocalTimes(completeness?.note);
     this.changesFrom = Number(completeness?.may_change_from_us ?? Infinity) / 1000;
     const earlier = ([time]: Row) => kept && time / 1000 > from - bucket && time / 1000 < start;
     this.rows = this.rows.filter(earlier).concat(answer.rows);

@@ -145,12 +145,13 @@ SqlResult rollout_report(const FleetView& view, const manage::Plan::Rollout& rol
     const bool took_part = device.heard("update", rollout.update.rollout) != nullptr;
     if (!took_part && view.plan.rollout_for(device) != &rollout) continue;
     manage::Progress progress = manage::progress_of(rollout, device, now.mono);
-    const bool is_next = step.offered.contains(node) || !device.up || !device.managed;
+    const bool is_next = step.offered.contains(node) || !device.up;
     if (progress.phase == manage::Phase::waiting) {
-      progress.detail = !rollout.stopped.empty()  ? "the rollout has stopped"
-                        : !rollout.paused.empty() ? "the rollout is paused"
-                        : is_next                 ? why_waiting(view, device)
-                                                  : "other devices update first";
+      progress.detail = !device.managed            ? why_waiting(view, device)
+                        : !rollout.stopped.empty() ? "the rollout has stopped"
+                        : !rollout.paused.empty()  ? "the rollout is paused"
+                        : is_next                  ? why_waiting(view, device)
+                                                   : "other devices update first";
     }
     out.rows.push_back({device.name, std::string(to_string(progress.phase)),
                         std::int64_t{progress.took / std::chrono::seconds(1)}, progress.detail,

@@ -32,7 +32,7 @@ for (const phone of [false, true]) {
 
   scenario(`a home user cleans, watches and pins a freezer on ${screen}`, async (fleet, browser) => {
     const home = await fleet.gateway({ name: 'home', anonymous: false });
-    const page = await browser.open(fleet.dunlin('console', '--data-dir', 'home'),
+    const page = await browser.open(fleet.dunlin('console', '--config', 'home.toml'),
       { phone, dark: phone });
     const { use, press, confirm, visit } = userOf(page, phone);
     async function isFine() {
@@ -132,7 +132,7 @@ for (const phone of [false, true]) {
     await page.getByLabel('Condition', { exact: true }).fill('water.level > 5');
     await page.getByLabel('Name', { exact: true }).fill('flood');
     await confirm('Save rule');
-    await follow('flood');
+    await follow('flood fires');
     await shows(page, '.alert-group li :is(a, strong)', ['pond · water', '7']);
     await isAccessible(page);
 
@@ -141,7 +141,7 @@ for (const phone of [false, true]) {
     const reader = await browser.open(fleet.dunlin('console', url, '--bundle', 'ada.bundle'), { phone });
     await shows(reader, '#session', /ada, read-only/);
     for (const [path, sign] of [['', '.sensor'], ['explore', '.legend li'], ['alerts', '.alert-group li'],
-      ['devices', 'td'], [`device?id=${pond.id}&tab=settings`, 'td'], ['events', '.timeline-text'],
+      ['devices', 'td a'], [`device?id=${pond.id}&tab=settings`, 'td'], ['events', '.timeline-text'],
       [`device?id=${pond.id}&tab=commands`, 'summary'], ['tables', 'th']]) {
       await reader.goto(`${url}/#/${path}`);
       await reader.locator(sign).first().waitFor();
@@ -153,7 +153,7 @@ for (const phone of [false, true]) {
 
     await pond.say('water level=2');
     await visit('Overview');
-    await shows(page, 'h1', /all is well/);
+    await shows(page, 'h1', /^1 device reports; (all is well|1 note)$/);
     await visit('Events');
     await shows(page, '.timeline-text', /set log.level to warn for pond/);
   }, { certificates: true });

@@ -97,7 +97,7 @@ export async function trouble(fleet) {
 // Each page has one of these elements once it has loaded its contents.
 const SIGNS = {
   overview: '.sensor, .placeholder', explore: '.legend li, .placeholder',
-  dashboards: '.legend li, .placeholder', alerts: 'main li, .placeholder', devices: 'td',
+  dashboards: '.legend li, .placeholder', alerts: 'main li, .placeholder', devices: 'td a',
   device: 'dd', 'add-device': '.arrival', rollouts: '.rollout-legend, .copyable, .placeholder',
   sinks: 'dd, .placeholder',
   events: '.timeline-text', sql: '.names h2', tables: 'th',

@@ -3,10 +3,10 @@ import { Value, anySql, isTag } from "../api";
 import { catalog, mayBeCorrected, optionsOf, subjectsOf } from "../chart_query";
 import { h, muted, placeholder, update } from "../dom";
 import { ago, nameOf, now } from "../fleet";
-import { HOUR, SECOND, measured, number } from "../format";
+import { HOUR, SECOND, measured, number, withLocalTimes } from "../format";
 import { Page } from "../page";
 import { Panel } from "../panel";
-import { inOrder, meets, namingKeys, parseTags, tagsText } from "../tags";
+import { inOrder, meets, namingKeys, parseTags } from "../tags";
 import { Pinned } from "./pin";
 import { SqlResult } from "./sql_result";
 import { TimeWindow } from "./time_window";
@@ -34,8 +34,9 @@ function latestValues(life: Page, params: URLSearchParams, title: Node) {
     const text = (value: Value) => (about?.type === "bool" ? (value ? "on" : "off")
       : typeof value === "number" ? measured(value, about?.unit ?? "") : String(value));
     update(list, all.map(each => ({ ...each, label: all.length === 1 ? "" : [
-      several("node") && nameOf(each.node), several("name") && each.name, tagsText(each.tags, keys),
-    ].filter(Boolean).join(": ") })).sort((a, b) => inOrder(a.label, b.label)).slice(0, VALUES_SHOWN)
+      several("node") && nameOf(each.node), several("name") && each.name,
+      ...keys.map(key => each.tags[key]),
+    ].filter(Boolean).join(" · ") })).sort((a, b) => inOrder(a.label, b.label)).slice(0, VALUES_SHOWN)
       .map(({ label, value, time }) => h("li", { class: now() - time > HOUR && "stale" },
         label && h("span", {}, label), h("b", {}, text(value)), muted(ago(time)))));
     update(note, !all.length && "No readings match.",
@@ -54,7 +55,8 @@ function queryResult(life: Page, { kind, title, query }: Pinned, link: Node) {
     const answer = await anySql(query, [], { signal: life.signal, readOnly: true });
     if (life.signal.aborted) return;
     result.show(answer, kind === "sql-chart");
-    update(note, answer.truncated && "Further rows are left out. ", answer.completeness?.note);
+    update(note, answer.truncated && "Further rows are left out. ",
+      withLocalTimes(answer.completeness?.note));
   }, 10 * SECOND);
   life.on("readings", load.soon);
   life.on("tables", load.soon);

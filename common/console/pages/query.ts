@@ -3,7 +3,7 @@ import { Refusal, Rows, anySql, quoted, send, session, streams, tables } from ".
 import { ask } from "../dialog";
 import { button, download, fill, h, muted, toggle, update } from "../dom";
 import { isGateway } from "../fleet";
-import { SECOND, count, number } from "../format";
+import { SECOND, count, number, withLocalTimes } from "../format";
 import { Page } from "../page";
 import { pin } from "./pin";
 import { SqlResult } from "./sql_result";
@@ -68,7 +68,7 @@ export function query(page: Page) {
     const took = `${number(Math.round(performance.now() - began))} ms`;
     update(outcome, `${count(answer.rows.length, "row")} in ${took}`,
       answer.truncated && ". Further rows are left out; narrow the query",
-      answer.completeness?.note && `. ${answer.completeness.note}`);
+      answer.completeness?.note && `. ${withLocalTimes(answer.completeness.note)}`);
     result.show(text, answer);
   }
 
