@@ -125,7 +125,7 @@ export class Fleet {
       max_bytes = 0
       [http]
       listen = "${HOST}:${member.port}"
-      anonymous_writes = ${anonymous}
+      ${anonymous ? 'anonymous_writes = true' : ''}
       [log]
       format = "json"
       level = "${level}"

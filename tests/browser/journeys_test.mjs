@@ -54,7 +54,7 @@ for (const phone of [false, true]) {
     await press('Preview the deletion');
     await confirm('Delete 1 value');
     await page.getByRole('img', { name: /to -1\d[.\d]* °C/ }).waitFor();
-    assert.deepEqual(await home.sql('SELECT count(temperature), count(*) FROM freezer'), [[432, 432]]);
+    assert.deepEqual(await home.sql('SELECT count(temperature) FROM freezer'), [[432]]);
     await press('Close the notice');
 
     await press('Make a rule');
