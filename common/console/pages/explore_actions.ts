@@ -1,7 +1,7 @@
 // The buttons in the caption of a chart of Explore.
 import { session } from "../api";
 import { button, h, icon } from "../dom";
-import { isGateway, nameOf } from "../fleet";
+import { isAlone, isGateway, nameOf } from "../fleet";
 import { Page } from "../page";
 import { Panel } from "../panel";
 import { Renamed, renameSensor } from "./corrections";
@@ -25,7 +25,8 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
   const pinning = action("Pin", "M8 3h8M10 3v6l-4 5h12l-4-5V3M12 14v7", () => {
     const { subject: { field }, options: { where, nodes } } = panel;
     const names =
-      [...where.filter(([key]) => key !== "_db").map(([, value]) => value), ...nodes.map(nameOf)];
+      [...where.filter(([key]) => key !== "_db").map(([, value]) => value),
+        ...(isAlone() ? [] : nodes.map(nameOf))];
     const query = new URLSearchParams(params);
     // A counter must stay one, also in a range of time that does not show it.
     if (panel.shown?.aggregate === "increase") query.set("aggregate", "increase");
