@@ -90,6 +90,8 @@ export async function streams(node = "") {
     else if (!isNumeric(known)) Object.assign(known, { type, unit });
     // If devices report different units for a field, show no unit.
     else if (known.unit !== unit) known.unit = "";
+    // A field is a switch only if no device reports numbers in it.
+    if (known?.type === "bool" && type !== "text") known.type = type;
     found.set(stream, fields);
   }
   return Object.assign(found, { truncated });

@@ -8,6 +8,7 @@ export interface Question {
   action: string;  // the label of the main button; it should name the effect
   danger?: boolean;
   wide?: boolean;
+  subject?: unknown;  // what the form changes, unless its title and initial values tell that
   aside?: Child;  // a further button, such as Delete
   // Makes the change. If it throws, the dialog stays open and shows the error.
   submit: () => Promise<unknown>;
@@ -20,10 +21,10 @@ const isSwitch = (control: Control): control is HTMLInputElement =>
 // Keeps what the user has entered in the browser's storage, so that it survives a reload and the
 // end of a session. A draft applies only to the same form with the same initial values. Returns a
 // function that discards the draft.
-function keepDraft(form: HTMLFormElement, title: string, onRestore: () => void) {
+function keepDraft(form: HTMLFormElement, identity: unknown, onRestore: () => void) {
   const controls = () => [...form.querySelectorAll<Control>("input, select, textarea")];
   const values = () => controls().map(each => (isSwitch(each) ? each.checked : each.value));
-  const key = JSON.stringify([title, values()]);
+  const key = JSON.stringify([identity, values()]);
   const draft = JSON.parse(localStorage.getItem("draft") ?? "{}");
   if (draft.key === key) {
     // A restored choice may add controls, so look them up again for each value.
@@ -43,7 +44,7 @@ function keepDraft(form: HTMLFormElement, title: string, onRestore: () => void) 
 }
 
 // Opens a modal form. It stays open if the session ends, so the user can sign in and go on.
-export function ask({ title, body, action, danger, wide, aside, submit }: Question) {
+export function ask({ title, body, action, danger, wide, subject, aside, submit }: Question) {
   const message = h("div", { role: "alert" });
   const confirm = h("button", { class: danger ? "primary danger" : "primary" }, action);
   let busy = false;
@@ -73,7 +74,7 @@ export function ask({ title, body, action, danger, wide, aside, submit }: Questi
   const dialog: HTMLDialogElement =
     h("dialog", { class: wide ? "card wide" : "card", "aria-label": title }, form);
   document.body.append(dialog);
-  const discard = keepDraft(form, title,
+  const discard = keepDraft(form, [title, subject],
     () => update(message, muted("This form shows an edit that you did not save.")));
   dialog.onclose = () => {
     discard();

@@ -47,8 +47,11 @@ export function scaleOf(points: Point[]): Range {
 }
 
 // Rounds a mean to the sensor's resolution.
-export const valueText = (point: Point | undefined, unit: string) =>
-  (point ? measured(+point.mean.toFixed(decimalsOf(point)), unit) : "–");
+export function valueText(point: Point | undefined, unit: string) {
+  if (!point) return "–";
+  const decimals = decimalsOf(point);
+  return measured(decimals < 30 ? +point.mean.toFixed(decimals) : point.mean, unit);
+}
 
 // Returns the point nearest to a time unless it is far away, or without a time the last point.
 export function nearest<Item extends { time: number }>(points: Item[], range: Range,

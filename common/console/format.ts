@@ -5,7 +5,11 @@ export const SECOND = 1000, MINUTE = 60 * SECOND, HOUR = 60 * MINUTE, DAY = 24 *
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const precise = new Intl.NumberFormat("en", { maximumSignificantDigits: 6 });
 
-export const number = (value: number) => (Math.abs(value) < 1e5 ? precise : whole).format(value);
+export function number(value: number) {
+  const size = Math.abs(value);
+  if (size >= 1e18 || (size > 0 && size < 1e-9)) return (+value.toPrecision(6)).toExponential();
+  return (size < 1e5 ? precise : whole).format(value);
+}
 
 export function count(amount: number, one: string, many = one + "s") {
   return `${number(amount)} ${amount === 1 ? one : many}`;

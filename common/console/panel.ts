@@ -151,6 +151,7 @@ export class Panel {
       else await this.requestFitting(field, period);
     } finally {
       this.element.removeAttribute("aria-busy");
+      this.drawnAt = Date.now();  // or a chart that cannot load would try again every second
       this.draw();
     }
   }

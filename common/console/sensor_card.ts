@@ -18,7 +18,7 @@ const HUES = Object.entries({
 
 // Returns a value and its unit.
 function textOf({ field, value }: Latest): [string, string] {
-  if (field.type === "bool" && typeof value === "number") return [value ? "on" : "off", ""];
+  if (field.type === "bool" && (value === 0 || value === 1)) return [value ? "on" : "off", ""];
   if (typeof value !== "number") return [String(value), ""];
   if (symbol(field.unit) === "B") return bytes(value).split(" ") as [string, string];
   if (symbol(field.unit) === "°C") return [value.toFixed(1), "°C"];
@@ -74,7 +74,8 @@ function addressOf({ stream, node, tags, values, time }: Sensor, trend?: Trend) 
     ["stream", stream], ...values.slice(0, VALUES_SHOWN).map(each => ["field", each.field.name]),
     ["node", node], ...Object.entries(tags).map(([key, value]) => [`tag.${key}`, value]),
     ["span", String(isShort ? HOUR : DAY)],
-    ...time < now() - DAY / 2 ? [["end", String(Math.ceil(time + HOUR / 4))]] : []]);
+    ...time < now() - DAY / 2 || time > now() + MINUTE
+      ? [["end", String(Math.ceil(time + HOUR / 4))]] : []]);
 }
 
 // The parts of a card change separately, so that a new value does not disturb a click on a link.

@@ -98,8 +98,9 @@ export async function loadTrends(
       time > trend.to ? Math.min(Math.max(trend.bucket, 3 * SECOND), MINUTE) : 5 * MINUTE;
     return now() - trend.loaded > rest;
   });
-  const batches = batchesOf(due, ({ values, time }) =>
-    [isState(values[0]), time < now() - DAY / 2 && Math.floor(time / HOUR)]);
+  // A batch shares its range of time, which a wrong clock must not move for the other sensors.
+  const batches = batchesOf(due, ({ values, time }) => [isState(values[0]),
+    (time < now() - DAY / 2 || time > now() + MINUTE) && Math.floor(time / HOUR)]);
   const work = async () => {
     for (let batch; (batch = batches.shift());) {
       await loadTrend(batch, trends, signal);

@@ -39,6 +39,12 @@ scenario('SQL shows rows, charts and errors, and a link runs nothing', async (fl
   await click(page, 'Run the statement');
   await shows(page, 'main [role=status]', ['1 reading changed']);
   assert.deepEqual(await gateway.sql('SELECT level FROM water'), [[1]]);
+
+  await editor.fill("INSERT INTO kv VALUES ('a', 1), ('b', 2) RETURNING key");
+  await click(page, 'Run');
+  await shows(page, 'dialog p', /makes 2 changes,/);
+  await click(page, 'Run the statement');
+  await shows(page, 'main td', ['a', 'b']);
 });
 
 scenario('Tables edits rows and shows the changes of others', async (fleet, browser) => {

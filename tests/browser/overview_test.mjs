@@ -143,3 +143,25 @@ scenario('each problem links to its cause, and equal ones share a line', async (
     assert.equal(await page.getByText(`${total - texts.length} more are less urgent.`).count(), 1);
   });
 });
+
+scenario('a correction or a draft never reaches a namesake', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  await gateway.write(['air,room=hall t=1,T=2', 'soil,room=hall t=3', 'well,r=a,R=b t=4']
+    .map((line) => `${line} ${Date.now() - 1000}`));
+  const page = await browser.open(gateway.url);
+  await click(page, 'Rename hall, air');
+  await page.getByLabel('New name').fill('lobby');
+  await page.reload();
+  await click(page, 'Rename hall, soil');
+  assert.equal(await page.getByLabel('New name').inputValue(), 'hall');
+  await click(page, 'Cancel');
+
+  await page.getByRole('button', { name: /^Rename .*well/ }).click();
+  await page.getByLabel('New name').fill('c');
+  await shows(page, 'dialog .error', /also names another column/);
+  await page.goto(`${gateway.url}#/explore?stream=air&field=T`);
+  await click(page, 'Delete values');
+  await page.locator('.selection').waitFor();
+  await click(page, 'Preview the deletion');
+  await shows(page, 'dialog .error', /“T” also names another column/);
+}, { alone: true });

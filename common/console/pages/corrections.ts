@@ -1,5 +1,5 @@
 // Dialogs that delete values and rename a sensor. Each previews its effect, and offers an undo.
-import { Value, anySql, isTag, quoted, send, streams } from "../api";
+import { Field, Value, anySql, isTag, quoted, send, streams } from "../api";
 import { ask, field, notify, select } from "../dialog";
 import { Child, h, muted, table, update } from "../dom";
 import { nameOf } from "../fleet";
@@ -19,6 +19,16 @@ const failure = (error: Error) => h("p", { class: "error" }, error.message);
 function amount({ readings, summarised_hours: hours, counted_all }: Effect, noun: string) {
   return (counted_all ? "" : "at least ") + count(readings, noun) +
     (hours ? ` and the summaries of ${count(hours, "hour")}` : "");
+}
+
+// Corrections name their columns in SQL, which ignores case and has columns of its own. Throws if
+// a name could select another column than the one that the user sees.
+function checkColumn(columns: Field[], name: string, reserved: string[] = []) {
+  const lower = name.toLowerCase();
+  const alike = columns.filter(each => each.name.toLowerCase() === lower);
+  if (alike.length < 2 && !reserved.includes(lower)) return;
+  throw new Error(`In SQL, “${name}” also names another column of this stream, so the console ` +
+    "cannot change it safely. Use the SQL page.");
 }
 
 // Makes a correction and shows a notice with Undo. Calls `changed` after each of the two.
@@ -90,7 +100,7 @@ export function deleteReadings(deletion: Deletion, changed?: () => unknown) {
     h("div", { class: "correction", role: "status" }, muted("Counting the values…"));
   const reason = h("input", { maxlength: 250, placeholder: "A spike after a power cut" });
   const { confirm } = ask({
-    title: `Delete values of ${name}`, action: "Delete", danger: true,
+    title: `Delete values of ${name}`, action: "Delete", danger: true, subject: deletion,
     body: [
       h("p", {}, `From ${moment(from)} to ${moment(to)}${limits && `, if they are ${limits}`}.`),
       preview, field("Reason", reason, "The other fields stay, and you can undo the deletion."),
@@ -99,7 +109,10 @@ export function deleteReadings(deletion: Deletion, changed?: () => unknown) {
       effect => `Deleted ${amount(effect, "value")} of ${name}.`, changed),
   });
   confirm.disabled = true;
-  dryRun(body).then(async effect => {
+  streams().then(schema => {
+    checkColumn(schema.get(stream) ?? [], name, ["time", "device"]);
+    return dryRun(body);
+  }).then(async effect => {
     if (isVoid(effect)) return update(preview, h("p", {}, "No stored value is in this selection."));
     const summary = h("p", {}, h("b", {}, `This deletes ${amount(effect, "value")}.`));
     update(preview, summary);
@@ -133,6 +146,9 @@ export function renameSensor(
 
   async function request() {
     if (!keys.length) return { action: "rename_stream", streams: [stream], new_name: newName() };
+    for (const [each, columns] of await schema) {
+      if (each === stream || scope.value === "all") checkColumn(columns, tag.value);
+    }
     const rename =
       { action: "rename_tag", set: { [tag.value]: `'${newName().replaceAll("'", "''")}'` } };
     if (scope.value === "all") {
@@ -184,6 +200,7 @@ export function renameSensor(
   tag.addEventListener("input", () => (name.value = oldName()));
   const { confirm } = ask({
     title: keys.length ? "Rename a sensor" : "Rename a stream", action: "Rename",
+    subject: [stream, node, tagsId(tags)],
     body: [
       keys.length > 1 && field("Tag", tag),
       field("New name", name, "Later readings follow, so the sensor may keep sending the old " +

@@ -31,7 +31,8 @@ function latestValues(life: Page, params: URLSearchParams, title: Node) {
     const all = (await Promise.all([stream, ...others].map(seriesOf))).flat();
     const keys = namingKeys(all.map(each => each.tags));
     const several = (key: "name" | "node") => all.some(each => each[key] !== all[0][key]);
-    const text = (value: Value) => (about?.type === "bool" ? (value ? "on" : "off")
+    const isSwitch = (value: Value) => about?.type === "bool" && (value === 0 || value === 1);
+    const text = (value: Value) => (isSwitch(value) ? (value ? "on" : "off")
       : typeof value === "number" ? measured(value, about?.unit ?? "") : String(value));
     update(list, all.map(each => ({ ...each, label: all.length === 1 ? "" : [
       several("node") && nameOf(each.node), several("name") && each.name,

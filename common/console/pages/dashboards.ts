@@ -1,8 +1,8 @@
 // Dashboards: named pages of pinned charts, values and results of queries.
 import { session, sql } from "../api";
 import { ask, field, notify } from "../dialog";
-import { button, fill, h, placeholder, toggle, update } from "../dom";
-import { now } from "../fleet";
+import { button, fill, h, heading, placeholder, toggle, update } from "../dom";
+import { isGateway, now } from "../fleet";
 import { DAY, SECOND, count, moment } from "../format";
 import { Page } from "../page";
 import { panelOf } from "./dashboard_panels";
@@ -33,7 +33,7 @@ function editPanel(panel: Pinned, all: Pinned[]) {
   const name = dashboardChoice(namesOf(all), panel.dashboard);
   const wide = h("input", { type: "checkbox", checked: panel.wide > 0 });
   ask({
-    title: "Edit the panel", action: "Save",
+    title: "Edit the panel", action: "Save", subject: panel.id,
     body: [field("Title", title), field("Show as", kind), name.element,
       h("label", { class: "row" }, wide, "Twice as wide")],
     submit: async () => {
@@ -77,6 +77,10 @@ const columnsFor = (amount: number) => Math.min(amount,
   Math.max(1, Math.round(Math.sqrt(amount * innerWidth / innerHeight * 9 / 16))));
 
 export function dashboards(page: Page) {
+  if (!isGateway()) {
+    return fill(page.root, heading("Dashboards"),
+      placeholder("An agent has no dashboards", "Open the console of a gateway."));
+  }
   const title = h("h1"), tabs = h("nav", { class: "row tabs", "aria-label": "Dashboards" });
   const actions = h("div", { class: "row" }), times = h("div", { class: "row dashboard-times" });
   const grid = h("div", { class: "dashboard" }), rest = h("section");

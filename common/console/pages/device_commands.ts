@@ -69,7 +69,7 @@ export async function runCommand(
   const { form, confirm } = ask({
     title: input ? `Restart the input ${input}`
       : fixed === undefined ? "Run a command" : COMMANDS.get(fixed)!.label,
-    action: "Run",
+    action: "Run", subject: ids,
     body: [fixed === undefined && field("Command", command), argumentField, programField,
       fixed === undefined && field("Scope", scope), effect],
     submit: () => writeInBatches(target().scopes, done, async scopes => {

@@ -126,7 +126,7 @@ export async function changeSetting(ids: string[], edited?: Setting) {
   }
 
   const { form, confirm } = ask({
-    title: "Change a setting", action: "Set", submit,
+    title: "Change a setting", action: "Set", subject: ids, submit,
     body: [
       field("Key", key, "The path in agent.toml, such as input.host.interval."),
       h("datalist", { id: "setting-keys" }, [...keys].sort().map(value => h("option", { value }))),

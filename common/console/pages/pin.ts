@@ -51,7 +51,7 @@ export async function pin({ kind, title, query }: { kind: Kind; title: string; q
   const name = dashboardChoice(names, names.includes(last) ? last : names[0] ?? "Home");
   const caption = h("input", { value: title, maxlength: 200 }), form = kindChoice(kind);
   ask({
-    title: "Pin to a dashboard", action: "Pin",
+    title: "Pin to a dashboard", action: "Pin", subject: query,
     body: [name.element, field("Title", caption), field("Show as", form)],
     submit: async () => {
       const dashboard = name.input.value.trim();

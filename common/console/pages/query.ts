@@ -1,14 +1,33 @@
 // SQL: an editor with the names of streams and tables beside it, and the result.
 import { Refusal, Rows, anySql, quoted, send, session, streams, tables } from "../api";
 import { ask } from "../dialog";
-import { button, download, fill, h, muted, toggle, update } from "../dom";
+import { button, download, fill, h, muted, table, toggle, update } from "../dom";
 import { isGateway } from "../fleet";
 import { SECOND, count, number, withLocalTimes } from "../format";
 import { Page } from "../page";
 import { pin } from "./pin";
 import { SqlResult } from "./sql_result";
 
-interface Written { changed?: number; correction?: { readings: number; counted_all: boolean } }
+// A dry run has no `changed`. It has a row for each row or definition that would change.
+interface Written extends Partial<Rows> {
+  changed?: number; correction?: { readings: number; counted_all: boolean };
+}
+
+const CHANGES_SHOWN = 5;
+
+const changesOf = ({ changed = 0, correction }: Written) => (!correction ? count(changed, "row")
+  : `${correction.counted_all ? "" : "at least "}${count(correction.readings, "reading")}`);
+
+function effectOf({ rows = [], truncated, correction }: Written) {
+  const effect = correction ? `changes ${changesOf({ correction })}`
+    : `makes ${truncated ? "at least " : ""}${count(rows.length, "change")}`;
+  return [
+    h("p", {}, rows.length ? `It ${effect}, in every copy of the data.` : "It changes nothing now."),
+    rows.length > 0 && table("Changes", ["Table", "Key", "Change"],
+      rows.slice(0, CHANGES_SHOWN).map(row => row.map(String))),
+    rows.length > CHANGES_SHOWN && muted(`These are the first ${CHANGES_SHOWN} changes.`),
+  ];
+}
 
 // Shows rows, with the controls that choose their form, save them and pin their query.
 class Result {
@@ -22,6 +41,7 @@ class Result {
     this.rows.clear();
   }
 
+  // Without a `query`, as after RETURNING, there is nothing to pin.
   show(query: string, result: Rows) {
     const choice = (name: string, asChart: boolean) => toggle(name, this.asChart === asChart, () => {
       this.asChart = asChart;
@@ -30,7 +50,7 @@ class Result {
     fill(this.controls,
       h("div", { class: "joined" }, choice("Table", false), choice("Chart", true)),
       h("div", { class: "row" },
-        session.may_write && isGateway() &&
+        query && session.may_write && isGateway() &&
           button("Pin", () => pin({ kind: this.asChart ? "sql-chart" : "sql", title: "", query })),
         button("Download CSV", () =>
           download(result.truncated ? "query-incomplete" : "query", [result.columns, ...result.rows]))));
@@ -47,17 +67,17 @@ export function query(page: Page) {
 
   // A write runs dry first, so that the user can confirm what it changes.
   async function write(text: string) {
-    const changesOf = ({ changed = 0, correction }: Written) => (!correction ? count(changed, "row")
-      : `${correction.counted_all ? "" : "at least "}${count(correction.readings, "reading")}`);
     const preview = await send<Written>("POST", "v1/sql?dry_run=true", { sql: text });
+    if (page.signal.aborted) return;
     update(outcome);
     ask({
       title: "Run this statement?", action: "Run the statement", danger: true,
-      body: h("p", {}, preview.changed || preview.correction
-        ? `It changes ${changesOf(preview)}, in every copy of the data.`
-        : "It changes no rows now. A new definition applies to every copy of the data."),
-      submit: async () => update(outcome,
-        `${changesOf(await send<Written>("POST", "v1/sql", { sql: text }))} changed`),
+      body: effectOf(preview),
+      async submit() {
+        const written = await send<Written>("POST", "v1/sql", { sql: text });
+        update(outcome, `${changesOf(written)} changed`);
+        if (written.columns?.length) result.show("", written as Rows);
+      },
     });
   }
 
