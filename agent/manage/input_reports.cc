@@ -57,14 +57,18 @@ Duration InputReports::work() {
   return kIdle;
 }
 
+void InputReports::follow_epoch() {
+  const std::string present = epoch_text(device_.database().node().report().epoch) + "\n";
+  if (present == epoch_) return;
+  epoch_ = present;
+  reported_.reset();
+  const Result<std::string> stored = read_small_file(device_.file(kInputsFile));
+  if (stored.ok() && stored->starts_with(epoch_)) reported_ = manage::inputs_from(*stored);
+}
+
 void InputReports::check() {
   if (!device_.config().managed || device_.reopening()) return;
-  if (epoch_.empty()) {
-    // Gateways ignore the reports of an earlier epoch.
-    epoch_ = epoch_text(device_.database().node().report().epoch) + "\n";
-    const Result<std::string> stored = read_small_file(device_.file(kInputsFile));
-    if (stored.ok() && stored->starts_with(epoch_)) reported_ = manage::inputs_from(*stored);
-  }
+  if (epoch_.empty() || reported_) follow_epoch();
   const std::string text = manage::inputs_text(device_.sampler().states());
   manage::InputStates present = manage::inputs_from(text);
   const manage::InputStates& known = reported_ ? *reported_ : device_.announced_inputs();

@@ -31,6 +31,9 @@ class InputReports final : public Handler {
   void check();
 
  private:
+  // Forgets the latest report if a new epoch has begun, because gateways then ignore it.
+  void follow_epoch();
+
   Device& device_;
   InputReportPolicy policy_;
   std::optional<Instant> check_at_;
