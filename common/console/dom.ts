@@ -21,6 +21,22 @@ export function h<Tag extends keyof HTMLElementTagNameMap>(
   return element;
 }
 
+// Replacing a control between press and release would lose the click, so update() waits for it.
+let pressed: Element | null = null;
+const postponed = new Map<Element, Child[]>();
+
+addEventListener("pointerdown", ({ button: which, target }) => {
+  pressed = which === 0 ? (target as Element).closest("a, button, summary") : null;
+}, true);
+
+for (const type of ["pointerup", "pointercancel", "contextmenu"]) {
+  addEventListener(type, () => {
+    pressed = null;
+    if (postponed.size === 0) return;
+    setTimeout(() => [...postponed].forEach(([parent, children]) => update(parent, children)));
+  }, true);
+}
+
 // Replaces the children of an element. The keyboard focus moves to the new control with the same
 // label or `data-key`, so that live updates do not throw a keyboard user out.
 export function fill(parent: Element, ...children: Child[]) {
@@ -28,6 +44,7 @@ export function fill(parent: Element, ...children: Child[]) {
     control.getAttribute("href") ?? control.getAttribute("aria-label") ?? control.textContent;
   const focused = parent.contains(document.activeElement) ? document.activeElement : null;
   const scrolled = parent.querySelector(".scroll")?.scrollLeft;
+  postponed.delete(parent);
   parent.replaceChildren();
   for (const node of nodesOf(children)) parent.append(node);
   if (scrolled) parent.querySelector(".scroll")?.scrollTo(scrolled, 0);
@@ -39,6 +56,8 @@ export function fill(parent: Element, ...children: Child[]) {
 // Like fill(), but keeps the present children and their listeners if the new ones look the same.
 // That preserves selected text, a click in progress, and the position of a screen reader.
 export function update(parent: Element, ...children: Child[]) {
+  if (parent.contains(pressed)) return void postponed.set(parent, children);
+  postponed.delete(parent);
   const fresh = h("div", {}, children);
   if (fresh.innerHTML !== parent.innerHTML) fill(parent, [...fresh.childNodes]);
 }
