@@ -43,9 +43,8 @@ export const isAlone = () => !status.has_broker;
 export const isGateway = () => members.get(status.self)?.role === "gateway";
 
 // Rewords a message of the node for a user with one machine. Leaves commands as they are.
-export const localWords = (text: string) => (!isAlone() ? text : text
-  .replace(/\bno gateway has an? /g, "this machine has no ")
-  .replace(/\b(t)(?:he|his) gateway\b/gi, "$1his machine"));
+export const localWords = (text: string) =>
+  (isAlone() ? text.replace(/\b(t)(?:he|his) gateway\b/gi, "$1his machine") : text);
 
 export function ago(time: number) {
   const age = now() - time;

@@ -85,7 +85,7 @@ scenario('a user makes a rule, silences its alert and deletes it', async (fleet,
   assert.equal((await rowsOf(gateway, 'v1/alerts'))[0].silenced_by, null);
 
   await putRule(gateway, 'lost', { condition: 'door.open == true', notify: 'pager' });
-  await shows(page, '.alert-problem', /this machine has no \[\[channel]] called pager/);
+  await shows(page, '.alert-problem', /the configuration has no \[\[channel]] called pager/);
   await gateway.write([`deep.freezer,unit=${unit.replace(/[ ,]/g, '\\$&')} t=-21`]);
   await shows(page, '[aria-label=Ended] li', /^deep.freezer.*t-high.*lasted 4 hours/);
   assert.doesNotMatch(await page.locator('main').innerText(), /gateway|cell|broker/i);

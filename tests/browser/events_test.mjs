@@ -82,7 +82,7 @@ scenario('the timeline tells each story once, across restarts', async (fleet, br
   await page.reload();
   await shows(page, '.timeline-text a', ['pond']);
   await page.locator('.timeline-text a').click();
-  assert.match(page.url(), new RegExp(`#/device\\?id=${pond.id}&tab=settings`));
+  await eventually(() => page.url().endsWith(`#/device?id=${pond.id}&tab=settings`));
 });
 
 scenario('a crowd folds, and an outage of the broker is one event', async (fleet, browser) => {

@@ -3,7 +3,7 @@ import "./alerts.css";
 import { Rows, records, request, session } from "../api";
 import { Child, badge, button, fill, h, heading, muted, placeholder, prose, update } from "../dom";
 import { Alert, chartOf, listAlerts } from "../firing";
-import { ago, isAlone, isGateway, localWords } from "../fleet";
+import { ago, isAlone, isGateway } from "../fleet";
 import { count, duration, measured, moment, number } from "../format";
 import { Page } from "../page";
 import { tagsId, tagsText } from "../tags";
@@ -148,7 +148,7 @@ export function alerts(page: Page) {
           row.switch && `Switches ${row.switch}`,
         ].filter(Boolean).join(" · ")),
         problems && problems.split("\n").map(problem =>
-          h("p", { class: "alert-problem" }, "Problem: ", prose(localWords(problem))))),
+          h("p", { class: "alert-problem" }, "Problem: ", prose(problem)))),
       actions(action("Edit", name, () => editRule({ name })),
         action("Silence rule", name, () => silence(wholeRule(name), firing)),
         action("Delete", name, () => remove(name))));
@@ -165,10 +165,6 @@ export function alerts(page: Page) {
 
   function show() {
     if (!rules) return;
-    // Replacing a button while the user presses it would lose the click.
-    if (page.root.querySelector("a:active, button:active:not(.short-list *)")) {
-      return void setTimeout(show, 200);
-    }
     search.hidden = !search.value && firing.length + ended.length + rules.length <= 10;
     update(firingPart, rules.length ? firingList()
       : only ? placeholder(`No rule is called ${only}`, "Somebody may have deleted it.")
