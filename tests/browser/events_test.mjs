@@ -89,8 +89,10 @@ scenario('a crowd folds, and an outage of the broker is one event', async (fleet
   const gateway = await fleet.gateway({ cells: ['valley-1'] });
   const [broken, spare] = await introduce(gateway, crowd(150));
   await eventually(async () => (await timeline(gateway, 'kind=device&limit=999')).length === 150);
-  const page =
-    await browser.open(`${gateway.url}#/events?kind=devices`, { phone: true, dark: true });
+  // It is about noon in this zone, so midnight does not split the run of events.
+  const behind = new Date().getUTCHours() - 12;
+  const page = await browser.open(`${gateway.url}#/events?kind=devices`,
+    { phone: true, dark: true, timezoneId: `Etc/GMT${behind < 0 ? '' : '+'}${behind}` });
   await shows(page, 'summary', /at least 100 devices appeared/);
   await page.locator('summary').click();
   await click(page, 'Show older');
