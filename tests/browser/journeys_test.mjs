@@ -73,7 +73,7 @@ for (const phone of [false, true]) {
 
     await visit('Overview');
     await use(page.getByRole('link', { name: 'thaw fires' }));
-    await shows(page, '.alert-group li strong', ['-4.5']);
+    await shows(page, '.alert-group li strong', ['-4.5 °C']);
     await press('Acknowledge');
     await confirm('Acknowledge 1 alert');
     await shows(page, '.alert-group li', /Acknowledged by \S+@/);
