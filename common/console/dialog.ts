@@ -84,6 +84,17 @@ export function ask({ title, body, action, danger, wide, subject, aside, submit 
   return { close: () => dialog.close(), form, confirm };
 }
 
+// Opens a modal dialog that only explains something.
+export function inform(title: string, ...body: Child[]) {
+  const close = button("Close", () => dialog.close(), { class: "primary", autofocus: true });
+  const dialog: HTMLDialogElement = h("dialog", { class: "card", "aria-label": title },
+    h("form", {}, h("h2", {}, title), body, h("div", { class: "row" }, close)));
+  dialog.onclose = () => dialog.remove();
+  document.body.append(dialog);
+  dialog.showModal();
+  return dialog;
+}
+
 // Returns a control with its label, and an optional hint below it.
 export const field = (label: string, control: Element, hint?: Child) =>
   h("div", { class: "field" }, h("label", {}, h("span", {}, label), control), hint && muted(hint));

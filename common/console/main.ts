@@ -1,10 +1,11 @@
 // Signs in, connects to the node, and shows the page that the address names.
 import "./style.css";
 import { Refusal, request, session, setToken } from "./api";
-import { button, fill, h, muted, placeholder, prose, update } from "./dom";
+import { button, fill, h, muted, placeholder, update } from "./dom";
 import { connect, disconnect, listen, status } from "./fleet";
 import { PAGES, showLinks } from "./navigation";
 import { Page } from "./page";
+import { endExplanation, explainSignIn } from "./sign_in";
 import "./pages/pages.css";
 
 const element = (selector: string) => document.querySelector<HTMLElement>(selector)!;
@@ -65,11 +66,11 @@ async function checkSession(failure?: string) {
     setToken();
     await start();
   });
-  const rights = session.name ? "read-only"
-    : `Read-only: ${failure ?? "`dunlin console` prints a link that signs you in"}.`;
-  update(element("#session"),
-    muted(prose([session.name, !session.may_write && rights].filter(Boolean).join(", "))),
-    session.name && button("Sign out", signOut));
+  const rights = !session.may_write && (session.name ? "read-only" : "Read-only");
+  update(element("#session"), muted([session.name, rights].filter(Boolean).join(", ")),
+    session.name ? button("Sign out", signOut) : rights && button("Sign in", () => explainSignIn()));
+  if (session.may_write) endExplanation();
+  else if (failure) explainSignIn(failure);
 }
 
 // After a sign-in, the console shows the address `back`.

@@ -65,10 +65,15 @@ scenario('plain HTTP writes only after a link from the socket', async (fleet, br
   await eventually(() => fleet.dunlin('get', 'a') === '1');
 
   const guest = await browser.open(link);
-  await shows(guest, '#session', /Read-only.*already used/);
+  await shows(guest, '#session', /Read-only/);
+  await shows(guest, 'dialog .error', /already used/);
   assert.equal(await statusOf(guest, 'v1/sql', WRITE), 403);
   await click(owner, 'Sign out');
-  await shows(owner, '#session', /Read-only/);
+  await click(owner, 'Sign in');
+  const [, ...words] = (await owner.locator('dialog pre').textContent()).split(' ');
+  await owner.goto(fleet.dunlin(...words));
+  await shows(owner, '#session', /Sign out/);
+  await shows(owner, 'dialog', []);
 });
 
 scenario('browsers get their own certificate, and devices that of the fleet', async (fleet, browser) => {

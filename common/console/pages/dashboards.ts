@@ -172,8 +172,8 @@ export function dashboards(page: Page) {
     update(rest, own.length > PANELS_SHOWN &&
       placeholder(`A dashboard shows ${PANELS_SHOWN} panels`, `This one has ${own.length}.`),
     !own.length && placeholder(name ? `There is no dashboard ${name}` : "No dashboards yet",
-      `Press Pin on a chart in Explore, or on a result in SQL.${
-        session.may_write ? "" : " That needs a sign-in link from `dunlin console`."}`));
+      `${session.may_write ? "Press" : "Sign in, and press"} Pin on a chart in Explore, ` +
+      "or on a result in SQL."));
   }
 
   const load = page.task(async () => {
