@@ -56,7 +56,9 @@ function queryResult(life: Page, { kind, title, query }: Pinned, link: Node) {
     const answer = await anySql(query, [], { signal: life.signal, readOnly: true });
     if (life.signal.aborted) return;
     result.show(answer, kind === "sql-chart");
-    update(note, answer.truncated && "Further rows are left out. ",
+    // A small panel may hide some rows, and nobody scrolls on a wall.
+    update(note, kind === "sql" && answer.rows.length > 1 && `${number(answer.rows.length)} rows. `,
+      answer.truncated && "Further rows are left out. ",
       withLocalTimes(answer.completeness?.note));
   }, 10 * SECOND);
   life.on("readings", load.soon);

@@ -72,9 +72,9 @@ function editDashboard(name: string, all: Pinned[]) {
   });
 }
 
-// Returns the number of columns with which `amount` panels come closest to a shape of 16 to 9.
+// Returns the number of columns with which `amount` panels come closest to a shape of 3 to 2.
 const columnsFor = (amount: number) => Math.min(amount,
-  Math.max(1, Math.round(Math.sqrt(amount * innerWidth / innerHeight * 9 / 16))));
+  Math.max(1, Math.round(Math.sqrt(amount * innerWidth / innerHeight * 2 / 3))));
 
 export function dashboards(page: Page) {
   if (!isGateway()) {
