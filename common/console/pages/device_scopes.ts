@@ -1,6 +1,6 @@
 // Chooses which devices get a setting or a command, and writes to many of them.
 import { Refusal } from "../api";
-import { members, nameOf } from "../fleet";
+import { byName, members, nameOf } from "../fleet";
 import { count, number } from "../format";
 import { Device, takesOrders } from "./device_data";
 
@@ -53,7 +53,8 @@ export function targetsFor(ids: string[], known: Map<string, Device>): Target[] 
 
 // Returns a text such as "pond", "mast and pond" or "mast, pond, well and 9 more".
 export function namesOf(devices: Device[]) {
-  const names = devices.slice(0, devices.length > 4 ? 3 : 4).map(({ node }) => nameOf(node));
+  const names = devices.map(({ node }) => node).sort(byName)
+    .slice(0, devices.length > 4 ? 3 : 4).map(nameOf);
   const last = devices.length > 4 ? `${number(devices.length - 3)} more` : names.pop();
   return names.length ? `${names.join(", ")} and ${last}` : last ?? "";
 }
