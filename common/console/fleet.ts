@@ -1,6 +1,6 @@
 // Keeps the state of the fleet up to date, over one connection to GET /v1/stream.
 import { h } from "./dom";
-import { MINUTE, SECOND, duration } from "./format";
+import { DAY, MINUTE, SECOND, duration } from "./format";
 
 export const CONDITIONS = {
   ok: "Healthy", behind: "Catching up", trouble: "Has a problem", offline: "Offline",
@@ -46,9 +46,12 @@ export const isGateway = () => members.get(status.self)?.role === "gateway";
 export const localWords = (text: string) =>
   (isAlone() ? text.replace(/\b(t)(?:he|his) gateway\b/gi, "$1his machine") : text);
 
+const YEAR = 365.25 * DAY;
+
 export function ago(time: number) {
   const age = now() - time;
   if (Math.abs(age) < MINUTE) return "just now";
+  if (age > 2 * YEAR) return `${Math.floor(age / YEAR)} years ago`;
   return age > 0 ? `${duration(age)} ago` : `${duration(-age)} in the future`;
 }
 

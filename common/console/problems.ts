@@ -1,7 +1,7 @@
 // Lists the problems of the status. Each links to the place of its cause.
 import { Child, button, h, muted, prose, update } from "./dom";
 import { Problem, ago, isAlone, isGateway, linkTo, members, nameOf, status } from "./fleet";
-import { count, number } from "./format";
+import { count, number, withLocalTimes } from "./format";
 import "./problems.css";
 
 const SEVERITIES = { critical: "Urgent", warning: "Warning", notice: "Note" };
@@ -27,13 +27,17 @@ const since = ({ code, since_us }: Problem) => since_us > 0 &&
 const level = ({ severity }: Problem) =>
   h("span", { class: `badge ${severity}` }, SEVERITIES[severity]);
 
-// Returns the problems in full, with their advice.
-export function problemList(problems: Problem[]) {
+// The cause may quote a device, whose backticks need not come in pairs.
+const causeOf = ({ cause }: Problem) =>
+  (cause.split("`").length % 2 ? prose(withLocalTimes(cause)) : withLocalTimes(cause));
+
+// Returns the problems in full, with their advice. With `named`, each begins with its device.
+export function problemList(problems: Problem[], named = !isAlone()) {
   return problems.length > 0 && h("ul", { class: "card problems" }, problems.map(problem => {
     const [href, place] = placeOf(problem);
     const isHere = location.hash.startsWith(href);
     return h("li", {}, level(problem),
-      h("p", {}, !isAlone() && [linkTo(problem.node), " "], problem.cause, since(problem),
+      h("p", {}, named && [linkTo(problem.node), " "], causeOf(problem), since(problem),
         muted(prose(problem.advice))),
       !isHere && h("a", { class: "problem-place", href }, place));
   }));
@@ -55,7 +59,7 @@ function lineOf(alike: Problem[], unfold: () => void) {
   const [first] = alike, [href, place] = placeOf(first);
   if (alike.length === 1) {
     return h("li", {}, level(first),
-      h("p", {}, !isAlone() && [h("b", {}, nameOf(first.node)), " "], first.cause, since(first)),
+      h("p", {}, !isAlone() && [h("b", {}, nameOf(first.node)), " "], causeOf(first), since(first)),
       h("a", { class: "problem-place whole", href }, place));
   }
   // The status lists only the most urgent problems, but the state of every device.
@@ -72,7 +76,7 @@ function lineOf(alike: Problem[], unfold: () => void) {
     h("p", {},
       h("b", {}, isCut && "At least ", `${number(amount)} ${plural ?? "similar problems"}`),
       !isAlone() && [names, byNode.length > NAMES_SHOWN && " and others"], ". ",
-      (!plural || isAlone()) && first.cause),
+      (!plural || isAlone()) && causeOf(first)),
     offline ? h("a", { class: "problem-place", href: "#/devices?state=offline" }, "Devices")
       : button("Show all", unfold, { class: "problem-place" }));
 }

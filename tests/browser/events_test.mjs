@@ -93,7 +93,7 @@ scenario('a crowd folds, and an outage of the broker is one event', async (fleet
   const behind = new Date().getUTCHours() - 12;
   const page = await browser.open(`${gateway.url}#/events?kind=devices`,
     { phone: true, dark: true, timezoneId: `Etc/GMT${behind < 0 ? '' : '+'}${behind}` });
-  await shows(page, 'summary', /at least 100 devices appeared/);
+  await shows(page, 'summary', /At least 100 devices appeared/);
   await page.locator('summary').click();
   await click(page, 'Show older');
   await shows(page, 'details[open] summary', /^[\d:]+150 devices appeared/);

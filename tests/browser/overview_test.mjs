@@ -123,7 +123,7 @@ scenario('each problem links to its cause, and equal ones share a line', async (
   await shows(page, 'h1', ['No devices yet']);
   const pond = await fleet.agent('pond', { toml: '[[input]]\ntype = "csv"\nfile = "missing.csv"' });
   await introduce(gateway, crowd(120).map(({ name }) => ({ name, down: true })));
-  await shows(page, 'h1', ['1 device reports; 121 need attention']);
+  await shows(page, 'h1', ['1 of 121 devices report; 121 need attention']);
   await shows(page, '.problems b', ['pond', '120 devices are offline']);
   await shows(page, '.overview-head [href="#/devices?state=offline"]', ['Offline 120']);
   await page.locator('.problems li', { hasText: 'missing.csv' }).click();
@@ -139,7 +139,8 @@ scenario('each problem links to its cause, and equal ones share a line', async (
     const { problems, problems_total: total } = await gateway.get('v1/status');
     const texts = await page.locator('.problems p').allTextContents();
     assert.equal(texts.length, problems.length);
-    problems.forEach(({ name, cause }, n) => assert(texts[n].startsWith(`${name} ${cause}`)));
+    problems.forEach(({ name, cause }, n) =>
+      assert(texts[n].startsWith(`${name} ${cause.split(/`|\d{4}-/)[0]}`)));
     assert.equal(await page.getByText(`${total - texts.length} more are less urgent.`).count(), 1);
   });
 });

@@ -103,7 +103,7 @@ export function deleteReadings(deletion: Deletion, changed?: () => unknown) {
     title: `Delete values of ${name}`, action: "Delete", danger: true, subject: deletion,
     body: [
       h("p", {}, `From ${moment(from)} to ${moment(to)}${limits && `, if they are ${limits}`}.`),
-      preview, field("Reason", reason, "The other fields stay, and you can undo the deletion."),
+      preview, field("Reason (optional)", reason, "The other fields stay, and you can undo the deletion."),
     ],
     submit: () => correct({ ...body, reason: reason.value },
       effect => `Deleted ${amount(effect, "value")} of ${name}.`, changed),
@@ -203,9 +203,9 @@ export function renameSensor(
     subject: [stream, node, tagsId(tags)],
     body: [
       keys.length > 1 && field("Tag", tag),
-      field("New name", name, "Later readings follow, so the sensor may keep sending the old " +
-        "name. Rules and dashboards keep the old name."),
-      keys.length > 0 && field("Applies to", scope), field("Reason", reason), preview,
+      field("New name", name, "The sensor may go on sending the old name; its readings get the " +
+        "new one. Change rules and dashboards that use the old name yourself."),
+      keys.length > 0 && field("Applies to", scope), field("Reason (optional)", reason), preview,
     ],
     submit: async () => {
       const done = `Renamed “${oldName()}” to “${newName()}”.`;

@@ -155,7 +155,7 @@ export function device(page: Page) {
     update(details, facts(known, report, peak));
     const own = listed.filter(problem => problem.node === id);
     const shown = expanded ? own : own.slice(0, PROBLEMS_AT_FIRST);
-    update(problems, problemList(shown), shown.length < own.length &&
+    update(problems, problemList(shown, false), shown.length < own.length &&
       button(`Show more (${number(own.length - shown.length)})`, () => {
         expanded = true;
         state.now();

@@ -7,7 +7,7 @@ import { Combobox } from "../combobox";
 import { PERIODS, mayCount } from "../counter";
 import { notify, select } from "../dialog";
 import { button, download, fill, h, heading, muted, placeholder, update } from "../dom";
-import { nameOf, now } from "../fleet";
+import { isGateway, nameOf, now } from "../fleet";
 import { DAY, HOUR, SECOND, moment } from "../format";
 import { Page } from "../page";
 import { Panel } from "../panel";
@@ -240,8 +240,8 @@ class Explorer {
     if (!this.panels.size) {
       update(this.area, this.known.size
         ? placeholder("This link names nothing that is known here", "Find another field above.")
-        : placeholder("No readings yet",
-          "Add an `[[input]]` to the configuration. Every field becomes a chart here."));
+        : placeholder("No readings yet", `Every field becomes a chart here. ${isGateway()
+          ? "To begin, choose Add a device under Devices." : "An `[[input]]` reads a sensor."}`));
     } else if (!same([...former.keys()], [...this.panels.keys()])) {
       fill(this.area, [...this.panels.values()].map(panel => panel.element));
     }

@@ -32,7 +32,9 @@ function headline(tally?: Tally) {
     if (!all) return troubles ? `No readings yet; ${troubles}` : "No readings yet";
     return `${count(all, "sensor")}; ${troubles || "all is well"}`;
   }
-  const reports = devices ? count(reporting, "device reports", "devices report") : "No devices yet";
+  const reports = !devices ? "No devices yet" : reporting < devices && !remote
+    ? `${number(reporting)} of ${count(devices, "device reports", "devices report")}`
+    : count(reporting, "device reports", "devices report");
   if (attention) return `${reports}; ${count(attention, "needs", "need")} attention`;
   if (silent) return `${reports}; ${count(silent, "sensor is", "sensors are")} silent`;
   if (remote) return `${reports} here; ${number(remote)} elsewhere`;

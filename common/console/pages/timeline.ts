@@ -164,7 +164,7 @@ export function timeline(entries: Entry[], { opened, undoable, undo, hasOlder }:
     const open = run.some(({ cursor }) => opened.has(cursor));
     return h("li", {}, h("details", { ontoggle, open },
       h("summary", { class: "timeline-line" },
-        line(run[0], text, `${least}${run.length} events since ` +
+        line(run[0], text?.replace(/^at least /, "At least ") ?? "", `${least}${run.length} events since ` +
           moment(run[run.length - 1].time / 1000).slice(11))),
       h("ul", {}, run.map(single))));
   };
