@@ -7,6 +7,7 @@ import { SECOND, count, number, withLocalTimes } from "../format";
 import { Page } from "../page";
 import { pin } from "./pin";
 import { SqlResult } from "./sql_result";
+import { BUILT_IN } from "./tables";
 
 // A dry run has no `changed`. It has a row for each row or definition that would change.
 interface Written extends Partial<Rows> {
@@ -126,7 +127,7 @@ export function query(page: Page) {
       allStreams.map(([name, fields]) =>
         entry(`stream_${name}`, [{ name: "time" }, { name: "name" }, ...fields])),
       allTables.length > 0 && h("h2", {}, "Tables"),
-      allTables.map(([name, columns]) => entry(name, columns)),
+      allTables.map(([name, columns]) => entry(name, BUILT_IN.includes(name) ? [] : columns)),
       h("h2", {}, "Functions"),
       ["latest('stream')", "series('stream', 'field', '1h')", "now() - days(7)"]
         .map(text => h("code", {}, text)));

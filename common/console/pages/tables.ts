@@ -8,7 +8,7 @@ import { editRow, textOf } from "./row_editor";
 
 const PAGE_ROWS = 50, CONFLICTS_SHOWN = 20;
 // The built-in tables have pages of their own, so they get a tab only by a link.
-const BUILT_IN = ["alerts", "commands", "corrections", "dashboards", "replacements", "rollouts",
+export const BUILT_IN = ["alerts", "commands", "corrections", "dashboards", "replacements", "rollouts",
   "rules", "settings", "silences"].map(name => `fleet_${name}`);
 
 const show = (literal: string) => (literal === "NULL" ? muted("NULL") : textOf(literal));
@@ -86,7 +86,10 @@ export function browse(page: Page) {
           button("Next", () => turnTo(offset + PAGE_ROWS),
             { disabled: offset + PAGE_ROWS >= total })],
         muted(total > PAGE_ROWS && `${number(offset + 1)} to ${number(offset + rows.length)} of `,
-          count(total, "row"))));
+          count(total, "row"))),
+      !total && !search.value && shown.length === 1 && name === "kv" &&
+        placeholder("Tables hold what is not a reading", "They keep limits, places or notes, " +
+          "which queries and rules can use. `CREATE TABLE` on the page SQL makes another one."));
     update(conflicts, await conflictsOf(name));
   });
 
