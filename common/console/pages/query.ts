@@ -30,6 +30,10 @@ function effectOf({ rows = [], truncated, correction }: Written) {
   ];
 }
 
+// In `stream_NAME`, a tag or field gets a suffix if a built-in column has its name.
+const columnOf = ({ name }: { name: string }) =>
+  ({ name: /^(node|name|epoch|seq|row|time)$/i.test(name) ? `${name}_2` : name });
+
 // Shows rows, with the controls that choose their form, save them and pin their query.
 class Result {
   private readonly controls = h("div", { class: "row spread" });
@@ -125,7 +129,7 @@ export function query(page: Page) {
     update(names,
       h("h2", {}, "Streams"), !allStreams.length && muted("None yet"),
       allStreams.map(([name, fields]) =>
-        entry(`stream_${name}`, [{ name: "time" }, { name: "name" }, ...fields])),
+        entry(`stream_${name}`, [{ name: "time" }, { name: "name" }, ...fields.map(columnOf)])),
       allTables.length > 0 && h("h2", {}, "Tables"),
       allTables.map(([name, columns]) => entry(name, BUILT_IN.includes(name) ? [] : columns)),
       h("h2", {}, "Functions"),
