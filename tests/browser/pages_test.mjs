@@ -11,7 +11,8 @@ scenario('every page is accessible and fits a phone, in dark and light', async (
       if (name === 'tables') await shows(page, '.kept b, .lost b', ['lettuce', 'peppers']);
       if (name === 'device') await shows(page, '.sensor', /[\d.]+ °C/);
       await isAccessible(page);
-      await shows(page, '.error', []);
+      // A stopped rollout and a broken sink show errors too, but a failed request is an alert.
+      await shows(page, '[role=alert] .error', []);
     }
   }
 });
