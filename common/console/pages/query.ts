@@ -23,7 +23,8 @@ function effectOf({ rows = [], truncated, correction }: Written) {
   const effect = correction ? `changes ${changesOf({ correction })}`
     : `makes ${truncated ? "at least " : ""}${count(rows.length, "change")}`;
   return [
-    h("p", {}, rows.length ? `It ${effect}, in every copy of the data.` : "It changes nothing now."),
+    h("p", {},
+      rows.length ? `It ${effect}, in every copy of the data.` : "It changes nothing now."),
     rows.length > 0 && table("Changes", ["Table", "Key", "Change"],
       rows.slice(0, CHANGES_SHOWN).map(row => row.map(String))),
     rows.length > CHANGES_SHOWN && muted(`These are the first ${CHANGES_SHOWN} changes.`),
@@ -72,12 +73,13 @@ export function query(page: Page) {
 
   // A write runs dry first, so that the user can confirm what it changes.
   async function write(text: string) {
-    const preview = await send<Written>("POST", "v1/sql?dry_run=true", { sql: text });
+    const preview = /^\s*consensus\b/i.test(text) ? undefined
+      : await send<Written>("POST", "v1/sql?dry_run=true", { sql: text });
     if (page.signal.aborted) return;
     update(outcome);
     ask({
       title: "Run this statement?", action: "Run the statement", danger: true,
-      body: effectOf(preview),
+      body: preview ? effectOf(preview) : h("p", {}, "This statement has no dry run."),
       async submit() {
         const written = await send<Written>("POST", "v1/sql", { sql: text });
         update(outcome, `${changesOf(written)} changed`);
