@@ -79,7 +79,7 @@ for (const phone of [false, true]) {
     await shows(page, '.alert-group li', /Acknowledged by \S+@/);
     await isFine();
     await visit('Events');
-    for (const story of [/@\S+ .*correction/, /@\S+ .*rule thaw/, /thaw fired/]) {
+    for (const story of [/@\S+ corrected readings/, /@\S+ .*rule thaw/, /thaw fired/]) {
       await shows(page, '.timeline-text', story);
     }
     await isFine();
