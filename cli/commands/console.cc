@@ -62,6 +62,10 @@ void add_console_command(CLI::App& app, Command& chosen) {
       ->add_option("--config", args->node.config,
                    "Use the agent or gateway with this configuration")
       ->excludes(url);
+  command
+      ->add_option("--data-dir", args->node.data_dir,
+                   "Use the agent or gateway with this data directory")
+      ->excludes(url);
   add_credentials(command, args->credentials);
   command->add_option("--browser-url", args->browser_url,
                       "Address for the link, if browsers know the gateway by another name");

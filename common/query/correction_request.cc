@@ -516,7 +516,13 @@ class Planner {
 
   Result<void> resolve_assignment(Correction::Assignment& each) {
     const TableColumn* column = find(each.column);
-    if (column == nullptr || column->declared.empty()) column = find_stored(each.column);
+    const TableColumn* const stored = find_stored(each.column);
+    if (column == nullptr || column->declared.empty()) column = stored;
+    // SQL ignores case, so `t` may name the field T while the stream also has a field t.
+    if (column != stored && column->name != each.column) {
+      return refusal(each.column + " may mean the column " + column->name + " or " + stored->name +
+                     "; write one of these names");
+    }
     const TableColumn fresh{{each.column, SqlColumn::Kind::tag, each.column, "TEXT"}};
     if (column == nullptr && out_.action == Correction::Action::rename_tag && !find(each.column)) {
       DUNLIN_TRY(check_name(each.column));

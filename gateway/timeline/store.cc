@@ -13,7 +13,7 @@ namespace {
 constexpr std::size_t kTimelineTextBytesMax = 500;
 constexpr std::int64_t kPruneAfterEntries = 256;
 
-// `horizons` has the time up to which each of the two classes of entries was deleted.
+// `pruned` has, for each node, the time up to which each of the two classes of entries was deleted.
 constexpr char kTimelineSchema[] = R"sql(
 PRAGMA page_size = 1024; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL;
 PRAGMA wal_autocheckpoint = 128; PRAGMA journal_size_limit = 262144; PRAGMA cache_size = -512;
@@ -23,7 +23,8 @@ CREATE TABLE IF NOT EXISTS entries(id INTEGER PRIMARY KEY, time INTEGER, kind TE
   is_change INTEGER, identity INTEGER UNIQUE);
 CREATE INDEX IF NOT EXISTS entries_by_time ON entries(time);
 CREATE TABLE IF NOT EXISTS states(key TEXT PRIMARY KEY, number INTEGER, text TEXT) WITHOUT ROWID;
-CREATE TABLE IF NOT EXISTS horizons(is_change INTEGER PRIMARY KEY, time INTEGER);
+CREATE TABLE IF NOT EXISTS pruned(is_change INTEGER, node TEXT, time INTEGER,
+  PRIMARY KEY(is_change, node)) WITHOUT ROWID;
 COMMIT)sql";
 
 // Cuts a long text between two characters, and marks the cut.
@@ -134,7 +135,7 @@ Result<void> TimelineStore::write() {
   DUNLIN_ASSIGN(auto insert, db_->prepare(R"sql(
 INSERT OR IGNORE INTO entries SELECT NULL, ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11,
   nullif(?12, 0)
-WHERE ?12 = 0 OR ?1 > ifnull((SELECT time FROM horizons WHERE is_change = ?11), 0))sql"));
+WHERE ?12 = 0 OR ?1 > ifnull((SELECT time FROM pruned WHERE is_change = ?11 AND node = ?5), 0))sql"));
   for (const TimelineEntry& each : unsaved_) {
     const auto node = states_.find(key_of_node(each.node));
     const std::string name = node == states_.end() ? std::string() : node->second.text;
@@ -158,16 +159,18 @@ WHERE ?12 = 0 OR ?1 > ifnull((SELECT time FROM horizons WHERE is_change = ?11), 
   return transaction.commit();
 }
 
+// Of the entries that are no changes, the nodes with the most lose their oldest. So one node cannot
+// displace the entries of others.
 Result<void> TimelineStore::prune(bool changes) {
-  constexpr std::string_view kSurplus =
-      " FROM entries WHERE is_change = ?1 ORDER BY time DESC, id DESC";
+  const std::string surplus = R"sql((SELECT id, node, time FROM entries WHERE is_change = ?1
+ORDER BY row_number() OVER (PARTITION BY iif(?1, '', node) ORDER BY time DESC, id DESC), time DESC
+LIMIT -1 OFFSET ?2))sql";
   const std::int64_t most = changes ? kChangesMax : kOthersMax;
-  DUNLIN_TRY(db_->run(
-      "REPLACE INTO horizons SELECT ?1, time" + std::string(kSurplus) + " LIMIT 1 OFFSET ?2",
-      changes, most));
-  return db_->run(
-      "DELETE FROM entries WHERE id IN (SELECT id" + std::string(kSurplus) + " LIMIT -1 OFFSET ?2)",
-      changes, most);
+  DUNLIN_TRY(
+      db_->run("REPLACE INTO pruned SELECT ?1, node, max(time) FROM " + surplus + " GROUP BY node",
+               changes, most));
+  return db_->run("DELETE FROM entries WHERE id IN (SELECT id FROM " + surplus + ")", changes,
+                  most);
 }
 
 Result<SqlResult> TimelineStore::list(const Filter& filter) {

@@ -32,7 +32,7 @@ for (const phone of [false, true]) {
 
   scenario(`a home user cleans, watches and pins a freezer on ${screen}`, async (fleet, browser) => {
     const home = await fleet.gateway({ name: 'home', anonymous: false });
-    const page = await browser.open(fleet.dunlin('console', '--config', 'home.toml'),
+    const page = await browser.open(fleet.dunlin('console', '--data-dir', 'home'),
       { phone, dark: phone });
     const { use, press, confirm, visit } = userOf(page, phone);
     async function isFine() {

@@ -2,7 +2,7 @@
 import { session } from "../api";
 import { Child, button, h, icon, muted, prose } from "../dom";
 import { isAlone, members, nameOf, now } from "../fleet";
-import { DAY, count, moment } from "../format";
+import { DAY, count, moment, withLocalTimes } from "../format";
 
 export interface Entry {
   time: number; cursor: string; kind: string; action: string; severity: string; node: string;
@@ -100,6 +100,9 @@ function sentence(entry: Entry, many?: string): Child {
 function detailOf({ kind, action, detail }: Entry): Child {
   if (["setting set", "command sent", "replacement made"].includes(`${kind} ${action}`)) return "";
   if (kind === "device") return detail && !isAlone() && `in the cell ${detail}`;
+  if (kind === "correction") {
+    return withLocalTimes(detail).replace(/\b[\da-f]{32}\b/g, id => (members.has(id) ? nameOf(id) : id));
+  }
   return kind === "problem" ? prose(detail) : detail;
 }
 

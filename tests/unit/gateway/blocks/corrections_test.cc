@@ -373,6 +373,19 @@ TEST_F(CorrectedReadings, QueriesDecodeOnlyTheChunksThatACorrectionTouches) {
   EXPECT_LE(reader().segments_decoded() - before, 2);
 }
 
+TEST_F(CorrectedReadings, RefusesToSetAFieldThatDiffersFromAnotherOnlyInCase) {
+  origin_.define(2, 1,
+                 {"air",
+                  {{"site", FieldType::tag},
+                   {"room", FieldType::tag},
+                   {"A", FieldType::int64},
+                   {"a", FieldType::decimal, "", 1}}});
+  write({{kStart, "hall", 20, 30}});
+  deliver();
+  EXPECT_THAT(refusal("UPDATE air SET a = NULL"), HasSubstr("may mean the column A or"));
+  EXPECT_EQ(correct("UPDATE air SET A = NULL"), 1);
+}
+
 TEST_F(CorrectedReadings, RefusesWhatWouldDeleteOtherReadingsThanItSeemsTo) {
   define();
   write({{kStart, "hall", 20}});

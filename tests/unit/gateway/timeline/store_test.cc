@@ -23,15 +23,16 @@ std::vector<std::string> timeline_subjects(TimelineStore& store, const std::stri
   }
 }
 
-TEST(TimelineStore, AFloodDisplacesNoChangeAndPagesLoseNothing) {
+TEST(TimelineStore, AFloodDisplacesNoChangeNorOtherNodeAndPagesLoseNothing) {
   const test::TempDir folder;
   TimelineStore store(folder.file("timeline.db"));
   const TimelineEntry oldest{
       .time = 2, .kind = "alert", .action = "fired", .subject = "old", .identity = "old"};
   store.add({.time = 1, .kind = "rule", .action = "set", .subject = "frost", .is_change = true});
+  store.add({.time = 1, .kind = "device", .action = "offline", .node = "b", .subject = "calm"});
   store.add(oldest);
   std::vector<std::string> expected;
-  for (std::int64_t i = 0; i < TimelineStore::kOthersMax; ++i) {
+  for (std::int64_t i = 1; i < TimelineStore::kOthersMax; ++i) {
     expected.push_back(std::to_string(i));
     store.add(
         {.time = 3 + i / 2000, .kind = "alert", .action = "fired", .subject = expected.back()});
@@ -41,6 +42,7 @@ TEST(TimelineStore, AFloodDisplacesNoChangeAndPagesLoseNothing) {
   store.add(oldest);  // a restart derives it again
   ASSERT_TRUE(store.save().ok());
   EXPECT_TRUE(timeline_subjects(store, "alert") == expected);
+  EXPECT_EQ(timeline_subjects(store, "device"), std::vector<std::string>{"calm"});
   EXPECT_EQ(timeline_subjects(store, "rule"), std::vector<std::string>{"frost"});
 }
 
