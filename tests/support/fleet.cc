@@ -364,8 +364,8 @@ std::string Fleet::behind(const Member& gateway,
   for (const json& node : answer["nodes"]) {
     for (const json& log : node["logs"]) {
       const std::string epoch = log["epoch"];
-      known[node["node"].get<std::string>() + epoch + std::to_string(log["track"].get<int>())] =
-          log;
+      known[node["node"].get<std::string>() + epoch +
+            std::to_string(log["track"].get<std::int64_t>())] = log;
     }
   }
   for (const auto& agent : agents) {
