@@ -428,9 +428,10 @@ void RuleManager::read_stored(query::Reader& reader, const std::string& text,
   std::ranges::stable_sort(all, std::greater<>(), [](const manage::StoredSeries* each) {
     return std::pair(each->tags.empty(), each->readings);
   });
-  std::set<std::string> with_tags;
+  std::map<std::string, UtcMicros> tagged_at;  // the newest reading with tags, by node
   for (const manage::StoredSeries* series : all) {
-    if (!series->tags.empty()) with_tags.insert(series->node);
+    UtcMicros& newest = tagged_at[series->node];
+    if (!series->tags.empty()) newest = std::max(newest, series->watch.newest().value_or(0));
   }
   for (const manage::StoredSeries* series : all) {
     const NodeId node = NodeId::from_string(series->node).value();
@@ -438,7 +439,7 @@ void RuleManager::read_stored(query::Reader& reader, const std::string& text,
     const auto found = firing.find({series->node, key});
     const manage::Alert* alert = found == firing.end() ? nullptr : found->second;
     // If a stream has gained tags, no reading would end a new episode without tags.
-    const bool has_ended = key.empty() && with_tags.contains(series->node);
+    const bool has_ended = key.empty() && *series->watch.newest() < tagged_at[series->node];
     if (alert == nullptr && (has_ended || *series->watch.newest() < recent)) continue;
     if (alert != nullptr && !condition.is_missing() &&
         is_corrected(condition, node, key, alert->episode.began))

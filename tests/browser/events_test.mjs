@@ -135,9 +135,10 @@ scenario('one machine undoes a correction, and lists an alert', async (fleet, br
   await shows(page, '.timeline button', []);
   assert.equal((await machine.sql('SELECT * FROM air')).length, 2);
 
+  // The new rule finds this stored value, although the stream also has a series with tags.
+  await machine.write(['air temperature=-1']);
   await send(machine, 'PUT', 'v1/rules/frost',
     { condition: 'air.temperature < 0', scope: 'fleet' });
-  await machine.write(['air temperature=-1']);
   await recorded(machine, 'alert fired frost');
   await machine.write(['air temperature=1']);
   await shows(page, '.timeline-text', /An alert of the rule frost ended on home/);
