@@ -47,6 +47,29 @@ function rowsOf(lines: Line[]) {
   return [...rows].sort((a, b) => a[0] - b[0]).map(([time, values]) => [new Date(time), ...values]);
 }
 
+// Fills the band of one line, with one polygon between two gaps. The plotter of dygraphs makes one
+// for each point, which takes longer than all other drawing.
+function fillBand({ drawingContext: context, points, plotArea, color }: {
+  drawingContext: CanvasRenderingContext2D; plotArea: { y: number; h: number }; color: string;
+  points: { canvasx: number; yval: number | null; y_top: number; y_bottom: number }[];
+}) {
+  const runs: (typeof points)[] = [[]];
+  for (const point of points) {
+    if (Number.isNaN(point.yval)) runs.push([]);
+    else if (point.yval !== null) runs[runs.length - 1].push(point);
+  }
+  const y = (share: number) => plotArea.y + plotArea.h * share;
+  context.fillStyle = color;
+  context.globalAlpha = 0.2;
+  for (const run of runs) {
+    context.beginPath();
+    for (const point of run) context.lineTo(point.canvasx, y(point.y_top));
+    for (const point of run.reverse()) context.lineTo(point.canvasx, y(point.y_bottom));
+    context.fill();
+  }
+  context.globalAlpha = 1;
+}
+
 function axisLabel(value: number) {
   const [size, prefix] = ([[1e12, "T"], [1e9, "G"], [1e6, "M"]] as const)
     .find(([size]) => Math.abs(value) >= size) ?? [1, ""];
@@ -145,12 +168,12 @@ export class Chart {
       gridLineColor: colour("--border"), axisLineColor: colour("--border"),
       drawPoints: lines.every(line => line.points.length <= 90),
       dateWindow: [...range], valueRange: [...scale],
-      plotter: [paint, Dygraph.Plotters.errorPlotter, Dygraph.Plotters.linePlotter],
+      plotter: [paint, fillBand, Dygraph.Plotters.linePlotter],
     };
     if (this.graph) this.graph.updateOptions({ ...options, file });
     this.graph ??= new Dygraph(this.plot, file, {
       ...options, customBars: true, connectSeparatedPoints: true, drawGapEdgePoints: true,
-      strokeWidth: 1.6, pointSize: 1.8, fillAlpha: 0.2, gridLineWidth: 1, yRangePad: lanes ? 0 : 12,
+      strokeWidth: 1.6, pointSize: 1.8, gridLineWidth: 1, yRangePad: lanes ? 0 : 12,
       axisLabelFontSize: 12, interactionModel: {},
       axes: {
         x: { drawGrid: false, pixelsPerLabel: 62, axisLabelWidth: 84 },

@@ -3,7 +3,7 @@ declare module "dygraphs" {
   export default class Dygraph {
     static PLUGINS: unknown[];
     static Plugins: Record<"Axes" | "Grid", unknown>;
-    static Plotters: Record<"errorPlotter" | "linePlotter", unknown>;
+    static Plotters: { linePlotter: unknown };
     constructor(element: HTMLElement, data: unknown[], options: object);
     updateOptions(options: object): void;
     resize(): void;

@@ -19,6 +19,7 @@ import { LANES_MAX, timelineDrawing } from "./timeline";
 export interface PanelOptions {
   title?: Child;  // replaces the name of the field
   buttons?: Child;  // stand at the end of the caption
+  coarse?: boolean;  // a point for every third pixel, so that many charts draw quickly
   onDraw?: () => void;
 }
 // `filter` selects only this line among those of its stream.
@@ -177,7 +178,9 @@ export class Panel {
     let lines = lineCounts.get(key) ?? 1;
     const asBars = AS_BARS.includes(aggregate), asStates = aggregate === "durations";
     const period = chosenPeriod || (asBars ? periodFor(span) : "");
-    const wanted = asBars ? 60 : asStates || this.element.clientWidth < 700 ? 400 : 1000;
+    const width = this.element.clientWidth;
+    const wanted = asBars ? 60 : asStates ? 400
+      : this.extras.coarse ? Math.max(150, width / 3) : width < 700 ? 400 : 1000;
     const fitting = () => {
       if (!period) return bucketFor(span, wanted, lines);
       const [start, end] = periodAround(range[0], period);

@@ -82,6 +82,6 @@ export function panelOf(life: Page, pinned: Pinned, window: TimeWindow): HTMLEle
   window.changes.addEventListener("change", follow, { signal: life.signal });
   follow();
   if (kind === "value") return latestValues(life, params, link);
-  if (kind === "chart") return new Panel(life, params, window, { title: link }).element;
+  if (kind === "chart") return new Panel(life, params, window, { title: link, coarse: true }).element;
   return placeholder(title, `This version cannot show a panel of the kind \`${kind}\`.`);
 }
