@@ -35,6 +35,8 @@ interface Question {
 async function bucketsOf(batch: Sensor[], question: Question, signal: AbortSignal) {
   const { fieldOf, from, to, bucket, values } = question, { stream } = batch[0];
   const distinct = (pick: (sensor: Sensor) => string) => [...new Set(batch.map(pick))];
+  // Choose the fields now, because an alert may reorder the values of a sensor during the request.
+  const wanted = new Map(batch.map(sensor => [sensor.id, fieldOf(sensor)]));
   const fields = distinct(fieldOf);
   const query = new URLSearchParams([
     ["stream", stream], ["values", ["count", ...values].join()], ["bucket", `${bucket}ms`],
@@ -50,7 +52,6 @@ async function bucketsOf(batch: Sensor[], question: Question, signal: AbortSigna
     for (const [name, value] of more) query.append(name, value);
   }
   const { rows } = await request<Rows>("GET", `v1/series?${query}`, undefined, signal);
-  const wanted = new Map(batch.map(sensor => [sensor.id, fieldOf(sensor)]));
   const found = new Map(batch.map(sensor => [sensor.id, [] as Bucket[]]));
   for (const [time, node, , field, count, ...rest] of rows) {
     const id = sensorId(stream, String(node), parseTags(String(rest.pop())));
@@ -65,7 +66,8 @@ const READINGS_MAX = 300_000;  // for more readings, a sparkline stays with the 
 
 // Loads the last day of a batch. Zooms in while the readings fill only a part of that time.
 async function loadTrend(batch: Sensor[], trends: Map<string, Trend>, signal: AbortSignal) {
-  const fieldOf = (sensor: Sensor) => sensor.values[0].field.name;
+  const leading = new Map(batch.map(sensor => [sensor, sensor.values[0].field.name]));
+  const fieldOf = (sensor: Sensor) => leading.get(sensor)!;
   const values = isState(batch[0].values[0]) ? ["first", "last"] : ["mean"];
   const newest = Math.max(...batch.map(sensor => sensor.time));
   const to = newest < now() - DAY / 2 ? newest : Math.max(newest, now());

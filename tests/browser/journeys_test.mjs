@@ -143,7 +143,7 @@ for (const phone of [false, true]) {
     for (const [path, sign] of [['', '.sensor'], ['explore', '.legend li'], ['alerts', '.alert-group li'],
       ['devices', 'td a'], [`device?id=${pond.id}&tab=settings`, 'td'], ['events', '.timeline-text'],
       [`device?id=${pond.id}&tab=commands`, 'summary'], ['tables', 'th']]) {
-      await reader.goto(`${url}/#/${path}`);
+      await reader.evaluate((hash) => (location.hash = hash), `#/${path}`);
       await reader.locator(sign).first().waitFor();
       await shows(reader, '.error', []);
       assert.deepEqual(await reader.locator('main').getByRole('button', {
