@@ -109,9 +109,10 @@ Result<void> MqttSession::connect(const std::vector<Transport::Subscription>& su
   }
 }
 
-// Stops Paho from initialising OpenSSL for plain connections, which would cost 1.5 MB of resident
-// memory. OpenSSL initialises itself when a TLS connection follows later.
-void leave_openssl_alone() {
+// Stops Paho from initialising OpenSSL, which would cost 1.5 MB of resident memory. OpenSSL
+// initialises itself for the first TLS connection. This must precede every client, because Paho
+// also resets its mutexes here, and a thread that waits for one of them would never wake.
+void initialise_paho() {
   static const bool done = [] {
     MQTTAsync_init_options options = MQTTAsync_init_options_initializer;
     options.do_openssl_init = 0;
@@ -133,7 +134,7 @@ Result<void> MqttSession::open(const Will& will) {
 
   std::optional<BrokerRoleCheck> role;
   if (url_.tls) role.emplace(url_.port);
-  if (!url_.tls) leave_openssl_alone();
+  initialise_paho();
   client_ = std::make_unique<mqtt::async_client>((url_.tls ? "ssl://" : "tcp://") + url_.address(),
                                                  options_.client_id,
                                                  mqtt::create_options(options_.protocol));
