@@ -109,9 +109,9 @@ Result<void> MqttSession::connect(const std::vector<Transport::Subscription>& su
   }
 }
 
-// Stops Paho from initialising OpenSSL, which would cost 1.5 MB of resident memory. OpenSSL
-// initialises itself for the first TLS connection. This must precede every client, because Paho
-// also resets its mutexes here, and a thread that waits for one of them would never wake.
+// Initialises Paho once. Call it before creating any client: Paho resets its mutexes here, and a
+// thread that waits for one of them would never wake. We tell Paho not to initialise OpenSSL, which
+// saves 1.5 MB of resident memory. OpenSSL initialises itself for the first TLS connection.
 void initialise_paho() {
   static const bool done = [] {
     MQTTAsync_init_options options = MQTTAsync_init_options_initializer;
