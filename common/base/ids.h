@@ -44,6 +44,11 @@ inline constexpr Track kSamplesTrack{1};
 inline constexpr Track kTablesTrack{2};
 // Holds the changes of the tables that manage the fleet. Gateways do not pass it on to devices.
 inline constexpr Track kManagementTrack{3};
+// Holds the readings that an agent keeps to itself, because its budget cannot pay for them. No node
+// misses entries of this track, and a gateway gets only those that the agent offers.
+inline constexpr Track kWithheldTrack{4};
+// Holds the summaries that an agent sends in place of withheld readings (log/summary_stream.h).
+inline constexpr Track kSummariesTrack{5};
 
 // Returns whether a track holds changes of tables.
 constexpr bool holds_tables(Track track) {

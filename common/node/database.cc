@@ -430,6 +430,10 @@ Result<void> Database::wait_for_gateway(std::chrono::milliseconds timeout) {
   }
 }
 
+void Database::set_link_free(std::chrono::seconds length) {
+  impl_->node->order_link({.free_for = length});
+}
+
 std::string Database::node_id() const {
   return impl_->key->node().to_string();
 }

@@ -323,6 +323,8 @@ bool Node::delivered(Track track) {
   return ask([&](const Moment&) { return replica_.delivered(track); }).value_or(false);
 }
 
+void Node::order_link(LinkOrder) {}
+
 Result<bool> Node::import_segment(Bytes segment, Bytes certificate) {
   const auto result = std::make_shared<std::promise<Result<bool>>>();
   std::future<Result<bool>> done = result->get_future();

@@ -69,6 +69,8 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   Result<void> flush(std::chrono::milliseconds timeout);
   // Returns whether a gateway has acknowledged the newest entry of this node's log on `track`.
   bool delivered(Track track);
+  // Passes an operator's order to an agent. Blocks on the event loop. report() shows the link.
+  void order_link(replication::LinkOrder order);
   ControlChannel& control_channel() { return control_channel_; }
 
   LogId tables_log() override;

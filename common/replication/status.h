@@ -8,6 +8,7 @@
 #include "common/base/time.h"
 #include "common/log/interval_set.h"
 #include "common/log/log_id.h"
+#include "common/replication/link_status.h"
 #include "common/replication/messages.h"
 
 namespace dunlin::replication {
@@ -35,12 +36,17 @@ struct LogStatus {
   std::uint64_t lost_entries = 0;  // entries that their author dropped and that we do not have
   std::uint64_t lost_readings = 0;
   std::optional<Instant> behind_since;  // when we learned of the oldest entry that we lack
+  // These members are set only for a log of withheld readings, which has no missing, unacknowledged
+  // or lost entries: the stored entries, and the readings of which only summaries are left.
+  IntervalSet withheld = {};
+  std::uint64_t reduced_readings = 0;
   bool forked = false;
   bool sealed = false;  // the author has closed this log and writes a new one
 };
 
 // `remote` means that this node does not hear the peer directly, but only through other gateways.
-enum class PeerState : std::uint8_t { up, stale, down, remote };
+// `asleep` means that the peer has disconnected between its sends, and keeps its schedule.
+enum class PeerState : std::uint8_t { up, stale, down, remote, asleep };
 
 struct NodeStatus {
   NodeId node;
@@ -74,6 +80,9 @@ struct NodeStatus {
   bool tables_refused = false;
   bool authority = false;  // this is the fleet's certificate authority, not a peer
   std::vector<LogStatus> logs = {};
+  std::optional<LinkReport> link = {};  // as the node last reported it
+  // How long the node may be silent by its schedule, with a margin. Zero if it has no schedule.
+  Duration silence_max{};
 
   // Returns whether the node takes readings: it is an agent, or a gateway that has had some.
   bool is_device() const;

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "dunlin/interest.h"
+#include "dunlin/link.h"
 #include "dunlin/overflow.h"
 #include "dunlin/role.h"
 #include "dunlin/sql.h"
@@ -35,6 +36,9 @@ struct TrackOptions {
   std::uint64_t bytes_max = 0;                // limit on the track's stored bytes; 0 = none
   std::chrono::microseconds age_max{0};       // how long to keep readings; 0 = for ever
   Overflow overflow = Overflow::drop_oldest;  // what happens when storage is full
+  // The agent sends readings of this track at once, whatever LinkOptions says, and never withholds
+  // them. With a budget, the reserve pays for them.
+  bool urgent = false;
 };
 
 // Makes an agent replicate the logs of the named node, even from another cell (group of agents).
@@ -75,6 +79,7 @@ struct DatabaseOptions {
   std::vector<std::string> capabilities{};
   // Internal API: retention by age keeps entries while this returns false. It must not block.
   std::function<bool(const LogId&, const Interval&)> may_expire{};
+  LinkOptions link{};  // for agents
 };
 
 // A replicated log of readings in one folder. open() starts the node, which stores the log and
@@ -119,7 +124,11 @@ class Database {
   // Flushes, and waits until gateways have acknowledged all readings of this agent. Call it after
   // the last append of a program that ends soon. After `timeout`, the readings stay on this device
   // and replicate later.
+  // It does not wait for the schedule of `link`. Of withheld readings, it waits for the summaries.
   Result<void> wait_for_gateway(std::chrono::milliseconds timeout);
+  // Marks the link as free for `length` from now on, such as Wi-Fi in a depot; zero ends that. The
+  // agent then sends everything at once, withheld readings included, and counts no bytes.
+  void set_link_free(std::chrono::seconds length);
   // Runs one SELECT on the flushed readings and the tables (docs/guides/sql.md). `values` fill the
   // parameters ?1, ?2 and so on. Returns at most 10,000 rows or 8 MiB. Errors: `invalid_argument`
   // for invalid SQL, `timeout` after 5 s.

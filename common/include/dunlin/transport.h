@@ -57,6 +57,11 @@ struct TransportOptions {
   // How long the broker keeps the subscriptions and QoS 1 messages of `client_id` while the client
   // is away; 0 = not at all. With MQTT 3.1.1, the broker chooses the time.
   std::chrono::seconds session_expiry{0};
+  // These functions switch a modem, and run on the transport's thread. `power_on` runs before the
+  // first attempt to connect, at the start and after each `power_off`; its error counts as a failed
+  // attempt. `power_off` runs once the mode is `closed` and the connection has ended.
+  std::function<Result<void>()> power_on{};
+  std::function<void()> power_off{};
 };
 
 struct Will {
@@ -91,6 +96,20 @@ class Transport {
 
   // Returns roughly how many published bytes are still in local send queues, or 0 if unknown.
   virtual std::size_t unsent_bytes() = 0;
+
+  // Returns the bytes that have crossed the link in both directions since start(), as an operator
+  // bills them: with TLS, TCP and IP, and with failed attempts. Returns 0 if unknown. Never blocks.
+  virtual std::uint64_t link_bytes() { return 0; }
+
+  enum class Mode {
+    // Sends what is queued, and ends the connection so that the broker publishes the last will. Makes
+    // no attempt to connect. If there was a connection, on_disconnected() follows with `closed`.
+    closed,
+    open,       // connects at once and stays connected; this is the mode at the start
+    kept_open,  // like `open`, and TCP keep-alives stop a NAT from forgetting the idle connection
+  };
+  // Never blocks. You may call it before start(), and from on_disconnected().
+  virtual void set_mode(Mode) {}
 
   // Disconnects; `graceful` suppresses the MQTT last-will message. Idempotent. Delivers no event
   // after it returns.
