@@ -73,7 +73,7 @@ void Sink::run(const std::string& gateway, const std::stop_token& stop, node::No
     }
     if (stop.stop_requested()) break;
     output_.reset();
-    if (const auto repeated = warnings_.pass("failed", steady_now())) {
+    if (const auto repeated = failures_.pass(done.error().context, steady_now())) {
       log::warn(
           "sink_failed",
           {{"sink", config_.name}, {"error", done.error().message()}, {"repeated", *repeated}});

@@ -99,6 +99,7 @@ class Sink {
   bool more_tables_ = false;   // further tables may have changed
   Duration lag_at_start_{0};   // how long entries had waited before this run
   RateLimit warnings_;
+  RateLimit failures_{std::chrono::minutes(1), 8};  // by cause, so that a new cause is logged
   node::Node* node_ = nullptr;
   std::optional<Quota> quota_;
   struct QuotaReached {

@@ -196,9 +196,15 @@ TEST_F(HomeAssistantSink, ReportsAnAccessListThatDropsItsMessages) {
   using std::filesystem::perms;
   std::filesystem::permissions(folder_.path(), perms::owner_all | perms::others_exec);
   const std::string rights = folder_.write("acl", "topic readwrite dunlin/#\n");
-  start("timeout = \"2s\"\n", {.more_configuration = "acl_file " + rights + "\n"});
+  // The timeout also limits a connect, and the second Paho client of a process needs 2 s for it.
+  start("timeout = \"4s\"\n", {.more_configuration = "acl_file " + rights + "\n"});
   count(0, 1);
   EXPECT_TRUE(await_log("let the gateway write and read"));
+  // The log shows another cause at once, although it repeats each cause only once a minute.
+  home_->kill();
+  EXPECT_TRUE(eventually(
+      [&] { return gateway_->log().find("no connection to the broker") != std::string::npos; },
+      std::chrono::seconds(40)));
 }
 
 }  // namespace
