@@ -441,6 +441,13 @@ TEST(MqttTransportLimits, RefusedSubscriptionIsAFailedConnection) {
   a.transport().stop(true);
 }
 
+TEST(MqttTransportLimits, SurvivesTheRefusalOfTheFirstOfSeveralFilters) {
+  RefusingBroker broker(5, {0x87, 0});
+  Peer a;
+  a.start({.url = broker.url(), .client_id = "a"}, {{"x", 1}, {"y", 1}});
+  EXPECT_THAT(a.disconnects(), HasSubstr("subscription to x refused"));
+}
+
 // The connection must fail if the SUBACK does not have exactly one return code per topic filter.
 TEST(MqttTransportLimits, MismatchedSubackFailsTheConnection) {
   for (std::vector<std::uint8_t> codes : {std::vector<std::uint8_t>(100, 0), {0, 0}, {}}) {

@@ -92,7 +92,7 @@ TEST(Rules, NotifyByWebhookMailAndMqttDespiteASlowChannel) {
   DUNLIN_HEARS(webhook, "warm firing on pond; warm ok on pond; ");
   EXPECT_EQ(webhook.alerts()[1]["episode"], firing["episode"]);
   EXPECT_EQ(webhook.alerts()[1]["value"], "-18.5");
-  EXPECT_EQ(desk.gateway.stop(), 0);
+  EXPECT_EQ(desk.gateway.stop(), 0) << desk.gateway.log();
   EXPECT_THAT(desk.gateway.log(), testing::Not(testing::ContainsRegex("secret-path|open-sesame")));
 }
 

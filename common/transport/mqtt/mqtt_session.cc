@@ -76,6 +76,9 @@ std::string describe(const mqtt::token& token) {
 // each filter: the granted QoS or a failure.
 std::optional<std::string> refused_filter(const mqtt::token& token) {
   if (token.get_type() != mqtt::token::SUBSCRIBE) return std::nullopt;
+  // If the first filter is refused, get_subscribe_response() throws. On Paho's thread, that would
+  // abort the process.
+  if (token.get_reason_code() > mqtt::ReasonCode::GRANTED_QOS_2) return (*token.get_topics())[0];
   const auto codes = token.get_subscribe_response().get_reason_codes();
   if (codes.size() != token.get_topics()->size()) return "unknown filters";
   const auto refused = std::ranges::find_if(
