@@ -21,10 +21,10 @@ inline constexpr char kSummaryEpoch[] = "_epoch", kSummaryFirst[] = "_first",
                       kSummaryLast[] = "_last";
 inline constexpr char kSummaryBytes[] = "_bytes";  // about the size of the whole batch on a link
 
-// For each field of the stream that is neither a tag nor text, a summary has four fields whose names
-// end in these suffixes. They cover the field's finite numbers; a boolean counts as 0 or 1. All four
-// are missing if the period has no number. Sums of integers and decimals are exact unless they
-// overflow, and doubles otherwise.
+// For each field of the stream that is neither a tag nor text, a summary has four fields whose
+// names end in these suffixes. They cover the field's finite numbers; a boolean counts as 0 or 1.
+// All four are missing if the period has no number. Sums of integers and decimals are exact unless
+// they overflow, and doubles otherwise.
 inline constexpr char kCountSuffix[] = ".count", kMinSuffix[] = ".min", kMaxSuffix[] = ".max",
                       kSumSuffix[] = ".sum";
 

@@ -4,5 +4,8 @@ namespace dunlin {
 
 // The reason of a disconnect after the broker has refused a subscription.
 inline constexpr const char* kSubscriptionRefused = "subscription_refused";
+// The reason of a disconnect if a connection was dead after a long silence, as behind a NAT. The
+// transport then connects again at once.
+inline constexpr const char* kConnectionForgotten = "connection_forgotten";
 
 }  // namespace dunlin

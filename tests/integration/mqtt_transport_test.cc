@@ -282,6 +282,64 @@ TEST_P(MqttTransport, LogsInWithThePasswordOnly) {
   EXPECT_TRUE(right.connects());
 }
 
+TEST_P(MqttTransport, ClosesAfterItsMessagesAndSwitchesTheModem) {
+  DUNLIN_START_MOSQUITTO(broker);
+  std::atomic<int> ons{0}, offs{0};
+  TransportOptions options = options_for(*broker, "a", GetParam());
+  options.power_on = [&]() -> Result<void> {
+    if (++ons == 1) return {Errc::io, "no SIM card"};
+    return {};
+  };
+  options.power_off = [&] { ++offs; };
+  Peer a;
+  a.start(options, {{"seen/#", 1}}, {"seen/will", Bytes{'w'}, kRetained});
+  ASSERT_TRUE(a.connects());
+  EXPECT_THAT(a.disconnects(), HasSubstr("no SIM card"));
+  for (int i = 0; i <= 50; ++i)
+    ASSERT_TRUE(a.say("seen/last", std::to_string(i), {.retain = true}).ok());
+  a.transport().set_mode(Transport::Mode::closed);
+  ASSERT_TRUE(eventually([&] { return offs == 1; }));
+  EXPECT_THAT(a.reasons(), testing::ElementsAre(testing::_, HasSubstr("the link is closed")));
+  EXPECT_EQ(a.say("x", "1").error().code, Errc::not_connected);
+  EXPECT_EQ(ons, 2);
+
+  a.transport().set_mode(Transport::Mode::kept_open);
+  EXPECT_TRUE(a.hears("seen/last=50 retained") && a.hears("seen/will=w retained"));
+  EXPECT_EQ(ons, 3);
+  EXPECT_EQ(offs, 1);
+}
+
+TEST(MqttTransportLimits, CountsTheBytesOfAllConnections) {
+  DUNLIN_START_MOSQUITTO(broker);
+  Peer a;
+  a.start(options_for(*broker, "a"), {{"x", 0}});
+  ASSERT_TRUE(a.connects());
+  const std::uint64_t connected = a.transport().link_bytes();
+  EXPECT_GT(connected, 7U * 52);
+  const std::string text(20'000, 'x');
+  ASSERT_TRUE(a.say("x", text).ok() && a.hears("x=" + text));
+  a.transport().set_mode(Transport::Mode::closed);
+  ASSERT_NE(a.disconnects(), "");
+  const std::uint64_t closed = a.transport().link_bytes();
+  EXPECT_GT(closed - connected, 2 * text.size() + 4 * 52);
+  EXPECT_LT(closed - connected, 3 * text.size());
+
+  broker->kill();
+  a.transport().set_mode(Transport::Mode::open);
+  ASSERT_TRUE(eventually([&] { return a.reasons().size() > 1; }));
+  EXPECT_GT(a.transport().link_bytes(), closed);
+}
+
+TEST(MqttTransportLimits, KeepsTheKeepAliveThatTheBrokerDemands) {
+  DUNLIN_START_MOSQUITTO(broker, {.more_configuration = "max_keepalive 10\n"});
+  Peer a;
+  a.start(options_for(*broker, "a"), {});
+  ASSERT_TRUE(a.connects());
+  EXPECT_TRUE(eventually([&] { return broker->log().find("k10)") != std::string::npos; }))
+      << broker->log();
+  EXPECT_EQ(a.reasons(), std::vector<std::string>{});
+}
+
 // With MQTT 5, each connection sends a topic only once.
 TEST(MqttTransportLimits, NamesATopicOnceAConnection) {
   constexpr int kMessages = 200;

@@ -14,7 +14,8 @@ struct LinkOptions {
   // The least time between two sends of readings. Urgent tracks and tables do not wait for it.
   std::chrono::microseconds send_interval{0};
   // The bytes that the agent may use in a month, in both directions and with all headers; 0 = no
-  // limit. The agent then chooses how often it sends, and sends summaries if the readings do not fit.
+  // limit. The agent then chooses how often it sends, and sends summaries if the readings do not
+  // fit.
   std::uint64_t budget_bytes = 0;
   int billing_day = 1;  // a month begins at 00:00 UTC on this day, from 1 to 28
   // The agent disconnects between two sends. It needs `send_interval` or `budget_bytes`.

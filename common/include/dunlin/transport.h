@@ -102,7 +102,8 @@ class Transport {
   virtual std::uint64_t link_bytes() { return 0; }
 
   enum class Mode {
-    // Sends what is queued, and ends the connection so that the broker publishes the last will. Makes
+    // Sends what is queued, and ends the connection so that the broker publishes the last will.
+    // Makes
     // no attempt to connect. If there was a connection, on_disconnected() follows with `closed`.
     closed,
     open,       // connects at once and stays connected; this is the mode at the start

@@ -1,5 +1,6 @@
 #include "common/transport/mqtt/diagnosis.h"
 
+#include <arpa/inet.h>
 #include <netdb.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -21,7 +22,7 @@ namespace dunlin {
 namespace {
 
 constexpr timeval kTimeout{2, 0};
-constexpr int kTimeoutMs = 2'000;
+constexpr std::uint64_t kFailedConnectBytes = 240;  // three SYNs with IPv6
 constexpr int kObjectionMs = 500;  // a broker may refuse our certificate after the handshake
 
 using Context = Owned<SSL_CTX, SSL_CTX_free>;
@@ -65,12 +66,12 @@ Result<FileDescriptor> connect_to(const addrinfo& address) {
   FileDescriptor fd(::socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
   ::setsockopt(fd.get(), SOL_SOCKET, SO_SNDTIMEO, &kTimeout,
                sizeof kTimeout);  // the send timeout also limits connect()
-  ::setsockopt(fd.get(), SOL_SOCKET, SO_RCVTIMEO, &kTimeout, sizeof kTimeout);
   if (::connect(fd.get(), address.ai_addr, address.ai_addrlen) == 0) return fd;
   return {Errc::not_connected, errno == EINPROGRESS ? "no answer" : std::strerror(errno)};
 }
 
-Result<FileDescriptor> connect_to(const BrokerUrl& url) {
+Result<FileDescriptor> connect_to(const BrokerUrl& url, LinkMeter& meter) {
+  meter.add(lookup_bytes(url));
   const std::string& host = url.host;
   addrinfo hints{};
   hints.ai_socktype = SOCK_STREAM;
@@ -80,8 +81,10 @@ Result<FileDescriptor> connect_to(const BrokerUrl& url) {
     return {Errc::not_connected, ::gai_strerror(code)};
   const Owned<addrinfo, ::freeaddrinfo> addresses(found);
   Result<FileDescriptor> connected{Errc::not_connected, "no address"};
-  for (const addrinfo* each = found; each != nullptr && !connected.ok(); each = each->ai_next)
+  for (const addrinfo* each = found; each != nullptr && !connected.ok(); each = each->ai_next) {
     connected = connect_to(*each);
+    if (!connected.ok()) meter.add(kFailedConnectBytes);
+  }
   return connected;
 }
 
@@ -114,8 +117,16 @@ Error explain_tls(const BrokerUrl& url, const TransportOptions& options, int fd)
     SSL_set1_host(session.get(), host.c_str());
     SSL_set_tlsext_host_name(session.get(), host.c_str());
   }
+  const Duration round_trip = tcp_state(fd).value_or(TcpState()).round_trip;
+  const auto slack = std::chrono::duration_cast<std::chrono::seconds>(4 * round_trip).count();
+  const timeval timeout{kTimeout.tv_sec + static_cast<time_t>(slack), 0};
+  ::setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
   ERR_clear_error();
-  if (SSL_connect(session.get()) != 1) return handshake_fault(session.get(), host);
+  if (SSL_connect(session.get()) != 1) {
+    if (SSL_want_read(session.get()) && errno == EAGAIN)
+      return {Errc::not_connected, "no answer to the TLS handshake"};
+    return handshake_fault(session.get(), host);
+  }
   const Owned<X509, X509_free> shown(SSL_get1_peer_certificate(session.get()));
   if (shown != nullptr) {
     if (const Result<void> role = check_broker_role(session.get(), shown.get()); !role.ok())
@@ -125,7 +136,8 @@ Error explain_tls(const BrokerUrl& url, const TransportOptions& options, int fd)
   // briefly to see whether the broker rejects it.
   pollfd answer{fd, POLLIN, 0};
   char byte = 0;
-  if (::poll(&answer, 1, kObjectionMs) == 1 && SSL_read(session.get(), &byte, 1) <= 0) {
+  const int wait_ms = kObjectionMs + static_cast<int>(2 * round_trip.count() / 1000);
+  if (::poll(&answer, 1, wait_ms) == 1 && SSL_read(session.get(), &byte, 1) <= 0) {
     const std::string why = last_error();
     if (!why.empty()) return {Errc::untrusted, "the broker refuses our certificate: " + why};
   }
@@ -134,15 +146,28 @@ Error explain_tls(const BrokerUrl& url, const TransportOptions& options, int fd)
 
 }  // namespace
 
-Error explain_failure(const BrokerUrl& url, const TransportOptions& options) {
+Error explain_failure(const BrokerUrl& url, const TransportOptions& options, LinkMeter& meter) {
   const auto at_broker = [&](const Error& error) {
     return Error{error.code, url.address() + ": " + error.context};
   };
-  const Result<FileDescriptor> socket = connect_to(url);
+  const Result<FileDescriptor> socket = connect_to(url, meter);
   if (!socket.ok()) return at_broker(socket.error());
-  if (url.tls) return at_broker(explain_tls(url, options, socket->get()));
-  return at_broker({Errc::not_connected,
-                    "the port accepts connections, but does not speak MQTT; it may need mqtts://"});
+  meter.watch(socket->get());
+  const Error cause =
+      url.tls
+          ? explain_tls(url, options, socket->get())
+          : Error{Errc::not_connected,
+                  "the port accepts connections, but does not speak MQTT; it may need mqtts://"};
+  meter.release();
+  return at_broker(cause);
+}
+
+// A lookup has a query and an answer for each of IPv4 and IPv6, and each of them repeats the name.
+std::uint64_t lookup_bytes(const BrokerUrl& url) {
+  in_addr address{};
+  const bool numeric =
+      url.host.find(':') != url.host.npos || ::inet_pton(AF_INET, url.host.c_str(), &address) == 1;
+  return numeric || url.host == "localhost" ? 0 : 400 + 4 * url.host.size();
 }
 
 Result<void> check_authorities(const std::string& ca_file) {

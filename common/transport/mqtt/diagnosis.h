@@ -1,6 +1,7 @@
 #pragma once
 
 #include "common/transport/mqtt/broker_url.h"
+#include "common/transport/mqtt/link_meter.h"
 #include "dunlin/transport.h"
 
 namespace dunlin {
@@ -8,8 +9,11 @@ namespace dunlin {
 // Finds out why a connection failed, because the Paho MQTT library reports no cause. Tries DNS, TCP
 // and TLS one after another. Returns `untrusted` when the certificate of either side is not
 // accepted, else `not_connected`. May take 2 s for each address of the host and 2 s for TLS, plus
-// the name lookup. Sends no MQTT.
-Error explain_failure(const BrokerUrl& url, const TransportOptions& options);
+// the name lookup; more on a slow link. Sends no MQTT. `meter` counts the bytes.
+Error explain_failure(const BrokerUrl& url, const TransportOptions& options, LinkMeter& meter);
+
+// Returns an estimate of the bytes that looking up the broker's address takes.
+std::uint64_t lookup_bytes(const BrokerUrl& url);
 
 // These functions check that OpenSSL can read the configured PEM files. They return `config` with
 // the name of an unreadable file. An empty `ca_file` means the system's authorities. Empty

@@ -1,10 +1,16 @@
 #include "common/transport/mqtt/mqtt_session.h"
 
+#include <sys/socket.h>
+
 #include <algorithm>
 #include <fstream>
+#include <thread>
 #include <utility>
 
+#include "common/base/wall_clock.h"
 #include "common/transport/mqtt/broker_role.h"
+#include "common/transport/mqtt/diagnosis.h"
+#include "common/transport/mqtt/liveness.h"
 #include "common/transport/reasons.h"
 #include "common/transport/topic_filter.h"
 
@@ -12,8 +18,14 @@ namespace dunlin {
 namespace {
 
 constexpr std::size_t kReceiveBufferBytes = 256 * 1024;
-constexpr std::chrono::seconds kAnswerTimeout{15};
-constexpr std::chrono::seconds kPahoConnectTimeout{10};
+// A step of connecting or closing fails after this long without progress; see patience().
+constexpr std::chrono::seconds kAnswerTimeout{12};
+constexpr std::chrono::seconds kStepTimeMax{300};
+constexpr std::chrono::milliseconds kProgressPoll{10};
+constexpr std::chrono::milliseconds kLivenessPoll{1000}, kLivenessPollAfterIdle{50};
+// Estimates for connections that the kernel does not count for us.
+constexpr std::uint64_t kPlainConnectBytes = 1500, kTlsConnectBytes = 10'000;
+constexpr std::uint64_t kMessageOverheadBytes = 300;
 constexpr std::chrono::milliseconds kDrainTimeout{500};
 constexpr std::chrono::seconds kFarewellTimeout{2};
 constexpr std::chrono::milliseconds kTurnPoll{50};
@@ -90,22 +102,31 @@ std::optional<std::string> refused_filter(const mqtt::token& token) {
 }  // namespace
 
 MqttSession::MqttSession(const TransportOptions& options, const BrokerUrl& url,
-                         TransportEvents& events)
-    : options_(options), url_(url), events_(events) {}
+                         TransportEvents& events, LinkMeter& meter)
+    : options_(options), url_(url), events_(events), meter_(meter) {}
 
 MqttSession::~MqttSession() {
-  if (!client_ || !connected_) return;
+  meter_.total();  // reads the counters before Paho can clear them
   try {
-    client_->disconnect(static_cast<int>(kDrainTimeout.count()))->wait_for(kFarewellTimeout);
+    if (connected_)
+      client_->disconnect(static_cast<int>(kDrainTimeout.count()))->wait_for(kFarewellTimeout);
   } catch (const std::exception&) {
     // Ignore the error: it only means that the connection is already closed.
   }
+  client_.reset();
+  meter_.release();
 }
 
 Result<void> MqttSession::connect(const std::vector<Transport::Subscription>& subscriptions,
-                                  const Will& will) {
+                                  const Will& will, std::chrono::seconds& keep_alive) {
   try {
-    DUNLIN_TRY(open(will));
+    const Result<void> opened = open(will, keep_alive);
+    // Paho closes a refused connection at once, so we may have missed its socket. The caller
+    // estimates the bytes of other failures.
+    const bool answered = connected_ || (!opened.ok() && opened.error().code != Errc::io);
+    if (client_ && !metered_ && answered)
+      meter_.add(url_.tls ? kTlsConnectBytes : kPlainConnectBytes);
+    DUNLIN_TRY(opened);
     return subscribe(subscriptions);
   } catch (const std::exception& exception) {
     return from_exception(exception, "connecting to " + url_.address());
@@ -125,7 +146,7 @@ void initialise_paho() {
   (void)done;
 }
 
-Result<void> MqttSession::open(const Will& will) {
+Result<void> MqttSession::open(const Will& will, std::chrono::seconds& keep_alive) {
   std::unique_lock turn(connecting(), std::defer_lock);
   while (!turn.try_lock()) {
     std::unique_lock lock(mutex_);
@@ -133,7 +154,7 @@ Result<void> MqttSession::open(const Will& will) {
       return {Errc::closed, "stopped"};
     }
   }
-  const std::vector<TcpSocket> others = tcp_sockets_to(url_.port);
+  const std::vector<std::uint16_t> others = local_ports_to(url_.port);
 
   std::optional<BrokerRoleCheck> role;
   if (url_.tls) role.emplace(url_.port);
@@ -149,10 +170,22 @@ Result<void> MqttSession::open(const Will& will) {
     });
   }
   expect(mqtt::token::CONNECT, 1);
-  const mqtt::token_ptr connected = client_->connect(connect_options(will), nullptr, answers_);
-  for (int n = 0; url_.tls && n < kHandshakePolls && !settles_within(kHandshakePoll); ++n)
+  meter_.add(lookup_bytes(url_));
+  const mqtt::token_ptr connected =
+      client_->connect(connect_options(will, keep_alive), nullptr, answers_);
+  for (int n = 0; url_.tls && n < kHandshakePolls && !settles_within(kHandshakePoll); ++n) {
+    find_socket(others);
     events_.on_handshake();
-  DUNLIN_TRY(wait_for_answers("connecting"));
+  }
+  const bool in_time = wait_with_patience([&] {
+    const bool settled = settles_within(kProgressPoll);
+    find_socket(others);
+    return settled;
+  });
+  // Paho does not tell why an open port stays silent, but explain_failure() may.
+  if (!in_time && (!tcp() || tcp()->packets_received > 0))
+    return {Errc::io, "connecting: no answer from " + url_.address()};
+  DUNLIN_TRY(outcome(in_time, "connecting"));
   connected_ = true;
   if (role && !role->passed())
     return {Errc::untrusted, url_.address() + ": the broker's certificate was not checked"};
@@ -163,12 +196,30 @@ Result<void> MqttSession::open(const Will& will) {
   if (properties.contains(mqtt::property::TOPIC_ALIAS_MAXIMUM)) {
     aliases_max_ = mqtt::get<std::uint16_t>(properties, mqtt::property::TOPIC_ALIAS_MAXIMUM);
   }
-
-  for (const TcpSocket& socket : tcp_sockets_to(url_.port)) {
-    if (std::ranges::find(others, socket) == others.end()) socket_ = socket;
+  if (properties.contains(mqtt::property::SERVER_KEEP_ALIVE)) {
+    const std::chrono::seconds demanded(
+        mqtt::get<std::uint16_t>(properties, mqtt::property::SERVER_KEEP_ALIVE));
+    if (demanded.count() > 0 && (demanded < keep_alive || keep_alive.count() == 0)) {
+      keep_alive = demanded;
+      return {Errc::not_connected, url_.address() + " demands a keep-alive of " +
+                                       std::to_string(demanded.count()) + " s"};
+    }
   }
-  if (socket_) tune(*socket_, options_.in_flight_bytes_max, kReceiveBufferBytes);
   return {};
+}
+
+void MqttSession::find_socket(const std::vector<std::uint16_t>& known_ports) {
+  if (socket_.get() >= 0) return;
+  socket_ = duplicate_socket_to(url_.port, known_ports);
+  if (socket_.get() < 0) return;
+  tune(socket_.get(), options_.in_flight_bytes_max, kReceiveBufferBytes);
+  meter_.watch(socket_.get());
+  metered_ = tcp().has_value();
+}
+
+// Counts a message generously, if the kernel does not count it.
+void MqttSession::estimate(std::size_t message_bytes) {
+  if (!metered_) meter_.add(message_bytes + message_bytes / 8 + kMessageOverheadBytes);
 }
 
 Result<void> MqttSession::subscribe(const std::vector<Transport::Subscription>& subscriptions) {
@@ -177,7 +228,8 @@ Result<void> MqttSession::subscribe(const std::vector<Transport::Subscription>& 
   subscribed_ = subscriptions;
   std::ranges::sort(subscribed_);
   send_subscribes(subscriptions);
-  return wait_for_answers("subscribing");
+  return outcome(wait_with_patience([this] { return settles_within(kProgressPoll); }),
+                 "subscribing");
 }
 
 // Returns how many topic filters one SUBSCRIBE may carry. With MQTT 3.1.1, Paho expects a result
@@ -219,7 +271,8 @@ void MqttSession::listen(const std::vector<Transport::Subscription>& subscriptio
   }
 }
 
-mqtt::connect_options MqttSession::connect_options(const Will& will) const {
+mqtt::connect_options MqttSession::connect_options(const Will& will,
+                                                   std::chrono::seconds keep_alive) const {
   mqtt::connect_options options;
   options.set_mqtt_version(options_.protocol);
   const bool clean = options_.session_expiry.count() == 0;
@@ -235,8 +288,8 @@ mqtt::connect_options MqttSession::connect_options(const Will& will) const {
   } else {
     options.set_clean_session(clean);
   }
-  options.set_keep_alive_interval(options_.keep_alive);
-  options.set_connect_timeout(kPahoConnectTimeout);
+  options.set_keep_alive_interval(keep_alive);
+  options.set_connect_timeout(2 * kStepTimeMax);
   options.set_automatic_reconnect(false);
   if (!options_.username.empty()) {
     options.set_user_name(options_.username);
@@ -281,8 +334,24 @@ bool MqttSession::settles_within(std::chrono::milliseconds time) {
       lock, time, [this] { return answers_missing_ == 0 || refusal_ || lost_ || cancelled_; });
 }
 
-Result<void> MqttSession::wait_for_answers(const char* what) {
-  const bool in_time = settles_within(kAnswerTimeout);
+// Calls `done_soon`, which waits briefly, until it returns true. Returns false if the connection
+// makes no progress for too long.
+bool MqttSession::wait_with_patience(const std::function<bool()>& done_soon) const {
+  const Instant began = steady_now();
+  Instant moved_at = began;
+  std::uint64_t moved = 0;
+  while (!done_soon()) {
+    const TcpState state = tcp().value_or(TcpState());
+    const Instant now = steady_now();
+    const std::uint64_t bytes = state.bytes_acked + state.bytes_received;
+    if (std::exchange(moved, bytes) != bytes) moved_at = now;
+    if (now - moved_at > patience(kAnswerTimeout, state.round_trip) || now - began > kStepTimeMax)
+      return false;
+  }
+  return true;
+}
+
+Result<void> MqttSession::outcome(bool in_time, const char* what) {
   const std::lock_guard lock(mutex_);
   if (cancelled_) return {Errc::closed, "stopped"};
   if (refusal_) return *refusal_;
@@ -301,10 +370,27 @@ void MqttSession::answered(const mqtt::token& token, std::optional<Error> refusa
 }
 
 Error MqttSession::wait_until_lost() {
+  Liveness liveness(steady_now());
   std::unique_lock lock(mutex_);
-  changed_.wait(lock, [this] { return lost_ || refusal_ || cancelled_; });
-  if (lost_) return *lost_;
-  return refusal_ ? *refusal_ : Error{Errc::closed, "stopped"};
+  // After a long silence, the first message wakes this thread, which then samples more often.
+  while (!lost_ && !refusal_ && !cancelled_) {
+    const std::optional<TcpState> state = tcp();
+    // A reset is a packet, too, but it is no sign of life. Paho is about to report it.
+    if (state && !state->ended && liveness.is_dead(*state, steady_now())) {
+      lost_ = Error{Errc::not_connected, "connection to " + url_.address() + " lost: no answer"};
+      woken_ = true;
+      break;
+    }
+    if (!liveness.may_be_forgotten()) woken_ = false;
+    idle_ = liveness.may_be_forgotten() && !woken_;
+    changed_.wait_for(lock, woken_ ? kLivenessPollAfterIdle : kLivenessPoll);
+  }
+  if (!lost_) return refusal_ ? *refusal_ : Error{Errc::closed, "stopped"};
+  // Keep the kernel from retransmitting bytes that nobody counts.
+  reset_connection(socket_.get());
+  connected_ = false;
+  const bool forgotten = woken_ && liveness.may_be_forgotten();
+  return {lost_->code, lost_->context, forgotten ? kConnectionForgotten : ""};
 }
 
 void MqttSession::cancel() {
@@ -314,9 +400,26 @@ void MqttSession::cancel() {
 }
 
 void MqttSession::abandon() {
-  if (!socket_) return;
-  cut(*socket_);
+  if (socket_.get() < 0) return;
+  shutdown(socket_.get(), SHUT_RDWR);
   connected_ = false;
+}
+
+void MqttSession::close(const std::function<bool()>& interrupted) {
+  const auto await = [&](const auto& done) {
+    return wait_with_patience([&] {
+      if (done() || interrupted()) return true;
+      std::this_thread::sleep_for(kProgressPoll);
+      return false;
+    });
+  };
+  const auto ended = [this] { return tcp().value_or(TcpState{.ended = true}).ended; };
+  const bool drained = await([&] { return in_flight_.bytes == 0 || (metered_ && ended()); });
+  if (socket_.get() < 0) return;
+  connected_ = false;
+  // The broker closes its side once it has read everything before our FIN.
+  shutdown(socket_.get(), SHUT_WR);
+  if (!drained || !await(ended)) reset_connection(socket_.get());
 }
 
 Result<void> MqttSession::publish(const std::string& topic, ByteView payload,
@@ -364,6 +467,12 @@ Result<void> MqttSession::publish(const std::string& topic, ByteView payload,
     in_flight_.take_off(weight);
     return from_exception(exception, "publishing to " + topic);
   }
+  estimate(size);
+  if (idle_) {
+    const std::lock_guard lock(mutex_);
+    woken_ = true;
+    changed_.notify_all();
+  }
   return {};
 }
 
@@ -371,14 +480,14 @@ Result<void> MqttSession::publish(const std::string& topic, ByteView payload,
 // Paho's sender sleep for up to a second. A message larger than the buffer may be sent if no other
 // is waiting.
 bool MqttSession::fits_socket(std::size_t in_flight, std::size_t size) const {
-  const auto buffer = socket_ ? send_buffer(*socket_) : std::nullopt;
+  const auto buffer = send_buffer(socket_.get());
   if (!buffer) return true;
   const std::size_t used = buffer->used + in_flight;
   return used == 0 || used + size + kSocketReserve <= buffer->size;
 }
 
 std::size_t MqttSession::unsent_bytes() const {
-  return in_flight_.bytes + (socket_ ? unsent(*socket_) : 0);
+  return in_flight_.bytes + unsent(socket_.get());
 }
 
 void MqttSession::connection_lost(const std::string& cause) {
@@ -391,6 +500,7 @@ void MqttSession::connection_lost(const std::string& cause) {
 void MqttSession::message_arrived(mqtt::const_message_ptr message) {
   const mqtt::binary_ref& payload = message->get_payload_ref();
   const auto bytes = payload ? as_bytes(payload.str()) : ByteView();
+  estimate(message->get_topic().size() + bytes.size());
   events_.on_message(message->get_topic(), bytes, message->is_retained());
 }
 

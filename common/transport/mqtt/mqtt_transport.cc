@@ -4,17 +4,29 @@
 #include <chrono>
 #include <utility>
 
+#include "common/base/wall_clock.h"
 #include "common/transport/mqtt/diagnosis.h"
 #include "common/transport/mqtt/mqtt_session.h"
 #include "common/transport/mqtt/reconnect_delay.h"
+#include "common/transport/reasons.h"
 #include "common/transport/topic_filter.h"
 
 namespace dunlin {
 
+namespace {
+
+// Leaves the owner time to close the link before the next attempt.
+constexpr Duration kRetryDelayMin = std::chrono::milliseconds(250);
+constexpr Duration kExplanationLasts = std::chrono::hours(6);
+// The sizes of two equal handshakes differ a little, because the sizes of signatures do.
+constexpr std::uint64_t kHandshakeVariationBytes = 8;
+
+}  // namespace
+
 Result<std::unique_ptr<Transport>> MqttTransport::make(TransportOptions options) {
   std::vector<std::string> texts = options.more_urls;
   texts.insert(texts.begin(), options.url);
-  std::vector<BrokerUrl> urls;
+  std::vector<Broker> brokers;
   for (const std::string& text : texts) {
     DUNLIN_ASSIGN(const BrokerUrl url, BrokerUrl::parse(text));
     if (url.is_exposed() && !options.plain) {
@@ -22,7 +34,7 @@ Result<std::unique_ptr<Transport>> MqttTransport::make(TransportOptions options)
               "broker url '" + text +
                   "': refused to connect to another machine without encryption; use mqtts://"};
     }
-    urls.push_back(url);
+    brokers.push_back({url, options.keep_alive});
   }
   if (options.protocol != 4 && options.protocol != 5) {
     return {Errc::invalid_argument,
@@ -32,11 +44,11 @@ Result<std::unique_ptr<Transport>> MqttTransport::make(TransportOptions options)
   if (options.cert_file.empty() != options.key_file.empty()) {
     return {Errc::invalid_argument, "mqtt: set both cert_file and key_file, or neither"};
   }
-  return std::unique_ptr<Transport>(new MqttTransport(std::move(options), std::move(urls)));
+  return std::unique_ptr<Transport>(new MqttTransport(std::move(options), std::move(brokers)));
 }
 
-MqttTransport::MqttTransport(TransportOptions options, std::vector<BrokerUrl> urls)
-    : options_(std::move(options)), urls_(std::move(urls)) {}
+MqttTransport::MqttTransport(TransportOptions options, std::vector<Broker> brokers)
+    : options_(std::move(options)), brokers_(std::move(brokers)) {}
 
 MqttTransport::~MqttTransport() {
   MqttTransport::stop(true);
@@ -90,6 +102,18 @@ std::size_t MqttTransport::unsent_bytes() {
   return connected_ ? connected_->unsent_bytes() : 0;
 }
 
+void MqttTransport::set_mode(Mode mode) {
+  const std::shared_lock sessions(session_mutex_);
+  const std::lock_guard lock(mutex_);
+  if (std::exchange(mode_, mode) == mode) return;
+  if (connected_) connected_->keep_open(mode == Mode::kept_open);
+  if (mode == Mode::closed) {
+    closing_ = true;
+    if (session_) session_->cancel();
+  }
+  wake_.notify_all();
+}
+
 void MqttTransport::stop(bool graceful) {
   {
     const std::lock_guard lock(mutex_);
@@ -109,46 +133,87 @@ bool MqttTransport::stopping() {
   return stopping_;
 }
 
+bool MqttTransport::interrupted() {
+  const std::lock_guard lock(mutex_);
+  return stopping_ || closing_;
+}
+
 void MqttTransport::run() {
   // Mix in the client id, so that nodes with the same seed reconnect at different times.
   ReconnectDelay backoff(options_.seed ^ std::hash<std::string>()(options_.client_id));
-  for (std::size_t turn = 0; !stopping(); ++turn) {
-    Duration held{0};
-    const Error reason = hold_one_connection(urls_[turn % urls_.size()], held);
+  for (std::size_t turn = 0; await_open_mode();) {
+    const Ending ending = attempt(brokers_[turn % brokers_.size()]);
     if (stopping()) return;
-    events_->on_disconnected(reason);
-    const Duration delay = backoff.next(held, reason.code == Errc::untrusted);
+    const bool closed = ending.reason.code == Errc::closed;
+    if (ending.held || !closed) events_->on_disconnected(ending.reason);
+    // An attempt that was cancelled may have waited for a broker that is gone.
+    if (!ending.held) ++turn;
+    if (closed || ending.reason.reason == kConnectionForgotten) continue;
+    if (ending.held) ++turn;
+    const Duration delay =
+        backoff.next(ending.held.value_or(Duration()), ending.reason.code == Errc::untrusted);
     std::unique_lock lock(mutex_);
-    wake_.wait_for(lock, delay, [this] { return stopping_; });
+    wake_.wait_for(lock, std::max(delay, kRetryDelayMin), [this] { return stopping_ || closing_; });
   }
 }
 
-// Connects and waits until the connection ends. Returns the reason; `held` is how long it lasted.
-Error MqttTransport::hold_one_connection(const BrokerUrl& url, Duration& held) {
-  MqttSession session(options_, url, *events_);
+// Switches the modem off and waits while the mode is `closed`. Returns false after stop().
+bool MqttTransport::await_open_mode() {
+  std::unique_lock lock(mutex_);
+  if (mode_ == Mode::closed && !stopping_ && powered_.value_or(true)) {
+    lock.unlock();
+    if (options_.power_off) options_.power_off();
+    powered_ = false;
+    lock.lock();
+  }
+  wake_.wait(lock, [this] { return stopping_ || mode_ != Mode::closed; });
+  closing_ = false;
+  return !stopping_;
+}
+
+// Switches the modem on, connects, and waits until the connection ends.
+MqttTransport::Ending MqttTransport::attempt(Broker& broker) {
+  if (!powered_.value_or(false)) {
+    powered_.reset();
+    const Result<void> on = options_.power_on ? options_.power_on() : Result<void>();
+    if (!on.ok()) return {.reason = {Errc::not_connected, on.error().context}};
+    powered_ = true;
+  }
+  const std::chrono::seconds keep_alive = broker.keep_alive;
+  Ending ending = hold_one_connection(broker);
+  if (broker.keep_alive != keep_alive) ending = hold_one_connection(broker);
+  if (ending.reason.code == Errc::io && !ending.held && !stopping())
+    ending.reason = explain(broker, ending.tcp);
+  return ending;
+}
+
+MqttTransport::Ending MqttTransport::hold_one_connection(Broker& broker) {
+  MqttSession session(options_, broker.url, *events_, meter_);
   std::vector<Subscription> subscriptions;
   {
     const std::unique_lock lock(session_mutex_);
     session_ = &session;
     subscriptions = subscriptions_;
   }
-  Error reason{Errc::closed, "stopped"};
-  // stop() sets stopping_ before it looks for the session, so either we see stopping_ here or
-  // stop() finds the session and cancels it.
-  if (!stopping()) {
-    if (const Result<void> connected = session.connect(subscriptions, will_); !connected) {
-      reason = connected.error();
-      if (reason.code == Errc::io && !stopping()) reason = explain_failure(url, options_);
+  Ending ending;
+  // stop() and set_mode() set their flags before they look for the session. So either we see the
+  // flag here, or they find the session and cancel it.
+  if (!interrupted()) {
+    const Result<void> connected = session.connect(subscriptions, will_, broker.keep_alive);
+    if (!connected) {
+      ending = {.reason = connected.error(), .tcp = session.tcp()};
     } else {
-      const auto since = std::chrono::steady_clock::now();
+      const Instant since = steady_now();
       {
-        const std::unique_lock lock(session_mutex_);
+        const std::unique_lock sessions(session_mutex_);
         connected_ = &session;
         session.listen(subscriptions_);  // the subscriptions may have changed during connect()
+        const std::lock_guard lock(mutex_);
+        session.keep_open(mode_ == Mode::kept_open);
       }
       events_->on_connected();
-      reason = session.wait_until_lost();
-      held = std::chrono::duration_cast<Duration>(std::chrono::steady_clock::now() - since);
+      ending.reason = session.wait_until_lost();
+      ending.held = steady_now() - since;
     }
   }
   {
@@ -156,9 +221,34 @@ Error MqttTransport::hold_one_connection(const BrokerUrl& url, Duration& held) {
     session_ = nullptr;
     connected_ = nullptr;
   }
+  if (ending.reason.code == Errc::closed && !stopping()) {
+    if (ending.held) session.close([this] { return stopping(); });
+    session.abandon();
+    ending.reason = {Errc::closed, "the link is closed"};
+  }
   const std::lock_guard lock(mutex_);
   if (stopping_ && !graceful_) session.abandon();
-  return reason;
+  return ending;
+}
+
+// Finds the cause of a failed attempt. That costs a second handshake, so reuse the last cause while
+// the attempts fail after the same number of bytes.
+Error MqttTransport::explain(Broker& broker, const std::optional<TcpState>& attempt) {
+  const auto near = [](std::uint64_t a, std::uint64_t b) {
+    return std::max(a, b) - std::min(a, b) <= kHandshakeVariationBytes;
+  };
+  const auto& known = broker.explained;
+  if (attempt && known && steady_now() - known->at < kExplanationLasts &&
+      near(attempt->bytes_received, known->attempt.bytes_received))
+    return known->cause;
+  const std::uint64_t before = meter_.total();
+  const Error cause = explain_failure(broker.url, options_, meter_);
+  // An attempt whose socket we have missed took about as many bytes as its explanation.
+  if (!attempt) meter_.add(meter_.total() - before - lookup_bytes(broker.url));
+  broker.explained.reset();
+  if (attempt && attempt->bytes_received > kHandshakeVariationBytes)
+    broker.explained = {*attempt, steady_now(), cause};
+  return cause;
 }
 
 }  // namespace dunlin
