@@ -104,7 +104,8 @@ void write_ahead(const std::string& path, std::uint64_t bytes, bool in_part = fa
   const FileDescriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
   const off_t end = file.get() < 0 ? -1 : ::lseek(file.get(), 0, SEEK_END);
   if (end < 0) return;
-  const std::string zeros(16 * 1024, '\0');
+  // Linux caches a larger write as one unit (folio), and each commit would then dirty all of it.
+  const std::string zeros(4096, '\0');
   for (auto at = static_cast<std::uint64_t>(end); at < bytes;) {
     const auto size = static_cast<std::size_t>(std::min<std::uint64_t>(zeros.size(), bytes - at));
     const ssize_t written = ::pwrite(file.get(), zeros.data(), size, static_cast<off_t>(at));
