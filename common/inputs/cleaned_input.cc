@@ -33,26 +33,37 @@ class UnmatchedNames {
 class CleaningSink final : public InputSink {
  public:
   CleaningSink(InputSink& sink, const Steps& steps, const Tags& tags, UnmatchedNames& unmatched)
-      : sink_(sink), steps_(steps), tags_(tags), unmatched_(unmatched) {}
+      : sink_(sink),
+        steps_(steps),
+        tags_(tags),
+        unmatched_(unmatched),
+        deadband_(steps.deadband()) {}
 
   bool cleans() const override { return !steps_.empty(); }
   bool clean(Reading& reading) override {
     unmatched_.take(reading);
     return steps_.apply(reading, sink_);
   }
+  bool is_news(const Reading& reading, const Stamp& stamp) override {
+    if (deadband_.keeps(reading, stamp)) return true;
+    sink_.discarded(
+        {Discard::Reason::filtered, reading.stream + ": the reading, because of `deadband`"});
+    if (!reading.complaint) sink_.recovered();
+    return false;
+  }
   bool admits(const std::string& stream, bool quota_left) override {
     return steps_.names_stream(stream) || sink_.admits(stream, quota_left);
   }
 
   Result<void> append(const StreamSchema& schema, Rows rows, bool since_boot) override {
-    if (tags_.empty()) return sink_.append(schema, std::move(rows), since_boot);
+    if (tags_.empty()) return noted(sink_.append(schema, std::move(rows), since_boot));
     const StreamSchema wider = widened(schema);
-    return sink_.append(wider, tagged(wider, rows), since_boot);
+    return noted(sink_.append(wider, tagged(wider, rows), since_boot));
   }
   Result<void> append_new(const StreamSchema& schema, Rows rows) override {
-    if (tags_.empty()) return sink_.append_new(schema, std::move(rows));
+    if (tags_.empty()) return noted(sink_.append_new(schema, std::move(rows)));
     const StreamSchema wider = widened(schema);
-    return sink_.append_new(wider, tagged(wider, rows));
+    return noted(sink_.append_new(wider, tagged(wider, rows)));
   }
 
   Stamp now() override { return sink_.now(); }
@@ -69,6 +80,12 @@ class CleaningSink final : public InputSink {
   }
 
  private:
+  // The deadband must not compare with values that the log has refused.
+  Result<void> noted(Result<void> appended) {
+    if (!appended.ok()) deadband_.forget();
+    return appended;
+  }
+
   // Appends the tags that the schema lacks.
   StreamSchema widened(StreamSchema schema) const {
     const auto find = [&](const std::string& name) {
@@ -109,6 +126,7 @@ class CleaningSink final : public InputSink {
   const Steps& steps_;
   const Tags& tags_;
   UnmatchedNames& unmatched_;
+  Deadband deadband_;
 };
 
 class CleanedInput final : public Input {

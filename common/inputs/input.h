@@ -63,10 +63,12 @@ class InputSink {
   };
   virtual Result<Home> home() { return Home(); }
 
-  // Drivers do not call the next four functions; SelfDefiningStreams and hand_over() do.
+  // Drivers do not call the next five functions; SelfDefiningStreams and hand_over() do.
   virtual bool cleans() const { return false; }
   // Applies the input's cleaning steps (steps.h). Returns false if they drop the reading.
   virtual bool clean(Reading&) { return true; }
+  // Applies the input's deadband (deadband.h). Returns false if it drops the cleaned reading.
+  virtual bool is_news(const Reading&, const Stamp&) { return true; }
   virtual void discarded(const Discard&) {}
   // Returns whether the input may use a stream that it has not used in this run. `quota_left` says
   // whether the input's own quota has room for it.

@@ -8,6 +8,7 @@
 #include "common/base/utf8.h"
 #include "common/formats/field_spec.h"
 #include "common/formats/text.h"
+#include "common/inputs/silent_series.h"
 #include "common/log/limits.h"
 
 namespace dunlin::inputs {
@@ -15,6 +16,8 @@ namespace dunlin::inputs {
 namespace {
 
 constexpr int kExponentMax = 18;
+// A deadband can leave a gap of nearly twice `pause_max`, which must not count as silence.
+constexpr Duration kDeadbandPauseMax = SilentSeries::kSilentAfter / 2;
 
 // Returns mantissa * 10^exponent as text.
 std::string scientific(std::int64_t mantissa, int exponent) {
@@ -66,6 +69,10 @@ std::optional<DecimalNumber> decimal_key(config::Table& keys, const char* key) {
   const auto number = texts.size() == 1 ? parse_decimal(texts[0]) : std::nullopt;
   if (!number) keys.add_error(key, "should be one number of at most 18 digits, such as 0.1");
   return number;
+}
+
+double deadband_key(config::Table& keys) {
+  return keys.real("deadband", 0, 0, 1e300);
 }
 
 // Where renaming has given two values one name, keeps the first that is not missing.
@@ -246,6 +253,16 @@ Steps::ValueSteps Steps::read_field(config::Table& keys, const ValueSteps& commo
   return steps;
 }
 
+// Reads the keys of the [[input]] itself. Call it after those of the fields.
+void Steps::read_deadband(config::Table& input) {
+  if (input.has("deadband")) deadband_.all = deadband_key(input);
+  deadband_.pause_max = input.duration("pause_max", deadband_.pause_max);
+  if (input.has("pause_max") && deadband_.empty())
+    input.add_error("pause_max", "has no effect without a `deadband`");
+  if (deadband_.pause_max < std::chrono::seconds(1) || deadband_.pause_max > kDeadbandPauseMax)
+    input.add_error("pause_max", "should be from 1s to 30m; after an hour, a series is silent");
+}
+
 Steps Steps::from(config::Table& input) {
   Steps steps;
   steps.streams_ = input.text_or_texts("streams");
@@ -261,13 +278,21 @@ Steps Steps::from(config::Table& input) {
     steps.fields_[name] = read_field(keys, steps.common_);
     if (steps.fields_[name].exponent == name && !name.empty())
       keys.add_error("exponent", "should name another field");
+    if (!keys.has("deadband")) continue;
+    // Of two fields that get the same name, the narrower deadband counts.
+    const double own = deadband_key(keys);
+    const std::string& rename = steps.fields_[name].rename;
+    double& known =
+        steps.deadband_.fields.try_emplace(rename.empty() ? name : rename, own).first->second;
+    known = std::min(known, own);
   }
+  steps.read_deadband(input);
   return steps;
 }
 
 bool Steps::empty() const {
   return streams_.empty() && !where_ && !drop_where_ && fields_.empty() &&
-         common_.missing.empty() && !common_.uses_number();
+         common_.missing.empty() && !common_.uses_number() && deadband_.empty();
 }
 
 bool Steps::names_stream(const std::string& stream) const {

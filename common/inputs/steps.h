@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/formats/number.h"
+#include "common/inputs/deadband.h"
 #include "common/inputs/input.h"
 #include "common/inputs/reading_filter.h"
 
@@ -19,6 +20,8 @@ namespace dunlin::inputs {
 //   3. A number becomes value * scale * 10^exponent + offset. Decimal numbers stay exact.
 //   4. A number outside of `min` and `max` becomes missing.
 //   5. `type`, `unit` and `rename` say how the value is stored.
+//   6. `deadband` drops a reading that has changed too little. This step needs the state of a
+//      running input, so apply() leaves it to a Deadband.
 //
 // docs/guides/inputs.md describes the keys. Thread-safe.
 class Steps {
@@ -30,6 +33,7 @@ class Steps {
   // Returns false if the reading is dropped. Passes what it leaves out to sink.discarded(). A value
   // that a step cannot use becomes missing, and is named in `reading.complaint`.
   bool apply(Reading& reading, InputSink& sink) const;
+  const Deadband::Options& deadband() const { return deadband_; }
   // Returns whether `streams` lists this stream by its full name.
   bool names_stream(const std::string& stream) const;
   // Returns the tags and fields that the steps mention.
@@ -59,6 +63,7 @@ class Steps {
   static std::optional<Condition> condition_key(config::Table& input, const char* key);
   static void read_numbers(config::Table& keys, ValueSteps& steps);
   static ValueSteps read_field(config::Table& keys, const ValueSteps& common);
+  void read_deadband(config::Table& input);
   // Returns why the reading is dropped, or "".
   std::string refusal(const Reading& reading) const;
 
@@ -66,6 +71,7 @@ class Steps {
   std::optional<Condition> where_, drop_where_;
   ValueSteps common_;
   std::map<std::string, ValueSteps> fields_;  // each includes `common_`
+  Deadband::Options deadband_;
 };
 
 }  // namespace dunlin::inputs

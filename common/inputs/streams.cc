@@ -225,7 +225,10 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Inpu
   if (!sink.cleans()) return add_clean(reading, stamp, sink);
   Reading copy = reading;  // parsers use the fields of their reading again
   Result<void> added;
-  if (sink.clean(copy)) added = add_clean(copy, stamp, sink);
+  if (sink.clean(copy)) {
+    check_time(copy, stamp);  // the deadband must not believe a clock that is not set
+    if (sink.is_news(copy, stamp)) added = add_clean(copy, stamp, sink);
+  }
   reading.complaint = std::move(copy.complaint);
   return added;
 }

@@ -96,6 +96,10 @@ TEST(Settings, SetTheCleaningStepsOfAnInput) {
   EXPECT_EQ(tried.code, 0);
   EXPECT_THAT(tried.text, HasSubstr("exec  t=21.5\n"));
   EXPECT_THAT(tried.text, HasSubstr("spike = 127 is above max = 85"));
+  ASSERT_TRUE(desk.does(
+      {"set", "pump", "input.exec.clean.\"air.t 1\".deadband=0.5", "input.exec.pause_max=20m"}));
+  EXPECT_TRUE(eventually(
+      [&] { return pump.metric("dunlin_input_readings_filtered_total{input=\"exec\"}") > 0; }));
   EXPECT_NE(desk.gateway.dunlin({"set", "pump", "input.exec.\"command\"=id"}).code, 0);
 }
 
