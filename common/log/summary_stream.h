@@ -28,6 +28,11 @@ inline constexpr char kSummaryBytes[] = "_bytes";  // about the size of the whol
 inline constexpr char kCountSuffix[] = ".count", kMinSuffix[] = ".min", kMaxSuffix[] = ".max",
                       kSumSuffix[] = ".sum";
 
+// Returns the stream that a stream of summaries describes, or any other name unchanged.
+inline std::string_view summarised_stream(std::string_view stream) {
+  return stream.substr(stream.starts_with(kSummaryPrefix) ? kSummaryPrefix.size() : 0);
+}
+
 inline std::string summary_stream_of(std::string_view stream) {
   return std::string(kSummaryPrefix).append(stream);
 }

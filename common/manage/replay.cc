@@ -52,6 +52,7 @@ query::SeriesRequest series_request(const ReplayRequest& request, const TestedFi
   made.time_min = request.from;
   made.time_max = request.to;
   made.apart = true;
+  made.raw_only = true;  // a mean says nothing about a limit
   made.label = [&condition = request.condition, &stream, is_wanted = std::move(is_wanted)](
                    const query::SeriesName& name) -> Result<std::optional<std::string>> {
     const Tags tags = condition.series_tags(stream, tags_of_series(name.tags));

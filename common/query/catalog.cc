@@ -12,6 +12,7 @@
 #include "common/codec/segment_codec.h"
 #include "common/log/points.h"
 #include "common/log/stream_quota.h"
+#include "common/log/summary_stream.h"
 #include "common/query/corrector.h"
 #include "common/storage/blocks.h"
 #include "common/storage/row_values.h"
@@ -185,6 +186,39 @@ int place_of(const std::vector<Field>& fields, const std::string& name) {
   return found == fields.end() || name.empty() ? -1 : static_cast<int>(found - fields.begin());
 }
 
+constexpr const char* kTotalsSuffixes[] = {kCountSuffix, kMinSuffix, kMaxSuffix, kSumSuffix};
+
+std::optional<Catalog::SummaryPlaces> summary_places(const StreamSchema& schema) {
+  bool valid = schema.name.starts_with(kSummaryPrefix);
+  const auto at = [&](const char* name) {
+    const int place = valid ? place_of(schema.fields, name) : -1;
+    valid = place >= 0 && schema.fields[static_cast<std::size_t>(place)].type == FieldType::int64;
+    return static_cast<std::size_t>(place);
+  };
+  const Catalog::SummaryPlaces places{at(kSummarySeconds), at(kSummaryReadings), at(kSummaryEpoch),
+                                      at(kSummaryFirst),   at(kSummaryLast),     at(kSummaryBytes)};
+  return valid ? std::optional(places) : std::nullopt;
+}
+
+// Gives the newest step of a schema of summaries its totals, and follows the rename of a field.
+void place_totals(Catalog::Shape& shape) {
+  Catalog::Step& step = shape.steps.back();
+  const Correction& correction = *step.correction;
+  shape.corrected.assign(shape.fields.size(), true);
+  for (const Correction::Column& column : correction.columns)
+    step.totals.push_back(Catalog::totals_places(shape.fields, column.declared));
+  if (correction.action != Correction::Action::rename_field) return;
+  const Catalog::TotalsPlaces from = Catalog::totals_places(shape.fields, correction.old_name);
+  if (from[0] < 0 || correction.old_name == correction.new_name) return;
+  const bool joins = Catalog::totals_places(shape.fields, correction.new_name)[0] >= 0;
+  for (std::size_t i = 0; i < from.size(); ++i) {
+    if (from[i] < 0) continue;
+    shape.fields[static_cast<std::size_t>(from[i])].name =
+        joins ? "" : correction.new_name + kTotalsSuffixes[i];
+  }
+  if (joins) step.totals = {from};
+}
+
 // Adds a correction of its stream to a schema, and gives it the fields that the correction leaves.
 void add_step(const Correction& correction, Catalog::Shape& shape) {
   std::vector<Field>& fields = shape.fields;
@@ -192,7 +226,8 @@ void add_step(const Correction& correction, Catalog::Shape& shape) {
   const std::size_t before = fields.size();
   for (const Correction::Assignment& each : correction.set) {
     const Correction::Column& column = *correction.column(each.column);
-    if (place_of(fields, column.declared) >= 0) continue;
+    if (place_of(fields, column.declared) >= 0 || (shape.summary && !correction.sets_tags()))
+      continue;
     fields.push_back({column.declared, correction.sets_tags()     ? FieldType::tag
                                        : column.type == "TEXT"    ? FieldType::text
                                        : column.type == "INTEGER" ? FieldType::int64
@@ -216,6 +251,7 @@ void add_step(const Correction& correction, Catalog::Shape& shape) {
   for (const int field : step.fields) {
     if (field >= 0) shape.corrected[static_cast<std::size_t>(field)] = true;
   }
+  if (shape.summary) place_totals(shape);
 }
 
 }  // namespace
@@ -226,6 +262,14 @@ Catalog::~Catalog() = default;
 CorrectionCache& Catalog::correction_cache() const {
   if (!correction_cache_) correction_cache_ = std::make_unique<CorrectionCache>();
   return *correction_cache_;
+}
+
+Catalog::TotalsPlaces Catalog::totals_places(const std::vector<Field>& summary,
+                                             const std::string& field) {
+  TotalsPlaces places;
+  for (std::size_t i = 0; i < places.size(); ++i)
+    places[i] = place_of(summary, field + kTotalsSuffixes[i]);
+  return places;
 }
 
 Catalog::Step Catalog::Step::of(const Correction& correction, const std::vector<Field>& fields) {
@@ -399,7 +443,9 @@ class Catalog::Builder {
 
   // Adds a row of the table `streams`. Returns false if the node has used up its quota.
   Result<bool> read_definition(const storage::Statement& select, const NodeId& node) {
-    if (catalog_.partial_ && mentions_.find(lower(select.text(4))) == mentions_.npos) return true;
+    if (catalog_.partial_ &&
+        mentions_.find(lower(summarised_stream(select.text(4)))) == mentions_.npos)
+      return true;
     const Origin origin{node, read_epoch(select, 1)};
     if (revoked_.contains(node) && !counting_.contains(origin)) return true;
     const Result<Op> op = decode_op(select.blob(3));
@@ -441,7 +487,8 @@ class Catalog::Builder {
     Shape& shape = catalog_.shapes_.emplace_back();
     shape.written = schema.name;
     shape.fields = schema.fields;
-    std::string name = schema.name;
+    shape.summary = summary_places(schema);
+    std::string name(shape.summary ? summarised_stream(schema.name) : schema.name);
     bool dropped = false;
     for (const Correction& correction : *catalog_.corrections_) {
       if ((correction.undone && correction.set.empty()) ||
@@ -454,6 +501,7 @@ class Catalog::Builder {
         add_step(correction, shape);
       }
     }
+    if (shape.summary) name = summary_stream_of(name);
     const auto named = [dropped](std::map<std::string, Stream>& all, const std::string& key) {
       Stream& stream = all.try_emplace(key, Stream{key, {}}).first->second;
       stream.dropped = stream.dropped || dropped;
@@ -466,6 +514,8 @@ class Catalog::Builder {
       if (field.name == kNanosField && field.type == FieldType::int64) shape.nanos_field = i;
       ++i;
     }
+    // Two summaries of one series and time add up, whereas points would replace each other.
+    if (shape.summary) shape.database_tag = -1;
     if (!shape.has_points()) shape.nanos_field = -1;
     return &shape;
   }

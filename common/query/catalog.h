@@ -1,9 +1,11 @@
 #pragma once
 
 #include <algorithm>
+#include <array>
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -62,6 +64,14 @@ class Catalog {
     std::vector<Place> places_;                             // sorted
   };
 
+  // The places of the fields that every summary of withheld readings has (log/summary_stream.h).
+  struct SummaryPlaces {
+    std::size_t seconds, readings, epoch, first, last, bytes;
+  };
+  // The places of count, min, max and sum of one summarised field; -1 for none.
+  using TotalsPlaces = std::array<int, 4>;
+  static TotalsPlaces totals_places(const std::vector<Field>& summary, const std::string& field);
+
   // A correction, with the places of its names among the fields of one schema; -1 for none.
   struct Step {
     const Correction* correction = nullptr;
@@ -69,6 +79,9 @@ class Catalog {
     // these two into the second.
     std::vector<int> fields = {};
     std::vector<int> tags = {};  // follows Correction::tags
+    // Only in a schema of summaries. It follows Correction::columns, or has the field that a rename
+    // joins into another.
+    std::vector<TotalsPlaces> totals = {};
 
     static Step of(const Correction& correction, const std::vector<Field>& fields);
   };
@@ -79,6 +92,8 @@ class Catalog {
     std::vector<Field> fields;
     Placement in_stream, in_table;
     int database_tag = -1, nanos_field = -1;  // the places of `_db` and `_ns` (log/points.h), or -1
+    // Set in a schema of summaries. It gets the corrections of the summarised stream.
+    std::optional<SummaryPlaces> summary = {};
 
     // `stream` and `fields` have the names that corrections give them, and `fields` may end with
     // some that only corrections set. These members say how the stream was written.

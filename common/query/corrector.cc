@@ -9,6 +9,7 @@
 #include "common/codec/segment_codec.h"
 #include "common/query/stored_text.h"
 #include "common/query/summary.h"
+#include "common/query/summary_head.h"
 #include "common/storage/blocks.h"
 #include "common/storage/row_values.h"
 
@@ -132,6 +133,36 @@ bool any_hour(const ChunkIndex::Chunk& chunk, int field,
   return !read_hours(*hours, static_cast<std::size_t>(field), take).ok() || found;
 }
 
+// Returns whether a step of a schema needs the rules for summaries of withheld readings. A tag is
+// renamed as in any other schema.
+bool corrects_summaries(const Catalog::Step& step, const Catalog::Shape& shape) {
+  return shape.summary && (step.correction->action != Action::rename_field || !step.totals.empty());
+}
+
+// Returns the fields of a summary that a step may make wrong, and `_readings` as a mark of that.
+std::vector<int> spoilt_fields(const Catalog::Step& step, const Catalog::Shape& shape) {
+  const Correction& correction = *step.correction;
+  const Catalog::SummaryPlaces& places = *shape.summary;
+  std::vector<int> fields{static_cast<int>(places.readings)};
+  const auto add = [&](const Catalog::TotalsPlaces& totals) {
+    std::ranges::copy_if(totals, std::back_inserter(fields), [](int place) { return place >= 0; });
+  };
+  if (correction.action == Action::rename_field) {
+    add(step.totals[0]);
+  } else if (correction.action == Action::update && !correction.sets_tags()) {
+    for (const Correction::Assignment& each : correction.set)
+      add(step.totals[static_cast<std::size_t>(correction.column(each.column) -
+                                               correction.columns.data())]);
+  } else {
+    for (std::size_t i = 0; i < shape.fields.size(); ++i) {
+      if (shape.fields[i].type != FieldType::tag && i != places.seconds && i != places.readings &&
+          i != places.epoch && i != places.first && i != places.last && i != places.bytes)
+        fields.push_back(static_cast<int>(i));
+    }
+  }
+  return fields;
+}
+
 Error failure_of(const Correction& correction, const Error& error) {
   if (correction.id.empty() || error.code != Errc::invalid_argument) return error;
   return {Errc::invalid_argument, "the correction " + correction.id + " cannot be applied (" +
@@ -141,7 +172,13 @@ Error failure_of(const Correction& correction, const Error& error) {
 }  // namespace
 
 bool selects_log(const Correction& correction, const Catalog::Log& log) {
-  if (!correction.entries.empty() && !correction.entries.contains(log.log)) return false;
+  const auto is_summarised = [&log](const auto& each) {
+    return log.log.track == kSummariesTrack && each.first.track == kWithheldTrack &&
+           each.first.node == log.log.node;
+  };
+  if (!correction.entries.empty() && !correction.entries.contains(log.log) &&
+      std::ranges::none_of(correction.entries, is_summarised))
+    return false;
   return correction.nodes.empty() || std::ranges::count(correction.nodes, log.node) > 0 ||
          std::ranges::count(correction.nodes, log.log.node.to_string()) > 0;
 }
@@ -241,6 +278,8 @@ Result<std::pair<Seq, UtcMicros>> Corrector::newest_entry(const Catalog::Log& lo
 Result<Corrector::Reach> Corrector::reach_in_log(const Correction& correction,
                                                  const Catalog::Log& log, Interval entries) {
   if (!selects_log(correction, log)) return Reach::none;
+  // A summary may be written after a correction that covers its readings.
+  if (log.log.track == kSummariesTrack) return Reach::some;
   if (!correction.entries.empty()) {
     const IntervalSet others = correction.entries.at(log.log).complement(entries);
     return others.empty() ? Reach::all : others.contains(entries) ? Reach::none : Reach::some;
@@ -282,7 +321,9 @@ Result<bool> Corrector::touches(const Catalog::Log& log, Interval entries,
     if (shape->steps.empty() || !wanted.includes(*shape)) continue;
     // The newest correction covers the most entries, so it usually ends the loop.
     for (auto step = shape->steps.rbegin(); step != shape->steps.rend(); ++step) {
-      if (step->correction->action == Action::rename_field && step->fields.empty()) continue;
+      if (step->correction->action == Action::rename_field && step->fields.empty() &&
+          step->totals.empty())
+        continue;
       DUNLIN_ASSIGN(const Reach reached, reach_in_log(*step->correction, log, entries));
       if (reached != Reach::none) return true;
     }
@@ -311,6 +352,7 @@ Result<std::size_t> Corrector::generation(const Catalog::Log& log, const Catalog
 Result<void> Corrector::select(const Step& step, const Catalog::Log& log,
                                const SegmentRows::Part& part, Seq last, const TakeRow& take) {
   const Correction& correction = *step.correction;
+  if (!correction.entries.empty() && !correction.entries.contains(log.log)) return {};
   const SegmentRows::Columns& columns = *part.columns;
   CorrectionSql::Compiled* sql = nullptr;
   if (!correction.condition.empty() || correction.action == Action::unknown ||
@@ -362,6 +404,8 @@ Result<void> Corrector::apply(const Step& step, const Catalog::Log& log,
                               const SegmentRows::Columns& columns, Interval entries,
                               SegmentRows& rows) {
   const Correction& correction = *step.correction;
+  if (corrects_summaries(step, *columns.shape))
+    return apply_to_summaries(step, log, columns, entries, rows);
   const bool joins = correction.action == Action::rename_field;
   if (joins && step.fields.empty()) return {};
   DUNLIN_ASSIGN(const Seq last, last_covered(correction, log, entries));
@@ -408,7 +452,8 @@ Result<void> Corrector::apply(const Catalog::Log& log, SegmentRows& rows) {
       extent.entries.last = std::max(extent.entries.last, part.seq_at(row));
       const UtcMicros time = part.time(row).value_or(0);
       extent.time_min = std::min(extent.time_min, time);
-      extent.time_max = std::max(extent.time_max, time);
+      const bool has_period = part.columns->shape->summary && !is_open_end(time);
+      extent.time_max = std::max(extent.time_max, time + (has_period ? kSummaryMicrosMax : 0));
     }
   }
   for (const auto& [columns, extent] : extents) {
@@ -432,6 +477,102 @@ Result<std::size_t> Corrector::count(const Step& step, const Catalog::Log& log,
   };
   if (selects_log(correction, log)) DUNLIN_TRY(select(step, log, part, kSeqMax, take));
   return count;
+}
+
+// ---- summaries of withheld readings ----
+
+// Returns `all` if a step selects every reading of a period, and `some` if it may select any.
+Result<Corrector::Reach> Corrector::reach_in_period(const Step& step, const Catalog::Log& log,
+                                                    const Tags& tags, const SummaryHead& head,
+                                                    bool covered,
+                                                    const std::function<Totals(int place)>& cell) {
+  const Correction& correction = *step.correction;
+  if (correction.action == Action::rename_field)
+    return cell(step.totals[0][0]).count > 0 ? Reach::some : Reach::none;
+  if (!overlaps_time(correction, head.first, head.last) ||
+      (!covered && head.first > correction.written_before))
+    return Reach::none;
+  DUNLIN_ASSIGN(const bool selected, selects_series(step, log, tags));
+  if (!selected) return Reach::none;
+  bool whole = covered && correction.time_min <= head.first && head.last <= correction.time_max;
+  if (!correction.entries.empty()) {
+    const auto named = correction.entries.find({log.log.node, head.epoch, kWithheldTrack});
+    if (named == correction.entries.end() || !named->second.intersects(head.entries))
+      return Reach::none;
+    whole = whole && named->second.contains(head.entries);
+  }
+  if (correction.condition.empty()) return whole ? Reach::all : Reach::some;
+  DUNLIN_ASSIGN(const CorrectionSql::Compiled* const sql, compiled(correction));
+  for (const CorrectionSql::Ranges& ranges : sql->ranges) {
+    const auto& [count, min, max, sum] = step.totals[ranges.column];
+    if (head.corrected || min < 0 || max < 0) continue;  // the summary cannot tell
+    if (cell(min).numbers == 0 || !ranges.overlap(cell(min).min, cell(max).max)) return Reach::none;
+  }
+  return whole && !sql->reads_readings ? Reach::all : Reach::some;
+}
+
+Result<void> Corrector::apply_to_summaries(const Step& step, const Catalog::Log& log,
+                                           const SegmentRows::Columns& columns, Interval entries,
+                                           SegmentRows& rows) {
+  const Correction& correction = *step.correction;
+  DUNLIN_ASSIGN(const Seq last, last_covered(correction, log, entries));
+  const std::vector<int> spoilt = spoilt_fields(step, *columns.shape);
+  std::vector<SegmentRows::Change> changes;
+  const auto set = [&](int field, const Value& value) {
+    const auto at = static_cast<std::size_t>(field);
+    if (decoded_field(columns, field) != nullptr)
+      changes.back().values.emplace_back(at, cell_of(value, columns.shape->fields[at]));
+  };
+  for (const SegmentRows::Part& part : rows.parts()) {
+    for (std::size_t row = part.begin; part.columns == &columns && row < part.end; ++row) {
+      const std::optional<SummaryHead> head = summary_head(part, row);
+      if (!head) continue;
+      const auto cell = [&](int place) {
+        Totals one;
+        if (const FieldColumn* const cells = decoded_field(columns, place))
+          one.add(*cells, columns.shape->fields[static_cast<std::size_t>(place)], row, row + 1);
+        return one;
+      };
+      DUNLIN_ASSIGN(const Reach reached, reach_in_period(step, log, columns.tags(row), *head,
+                                                         part.seq_at(row) <= last, cell));
+      if (reached == Reach::none) continue;
+      const bool drops = reached == Reach::all && correction.action == Action::remove;
+      changes.push_back({rows.index_of(columns), row, drops, {}});
+      if (reached == Reach::all && correction.sets_tags()) {
+        for (const auto& [name, value] : correction.set)
+          set(step.fields[static_cast<std::size_t>(correction.column(name) -
+                                                   correction.columns.data())],
+              value);
+      } else if (!drops) {
+        for (const int field : spoilt) set(field, {});
+      }
+    }
+  }
+  if (!changes.empty()) rows.change(std::move(changes));
+  return {};
+}
+
+Result<void> Corrector::correct_hour_of_summaries(const Step& step, const Chunk& chunk, Tags& tags,
+                                                  Hours::value_type& hour) {
+  const Correction& correction = *step.correction;
+  const SummaryHead head = summary_head(catalog_, chunk, hour);
+  if (head.entries.first == 0) return {};
+  DUNLIN_ASSIGN(const Seq last, last_covered(correction, *chunk.log, chunk.entries));
+  const auto cell = [&hour](int place) {
+    const auto found = hour.second.find(static_cast<std::size_t>(place));
+    return found == hour.second.end() ? Totals() : found->second;
+  };
+  DUNLIN_ASSIGN(const Reach reached,
+                reach_in_period(step, *chunk.log, tags, head, chunk.entries.last <= last, cell));
+  if (reached == Reach::all && correction.action == Action::remove) {
+    hour.second.clear();
+  } else if (reached == Reach::all && correction.sets_tags()) {
+    tags = tags_after(correction, std::move(tags));
+  } else if (reached != Reach::none) {
+    for (const int field : spoilt_fields(step, *chunk.shape))
+      hour.second.erase(static_cast<std::size_t>(field));
+  }
+  return {};
 }
 
 // ---- indexed series and their chunks ----
@@ -524,6 +665,7 @@ Result<Corrector::Verdict> Corrector::verdict(const Chunk& chunk) {
     return out;
   }
   DUNLIN_ASSIGN(const Series* const known, series(*chunk.log, *chunk.shape, chunk.series));
+  if (chunk.shape->summary && !known->steps.empty()) return Verdict{.touched = true, .mixed = true};
   for (const std::size_t i : known->steps) {
     const Correction& correction = *steps[i].correction;
     const Tags& tags = out.touched ? out.tags : known->tags;
@@ -552,7 +694,8 @@ Result<bool> Corrector::keeps_newest(const Catalog::Log& log, std::int64_t serie
     const auto shape = log.definitions->find(kept.definition);
     if (shape == log.definitions->end()) continue;
     DUNLIN_ASSIGN(const Series* const known, this->series(log, *shape->second, series));
-    if (known->outcomes.size() > 1) return false;
+    if (known->outcomes.size() > 1 || (shape->second->summary && !known->steps.empty()))
+      return false;
     for (const std::size_t i : known->steps) {
       const Step& step = shape->second->steps[i];
       const Correction& correction = *step.correction;
@@ -637,6 +780,10 @@ Result<void> Corrector::correct_hours(Chunk& chunk, const Tags* only) {
     Tags tags = known->tags;
     for (const Step* const step : steps) {
       const Correction& correction = *step->correction;
+      if (corrects_summaries(*step, *chunk.shape)) {
+        DUNLIN_TRY(correct_hour_of_summaries(*step, chunk, tags, hour));
+        continue;
+      }
       DUNLIN_ASSIGN(const bool selected, selects_hour(*step, chunk, tags, hour));
       if (!selected) continue;
       tags = tags_after(correction, std::move(tags));

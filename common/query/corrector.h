@@ -15,6 +15,8 @@ struct CorrectionCache {
   std::unordered_map<std::int64_t, Clocks> clocks;
 };
 
+struct SummaryHead;
+
 // Returns whether the devices and the entries of a correction include any of a log.
 bool selects_log(const Correction& correction, const Catalog::Log& log);
 
@@ -70,6 +72,8 @@ class Corrector {
 
   // ---- chunks of which only summaries remain ----
 
+  using Hours = std::map<UtcMicros, std::map<std::size_t, Totals>>;  // by hour and field
+  static Result<Hours> hours_in(const Chunk& chunk);
   // Removes the hours that corrections make wrong, and those whose tags are not `only`.
   Result<void> correct_hours(Chunk& chunk, const Tags* only);
   // Returns the rows of the table `meta` that let these functions work once retention has deleted
@@ -92,7 +96,6 @@ class Corrector {
 
  private:
   enum class Reach { none, some, all };
-  using Hours = std::map<UtcMicros, std::map<std::size_t, Totals>>;
   using TakeRow = std::function<void(std::size_t row, const std::vector<Value>& values)>;
 
   Result<CorrectionCache::Clocks*> clocks_of(const Catalog::Log& log);
@@ -109,7 +112,16 @@ class Corrector {
   Result<void> apply(const Step& step, const Catalog::Log& log, const SegmentRows::Columns& columns,
                      Interval entries, SegmentRows& rows);
   Result<CorrectionSql::Compiled*> compiled(const Correction& correction);
-  static Result<Hours> hours_in(const Chunk& chunk);
+  // These functions correct the summaries of withheld readings. `covered` says whether the summary
+  // was written before the correction. `cell` returns the values of a field of the summary.
+  Result<Reach> reach_in_period(const Step& step, const Catalog::Log& log, const Tags& tags,
+                                const SummaryHead& head, bool covered,
+                                const std::function<Totals(int place)>& cell);
+  Result<void> apply_to_summaries(const Step& step, const Catalog::Log& log,
+                                  const SegmentRows::Columns& columns, Interval entries,
+                                  SegmentRows& rows);
+  Result<void> correct_hour_of_summaries(const Step& step, const Chunk& chunk, Tags& tags,
+                                         Hours::value_type& hour);
   Result<std::string> note(const std::string& key);
 
   storage::Connection& db_;

@@ -12,6 +12,7 @@
 
 #include "common/base/data_files.h"
 #include "common/base/text.h"
+#include "common/log/summary_stream.h"
 #include "common/query/latest_table.h"
 #include "common/query/samples_table.h"
 #include "common/query/series_table.h"
@@ -595,6 +596,16 @@ Result<void> Reader::stream_rows(const std::string& sql, std::span<const Value> 
 }
 
 Result<std::optional<Reader::Span>> Reader::span_of(const std::string& stream) {
+  DUNLIN_ASSIGN(const std::optional<Span> raw, span_of_one(stream));
+  const std::string name = summary_stream_of(stream);
+  if (!impl_->catalog->streams().contains(name)) return raw;
+  DUNLIN_ASSIGN(const std::optional<Span> summarised, span_of_one(name));
+  if (!raw || !summarised) return raw ? raw : summarised;
+  return std::optional(
+      Span{std::min(raw->first, summarised->first), std::max(raw->last, summarised->last)});
+}
+
+Result<std::optional<Reader::Span>> Reader::span_of_one(const std::string& stream) {
   const Value value[] = {stream};
   std::optional<Span> span;
   const Touched asked = touched();

@@ -124,6 +124,7 @@ class Reader {
  private:
   struct Impl;
   explicit Reader(std::unique_ptr<Impl> impl);
+  Result<std::optional<Span>> span_of_one(const std::string& stream);
   std::unique_ptr<Impl> impl_;
 };
 

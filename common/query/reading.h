@@ -17,7 +17,8 @@ struct Reading {
   // The logical time at which the device logged the reading: milliseconds since 1970 times 65,536,
   // plus a counter. It never goes back while the device keeps its database.
   std::uint64_t logged = 0;
-  Tags tags = {};  // `fields` has no tags
+  Tags tags = {};         // `fields` has no tags
+  bool withheld = false;  // the device had withheld the reading, so it has arrived late on purpose
 };
 
 // Returns whether a reading meets all conditions.

@@ -105,6 +105,7 @@ struct SeriesRequest {
   // label. Series with equal labels are aggregated together, unless `apart` is set.
   std::function<Result<std::optional<std::string>>(const SeriesName&)> label = {};
   bool apart = false;
+  bool raw_only = false;  // ignores the summaries of withheld readings
   bool reversed = false;  // the greatest label comes first
 
   // The nanoseconds (log/points.h) that count of the microseconds `time_min` and `time_max`.

@@ -11,6 +11,7 @@
 #include "common/query/stored_text.h"
 #include "common/query/table_function.h"
 #include "common/query/time_scan.h"
+#include "common/query/withheld.h"
 
 namespace dunlin::query {
 
@@ -611,6 +612,7 @@ Result<void> start(ReadingsCursor& cursor, int order, Question question) {
   cursor.table().context->touched.add({listed(filter.wanted.stream),
                                        listed(question.node ? question.node : question.name),
                                        filter.time_min, filter.time_max});
+  DUNLIN_TRY(note_withheld(*cursor.table().context, filter));
   cursor.timed = filter.timed;
   cursor.time_min = filter.time_min;
   cursor.time_max = filter.time_max;

@@ -91,6 +91,13 @@ Result<bool> SegmentScan::next() {
   return true;
 }
 
+void SegmentScan::skip_log() {
+  if (segments_.prepared()) segments_.reset();
+  log_ = nullptr;
+  blocks_.clear();
+  chunks_.clear();
+}
+
 bool SegmentScan::matches(const SegmentRows::Part& part) const {
   const ScanFilter& filter = index_.filter();
   if (part.started ? filter.untimed : filter.timed) return false;

@@ -49,6 +49,7 @@ class SegmentScan {
   // Moves to the next batch of readings (a SegmentRows::Part) that may match the filter. Returns
   // false at the end. Returns `corrupt`, which ends the scan, when readings cannot be decoded.
   Result<bool> next();
+  void skip_log();  // makes next() go on with the next log
   ChunkIndex& index() { return index_; }
 
   // Call these only after next() returned true. References are valid until the next call of next().

@@ -2,8 +2,11 @@
 
 #include <algorithm>
 
+#include "common/base/text.h"
 #include "common/log/points.h"
+#include "common/log/summary_stream.h"
 #include "common/query/summary.h"
+#include "common/query/withheld.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {
@@ -33,6 +36,21 @@ std::optional<std::size_t> nanos_column(const Catalog::Stream& stream) {
   const auto found = std::ranges::find(stream.columns, kNanosField, &Catalog::Column::name);
   if (found == stream.columns.end()) return std::nullopt;
   return static_cast<std::size_t>(found - stream.columns.begin());
+}
+
+// Returns the mean of a period, from the newest count, min, max and sum of a field.
+std::optional<Point> mean_of(std::span<const Point> totals) {
+  double numbers[4] = {};
+  for (std::size_t i = 0; i < totals.size(); ++i) {
+    const auto* const integer = std::get_if<std::int64_t>(&totals[i].value);
+    const auto* const real = std::get_if<double>(&totals[i].value);
+    if (integer == nullptr && real == nullptr) return std::nullopt;
+    numbers[i] = integer != nullptr ? static_cast<double>(*integer) : *real;
+  }
+  if (!(numbers[0] >= 1)) return std::nullopt;
+  Point mean = totals[1];  // a constant value keeps its type
+  if (numbers[1] != numbers[2]) mean.value = numbers[3] / numbers[0];
+  return mean;
 }
 
 }  // namespace
@@ -98,6 +116,7 @@ ScanFilter SeriesScan::filter() const {
 }
 
 void SeriesScan::note_touched(UtcMicros first, UtcMicros last) {
+  touched_ = {first, last};
   context_.touched.add({std::span(&fields_.stream->name, 1),
                         request_.nodes.empty() ? request_.names : request_.nodes, first, last});
 }
@@ -113,6 +132,7 @@ Result<SeriesValues*> SeriesScan::next() {
   }
   if (next_ == groups_.size()) return nullptr;
   if (next_ == complete_) DUNLIN_TRY(read_batch());
+  if (groups_[next_].summarised.second != nullptr) note_latest(groups_[next_]);
   return &groups_[next_++].values;
 }
 
@@ -122,13 +142,16 @@ Result<void> SeriesScan::check_time() const {
 }
 
 Result<void> SeriesScan::start() {
-  if (!for_timeline_)
+  if (!for_timeline_ && !nested_)
     note_touched(latest_ ? request_.time_max : request_.time_min, request_.time_max);
   SegmentScan::Enough enough;
   // Only without tags can a log's newest segments tell that no other series exists.
   if (latest_ && std::ranges::none_of(fields_.stream->columns, &Catalog::Column::is_tag))
     enough = std::bind_front(&SeriesScan::knows_latest, this);
-  DUNLIN_TRY(scan_.start(*context_.catalog, filter(), enough));
+  if (!latest_) DUNLIN_TRY(read_summaries());
+  ScanFilter wanted = filter();
+  wanted.wanted.entries = wanted.wanted.entries || !hidden_.empty();
+  DUNLIN_TRY(scan_.start(*context_.catalog, std::move(wanted), enough));
   for (ChunkIndex::Log& log : scan_.index().logs()) {
     if (!read_together_ || !has_many_streams(*context_.catalog, *log.log)) continue;
     log.loose = false;
@@ -149,7 +172,9 @@ Result<void> SeriesScan::start() {
     newest_bytes_ += series.newest.size();
     return {};
   }));
-  return for_timeline_ ? Result<void>() : read_unsorted(scan_);
+  if (for_timeline_) return {};
+  DUNLIN_TRY(read_unsorted(scan_));
+  return latest_ ? read_summaries() : Result<void>();
 }
 
 void SeriesScan::finish_groups() {
@@ -197,6 +222,136 @@ bool SeriesScan::knows_latest(const ChunkIndex::Log& log, UtcMicros up_to) const
     }
     return true;
   });
+}
+
+// ---- summaries of withheld readings ----
+
+Result<void> SeriesScan::read_summaries() {
+  const Catalog::Stream* const summaries =
+      summaries_of(*context_.catalog, {.stream = fields_.stream->name, .table = fields_.table});
+  if (summaries == nullptr || request_.raw_only) return {};
+  if (latest_) return add_latest_means(*summaries);
+  ScanFilter raw = filter();
+  raw.time_min = touched_.first;
+  raw.time_max = touched_.last;
+  if (for_timeline_ || divert_) return note_withheld(context_, raw);
+  return SummaryScan(context_).run(raw, true, [this](const PeriodSummary& summary) -> Result<bool> {
+    DUNLIN_TRY(add_summary(summary));
+    return !stopped_;
+  });
+}
+
+// Returns the places of the totals of each chosen field.
+const std::vector<Catalog::TotalsPlaces>& SeriesScan::totals_in(const Catalog::Shape& summary) {
+  const auto [places, fresh] = totals_places_.try_emplace(&summary);
+  for (std::size_t i = 0; fresh && i < fields_.columns.size(); ++i) {
+    const Catalog::Column& column = fields_.stream->columns[fields_.columns[i]];
+    std::string name = column.declared;
+    // A table joins the fields whose names differ only in case.
+    for (std::size_t at = 0; !column.same_name && at < summary.fields.size(); ++at) {
+      if (lower(summary.fields[at].name) == lower(column.declared + kCountSuffix))
+        name = summary.fields[at].name.substr(0, column.declared.size());
+    }
+    places->second.push_back(Catalog::totals_places(summary.fields, name));
+  }
+  return places->second;
+}
+
+Result<void> SeriesScan::add_summary(const PeriodSummary& summary) {
+  if (summary.form == PeriodSummary::Form::raw) return {};
+  DUNLIN_ASSIGN(Group* const group, group_of(summary.log, tags_json(summary.tags)));
+  if (group == nullptr) return {};
+  Touched::Withheld& said = context_.touched.withheld;
+  const auto name_in = [&summary](Touched::Withheld::Devices& devices) {
+    Touched::Withheld::add(devices, summary.log.node, summary.log.name);
+  };
+  const bool counts = summary.form == PeriodSummary::Form::summary;
+  if (!counts || summary.corrected || request_.ends) name_in(said.lacking);
+  said.corrected = said.corrected || summary.corrected;
+  if (!counts) return {};
+  if (summary.withheld->present.intersects(summary.entries))
+    hidden_[summary.withheld->log].insert(summary.entries);
+  name_in(said.summarised);
+  const SeriesRequest::Bucket around = request_.bucket > 0
+                                           ? request_.bucket_at(summary.first)
+                                           : SeriesRequest::Bucket{0, ScanFilter::kHighest};
+  if (summary.first < request_.time_min || summary.last > std::min(around.last, request_.time_max))
+    said.cut_seconds = std::max(said.cut_seconds, (summary.last - summary.first + 1) / 1'000'000);
+  if (summary.first < request_.time_min) return {};
+  group->values.first_time = std::min(group->values.first_time, summary.first);
+  DUNLIN_ASSIGN(const std::size_t bucket, bucket_of(*group, around.first));
+  const std::vector<Catalog::TotalsPlaces>& places = totals_in(summary.shape);
+  for (std::size_t i = 0; i < places.size(); ++i) {
+    group->values.totals[bucket + i].add(summary.totals(places[i]));
+    // Summaries leave out texts.
+    if (places[i][0] < 0 && fields_.stream->columns[fields_.columns[i]].type == "TEXT")
+      name_in(said.lacking);
+  }
+  return {};
+}
+
+// Offers the mean of each field's newest period as its latest value. Newer raw readings replace it.
+Result<void> SeriesScan::add_latest_means(const Catalog::Stream& summaries) {
+  constexpr const char* kParts[] = {kCountSuffix, kMinSuffix, kMaxSuffix, kSumSuffix};
+  ChosenFields chosen{&summaries, {}, fields_.table};
+  const auto choose = [&](const std::string& name) {
+    const auto found = std::ranges::find(summaries.columns, name, &Catalog::Column::declared);
+    // The surplus column is in no schema, so it has no values.
+    chosen.columns.push_back(static_cast<std::size_t>(found - summaries.columns.begin()));
+  };
+  for (const std::size_t column : fields_.columns) {
+    for (const char* const part : kParts) choose(fields_.stream->columns[column].declared + part);
+  }
+  choose(kSummarySeconds);
+  SeriesScan scan(context_,
+                  {.stream = summaries.name,
+                   .nodes = request_.nodes,
+                   .names = request_.names,
+                   .where = request_.where,
+                   .time_min = request_.time_min,
+                   .time_max = request_.time_max,
+                   .raw_only = true},
+                  chosen, Wanted::latest);
+  scan.nested_ = true;
+  while (true) {
+    DUNLIN_ASSIGN(const SeriesValues* const series, scan.next());
+    if (series == nullptr) return {};
+    if (series->last.empty() || series->last.back().log == nullptr) continue;
+    DUNLIN_ASSIGN(Group* const group, group_of(*series->log, series->tags));
+    if (group == nullptr) continue;
+    DUNLIN_TRY(bucket_of(*group, 0));
+    for (std::size_t i = 0; i < fields_.columns.size(); ++i) {
+      const std::optional<Point> mean = mean_of(std::span(series->last).subspan(4 * i, 4));
+      Point& known = group->values.last[i];
+      if (mean && (known.log == nullptr || known.time < mean->time)) known = *mean;
+    }
+    group->summarised =
+        std::max(group->summarised, std::pair(series->last.back().time, series->log));
+  }
+}
+
+// Says whether the latest values of a complete group are means, or older than its summaries.
+void SeriesScan::note_latest(const Group& group) {
+  const auto& [newest, log] = group.summarised;
+  Touched::Withheld& said = context_.touched.withheld;
+  bool means = false, older = false;
+  for (const Point& point : group.values.last) {
+    if (point.log == nullptr) continue;
+    means = means || point.log->log.track == kSummariesTrack;
+    older = older || point.time < newest;
+  }
+  const bool has_raw = std::ranges::any_of(group.values.last, [&](const Point& point) {
+    return point.log != nullptr && point.log->log.track != kSummariesTrack &&
+           point.time >= group.summarised.first;
+  });
+  said.means = said.means || means;
+  if (means) Touched::Withheld::add(said.summarised, log->node, log->name);
+  if (!has_raw && (older || !means)) Touched::Withheld::add(said.lacking, log->node, log->name);
+}
+
+bool SeriesScan::hides(const Catalog::Log& log, Interval entries) const {
+  const auto hidden = hidden_.find(&log);
+  return hidden != hidden_.end() && hidden->second.intersects(entries);
 }
 
 // ---- finding the group of a series ----
@@ -317,9 +472,20 @@ Result<void> SeriesScan::add_sorting(const Run& run) {
   return {};
 }
 
-// Splits consecutive readings of one series at the bucket boundaries, and adds each piece.
+// Adds consecutive readings of one series, without those that summaries stand in for.
 Result<void> SeriesScan::add(Group& group, const Run& run) {
   if (divert_) return divert_(group, run);
+  const auto hidden = hidden_.find(&run.log);
+  if (hidden == hidden_.end()) return add_shown(group, run);
+  for (std::size_t begin = run.begin, end = begin; begin < run.end; begin = ++end) {
+    while (end < run.end && !hidden->second.contains(run.part.seq_at(end))) ++end;
+    DUNLIN_TRY(add_shown(group, {run.log, run.part, begin, end}));
+  }
+  return {};
+}
+
+// Splits the readings at the bucket boundaries, and adds each piece.
+Result<void> SeriesScan::add_shown(Group& group, const Run& run) {
   const SegmentRows::Columns& columns = *run.part.columns;
   const std::int64_t started = *run.part.started;
   SeriesValues& values = group.values;
@@ -463,7 +629,8 @@ Result<std::optional<UtcMicros>> SeriesScan::add_newest(Group& group, const Inde
 
 Result<void> SeriesScan::add_chunk(Group& group, const ChunkIndex::Chunk& chunk) {
   const bool summarises = request_.has_whole_hours(chunk.time_min) &&
-                          request_.has_whole_hours(chunk.time_max) && !of_chunks_.entries;
+                          request_.has_whole_hours(chunk.time_max) && !latest_ && !request_.ends &&
+                          !hides(*chunk.log, chunk.entries);
   const bool begins_whole =
       chunk.time_min >= whole_min_ ||
       (request_.bucket > 0 && whole_min_ == request_.time_min && whole_min_ % kHourMicros == 0);

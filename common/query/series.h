@@ -12,6 +12,8 @@
 
 namespace dunlin::query {
 
+struct PeriodSummary;
+
 // Fields of a stream or table, by their index in Catalog::Stream::columns.
 struct ChosenFields {
   const Catalog::Stream* stream = nullptr;
@@ -41,6 +43,9 @@ struct SeriesValues {
 // It first sorts the readings of loose segments and unindexed chunks into their series. It then
 // reads the chunks of a few series at a time, or their hourly summaries where these suffice. So on
 // a gateway its memory hardly depends on the time range. Readings without UTC are ignored.
+//
+// Where the node lacks readings that a device withholds, totals and latest values come from their
+// summaries (withheld.h). SamplesContext::touched says so, and says what else the answer lacks.
 //
 // Errors: `timeout`, `corrupt`, and `too_large` for more than kSeriesLinesMax totals at a time.
 class SeriesScan {
@@ -74,6 +79,8 @@ class SeriesScan {
     SeriesValues values;
     std::vector<Indexed> indexed = {};
     SeriesRank rank = {};  // SeriesReadings and Timeline set it
+    // For latest values: the start of the newest period with a summary, and the summary's log.
+    std::pair<UtcMicros, const Catalog::Log*> summarised = {ScanFilter::kLowest, nullptr};
   };
   struct Run {
     const Catalog::Log& log;
@@ -84,6 +91,12 @@ class SeriesScan {
   ScanFilter filter() const;
   void note_touched(UtcMicros first, UtcMicros last);
   Result<void> start();
+  Result<void> read_summaries();
+  Result<void> add_summary(const PeriodSummary& summary);
+  Result<void> add_latest_means(const Catalog::Stream& summaries);
+  const std::vector<Catalog::TotalsPlaces>& totals_in(const Catalog::Shape& summary);
+  void note_latest(const Group& group);
+  bool hides(const Catalog::Log& log, Interval entries) const;
   Result<void> read_unsorted(SegmentScan& scan);
   void finish_groups();
   Result<void> read_batch();
@@ -92,6 +105,7 @@ class SeriesScan {
   Result<void> add_hours(Group& group, const ChunkIndex::Chunk& chunk, ByteView hours);
   Result<void> add_sorting(const Run& run);
   Result<void> add(Group& group, const Run& run);
+  Result<void> add_shown(Group& group, const Run& run);
   Result<Group*> group_of(const Catalog::Log& log, std::string_view json);
   Result<Group*> group_of(const Run& run, std::span<const std::size_t> tags, std::size_t row);
   Result<std::size_t> bucket_of(Group& group, UtcMicros start);
@@ -111,7 +125,12 @@ class SeriesScan {
   // If set, this function takes all readings, and the scan computes no totals.
   std::function<Result<void>(Group&, const Run&)> divert_;
   bool read_together_ = false;  // read_together() has read a part of the logs
+  bool nested_ = false;         // the scan reads summaries for another one
   bool for_timeline_ = false;   // start() finds only the indexed series, and released blocks count
+  SeriesRequest::Bucket touched_ = {};  // the range of the question
+  // The entries of partly fetched batches, whose summaries count in their place.
+  std::map<const Catalog::Log*, IntervalSet> hidden_;
+  std::map<const Catalog::Shape*, std::vector<Catalog::TotalsPlaces>> totals_places_;
   SegmentScan scan_;
   WantedFields of_chunks_;  // what to decode of an indexed chunk, whose tags are known
   SegmentRows rows_;

@@ -40,6 +40,7 @@ Result<std::shared_ptr<Tail>> Tail::open(const std::string& path, std::string st
 Result<std::shared_ptr<Tail>> Tail::open_by_author(const std::string& path) {
   DUNLIN_ASSIGN(std::shared_ptr<Tail> tail, open(path, ""));
   tail->replaced_ = {};
+  tail->summaries_ = true;
   return tail;
 }
 
@@ -131,6 +132,7 @@ bool Tail::is_defined(const Catalog::Log* log, const std::vector<Entry>& entries
 }
 
 bool Tail::wants(const Catalog::Shape& shape) const {
+  if (summaries_ && shape.summary) return true;
   return stream_.empty() ? track_ || !is_internal_stream(shape.stream->name)
                          : shape.stream->name == stream_;
 }
@@ -155,7 +157,8 @@ std::vector<Reading> Tail::readings_of(const Catalog::Log& log,
                             log.name,
                             {},
                             entry.hlc.value,
-                            tags_of(fields, rows, row)});
+                            tags_of(fields, rows, row),
+                            log.log.track == kWithheldTrack});
         for (std::size_t i = 0; i < fields.size(); ++i) {
           if (rows.cell(row, i).kind == Cell::Kind::missing || fields[i].type == FieldType::tag)
             continue;
@@ -189,7 +192,8 @@ Result<std::vector<Reading>> Tail::corrected_readings(const Catalog& catalog,
                           log.name,
                           {},
                           entry->hlc.value,
-                          columns.tags(row)});
+                          columns.tags(row),
+                          log.log.track == kWithheldTrack});
       for (std::size_t i = 0; i < std::min(fields.size(), columns.fields.size()); ++i) {
         if (fields[i].type != FieldType::tag && columns.fields[i].tag(row) != CellTag::missing)
           readings.back().fields.emplace_back(fields[i].name,

@@ -17,6 +17,7 @@ class Tail {
   // An empty `stream` selects all streams. Returns the errors of Reader::open().
   static Result<std::shared_ptr<Tail>> open(const std::string& path, std::string stream);
   // Like open() for all streams, but names the author of a reading even if it was replaced.
+  // It also returns the summaries of withheld readings.
   static Result<std::shared_ptr<Tail>> open_by_author(const std::string& path);
   // Like open_by_author(), but reads one track of each node, and begins with the stored readings.
   static Result<std::shared_ptr<Tail>> open_track(const std::string& path, Track track);
@@ -51,6 +52,7 @@ class Tail {
   std::shared_ptr<const Corrections> corrections_;
   std::string stream_;
   std::optional<Track> track_;
+  bool summaries_ = false;
   std::optional<std::set<NodeId>> selected_;  // nothing selects all nodes
   Replacements replaced_;                     // as they were at open()
   std::uint64_t catalog_version_ = 0;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <map>
 #include <set>
 #include <span>
 #include <string>
@@ -36,6 +37,27 @@ struct Touched {
   // Both ends belong to the range. A question for the latest values has only the last instant.
   UtcMicros time_min = std::numeric_limits<UtcMicros>::max();
   UtcMicros time_max = std::numeric_limits<UtcMicros>::min();
+
+  // What the scans have done about readings that devices withhold (withheld.h).
+  struct Withheld {
+    static constexpr std::size_t kDevicesMax = 20;
+    using Devices = std::map<std::string, std::string>;  // names by id; at most kDevicesMax
+    static void add(Devices& devices, const std::string& node, const std::string& name) {
+      if (devices.size() < kDevicesMax) devices.try_emplace(node, name);
+    }
+
+    Devices summarised = {};  // summaries stand in for their raw readings
+    Devices lacking = {};     // neither form of some of their readings is in the answer
+    // The longest period that the edge of a bucket or of the range cuts; 0 if none is cut.
+    std::int64_t cut_seconds = 0;
+    bool means = false;      // a latest value is the mean of a period
+    bool corrected = false;  // readings are lacking because of a correction
+
+    bool empty() const { return summarised.empty() && lacking.empty(); }
+    bool exact() const { return lacking.empty() && cut_seconds == 0 && !means; }
+    std::string note() const;  // returns sentences for people; "" if empty()
+  };
+  Withheld withheld = {};
 
   bool empty() const { return time_min > time_max; }
 
