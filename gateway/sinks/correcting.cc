@@ -5,6 +5,8 @@
 
 #include "common/base/wall_clock.h"
 #include "common/formats/format_table.h"
+#include "common/log/summary_stream.h"
+#include "common/query/summary_head.h"
 #include "common/storage/purged.h"
 #include "common/telemetry/log.h"
 
@@ -91,7 +93,18 @@ std::set<std::string> related_names(const Corrections& all, const std::vector<st
   return related;
 }
 
+// Adds the streams with the summaries of these streams, if any of them has summaries.
+std::set<std::string> with_summaries(std::set<std::string> names, const query::Catalog& catalog) {
+  std::set<std::string> summaries;
+  for (const std::string& name : names) summaries.insert(summary_stream_of(name));
+  const auto exists = [&](const std::string& name) { return catalog.streams().contains(name); };
+  if (std::ranges::any_of(summaries, exists)) names.merge(summaries);
+  return names;
+}
+
 std::string present_name(const Corrections& all, std::string name) {
+  if (name.starts_with(kSummaryPrefix))
+    return summary_stream_of(present_name(all, std::string(summarised_stream(name))));
   for (const Correction& each : all) {
     if (each.action == Action::rename_stream && !each.undone &&
         std::ranges::count(each.streams, name) > 0)
@@ -278,7 +291,8 @@ Result<void> Correcting::begin(const Means& means) {
     if (singly && !pass.due.empty()) break;
     const bool due = is_due(each);
     if (due) {
-      pass.due.push_back({&each, related_names(*corrections_, each.streams)});
+      pass.due.push_back({&each, with_summaries(related_names(*corrections_, each.streams),
+                                                means.logs.catalog())});
       times = {std::min(times.first, each.time_min), std::max(times.last, each.time_max)};
     }
     if (takes_whole_streams(each)) {
@@ -337,7 +351,9 @@ void Correcting::plan(Due& due, const Entries& in_time, const ProgressByLog& pro
     if (takes_whole_streams(correction)) {
       changed = held;
     } else {
-      add_entries(pass.to_probe, id, both(held, entries_of(in_time, id)));
+      // The period of a summary may begin before the correction's range.
+      add_entries(pass.to_probe, id,
+                  id.track == kSummariesTrack ? held : both(held, entries_of(in_time, id)));
     }
     add_entries(due.changed, id, changed);
     if (config_.output.replaces) add_entries(pass.to_replace, id, changed);
@@ -370,8 +386,10 @@ Result<void> Correcting::probe(const Means& means) {
       bool changes = false;
       for (std::size_t at = block.part.begin; at < block.part.end && !changes; ++at) {
         const UtcMicros time = block.part.time(at).value_or(correction.time_min);
-        changes = (stays.empty() || !stays[at]) && time >= correction.time_min &&
-                  time <= correction.time_max;
+        const auto head =
+            block.part.columns->shape->summary ? query::summary_head(block.part, at) : std::nullopt;
+        changes = (stays.empty() || !stays[at] || (head && head->corrected)) &&
+                  (head ? head->last : time) >= correction.time_min && time <= correction.time_max;
       }
       IntervalSet entry;
       entry.insert(Interval{block.part.seq, block.part.seq});
@@ -602,17 +620,22 @@ Result<void> Correcting::correct_in_output(const Due& due, const Unsent& unsent,
                       !(by_values && has_points(pass_->probe->catalog(), due.streams));
   std::optional<TimeSpan> left;
   for (const std::string& stream : due.streams) {
-    if (!depends && std::ranges::count(correction.streams, stream) == 0) continue;
+    if (!depends && std::ranges::count(correction.streams, summarised_stream(stream)) == 0)
+      continue;
+    // An output cannot correct summaries by itself, so those that only it has get a notice.
+    const bool of_summaries = stream.starts_with(kSummaryPrefix);
     for (const Entries* const entries : {&unsent.covered, &unsent.doubtful}) {
       if (entries->empty()) continue;
       Selection selection{stream, *entries, times_of(correction)};
+      if (of_summaries && !query::is_open_end(selection.times.first))
+        selection.times.first -= query::kSummaryMicrosMax;
       if (!depends) {
         selection.tags = correction.tags;
-        selection.condition = condition.value_or(std::vector<Selection::Term>());
+        if (!of_summaries) selection.condition = condition.value_or(std::vector<Selection::Term>());
       }
       DUNLIN_ASSIGN(const std::optional<TimeSpan> span, output.find(selection));
       if (!span) continue;
-      if (simple && entries == &unsent.covered) {
+      if (simple && !of_summaries && entries == &unsent.covered) {
         DUNLIN_ASSIGN(const bool changed, output.change(selection, *set));
         outcome.everywhere = outcome.everywhere || changed;
         pass_->output_changes = true;

@@ -6,6 +6,7 @@
 
 #include "common/base/sha256.h"
 #include "common/log/internal_stream.h"
+#include "common/log/summary_stream.h"
 #include "common/node/topics.h"
 #include "gateway/sinks/list.h"
 
@@ -51,6 +52,16 @@ bool Patterns::matches(const std::string& name) const {
 }
 
 bool SinkFilter::takes_stream(const std::string& name) const {
+  // Summaries follow their stream, unless a pattern that begins with '@' decides otherwise.
+  if (name.starts_with(kSummaryPrefix)) {
+    bool selected = takes_stream(std::string(summarised_stream(name)));
+    for (const std::string& pattern : streams.patterns) {
+      const bool excludes = pattern.starts_with('!');
+      if (pattern[excludes] == '@' && ::fnmatch(pattern.c_str() + excludes, name.c_str(), 0) == 0)
+        selected = !excludes;
+    }
+    return selected;
+  }
   return streams.matches(name) &&
          (!is_internal_stream(name) || std::ranges::count(streams.patterns, name) > 0);
 }

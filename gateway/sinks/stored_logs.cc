@@ -32,6 +32,7 @@ std::size_t text_bytes_of(const query::SegmentRows::Part& part) {
 
 // Returns the values of the tag that makes readings points, or null if they have no such tag.
 const query::FieldColumn* databases_of(const query::SegmentRows::Columns& columns) {
+  if (columns.shape->summary) return nullptr;
   for (std::size_t i = 0; i < std::min(columns.fields.size(), columns.shape->fields.size()); ++i) {
     const Field& field = columns.shape->fields[i];
     if (field.type == FieldType::tag && field.name == kDatabaseTag) return &columns.fields[i];
