@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/log/points.h"
+#include "common/log/summary_stream.h"
 
 namespace dunlin::gateway {
 
@@ -175,7 +176,22 @@ bool RuleEvaluator::knows_stored(const std::string& condition) const {
 }
 
 void RuleEvaluator::take(const query::Reading& reading, Duration skew, const Moment& now) {
-  if (!now.synchronised) return;
+  if (!now.synchronised || reading.withheld) return;
+  if (!reading.stream.starts_with(kSummaryPrefix)) return take_reading(reading, skew, now, false);
+  query::Reading sign = reading;
+  sign.stream = summarised_stream(reading.stream);
+  sign.fields.clear();
+  for (const auto& [name, value] : reading.fields) {
+    if (name.ends_with(kMaxSuffix))
+      sign.fields.emplace_back(name.substr(0, name.rfind('.')), value);
+    // Summaries leave out texts, so this field stands for a stream that has nothing else.
+    if (name == kSummaryReadings) sign.fields.emplace_back(name, value);
+  }
+  take_reading(sign, skew, now, true);
+}
+
+void RuleEvaluator::take_reading(const query::Reading& reading, Duration skew, const Moment& now,
+                                 bool only_missing) {
   expect(reading.stream);
   const auto* const stamp = std::get_if<std::int64_t>(&reading.time);
   UtcMicros time = stamp == nullptr ? now.utc : std::clamp<UtcMicros>(*stamp, 0, kLatestUtc);
@@ -189,9 +205,11 @@ void RuleEvaluator::take(const query::Reading& reading, Duration skew, const Mom
   const bool is_point = !tag_value(reading.tags, kDatabaseTag).empty();
   for (auto& [text, followed] : followed_) {
     const manage::Condition& condition = followed.condition;
-    if (!condition.concerns(reading.stream)) continue;
+    if (!condition.concerns(reading.stream) || (only_missing && !condition.is_missing())) continue;
     // Imported history has series that ended long ago. They must not count as missing from now on.
-    if (is_point && condition.is_missing() && lag > std::max(kLagMax, condition.hold)) continue;
+    if (is_point && !only_missing && condition.is_missing() &&
+        lag > std::max(kLagMax, condition.hold))
+      continue;
     if (std::string misuse = misuse_in(condition, reading); !misuse.empty()) {
       followed.problem = std::move(misuse);
       continue;
@@ -259,21 +277,22 @@ void RuleEvaluator::note_change(const manage::Condition& condition, Series& seri
 void RuleEvaluator::decide_missing(Followed& followed, const Observation& observed) {
   const manage::Condition& condition = followed.condition;
   const std::int64_t mono = micros_of(observed.now.mono), utc_minus_mono = observed.now.utc - mono;
+  const std::int64_t grace = observed.silence_max.count();
   const auto take_readings = [&](Series& series) {
     manage::Watch& watch = series.watch;
     // Do not count a device's silence while the gateway cannot hear it, or if it has never had the
     // stream.
     if (!observed.listening || !followed.expected) watch = {condition, mono, watch.firing()};
     for (const Sample& sample : std::exchange(series.waiting, {})) {
-      if (sample.time <= observed.now.utc - condition.hold.count()) continue;
+      if (sample.time <= observed.now.utc - condition.hold.count() - grace) continue;
       series.alert_state.well_at = std::max(series.alert_state.well_at, sample.time);
-      if (watch.take(std::min(sample.time - utc_minus_mono, mono), false, mono))
+      if (watch.take(std::min(sample.time - utc_minus_mono, mono), false, mono - grace))
         note_change(condition, series, sample.time);
       if (!watch.firing()) series.alert_state.state = "ok";
     }
   };
   const auto pass_time = [&](Series& series) {
-    if (!series.watch.pass(mono)) return;
+    if (!series.watch.pass(mono - grace)) return;
     manage::AlertState& state = series.alert_state;
     state.met_at = *series.watch.since() + utc_minus_mono;
     note_change(condition, series, state.well_at != 0 ? state.well_at : state.met_at);
@@ -331,8 +350,9 @@ void RuleEvaluator::decide_comparison(const Followed& followed, const std::strin
   }
   if (followed.limits_changed && watch.newest())
     test_values(followed, tags, series, observed.now.utc, false);
-  if (current_since_ && (observed.local || observed.now.mono >= *current_since_ + observed.delay) &&
-      watch.pass(observed.now.utc - (observed.delay + series.lag).count()))
+  const Duration delay = observed.delay + observed.silence_max;
+  if (current_since_ && (observed.local || observed.now.mono >= *current_since_ + delay) &&
+      watch.pass(observed.now.utc - (delay + series.lag).count()))
     note_change(condition, series, *watch.since());
 }
 
@@ -341,7 +361,9 @@ void RuleEvaluator::decide(const Observation& observed) {
     time = holds ? std::optional(time.value_or(observed.now.mono)) : std::nullopt;
   };
   since(behind_since_, observed.behind);
-  since(current_since_, observed.up && observed.listening && observed.read_all);
+  since(current_since_,
+        observed.up && observed.listening && observed.read_all && !observed.summarises);
+  summarises_ = observed.summarises;
   for (auto& [text, followed] : followed_) {
     for (auto& [key, series] : followed.tagged) series.unreported = false;
     if (observed.now.mono >= followed.stored_at + kStoredProblemLasts)
@@ -367,6 +389,8 @@ manage::SeriesStates RuleEvaluator::alert_states(const std::string& condition) c
   manage::SeriesStates states{{"", followed.plain.alert_state}};
   states[""].problem = followed.problem.empty() ? followed.tagged.problem() : followed.problem;
   if (states[""].problem.empty()) states[""].problem = followed.stored_problem;
+  if (summarises_ && !followed.condition.is_missing())
+    states[""].problem = "the device sends only summaries, so the gateway cannot test its readings";
   for (const auto& [key, series] : followed.tagged) {
     if (series.alert_state.state != "removed")
       states.emplace_hint(states.end(), key, series.alert_state);

@@ -27,7 +27,9 @@ class RuleEvaluator {
     bool read_all = true;    // the evaluator has got all readings that the gateway has stored
     // A reading of a connected device may take this long to arrive.
     Duration delay = std::chrono::minutes(1);
-    bool local = false;  // the device is this gateway, so no backlog can be on its way
+    bool local = false;       // the device is this gateway, so no backlog can be on its way
+    Duration silence_max{};   // readings may wait this much longer for the device's schedule
+    bool summarises = false;  // the device withholds its readings, and sends only summaries
   };
 
   // Sets the conditions to evaluate, as texts. Forgets all others, and ignores invalid ones. If the
@@ -63,7 +65,8 @@ class RuleEvaluator {
   // Returns whether the evaluator has got all stored series of a condition.
   bool knows_stored(const std::string& condition) const;
 
-  // Takes a reading. `skew` is the device's clock minus the gateway's.
+  // Takes a reading. `skew` is the device's clock minus the gateway's. A summary of withheld
+  // readings only ends a silence. Withheld readings are history when they arrive, and are ignored.
   void take(const query::Reading& reading, Duration skew, const Moment& now);
   // Brings the alert states up to date. Pass all stored readings to take() first.
   void decide(const Observation& observed);
@@ -106,6 +109,8 @@ class RuleEvaluator {
     bool limits_changed = false;
   };
   static Followed followed_of(const manage::Condition& condition, const Moment& now);
+  void take_reading(const query::Reading& reading, Duration skew, const Moment& now,
+                    bool only_missing);
   static void take_sample(Followed& followed, const Tags& tags, Sample sample, std::int64_t now);
   static void take_stored_silence(Followed& followed, Series& series,
                                   const manage::StoredSeries& stored, const Circumstances& known);
@@ -120,6 +125,7 @@ class RuleEvaluator {
 
   std::map<std::string, Followed> followed_;  // by condition
   Duration clock_offset_{};                   // UTC minus monotonic time, when the evaluator began
+  bool summarises_ = false;
   std::optional<Instant> behind_since_;
   // Since when the device and the gateway have both been connected to the broker, and the evaluator
   // has kept up with the stored readings.

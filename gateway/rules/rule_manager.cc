@@ -319,10 +319,13 @@ Result<void> RuleManager::evaluate(const Moment& now) {
     // The gateway's own readings do not pass the broker. They only wait in a buffer.
     const bool local = node.node == nodes_.self;
     RuleEvaluator::Observation observed{.now = node::Node::now(),
-                                        .up = local || node.state == replication::PeerState::up,
+                                        .up = local || node.state == replication::PeerState::up ||
+                                              node.state == replication::PeerState::asleep,
                                         .listening = local || stayed_,
                                         .read_all = read_all,
-                                        .local = local};
+                                        .local = local,
+                                        .silence_max = node.silence_max,
+                                        .summarises = node.link && node.link->summary_seconds > 0};
     if (local) observed.delay = buffered + std::chrono::seconds(1);
     observed.behind = !read_all || std::ranges::any_of(node.logs, [](const auto& log) {
       return log.missing_entries > 0;

@@ -66,6 +66,29 @@ TEST_F(RuleEvaluatorTest, WaitsForTheBacklogBeforeItBridgesAnOutage) {
   EXPECT_EQ(episode().began, at(60).utc);
 }
 
+TEST_F(RuleEvaluatorTest, SummariesAndAScheduleDeferASilence) {
+  follow("air.t missing for 10m");
+  const RuleEvaluator::Observation hourly{
+      .up = true, .listening = true, .silence_max = std::chrono::minutes(65)};
+  arrives(1, 1, 9);
+  EXPECT_EQ(state(60, hourly), "ok");
+  const std::uint64_t logged = static_cast<std::uint64_t>(at(61).utc / 1000) << 16;
+  evaluator_.take({at(2).utc, "@summary/air", "", "", {{"t.max", 9.0}}, logged}, {}, at(61));
+  EXPECT_EQ(state(135, hourly), "ok");
+  EXPECT_EQ(state(137, hourly), "firing");
+}
+
+TEST_F(RuleEvaluatorTest, WithheldReadingsAreAProblemAndRaiseNoLateAlert) {
+  follow("air.t > 5");
+  arrives(1, 1, 0);
+  state(2, {.up = true, .listening = true, .summarises = true});
+  EXPECT_NE(evaluator_.alert_states(condition_).at("").problem, "");
+  const std::uint64_t logged = static_cast<std::uint64_t>(at(5).utc / 1000) << 16;
+  evaluator_.take({at(5).utc, "air", "", "", {{"t", 9.0}}, logged, {}, true}, {}, at(30));
+  EXPECT_EQ(state(30), "ok");
+  EXPECT_EQ(evaluator_.alert_states(condition_).at("").problem, "");
+}
+
 TEST_F(RuleEvaluatorTest, EachSelectedSeriesHasItsOwnEpisode) {
   follow("air.t{room!=sauna} > 5 for 10m");
   for (const int minute : {1, 6, 11}) {
