@@ -44,6 +44,7 @@ Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_r
   }
   feature::Context context({database.node(), config, database.path(), tables.get(), &database});
   attach_inputs(context, device.sampler(), session.get_token());
+  context.set_link_free = std::bind_front(&Database::set_link_free, &database);
   api::HttpApi* http = nullptr;
   const auto load_http = [&]() -> Result<void> {
     if (http) return {};

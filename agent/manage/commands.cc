@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "agent/manage/diagnosis.h"
+#include "agent/manage/link_orders.h"
 #include "common/base/child_program.h"
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
@@ -149,9 +150,17 @@ void Commands::begin(const manage::Command& command, UtcMicros now) {
 Result<std::optional<manage::Report>> Commands::run(const manage::Command& command) {
   using Answer = std::optional<manage::Report>;
   const std::string& name = command.name;
+  // Without an argument, these names may still be those of programs.
+  if ((name == "fetch" || name == "free" || name == "allow") && !command.argument.empty()) {
+    node::Node& node = device_.database().node();
+    DUNLIN_ASSIGN(LinkAnswer answer, answer_link_command(name, command.argument, node.report()));
+    node.order_link(std::move(answer.order));
+    device_.wake();  // an update may have waited for this order
+    return Answer(outcome("done", answer.detail));
+  }
   if (name != "restart-input" && !command.argument.empty())
     return {Errc::invalid_argument, name + " takes no argument"};
-  std::string known = "restart-input, restart, reboot, flush, diagnose";
+  std::string known = "restart-input, restart, reboot, flush, diagnose, fetch, free, allow";
   for (const AgentConfig::AllowedProgram& program : device_.config().programs) {
     if (program.name == name) {
       start_program(command, program);

@@ -6,6 +6,7 @@
 
 #include <filesystem>
 
+#include "agent/manage/link_orders.h"
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
 #include "common/daemon/service_manager.h"
@@ -16,6 +17,7 @@ namespace dunlin::agent {
 namespace {
 
 constexpr Duration kLookAtStatus = std::chrono::milliseconds(250);
+constexpr Duration kLookAtBudget = std::chrono::seconds(5);
 constexpr Duration kUpdaterTakesMax = std::chrono::minutes(30);
 // Before it restarts into a new version, the agent waits at most this long for a gateway to
 // acknowledge its report.
@@ -61,7 +63,7 @@ void Updates::report(const std::string& state, const std::string& detail) {
   progress_.detail = detail;
   if (const std::optional<UtcMicros> now = device_.utc(); now && progress_.began > 0)
     progress_.took = std::max(progress_.took, *now - progress_.began);
-  if (state != "downloading" && state != "trying") {
+  if (!is_fetching() && state != "trying") {
     end_download();
     blobs_.keep_only({});
   }
@@ -98,7 +100,7 @@ Result<Duration> Updates::advance(const update::Status& status) {
     if (progress_.rollout != status.rollout) progress_ = {status.rollout};
     return status.state == "trying" ? prove_health(status) : switch_over(status);
   }
-  const bool running = progress_.state == "downloading" || progress_.state == "trying";
+  const bool running = is_fetching() || progress_.state == "trying";
   if (running && status.rollout == progress_.rollout && status.state != "planned")
     report(status.state, status.detail);
   if (asked_ == "install" && !has_ended()) {  // it is too late to withdraw the update
@@ -110,8 +112,7 @@ Result<Duration> Updates::advance(const update::Status& status) {
     active_ = false;
     return kIdle;
   }
-  if (wanted_->rollout == progress_.rollout && progress_.state == "downloading")
-    return fetch(status);
+  if (wanted_->rollout == progress_.rollout && is_fetching()) return fetch(status);
   end_download();
   progress_ = {wanted_->rollout, {}, {}, device_.utc().value_or(signed_at_)};
   report("downloading");
@@ -153,7 +154,7 @@ Result<Duration> Updates::fetch(const update::Status& status) {
           missing + device_.config().node.database.disk_free_min)
     return {Errc::storage_full, "the data directory has no room for a download of " +
                                     std::to_string(total) + " bytes above min_free_bytes"};
-  if (next != nullptr) return download(*next);
+  if (next != nullptr) return can_afford(missing) ? download(*next) : kLookAtBudget;
   if (device_.database().node().revoked(status.signer))
     return {Errc::revoked, "the key that signed the release was revoked"};
   end_download();
@@ -163,6 +164,16 @@ Result<Duration> Updates::fetch(const update::Status& status) {
   request.step = "install";
   DUNLIN_TRY(ask(request));
   return kLookAtStatus;
+}
+
+bool Updates::can_afford(std::uint64_t bytes) {
+  const std::string obstacle =
+      download_obstacle(bytes, afforded_, device_.database().node().report());
+  afforded_ = obstacle.empty();
+  if (afforded_ == (progress_.state == "downloading")) return afforded_;
+  report(afforded_ ? "downloading" : manage::kOverBudget,
+         afforded_ ? std::to_string(bytes) + " bytes" : obstacle);
+  return afforded_;
 }
 
 Result<Duration> Updates::download(const update::Blob& blob) {
@@ -198,6 +209,7 @@ void Updates::end_download() {
     device_.subscribe(update::kPieceTopic + device_.database().node_id(), {});
   asked_.clear();
   damaged_ = 0;
+  afforded_ = false;
 }
 
 bool Updates::note_working_inputs(const update::Status& status) {
@@ -238,7 +250,9 @@ std::string Updates::ailment() {
   if (working.empty()) return "no input delivers readings";
   node::Node& node = device_.database().node();
   if (!node.disk_state().writable) return "the agent cannot store readings";
-  if (!node.broker().connected) return "the agent cannot reach the broker";
+  // An agent that sleeps between its sends proves its link with the report at the trial's end.
+  if (!node.broker().connected && !device_.config().node.database.link.disconnect)
+    return "the agent cannot reach the broker";
   return "";
 }
 

@@ -4,6 +4,7 @@
 
 #include "agent/manage/device.h"
 #include "common/base/child_program.h"
+#include "common/manage/rollout.h"
 #include "common/update/handover.h"
 #include "common/update/transfer.h"
 
@@ -33,10 +34,15 @@ class Updates final : public Handler {
     std::string inputs;
   };
   bool has_ended() const { return progress_.state == "kept" || progress_.state == "failed"; }
+  bool is_fetching() const {
+    return progress_.state == "downloading" || progress_.state == manage::kOverBudget;
+  }
   void report(const std::string& state, const std::string& detail = {});
 
   Result<Duration> advance(const update::Status& status);
   Result<Duration> fetch(const update::Status& status);
+  // Returns whether the budget of the link allows a download, and reports each change of that.
+  bool can_afford(std::uint64_t bytes);
   Result<Duration> download(const update::Blob& blob);
   void end_download();
   // Adds the inputs that have delivered readings lately to `progress_.inputs`. These inputs must
@@ -61,7 +67,8 @@ class Updates final : public Handler {
   UtcMicros signed_at_ = 0;
   Progress progress_;
   bool active_ = true, subscribed_ = false;
-  int damaged_ = 0;  // how many downloaded files had a wrong hash
+  bool afforded_ = false;  // the budget has allowed the present download to begin
+  int damaged_ = 0;        // how many downloaded files had a wrong hash
 
   std::optional<ChildProgram> child_;
   std::string asked_;  // the latest step that the updater was asked for

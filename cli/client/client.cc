@@ -11,7 +11,9 @@
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
+#include "common/formats/format_table.h"
 #include "common/query/query.h"
+#include "common/query/touched.h"
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
 
@@ -186,19 +188,29 @@ Result<std::unique_ptr<SharedTables>> open_tables(const Target& target) {
 }
 
 Result<RowSource> open_rows(const Target& target, bool original) {
+  const auto say = [said = std::make_shared<std::set<std::string>>()](const std::string& note) {
+    if (!note.empty() && said->insert(note).second)
+      std::fprintf(stderr, "Note: %s\n", query::printable(note).c_str());
+  };
   if (target.has_files()) {
     DUNLIN_ASSIGN(query::Reader opened, query::Reader::open(log_file_in(target.data_dir)));
     opened.show_originals(original);
-    return RowSource([reader = std::make_shared<query::Reader>(std::move(opened))](
+    return RowSource([say, reader = std::make_shared<query::Reader>(std::move(opened))](
                          const std::string& sql, const SqlValues& values, query::RowSink& sink) {
-      return reader->stream_rows(sql, values, sink, kLocalQueryMax);
+      reader->touched() = {};
+      const Result<void> done = reader->stream_rows(sql, values, sink, kLocalQueryMax);
+      say(reader->touched().withheld.note());
+      return done;
     });
   }
   DUNLIN_ASSIGN(const std::shared_ptr<NodeClient> node, open_node(target));
-  return RowSource([node, original](const std::string& sql, const SqlValues& values,
-                                    query::RowSink& sink) -> Result<void> {
-    DUNLIN_TRY(
+  return RowSource([node, original, say](const std::string& sql, const SqlValues& values,
+                                         query::RowSink& sink) -> Result<void> {
+    DUNLIN_ASSIGN(
+        nlohmann::json completeness,
         query_node(*node, original ? "/v1/sql?original=true" : "/v1/sql", sql, values, sink));
+    if (completeness.is_object() && completeness["withheld"].is_object())
+      say(completeness["withheld"].value("note", ""));
     return {};
   });
 }

@@ -42,6 +42,7 @@ void add_import_command(CLI::App& app, Command& chosen);
 void add_key_value_commands(CLI::App& app, Command& chosen);
 void add_settings_commands(CLI::App& app, Command& chosen);
 void add_run_commands(CLI::App& app, Command& chosen);
+void add_link_commands(CLI::App& app, Command& chosen);
 void add_rule_commands(CLI::App& app, Command& chosen);
 void add_sink_commands(CLI::App& app, Command& chosen);
 void add_update_command(CLI::App& app, Command& chosen);

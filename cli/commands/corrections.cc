@@ -33,18 +33,6 @@ Result<json> post_to_gateway(const NodeArguments& args, const std::string& path,
               " is an agent; run this command on a gateway that may manage the fleet"};
 }
 
-Result<bool> confirms(const CorrectionOptions& options, const char* question) {
-  if (options.yes) return true;
-  std::fflush(stdout);
-  if (::isatty(STDIN_FILENO) == 0)
-    return Error{Errc::invalid_argument,
-                 "nothing was changed: cannot ask for confirmation without a terminal; use --yes"};
-  pause_progress();
-  std::fprintf(stderr, "%s [y/N] ", question);
-  char answer[8] = "";
-  return std::fgets(answer, sizeof answer, stdin) != nullptr && (answer[0] | 0x20) == 'y';
-}
-
 // Shows what some corrections would change, and makes them if the user agrees.
 Result<int> correct(const NodeArguments& args, const CorrectionOptions& options,
                     std::vector<json> corrections) {
@@ -59,7 +47,7 @@ Result<int> correct(const NodeArguments& args, const CorrectionOptions& options,
   };
   if (args.dry_run || !options.yes) DUNLIN_TRY(post_all(true));
   if (args.dry_run) return kOk;
-  DUNLIN_ASSIGN(const bool agreed, confirms(options, "Make this correction?"));
+  DUNLIN_ASSIGN(const bool agreed, options.yes ? true : confirms("Make this correction?"));
   if (!agreed) return {Errc::closed, "nothing was changed"};
   DUNLIN_TRY(post_all(false));
   return kOk;
@@ -210,8 +198,9 @@ Result<int> purge_correction(const NodeArguments& args, const CorrectionOptions&
     return {Errc::not_found,
             "there is no correction " + options.id + "; `dunlin corrections list` has the ids"};
   if (!options.yes) DUNLIN_TRY(daemon::print_result(chosen, "text"));
-  DUNLIN_ASSIGN(const bool agreed,
-                confirms(options, "After a purge, nobody can undo this deletion. Purge it?"));
+  DUNLIN_ASSIGN(
+      const bool agreed,
+      options.yes ? true : confirms("After a purge, nobody can undo this deletion. Purge it?"));
   if (!agreed) return {Errc::closed, "nothing was changed"};
   DUNLIN_TRY(post_to_gateway(args, "/v1/corrections/purge",
                              {{"id", options.id}, {"reason", options.reason}}));

@@ -272,9 +272,9 @@ Result<std::vector<Board>> boards_of(const NodeArguments& args) {
   for (const nlohmann::json& each : report.at("nodes")) {
     if (each.at("role") != "agent") continue;
     const nlohmann::json successor = each.value("replaced_by", nlohmann::json());
-    boards.push_back({each.at("node"), each.at("name"), each.at("cell"),
-                      successor.is_null() ? "" : successor, each.at("state") == "up",
-                      each.at("revoked")});
+    boards.push_back(
+        {each.at("node"), each.at("name"), each.at("cell"), successor.is_null() ? "" : successor,
+         each.at("state") == "up" || each.at("state") == "asleep", each.at("revoked")});
   }
   return boards;
 }

@@ -69,6 +69,9 @@ dunlin sink check warehouse --from 7d
 dunlin sink replay warehouse --from 2026-01-01
 dunlin run greenhouse-7 restart-input modbus --expires 1h
 dunlin run --cell north diagnose
+dunlin run pump-3 allow 2MB
+dunlin fetch pump-3 --from 3h --to 2h
+dunlin free 2h
 dunlin results 1a1f2c3d4e5f60 --output
 dunlin update new.img.xz --cell north --first 5% --from old.img.xz
 dunlin update dunlin-agent-arm64.tar.xz shed

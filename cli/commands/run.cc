@@ -77,9 +77,11 @@ Result<int> run_on_devices(const NodeArguments& args, RunArguments given) {
     scopes.clear();
     for (const NamedDevice& device : devices) scopes.push_back("device:" + device.node);
   }
-  if (given.words.empty() || given.words.size() != (given.words[0] == "restart-input" ? 2U : 1U))
+  const std::set<std::string> with_argument{"restart-input", "free", "allow"};
+  if (given.words.empty() || given.words.size() != 1 + with_argument.count(given.words[0]))
     return {Errc::invalid_argument,
-            "name one command: restart-input INPUT, restart, reboot, flush, diagnose, or a "
+            "name one command: restart-input INPUT, restart, reboot, flush, diagnose, free LENGTH, "
+            "allow SIZE, or a "
             "[[program]] of the device's configuration"};
   given.words.resize(2);
   const nlohmann::json command{{"scopes", scopes},
@@ -142,7 +144,8 @@ void add_run_commands(CLI::App& app, Command& chosen) {
   };
   NodeCommand run = add("run",
                         "Run a command on devices, at most once. The commands are restart-input "
-                        "INPUT, restart, reboot, flush, diagnose, and each [[program]] of the "
+                        "INPUT, restart, reboot, flush, diagnose, free LENGTH, allow SIZE, and "
+                        "each [[program]] of the "
                         "device's configuration",
                         run_on_devices);
   run.app

@@ -142,9 +142,15 @@ void add_status_commands(CLI::App& app, Command& chosen) {
       const SqlResult table = rows_of(report);
       if (table.rows.empty() && args.format == "text") {
         std::puts(if_empty);
-        return kOk;
+      } else {
+        DUNLIN_TRY(daemon::print_result(table, args.format));
       }
-      DUNLIN_TRY(daemon::print_result(table, args.format));
+      for (const json& each : report.value("reduced", json::array())) {
+        std::fprintf(
+            args.format == "text" ? stdout : stderr, "%s has reduced %s to summaries.\n",
+            query::printable(each.at("name")).c_str(),
+            count_of(each.at("readings").get<std::uint64_t>(), "withheld reading").c_str());
+      }
       return kOk;
     };
     return NodeCommand(app, chosen, name, help, run).with_format();

@@ -146,6 +146,17 @@ void ProgressBar::draw(std::optional<double> fraction, const std::string& text) 
   std::fprintf(stderr, "\r%s%s\x1b[K", bar.c_str(), text.c_str());
 }
 
+Result<bool> confirms(const char* question) {
+  std::fflush(stdout);
+  if (::isatty(STDIN_FILENO) == 0)
+    return Error{Errc::invalid_argument,
+                 "nothing was changed: cannot ask for confirmation without a terminal; use --yes"};
+  pause_progress();
+  std::fprintf(stderr, "%s [y/N] ", question);
+  char answer[8] = "";
+  return std::fgets(answer, sizeof answer, stdin) != nullptr && (answer[0] | 0x20) == 'y';
+}
+
 std::function<Result<std::string>()> passphrase_from(const std::string& file) {
   return [file]() -> Result<std::string> {
     if (!file.empty()) return line_of(file);

@@ -41,6 +41,9 @@ class ProgressBar {
   std::optional<std::chrono::steady_clock::time_point> drawn_;
 };
 
+// Asks a question that "y" confirms. Returns `invalid_argument` without a terminal.
+Result<bool> confirms(const char* question);
+
 // Returns the first line of a file, whose mode must be 0600 or stricter. Without a file, asks at
 // the terminal and hides the input. Returns `invalid_argument` if there is neither.
 std::function<Result<std::string>()> passphrase_from(const std::string& file);

@@ -13,7 +13,7 @@ namespace {
 
 using GapKind = MissingReadings::Gap::Kind;
 constexpr UtcMicros kEver = MissingReadings::kEver, kOpen = MissingReadings::kOpen;
-constexpr const char* kGapKinds[] = {"behind", "silent", "lost"};
+constexpr const char* kGapKinds[] = {"behind", "silent", "lost", "scheduled"};
 constexpr std::size_t kListedOfKind = 20, kNamedOfKind = 3;
 
 bool is_touched(const MissingReadings::Gap& gap, const query::Touched& touched) {
@@ -48,13 +48,21 @@ nlohmann::json time_or_null(UtcMicros time) {
   return time == kEver || time == kOpen ? nlohmann::json() : nlohmann::json(time);
 }
 
+nlohmann::json withheld_json(const query::Touched::Withheld& withheld) {
+  if (withheld.empty()) return nullptr;
+  return {{"summarised", withheld.summarised},
+          {"lacking", withheld.lacking},
+          {"cut_seconds", withheld.cut_seconds},
+          {"note", withheld.note()}};
+}
+
 }  // namespace
 
 bool Completeness::is_in_doubt(const MissingReadings& missing, const query::Touched& touched) {
   if (touched.empty()) return false;
-  return !missing.doubt.empty() || std::ranges::any_of(missing.gaps, [&](const Gap& gap) {
-    return is_touched(gap, touched);
-  });
+  return !missing.doubt.empty() || !touched.withheld.empty() ||
+         std::ranges::any_of(missing.gaps,
+                             [&](const Gap& gap) { return is_touched(gap, touched); });
 }
 
 Completeness::Completeness(const MissingReadings& missing, const query::Catalog& catalog,
@@ -94,6 +102,7 @@ std::optional<UtcMicros> Completeness::may_change_from() const {
 std::string Completeness::describe(const Gap& gap) const {
   const bool bounded = gap.after != kEver;
   const std::string after = bounded ? utc_second_text(gap.after) : "";
+  if (gap.kind == GapKind::scheduled) return gap.name + " sends on a schedule.";
   if (gap.kind != GapKind::lost)
     return gap.name + " is " + kGapKinds[static_cast<std::size_t>(gap.kind)] +
            (bounded ? " since " + after : "") + ".";
@@ -110,7 +119,7 @@ std::string Completeness::note() const {
   if (!gaps_.empty())
     say("The answer is complete for " + std::to_string(devices_ - affected_) + " of " +
         count_of(devices_, "device") + ".");
-  for (const GapKind kind : {GapKind::behind, GapKind::silent, GapKind::lost}) {
+  for (const GapKind kind : {GapKind::behind, GapKind::silent, GapKind::lost, GapKind::scheduled}) {
     std::size_t count = 0;
     for (const Gap& gap : gaps_) {
       if (gap.kind == kind && ++count <= kNamedOfKind) say(describe(gap));
@@ -118,13 +127,16 @@ std::string Completeness::note() const {
     if (count <= kNamedOfKind) continue;
     const std::size_t more = count - kNamedOfKind;
     say(kind == GapKind::lost ? count_of(more, "more device") + " lost readings."
-                              : count_of(more, "more device is", "more devices are") + " " +
-                                    kGapKinds[static_cast<std::size_t>(kind)] + ".");
+        : kind == GapKind::scheduled
+            ? count_of(more, "more device has", "more devices have") + " a schedule."
+            : count_of(more, "more device is", "more devices are") + " " +
+                  kGapKinds[static_cast<std::size_t>(kind)] + ".");
   }
   say(doubt_);
   if (const std::optional<UtcMicros> from = may_change_from())
     say(*from == kEver ? "Readings of any time may still arrive."
                        : "Readings after " + utc_second_text(*from) + " may still arrive.");
+  say(touched_.withheld.note());
   return text;
 }
 
@@ -159,6 +171,7 @@ std::string Completeness::to_json() const {
               {"lost_readings", lost},
               {"may_change_from_us", from ? json(std::max<UtcMicros>(*from, 0)) : json()},
               {"gaps", std::move(listed)},
+              {"withheld", withheld_json(touched_.withheld)},
               {"note", note()},
               {"question", std::move(question)}}
       .dump(-1, ' ', false, json::error_handler_t::replace);

@@ -16,11 +16,12 @@ class Completeness {
   // The cost grows with the number of logs.
   Completeness(const MissingReadings& missing, const query::Catalog& catalog,
                query::Touched touched);
-  // Returns false if the answer is surely complete. This is cheap while few devices have gaps.
+  // Returns false if the answer surely has no note. This is cheap while few devices have gaps.
   static bool is_in_doubt(const MissingReadings& missing, const query::Touched& touched);
 
-  bool complete() const { return gaps_.empty() && doubt_.empty(); }
-  // Returns some sentences for people, or "" if the answer is complete.
+  bool complete() const { return gaps_.empty() && doubt_.empty() && touched_.withheld.exact(); }
+  bool has_note() const { return !complete() || !touched_.withheld.empty(); }
+  // Returns some sentences for people, or "" if the answer is complete and has only raw readings.
   std::string note() const;
   std::string to_json() const;
 

@@ -8,6 +8,7 @@
 #include "common/api/correction_endpoints.h"
 #include "common/api/device_list.h"
 #include "common/api/key_value_endpoints.h"
+#include "common/api/link_endpoints.h"
 #include "common/api/node_state.h"
 #include "common/api/plan_endpoints.h"
 #include "common/api/queries.h"
@@ -124,8 +125,11 @@ http::Response lag(const NodeReport& report) {
 }
 
 http::Response gaps(const NodeReport& report) {
-  json out = json::array();
+  json out = json::array(), reduced = json::array();
   for (const NodeStatus& node : report.nodes) {
+    if (const std::uint64_t readings = reduced_readings_of(node); readings > 0)
+      reduced.push_back(
+          {{"node", node.node.to_string()}, {"name", node.name}, {"readings", readings}});
     for (const LogStatus& log : node.logs) {
       for (const Interval& gap : log.missing.intervals()) {
         out.push_back({{"node", node.node.to_string()},
@@ -138,7 +142,7 @@ http::Response gaps(const NodeReport& report) {
       }
     }
   }
-  return answer({{"gaps", std::move(out)}});
+  return answer({{"gaps", std::move(out)}, {"reduced", std::move(reduced)}});
 }
 
 http::Response ready(NodeView& node) {
@@ -249,6 +253,7 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
   add_key_values(routes, queries, tables);
   add_correction_endpoints(routes, queries, tables, node);
   if (tables != nullptr) add_plan_endpoints(routes, queries, *tables);
+  add_link_endpoints(routes, context, queries);
   get("/v1/changes",
       std::bind_front(&ChangeStreams::open, std::make_shared<ChangeStreams>(tables)));
   get("/readyz", [&node](const Request&) { return ready(node); });

@@ -74,7 +74,7 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
   std::size_t devices = 0, reporting = 0, attention = 0;
   for (const NodeStatus& node : report.nodes) {
     if (node.authority || node.node != only.value_or(node.node)) continue;
-    const bool up = node.state == PeerState::up;
+    const bool up = is_in_touch(node);
     const bool offline = !up && !(node.state == PeerState::remote && relayed);
     bool troubled = false;
     const auto add = [&](std::vector<Problem> problems) {
@@ -96,8 +96,14 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
     }
     attention += troubled ? 1U : 0U;
     const Lag lag = lag_of(node, report.now);
-    rows_.push_back(dumped({node.node.to_string(), node.name, node.cell, name_of(node.role),
-                            condition_of(node, offline, troubled, lag), lag.entries}));
+    json row{node.node.to_string(),
+             node.name,
+             node.cell,
+             name_of(node.role),
+             condition_of(node, offline, troubled, lag),
+             lag.entries};
+    if (node.silence_max > Duration()) row.push_back(node.silence_max / std::chrono::seconds(1));
+    rows_.push_back(dumped(row));
   }
   std::ranges::sort(rows_);
   const std::size_t total = all.size();

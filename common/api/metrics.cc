@@ -116,6 +116,8 @@ void add_listed(MetricsPage& page, const std::vector<Awaited>& listed) {
                          "Age of the oldest entry of the node that is missing here.");
   auto& seen = page.gauge("dunlin_node_last_seen_timestamp_seconds",
                           "When this program last heard of the node, as Unix time.");
+  auto& schedule = page.gauge("dunlin_node_silence_max_seconds",
+                              "How long the node may be silent by its schedule.");
   auto& skew = page.gauge("dunlin_clock_skew_seconds",
                           "How far the clock of the node is ahead of the local one.");
   auto& lost = page.gauge("dunlin_node_lost_entries", "Entries that the node declared lost.");
@@ -143,6 +145,7 @@ void add_listed(MetricsPage& page, const std::vector<Awaited>& listed) {
                  {"role", std::string(name_of(node.role))}});
     lag.add(to_seconds(each.lag.age), id);
     if (node.last_seen > 0) seen.add(to_seconds(Duration(node.last_seen)), id);
+    if (node.silence_max > Duration()) schedule.add(to_seconds(node.silence_max), id);
     if (node.skew) skew.add(to_seconds(*node.skew), id);
     lost.add(each.lost_entries, id);
     if (node.certified_until > 0) expiry.add(to_seconds(Duration(node.certified_until)), id);

@@ -127,17 +127,27 @@ Result<void> MissingReadingsWatch::add_awaited(const NodeStatus& node, bool rela
   }
   // The broker retains announcements, so a node may seem up although we have not heard it yet.
   const bool heard = node.state == PeerState::up && node.live;
-  if (heard && !node.turned_away) return {};
+  const bool scheduled = node.silence_max > Duration() && is_in_touch(node) && !node.turned_away &&
+                         !(heard && node.link && node.link->free);
+  if (heard && !node.turned_away && !scheduled) return {};
 
-  Gap tail{heard ? Gap::Kind::behind : Gap::Kind::silent, {}, {}};
+  Gap tail{scheduled ? Gap::Kind::scheduled
+           : heard   ? Gap::Kind::behind
+                     : Gap::Kind::silent,
+           {},
+           {}};
   tail.any_stream = any_stream;
   for (const LogStatus& log : node.logs) {
-    if (!has_readings(log)) continue;
+    // Urgent tracks overtake the readings that wait for the schedule.
+    const bool may_overtake = node.silence_max > Duration() && log.log.track != kSamplesTrack &&
+                              log.log.track != kSummariesTrack;
+    if (!has_readings(log) || may_overtake) continue;
     DUNLIN_ASSIGN(const Gap next, gap_of(log.log, {log.proven + 1, log.proven + 1}));
     tail.after = std::max(tail.after, std::min(next.after, now));
   }
-  if (!heard && node.last_live != 0)
-    tail.after = std::max(tail.after, node.last_live - kQuietMax.count());
+  if ((scheduled || !heard) && node.last_live != 0)
+    tail.after =
+        std::max(tail.after, node.last_live - std::max(kQuietMax, node.silence_max).count());
   // Only its readings show that a node in the cell of another gateway is alive.
   if (node.state != PeerState::remote || !relayed || tail.after < now - kQuietMax.count())
     gaps.push_back(std::move(tail));

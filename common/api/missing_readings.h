@@ -19,9 +19,10 @@ struct MissingReadings {
 
   struct Gap {
     enum class Kind {
-      behind,  // entries are known to exist, and have not arrived
-      silent,  // we do not hear the device, so it may have entries that we do not know of
-      lost,    // the device has dropped entries, which will never arrive
+      behind,     // entries are known to exist, and have not arrived
+      silent,     // we do not hear the device, so it may have entries that we do not know of
+      lost,       // the device has dropped entries, which will never arrive
+      scheduled,  // the device sends on a schedule, and its next send is not overdue
     };
     Kind kind = Kind::behind;
     std::string node, name;  // as queries show them, so those of the successor of a replaced board

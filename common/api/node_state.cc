@@ -36,6 +36,12 @@ bool is_awaited(const NodeStatus& node, const NodeReport& report) {
   return node.node != report.self && !node.authority && !node.revoked;
 }
 
+std::uint64_t reduced_readings_of(const NodeStatus& node) {
+  std::uint64_t readings = 0;
+  for (const LogStatus& log : node.logs) readings += log.reduced_readings;
+  return readings;
+}
+
 Lag lag_of(const NodeStatus& node, const Moment& now) {
   Lag lag;
   for (const LogStatus& log : node.logs) {

@@ -13,6 +13,14 @@ std::string_view name_of(replication::PeerState state);
 // and revoked nodes.
 bool is_awaited(const replication::NodeStatus& node, const node::NodeReport& report);
 
+// Returns whether a node is connected, or sleeps between its sends and keeps its schedule.
+inline bool is_in_touch(const replication::NodeStatus& node) {
+  return node.state == replication::PeerState::up || node.state == replication::PeerState::asleep;
+}
+
+// Returns how many withheld readings a node has dropped, so that only their summaries remain.
+std::uint64_t reduced_readings_of(const replication::NodeStatus& node);
+
 // The log entries that are known to exist but have not reached this node.
 struct Lag {
   std::uint64_t entries = 0;

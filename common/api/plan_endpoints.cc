@@ -7,6 +7,7 @@
 #include "common/base/wall_clock.h"
 #include "common/manage/condition.h"
 #include "common/manage/fleet_tables.h"
+#include "common/manage/link_commands.h"
 #include "common/security/keys.h"
 #include "common/table/access.h"
 
@@ -122,10 +123,9 @@ Result<json> post_command(const PlanWriter& plan, const http::Request& request) 
   const manage::Command command{
       new_id(plan.now), body.get<std::string>("name"), body.get<std::string>("argument", ""),
       plan.user, plan.now + body.seconds("expires_seconds", 3600, 3650 * kDaySeconds).count()};
-  body.require(
-      !command.name.empty() && (command.name == "restart-input") != command.argument.empty(),
-      "name a command; restart-input needs an argument, and no other command takes one");
+  body.require(!command.name.empty(), "name a command");
   DUNLIN_TRY(body.check());
+  DUNLIN_TRY(manage::check_command_argument(command.name, command.argument));
   DUNLIN_TRY(plan.add_command(scopes, command));
   return json{{"id", command.id}};
 }

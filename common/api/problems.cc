@@ -71,6 +71,11 @@ void check_logs(const NodeStatus& node, const node::NodeReport& report, Problems
     out.push_back({notice, "lost",
                    "The node dropped " + count_of(lost, "reading") + " before a gateway had them.",
                    "Raise `max_bytes` in `[storage]`, so that the node can stay offline longer."});
+  if (const std::uint64_t reduced = reduced_readings_of(node); reduced > 0)
+    out.push_back({notice, "reduced",
+                   "The node has reduced " + count_of(reduced, "withheld reading") +
+                       " to summaries, to make room on its disk.",
+                   "To keep raw readings longer, raise `max_bytes` in `[storage]`."});
   if (node.tables_refused)
     out.push_back(
         {warning, "table_quota",

@@ -27,7 +27,7 @@ AssessAnswer Queries::begin_assessment(query::Reader& reader, bool always) {
     std::optional<Completeness> assessed;
     if (always || Completeness::is_in_doubt(*missing, reader.touched()))
       assessed.emplace(*missing, reader.catalog(), reader.touched());
-    if (!always && assessed && assessed->complete()) assessed.reset();
+    if (!always && assessed && !assessed->has_note()) assessed.reset();
     return assessed;
   };
 }

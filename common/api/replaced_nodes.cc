@@ -1,5 +1,6 @@
 #include "common/api/replaced_nodes.h"
 
+#include "common/api/node_state.h"
 #include "common/base/wall_clock.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/rate_limit.h"
@@ -19,8 +20,7 @@ node::NodeReport in_service(node::NodeReport report, const std::string& database
   const query::Replacements replaced = replacements_of(database);
   if (replaced.successors.empty()) return report;
   std::erase_if(report.nodes, [&](const replication::NodeStatus& node) {
-    return node.state != replication::PeerState::up &&
-           replaced.successors.contains(node.node.to_string());
+    return !is_in_touch(node) && replaced.successors.contains(node.node.to_string());
   });
   for (replication::NodeStatus& node : report.nodes)
     node.name = replaced.name_of(node.node.to_string(), node.name);

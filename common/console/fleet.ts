@@ -10,6 +10,7 @@ export type Condition = keyof typeof CONDITIONS;
 
 export interface Member {
   id: string; name: string; cell: string; role: string; condition: Condition; lag: number;
+  silence: number;  // how long the device may be silent by its schedule, in milliseconds
 }
 export interface Problem {
   node: string; name: string; severity: "critical" | "warning" | "notice"; code: string;
@@ -21,7 +22,7 @@ export interface Sink {
 export interface Status {
   self: string; time_us: number; devices: number; reporting: number; attention: number;
   has_broker: boolean; problems: Problem[]; problems_total: number; sinks: Sink[];
-  complete: boolean; nodes: [string, string, string, string, Condition, number][];
+  complete: boolean; nodes: [string, string, string, string, Condition, number, number?][];
 }
 export interface Events {
   nodes: Status;
@@ -78,8 +79,8 @@ function onNodes(update: Status) {
   status = update;
   clockOffset = update.time_us / 1000 - Date.now();
   if (update.complete) members.clear();
-  for (const [id, name, cell, role, condition, lag] of update.nodes) {
-    members.set(id, { id, name, cell, role, condition, lag });
+  for (const [id, name, cell, role, condition, lag, seconds] of update.nodes) {
+    members.set(id, { id, name, cell, role, condition, lag, silence: (seconds ?? 0) * SECOND });
   }
   if (update.complete) {  // events may be missing, so every page reloads its data
     emit("readings", { "*": 0 });

@@ -1,14 +1,15 @@
 // A live chart of one field, which loads its own data. Explore and dashboards consist of panels.
-import { Field, isTag } from "./api";
+import { Field, isTag, session } from "./api";
 import { bandDrawing } from "./band";
 import { Chart } from "./chart";
 import {
   AGGREGATES, Options, Subject, catalog, mayBeCorrected, optionsOf, paramsOf, subjectsOf,
 } from "./chart_query";
 import { PERIODS, mayCount, onlyRises, periodAround, periodFor, periodText } from "./counter";
-import { Child, fill, h, muted, update } from "./dom";
+import { Child, button, fill, h, muted, update } from "./dom";
 import { Drawing, LINES_MAX, Line, barsDrawing, linesDrawing } from "./drawing";
-import { nameOf } from "./fleet";
+import { askToFetch } from "./fetch";
+import { isGateway, nameOf } from "./fleet";
 import { HOUR, SECOND, duration, number, symbol } from "./format";
 import { Page } from "./page";
 import { TimeWindow } from "./pages/time_window";
@@ -263,6 +264,14 @@ export class Panel {
     return [band, `${text} ${band.summary}`];
   }
 
+  private fetchButtons() {
+    const nodes = [...new Set([...this.series.values()].flatMap(each => each.withheld))];
+    if (!session.may_manage || !isGateway() || nodes.length > 3) return [];
+    return nodes.flatMap(node => [" ",
+      button(`Fetch raw readings${nodes.length > 1 ? ` of ${nameOf(node)}` : ""}`,
+        () => askToFetch(node, this.window.range))]);
+  }
+
   private draw() {
     clearTimeout(this.preview);
     this.preview = 0;
@@ -282,7 +291,7 @@ export class Panel {
       drawing.lanes && this.lines.length > LANES_MAX &&
         `The timeline shows ${LANES_MAX} of ${number(this.lines.length)} series. ` +
         "Filter to see the others.",
-    ].filter(Boolean).join(" "));
+    ].filter(Boolean).join(" "), this.fetchButtons());
     this.note.dataset.stream = stream;
     hideRepeatedNotes();
     update(this.meaning, meaning);

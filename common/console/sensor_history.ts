@@ -1,6 +1,6 @@
 // Reads the past of sensors: their sparklines, and the rhythm that tells when one is silent.
 import { Rows, Value, request } from "./api";
-import { now } from "./fleet";
+import { members, now } from "./fleet";
 import { DAY, HOUR, MINUTE, SECOND } from "./format";
 import { Sensor, isState, sensorId } from "./sensor_list";
 import { parseTags } from "./tags";
@@ -131,7 +131,9 @@ function usualPause(buckets: Bucket[], length: number) {
 export function isSilent(sensor: Sensor) {
   const pause = rhythms.get(sensor.id)?.pause;
   const least = isState(sensor.values[0]) ? DAY : SILENCE_MIN;
-  return now() - sensor.time > (pause === undefined ? DAY : Math.max(3 * pause, least));
+  // The newest summary of a device with a schedule may begin a whole period before its last send.
+  const late = 2 * (members.get(sensor.node)?.silence ?? 0);
+  return now() - late - sensor.time > (pause === undefined ? DAY : Math.max(3 * pause, least));
 }
 
 // Returns the sensors that may be silent, and whose rhythm we have yet to learn.

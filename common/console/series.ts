@@ -21,7 +21,10 @@ export const idOf = ({ node, tags }: Source) => node + tagsId(tags);
 export interface View { aggregate?: string; period?: string; bytesMax?: number }
 export type Range = [from: number, to: number];
 // What a node says about readings that it lacks. It says nothing about a complete answer.
-interface Completeness { note: string; may_change_from_us: number | null }
+interface Completeness {
+  note: string; may_change_from_us: number | null;
+  withheld?: { summarised: Record<string, string>; lacking: Record<string, string> } | null;
+}
 type Row = [time: number, node: string | null, name: string, field: string, count: number,
   ...valuesAndTags: Value[]];
 type Answer = Rows<Row> & { incomplete?: string; completeness?: Completeness };
@@ -121,6 +124,7 @@ export class Series {
   incomplete = "";  // why older readings may be missing
   note = "";  // which devices are behind or silent, or have lost readings
   changesFrom = Infinity;  // readings from this time on may still arrive
+  withheld: string[] = [];  // the devices whose raw readings the points do not show
 
   // Marks cached points as outdated after an event that announces new readings. Returns whether
   // those readings may come from any of `nodes`, or from any device if there are none.
@@ -137,13 +141,14 @@ export class Series {
   }
 
   // Returns false and keeps the old points if the answer has more than `view.bytesMax`.
-  async load(selection: Selection, [from, to]: Range, bucket: number, view: View = {}) {
+  async load(selection: Selection, [from, to]: Range, bucket: number, view: View = {}):
+    Promise<boolean> {
     const { aggregate, period } = view;
     const key = JSON.stringify([selection, bucket, aggregate, period]);
     const same = key === this.key && from >= this.loaded[0];
     if (same && to <= this.loaded[1] && this.staleFrom > this.loaded[1] + bucket) return true;
     // With other views, a new reading may also change earlier points.
-    const kept = same && !aggregate && !period;
+    const kept = same && !aggregate && !period && !this.withheld.length;
     const first = kept ? Math.max(from, Math.min(this.staleFrom, this.loaded[1], to)) : from;
     const start = Math.max(0, period ? Math.floor(from) : Math.floor(first / bucket) * bucket);
     this.key = "";  // after a failure, the next load requests everything
@@ -153,8 +158,14 @@ export class Series {
       response => readUpTo(response, view.bytesMax));
     if (!answer) return false;
     let { completeness } = answer;
+    const { summarised, lacking } = completeness?.withheld ?? {};
+    this.withheld = Object.keys({ ...summarised, ...lacking });
+    // Only an answer about the whole range can say which form of the readings the chart shows.
+    if (start > from && kept && this.withheld.length) {
+      return this.load(selection, [from, to], bucket, view);
+    }
     // That answer tells only about the part that we have loaded again.
-    if (start > from && (this.note || completeness)) {
+    if (start > from && !this.withheld.length && (this.note || completeness)) {
       completeness = await request<Completeness>("GET", `v1/completeness?${new URLSearchParams([
         ["stream", selection.stream], ["from", `${Math.floor(from)}000`],
         ["to", `${Math.ceil(to)}000`], ...selection.nodes.map(node => ["device", node])])}`);

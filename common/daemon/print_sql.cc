@@ -11,6 +11,7 @@
 
 #include "common/base/text.h"
 #include "common/formats/format_table.h"
+#include "common/query/touched.h"
 
 namespace dunlin::daemon {
 
@@ -97,9 +98,13 @@ Result<void> print_query(const std::string& database, const std::string& sql,
 Result<void> print_query(query::Reader& reader, const std::string& database, const std::string& sql,
                          const std::string& format) {
   const auto deadline = std::chrono::steady_clock::now() + kExportMax;
-  return print_streamed(
+  reader.touched().withheld = {};
+  DUNLIN_TRY(print_streamed(
       format, [&](query::RowSink& sink) { return reader.stream_rows(sql, {}, sink, kExportMax); },
-      [&](std::string_view text) { return print(for_stdout(text), deadline, database); });
+      [&](std::string_view text) { return print(for_stdout(text), deadline, database); }));
+  if (const std::string note = reader.touched().withheld.note(); !note.empty())
+    std::fprintf(stderr, "Note: %s\n", query::printable(note).c_str());
+  return {};
 }
 
 Result<void> print_rows(const std::string& format, const ProduceRows& produce) {

@@ -102,11 +102,12 @@ class Context {
   void on_metrics(std::function<void(telemetry::MetricsPage&)> callback);
   void on_status(std::function<void(Status&)> callback);
 
-  // A feature may set the next four members, which the HTTP API uses.
+  // A feature may set the next five members, which the HTTP API uses.
   query::History history;              // lets /v1/series ask a sink for older readings
   std::unique_ptr<Appender> appender;  // stores what clients post; null only in tests
   std::size_t agreed_writes_max = 0;  // this many writes may wait for etcd, on threads of their own
   std::function<std::string()> inputs;  // describes the own inputs, as manage::inputs_text() does
+  std::function<void(std::chrono::seconds)> set_link_free;  // only an agent has it
 
   // The HTTP API calls these functions.
   const std::vector<Route>& routes() const { return routes_; }

@@ -1,7 +1,7 @@
 dunlin_library(manage COLD
   SOURCES
     alert_state.cc condition.cc condition_parser.cc desired_state.cc fleet_tables.cc limit_tables.cc plan.cc
-    input_states.cc problems.cc report.cc rollout.cc series_table.cc silence.cc
+    input_states.cc link_commands.cc problems.cc report.cc rollout.cc series_table.cc silence.cc
   DEPS dunlin::codec dunlin::config dunlin::security dunlin::storage
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 

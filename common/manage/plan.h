@@ -19,6 +19,8 @@ struct Device {
   bool managed = false;         // the agent accepts a desired state
   bool up = false;              // the agent is connected to this gateway's broker
   bool reads_extended = false;  // the agent has kConditionsCapability
+  bool sleeps = false;          // the agent disconnects between its sends, and keeps its schedule
+  Duration silence_max{};       // how long it may be silent by its schedule
 
   bool replaced = false;  // other hardware has replaced this one, so no scope includes it
   // The scopes "device:ID" of the earlier hardware (boards) that this device replaces.

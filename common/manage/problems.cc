@@ -90,6 +90,11 @@ std::vector<Problem> device_problems(const Plan& plan, const Device& device, con
                           "The update to version " + rollout->version +
                               " has failed: " + shown_detail(progress.detail),
                           "Remove the cause, and run `dunlin update` again."});
+    if (progress.over_budget && rollout->stopped.empty())
+      problems.push_back(
+          {Problem::Severity::notice, "update_over_budget",
+           "The update to version " + rollout->version + " waits: " + shown_detail(progress.detail),
+           "Raise the budget, or wait for a free link."});
   }
   for (Problem& problem : problems) problem.node = device.node;
   return problems;

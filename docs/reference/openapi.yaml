@@ -650,6 +650,44 @@ paths:
                 argument: {type: string}
                 expires_seconds: {type: integer, default: 3600}
       responses: *object
+  /v1/fetch:
+    get:
+      operationId: estimateFetch
+      tags: [management]
+      summary: Says what the withheld readings of a device would cost.
+      parameters:
+        - {name: node, in: query, required: true, schema: {type: string}}
+        - {name: from, in: query, required: true, schema: {type: string}}
+        - {name: to, in: query, required: true, schema: {type: string}}
+      responses: *object
+    post:
+      operationId: orderFetch
+      tags: [management]
+      summary: Asks a device for withheld readings, and answers with the `id` of the command.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [node, from, to]
+              properties:
+                node: {type: string}
+                from: {type: integer, format: int64}
+                to: {type: integer, format: int64}
+                exceed_budget: {type: boolean, default: false}
+      responses: *object
+  /v1/link/free:
+    post:
+      operationId: markLinkFree
+      tags: [management]
+      summary: Marks the link of this agent as free for some time.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, required: [seconds], properties: {seconds: {type: number}}}
+      responses: *done
   /v1/timeline:
     get:
       operationId: listTimeline
@@ -928,6 +966,7 @@ components:
         lost_readings: {type: integer, format: int64}
         may_change_from_us: {type: integer, format: int64, nullable: true}
         gaps: {type: array, items: {type: object}}
+        withheld: {type: object, nullable: true}
         note: {type: string}
         question: {type: object, nullable: true}
     Changed:

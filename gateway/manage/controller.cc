@@ -33,6 +33,9 @@ void describe(const replication::NodeStatus& status, manage::Device& device) {
   device.replaced = false;
   device.inherited.clear();
   device.up = status.state == replication::PeerState::up;
+  device.sleeps = status.state == replication::PeerState::asleep ||
+                  (device.up && status.link && status.link->sleeps);
+  device.silence_max = status.silence_max;
   if (status.speaks == nullptr) return;
   device.managed = false;
   device.reads_extended = false;

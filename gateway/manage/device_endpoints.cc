@@ -15,6 +15,7 @@ std::string why_waiting(const FleetView& view, const Device& device) {
   if (device.cell.empty()) return "this gateway does not hear the device; ask one of its cell";
   if (!device.managed) return "the agent is too old, or its configuration disables [manage]";
   if (view.unsent.contains(device.node)) return view.unsent.at(device.node);
+  if (!device.up && device.sleeps) return "the device sleeps until its next send";
   if (!device.up) return "the device is not connected";
   if (received != nullptr && received->report.state == "refused") return received->report.detail;
   if (!view.manages) return "unless another gateway may manage devices, give this one --manage";
@@ -146,7 +147,8 @@ SqlResult rollout_report(const FleetView& view, const manage::Plan::Rollout& rol
     if (!took_part && view.plan.rollout_for(device) != &rollout) continue;
     manage::Progress progress = manage::progress_of(rollout, device, now.mono);
     const bool is_next = step.offered.contains(node) || !device.up;
-    if (progress.phase == manage::Phase::waiting) {
+    const bool needs_consent = progress.over_budget && step.offered.contains(node);
+    if (progress.phase == manage::Phase::waiting && !needs_consent) {
       progress.detail = !device.managed            ? why_waiting(view, device)
                         : !rollout.stopped.empty() ? "the rollout has stopped"
                         : !rollout.paused.empty()  ? "the rollout is paused"

@@ -1,5 +1,6 @@
 #include "gateway/timeline/happenings.h"
 
+#include "common/api/node_state.h"
 #include "common/api/problems.h"
 
 namespace dunlin::gateway {
@@ -88,7 +89,7 @@ HappeningRecorder::Problems HappeningRecorder::look_at_nodes(const node::NodeRep
     if (node.revoked) continue;
     if (!self && !report.broker.connected) continue;
     const bool elsewhere = node.state == PeerState::remote && relayed;
-    const bool offline = !self && !elsewhere && node.state != PeerState::up;
+    const bool offline = !self && !elsewhere && !api::is_in_touch(node);
     if (!self && !elsewhere) note_presence(node, offline);
     if (!offline) problems[node.node] = api::problems_of(node, false, report);
   }

@@ -133,14 +133,16 @@ groups:
             `missing`. Check that the node and the other gateways run. If the node's database is gone, the
             entries are lost.
       - alert: DunlinNodeSilent
-        expr: dunlin:node:silent_seconds > 1800
+        expr: >
+          dunlin:node:silent_seconds > 1800
+          unless on (node) dunlin:node:silent_seconds <= on (node) max by (node) (dunlin_node_silence_max_seconds)
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ or $labels.name $labels.node }} has been silent for {{ $value | humanizeDuration }}"
           description: >-
-            A node sends a message at least every five minutes. Check its power, link and certificate. It
-            keeps its readings. If the device will not return, run `dunlin device revoke`.
+            A node without a schedule sends a message at least every five minutes. Check its power, link and
+            certificate. It keeps its readings. If the device will not return, run `dunlin device revoke`.
       - alert: DunlinLosses
         expr: dunlin:node:lost_entries_an_hour > 0
         labels: {severity: critical}

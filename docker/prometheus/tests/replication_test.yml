@@ -51,6 +51,21 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="DunlinNodeSilent", alertstate="firing", severity="warning", name="boiler", cell="north", role="agent", node="0a1b"}', value: 1}
 
+  - name: a node that is silent by its schedule
+    interval: 1m
+    input_series:
+      - {series: 'dunlin_node_lag_seconds{node="0a1b"}', values: '0x90'}
+      - {series: 'dunlin_node_last_seen_timestamp_seconds{node="0a1b"}', values: '0x90'}
+      - {series: 'dunlin_node_silence_max_seconds{node="0a1b"}', values: '4000x90'}
+    promql_expr_test:
+      - expr: ALERTS{alertname="DunlinNodeSilent", alertstate="firing"}
+        eval_time: 65m
+        exp_samples: []
+      - expr: ALERTS{alertname="DunlinNodeSilent", alertstate="firing"}
+        eval_time: 80m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="DunlinNodeSilent", alertstate="firing", severity="warning", node="0a1b"}', value: 1}
+
   - name: a node without a name
     interval: 1m
     input_series:

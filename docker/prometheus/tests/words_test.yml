@@ -16,7 +16,7 @@ tests:
             exp_annotations:
               summary: boiler has been silent for 45m 0s
               description: >-
-                A node sends a message at least every five minutes. Check its power, link and certificate. It
+                A node without a schedule sends a message at least every five minutes. Check its power, link and certificate. It
                 keeps its readings. If the device will not return, run `dunlin device revoke`.
   - name: a node without a name by its id
     interval: 1m

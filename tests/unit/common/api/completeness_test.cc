@@ -66,6 +66,17 @@ TEST_F(AnswerCompleteness, ARetainedAnnouncementProvesNothing) {
   EXPECT_EQ(between(0, 20)["complete"], true);
 }
 
+TEST_F(AnswerCompleteness, ADeviceWithAScheduleIsNeitherSilentNorUpToDate) {
+  device().silence_max = std::chrono::hours(1);
+  for (const State state : {State::up, State::asleep}) {
+    device().state = state;
+    EXPECT_EQ(between(0, 60)["silent"], 0);
+    EXPECT_EQ(between(0, 60)["gaps"][0]["kind"], "scheduled");
+    EXPECT_EQ(between(0, 60)["may_change_from_us"], kStart + 20 * kMinute);
+    EXPECT_EQ(between(0, 20)["complete"], true);
+  }
+}
+
 TEST_F(AnswerCompleteness, ListsOnlyAFewOfManyDevices) {
   for (unsigned i = 1; i < 10'000; ++i) {
     NodeId id;

@@ -1,0 +1,25 @@
+#pragma once
+
+#include "common/manage/link_commands.h"
+#include "common/node/node_view.h"
+
+// Decides what an agent on a paid link may send and download (docs/guides/manage.md).
+namespace dunlin::agent {
+
+// Returns how many bytes the agent may use without the operator's consent; nothing if there is no
+// limit, because it has no budget or its link is free.
+std::optional<std::uint64_t> spare_bytes_in(const node::NodeReport& report);
+
+struct LinkAnswer {
+  replication::LinkOrder order;
+  std::string detail;  // for the result of the command
+};
+// Turns the command fetch, free or allow into an order. An error has a text for the operator.
+Result<LinkAnswer> answer_link_command(const std::string& name, const std::string& argument,
+                                       const node::NodeReport& report);
+
+// Returns why a download must wait, with the command that consents; "" if it may go on. A download
+// that has not `begun` also needs room for the headers, so that it does not stop before its end.
+std::string download_obstacle(std::uint64_t bytes, bool begun, const node::NodeReport& report);
+
+}  // namespace dunlin::agent
