@@ -185,6 +185,7 @@ Result<std::optional<manage::Report>> Commands::run(const manage::Command& comma
     DUNLIN_TRY(device_.restart_input(command.argument));
   } else if (name == "flush") {
     DUNLIN_TRY(device_.database().flush(std::chrono::seconds(5)));
+    device_.database().node().send_now();
   } else {
     return {Errc::not_found, "this device has only the commands " + known};
   }

@@ -48,7 +48,8 @@ Result<void> Device::open() {
     };
     const bool keeps = std::ranges::any_of(options.tracks, refuses);
     options.tracks.push_back({.name = manage::kReports,
-                              .overflow = keeps ? Overflow::refuse_new : Overflow::drop_oldest});
+                              .overflow = keeps ? Overflow::refuse_new : Overflow::drop_oldest,
+                              .urgent = true});
     options.stream_tracks[manage::kReports] = manage::kReports;
     options.capabilities = {manage::kManagedCapability, manage::kConditionsCapability};
     if (!config_.device_class.empty())

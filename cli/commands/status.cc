@@ -1,5 +1,6 @@
 // The commands status, nodes, lag and gaps. With --json they print the answer of the HTTP endpoint
 // that has the same name.
+#include <cmath>
 #include <cstdio>
 
 #include "cli/commands/node_command.h"
@@ -81,16 +82,26 @@ std::string version_of(const json& node) {
   return "";
 }
 
+// Returns a number of the node's link, in megabytes. Nodes before protocol 1.5 report none.
+SqlValue link_megabytes(const json& node, const char* key) {
+  const json link = node.value("link", json());
+  const json bytes = link.is_object() ? link.value(key, json()) : json();
+  return bytes.is_number() ? SqlValue(std::round(bytes.get<double>() / 1e4) / 100) : SqlValue();
+}
+
 SqlResult node_rows(const json& report) {
-  SqlResult table{{"name", "role", "cell", "state", "last_seen", "missing", "version", "node"}, {}};
+  SqlResult table{{"name", "role", "cell", "state", "last_seen", "missing", "used_mb",
+                   "forecast_mb", "budget_mb", "version", "node"},
+                  {}};
   for (const json& node : report.at("nodes")) {
     if (node.at("role") == "authority") continue;
     const auto at = [&](const char* key) { return value_from(node.at(key)); };
     const UtcMicros seen = node.at("last_seen_us");
-    table.rows.push_back({at("name"), at("role"), at("cell"),
-                          node.at("revoked") == true ? "revoked" : at("state"),
-                          seen == 0 ? "" : since(seen, utc_now()) + " ago", at("lag_entries"),
-                          version_of(node), at("node")});
+    table.rows.push_back(
+        {at("name"), at("role"), at("cell"), node.at("revoked") == true ? "revoked" : at("state"),
+         seen == 0 ? "" : since(seen, utc_now()) + " ago", at("lag_entries"),
+         link_megabytes(node, "used_bytes"), link_megabytes(node, "forecast_bytes"),
+         link_megabytes(node, "budget_bytes"), version_of(node), at("node")});
   }
   std::ranges::sort(table.rows);
   return table;
@@ -157,7 +168,7 @@ void add_status_commands(CLI::App& app, Command& chosen) {
   };
   add("nodes",
       "List the agents and gateways. `missing` counts the log entries of a node that have not "
-      "arrived yet",
+      "arrived yet. The megabytes are those of its link in this month",
       node_rows, "No node matches.")
       .with_text("which", "List only the nodes with this name, cell, role or state");
   add("lag",

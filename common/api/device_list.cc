@@ -47,28 +47,26 @@ http::Response list_devices(const feature::Context& context, const http::Request
   const Result<std::optional<NodeId>> only = node_parameter(request);
   if (!only.ok()) return http::problem(only.error());
   const node::NodeReport report = in_service(context.node().report(), context.log_path());
-  const std::map<NodeId, node::Traffic> traffic = context.node().traffic();
-  SqlResult out{
-      {"node", "name", "cell", "class", "role", "state", "managed", "version", "last_seen_us",
-       "lag_entries", "lag_seconds", "log_bytes", "free_bytes", "link_bytes", "link_seconds"},
-      {}};
+  SqlResult out{{"node", "name", "cell", "class", "role", "state", "managed", "version",
+                 "last_seen_us", "lag_entries", "lag_seconds", "log_bytes", "free_bytes",
+                 "link_bytes", "link_forecast_bytes", "link_budget_bytes"},
+                {}};
   for (const NodeStatus& node : report.nodes) {
     if (node.authority || node.node != only->value_or(node.node)) continue;
     const Lag lag = lag_of(node, report.now);
-    const auto link = traffic.find(node.node);
-    const bool counted = link != traffic.end() && node.node != report.self;
-    out.rows.push_back({node.node.to_string(), node.name, node.cell,
-                        capability_after(node, manage::kClassCapability),
-                        std::string(name_of(node.role)), std::string(name_of(node.state)),
-                        is_managed(node), capability_after(node, "dunlin/"),
-                        std::int64_t{node.last_seen}, sql_count(lag.entries),
-                        std::int64_t{lag.age / std::chrono::seconds(1)},
-                        node.storage ? sql_count(node.storage->log_bytes) : SqlValue(),
-                        node.storage ? sql_count(node.storage->free_bytes) : SqlValue(),
-                        counted ? sql_count(link->second.bytes) : SqlValue(),
-                        counted ? SqlValue(std::int64_t{(report.now.mono - link->second.since) /
-                                                        std::chrono::seconds(1)})
-                                : SqlValue()});
+    const replication::LinkReport link = node.link.value_or(replication::LinkReport());
+    const auto known = [](std::uint64_t bytes) {
+      return bytes > 0 ? sql_count(bytes) : SqlValue();
+    };
+    out.rows.push_back(
+        {node.node.to_string(), node.name, node.cell,
+         capability_after(node, manage::kClassCapability), std::string(name_of(node.role)),
+         std::string(name_of(node.state)), is_managed(node), capability_after(node, "dunlin/"),
+         std::int64_t{node.last_seen}, sql_count(lag.entries),
+         std::int64_t{lag.age / std::chrono::seconds(1)},
+         node.storage ? sql_count(node.storage->log_bytes) : SqlValue(),
+         node.storage ? sql_count(node.storage->free_bytes) : SqlValue(), known(link.used_bytes),
+         known(link.forecast_bytes), known(link.budget_bytes)});
   }
   return {.body = query::format_json(out) + "\n"};
 }

@@ -43,6 +43,20 @@ json storage_of(const NodeStatus& node) {
           {"written_bytes", node.storage->written_bytes}};
 }
 
+json link_of(const NodeStatus& node) {
+  if (!node.link) return {};
+  const replication::LinkReport& link = *node.link;
+  const auto known = [](std::uint64_t number) { return number > 0 ? json(number) : json(); };
+  return {{"used_bytes", link.used_bytes},
+          {"forecast_bytes", known(link.forecast_bytes)},
+          {"budget_bytes", known(link.budget_bytes)},
+          {"spare_bytes", link.budget_bytes > 0 ? json(link.spare_bytes) : json()},
+          {"contact_seconds", known(link.contact_seconds)},
+          {"summary_seconds", known(link.summary_seconds)},
+          {"sleeps", link.sleeps},
+          {"free", link.free}};
+}
+
 http::Response nodes(NodeReport report, const OneNode& only, const std::string& log_path) {
   const query::Replacements replaced = replacements_of(log_path);
   json out = json::array();
@@ -87,6 +101,7 @@ http::Response nodes(NodeReport report, const OneNode& only, const std::string& 
          {"clock_skew_seconds", node.skew ? json(to_seconds(*node.skew)) : json()},
          {"certified_until_us", node.certified_until},
          {"storage", storage_of(node)},
+         {"link", link_of(node)},
          {"cloned", node.cloned},
          {"revoked", node.revoked},
          {"turned_away", node.turned_away.has_value()},

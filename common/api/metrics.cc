@@ -161,6 +161,26 @@ void add_listed(MetricsPage& page, const std::vector<Awaited>& listed) {
   }
 }
 
+// Covers the listed nodes, and an agent's own link.
+void add_links(MetricsPage& page, const std::vector<Awaited>& listed,
+               const node::NodeReport& report) {
+  auto& used = page.gauge("dunlin_node_link_used_bytes",
+                          "Bytes on the link of the node in its billing month, as last reported.");
+  auto& forecast = page.gauge("dunlin_node_link_forecast_bytes",
+                              "Bytes that the node expects to have used when its month ends.");
+  auto& budget = page.gauge("dunlin_node_link_budget_bytes", "Budget of the node for this month.");
+  const auto add = [&](const NodeStatus& node) {
+    if (!node.link) return;
+    const MetricsPage::Labels id{{"node", node.node.to_string()}};
+    used.add(node.link->used_bytes, id);
+    if (node.link->forecast_bytes > 0) forecast.add(node.link->forecast_bytes, id);
+    if (node.link->budget_bytes > 0) budget.add(node.link->budget_bytes, id);
+  };
+  for (const Awaited& each : listed) add(*each.status);
+  const auto self = std::ranges::find(report.nodes, report.self, &NodeStatus::node);
+  if (self != report.nodes.end()) add(*self);
+}
+
 void add_traffic(MetricsPage& page, const node::NodeReport& report) {
   const replication::Stats& stats = report.stats;
   auto& entries = page.counter("dunlin_entries_total", "Log entries, by direction.");
@@ -186,8 +206,9 @@ void add_traffic(MetricsPage& page, const node::NodeReport& report) {
   page.counter("dunlin_signatures_verified_total", "Signatures of segments verified.")
       .add(stats.signatures_verified);
   if (report.broker.configured)
-    page.gauge("dunlin_broker_connected", "1 while connected to the broker.")
-        .add(report.broker.connected);
+    page.gauge("dunlin_broker_connected",
+               "1 while connected to the broker, or between the sends of a schedule.")
+        .add(!report.broker.missing());
   page.counter("dunlin_broker_failures_total",
                "Connections to the broker that ended and attempts that failed, by reason.")
       .add_all("reason", report.broker.failures);
@@ -305,6 +326,7 @@ void add_node_metrics(MetricsPage& page, const node::NodeReport& report, std::si
   add_cells(page, nodes);
   const std::vector<Awaited> listed = choose_listed(nodes, nodes_max);
   add_listed(page, listed);
+  add_links(page, listed, report);
   page.gauge("dunlin_nodes_unlisted", "Nodes without series of their own.")
       .add(nodes.size() - listed.size());
   add_traffic(page, report);

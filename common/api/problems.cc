@@ -4,6 +4,7 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/log/internal_stream.h"
+#include "common/node/link_problems.h"
 
 namespace dunlin::api {
 
@@ -114,12 +115,16 @@ void add_reported(const NodeStatus& node, const node::NodeReport& report, Proble
     constexpr std::string_view kOfInputs[] = {
         "input_failing",    "readings_refused",    "series_silent",      "step_unmatched",
         "too_many_streams", "values_out_of_range", "texts_among_numbers"};
+    const std::string cause =
+        "The node reports: " + foreign_text(said.cause, replication::kProblemCauseBytesMax);
+    if (const std::string advice = node::link_advice(said.code); !advice.empty()) {
+      out.push_back({said.warning ? warning : notice, said.code, cause, advice});
+      continue;
+    }
     const bool of_input = std::ranges::count(kOfInputs, said.code) > 0;
-    out.push_back(
-        {said.warning ? warning : notice, of_input ? said.code : "reported",
-         "The node reports: " + foreign_text(said.cause, replication::kProblemCauseBytesMax),
-         (of_input ? "Check the sensor and the settings of its input. " : "") +
-             where_to_look(node, report)});
+    out.push_back({said.warning ? warning : notice, of_input ? said.code : "reported", cause,
+                   (of_input ? "Check the sensor and the settings of its input. " : "") +
+                       where_to_look(node, report)});
   }
 }
 

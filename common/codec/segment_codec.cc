@@ -136,26 +136,6 @@ void summarize(std::span<const Entry> entries, SegmentInfo& info) {
   info.hlc_last = entries.back().hlc;
 }
 
-Bytes encode_segment(const SegmentInfo& info, const Payload& payload, const Signature& signature) {
-  Bytes out;
-  out.reserve(payload.bytes.size() + 192);
-  CborWriter w(out);
-  w.array(kSegmentItems);
-  w.uint(kSegmentFormat);
-  w.bytes(info.log.node.bytes);
-  w.uint(info.log.epoch.value);
-  w.uint(info.log.track.value);
-  w.uint(info.first);
-  w.uint(info.last);
-  w.bytes(info.before);
-  w.uint(info.needs);
-  w.uint(static_cast<std::uint64_t>(payload.codec));
-  w.uint(payload.decoded_size);
-  w.bytes(payload.bytes);
-  w.bytes(signature);
-  return out;
-}
-
 std::size_t text_bytes_of(const Entry& entry) {
   std::size_t bytes = 0;
   for (const Op& op : entry.ops) {
@@ -200,6 +180,26 @@ Result<void> build(const LogId& log, const Hash& before, Seq needs, ChainView ch
 
 }  // namespace
 
+Bytes encode_segment(const SegmentHeader& header) {
+  Bytes out;
+  out.reserve(header.payload.size() + 192);
+  CborWriter w(out);
+  w.array(kSegmentItems);
+  w.uint(kSegmentFormat);
+  w.bytes(header.log.node.bytes);
+  w.uint(header.log.epoch.value);
+  w.uint(header.log.track.value);
+  w.uint(header.first);
+  w.uint(header.last);
+  w.bytes(header.before);
+  w.uint(header.needs);
+  w.uint(static_cast<std::uint64_t>(header.codec));
+  w.uint(header.payload_size);
+  w.bytes(header.payload);
+  w.bytes(header.signature);
+  return out;
+}
+
 Bytes compress_columns(const EncodedColumns& columns) {
   return compress(columns);
 }
@@ -234,7 +234,9 @@ Result<SegmentRecord> build_signed_segment(const LogId& log, const Hash& before,
           .streams = {}};
   summarize(entries, info);
 
-  Bytes bytes = encode_segment(info, encode_payload(entries), signature);
+  const Payload payload = encode_payload(entries);
+  Bytes bytes = encode_segment({log, info.first, info.last, before, needs, payload.codec,
+                                payload.decoded_size, payload.bytes, signature});
   if (bytes.size() > kSegmentBytesMax) {
     return {Errc::too_large, "a segment of " + std::to_string(bytes.size()) + " bytes"};
   }

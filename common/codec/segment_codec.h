@@ -56,6 +56,8 @@ Result<SegmentRecord> build_signed_segment(const LogId& log, const Hash& before,
 
 // Parses the header of an encoded segment; `header.payload` points into `bytes`.
 Result<SegmentHeader> parse_segment(ByteView bytes);
+// Reverses parse_segment(). Checks nothing.
+Bytes encode_segment(const SegmentHeader& header);
 
 // Returns the columns as one zstd frame, which states their size.
 struct EncodedColumns;

@@ -24,7 +24,7 @@ void AckWatch::check(const node::NodeReport& report) {
     }
   }
   const Instant now = report.now.mono;
-  const bool moves = acked != std::exchange(acked_, acked) || waiting == 0;
+  const bool moves = acked != std::exchange(acked_, acked) || waiting == 0 || !report.awaits_ack;
   if (!since_ || moves || !report.broker.connected) {
     since_ = now;
     silence_ = kAckTimeout;

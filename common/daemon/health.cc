@@ -29,7 +29,7 @@ void HealthSocket::answer(node::NodeView& node, const std::string& warning) cons
   for (const auto& [reason, readings] : report.stats.readings_refused) refused += readings;
   std::string answer{
       static_cast<char>(report.disk.writable),
-      report.broker.configured ? static_cast<char>(report.broker.connected) : kNoBroker};
+      report.broker.configured ? static_cast<char>(!report.broker.missing()) : kNoBroker};
   const std::string& reason = report.broker.connected ? warning : report.broker.reason;
   answer += std::to_string(refused) + " " + reason.substr(0, kReasonBytesMax);
   (void)::send(asker.get(), answer.data(), answer.size(),

@@ -1,14 +1,18 @@
 #include "common/daemon/node_config.h"
 
+#include <poll.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <set>
 
+#include "common/base/child_program.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/host_port.h"
+#include "common/base/units.h"
+#include "common/base/wall_clock.h"
 #include "common/daemon/broker_access.h"
 #include "common/log/limits.h"
 #include "common/node/topics.h"
@@ -200,6 +204,66 @@ void read_broker(config::Table broker, NodeConfig& out) {
   }
   read_broker_access(broker, options.transport);
   options.transport.qos_max = static_cast<int>(broker.integer("qos", 1, 0, 1));
+  const Duration keep_alive = broker.duration("keep_alive", Duration{});
+  options.keep_alive = std::chrono::ceil<std::chrono::seconds>(keep_alive);
+  if (broker.has("keep_alive") &&
+      (keep_alive < std::chrono::seconds(5) || keep_alive > std::chrono::hours(18)))
+    broker.add_error("keep_alive", "should be from 5s to 18h");
+}
+
+// Reads a size with this unit of time, such as "5MB/month". Returns 0 if the key is absent.
+std::uint64_t read_rate(config::Table& table, const char* key, const std::string& per) {
+  const std::string text = table.text(key);
+  if (text.empty() || text == "0") return 0;
+  const Result<std::uint64_t> bytes = parse_size(text.substr(0, text.rfind('/')));
+  if (text.ends_with(per) && bytes.ok() && *bytes > 0) return *bytes;
+  table.add_error(key, "should be a size and " + per + ", such as \"5MB" + per + "\"");
+  return 0;
+}
+
+// Runs a command that switches a modem, and waits for its end.
+Result<void> switch_modem(const std::vector<std::string>& command) {
+  constexpr Duration kTimeout = std::chrono::minutes(2);
+  DUNLIN_ASSIGN(ChildProgram program, ChildProgram::start(command));
+  for (const Instant end = steady_now() + kTimeout; steady_now() < end;) {
+    char ignored[4096];
+    for (const int pipe : {program.out(), program.err()})
+      (void)!::read(pipe, ignored, sizeof ignored);
+    if (const std::optional<std::string> failure = program.ended()) {
+      if (failure->empty()) return {};
+      return {Errc::not_connected, command.front() + ": " + *failure};
+    }
+    ::poll(nullptr, 0, 20);
+  }
+  return {Errc::timeout, command.front() + " did not end within two minutes"};
+}
+
+void read_link(config::Table link, DatabaseOptions& options) {
+  LinkOptions& out = options.link;
+  out.send_interval = link.duration("send_interval", out.send_interval);
+  if (out.send_interval.count() > 0 &&
+      (out.send_interval < std::chrono::seconds(1) || out.send_interval > kSendIntervalMax))
+    link.add_error("send_interval", "should be from 1s to 31d, or 0");
+  out.budget_bytes = read_rate(link, "budget", "/month");
+  if (out.budget_bytes > 0 &&
+      (out.budget_bytes < kBudgetBytesMin || out.budget_bytes > kBudgetBytesMax))
+    link.add_error("budget", "should be from 500kB/month to 1000GB/month");
+  out.billing_day = static_cast<int>(link.integer("billing_day", 1, 1, 28));
+  out.catch_up_bytes_per_second = read_rate(link, "catch_up_rate", "/s");
+  out.disconnect = link.boolean("disconnect", false);
+  if (out.disconnect && !out.paced()) link.add_error("disconnect", "needs send_interval or budget");
+  if (out.disconnect && (options.interest != InterestScope::own || !options.follows.empty()))
+    link.add_error("disconnect", "cannot be used on a mirror, which must hear the other nodes");
+  const std::vector<std::string> on = link.texts("modem_on"), off = link.texts("modem_off");
+  if (on.empty() != off.empty())
+    link.add_error("modem_on", "set both modem_on and modem_off, or neither");
+  if (on.empty() || off.empty()) return;
+  if (!out.disconnect) return link.add_error("modem_on", "has no effect without disconnect = true");
+  options.transport.power_on = [on] { return switch_modem(on); };
+  options.transport.power_off = [off] {
+    if (const Result<void> done = switch_modem(off); !done.ok())
+      log::warn("modem_not_switched_off", {{"error", done.error().context}});
+  };
 }
 
 void read_archive(config::Table archive, DatabaseOptions& options) {
@@ -252,6 +316,7 @@ TrackOptions read_track(config::Table& track, Overflow overflow) {
   out.bytes_max = track.size("max_bytes", 0);
   out.age_max = track.duration("max_age", std::chrono::microseconds{0});
   out.overflow = read_overflow(track, overflow);
+  out.urgent = track.boolean("urgent", false);
   return out;
 }
 
@@ -366,6 +431,7 @@ NodeConfig read_node_config(config::Table& root, Role role) {
   }
 
   if (role == Role::agent) read_archive(root.table("archive"), options);
+  if (role == Role::agent) read_link(root.table("link"), options);
 
   config::Table http = root.table("http");
   out.http_listen = http.text("listen", role == Role::gateway ? "127.0.0.1:7380" : "");

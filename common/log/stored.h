@@ -84,6 +84,7 @@ struct Changes {
   std::vector<LastSeen> last_seen = {};    // when we last heard from each node
   std::vector<ReadSource> sources = {};
   std::optional<Epoch> epoch = {};  // set if this node starts a new generation of logs
+  std::optional<Bytes> link = {};   // replaces what an agent remembers about its link
 
   // Returns whether these changes need a commit of their own.
   bool stands_alone() const { return epoch || !rollbacks.empty(); }
@@ -98,6 +99,7 @@ struct Changes {
     settled.insert(settled.end(), more.settled.begin(), more.settled.end());
     last_seen.insert(last_seen.end(), more.last_seen.begin(), more.last_seen.end());
     sources.insert(sources.end(), more.sources.begin(), more.sources.end());
+    if (more.link) link = more.link;
   }
 };
 

@@ -168,7 +168,9 @@ Result<DesiredMessage> open_message(ByteView bytes, const Recipient& recipient) 
 
 Result<void> check_setting_key(std::string_view key) {
   constexpr std::string_view kSections[] = {"input.",   "track.", "stream.", "storage.",
-                                            "archive.", "log.",   "broker."};
+                                            "archive.", "log.",   "broker.", "link."};
+  constexpr std::string_view kLinkKeys[] = {"link.send_interval", "link.budget", "link.billing_day",
+                                            "link.disconnect", "link.catch_up_rate"};
   const auto refuse = [&](const char* why) {
     return Error{Errc::invalid_argument, "cannot set " + std::string(key) + ": " + why};
   };
@@ -185,7 +187,11 @@ Result<void> check_setting_key(std::string_view key) {
   if (forbidden || quoted || parts.find("..") != parts.npos)
     return refuse("write a key like input.host.interval");
   if (std::ranges::none_of(kSections, [&](auto section) { return key.starts_with(section); }))
-    return refuse("a key begins with input, track, stream, storage, archive, log or broker");
+    return refuse("a key begins with input, track, stream, storage, archive, log, broker or link");
+  // The other keys of [link] name programs.
+  if (key.starts_with("link.") && std::ranges::count(kLinkKeys, key) == 0)
+    return refuse(
+        "a desk sets only send_interval, budget, billing_day, disconnect and catch_up_rate");
   if (key.starts_with("input.") && parts.find(".command.", 6) != parts.npos)
     return refuse("only the device's own configuration may name a program");
   return {};

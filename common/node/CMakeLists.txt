@@ -1,6 +1,6 @@
 dunlin_library(node COLD
   SOURCES
-    broker_link.cc database.cc disk.cc disk_queue.cc control_channel.cc interest.cc
+    broker_link.cc database.cc disk.cc disk_queue.cc control_channel.cc interest.cc link_problems.cc
     local_socket.cc mailbox.cc muted.cc new_rows.cc node.cc read_ahead.cc topics.cc
   DEPS dunlin::replication dunlin::query dunlin::transport dunlin::security dunlin::telemetry
        Threads::Threads)

@@ -17,14 +17,27 @@ void BrokerLink::up() {
   const std::lock_guard lock(mutex_);
   log::info("broker_connected");
   state_.connected = true;
+  state_.resting = false;
   state_.connects += 1;
   state_.reason.clear();
   attempts_ = 0;
   told_at_.reset();
 }
 
-void BrokerLink::down(const Error& reason, Instant now) {
+void BrokerLink::rest() {
   const std::lock_guard lock(mutex_);
+  state_.connected = false;
+  state_.resting = true;
+  state_.reason.clear();
+}
+
+void BrokerLink::down(const Error& reason, Instant now) {
+  if (reason.code == Errc::closed) {
+    log::info("broker_left");
+    return rest();
+  }
+  const std::lock_guard lock(mutex_);
+  state_.resting = false;
   state_.reason = reason.context;
   state_.failures[std::string(to_string(reason.code))] += 1;
   if (state_.connected) {

@@ -18,8 +18,9 @@ struct BrokerState {
   std::map<std::string, std::uint64_t> failures = {};
   std::uint64_t connects = 0;  // successful connection attempts since startup
   bool configured = true;      // false: the node runs without a broker
+  bool resting = false;        // an agent with a schedule has no connection, and nothing has failed
 
-  bool missing() const { return configured && !connected; }
+  bool missing() const { return configured && !connected && !resting; }
 };
 
 // Tracks the state of the broker connection. During an outage, logs the cause immediately, after a
@@ -30,7 +31,9 @@ class BrokerLink {
   explicit BrokerLink(bool configured = true) { state_.configured = configured; }
 
   void up();
+  // The reason `closed` says that the node itself has ended the connection.
   void down(const Error& reason, Instant now);
+  void rest();  // the node does not want a connection now
   BrokerState state() const;
   bool connected() const;
 

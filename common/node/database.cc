@@ -101,6 +101,23 @@ Result<void> check_names(const DatabaseOptions& options) {
   return {};
 }
 
+Result<void> check_link(const DatabaseOptions& options) {
+  const LinkOptions& link = options.link;
+  const auto refuse = [](const char* why) { return Error{Errc::invalid_argument, why}; };
+  if (link.paced() && (options.role != Role::agent || options.broker_url.empty()))
+    return refuse("only an agent with a broker can have a send_interval or a budget");
+  if (link.disconnect && !link.paced())
+    return refuse("disconnect needs a send_interval or a budget");
+  if (link.budget_bytes > 0 &&
+      (link.budget_bytes < kBudgetBytesMin || link.budget_bytes > kBudgetBytesMax))
+    return refuse("a budget must be from 500 kB to 1 TB");
+  if (link.send_interval.count() < 0 || link.send_interval > kSendIntervalMax)
+    return refuse("send_interval must be from 0 to 31 days");
+  if (link.billing_day < 1 || link.billing_day > 28)
+    return refuse("billing_day must be from 1 to 28");
+  return {};
+}
+
 Result<void> make_data_dir(const std::string& path) {
   std::error_code error;
   std::filesystem::create_directories(path, error);
@@ -122,7 +139,8 @@ std::vector<TrackPolicy> policies(const DatabaseOptions& options) {
   std::vector<TrackPolicy> out;
   for (const TrackOptions& track : options.tracks) {
     out.push_back({track.name, replication::track_of(track.name), track.flush_readings,
-                   track.flush_bytes, track.flush_interval, track.bytes_max, track.overflow});
+                   track.flush_bytes, track.flush_interval, track.bytes_max, track.overflow,
+                   track.urgent});
   }
   return out;
 }
@@ -204,6 +222,7 @@ Result<node::NodeOptions> node_options(const DatabaseOptions& options) {
   replica.origin.tracks = policies(options);
   replica.origin.stream_tracks = options.stream_tracks;
   if (!gateway) replica.interest = interest_of(options);
+  replica.link = options.link;
   for (const std::string& hex : options.archive_gateways) {
     DUNLIN_ASSIGN(const NodeId archive, NodeId::from_string(hex));
     replica.uplink.archive.gateways.push_back(archive);
@@ -231,6 +250,12 @@ void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& f
     if (track.age_max.count() == 0) continue;
     node.disk.retain_age[id] = track.age_max;
     file.compaction.span_max[id] = track.age_max / kAgeShare;
+    // Summaries and fetched readings have tracks of their own, but are as old as ordinary readings.
+    if (id != kSamplesTrack) continue;
+    for (const Track other : {kWithheldTrack, kSummariesTrack}) {
+      node.disk.retain_age[other] = track.age_max;
+      file.compaction.span_max[other] = track.age_max / kAgeShare;
+    }
   }
   if (gateway) {
     node.disk.free_min = options.disk_free_min;
@@ -290,6 +315,12 @@ Result<std::unique_ptr<Transport>> connect(const DatabaseOptions& options, const
     log::warn("broker_exposed", {{"url", text}});
   }
   transport.client_id = "dunlin-" + self.to_string().substr(0, 16);
+  // An agent pings just often enough for a NAT that forgets after five minutes. A paced one relies
+  // on its schedule, and on TCP's cheaper keep-alives.
+  transport.keep_alive = options.keep_alive.count() > 0  ? options.keep_alive
+                         : options.role == Role::gateway ? std::chrono::seconds(20)
+                         : options.link.paced()          ? std::chrono::hours(18)
+                                                         : std::chrono::seconds(270);
   transport.seed = security::random_u64();
   return make_transport(std::move(transport));
 }
@@ -318,6 +349,7 @@ Database::~Database() {
 
 Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   DUNLIN_TRY(check_names(options));
+  DUNLIN_TRY(check_link(options));
   if (!options.on_progress) options.on_progress = [] {};
   options.on_progress();
   DUNLIN_TRY(make_data_dir(options.data_dir));
@@ -414,13 +446,21 @@ Result<void> Database::flush(std::chrono::milliseconds timeout) {
 Result<void> Database::wait_for_gateway(std::chrono::milliseconds timeout) {
   const auto deadline = std::chrono::steady_clock::now() + timeout;
   DUNLIN_TRY(flush(timeout));
-  while (true) {
+  // Ask again at growing intervals, because the bus may lose a request or its answer.
+  auto ask_at = std::chrono::steady_clock::now();
+  for (std::chrono::seconds pause{5};;) {
+    if (std::chrono::steady_clock::now() >= ask_at) {
+      impl_->node->send_now();
+      ask_at += std::exchange(pause, 2 * pause);
+    }
     const node::NodeReport report = impl_->node->report();
     const auto self =
         std::ranges::find(report.nodes, impl_->key->node(), &replication::NodeStatus::node);
     if (self == report.nodes.end()) return {Errc::closed, "the database is closed"};
     const auto delivered = [](const auto& log) { return log.unacked_entries == 0; };
-    if (self->role == Role::gateway || std::ranges::all_of(self->logs, delivered)) return {};
+    if (self->role == Role::gateway ||
+        (!report.round_runs && std::ranges::all_of(self->logs, delivered)))
+      return {};
     if (std::chrono::steady_clock::now() >= deadline)
       return {Errc::timeout,
               report.broker.connected

@@ -4,6 +4,7 @@
 
 #include "common/base/utf8.h"
 #include "common/base/wall_clock.h"
+#include "common/node/link_problems.h"
 #include "common/node/replica_start.h"
 #include "common/node/topics.h"
 #include "common/security/keys.h"
@@ -33,8 +34,8 @@ constexpr Duration kLiveComes = std::chrono::milliseconds(200);
 constexpr std::size_t kBulkAhead = 4;
 // The event loop processes messages for this long before it checks for completed disk requests.
 constexpr Duration kReadingTime = std::chrono::milliseconds(2);
-// Anybody can invent senders on an open broker, so a gateway counts the traffic of only this many.
-constexpr std::size_t kTrafficSendersMax = 65536;
+// The headers of MQTT, TLS, TCP and IP of a message and of its TCP acknowledgement.
+constexpr std::size_t kHeaderBytes = 130;
 
 std::string_view notice_name(Notice::Kind kind) {
   switch (kind) {
@@ -52,6 +53,8 @@ std::string_view notice_name(Notice::Kind kind) {
       return "flush_late";
     case Notice::Kind::lost:
       return "entries_lost";
+    case Notice::Kind::reduced:
+      return "readings_reduced_to_summaries";
     case Notice::Kind::retired:
       return "readings_retired";
     case Notice::Kind::peer_up:
@@ -116,6 +119,8 @@ Result<std::unique_ptr<Node>> Node::start(NodeOptions options, storage::LogStore
         n->post([n, input = std::move(input)](const Moment& now) { n->step(now, input); });
       });
   DUNLIN_TRY(node->replica_.start(now(), replica_start(std::move(contents))));
+  if (node->options_.replica.link.paced()) node->link_.rest();
+  node->steer_link();  // an agent without a budget left must not even connect
   node->post([n = node.get()](const Moment& moment) { n->carry_out(moment); });
   node->thread_ = std::thread([n = node.get()] { n->run(); });
   if (node->transport_ != nullptr) {
@@ -225,7 +230,10 @@ void Node::set_failing(std::vector<std::string> types) {
     const std::lock_guard lock(mutex_);
     if (std::exchange(failing_, types) == types) return;
   }
-  post([this, types = std::move(types)](const Moment& now) { replica_.set_failing(now, types); });
+  post([this, types = std::move(types)](const Moment& now) {
+    replica_.set_failing(now, types);
+    carry_out(now);
+  });
 }
 
 // Passes an agent's most urgent problems on to its gateways.
@@ -241,6 +249,7 @@ void Node::report_problems() {
                      problem.severity != Problem::Severity::notice});
     }
     if (std::exchange(reported_problems_, own) != own) replica_.set_problems(now, std::move(own));
+    carry_out(now);
   });
 }
 
@@ -323,7 +332,18 @@ bool Node::delivered(Track track) {
   return ask([&](const Moment&) { return replica_.delivered(track); }).value_or(false);
 }
 
-void Node::order_link(LinkOrder) {}
+void Node::order_link(LinkOrder order) {
+  (void)ask([&](const Moment& now) {
+    count_link();  // earlier bytes must not become free
+    step(now, std::move(order));
+    return true;
+  });
+  (void)flush(kStopFlush);
+}
+
+void Node::send_now() {
+  post([this](const Moment& now) { step(now, SendNow{}); });
+}
 
 Result<bool> Node::import_segment(Bytes segment, Bytes certificate) {
   const auto result = std::make_shared<std::promise<Result<bool>>>();
@@ -397,7 +417,9 @@ NodeReport Node::report_after(const Moment& now, const NodeId* after) {
                   .messages_dropped = messages_dropped_,
                   .mutes = mutes_,
                   .disk = disk_->state(),
-                  .problems = problems_.all()};
+                  .problems = problems_.all(),
+                  .awaits_ack = replica_.awaits_ack(),
+                  .round_runs = replica_.round_runs()};
   const std::lock_guard lock(mutex_);
   part.messages_waiting = mailbox_.messages() + bulk_.messages();
   part.messages_waiting_bytes = mailbox_.bytes() + bulk_.bytes();
@@ -420,23 +442,7 @@ NodeReport Node::report() {
   }
 }
 
-std::map<NodeId, Traffic> Node::traffic() {
-  const std::lock_guard lock(traffic_mutex_);
-  return traffic_;
-}
-
 // ---- the transport's thread ----
-
-void Node::count_traffic(const NodeId& sender, std::size_t bytes) {
-  if (options_.replica.role != Role::gateway) return;
-  const std::lock_guard lock(traffic_mutex_);
-  const auto known = traffic_.find(sender);
-  if (known != traffic_.end()) {
-    known->second.bytes += bytes;
-  } else if (traffic_.size() < kTrafficSendersMax) {
-    traffic_[sender] = {bytes, steady_now()};
-  }
-}
 
 void Node::on_handshake() {
   notify_connection();
@@ -454,13 +460,16 @@ void Node::on_connected() {
 void Node::on_disconnected(const Error& reason) {
   control_channel_.on_disconnected(reason);
   post([this, reason](const Moment& now) {
-    if (on_event_) on_event_({Event::Kind::error, "", "no broker: " + reason.context});
+    if (on_event_ && reason.code != Errc::closed)
+      on_event_({Event::Kind::error, "", "no broker: " + reason.context});
     link_.down(reason, now.mono);
+    count_link();  // the pause before the next attempt depends on the cost of this one
     step(now, LinkDown{});
   });
 }
 
 void Node::on_message(std::string_view topic, ByteView payload, bool retained) {
+  estimated_bytes_ += topic.size() + payload.size() + kHeaderBytes;
   const std::optional<ParsedTopic> parsed = parse_topic(options_.fleet, topic);
   if (!parsed) return control_channel_.deliver(topic, payload);
   log::debug("received", {{"topic", topic}, {"bytes", payload.size()}});
@@ -468,8 +477,6 @@ void Node::on_message(std::string_view topic, ByteView payload, bool retained) {
   const std::vector<std::string>& cells = options_.replica.cells;
   const auto cell = std::ranges::find(cells, parsed->cell);
   if (cell == cells.end()) return;
-  // A retained message comes from the broker, and has not crossed the sender's link again.
-  if (!retained) count_traffic(parsed->node, topic.size() + payload.size());
   const std::size_t size = payload.size() + 128;
   const bool bulk = peek_lane(payload) == Lane::bulk;
   const auto task = [&]() -> Task {
@@ -576,6 +583,7 @@ void Node::run() {
       while (!bulk_.empty() && ahead_.size(Lane::bulk) + bulk.size() < room)
         bulk.push_back(bulk_.take());
     }
+    if (now().mono >= count_link_at_) count_link();
     for (Task& task : tasks) {
       task(now());
       task = nullptr;
@@ -691,6 +699,31 @@ void Node::carry_out(const Moment& now) {
       disk_->submit(std::move(*output));
     }
   }
+  steer_link();
+}
+
+// Tells an agent's replica what has crossed the link.
+void Node::count_link() {
+  if (transport_ == nullptr || options_.replica.role != Role::agent) return;
+  const Moment moment = now();
+  if (!options_.replica.link.paced()) count_link_at_ = moment.mono + std::chrono::milliseconds(500);
+  const std::uint64_t counted = transport_->link_bytes();
+  const LinkUsed used{counted > 0 ? counted : estimated_bytes_.load(), transport_->unsent_bytes()};
+  if (std::exchange(link_used_, used) != used) step(moment, used);
+}
+
+// Passes the decisions of a paced replica on to the transport and to the status.
+void Node::steer_link() {
+  if (transport_ == nullptr || !options_.replica.link.paced()) return;
+  const LinkMode mode = replica_.link_mode();
+  if (std::exchange(link_mode_, mode) != mode) {
+    transport_->set_mode(mode == LinkMode::closed ? Transport::Mode::closed
+                         : mode == LinkMode::open ? Transport::Mode::open
+                                                  : Transport::Mode::kept_open);
+  }
+  const LinkTrouble trouble = replica_.link_trouble();
+  if (std::exchange(link_trouble_, trouble) != trouble)
+    problems_.set("link", link_problems(trouble));
 }
 
 void Node::note_own_readings(const Write& write) {
@@ -721,6 +754,7 @@ void Node::send(const Send& send) {
       log::debug("publish_failed", {{"message", send.message}, {"error", sent.error().message()}});
       continue;
     }
+    estimated_bytes_ += topic.size() + send.payload.size() + kHeaderBytes;
     log::debug("sent",
                {{"topic", topic}, {"message", send.message}, {"bytes", send.payload.size()}});
   }
@@ -786,7 +820,8 @@ void Node::report_notice(const Moment& now, const Notice& notice) {
     problems_.set("authority", {Problem::Severity::critical, "authority_log_too_long",
                                 "The list of revocations no longer fits into a message.",
                                 "Make a new fleet, because devices cannot learn of revocations."});
-  const bool good = event && event->kind != Event::Kind::error;
+  const bool good =
+      notice.kind == Notice::Kind::reduced || (event && event->kind != Event::Kind::error);
   log::event(good ? log::Level::info : log::Level::warn, name,
              {{"node", peer}, {"detail", notice.detail}, {"repeated", *repeated}});
 }

@@ -71,6 +71,8 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   bool delivered(Track track);
   // Passes an operator's order to an agent. Blocks on the event loop. report() shows the link.
   void order_link(replication::LinkOrder order);
+  // Sends what waits for an agent's schedule now, and asks for Acks. Never blocks.
+  void send_now();
   ControlChannel& control_channel() { return control_channel_; }
 
   LogId tables_log() override;
@@ -89,7 +91,6 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   bool keeps_other_cells() override;
   BrokerState broker() const override { return link_.state(); }
   DiskState disk_state() const override { return disk_->state(); }
-  std::map<NodeId, Traffic> traffic() override;
   Disk& disk() { return *disk_; }
   void on_replicated(OnReplicated callback) override;
   void on_readings(OnReadings callback) override;
@@ -117,7 +118,6 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   void on_disconnected(const Error& reason) override;
   void on_message(std::string_view topic, ByteView payload, bool retained) override;
 
-  void count_traffic(const NodeId& sender, std::size_t bytes);
   void post(Task task);
   void note_own_readings(const replication::Write& write);
   void run_or_post(std::unique_lock<std::mutex> lock, Task task);
@@ -138,6 +138,8 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   void read_messages();
   void read_bulk();
   void send(const replication::Send& send);
+  void count_link();
+  void steer_link();
   void leave_backbone();
   void report_problems();
   void mute(const Muted::Writer& writer, const std::string& topic);
@@ -172,14 +174,13 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   replication::Ticket last_ticket_ = 0;     // guarded by mutex_
   replication::Ticket durable_ticket_ = 0;  // guarded by mutex_
 
-  std::mutex traffic_mutex_;
-  std::map<NodeId, Traffic> traffic_;  // guarded by traffic_mutex_
-
   std::mutex connection_mutex_;
   std::function<void()> on_connection_;  // guarded by connection_mutex_
   BrokerLink link_{transport_ != nullptr};
   ProblemList problems_{[this] { report_problems(); }};
   std::atomic<std::uint64_t> messages_dropped_{0};
+  // The messages in both directions with typical headers, for a transport that cannot count.
+  std::atomic<std::uint64_t> estimated_bytes_{0};
 
   // The following members belong to the event loop.
   std::deque<Parked> parked_;  // appends that wait for room, in order
@@ -204,6 +205,10 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   // The earliest timestamp among this node's readings that are on their way to the disk.
   std::optional<UtcMicros> own_earliest_;
   RateLimit notices_;
+  replication::LinkMode link_mode_ = replication::LinkMode::open;  // as the transport knows it
+  replication::LinkTrouble link_trouble_;
+  replication::LinkUsed link_used_;
+  Instant count_link_at_{};
   std::vector<replication::Vector::Problem> reported_problems_;
   std::thread thread_;
 };

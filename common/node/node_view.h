@@ -1,7 +1,6 @@
 #pragma once
 
 #include <functional>
-#include <map>
 #include <string>
 
 #include "common/base/problem.h"
@@ -42,12 +41,8 @@ struct NodeReport {
   std::uint64_t messages_waiting_bytes = 0;
   DiskState disk;
   std::vector<Problem> problems = {};  // the contents of the node's ProblemList
-};
-
-// The messages that a gateway has received from one node since the gateway started.
-struct Traffic {
-  std::uint64_t bytes = 0;  // topics and payloads, without the headers of MQTT, TLS and TCP
-  Instant since{};          // when the first of them arrived
+  bool awaits_ack = true;              // false while readings wait by design, see Replica
+  bool round_runs = false;             // an agent may be about to write summaries
 };
 
 // Interface for querying the status of a running node. Thread-safe.
@@ -63,8 +58,6 @@ class NodeView {
   virtual bool keeps_other_cells() = 0;
   virtual BrokerState broker() const = 0;
   virtual DiskState disk_state() const = 0;
-  // Returns the traffic by sender. An agent counts none.
-  virtual std::map<NodeId, Traffic> traffic() { return {}; }
   // Returns the list whose problems appear in the node's status.
   virtual ProblemList& problems() = 0;
 

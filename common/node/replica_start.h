@@ -20,6 +20,7 @@ inline replication::ReplicaStart replica_start(storage::LogStore::Contents conte
                                   contents.own_timeless_boot,
                                   std::move(contents.forked),
                                   std::move(contents.revocations)};
+  start.link = std::move(contents.link);
   for (KnownNode& known : contents.nodes) {
     start.nodes[known.node] = {std::move(known.public_key), std::move(known.name), known.last_seen};
     if (!known.certificate.empty()) start.certificates[known.node] = std::move(known.certificate);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "common/log/limits.h"
+
 namespace dunlin::replication {
 
 namespace {
@@ -45,6 +47,34 @@ bool Context::has_room_for(const LogId& log) const {
   if (log.track == kManagementTrack)
     return !members.has_certificate(log.node) || members.is_privileged(log.node);
   return !table_logs.full();
+}
+
+Seq Context::summarised(const LogId& log) const {
+  const LinkMemory& memory = budget.memory();
+  if (log.epoch == memory.summarised_epoch) return memory.summarised;
+  return log.epoch == epoch ? 0 : kSeqMax;
+}
+
+IntervalSet Context::released(const LogId& log) const {
+  const LogRecord* const record = table.find(log);
+  if (record == nullptr) return {};
+  IntervalSet entries = record->state.held();
+  if (!budget.limited()) return entries;
+  const auto ordered = budget.memory().released.find(log.epoch);
+  if (ordered == budget.memory().released.end()) return {};
+  entries.erase(ordered->second.complement({1, kSeqMax}));
+  return entries;
+}
+
+LinkReport Context::link_report() const {
+  const auto seconds = [](Duration length) {
+    return static_cast<std::uint64_t>(std::chrono::ceil<std::chrono::seconds>(length).count());
+  };
+  LinkReport report = budget.report();
+  report.contact_seconds = seconds(schedule.contact);
+  report.summary_seconds = seconds(schedule.summary_period);
+  report.sleeps = schedule.sleeps;
+  return report;
 }
 
 Vector Context::vector_of(const NodeId& origin, const std::set<LogId>* only) {

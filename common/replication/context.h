@@ -5,6 +5,7 @@
 #include <set>
 
 #include "common/base/random.h"
+#include "common/replication/budget.h"
 #include "common/replication/clock.h"
 #include "common/replication/envelope.h"
 #include "common/replication/io.h"
@@ -19,6 +20,25 @@ namespace dunlin::replication {
 
 // The longest random delay before sending to a newly seen peer, in microseconds.
 inline constexpr std::uint64_t kGreetingSpread = 2'000'000;
+
+// When an agent sends its readings. The Pacer sets it.
+struct Schedule {
+  bool paced = false;
+  std::set<Track> urgent = {};
+  Duration contact{};         // gateways expect a message within this time
+  Duration summary_period{};  // zero while the agent sends raw readings
+  bool sleeps = false;        // the agent disconnects between its sends
+
+  // Returns whether new entries of the track wait for a round.
+  bool holds(Track track) const {
+    return paced && !is_kept_whole(track) && !urgent.contains(track);
+  }
+  // Returns which part of the budget pays for entries of the track. `usual` is that of readings.
+  Budget::Use use_of(Track track, Budget::Use usual) const {
+    if (track == kControlTrack || urgent.contains(track)) return Budget::Use::urgent;
+    return track == kWithheldTrack || holds_tables(track) ? Budget::Use::routine : usual;
+  }
+};
 
 // State shared by the components of a Replica, which owns it.
 struct Context {
@@ -42,6 +62,8 @@ struct Context {
   InputStats inputs = {};                       // statistics of this node's sensor inputs
   std::set<LogId> running_out = {};  // our logs that will soon drop entries for lack of space
   TableLogQuota table_logs = {};
+  Budget budget = Budget();
+  Schedule schedule = {};
 
   const NodeId& self() const { return signer.node(); }
   Token next_token() { return ++last_token; }
@@ -90,6 +112,11 @@ struct Context {
   // Returns a report (Vector) of which entries we store of the logs that the node `origin` wrote.
   // If `only` is given, the report covers just those logs.
   Vector vector_of(const NodeId& origin, const std::set<LogId>* only = nullptr);
+  // Returns the last entry of one of our logs of withheld readings that needs no more summaries.
+  Seq summarised(const LogId& log) const;
+  // Returns the stored entries of one of our logs of withheld readings that peers may have.
+  IntervalSet released(const LogId& log) const;
+  LinkReport link_report() const;
   void notice(Notice::Kind kind, const NodeId& node, std::string detail) {
     outputs.push_back(Notice{kind, node, std::move(detail)});
   }

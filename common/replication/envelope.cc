@@ -1,5 +1,7 @@
 #include "common/replication/envelope.h"
 
+#include <algorithm>
+
 #include "common/codec/cbor.h"
 #include "common/codec/log_state_codec.h"
 #include "common/log/limits.h"
@@ -156,6 +158,32 @@ void write_ack(CborWriter& w, const Ack& ack, const LaterFields& later, const No
   if (!signed_by) w.bytes(ack.signature);
 }
 
+constexpr std::uint64_t kLinkItems = 9;
+
+auto link_numbers(auto& link) {
+  return std::array{&link.used_bytes,  &link.forecast_bytes,  &link.budget_bytes,
+                    &link.spare_bytes, &link.contact_seconds, &link.summary_seconds};
+}
+
+void write_link(CborWriter& w, const LinkReport& link) {
+  w.array(kLinkItems);
+  for (const std::uint64_t* number : link_numbers(link)) w.uint(*number);
+  for (const bool flag : {link.sleeps, link.free, link.wants_ack}) w.boolean(flag);
+}
+
+Result<LinkReport> read_link(CborReader& r) {
+  LinkReport link;
+  DUNLIN_TRY(r.array_of(kLinkItems));
+  for (std::uint64_t* number : link_numbers(link)) {
+    DUNLIN_ASSIGN(*number, r.uint());
+    if (*number > kSeqMax) return r.error(Errc::malformed, "a number of a link exceeds 2^62");
+  }
+  for (bool* flag : {&link.sleeps, &link.free, &link.wants_ack}) {
+    DUNLIN_ASSIGN(*flag, r.boolean());
+  }
+  return link;
+}
+
 struct MessageWriter {
   CborWriter& w;
   const LaterFields& later;
@@ -199,7 +227,14 @@ struct MessageWriter {
   void operator()(const Vector& m) {
     const bool failing = m.inputs && !m.inputs->failing.empty();
     const bool problems = m.inputs && !m.inputs->problems.empty();
-    begin_message(w, problems ? 7 : failing ? 6 : m.inputs ? 5 : 4, later, Vector::kCode);
+    const bool link = m.inputs && m.link;
+    begin_message(w,
+                  link       ? 8
+                  : problems ? 7
+                  : failing  ? 6
+                  : m.inputs ? 5
+                             : 4,
+                  later, Vector::kCode);
     write_items(w, m.logs);
     w.boolean(m.whole);
     if (m.storage) {
@@ -221,15 +256,16 @@ struct MessageWriter {
     }
     if (failing) w.array(m.inputs->failing.size());
     for (const std::string& type : m.inputs->failing) w.text(type);
-    if (!problems) return;
+    if (!problems && !link) return;
     if (!failing) w.null();
-    w.array(m.inputs->problems.size());
+    problems ? w.array(m.inputs->problems.size()) : w.null();
     for (const Vector::Problem& problem : m.inputs->problems) {
       w.array(3);
       w.text(problem.code);
       w.text(problem.cause);
       w.boolean(problem.warning);
     }
+    if (link) write_link(w, *m.link);
   }
   void operator()(const Fetch& m) {
     begin_message(w, 4, later, Fetch::kCode);
@@ -266,6 +302,16 @@ struct MessageWriter {
       w.text(each.node);
       each.track ? w.uint(each.track->value) : w.null();
     }
+  }
+  void operator()(const Continuation& m) {
+    begin_message(w, 8, later, Continuation::kCode);
+    w.bytes(m.before);
+    w.uint(m.first);
+    w.uint(m.last - m.first);
+    w.uint(m.needs);
+    w.uint(m.payload_size);
+    w.bytes(m.payload);
+    w.bytes(m.signature);
   }
   void operator()(const UnknownMessage& m) { w.raw(m.cbor); }
 };
@@ -445,19 +491,43 @@ Result<std::vector<Vector::Problem>> read_problems(CborReader& r) {
 Result<std::uint64_t> read_vector_additions(CborReader& r, std::uint64_t items, Vector& vector) {
   if (items == 0 || r.peek() != CborReader::Type::array) return items;
   DUNLIN_ASSIGN(vector.inputs, read_inputs(r));
-  if (items == 1) return std::uint64_t{0};
-  if (r.peek() == CborReader::Type::array) {
-    DUNLIN_ASSIGN(vector.inputs->failing, read_failing(r));
-  } else {
-    // A null stands for the failing inputs only if problems follow it.
-    CborReader ahead = r;
-    if (items == 2 || !ahead.null().ok() || ahead.peek() != CborReader::Type::array)
-      return items - 1;
-    DUNLIN_TRY(r.null());
+  std::uint64_t left = items - 1;
+  // A null stands for an absent item only if a known item follows it. Otherwise it is a later item.
+  CborReader ahead = r;
+  for (std::uint64_t position = 1; position < std::min<std::uint64_t>(items, 4); ++position) {
+    if (ahead.peek() == CborReader::Type::null) {
+      DUNLIN_TRY(ahead.null());
+      continue;
+    }
+    if (ahead.peek() != CborReader::Type::array) break;
+    if (position == 1) {
+      DUNLIN_ASSIGN(vector.inputs->failing, read_failing(ahead));
+    } else if (position == 2) {
+      DUNLIN_ASSIGN(vector.inputs->problems, read_problems(ahead));
+    } else {
+      DUNLIN_ASSIGN(vector.link, read_link(ahead));
+    }
+    r = ahead;
+    left = items - 1 - position;
   }
-  if (items == 2 || r.peek() != CborReader::Type::array) return items - 2;
-  DUNLIN_ASSIGN(vector.inputs->problems, read_problems(r));
-  return items - 3;
+  return left;
+}
+
+Result<Message> read_continuation(CborReader& r) {
+  Continuation m;
+  DUNLIN_TRY(r.bytes_into(m.before));
+  DUNLIN_ASSIGN(m.first, r.uint());
+  DUNLIN_ASSIGN(const std::uint64_t more, r.uint());
+  if (m.first < 2 || m.first > kSeqMax || more > kSeqMax - m.first)
+    return r.error(Errc::malformed, "sequence numbers out of order");
+  m.last = m.first + more;
+  DUNLIN_ASSIGN(m.needs, r.uint());
+  DUNLIN_ASSIGN(m.payload_size, r.uint());
+  DUNLIN_ASSIGN(const ByteView payload, r.bytes());
+  if (payload.size() > kSegmentBytesMax) return r.error(Errc::too_large, "a segment is too large");
+  m.payload.assign(payload.begin(), payload.end());
+  DUNLIN_TRY(r.bytes_into(m.signature));
+  return Message(std::move(m));
 }
 
 Result<Message> read_ack(CborReader& r) {
@@ -561,7 +631,7 @@ constexpr Layout kLayouts[] = {
     {Vector::kCode, 4, read_vector},        {Fetch::kCode, 4, read_fetch},
     {Segments::kCode, 6, read_segments},    {Ack::kCode, 5, read_ack},
     {TimeQuery::kCode, 2, read_time_query}, {TimeReply::kCode, 5, read_time_reply},
-    {Follow::kCode, 2, read_follow}};
+    {Follow::kCode, 2, read_follow},        {Continuation::kCode, 8, read_continuation}};
 
 Bytes labelled(std::string_view label) {
   return Bytes(label.begin(), label.end());
@@ -671,9 +741,9 @@ Lane peek_lane(ByteView envelope) {
 }
 
 std::string_view message_name(const Message& message) {
-  static constexpr std::string_view kNames[] = {"hello",    "digest", "vector",     "fetch",
-                                                "segments", "ack",    "time_query", "time_reply",
-                                                "follow",   "unknown"};
+  static constexpr std::string_view kNames[] = {
+      "hello",      "digest",     "vector", "fetch",        "segments", "ack",
+      "time_query", "time_reply", "follow", "continuation", "unknown"};
   return kNames[message.index()];
 }
 

@@ -8,7 +8,7 @@
 namespace dunlin::replication {
 
 using Message = std::variant<Hello, Digest, Vector, Fetch, Segments, Ack, TimeQuery, TimeReply,
-                             Follow, UnknownMessage>;
+                             Follow, Continuation, UnknownMessage>;
 
 // Trailing message fields from a newer minor protocol version, preserved as raw CBOR.
 struct LaterFields {

@@ -12,8 +12,13 @@ namespace {
 
 // Delay before we request entries that a peer says it has. They may already be on their way to us.
 constexpr Duration kOfferGrace = std::chrono::milliseconds(500);
-// A Fetch fails if the peer sends nothing for this long.
-constexpr Duration kFetchTimeout = std::chrono::seconds(3);
+// If the peer sends nothing for this long, we remind it. A new request would make it send again
+// what is still on its way over a slow link. The Fetch fails once the longest wait has passed.
+constexpr Backoff kFetchPatience{std::chrono::seconds(3), std::chrono::seconds(48)};
+// A gateway waits so long before it fetches from a paced agent that another gateway serves.
+constexpr Duration kLeaveToOther = std::chrono::minutes(5);
+// We stop repeating a failed request to a paced agent at this back-off, because it pays for each.
+constexpr Duration kPacedBackoffMax = std::chrono::seconds(4);
 // If a peer delivers none of the requested entries for this long, we may ask other peers for them.
 constexpr Duration kTimeout = std::chrono::seconds(10);
 constexpr Backoff kFetchBackoff{Fetcher::kBackoffFirst, std::chrono::seconds(300)};
@@ -204,13 +209,34 @@ void Fetcher::add_controls(const Moment& now, const NodeId& peer, Fetch& fetch) 
 
 // ---- running requests ----
 
+// Returns whether to wait for another gateway's copy, so that an agent does not pay twice.
+bool Fetcher::leaves_to_other(const Moment& now, const NodeId& peer, FetchState& source) {
+  if (c_.peers.find(peer)->contact == Duration{} || c_.peers.gateways().empty() ||
+      (c_.role == Role::gateway && c_.peers.rank(peer, c_.peers.inbox_cell(peer)) == 0))
+    return false;
+  if (!source.waited_since) source.waited_since = now.mono;
+  if (now.mono >= *source.waited_since + kLeaveToOther) return false;
+  fetch_at(peer, source, *source.waited_since + kLeaveToOther);
+  return true;
+}
+
+// A session that waits for a silent peer takes no memory, so it does not keep others waiting.
+std::size_t Fetcher::busy_sessions() const {
+  return static_cast<std::size_t>(
+      std::ranges::count_if(sessions_, [](const auto& each) { return !each.second.reminded_at; }));
+}
+
 void Fetcher::open_session(const Moment& now, const NodeId& peer, FetchState& source) {
   fetch_at(peer, source, std::nullopt);
   Fetch fetch{.request = 0, .credit = 2 * options_.chunk_bytes, .wants = {}};
   add_controls(now, peer, fetch);
   const bool all = add_wants(now, peer, source, fetch);
+  if (fetch.wants.empty()) source.waited_since.reset();
+  const bool leaves = !fetch.wants.empty() && leaves_to_other(now, peer, source);
+  if (leaves) fetch.wants.clear();
   add_offers(now, source, fetch);
   if (fetch.wants.empty()) {
+    if (leaves) return;
     // If the missing entries are being fetched from other peers, check again later in case those
     // peers fail to deliver.
     if (!all || !source.offers.empty()) fetch_at(peer, source, now.mono + kBackoffFirst);
@@ -219,8 +245,9 @@ void Fetcher::open_session(const Moment& now, const NodeId& peer, FetchState& so
   fetch.request = c_.random.next() | 1;
   Session& session = sessions_[peer];
   session = {.request = fetch.request, .heard_at = now.mono, .news_at = now.mono};
+  session.patience = kFetchPatience.first;
+  fetch_at(peer, source, std::nullopt);
   for (const Fetch::Want& want : fetch.wants) session.asked[want.log].insert(want.wanted);
-  DUNLIN_CHECK(sessions_.size() <= options_.sessions_max);
   c_.send(TopicClass::inbox, peer, Lane::bulk, std::move(fetch));
 }
 
@@ -230,6 +257,7 @@ bool Fetcher::on_answer(const Moment& now, const NodeId& peer, const Segments& a
       session->second.request != answer.request)
     return false;
   session->second.heard_at = now.mono;
+  session->second.reminded_at.reset();
   session->second.done = session->second.done || answer.done;
   return true;
 }
@@ -275,19 +303,32 @@ void Fetcher::close_session(const Moment& now, const NodeId& peer, bool failed) 
     source.backoff = kFetchBackoff.after(source.backoff);
     // The peer sent nothing new, so forget which entries it claimed to have in the requested logs.
     for (const auto& [log, wanted] : session.asked) source.offers.erase(log);
+    // The budget of a paced agent may have no room for the entries. Its next report makes us ask
+    // again.
+    if (c_.peers.find(peer)->contact > Duration{} &&
+        (!failed || source.backoff > kPacedBackoffMax)) {
+      source.backoff = {};
+      return;
+    }
   }
   fetch_at(peer, source, now.mono + source.backoff);
 }
 
 void Fetcher::on_deadline(const Moment& now) {
   std::vector<NodeId> silent;
-  for (const auto& [peer, session] : sessions_) {
-    if (session.unwritten == 0 && session.heard_at + kFetchTimeout <= now.mono)
+  for (auto& [peer, session] : sessions_) {
+    if (session.unwritten > 0 || now.mono < session.deadline()) continue;
+    if (session.reminded_at && session.patience == kFetchPatience.max) {
       silent.push_back(peer);
+      continue;
+    }
+    session.reminded_at = now.mono;
+    session.patience = kFetchPatience.after(session.patience);
+    c_.send(TopicClass::inbox, peer, Lane::bulk, Fetch{session.request, 0, {}});
   }
   for (const NodeId& peer : silent) close_session(now, peer, true);
   while (!fetches_.empty() && fetches_.begin()->first <= now.mono &&
-         sessions_.size() < options_.sessions_max) {
+         busy_sessions() < options_.sessions_max) {
     const NodeId peer = fetches_.begin()->second;
     open_session(now, peer, *state_of(peer));
   }
@@ -297,10 +338,9 @@ std::optional<Instant> Fetcher::next_deadline() const {
   std::optional<Instant> next;
   const auto sooner = [&](Instant at) { next = std::min(next.value_or(at), at); };
   for (const auto& [peer, session] : sessions_) {
-    if (session.unwritten == 0) sooner(session.heard_at + kFetchTimeout);
+    if (session.unwritten == 0) sooner(session.deadline());
   }
-  if (sessions_.size() < options_.sessions_max && !fetches_.empty())
-    sooner(fetches_.begin()->first);
+  if (busy_sessions() < options_.sessions_max && !fetches_.empty()) sooner(fetches_.begin()->first);
   return next;
 }
 

@@ -102,6 +102,11 @@ class Fetcher {
     Instant heard_at;
     Instant news_at;  // when the request began or last brought new entries
     std::map<LogId, IntervalSet> asked = {};
+    // After so long without a message, we ask whether the request is still running.
+    Duration patience{};
+    std::optional<Instant> reminded_at = {};  // set from that question until the next message
+
+    Instant deadline() const { return reminded_at.value_or(heard_at) + patience; }
   };
   using Offer = FetchState::Offer;
 
@@ -113,6 +118,8 @@ class Fetcher {
   void add_offers(const Moment& now, FetchState& source, Fetch& fetch);
   void add_controls(const Moment& now, const NodeId& peer, Fetch& fetch) const;
   void fetch_at(const NodeId& peer, FetchState& source, std::optional<Instant> at);
+  bool leaves_to_other(const Moment& now, const NodeId& peer, FetchState& source);
+  std::size_t busy_sessions() const;
   void open_session(const Moment& now, const NodeId& peer, FetchState& source);
   void advance_session(const Moment& now, const NodeId& peer, Session& session);
   void close_session(const Moment& now, const NodeId& peer, bool failed);

@@ -55,6 +55,13 @@ struct Change {
 struct Flush {};  // turns all buffered readings into log entries now
 struct LinkUp {};
 struct LinkDown {};
+// Reports what has crossed an agent's link since the start, and what still waits to be sent.
+struct LinkUsed {
+  std::uint64_t total_bytes = 0, unsent_bytes = 0;
+  bool operator==(const LinkUsed&) const = default;
+};
+// Makes an agent send its stored readings now, whatever its schedule, and ask for Acks.
+struct SendNow {};
 struct Received {
   TopicClass topic = TopicClass::gossip;
   // The node id in the MQTT topic: the sender, or the certificate authority if this is its log.
@@ -109,9 +116,9 @@ struct Import {
 };
 struct DeadlinePassed {};
 
-using Input =
-    std::variant<Append, Change, Flush, LinkUp, LinkDown, Received, WriteFinished, ReadFinished,
-                 OldestListed, StorageUsed, Retire, Reconsider, Import, DeadlinePassed>;
+using Input = std::variant<Append, Change, Flush, LinkUp, LinkDown, Received, WriteFinished,
+                           ReadFinished, OldestListed, StorageUsed, Retire, Reconsider, Import,
+                           LinkUsed, LinkOrder, SendNow, DeadlinePassed>;
 
 // ---- outputs ----
 
@@ -181,6 +188,7 @@ struct Notice {
     revoked,
     flush_late,
     lost,
+    reduced,
     retired,
     peer_up,
     peer_down,

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 
 #include "common/base/time.h"
 #include "common/log/interval_set.h"

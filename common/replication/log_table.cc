@@ -46,6 +46,7 @@ const IntervalSet& LogRecord::writing() const {
 }
 
 IntervalSet LogRecord::wanted() const {
+  if (state.id().track == kWithheldTrack) return {};
   IntervalSet set = state.missing();
   const Seq head = std::max(claimed(), writing().last().value_or(0));
   if (head > state.head()) set.insert({state.head() + 1, head});

@@ -50,7 +50,7 @@ class LogRecord {
   // Returns the entries that are being written to storage.
   const IntervalSet& writing() const;
   // Returns the entries to fetch: all known entries except those that are stored, being written,
-  // declared lost or deleted by retention.
+  // declared lost or deleted by retention. Withheld readings are never wanted.
   IntervalSet wanted() const;
   // Returns the entries of this log that a gateway is known to have deleted. If we miss them, they
   // may no longer exist on any node.

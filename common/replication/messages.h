@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <map>
 #include <memory>
 #include <optional>
@@ -13,6 +14,7 @@
 #include "common/log/log_id.h"
 #include "common/log/signer.h"
 #include "common/replication/interest.h"
+#include "common/replication/link_status.h"
 #include "dunlin/role.h"
 
 namespace dunlin::replication {
@@ -21,7 +23,7 @@ namespace dunlin::replication {
 // message's number on the wire. The MQTT topic identifies the sender.
 
 inline constexpr std::uint64_t kProtocolVersion = 1;  // major version; peers must match it
-inline constexpr std::uint64_t kProtocolMinor = 4;    // minor version; announced, but never checked
+inline constexpr std::uint64_t kProtocolMinor = 5;    // minor version; announced, but never checked
 
 enum class NodeState : std::uint64_t { down = 0, up = 1 };
 enum class Lane : std::uint64_t { live = 0, bulk = 1 };
@@ -35,6 +37,12 @@ inline constexpr std::size_t kDigestPlacesMax = 128;
 inline constexpr std::size_t kSegmentCertificatesMax = 64, kFollowsMax = 16;
 inline constexpr std::size_t kInputStreamsMax = 32;
 inline constexpr std::size_t kVectorProblemsMax = 8, kProblemCauseBytesMax = 300;
+
+// A gateway or mirror with this capability knows Continuation, schedules and withheld readings.
+inline constexpr std::string_view kContinues = "continues";
+// An agent with a schedule announces one of these, followed by its longest silence in seconds. The
+// second one says that it disconnects between its sends.
+inline constexpr std::string_view kPaced = "paced/", kSleeps = "sleeps/";
 
 // Announces a node's identity and the newest sequence number of each of its logs. The broker
 // retains it. The node's MQTT last will is a Hello with state `down`.
@@ -99,6 +107,7 @@ struct Vector {
   bool whole = true;  // if true, the report omits none of the node's current logs
   std::optional<Storage> storage = {};
   std::optional<Inputs> inputs = {};
+  std::optional<LinkReport> link = {};  // only together with `inputs`; since protocol 1.5
   bool operator==(const Vector&) const = default;
 };
 
@@ -190,6 +199,19 @@ struct Follow {
   static constexpr std::uint64_t kCode = 9;
   std::vector<Followed> follows;
   bool operator==(const Follow&) const = default;
+};
+
+// A pushed segment without the parts of its header that the receiver knows, because it has the
+// entry before. The receiver does not answer unless it lacks that entry. Since protocol 1.5.
+struct Continuation {
+  static constexpr std::uint64_t kCode = 10;
+  std::array<std::uint8_t, 4>
+      before{};  // the start of the hash of entry `first` - 1; names the log
+  Seq first = 0, last = 0, needs = 0;
+  std::uint64_t payload_size = 0;  // after decompression; 0 if the payload is not compressed
+  Bytes payload;
+  Signature signature{};
+  bool operator==(const Continuation&) const = default;
 };
 
 struct UnknownMessage {  // a message type from a newer protocol version

@@ -9,6 +9,7 @@
 #include "common/log/import_marks.h"
 #include "common/log/limits.h"
 #include "common/log/stream_quota.h"
+#include "common/log/summary_stream.h"
 
 namespace dunlin::replication {
 
@@ -84,6 +85,17 @@ Result<void> Origin::start(const Moment& now, const std::vector<Define>& streams
     tracks_.emplace_back().policy = policy;
     open_track(tracks_.back());
   }
+  const auto [begin, end] = c_.table.of(c_.self());
+  const auto is_withheld = [](const auto& log) { return log.first.track == kWithheldTrack; };
+  if (c_.budget.report().budget_bytes > 0 || std::any_of(begin, end, is_withheld)) {
+    // Nobody acknowledges withheld readings, so their track must never refuse new ones.
+    tracks_.emplace_back().policy = {.name = "@withheld", .track = kWithheldTrack};
+    open_track(tracks_.back());
+    tracks_.emplace_back().policy = {.name = "@summaries",
+                                     .track = kSummariesTrack,
+                                     .overflow = options_.tracks.front().overflow};
+    open_track(tracks_.back());
+  }
   for (const Track track : {kManagementTrack, kTablesTrack}) {
     tracks_.emplace_back().policy = {.name = "tables", .track = track};
     open_track(tracks_.back());
@@ -99,7 +111,8 @@ Result<void> Origin::start(const Moment& now, const std::vector<Define>& streams
   defines_ = streams;
   for (const Define& define : streams) {
     defines_cost_ += definition_cost(define.schema);
-    c_.inputs.took(define.schema.name, now.mono);
+    if (!define.schema.name.starts_with(kSummaryPrefix))
+      c_.inputs.took(define.schema.name, now.mono);
     last_stream_id_ = std::max(last_stream_id_, define.id);
     StreamMapping& known = streams_[define.schema.name];
     if (define.version > known.latest.version || known.latest.id == 0) known.latest = define;
@@ -163,9 +176,10 @@ bool Origin::admits(const std::string& stream, bool may_be_new) const {
 }
 
 Result<void> Origin::take(const Moment& now, const Append& append) {
-  const Rows& rows = append.rows;
   OwnTrack& track = track_for(append.schema.name);
-  if (track.refusing)
+  const bool summaries_refused = c_.budget.memory().withholds && !track.policy.urgent &&
+                                 owner_of({{}, {}, kSummariesTrack}).refusing;
+  if (track.refusing || summaries_refused)
     return {Errc::storage_full, "the log has reached its disk bound and refuses new readings"};
   if (track.trimming) return {Errc::backpressure, "old readings are being deleted to make room"};
   if (unwritten_bytes_ >
@@ -179,6 +193,52 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
     const StreamSchema marks = import_marks_schema();
     DUNLIN_TRY(take(now, {marks, Rows(marks.fields.size())}));
   }
+  DUNLIN_TRY(
+      buffer(now, append, track, append.since_boot ? std::optional(options_.boot) : std::nullopt));
+  boot_.timeless = boot_.timeless || append.since_boot;
+  c_.stats.readings_appended += append.rows.size();
+  if (append.rows.empty()) report_durable();
+  start_write(now);
+  return {};
+}
+
+// Returns whether readings go to the track of withheld readings instead of their usual one.
+bool Origin::withholds(const Append& append, const OwnTrack& home, const Define& define) {
+  return c_.budget.memory().withholds && !home.policy.urgent && append.import == 0 &&
+         defines_cost_ < kOwnDefinitionsMax / 2 && withheld_stream(define.id) != nullptr;
+}
+
+const Define* Origin::withheld_stream(std::uint64_t id) {
+  const auto define = std::ranges::find(defines_, id, &Define::id);
+  if (define == defines_.end()) return nullptr;
+  const auto [known, fresh] = has_summaries_.try_emplace(id);
+  if (fresh) known->second = summary_schema(define->schema).has_value();
+  return known->second ? &*define : nullptr;
+}
+
+void Origin::add_summaries(const Moment& now, const LogId& log, Interval entries,
+                           std::vector<SummaryRows> summaries) {
+  OwnTrack& track = owner_of({{}, {}, kSummariesTrack});
+  LinkMemory& memory = c_.budget.change();
+  for (SummaryRows& each : summaries) {
+    const Result<void> taken =
+        buffer(now, {std::move(each.schema), std::move(each.rows)}, track, each.boot);
+    if (taken.ok()) continue;
+    memory.released[log.epoch].insert(entries);
+    c_.notice(Notice::Kind::storage_failed, c_.self(),
+              "sending raw readings, because the log refuses their summaries: " +
+                  taken.error().message());
+  }
+  cut_pending(now, track);
+  memory.summarised_epoch = log.epoch;
+  memory.summarised = entries.last;
+  start_write(now);
+}
+
+// Checks readings, and adds them to the pending ones. `home` is the usual track of their stream.
+Result<void> Origin::buffer(const Moment& now, const Append& append, OwnTrack& home,
+                            std::optional<std::uint64_t> boot) {
+  const Rows& rows = append.rows;
   auto known = streams_.find(append.schema.name);
   std::optional<StreamMapping> fresh;
   if (known == streams_.end() || known->second.incoming != append.schema ||
@@ -209,9 +269,8 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
   }
   const StreamMapping& mapping = known->second;
   last_ticket_ = std::max(last_ticket_, append.ticket);
-  const std::optional<std::uint64_t> boot =
-      append.since_boot ? std::optional(options_.boot) : std::nullopt;
-  boot_.timeless = boot_.timeless || append.since_boot;
+  OwnTrack& track =
+      withholds(append, home, mapping.latest) ? owner_of({{}, {}, kWithheldTrack}) : home;
   if (append.import != track.import ||
       (append.import != 0 && append.schema.name != track.imported_stream)) {
     cut_pending(now, track);
@@ -220,7 +279,7 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
   }
   // The mark of an import counts as a reading. Its bytes fit into the reserve of an entry.
   const std::size_t readings_max = std::min<std::size_t>(
-      track.policy.flush_readings, append.import != 0 ? kEntryReadingsMax - 1 : SIZE_MAX);
+      home.policy.flush_readings, append.import != 0 ? kEntryReadingsMax - 1 : SIZE_MAX);
   Samples* samples = nullptr;
   for (std::size_t row = 0; row < rows.size(); ++row) {
     const std::size_t bytes = sizes[row];
@@ -238,17 +297,14 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
     track.pending_readings += 1;
     track.pending_bytes += bytes;
     unwritten_bytes_ += bytes;
-    if (track.pending_readings >= readings_max || track.pending_bytes >= track.policy.flush_bytes) {
+    if (track.pending_readings >= readings_max || track.pending_bytes >= home.policy.flush_bytes) {
       cut_pending(now, track);
       samples = nullptr;
     }
   }
-  if (rows.empty()) report_durable();
-  c_.stats.readings_appended += rows.size();
-  if (track.pending_readings > 0 && !track.flush_at)
-    track.flush_at =
-        (append.since == Instant{} ? now.mono : append.since) + track.policy.flush_interval;
-  start_write(now);
+  const Instant due =
+      (append.since == Instant{} ? now.mono : append.since) + home.policy.flush_interval;
+  if (track.pending_readings > 0) track.flush_at = std::min(due, track.flush_at.value_or(due));
   return {};
 }
 
@@ -317,6 +373,7 @@ void Origin::cut_entry(const Moment& now, OwnTrack& track, std::vector<Op> ops) 
   const Result<ChainLink> link = track.cut.add({track.next_seq, hlc, std::move(ops)}, track.hash);
   // Adding the entry cannot fail, because we overestimated its size while buffering its readings.
   DUNLIN_CHECK(link.ok());
+  entries_cut_ += 1;
   track.next_seq += 1;
   track.hash = link->after;
   unwritten_bytes_ += link->canonical_bytes;
@@ -359,6 +416,7 @@ void Origin::take_cut(OwnTrack& track, OwnWrite& write) {
 
 bool Origin::has_work() const {
   return !control_.cut.empty() || !releases_.empty() || !rollbacks_.empty() ||
+         c_.budget.write_due() ||
          std::any_of(tracks_.begin(), tracks_.end(),
                      [](const OwnTrack& t) { return !t.cut.empty(); });
 }
@@ -384,6 +442,8 @@ void Origin::start_write(const Moment& now) {
   write->releases = std::exchange(releases_, {});
   write->rollbacks = std::exchange(rollbacks_, {});
   write->epoch = std::exchange(fresh_epoch_, {});
+  write->link = c_.budget.take_memory();
+  write->entries_cut = entries_cut_;
   for (const auto& [source, position] : reached_) write->sources.push_back({source, position});
   reached_.clear();
   write->segments.insert(write->segments.begin(), kept_.begin(), kept_.end());
@@ -438,7 +498,8 @@ void Origin::emit(const OwnWrite& write) {
              .releases = write.releases,
              .rollbacks = write.rollbacks,
              .sources = write.sources,
-             .epoch = write.epoch},
+             .epoch = write.epoch,
+             .link = write.link},
             write.token};
   for (const SegmentRecord& segment : write.segments) uplink_.written(segment.info);
   if (acks_due_) {
@@ -474,6 +535,7 @@ bool Origin::on_write_finished(const Moment& now, const WriteFinished& finished)
     return true;  // the deletions freed space, so retry the write
   }
   disk_full_ = false;
+  entries_stored_ = done.entries_cut;
   report_durable();
   start_write(now);
   return true;
@@ -617,6 +679,12 @@ Result<void> Origin::move(const Moment& now, const StoredSegment& segment, Seq l
     // Skip entries that stay in the old log. Also skip the entry that ends a snapshot of the
     // tables, because it refers to sequence numbers of the old log.
     if (entry.seq <= last || snapshot_ended_by(entry)) continue;
+    // Withheld readings would get summaries a second time, so only their summaries stay.
+    if (header.log.track == kWithheldTrack && entry.seq <= c_.summarised(header.log)) {
+      c_.notice(Notice::Kind::reduced, c_.self(),
+                "the repair of " + header.log.to_string() + " keeps only summaries");
+      continue;
+    }
     for (Op& op : entry.ops) {
       const auto* change = std::get_if<UnknownOp>(&op);
       if (change != nullptr && change->code == kChangeCode)

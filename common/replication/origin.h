@@ -8,6 +8,7 @@
 #include "common/replication/context.h"
 #include "common/replication/origin_options.h"
 #include "common/replication/stream_mapping.h"
+#include "common/replication/summary_table.h"
 #include "common/replication/uplink.h"
 
 namespace dunlin::replication {
@@ -43,6 +44,19 @@ class Origin {
   // entry is durable, or was dropped because the node switched to new logs. Until then, further
   // calls return `backpressure`. An error changes nothing.
   Result<void> change(const Moment& now, const Change& change);
+
+  // Return how many entries this run has made, and how many of those are durable.
+  std::uint64_t entries_cut() const { return entries_cut_; }
+  std::uint64_t entries_stored() const { return entries_stored_; }
+
+  // Returns the definition with this id, or null if it is unknown or can have no summaries.
+  const Define* withheld_stream(std::uint64_t id);
+  // Writes the summaries of withheld `entries` in one commit. If the log refuses some, it releases
+  // the entries instead.
+  void add_summaries(const Moment& now, const LogId& log, Interval entries,
+                     std::vector<SummaryRows> summaries);
+  // Returns whether the disk bound waits for summaries, so that it can delete withheld entries.
+  bool take_need_for_summaries() { return std::exchange(needs_summaries_, false); }
 
   // Handles the result of a storage write. Returns false if this object did not request the write.
   bool on_write_finished(const Moment& now, const WriteFinished& finished);
@@ -108,13 +122,18 @@ class Origin {
     std::vector<Rollback> rollbacks;
     std::vector<ReadSource> sources;
     std::optional<Epoch> epoch;
+    std::optional<Bytes> link;
+    std::uint64_t entries_cut = 0;  // when the write began
     std::size_t canonical_bytes = 0;
     Ticket first_ticket = 0;     // id of the oldest append that this write stores; 0: none
     std::optional<Instant> due;  // the flush deadline of the write's oldest readings
     bool late = false;           // we have already logged that this write is late
   };
   Result<void> take(const Moment& now, const Append& append);
+  Result<void> buffer(const Moment& now, const Append& append, OwnTrack& home,
+                      std::optional<std::uint64_t> boot);
   OwnTrack& track_for(const std::string& stream);
+  bool withholds(const Append& append, const OwnTrack& home, const Define& define);
   Samples& pending_samples(OwnTrack& track, std::uint64_t stream, std::size_t fields,
                            std::optional<std::uint64_t> boot);
   void cut_pending(const Moment& now, OwnTrack& track);
@@ -146,6 +165,7 @@ class Origin {
   std::uint64_t held_by(const OwnTrack& track) const;
   std::optional<Seq> first_acked(const LogId& log);
   void enforce_bounds();
+  bool has_withheld();
   void make_room(OwnTrack& track, std::uint64_t bytes, Listing::Kind kind);
   void list(OwnTrack& track, const Listing& listing, Seq from);
   void thin(OwnTrack& track, const LogId& log, std::uint64_t bytes);
@@ -164,6 +184,9 @@ class Origin {
   std::vector<Define> defines_;   // the stream definitions in the current logs
   std::size_t defines_cost_ = 0;  // their definition_cost()
   std::uint64_t last_stream_id_ = 0;
+  std::map<std::uint64_t, bool> has_summaries_;  // caches summary_schema(), by the stream's id
+  bool needs_summaries_ = false;
+  std::uint64_t entries_cut_ = 0, entries_stored_ = 0;
   BootTime boot_;
   std::size_t unwritten_bytes_ = 0;  // encoded size of all readings that are not durable yet
   std::optional<OwnWrite> write_;

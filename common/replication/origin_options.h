@@ -22,6 +22,7 @@ struct TrackPolicy {
   Duration flush_interval = std::chrono::seconds(5);
   std::uint64_t bytes_max = 0;  // limit on this log's stored bytes; 0: no limit of its own
   Overflow overflow = Overflow::drop_oldest;
+  bool urgent = false;  // as in TrackOptions
 };
 // Returns the number of the track (parallel log) with this name: 1 for "samples", else a hash of
 // the name. The number therefore does not depend on the order of tracks in the configuration.

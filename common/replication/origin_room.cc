@@ -90,6 +90,7 @@ void Origin::enforce_bounds() {
     if (above == 0 && needed == 0) track.refusing = false;
     if (above > 0) make_room(track, above, Listing::Kind::any);
     if (is_near(held, track.policy.bytes_max)) crowded.push_back(&track);
+    if (track.policy.track == kWithheldTrack) continue;
     const bool better = giver == nullptr || (giver->refusing && !track.refusing) ||
                         (giver->refusing == track.refusing && held >= most);
     if (better) {
@@ -106,18 +107,33 @@ void Origin::enforce_bounds() {
       return track.trimming;
     };
     if (!gives(*giver) && std::ranges::none_of(tracks_, gives))
-      make_room(*giver, needed, Listing::Kind::any);
+      make_room(has_withheld() ? owner_of({{}, {}, kWithheldTrack}) : *giver, needed,
+                Listing::Kind::any);
   } else if (const std::uint64_t welcome = room_lacking(options_.disk_free_min); welcome > 0) {
     make_room(*giver, welcome, Listing::Kind::acked);
   }
   const bool little_free =
       options_.disk_free_min > 0 &&
       used_.room(options_.disk_free_min / kReserveShare) < options_.disk_free_min / kNearShare;
-  if (little_free || is_near(used_.bytes, options_.storage_bytes_max)) crowded.push_back(giver);
+  if ((little_free || is_near(used_.bytes, options_.storage_bytes_max)) && !has_withheld())
+    crowded.push_back(giver);
   c_.running_out.clear();
   for (const auto& [log, held] : used_.own) {
     if (std::count(crowded.begin(), crowded.end(), &owner_of(log)) > 0) c_.running_out.insert(log);
   }
+}
+
+// Returns whether there are withheld entries to delete. They go before all unacknowledged others,
+// because their summaries remain.
+bool Origin::has_withheld() {
+  return std::ranges::any_of(used_.own, [&](const auto& each) {
+    const auto& [log, bytes] = each;
+    if (log.track != kWithheldTrack || bytes == 0 || stuck_.contains(log) || log == moving_log_)
+      return false;
+    IntervalSet held = c_.table.log(log).state.held();
+    held.erase(leaving_[log]);
+    return !held.empty();
+  });
 }
 
 // Returns the oldest acknowledged entry that is still stored and not queued for deletion.
@@ -155,7 +171,7 @@ void Origin::make_room(OwnTrack& track, std::uint64_t bytes, Listing::Kind kind)
   }
   if (kind == Listing::Kind::any) {
     if (!best && moving_log_) return;
-    track.refusing = !best;
+    track.refusing = !best && track.policy.track != kWithheldTrack;
     if (!best) return;
   }
   if (best) list(track, *best, from);
@@ -242,10 +258,12 @@ bool Origin::on_oldest_listed(const Moment& now, const OldestListed& listed) {
   }
   // Space may have become free while storage was listing segments. So check again that we need room
   // before deleting unacknowledged entries.
+  const bool withheld = log.track == kWithheldTrack;
   const bool needed = excess() > 0 || excess_of(track) > 0;
-  const bool may_lose =
-      needed && (kind == Listing::Kind::stretch ||
-                 (kind == Listing::Kind::any && overflow == Overflow::drop_oldest));
+  const bool withheld_go_first = !withheld && excess_of(track) == 0 && has_withheld();
+  const bool may_lose = !withheld_go_first && needed &&
+                        (kind == Listing::Kind::stretch ||
+                         (kind == Listing::Kind::any && overflow == Overflow::drop_oldest));
   const IntervalSet& acked = c_.table.log(log).state.acked();
   std::vector<OldSegment> dropped;
   bool freed = false;
@@ -254,11 +272,19 @@ bool Origin::on_oldest_listed(const Moment& now, const OldestListed& listed) {
     // Skip a segment of which gateways have acknowledged only a part.
     if (!safe && !may_lose && kind == Listing::Kind::acked) continue;
     if (!safe && !may_lose) break;
+    if (!safe && withheld && old.release.interval.last > c_.summarised(log)) {
+      needs_summaries_ = true;
+      break;
+    }
     freed = true;
     if (let_go(old) && !safe) dropped.push_back(old);
   }
   if (freed) {
     track.refusing = false;
+  } else if (needs_summaries_) {
+    // The next measurement of the disk tries again.
+  } else if (needed && withheld_go_first) {
+    make_room(owner_of({{}, {}, kWithheldTrack}), bytes, Listing::Kind::any);
   } else if (needed && kind == Listing::Kind::acked) {
     list(track, {log, bytes, Listing::Kind::any}, 1);
   } else if (needed && overflow == Overflow::drop_alternate && kind != Listing::Kind::stretch) {
@@ -289,8 +315,9 @@ void Origin::declare_lost(const Moment& now, const LogId& log,
   IntervalSet held = c_.table.log(log).state.held();
   held.erase(leaving_[log]);
   bound_lost(lost, held, kLostRangesMax);
-  c_.stats.lost_entries[to_string(owner_of(log).policy.overflow)] += entries;
-  c_.notice(Notice::Kind::lost, c_.self(),
+  const bool reduced = log.track == kWithheldTrack;
+  if (!reduced) c_.stats.lost_entries[to_string(owner_of(log).policy.overflow)] += entries;
+  c_.notice(reduced ? Notice::Kind::reduced : Notice::Kind::lost, c_.self(),
             std::to_string(entries) + " entries with " + std::to_string(readings) +
                 " readings were deleted from " + log.to_string());
   cut_entry(now, control_, {Lost{log.epoch, log.track, lost}});

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <map>
 #include <memory>
 #include <optional>
@@ -28,6 +29,7 @@ struct FetchState {
   // The last log in our previous request. The next request starts after it, so all logs get a turn.
   std::pair<Epoch, Track> asked_last = {};
   std::map<LogId, Offer> offers = {};
+  std::optional<Instant> waited_since = {};  // since when we have left the peer to another gateway
 };
 
 // The state of comparing logs with one peer, including a rate limit for the messages.
@@ -56,6 +58,11 @@ struct PeerRecord {
   // its request to compare logs, which other agents never send.
   bool mirror = false;
   bool keeps_cell = false, keeps_fleet = false;
+  bool continues = false;  // it has the capability kContinues
+  // The longest silence of an agent with a schedule; zero for others. Its reports renew both
+  // members.
+  Duration contact{};
+  bool sleeps = false;
 
   bool up = false;
   Instant last_heard{};
@@ -87,8 +94,13 @@ struct PeerRecord {
     Vector::Storage storage;
     Vector::Inputs inputs;
     Instant at;
+    std::optional<LinkReport> link = {};
   };
   std::optional<Report> report = {};
+  Instant continued_at{};  // when its last Continuation came
+  void set_contact(std::uint64_t seconds) {
+    contact = std::chrono::seconds(std::clamp<std::uint64_t>(seconds, 1, 40 * 86'400));
+  }
 
   // The logs to which the peer has subscribed, and the group of nodes in which it listens for them.
   struct Subscription {

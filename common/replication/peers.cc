@@ -1,6 +1,7 @@
 #include "common/replication/peers.h"
 
 #include <algorithm>
+#include <charconv>
 
 #include "common/base/check.h"
 #include "common/base/sha256.h"
@@ -74,6 +75,19 @@ void Peers::update(PeerRecord& peer, const Hello& hello) {
   peer.mirror = says_mirror(hello.capabilities);
   peer.keeps_cell = says(hello.capabilities, kKeepsCell);
   peer.keeps_fleet = says(hello.capabilities, kKeepsFleet);
+  peer.continues = says(hello.capabilities, kContinues);
+  const bool same_run = peer.nonce == hello.nonce && peer.contact > Duration{};
+  if (!same_run) {
+    peer.contact = {};
+    peer.sleeps = false;
+  }
+  for (const std::string& text : hello.capabilities) {
+    if (same_run || !(text.starts_with(kPaced) || text.starts_with(kSleeps))) continue;
+    std::uint64_t seconds = 0;
+    std::from_chars(text.data() + text.find('/') + 1, text.data() + text.size(), seconds);
+    peer.set_contact(seconds);
+    peer.sleeps = text.starts_with(kSleeps);
+  }
   peer.role = hello.role;
   peer.name = hello.name;
   peer.nonce = hello.nonce;

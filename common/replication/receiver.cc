@@ -62,8 +62,9 @@ Imported imported(const WriteFinished& finished) {
 // ---- segments that arrive ----
 
 void Receiver::on_segments(const Moment& now, const NodeId& peer, CellIndex cell,
-                           const Segments& segments, const Prepared& prepared) {
+                           const Segments& segments, const Prepared& prepared, bool quiet) {
   Batch batch;
+  batch.quiet = quiet;
   batch.lane = segments.lane;
   batch.cell = cell;
   batch.from = peer;
@@ -96,6 +97,33 @@ void Receiver::on_segments(const Moment& now, const NodeId& peer, CellIndex cell
     if (header.ok() && holds_tables(header->log.track))
       fetcher_.on_relayed(now, peer, header->log, header->last);
   }
+}
+
+std::shared_ptr<const Bytes> Receiver::complete(const NodeId& origin, const Continuation& message) {
+  const auto [begin, end] = c_.table.of(origin);
+  for (auto it = begin; it != end; ++it) {
+    const auto& [log, record] = *it;
+    const Seq previous = message.first - 1;
+    const Hash* before = record.state.head() == previous ? &record.state.head_hash()
+                                                         : record.state.hash_after(previous);
+    for (auto write = writes_.rbegin();
+         before == nullptr && write != writes_.rend() && record.writing().contains(previous);
+         ++write) {
+      for (const SegmentRecord& segment : write->second.segments) {
+        if (segment.info.log == log && segment.info.last == previous) before = &segment.info.after;
+      }
+    }
+    if (before == nullptr ||
+        !std::equal(message.before.begin(), message.before.end(), before->begin()))
+      continue;
+    const bool compressed = message.payload_size > 0;
+    return std::make_shared<const Bytes>(
+        encode_segment({log, message.first, message.last, *before, message.needs,
+                        compressed ? PayloadCodec::columns_zstd : PayloadCodec::columns,
+                        compressed ? message.payload_size : message.payload.size(), message.payload,
+                        message.signature}));
+  }
+  return nullptr;
 }
 
 void Receiver::on_import(const Moment& now, const Import& brought) {
@@ -433,7 +461,9 @@ bool Receiver::on_write_finished(const Moment& now, const WriteFinished& finishe
   }
   if (done.imported) c_.outputs.push_back(imported(finished));
   forwarder_.stored(now, news, done.cell, done.lane);
-  for (const auto& [origin, durable] : origins) acknowledge(now, done.from, origin, durable);
+  for (const auto& [origin, durable] : origins) {
+    if (!done.quiet) acknowledge(now, done.from, origin, durable);
+  }
   if (done.request != 0)
     fetcher_.on_written(now, done.from, done.request, ok ? done.bytes : 0, !news.empty());
   for (const auto& [origin, durable] : origins) retry_waiting(now, origin);

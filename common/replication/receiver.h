@@ -24,9 +24,11 @@ class Receiver {
         forwarder_(forwarder),
         ack_schedule_(context.timers) {}
 
-  // Verifies and stores the segments that `peer` sent in `cell`.
+  // Verifies and stores the segments that `peer` sent in `cell`. If `quiet`, it does not answer.
   void on_segments(const Moment& now, const NodeId& peer, CellIndex cell, const Segments& segments,
-                   const Prepared& prepared = {});
+                   const Prepared& prepared = {}, bool quiet = false);
+  // Rebuilds the segment of a Continuation. Returns null if the entry before it is not here.
+  std::shared_ptr<const Bytes> complete(const NodeId& origin, const Continuation& continuation);
   // Handles a node's claim that its log extends to `head`, and fetches any missing entries. Returns
   // `too_large` if the LogTable has no room for the log.
   Result<void> on_claim(const Moment& now, const LogId& log, Seq head);
@@ -58,6 +60,7 @@ class Receiver {
     std::uint64_t request = 0;  // id of our request that the segments answer; 0: none
     std::vector<SegmentRecord> segments;
     bool imported = false;  // an operator imports the segments from a file and awaits the result
+    bool quiet = false;     // the origin wants no answer
     Retire retire;
     std::vector<KnownNode> members;
     std::vector<Quarantined> refused;

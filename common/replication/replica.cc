@@ -31,8 +31,14 @@ Replica::Replica(ReplicaOptions options, Nonce nonce, Signer& signer, Verifier& 
       anti_entropy_(context_, fetcher_, options_.role,
                     options_.role == Role::agent && !options_.interest.beyond_cell()),
       authority_relay_(context_, receiver_, options_.role == Role::gateway),
-      responder_(context_),
-      time_sync_(context_) {
+      responder_(context_, options_.link.catch_up_bytes_per_second),
+      time_sync_(context_),
+      pacer_(context_, origin_, uplink_, responder_, options_.link) {
+  context_.budget = Budget(options_.link);
+  context_.schedule.paced = options_.link.paced();
+  for (const TrackPolicy& policy : options_.origin.tracks) {
+    if (policy.urgent) context_.schedule.urgent.insert(policy.track);
+  }
   context_.table_logs.limits = options_.receiver.tables;
   if (context_.peers.backbone()) anti_entropy_.keep(*context_.peers.backbone());
   if (options_.interest.keeps_cell()) anti_entropy_.keep(0);
@@ -66,6 +72,13 @@ Result<void> Replica::start(const Moment& now, ReplicaStart start) {
     context_.clock.learn(Instant(Duration(anchor.monotonic_us)), anchor.utc_us,
                          Duration(anchor.uncertainty_us));
   }
+  const Result<LinkMemory> memory = decode_link_memory(start.link);
+  if (!memory.ok() && !start.link.empty())
+    context_.notice(Notice::Kind::storage_failed, self(),
+                    "the link's count begins anew: " + memory.error().message());
+  context_.budget.start(now, memory.ok() ? *memory : LinkMemory());
+  context_.budget.advance(now.mono, context_.clock.utc(now));
+  pacer_.start(now);
   DUNLIN_ASSIGN(will_, make_hello(now, NodeState::down));
   uplink_.start(now);
   DUNLIN_TRY(origin_.start(now, start.own_streams, start.own_lost, known));
@@ -74,6 +87,7 @@ Result<void> Replica::start(const Moment& now, ReplicaStart start) {
 }
 
 Result<void> Replica::step(const Moment& now, Input input) {
+  context_.budget.advance(now.mono, context_.clock.utc(now));
   const Result<void> result = on_input(now, input);
   after_step(now);
   return result;
@@ -89,7 +103,13 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
   } else if (std::holds_alternative<LinkUp>(input)) {
     on_link_up(now);
   } else if (std::holds_alternative<LinkDown>(input)) {
-    on_link_down();
+    on_link_down(now);
+  } else if (const auto* counted = std::get_if<LinkUsed>(&input)) {
+    pacer_.on_used(now, *counted);
+  } else if (const auto* order = std::get_if<LinkOrder>(&input)) {
+    pacer_.on_order(now, *order);
+  } else if (std::holds_alternative<SendNow>(input)) {
+    pacer_.hurry(now);
   } else if (const auto* write = std::get_if<WriteFinished>(&input)) {
     if (last_seen_token_ == write->token) {
       last_seen_token_.reset();
@@ -101,7 +121,8 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
     // Offer the result to each component in turn. If none still waits for this read, drop the
     // result.
     (void)(uplink_.on_read_finished(now, *read) || branch_repair_.on_read_finished(now, *read) ||
-           authority_relay_.on_read_finished(*read) || responder_.on_read_finished(now, *read));
+           authority_relay_.on_read_finished(*read) || responder_.on_read_finished(now, *read) ||
+           pacer_.on_read_finished(now, *read));
   } else if (const auto* listed = std::get_if<OldestListed>(&input)) {
     DUNLIN_CHECK(origin_.on_oldest_listed(now, *listed));
   } else if (const auto* used = std::get_if<StorageUsed>(&input)) {
@@ -136,7 +157,12 @@ void Replica::after_step(const Moment& now) {
 
   const Uplink::News news = uplink_.take_news();
   if (news.acks) origin_.on_acks_changed(now);
-  if (!news.written.empty()) forwarder_.written(news.written);
+  if (news.acks) uplink_.forget_delivered();
+  if (!news.written.empty()) {
+    context_.schedule.paced ? pacer_.on_written(now, news.written)
+                            : forwarder_.written(news.written);
+  }
+  if (news.round_due) pacer_.on_gateway_up();
 
   // Start repairs before closing old logs, because a diverged log must be repaired before it is
   // closed.
@@ -153,10 +179,13 @@ void Replica::after_step(const Moment& now) {
   anti_entropy_.tick(now);
   subscriber_.tick(now);
   origin_.check_clock(now);
+  pacer_.tick(now);
 
   // Announce this node again if peers need its time, or if it may now list its logs because they
   // were checked for forks. Do this last, so that the list includes a log that was just repaired.
-  const bool names_heads = news.confirmed && context_.link_up;
+  // A paced agent spares that Hello, unless only a Hello can introduce its former logs.
+  const bool names_heads = news.confirmed && context_.link_up &&
+                           (!context_.schedule.paced || uplink_.has_former_unsent());
   if (time_sync_.tick(now) || names_heads) publish_hello(now);
 
   set_timers();
@@ -180,6 +209,7 @@ void Replica::on_deadline(const Moment& now) {
   if (due(Timer::forward)) forwarder_.on_deadline(now);
   if (due(Timer::digest)) anti_entropy_.on_deadline(now);
   if (due(Timer::authority)) authority_relay_.on_deadline();
+  if (due(Timer::respond)) responder_.on_deadline();
   if (due(Timer::last_seen)) write_last_seen(now);
 }
 
@@ -192,6 +222,7 @@ void Replica::set_timers() {
   timers[Timer::repair] = branch_repair_.next_deadline();
   timers[Timer::fetch] = fetcher_.next_deadline();
   timers[Timer::digest] = anti_entropy_.next_deadline();
+  timers[Timer::pace] = pacer_.next_deadline();
   timers[Timer::seal] = seal_schedule_.next_deadline();
 }
 

@@ -8,6 +8,7 @@
 #include "common/replication/authority_relay.h"
 #include "common/replication/branch_repair.h"
 #include "common/replication/origin.h"
+#include "common/replication/pacer.h"
 #include "common/replication/receiver.h"
 #include "common/replication/responder.h"
 #include "common/replication/seal_schedule.h"
@@ -33,6 +34,7 @@ struct ReplicaOptions {
   std::uint64_t seed = 1;
   std::string version = {};  // the program's version, announced to peers; may be empty
   std::vector<std::string> capabilities = {};  // further features to announce to peers
+  LinkOptions link = {};                       // for agents
 };
 
 // The persistent state from which a replica starts.
@@ -49,6 +51,7 @@ struct ReplicaStart {
   std::vector<LogId> forked = {};  // logs of which two conflicting versions exist
   std::vector<std::pair<Hlc, Revoke>> revocations = {};
   std::map<NodeId, Bytes> certificates = {};
+  Bytes link = {};  // an encoded LinkMemory; empty if none is stored
 };
 
 // One node's part in replication: a state machine without I/O. Agents, gateways and simulations use
@@ -76,6 +79,13 @@ class Replica {
   // Returns the MQTT last will: a Hello message that announces this node as offline.
   Bytes will() const { return will_; }
 
+  // Returns what the transport should do with the connection. Check it after start() and each step.
+  LinkMode link_mode() const { return pacer_.mode(); }
+  LinkTrouble link_trouble() const { return pacer_.trouble(); }
+  // Returns whether an Ack is due. It is not while entries wait for a round, or went out quietly.
+  bool awaits_ack() const { return uplink_.awaits_ack(); }
+  bool round_runs() const { return pacer_.round_runs(); }
+
   const Stats& stats() const { return context_.stats; }
   // Adds readings that a sensor input rejected to this node's count of refused readings.
   void count_refused(std::uint64_t readings) { context_.inputs.refused(readings); }
@@ -84,11 +94,13 @@ class Replica {
   void set_failing(const Moment& now, std::vector<std::string> types) {
     context_.inputs.failing(std::move(types));
     uplink_.say_soon(now);
+    after_step(now);
   }
   // Sets the problems that this node reports to gateways, within the limits of messages.h.
   void set_problems(const Moment& now, std::vector<Vector::Problem> problems) {
     context_.inputs.problems(std::move(problems));
     uplink_.say_soon(now);
+    after_step(now);
   }
   const NodeId& self() const { return context_.self(); }
   Epoch epoch() const { return context_.epoch; }
@@ -132,7 +144,7 @@ class Replica {
   void publish_hello(const Moment& now);
   void clear_hello(const NodeId& node, TopicClass topic);
   void on_link_up(const Moment& now);
-  void on_link_down();
+  void on_link_down(const Moment& now);
   Result<void> on_hello(const Moment& now, const Received& received, const Hello& hello,
                         const LaterFields& later);
   void on_will(const Moment& now, const Hello& will, PeerRecord& peer);
@@ -158,7 +170,9 @@ class Replica {
                              const LaterFields& later);
   Result<void> on_fetch(const Moment& now, const NodeId& requester, const Fetch& fetch);
   Result<void> on_segments(const Moment& now, const Received& received, const Segments& segments,
-                           Nonce instance);
+                           Nonce instance, bool quiet = false);
+  Result<void> on_continuation(const Moment& now, const Received& received,
+                               const Continuation& continuation, Nonce instance);
   Result<void> on_follow(const Moment& now, const Received& received, const Follow& follow);
   void send_followed(const NodeId& agent, CellIndex cell, const std::vector<Followed>& follows);
   void offer(const NodeId& gateway, const std::vector<LogId>& logs);
@@ -191,6 +205,7 @@ class Replica {
   AuthorityRelay authority_relay_;
   Responder responder_;
   TimeSync time_sync_;
+  Pacer pacer_;
   std::optional<Token> last_seen_token_;  // identifies the pending write of last-seen times
   Bytes will_;
 };

@@ -1,6 +1,7 @@
 // The part of Replica that handles peers' messages and controls access to logs.
 #include <algorithm>
 
+#include "common/log/limits.h"
 #include "common/replication/replica.h"
 
 namespace dunlin::replication {
@@ -16,12 +17,15 @@ bool belongs_on(TopicClass topic, const Message& message) {
       return std::holds_alternative<Hello>(message);
     case TopicClass::gossip:
       return std::holds_alternative<Vector>(message) || std::holds_alternative<Digest>(message);
-    case TopicClass::authority:
     case TopicClass::live:
+      return std::holds_alternative<Segments>(message) ||
+             std::holds_alternative<Continuation>(message);
+    case TopicClass::authority:
     case TopicClass::bulk:
       return std::holds_alternative<Segments>(message);
     case TopicClass::inbox:
-      return !std::holds_alternative<Hello>(message);
+      return !std::holds_alternative<Hello>(message) &&
+             !std::holds_alternative<Continuation>(message);
   }
   return false;
 }
@@ -84,6 +88,8 @@ Result<void> Replica::dispatch(const Moment& now, const Received& received,
   if (const auto* fetch = std::get_if<Fetch>(&message)) return on_fetch(now, sender, *fetch);
   if (const auto* segments = std::get_if<Segments>(&message))
     return on_segments(now, received, *segments, envelope.nonce);
+  if (const auto* continuation = std::get_if<Continuation>(&message))
+    return on_continuation(now, received, *continuation, envelope.nonce);
   if (const auto* follow = std::get_if<Follow>(&message)) return on_follow(now, received, *follow);
   context_.stats.unknown.messages += 1;  // this message type is from a newer protocol version
   return {};
@@ -98,8 +104,14 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
   DUNLIN_TRY(context_.members.check(sender));
   heard(now, received, instance);
   const Peers& peers = context_.peers;
-  if (PeerRecord* const peer = context_.peers.find(sender); peer != nullptr && vector.storage)
-    peer->report = {*vector.storage, vector.inputs.value_or(Vector::Inputs{}), now.mono};
+  if (PeerRecord* const peer = context_.peers.find(sender); peer != nullptr && vector.storage) {
+    peer->report = {*vector.storage, vector.inputs.value_or(Vector::Inputs{}), now.mono,
+                    vector.link};
+    if (vector.link && vector.link->contact_seconds > 0) {
+      peer->set_contact(vector.link->contact_seconds);
+      peer->sleeps = vector.link->sleeps;
+    }
+  }
   // While no gateway is online, an agent that stores our logs takes its place. Use that agent's
   // report to check our logs for forks and to learn which entries arrived.
   const bool stands_in =
@@ -116,8 +128,10 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
     return {};
   // An agent has reported its newest entries, so reply with the entries that we store. If it sent
   // the report directly to us instead of broadcasting it, it also wants a signed acknowledgement.
-  answer_origin(sender);
-  if (options_.role == Role::gateway && received.topic == TopicClass::inbox)
+  // The Ack alone answers a report that asks for one.
+  const bool wants_ack = vector.link && vector.link->wants_ack;
+  if (!wants_ack) answer_origin(sender);
+  if (options_.role == Role::gateway && (received.topic == TopicClass::inbox || wants_ack))
     receiver_.sign_soon(now, sender);
   for (const Vector::Item& item : vector.logs) {
     // Ignore logs that we do not know yet, because this report is unsigned and could be forged.
@@ -154,9 +168,12 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
       }
     } else if (options_.role == Role::gateway && digest.roots == DigestPair{} &&
                digest.leaves.size() == 1 && digest.leaves[0].last) {
-      // The agent offers logs that this gateway lacks, for example after losing its database.
+      // The agent offers logs that this gateway lacks, for example after losing its database. It
+      // also offers the withheld readings that it has released.
       for (const Digest::Log& log : digest.leaves[0].logs) {
-        if (is_kept_whole(log.item.log.track)) fetcher_.on_offer(now, sender, log);
+        const LogId& id = log.item.log;
+        if (is_kept_whole(id.track) || (id.track == kWithheldTrack && id.node == sender))
+          fetcher_.on_offer(now, sender, log);
       }
       return {};
     }
@@ -217,6 +234,8 @@ Result<void> Replica::on_fetch(const Moment& now, const NodeId& requester, const
   if (allowed.wants.empty() && !fetch.wants.empty()) return {};
   for (Fetch::Want& want : allowed.wants) {
     if (want.log.track == kControlTrack && want.wanted.contains(1)) complete_key_request(want);
+    if (want.log.track == kWithheldTrack && want.log.node == self())
+      want.wanted.erase(context_.released(want.log).complement({1, kSeqMax}));
   }
   return responder_.on_fetch(now, requester, allowed);
 }
@@ -252,7 +271,7 @@ std::vector<LogId> Replica::tables_of_epoch(const LogId& log) const {
 }
 
 Result<void> Replica::on_segments(const Moment& now, const Received& received,
-                                  const Segments& segments, Nonce instance) {
+                                  const Segments& segments, Nonce instance, bool quiet) {
   if (received.topic == TopicClass::authority)
     return authority_relay_.on_segments(now, received.topic_node, segments);
   if (options_.role == Role::agent && received.topic == TopicClass::inbox)
@@ -273,7 +292,22 @@ Result<void> Replica::on_segments(const Moment& now, const Received& received,
       return header.ok() && !takes(received, header->log);
     });
   }
-  receiver_.on_segments(now, received.topic_node, received.cell, fresh, received.prepared);
+  receiver_.on_segments(now, received.topic_node, received.cell, fresh, received.prepared, quiet);
+  return {};
+}
+
+Result<void> Replica::on_continuation(const Moment& now, const Received& received,
+                                      const Continuation& continuation, Nonce instance) {
+  const NodeId& sender = received.topic_node;
+  if (!keeps_others()) return {};
+  DUNLIN_TRY(context_.members.check(sender));
+  heard(now, received, instance);
+  if (PeerRecord* const peer = context_.peers.find(sender)) peer->continued_at = now.mono;
+  if (auto segment = receiver_.complete(sender, continuation))
+    return on_segments(now, received, {.segments = {std::move(segment)}}, instance, true);
+  // The Vector makes the sender report its logs, and we then fetch what we lack. A mirror gets it
+  // from a gateway instead.
+  if (options_.role == Role::gateway) receiver_.send_vector(sender);
   return {};
 }
 

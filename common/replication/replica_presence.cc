@@ -13,6 +13,8 @@ std::vector<std::string> Replica::capabilities() const {
   if (interest.keeps_cell()) capabilities.emplace_back(kKeepsCell);
   if (interest.scope == Interest::Scope::fleet) capabilities.emplace_back(kKeepsFleet);
   if (!interest.follows.empty()) capabilities.emplace_back(kFollows);
+  if (options_.role == Role::gateway || interest.any()) capabilities.emplace_back(kContinues);
+  if (context_.schedule.paced) capabilities.push_back(pacer_.capability());
   if (!options_.version.empty()) capabilities.push_back("dunlin/" + options_.version);
   capabilities.insert(capabilities.end(), options_.capabilities.begin(),
                       options_.capabilities.end());
@@ -62,6 +64,7 @@ void Replica::clear_hello(const NodeId& node, TopicClass topic) {
 void Replica::on_link_up(const Moment& now) {
   context_.link_up = true;
   uplink_.on_link_up();
+  pacer_.on_link_up(now);
   publish_hello(now);
   authority_relay_.on_link_up(now);
   if (!context_.peers.gateways().empty()) uplink_.push_newest(now);
@@ -69,8 +72,8 @@ void Replica::on_link_up(const Moment& now) {
 
 // Marks all peers as offline. After a reconnect, the broker redelivers their retained
 // announcements, which marks them as online again.
-void Replica::on_link_down() {
-  context_.link_up = false;
+void Replica::on_link_down(const Moment& now) {
+  pacer_.on_link_down(now, std::exchange(context_.link_up, false));
   forwarder_.on_link_down();
   anti_entropy_.on_link_down();
   subscriber_.on_link_down();
@@ -99,7 +102,10 @@ Result<void> Replica::on_hello(const Moment& now, const Received& received, cons
       context_.verifier.verify(hello.public_key, hello_statement(hello, later), hello.signature));
   if (hello.node == self()) {
     // The broker published our last will after we reconnected. Announce that we are still up.
-    if (hello.nonce == context_.nonce && hello.state == NodeState::down && context_.link_up)
+    // A retained will is older than the Hello of this connection, so a paced agent spares the
+    // bytes.
+    if (hello.nonce == context_.nonce && hello.state == NodeState::down && context_.link_up &&
+        !(received.retained && context_.schedule.paced))
       publish_hello(now);
     // If our own announcement is on a topic that we no longer use, it is left over from an earlier
     // configuration. Remove it.

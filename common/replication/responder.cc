@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/log/limits.h"
+#include "common/replication/repack.h"
 
 namespace dunlin::replication {
 
@@ -42,25 +43,44 @@ Result<void> Responder::on_fetch(const Moment& now, const NodeId& requester, con
   } else if (request.id != fetch.request) {
     // The peer refers to a request that has ended or that we have forgotten. Tell it that the
     // request is done, so that it sends a new one.
-    c_.send(TopicClass::inbox, requester, Lane::bulk,
-            Segments{.lane = Lane::bulk, .request = fetch.request, .done = true, .segments = {}});
+    send_empty(requester, fetch.request, true);
     return {};
+  } else if (fetch.credit == 0) {
+    // The peer has heard nothing for a while. Our answer arrives behind all that we have sent, so a
+    // new request would ask only for what is really lost. Without credit, we need such a request.
+    send_empty(requester, fetch.request, request.credit == 0);
+    if (request.credit == 0) request.id = 0;
+    // The driver may have dropped the read.
+    if (!c_.timers[Timer::respond]) request.reading.reset();
   }
   request.credit = std::min(kCreditMax, request.credit + fetch.credit);
   serve(requester, request);
   return {};
 }
 
+void Responder::send_empty(const NodeId& requester, std::uint64_t request, bool done) {
+  c_.send(TopicClass::inbox, requester, Lane::bulk,
+          Segments{.lane = Lane::bulk, .request = request, .done = done, .segments = {}});
+}
+
+void Responder::on_deadline() {
+  c_.timers[Timer::respond].reset();
+  for (auto& [requester, request] : requests_) serve(requester, request);
+}
+
+bool Responder::busy() const {
+  return std::ranges::any_of(requests_, [](const auto& each) { return each.second.id != 0; });
+}
+
 void Responder::serve(const NodeId& requester, Request& request) {
   if (request.reading || request.id == 0) return;
   std::erase_if(request.wants, [](const Fetch::Want& want) { return want.wanted.empty(); });
   if (request.wants.empty()) {
-    c_.send(TopicClass::inbox, requester, Lane::bulk,
-            Segments{.lane = Lane::bulk, .request = request.id, .done = true, .segments = {}});
+    send_empty(requester, request.id, true);
     request.id = 0;
     return;
   }
-  if (request.credit == 0) return;
+  if (request.credit == 0 || c_.timers[Timer::respond]) return;
   const std::optional<Interval> oldest = share_of_oldest(request);
   request.oldest = oldest.has_value();
   if (oldest) {
@@ -97,12 +117,12 @@ IntervalSet& Responder::wanted_of(Request& request) {
   return want->wanted;
 }
 
-bool Responder::on_read_finished(const Moment&, const ReadFinished& finished) {
+bool Responder::on_read_finished(const Moment& now, const ReadFinished& finished) {
   for (auto& [requester, request] : requests_) {
     if (request.reading != finished.token) continue;
     request.reading.reset();
     if (finished.segments.ok()) {
-      answer(requester, request, *finished.segments);
+      answer(now, requester, request, *finished.segments);
     } else {
       c_.notice(Notice::Kind::storage_failed, requester, finished.segments.error().message());
       wanted_of(request).erase(request.asked);
@@ -113,10 +133,26 @@ bool Responder::on_read_finished(const Moment&, const ReadFinished& finished) {
   return false;
 }
 
-void Responder::answer(const NodeId& requester, Request& request,
-                       const std::vector<StoredSegment>& found) {
+void Responder::answer(const Moment& now, const NodeId& requester, Request& request,
+                       const std::vector<StoredSegment>& stored) {
   IntervalSet& wanted = wanted_of(request);
+  // An agent that pays for its bytes sends no entry and no header that it can spare.
+  const bool repacks = c_.schedule.paced && request.log.node == c_.self() && !request.oldest &&
+                       !is_kept_whole(request.log.track);
+  const std::vector<StoredSegment> repacked =
+      repacks ? repack(stored, request.asked, c_.signer, c_.verifier)
+              : std::vector<StoredSegment>();
+  const std::vector<StoredSegment>& found = repacks ? repacked : stored;
   if (found.empty()) return wanted.erase(request.asked);
+  std::uint64_t bytes = 0;
+  for (const StoredSegment& segment : found) bytes += segment.bytes.size();
+  if (!c_.budget.affords(c_.schedule.use_of(request.log.track, Budget::Use::backlog), bytes))
+    return void(wanted = {});
+  c_.budget.spend(Budget::Use::backlog, bytes);
+  if (bytes_per_second_ > 0 && !c_.budget.free()) {
+    std::optional<Instant>& pause = c_.timers[Timer::respond];
+    pause = pause.value_or(now.mono) + Duration(bytes * 1'000'000 / bytes_per_second_);
+  }
   Segments message{.lane = Lane::bulk, .request = request.id, .segments = {}};
   Seq lowest = request.asked.last;
   for (const StoredSegment& segment : found) {

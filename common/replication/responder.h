@@ -14,12 +14,16 @@ namespace dunlin::replication {
 // this node will soon delete for lack of space get a quarter of the bytes sent.
 class Responder {
  public:
-  explicit Responder(Context& context) : c_(context) {}
+  // `bytes_per_second` limits the rate of all answers together; 0 = no limit.
+  explicit Responder(Context& context, std::uint64_t bytes_per_second = 0)
+      : c_(context), bytes_per_second_(bytes_per_second) {}
 
   Result<void> on_fetch(const Moment& now, const NodeId& requester, const Fetch& fetch);
   // Handles the result of a storage read. Returns false if this object did not request the read.
   bool on_read_finished(const Moment& now, const ReadFinished& finished);
   void on_link_down() { requests_.clear(); }
+  void on_deadline();
+  bool busy() const;  // a request is running
 
  private:
   static constexpr std::size_t kRequestsMax = 64;
@@ -44,9 +48,12 @@ class Responder {
   // Returns the requested entries of the log that is being read.
   static IntervalSet& wanted_of(Request& request);
   std::optional<Interval> share_of_oldest(Request& request);
-  void answer(const NodeId& requester, Request& request, const std::vector<StoredSegment>& found);
+  void answer(const Moment& now, const NodeId& requester, Request& request,
+              const std::vector<StoredSegment>& stored);
+  void send_empty(const NodeId& requester, std::uint64_t request, bool done);
 
   Context& c_;
+  const std::uint64_t bytes_per_second_;
   std::map<NodeId, Request> requests_;
 };
 

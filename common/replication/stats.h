@@ -70,6 +70,12 @@ class InputStats {
   // Returns these statistics in the form that is sent to gateways. If not all streams fit, includes
   // those that have been silent longest.
   Vector::Inputs at(Instant now) const;
+  // Like at(), and remembers the result as what the gateways know.
+  Vector::Inputs report(Instant now);
+  // Returns whether more has changed since report() than the length of silences. A stream that
+  // begins or ends a silence of kSilentSeconds is news.
+  bool has_news(Instant now) const;
+  static constexpr std::uint64_t kSilentSeconds = 300;
 
  private:
   std::uint64_t refused_ = 0;
@@ -77,6 +83,7 @@ class InputStats {
   std::vector<std::string> failing_;
   std::vector<Vector::Problem> problems_;
   bool has_had_problems_ = false;
+  std::optional<Vector::Inputs> reported_;
 };
 
 }  // namespace dunlin::replication

@@ -10,6 +10,11 @@ namespace {
 constexpr Duration kStaleAfter = std::chrono::minutes(11);
 constexpr std::uint64_t kLast = std::numeric_limits<std::uint64_t>::max();
 
+// The margin covers a modem's start, and a few failed attempts.
+Duration silence_max(Duration contact) {
+  return contact + contact / 4 + std::chrono::minutes(3);
+}
+
 LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bool own) {
   const LogState& state = log.state;
   LogStatus status{.log = id, .missing = {}, .behind_since = {}};
@@ -22,6 +27,12 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
   status.complete = state.complete();
   status.sealed = state.sealed().has_value();
   status.held_entries = state.held().count();
+  if (id.track == kWithheldTrack) {
+    status.head = status.complete = status.proven;
+    status.withheld = state.held();
+    status.reduced_readings = state.lost_readings();
+    return status;
+  }
   if (own) {
     IntervalSet unacked = state.held();
     unacked.erase(state.acked());
@@ -156,22 +167,36 @@ void Replica::describe(const Moment& now, const PeerRecord& peer, NodeStatus& st
   status.last_live = peer.last_live_utc;
   status.live = peer.live;
   status.cloned = peer.clones.cloned();
+  const bool paced = peer.contact > Duration{};
+  if (paced) status.silence_max = silence_max(peer.contact);
   if (peer.report) {
     status.storage = peer.report->storage;
     status.inputs = peer.report->inputs;
+    status.link = peer.report->link;
     // The peer reported how long each stream has had no reading; add the time since that report.
-    // Add at most kStaleAfter, because an unreachable node may be taking readings that we cannot
-    // see.
-    const auto since = std::chrono::duration_cast<std::chrono::seconds>(
-        std::min(now.mono - peer.report->at, kStaleAfter));
-    for (auto& [stream, silence] : status.inputs.silent)
-      silence += static_cast<std::uint64_t>(since.count());
+    // Stop kStaleAfter after its last message, because an unreachable node may be taking readings
+    // that we cannot see. A peer that pushes quietly or by a schedule reports a stream that falls
+    // silent.
+    const Instant until = std::min(now.mono, peer.last_heard + kStaleAfter);
+    const Instant vouched = paced ? until : std::max(peer.report->at, peer.continued_at);
+    for (auto& [stream, silence] : status.inputs.silent) {
+      const Instant since = silence < InputStats::kSilentSeconds ? vouched : peer.report->at;
+      silence +=
+          static_cast<std::uint64_t>(std::max(until - since, Duration{}) / std::chrono::seconds(1));
+    }
   }
   if (peer.time) status.synchronised = peer.time->synchronised;
   status.skew = time_sync_.skew_of(now, peer);
-  status.state = !peer.up                                   ? PeerState::down
-                 : peer.last_heard + kStaleAfter < now.mono ? PeerState::stale
-                                                            : PeerState::up;
+  if (peer.up) {
+    const bool late = now.mono > peer.last_heard + std::max(kStaleAfter, status.silence_max);
+    status.state = late ? PeerState::stale : PeerState::up;
+  } else {
+    // After a restart, we know only from the disk when we last heard the peer.
+    const bool late = peer.last_live_utc != 0
+                          ? now.mono > peer.last_heard + status.silence_max
+                          : now.utc - status.last_seen > status.silence_max.count();
+    status.state = peer.sleeps && !late ? PeerState::asleep : PeerState::down;
+  }
 }
 
 void Replica::describe_self(const Moment& now, NodeStatus& status) const {
@@ -185,6 +210,8 @@ void Replica::describe_self(const Moment& now, NodeStatus& status) const {
   status.synchronised = context_.clock.utc(now).has_value();
   status.storage = context_.storage;
   status.inputs = context_.inputs.at(now.mono);
+  if (const LinkReport link = context_.link_report(); link != LinkReport{}) status.link = link;
+  if (context_.schedule.paced) status.silence_max = silence_max(context_.schedule.contact);
 }
 
 }  // namespace dunlin::replication

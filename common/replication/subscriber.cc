@@ -8,6 +8,7 @@ namespace {
 
 // Initial interval at which the subscription is renewed. The interval then doubles.
 constexpr Backoff kFollowPeriod{std::chrono::seconds(30), std::chrono::seconds(300)};
+constexpr Backoff kPacedFollowPeriod{kFollowPeriod.first, std::chrono::hours(16)};
 
 // The maximum number of logs for which an agent tracks whether a gateway's table changes have
 // arrived.
@@ -135,7 +136,7 @@ void Subscriber::on_deadline(const Moment& now) {
   for (const NodeId& gateway : c_.peers.gateways())
     c_.send(TopicClass::inbox, gateway, Lane::live, follow);
   c_.timers[Timer::follow] = now.mono + period_;
-  period_ = kFollowPeriod.after(period_);
+  period_ = (c_.schedule.paced ? kPacedFollowPeriod : kFollowPeriod).after(period_);
 }
 
 }  // namespace dunlin::replication

@@ -28,6 +28,8 @@ enum class Timer : std::uint8_t {
   ask_time,      // TimeSync: ask a gateway for the time
   announce,      // TimeSync: announce our time after a clock change or to a new gateway
   check_clocks,  // TimeSync: ask the peers whose clocks seem to be behind
+  respond,       // Responder: go on with the backlog after a pause for its rate limit
+  pace,          // Pacer: begin a round, connect or disconnect
   count
 };
 

@@ -21,6 +21,9 @@ struct UplinkOptions {
 // pushes a new segment once, unless too many bytes are in flight; gateways fetch the skipped ones.
 // It pushes the newest segments again when a gateway connects or lacks a whole log.
 //
+// A slow trickle goes out **quietly**, as Continuations that no gateway answers. A later report
+// asks for one Ack of them all. With a schedule, readings wait for send_round().
+//
 // The database may be a restored backup or a clone. So after a restart or reconnect, the node sends
 // no entries until its logs are "confirmed", which happens when:
 // - a gateway reports a matching copy (without gateways, an agent that stores the logs may do so),
@@ -62,10 +65,11 @@ class Uplink {
   struct News {
     bool confirmed = false;  // we may now send our logs, because no conflict is known
     bool acks = false;       // the set of acknowledged entries has changed
+    bool round_due = false;  // with a schedule: a gateway has come within reach
     std::vector<Stray> strays;
     // Old logs of this node that a gateway has fully acknowledged and that we have yet to close.
     std::vector<Vector::Item> ended;
-    std::vector<SegmentRecord> written;  // on a gateway: segments that it wrote and must forward
+    std::vector<SegmentRecord> written;  // the new segments of a gateway, or of a paced agent
   };
   News take_news() { return std::exchange(news_, {}); }
 
@@ -102,6 +106,30 @@ class Uplink {
     show(log, {first, first}, 0);
   }
 
+  // Asks for Acks now if entries went out quietly.
+  void ask_for_quiet_acks(const Moment& now);
+  bool awaits_ack() const;
+  // Forgets the orders to release entries that are acknowledged or gone.
+  void forget_delivered();
+
+  // ---- for the Pacer ----
+
+  // Returns whether a peer is in reach that would store our entries.
+  bool ready() const;
+  // Pushes the entries that were not sent yet. A report follows if `report` is set, if there is
+  // news for it, or if there was nothing to push.
+  void send_round(const Moment& now, bool report);
+  bool wants_report() const { return wants_report_; }
+  Instant reported_at() const { return reported_at_; }
+  // Returns whether entries of urgent tracks, or with `tables` also of tables, have not arrived.
+  bool has_urgent(bool tables) const;
+  // Returns whether entries were pushed on this connection that no gateway has reported.
+  bool has_unconfirmed() const;
+  // Returns whether this node still expects to send or to hear something.
+  bool busy() const { return !reads_.empty() || behind(); }
+  bool has_former_unsent() const;  // entries of a former epoch have not arrived
+  bool has_old_reader() const;     // a gateway or mirror in reach does not know Continuations
+
   void on_push_timeout(const Moment& now);
   void on_probe(const Moment& now);
   void on_idle(const Moment& now);
@@ -123,7 +151,29 @@ class Uplink {
     Duration back_off{};
   };
 
+  struct Reading {
+    LogId log;
+    std::optional<Interval> round = {};  // the entries that a round wants; it repacks them
+  };
+  struct Progress {
+    Seq pushed = 0;  // the newest entry that went out on this connection
+    // From this entry on, we expect no word of a gateway: the entries were held or went quietly.
+    std::optional<Seq> unasked = {};
+    std::optional<Instant> pushed_at = {};
+  };
+
   void push_bytes(const Moment& now, const LogId& log, const std::vector<StoredSegment>& segments);
+  bool push_trickle(const Moment& now, const SegmentRecord& segment);
+  void push_round(const Moment& now, const LogId& log, const std::vector<StoredSegment>& segments);
+  void end_round(const Moment& now);
+  bool continues(const LogId& log, Seq first) const;
+  void push_quietly(const Bytes& segment);
+  Seq sent_up_to(const LogId& log) const;
+  bool wants_ack_soon() const;
+  bool has_arrived(const LogId& log, Seq last) const;
+  IntervalSet undelivered(const LogId& withheld) const;
+  void offer_released();
+  void report(const Moment& now);
   BranchCheck::Branch branch_of(const Moment& now, const Vector::Item& item);
   void on_arrived(const Moment& now, const Vector::Item& item);
   void show_missing(const Moment& now, const Vector& vector);
@@ -134,7 +184,7 @@ class Uplink {
   void expect_arrival(const Moment& now);
   bool behind() const;
   void ask_for_acks();
-  void publish_vector(const Moment& now);
+  void publish_vector(const Moment& now, bool wants_ack = false);
 
   Context& c_;
   UplinkOptions options_;
@@ -152,7 +202,14 @@ class Uplink {
   AckLedger ledger_;
   std::deque<Pushed> pushed_;
   std::uint64_t pushed_bytes_ = 0;
-  std::map<Token, LogId> reads_;
+  std::map<Token, Reading> reads_;
+  std::map<LogId, Progress> progress_;
+  std::uint64_t quiet_bytes_ = 0;     // pushed quietly since we last asked for an Ack
+  Duration rhythm_{};                 // about the longest recent pause between two quiet pushes
+  bool asked_in_report_ = false;      // gateways answer our last report with an Ack and no Vector
+  bool wants_report_ = false;         // with a schedule: the next round must report
+  std::optional<bool> round_pushed_;  // set during a round: whether it has pushed anything
+  Instant reported_at_{};
   std::map<Track, Repeat> repeats_;
   // True if we skipped sending a segment because too many bytes were in flight, and have not yet
   // told the gateways that it exists.

@@ -32,6 +32,7 @@ struct Contents {
   std::uint64_t own_timeless_boot = 0;
   std::vector<LogId> forked = {};  // logs of which we saw two conflicting versions
   std::vector<std::pair<Hlc, Revoke>> revocations = {};
+  Bytes link = {};  // as the last write had it in Changes::link
 };
 
 }  // namespace dunlin::storage

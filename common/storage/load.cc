@@ -70,6 +70,10 @@ Result<LogStore::Contents> LogStore::load() {
   contents.own_hlc = std::max(contents.own_hlc, Hlc{kept_hlc});
   own_hlc_ = std::max(own_hlc_, contents.own_hlc);
   DUNLIN_ASSIGN(contents.own_timeless_boot, read_meta_number(db_, "timeless_boot"));
+  DUNLIN_ASSIGN(const std::string link, read_meta(db_, "link"));
+  const Result<Bytes> bytes = from_hex(link);
+  contents.link =
+      bytes.ok() ? *bytes : Bytes(link.begin(), link.end());  // the replica reports damage
   DUNLIN_ASSIGN(Statement forks, db_.prepare("SELECT DISTINCT node, epoch, track FROM logs"
                                              " JOIN forks ON log = logs.id"));
   DUNLIN_FOR_EACH_ROW(forks) {

@@ -209,6 +209,7 @@ Result<std::vector<WriteOutcome>> LogStore::write(const Changes& changes,
   for (const std::int64_t id : changes.settled) DUNLIN_TRY(quarantine().discard(id));
   DUNLIN_TRY(store_last_seen(db_, changes.last_seen));
   DUNLIN_TRY(keep_sources(db_, changes.sources));
+  if (changes.link) DUNLIN_TRY(write_meta(db_, "link", to_hex(*changes.link)));
   for (const auto& [log, row] : changed) DUNLIN_TRY(write_row(row));
   DUNLIN_TRY(allocate());
   DUNLIN_TRY(transaction.commit());

@@ -2,7 +2,7 @@
 add_library(dunlin_simulation STATIC
   audit.cc checkers.cc cluster.cc hostile_node.cc keys.cc protocol.cc readings.cc scenario.cc sim_node.cc
   transcript.cc
-  bus/memory_bus.cc bus/memory_transport.cc
+  bus/memory_bus.cc bus/memory_transport.cc bus/metered_link.cc
   scale/heap.cc
   disk/sim_disk.cc disk/sqlite_vfs.cc store/disk_medium.cc store/memory_medium.cc)
 target_link_libraries(dunlin_simulation PUBLIC dunlin_options dunlin::daemon dunlin_test_numbers)

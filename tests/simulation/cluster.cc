@@ -64,6 +64,8 @@ void Cluster::make_node(std::size_t index, std::uint64_t key) {
     // Name the agent after its key, so that a clone has the same name as the original.
     node.replica.origin.name = "agent-" + std::to_string(key);
     node.replica.uplink = options_.uplink;
+    node.replica.link = options_.pacing;
+    node.link = options_.paid_link;
     if (options_.interest) node.replica.interest = options_.interest(index - options_.gateways);
     if (node.replica.interest.scope == replication::Interest::Scope::fleet)
       node.replica.cells.emplace_back(kBackboneName);

@@ -31,9 +31,11 @@ struct ClusterOptions {
               .delay_max = std::chrono::milliseconds(20)};
   DiskModel agent_disk;
   DiskModel gateway_disk;
-  replication::OriginOptions origin;       // applies to agents
-  replication::UplinkOptions uplink = {};  // applies to agents
-  replication::ReceiverOptions receiver;   // applies to gateways
+  replication::OriginOptions origin;        // applies to agents
+  replication::UplinkOptions uplink = {};   // applies to agents
+  replication::ReceiverOptions receiver;    // applies to gateways
+  LinkOptions pacing = {};                  // applies to agents
+  std::optional<LinkModel> paid_link = {};  // each agent gets such a link
   bool light = false;        // use in-memory stores and fake signatures, for large or long runs
   bool real_stores = false;  // always use SQLite; replicated tables need it
   bool clocks = false;       // clocks that drift and jump, or start in 1970

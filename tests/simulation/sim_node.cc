@@ -109,8 +109,16 @@ bool SimNode::start(Instant now) {
   counted_.clear();
   carry_out();
 
-  TransportOptions link{.client_id = options_.name};
-  transport_ = std::make_unique<MemoryTransport>(bus_, link);
+  if (options_.link) {
+    auto link = std::make_unique<MeteredLink>(bus_, options_.name, *options_.link);
+    metered_ = link.get();
+    counted_bytes_ = 0;
+    transport_ = std::move(link);
+    carry_out();
+  } else {
+    transport_ =
+        std::make_unique<MemoryTransport>(bus_, TransportOptions{.client_id = options_.name});
+  }
   const Role role = options_.replica.role;
   const std::vector<std::string>& cells = options_.replica.cells;
   const Will will{node::will_topic(kFleet, cells, replica_->presence(), id()), replica_->will()};
@@ -124,6 +132,7 @@ void SimNode::crash(Death death) {
   if (!up()) return;
   bus_->kill(options_.name);
   transport_.reset();
+  metered_ = nullptr;
   replica_.reset();
   std::vector<Write> under_way;
   for (Request& request : job_) {
@@ -193,6 +202,7 @@ Result<void> SimNode::append(Sensors::Batch batch) {
 }
 
 void SimNode::sample(const StreamSchema& schema, std::span<const std::int64_t> values) {
+  now_ = std::max(now_, bus_->now());
   const Moment at = moment();
   Append append{schema, Rows(values.size()), !at.synchronised, ++last_ticket_};
   append.rows.begin_row(at.utc);
@@ -220,8 +230,15 @@ Result<void> SimNode::change(Change change) {
 void SimNode::step(Input input) {
   if (!up()) return;
   now_ = std::max(now_, bus_->now());
+  count_link();
   (void)take(std::move(input));
   carry_out();
+}
+
+void SimNode::count_link() {
+  if (metered_ == nullptr || metered_->link_bytes() == counted_bytes_) return;
+  counted_bytes_ = metered_->link_bytes();
+  (void)take(LinkUsed{counted_bytes_, 0});
 }
 
 Result<void> SimNode::take(Input input) {
@@ -274,6 +291,12 @@ void SimNode::carry_out() {
     } else if (auto* list = std::get_if<ListOldest>(&*output)) {
       requests_.push(std::move(*list));
     }
+  }
+  if (metered_ != nullptr) {
+    const LinkMode mode = replica_->link_mode();
+    metered_->set_mode(mode == LinkMode::closed ? Transport::Mode::closed
+                       : mode == LinkMode::open ? Transport::Mode::open
+                                                : Transport::Mode::kept_open);
   }
   if (job_.empty()) begin_job();
   observer_.on_touched(index_);
@@ -431,6 +454,7 @@ void SimNode::report_space() {
 void SimNode::run(Instant now) {
   if (!up()) return;
   now_ = std::max(now_, now);
+  if (metered_ != nullptr) metered_->run();
   if (!job_.empty() && job_done_ <= now_) finish_job();
   if (up() && options_.space_every > Duration{} && space_at_ <= now_) report_space();
   for (int n = 0; up(); ++n) {
@@ -450,6 +474,7 @@ std::optional<Instant> SimNode::next_deadline() const {
   std::optional<Instant> next = replica_->next_deadline();
   const auto sooner = [&](Instant at) { next = std::min(next.value_or(at), at); };
   if (!job_.empty()) sooner(job_done_);
+  if (const auto link = metered_ ? metered_->next_deadline() : std::nullopt) sooner(*link);
   if (options_.space_every > Duration{}) sooner(space_at_);
   return next;
 }

@@ -10,7 +10,7 @@
 
 #include "common/node/disk_queue.h"
 #include "common/replication/replica.h"
-#include "tests/simulation/bus/memory_transport.h"
+#include "tests/simulation/bus/metered_link.h"
 #include "tests/simulation/keys.h"
 #include "tests/simulation/readings.h"
 #include "tests/simulation/store/sim_store.h"
@@ -44,10 +44,11 @@ struct SimNodeOptions {
   DiskModel disk;
   ClockModel clock;
   std::uint64_t seed = 0;
-  bool light = false;             // use an in-memory store and fake signatures
-  bool real_store = false;        // use SQLite even if the option `light` is set
-  Duration space_every{0};        // how often the replica learns its disk usage; 0 = never
-  std::size_t outputs_max = 400;  // maximum number of outputs that one step may produce
+  bool light = false;                  // use an in-memory store and fake signatures
+  bool real_store = false;             // use SQLite even if the option `light` is set
+  Duration space_every{0};             // how often the replica learns its disk usage; 0 = never
+  std::size_t outputs_max = 400;       // maximum number of outputs that one step may produce
+  std::optional<LinkModel> link = {};  // set for a device whose link is paid by the byte
 };
 
 // Tells the cluster about events of a node.
@@ -136,6 +137,7 @@ class SimNode final : private TransportEvents {
 
   Result<void> take(replication::Input input);
   Result<void> open_store();
+  void count_link();
   void carry_out();
   void send(const replication::Send& send);
   void begin_job();
@@ -166,7 +168,9 @@ class SimNode final : private TransportEvents {
   replication::Ticket last_ticket_ = 0;
   std::unique_ptr<SimStore> store_;
   std::unique_ptr<replication::Replica> replica_;
-  std::unique_ptr<MemoryTransport> transport_;
+  std::unique_ptr<Transport> transport_;
+  MeteredLink* metered_ = nullptr;  // the transport, if the node has a LinkModel
+  std::uint64_t counted_bytes_ = 0;
   node::DiskQueue requests_;
   std::deque<Request> job_;  // the requests that the disk is working on
   Instant job_done_{};

@@ -210,6 +210,8 @@ const Exception kExceptions[] = {
      "bits become a cell's value, nothing is computed"},
     {"common/codec/cbor.h", "void real(double value)", "a cell's value on its way into bits"},
     {"common/codec/cbor.h", "Result<double> real()", "a cell's value on its way out of bits"},
+    {"common/replication/summary_table.cc", "static_cast<double>",
+     "sums up values that do not fit an integer, with operations that IEEE 754 defines exactly"},
     {"common/codec/cbor.cc", "double", "passes values through as bits"},
     {"common/codec/entry_codec.cc", "const double value, r.real()", "a cell's value, passed on"},
     {"common/table/guard.cc", "std::chrono::steady_clock::now()",

@@ -2,14 +2,14 @@
 import { Rows, records, request, session } from "../api";
 import { badge } from "../dom";
 import { Member, ago, isGateway } from "../fleet";
-import { DAY, HOUR, SECOND, bytes, count, duration } from "../format";
+import { SECOND, bytes, count, duration } from "../format";
 
 // A row of GET /v1/devices. Null means that the answering node does not know the value.
 export interface Device {
   node: string; name: string; cell: string; class: string | null; managed: number | null;
   version: string | null; last_seen_us: number; lag_entries: number; lag_seconds: number;
   log_bytes: number | null; free_bytes: number | null;
-  link_bytes: number | null; link_seconds: number | null;
+  link_bytes: number | null; link_forecast_bytes: number | null; link_budget_bytes: number | null;
 }
 
 // Returns the rows of all nodes, or of one, by id.
@@ -39,15 +39,12 @@ export function lagText(member: Member, device?: Device) {
 export const diskOf = (device?: Device) => (device?.log_bytes
   ? { used: Number(device.log_bytes), free: Number(device.free_bytes) } : undefined);
 
-// Returns the bytes per day. Less than an hour counts as an hour, so a connect weighs little.
-export const linkRate = ({ link_bytes: amount, link_seconds: seconds }: Device) =>
-  (amount === null ? undefined : amount * DAY / Math.max(HOUR, seconds! * SECOND));
-
-// The first minutes say little about a day, so they show as a plain sum.
+// Describes the link in this month, as the device counts it.
 export function linkText(device: Device) {
-  if (device.link_bytes === null) return undefined;
-  return device.link_seconds! * SECOND < HOUR ? `${size(device.link_bytes)} so far`
-    : `${bytes(+linkRate(device)!.toPrecision(2))}/day`;
+  const { link_bytes: used, link_forecast_bytes: forecast, link_budget_bytes: budget } = device;
+  if (used === null) return undefined;
+  return `${size(used)} ${budget ? `of ${size(budget)}` : "this month"}`
+    + (forecast ? `, forecast ${bytes(+forecast.toPrecision(2))}` : "");
 }
 
 const TONES = new Map(Object.entries({

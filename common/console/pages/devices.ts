@@ -8,7 +8,7 @@ import { Page } from "../page";
 import { inOrder } from "../tags";
 import { resultsPanel, runCommand } from "./device_commands";
 import {
-  Device, diskOf, lagText, lastSeen, linkRate, linkText, loadDevices, mayOrder, size, takesOrders,
+  Device, diskOf, lagText, lastSeen, linkText, loadDevices, mayOrder, size, takesOrders,
 } from "./device_data";
 import { changeSetting } from "./device_settings";
 import "./devices.css";
@@ -51,7 +51,7 @@ const COLUMNS = new Map(Object.entries<Column>({
   free: { title: "Disk free", numeric: true, key: (_, device) => diskOf(device)?.free,
     show: (_, device) => diskOf(device) && size(diskOf(device)!.free) },
   link: { title: "Link usage", fleetOnly: true, numeric: true, descending: true,
-    key: (_, device) => device && linkRate(device),
+    key: (_, device) => device?.link_forecast_bytes ?? device?.link_bytes ?? undefined,
     show: (_, device) => device && linkText(device) },
 }));
 

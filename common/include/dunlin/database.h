@@ -58,8 +58,8 @@ struct DatabaseOptions {
   Role role = Role::agent;
   std::string data_dir{};    // folder for node.key (0600), log.db and lock; created if absent
   std::string broker_url{};  // "" = no replication
-  // Settings for the broker connection. open() sets the fields `url`, `client_id` and `seed`
-  // itself.
+  // Settings for the broker connection. open() sets the fields `url`, `client_id`, `seed` and
+  // `keep_alive` itself.
   TransportOptions transport{};
   std::uint64_t bytes_max = 64 * 1024 * 1024;  // size limit of the database; 0 = none
   std::uint64_t disk_free_min = 16 * 1024 * 1024;
@@ -80,6 +80,8 @@ struct DatabaseOptions {
   // Internal API: retention by age keeps entries while this returns false. It must not block.
   std::function<bool(const LogId&, const Interval&)> may_expire{};
   LinkOptions link{};  // for agents
+  // MQTT's keep-alive. 0 chooses 20 s on a gateway, 270 s on an agent, and 18 h if `link` is paced.
+  std::chrono::seconds keep_alive{0};
 };
 
 // A replicated log of readings in one folder. open() starts the node, which stores the log and

@@ -7,6 +7,8 @@ namespace dunlin {
 
 // The smallest budget. It pays for a daily connection with TLS.
 inline constexpr std::uint64_t kBudgetBytesMin = 500'000;
+inline constexpr std::uint64_t kBudgetBytesMax = 1'000'000'000'000;
+inline constexpr std::chrono::hours kSendIntervalMax{31 * 24};
 
 // How an agent uses a link that is paid by the byte (docs/guides/paid-links.md). With the defaults,
 // the agent stays connected and sends each reading as soon as it is on the disk.

@@ -30,6 +30,7 @@ struct Log {
 // The content of a database.
 struct Database {
   Epoch epoch;
+  Bytes link;
   std::map<LogId, Log> logs;
   std::map<NodeId, KnownNode> nodes;
   std::map<NodeId, std::pair<Hlc, Revoke>> revocations;
@@ -124,6 +125,7 @@ Result<SimStore::Contents> MemoryStore::load() {
                     .own_hlc = data_->own_hlc,
                     .own_anchors = {},
                     .own_timeless_boot = data_->timeless_boot};
+  contents.link = data_->link;
   for (const auto& [id, known] : data_->nodes) contents.nodes.push_back(known);
   for (const auto& [id, revoked] : data_->revocations) contents.revocations.push_back(revoked);
   for (const auto& [id, log] : data_->logs) {
@@ -162,6 +164,7 @@ Result<std::vector<WriteOutcome>> MemoryStore::commit(const Changes& changes) {
       return {Errc::invalid_argument, "a segment goes beyond the end of a rollback"};
   }
   data_->epoch = changes.epoch.value_or(data_->epoch);
+  if (changes.link) data_->link = *changes.link;
   for (const Rollback& rollback : changes.rollbacks)
     DUNLIN_TRY(cut(log(rollback.log), rollback.last, rollback.hash));
   for (const Release& release : changes.releases) {
