@@ -10,7 +10,15 @@ namespace dunlin::node {
 // Puts the trouble of an agent's link into words for its status.
 std::vector<Problem> link_problems(const replication::LinkTrouble& trouble);
 
-// Returns the advice for one of these problems, or "" for another code.
-std::string link_advice(std::string_view code);
+// Returns the advice for one of these problems, or "" for another code. It is inline, because the
+// agent's HTTP module calls it and does not link this library.
+inline std::string link_advice(std::string_view code) {
+  if (code == "budget_low" || code == "budget_used_up")
+    return "Raise `budget` in [link], or add to this month with `dunlin run DEVICE allow SIZE`.";
+  if (code == "reserve_empty")
+    return "Raise `budget` in [link] on the device, or wait for next month.";
+  if (code == "sending_summaries") return "`dunlin fetch` gets the raw readings of a time range.";
+  return code == "gateway_too_old" ? "Upgrade the gateways and mirrors of this cell." : "";
+}
 
 }  // namespace dunlin::node
