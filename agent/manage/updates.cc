@@ -197,6 +197,8 @@ Result<Duration> Updates::download(const update::Blob& blob) {
       return taken.error();
   }
   if (blobs_.size(blob.hash)) return Duration();
+  // An agent that sleeps stays connected only for seconds, so the request must not miss them.
+  if (!device_.database().node().broker().connected) return Duration(std::chrono::seconds(1));
   const Instant now = steady_now();
   // Ignore an error of publish(). The download repeats the request, as if it had been lost.
   if (const std::optional<update::Piece> request = download_.request(blob, now))

@@ -228,3 +228,24 @@ scenario('mouse, finger and keyboard delete only a spike', async (fleet, browser
   await eventually(async () => /room.*lobby/.test(await inputs
     .evaluateAll((all) => all.map((input) => input.value).join(' '))));
 }, ALONE);
+
+scenario('a chart shows summaries, and fetches their raw readings', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const pump = await fleet.agent('pump', { toml: '[link]\nbudget = "500kB/month"' });
+  const start = Date.now() - 50 * MINUTE;
+  for (const first of [0, 1500]) {
+    await pump.say(...times(1500, (n) =>
+      `water level=${Math.floor(Math.random() * 2 ** 50)}i ${start + (first + n) * 1000}`));
+    await eventually(async () =>
+      (await pump.sql('SELECT count(*) FROM water'))[0][0] === first + 1500);
+    await eventually(() => fleet.dunlin('run', 'pump', 'flush', '--config', 'gateway.toml'));
+  }
+  const page = await browser.open(`${gateway.url}#/readings?span=${HOUR}`);
+  await shows(page, '.chart-note', /uses summaries of pump/);
+  await click(page, 'Fetch raw readings');
+  await shows(page, 'dialog p', /cost about .* kB. The budget can spare/);
+  await isAccessible(page);
+  await click(page, 'Fetch');
+  await shows(page, '.chart-note', /^(?!.*summaries)/);
+  await eventually(async () => (await gateway.sql('SELECT count(*) FROM water'))[0][0] === 3000);
+});

@@ -32,9 +32,10 @@ class SideBySide : public ::testing::Test {
     ASSERT_TRUE(test::eventually([&] { return readings() > 0; })) << agent_->log();
   }
 
-  void start() {
+  void start(std::vector<std::string> environment = {}) {
     process_ = test::ChildProcess::start({.program = folder_.file("dunlin/bin/dunlin-agent"),
                                           .args = {"run", "--config", agent_->config()},
+                                          .env = std::move(environment),
                                           .output_file = fleet_->folder().file("shed.log")})
                    .value();
   }
@@ -138,6 +139,27 @@ TEST_F(SideBySide, ReturnsAfterAPowerCutDuringTheTrial) {
   start();
   EXPECT_TRUE(reports(rollout, "failed: the device restarted during the trial*"));
   EXPECT_TRUE(samples_in("a"));
+}
+
+TEST_F(SideBySide, ADownloadBeyondTheBudgetWaitsForConsent) {
+  process_.kill(SIGKILL);
+  process_.wait(std::chrono::seconds(20));
+  ASSERT_TRUE(test::eventually([&] { return agent_->command({"healthcheck"}).code != 0; }));
+  start({"DUNLIN_LINK__BUDGET=500kB/month"});
+  DUNLIN_ASSERT_OK(image::run({{"sh", "-ec", "mkdir -p $0; head -c 600000 /dev/urandom >$0/noise",
+                                folder_.file("large/dunlin/a")}}));
+  const std::string rollout = roll_out(pack("large"));
+  ASSERT_TRUE(reports(rollout, "over_budget: the download needs about ?????? bytes*"));
+  std::string said;
+  ASSERT_TRUE(test::eventually([&] {
+    said = gateway_->dunlin({"rollout", rollout, "-o", "csv"}).text;
+    return said.find(" allow ") != said.npos;
+  }));
+  EXPECT_THAT(said, testing::HasSubstr("shed,waiting"));
+  const std::size_t size = said.find(" allow ") + 7;
+  const std::string needed = said.substr(size, said.find('`', size) - size);
+  EXPECT_EQ(gateway_->dunlin({"run", "shed", "allow", needed}).code, 0);
+  EXPECT_TRUE(reports(rollout, "kept*"));
 }
 
 TEST_F(SideBySide, RefusesTheReleaseOfAnotherFleet) {
