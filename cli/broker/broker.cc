@@ -126,7 +126,8 @@ std::string broker_configuration(const std::string& folder, const std::vector<st
          "message_size_limit 262144\n"
          "max_queued_bytes 67108864\n"
          "memory_limit 536870912\n"
-         "max_keepalive 300\n";
+         // An agent on a paid link asks for 18 hours. With less, it would pay for many pings.
+         "max_keepalive 65535\n";
 }
 
 std::string broker_rights(const std::string& fleet, const NodeId& authority,
