@@ -148,6 +148,7 @@ TEST_F(SideBySide, ADownloadBeyondTheBudgetWaitsForConsent) {
   start({"DUNLIN_LINK__BUDGET=500kB/month"});
   DUNLIN_ASSERT_OK(image::run({{"sh", "-ec", "mkdir -p $0; head -c 600000 /dev/urandom >$0/noise",
                                 folder_.file("large/dunlin/a")}}));
+  desk_ = gateway_;  // spares the wait for a transfer between the gateways
   const std::string rollout = roll_out(pack("large"));
   ASSERT_TRUE(reports(rollout, "over_budget: the download needs about ?????? bytes*"));
   std::string said;
