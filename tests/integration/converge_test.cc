@@ -208,7 +208,7 @@ TEST_F(ConvergeTest, ReportsItsStatusOverHttp) {
       lag,
       json::parse(
           R"({"cells":[{"cell":"default","nodes":2,"lag_entries_max":0,"lag_seconds_max":0.0}]})"));
-  EXPECT_EQ(gateway.get_json("/v1/gaps"), json::parse(R"({"gaps":[]})"));
+  EXPECT_EQ(gateway.get_json("/v1/gaps"), json::parse(R"({"gaps":[],"reduced":[]})"));
 
   const json rows = post_sql(
       gateway.http_port(),
