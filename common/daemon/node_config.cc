@@ -252,6 +252,8 @@ void read_link(config::Table link, DatabaseOptions& options) {
   out.catch_up_bytes_per_second = read_rate(link, "catch_up_rate", "/s");
   out.disconnect = link.boolean("disconnect", false);
   if (out.disconnect && !out.paced()) link.add_error("disconnect", "needs send_interval or budget");
+  if (out.disconnect && out.budget_bytes > 0 && out.budget_bytes < 2 * kBudgetBytesMin)
+    link.add_error("disconnect", "needs a budget of at least 1MB/month for its handshakes");
   if (out.disconnect && (options.interest != InterestScope::own || !options.follows.empty()))
     link.add_error("disconnect", "cannot be used on a mirror, which must hear the other nodes");
   const std::vector<std::string> on = link.texts("modem_on"), off = link.texts("modem_off");

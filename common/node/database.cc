@@ -111,6 +111,8 @@ Result<void> check_link(const DatabaseOptions& options) {
   if (link.budget_bytes > 0 &&
       (link.budget_bytes < kBudgetBytesMin || link.budget_bytes > kBudgetBytesMax))
     return refuse("a budget must be from 500 kB to 1 TB");
+  if (link.disconnect && link.budget_bytes > 0 && link.budget_bytes < 2 * kBudgetBytesMin)
+    return refuse("disconnect needs a budget of at least 1 MB");
   if (link.send_interval.count() < 0 || link.send_interval > kSendIntervalMax)
     return refuse("send_interval must be from 0 to 31 days");
   if (link.billing_day < 1 || link.billing_day > 28)

@@ -45,11 +45,11 @@ std::uint64_t next_billing_day(std::uint64_t time, int billing_day) {
 
 void Budget::start(const Moment& now, LinkMemory stored) {
   memory_ = std::move(stored);
-  now_ = started_ = older_.at = newer_.at = now.mono;
+  now_ = started_ = timed_at_ = older_.at = newer_.at = now.mono;
   saved_ = memory_.used_bytes;
-  if (options_.budget_bytes == 0) memory_.withholds = false;
+  if (!exists()) memory_.withholds = false;
   // The last run may have ended before it stored its last bytes.
-  if (options_.budget_bytes > 0 && saved_ > 0) change().used_bytes += unsaved_max();
+  if (exists() && saved_ > 0) change().used_bytes += unsaved_max();
   const std::uint64_t time = seconds_of(now.utc);
   if (now.synchronised && memory_.free_from <= time && time < memory_.free_until)
     free_until_ = now.mono + std::chrono::seconds(memory_.free_until - time);
@@ -61,8 +61,16 @@ void Budget::advance(Instant now, std::optional<UtcMicros> utc) {
   const Mark present{now, static_cast<std::uint64_t>(std::max<std::int64_t>(recurring_, 0))};
   if (now < started_ + kSettling) older_ = newer_ = present;
   if (now >= newer_.at + std::chrono::days(1)) older_ = std::exchange(newer_, present);
-  if (!utc) return;
-  const std::uint64_t time = seconds_of(*utc);
+  // Without a clock, the time is at least the last known one and the running time since.
+  if (utc) {
+    memory_.time = seconds_of(*utc);
+    timed_at_ = now;
+  } else if (memory_.time > 0 && now >= timed_at_ + std::chrono::hours(1)) {
+    memory_.time += 60 * minutes_of(now - std::exchange(timed_at_, now));
+    write_due_ = write_due_ || exists();
+  }
+  const std::uint64_t time = memory_.time;
+  if (time == 0) return;
   const bool went_back = time + 32 * kDaySeconds < memory_.month_end;
   if (time >= memory_.month_end || went_back) {
     // The month of a clock that was ahead was never real, so its bytes belong to the one before.
@@ -73,7 +81,7 @@ void Budget::advance(Instant now, std::optional<UtcMicros> utc) {
       memory_.extra_bytes = saved_ = 0;
     }
     memory_.month_end = next_billing_day(time, options_.billing_day);
-    write_due_ = write_due_ || options_.budget_bytes > 0;
+    write_due_ = write_due_ || exists();
   }
   month_left_ = std::chrono::seconds(memory_.month_end - time);
 }
@@ -133,20 +141,19 @@ std::uint64_t Budget::forecast() const {
       less(static_cast<std::uint64_t>(std::max<std::int64_t>(recurring_, 0)), older_.bytes);
   const std::uint64_t sum =
       memory_.used_bytes + bytes * minutes_of(month_left_) / minutes_of(now_ - older_.at);
-  return options_.budget_bytes > 0 ? std::min(sum, std::max(limit(), memory_.used_bytes)) : sum;
+  return exists() ? std::min(sum, std::max(limit(), memory_.used_bytes)) : sum;
 }
 
 LinkReport Budget::report() const {
-  const bool has_budget = options_.budget_bytes > 0;
   return {.used_bytes = memory_.used_bytes,
           .forecast_bytes = forecast(),
-          .budget_bytes = has_budget ? limit() : 0,
-          .spare_bytes = has_budget ? left(Use::backlog) : 0,
+          .budget_bytes = exists() ? limit() : 0,
+          .spare_bytes = exists() ? left(Use::backlog) : 0,
           .free = free()};
 }
 
 std::uint64_t Budget::unsaved_max() const {
-  if (options_.budget_bytes == 0) return 64'000;
+  if (!exists()) return 64'000;
   return std::max<std::uint64_t>(4000, options_.budget_bytes / 2000);
 }
 

@@ -28,7 +28,8 @@ class Budget {
   void spend(Use use, std::uint64_t bytes);
   void set_free(Duration length);
 
-  bool limited() const { return options_.budget_bytes > 0 && !free(); }
+  bool exists() const { return options_.budget_bytes > 0; }
+  bool limited() const { return exists() && !free(); }
   bool free() const { return now_ < free_until_; }
   Instant free_until() const { return free_until_; }
   std::uint64_t left(Use use) const;
@@ -73,6 +74,7 @@ class Budget {
   std::uint64_t saved_ = 0;  // the count in the last write
   Instant now_{}, started_{}, free_until_{};
   std::optional<UtcMicros> utc_;
+  Instant timed_at_{};  // when the time of the memory was right
   Duration month_left_ = std::chrono::days(30);
   std::uint64_t total_ = 0, queued_ = 0, segments_ = 0;
   // The forecast extends the rate since `older_`. It leaves out the backlog, which does not recur.

@@ -50,8 +50,8 @@ bool Context::has_room_for(const LogId& log) const {
 }
 
 Seq Context::summarised(const LogId& log) const {
-  const LinkMemory& memory = budget.memory();
-  if (log.epoch == memory.summarised_epoch) return memory.summarised;
+  const std::map<Epoch, Seq>& open = budget.memory().summarised;
+  if (const auto found = open.find(log.epoch); found != open.end()) return found->second;
   return log.epoch == epoch ? 0 : kSeqMax;
 }
 

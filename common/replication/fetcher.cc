@@ -256,7 +256,8 @@ bool Fetcher::on_answer(const Moment& now, const NodeId& peer, const Segments& a
   if (answer.request == 0 || session == sessions_.end() ||
       session->second.request != answer.request)
     return false;
-  session->second.heard_at = now.mono;
+  const Duration pause = now.mono - std::exchange(session->second.heard_at, now.mono);
+  session->second.patience = kFetchPatience.after(pause);
   session->second.reminded_at.reset();
   session->second.done = session->second.done || answer.done;
   return true;

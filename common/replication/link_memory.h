@@ -12,7 +12,8 @@ namespace dunlin::replication {
 // What an agent remembers about its link across restarts. Storage keeps it under the key `link`
 // (docs/reference/log_format.md).
 struct LinkMemory {
-  std::uint64_t month_end = 0;       // in seconds since 1970; 0 until the agent knows the time
+  // The last known time and the end of its month, in seconds since 1970; 0 until the time is known.
+  std::uint64_t time = 0, month_end = 0;
   std::uint64_t used_bytes = 0;      // in this month
   std::uint64_t previous_bytes = 0;  // in the month before
   std::uint64_t extra_bytes = 0;     // what the operator has added to this month's budget
@@ -20,9 +21,8 @@ struct LinkMemory {
   // The raw readings that the agent has taken beyond its rate, in bytes on the link.
   std::uint64_t excess_bytes = 0;
   bool withholds = false;
-  // The withheld entries up to `summarised` of this epoch have summaries.
-  Epoch summarised_epoch = {};
-  Seq summarised = 0;
+  // The last withheld entry with summaries, for each epoch in which more may need them.
+  std::map<Epoch, Seq> summarised = {};
   std::map<Epoch, IntervalSet> released = {};  // withheld entries that the agent must deliver
   bool operator==(const LinkMemory&) const = default;
 };

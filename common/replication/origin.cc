@@ -87,7 +87,7 @@ Result<void> Origin::start(const Moment& now, const std::vector<Define>& streams
   }
   const auto [begin, end] = c_.table.of(c_.self());
   const auto is_withheld = [](const auto& log) { return log.first.track == kWithheldTrack; };
-  if (c_.budget.report().budget_bytes > 0 || std::any_of(begin, end, is_withheld)) {
+  if (c_.budget.exists() || std::any_of(begin, end, is_withheld)) {
     // Nobody acknowledges withheld readings, so their track must never refuse new ones.
     tracks_.emplace_back().policy = {.name = "@withheld", .track = kWithheldTrack};
     open_track(tracks_.back());
@@ -230,8 +230,9 @@ void Origin::add_summaries(const Moment& now, const LogId& log, Interval entries
                   taken.error().message());
   }
   cut_pending(now, track);
-  memory.summarised_epoch = log.epoch;
-  memory.summarised = entries.last;
+  memory.summarised[log.epoch] = entries.last;
+  if (log.epoch != c_.epoch && entries.last >= c_.table.log(log).state.head())
+    memory.summarised.erase(log.epoch);
   start_write(now);
 }
 
@@ -442,6 +443,11 @@ void Origin::start_write(const Moment& now) {
   write->releases = std::exchange(releases_, {});
   write->rollbacks = std::exchange(rollbacks_, {});
   write->epoch = std::exchange(fresh_epoch_, {});
+  for (const SegmentRecord& segment : write->segments) {
+    if (segment.info.log.track == kWithheldTrack &&
+        !c_.budget.memory().summarised.contains(c_.epoch))
+      c_.budget.change().summarised[c_.epoch] = 0;
+  }
   write->link = c_.budget.take_memory();
   write->entries_cut = entries_cut_;
   for (const auto& [source, position] : reached_) write->sources.push_back({source, position});

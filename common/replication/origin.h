@@ -79,6 +79,7 @@ class Origin {
   Result<void> move(const Moment& now, const StoredSegment& segment, Seq last);
   // Truncates a log after entry `last` without moving any entries to another log.
   void roll_back(const Moment& now, const LogId& log, Seq last, const Hash& hash);
+  bool moves(const LogId& log) const { return moving_log_ == log; }
   void end_move() { moving_log_.reset(); }
   // Closes old logs of this node by recording the last entry of each. Starts any pending write.
   void end_logs(const Moment& now, const std::vector<Vector::Item>& logs);

@@ -30,6 +30,7 @@ constexpr std::size_t kSampleSegments = 64, kSampleBytes = 16 * 1024;
 // A sleeping agent waits so long for commands after its work, and so long for a silent gateway.
 constexpr Duration kLinger = std::chrono::seconds(10), kPatience = std::chrono::seconds(90);
 constexpr Duration kRetryFirst = std::chrono::seconds(2), kRetryUsual = std::chrono::minutes(5);
+constexpr int kEarlyAttemptsMax = 3;
 constexpr Duration kHeldLongEnough = std::chrono::minutes(1);
 constexpr Duration kDeadLinkNoticed = std::chrono::minutes(3);
 constexpr Duration kFreeMax = std::chrono::days(366);
@@ -112,7 +113,12 @@ void Pacer::hurry(const Moment& now) {
 void Pacer::on_written(const Moment& now, const std::vector<SegmentRecord>& segments) {
   for (const SegmentRecord& segment : segments) {
     const Track track = segment.info.log.track;
-    if (c_.schedule.urgent.contains(track) || holds_tables(track)) retry_at_ = now.mono;
+    // An alarm that flaps during an outage must not spend the reserve on attempts.
+    if (c_.schedule.urgent.contains(track) && retry_at_ > now.mono &&
+        early_attempts_ < kEarlyAttemptsMax) {
+      early_attempts_ += 1;
+      retry_at_ = now.mono;
+    }
     if (!c_.schedule.holds(track) || track == kSummariesTrack) continue;
     written_at_ = now.mono;
     const std::uint64_t bytes = c_.budget.limited() ? link_bytes_of(segment) : 0;
@@ -210,7 +216,8 @@ void Pacer::tick(const Moment& now) {
   choose_form(now);
   advance_round(now);
   // The connection is paid for already, so the report need not wait for a round.
-  if (sleeps() && c_.link_up && (uplink_.wants_report() || !c_.schedule.sleeps)) send_due_ = true;
+  if (sleeps() && uplink_.ready() && (uplink_.wants_report() || !c_.schedule.sleeps))
+    send_due_ = true;
   if (send_due_ && mode_ != LinkMode::closed && uplink_.ready()) send(now);
   const bool wanted = wants_link(now);
   if (wanted && mode_ == LinkMode::closed) bytes_at_attempt_ = c_.budget.total_bytes();
@@ -275,8 +282,7 @@ void Pacer::advance_round(const Moment& now) {
   if (phase_ == Phase::storing && stored()) {
     phase_ = Phase::waiting;
     send_due_ = true;
-    if (now.mono < round_at(now.mono)) (void)reached(now.mono, round_at(now.mono));
-    if (hurried_ || pending_bytes_ > 0) (void)reached(now.mono, now.mono + std::chrono::seconds(1));
+    (void)reached(now.mono, std::max(round_at(now.mono), now.mono + std::chrono::seconds(1)));
   }
 }
 
@@ -311,6 +317,7 @@ void Pacer::send(const Moment& now) {
     overhead_bytes_ = (3 * overhead_bytes_ + std::clamp(cost, kOverheadMin, kOverheadMax)) / 4;
   }
   sent_ = sent;
+  early_attempts_ = 0;
   const Duration contact = next_contact(now.mono);
   const bool reports = report_due_ || contact > c_.schedule.contact ||
                        sleeps() != c_.schedule.sleeps ||

@@ -118,6 +118,7 @@ class Pacer {
   LinkMode mode_ = LinkMode::open;
   Instant retry_at_{};
   Duration retry_after_{};
+  int early_attempts_ = 0;  // alarms that have cut the back-off short since the last send
   std::uint64_t bytes_at_attempt_ = 0;
   std::optional<Instant> connected_at_;
   Instant active_at_{};  // a sleeping agent stays connected for a while after this

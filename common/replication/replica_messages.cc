@@ -1,7 +1,6 @@
 // The part of Replica that handles peers' messages and controls access to logs.
 #include <algorithm>
 
-#include "common/log/limits.h"
 #include "common/replication/replica.h"
 
 namespace dunlin::replication {
@@ -234,8 +233,6 @@ Result<void> Replica::on_fetch(const Moment& now, const NodeId& requester, const
   if (allowed.wants.empty() && !fetch.wants.empty()) return {};
   for (Fetch::Want& want : allowed.wants) {
     if (want.log.track == kControlTrack && want.wanted.contains(1)) complete_key_request(want);
-    if (want.log.track == kWithheldTrack && want.log.node == self())
-      want.wanted.erase(context_.released(want.log).complement({1, kSeqMax}));
   }
   return responder_.on_fetch(now, requester, allowed);
 }

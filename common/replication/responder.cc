@@ -74,6 +74,11 @@ bool Responder::busy() const {
 
 void Responder::serve(const NodeId& requester, Request& request) {
   if (request.reading || request.id == 0) return;
+  // Check before each read, because a free link may end during a request.
+  for (Fetch::Want& want : request.wants) {
+    if (want.log.track == kWithheldTrack && want.log.node == c_.self())
+      want.wanted.erase(c_.released(want.log).complement({1, kSeqMax}));
+  }
   std::erase_if(request.wants, [](const Fetch::Want& want) { return want.wanted.empty(); });
   if (request.wants.empty()) {
     send_empty(requester, request.id, true);

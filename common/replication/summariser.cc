@@ -23,12 +23,11 @@ std::uint64_t encoded_bytes(const std::vector<SummaryRows>& summaries) {
 void Summariser::begin(Limits limits) {
   if (run_) return;
   run_bytes_ = 0;
-  // Finish the log of a former epoch first.
-  for (const Epoch epoch : {c_.budget.memory().summarised_epoch, c_.epoch}) {
+  for (const auto& [epoch, summarised] : c_.budget.memory().summarised) {
     const LogId log{c_.self(), epoch, kWithheldTrack};
     const LogRecord* const record = c_.table.find(log);
-    if (record == nullptr || record->state.head() <= c_.summarised(log)) continue;
-    const Seq first = c_.summarised(log) + 1;
+    if (record == nullptr || record->state.head() <= summarised || origin_.moves(log)) continue;
+    const Seq first = summarised + 1;
     run_ = Run{log, {first, record->state.head()}, limits, first, first, SummaryTable(period_)};
     return read();
   }
@@ -42,23 +41,34 @@ void Summariser::read() {
 bool Summariser::on_read_finished(const Moment& now, const ReadFinished& finished) {
   if (!run_ || run_->token != finished.token) return false;
   Run& run = *run_;
-  if (!finished.segments.ok()) {
-    // The next run begins with this batch again.
+  const bool failed = !finished.segments.ok() && finished.segments.error().code != Errc::corrupt;
+  if (failed)
     c_.notice(Notice::Kind::storage_failed, c_.self(), finished.segments.error().message());
+  // The next run begins with this batch again. Entries that a repair moves get summaries in their
+  // new log.
+  if (failed || origin_.moves(run.log) || c_.table.log(run.log).state.head() < run.entries.last) {
     run_.reset();
     return true;
   }
-  if (finished.segments->empty()) {
-    run.next += 1;  // a gateway has the entry, so the agent has deleted it
-  } else if (const Result<void> added = add(finished.segments->front()); !added.ok()) {
+  const Seq next = run.next;
+  const Result<void> added = !finished.segments.ok() ? Result<void>(finished.segments.error())
+                             : finished.segments->empty()
+                                 ? Result<void>()  // a gateway has the entry
+                                 : add(finished.segments->front());
+  if (!added.ok())
     c_.notice(Notice::Kind::lost, c_.self(),
-              "damaged entries of " + run.log.to_string() +
-                  " get no summaries: " + added.error().message());
-    run.next = std::min(finished.segments->front().interval.last, run.entries.last) + 1;
-  }
+              "a damaged entry of " + run.log.to_string() +
+                  " gets no summaries: " + added.error().message());
+  if (!added.ok() || run.next == next) run.next += 1;
   const bool ends = run.next > run.entries.last;
   if (ends || run.table.size() >= kTotalsMax) write_batch(now);
-  ends ? run_.reset() : read();
+  if (!ends) {
+    read();
+    return true;
+  }
+  // A log of a former epoch does not grow, so this goes on with the next log at most a few times.
+  const Run done = *std::exchange(run_, {});
+  if (done.log.epoch != c_.epoch) begin(done.limits);
   return true;
 }
 

@@ -107,6 +107,7 @@ void Uplink::push(const Moment& now, const std::vector<SegmentRecord>& segments)
     if (push_trickle(now, segment)) continue;
     loud = true;
     progress.unasked.reset();
+    if (c_.schedule.paced && c_.schedule.urgent.contains(track)) probe_soon(now);
     if (pushed_bytes_ > 0 && pushed_bytes_ + size > options_.window_bytes) {
       c_.stats.live_skipped += 1;
       skipped_ = true;
@@ -315,6 +316,12 @@ void Uplink::forget_delivered() {
 
 // ---- reports to gateways ----
 
+// An alarm must not wait for the long pauses between the probes of a paced agent.
+void Uplink::probe_soon(const Moment& now) {
+  probe_after_ = kProbeFirst;
+  c_.timers.pull_forward(Timer::probe, now.mono + probe_after_);
+}
+
 void Uplink::expect_arrival(const Moment& now) {
   if (!c_.timers[Timer::probe]) {
     probe_after_ = c_.schedule.paced ? kPacedProbe.first : kProbeFirst;
@@ -341,6 +348,7 @@ void Uplink::push_newest(const Moment& now) {
   pushed_.clear();
   pushed_bytes_ = 0;
   say_soon(now);
+  if (!confirmed_ && c_.schedule.paced) probe_soon(now);
   if (!confirmed_) return;
   if (c_.schedule.paced) return void(news_.round_due = true);
   // Send our metadata log first. It is small, and a gateway needs the key and the stream
@@ -562,6 +570,7 @@ void Uplink::ask_again(const Moment& now, bool known) {
 
 void Uplink::confirm(const Moment& now) {
   confirmed_ = news_.confirmed = true;
+  if (c_.schedule.paced) c_.timers[Timer::probe].reset();
   push_newest(now);
 }
 

@@ -181,6 +181,7 @@ class Uplink {
   void ask_again(const Moment& now, bool known);
   std::vector<Vector::Item> data_of(Epoch epoch, const Vector& vector);
   Vector own_vector();
+  void probe_soon(const Moment& now);
   void expect_arrival(const Moment& now);
   bool behind() const;
   void ask_for_acks();

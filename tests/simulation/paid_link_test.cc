@@ -268,6 +268,7 @@ TEST_F(PaidLink, AReadingAMinuteSentHourlyTakesLessThanTwoMegabytes) {
 
 TEST_F(PaidLink, ADeviceThatDisconnectsIsAsleepWhileItKeepsItsSchedule) {
   options_.pacing = {.send_interval = 6h, .disconnect = true};
+  options_.real_stores = true;  // which remember when a gateway last heard a node
   start();
   measure(1min, 25h);
   EXPECT_EQ(link().connections, 5u);
@@ -446,6 +447,40 @@ TEST_F(PaidLink, AFreeLinkGetsEverythingAndCostsNothing) {
   EXPECT_LE(status_at(agent()).link->used_bytes, used + 4000);
   measure(1s, 3h);
   EXPECT_TRUE(agent().replica().link_trouble().withholds);
+}
+
+TEST_F(PaidLink, TheEndOfAFreeLinkStopsTheDelivery) {
+  options_.pacing.budget_bytes = 500'000;
+  options_.paid_link->bytes_per_second = 50;
+  options_.receiver.chunk_bytes = 1000;
+  start();
+  measure(1s, 8h);
+  agent().step(LinkOrder{.free_for = 5min});
+  cluster_->run_for(3h);
+  const std::size_t arrived = StoredAir(gateway()).withheld.size();
+  EXPECT_GT(arrived, 0u);
+  EXPECT_LT(arrived, StoredAir(agent()).withheld.size() / 2);
+}
+
+TEST_F(PaidLink, ARestoredDeviceSummarisesWhatItWithheldInItsFormerEpoch) {
+  options_.pacing.budget_bytes = 500'000;
+  start();
+  measure(1s, 1min);
+  cluster_->crash(1);
+  const std::any backup = agent().backup();
+  cluster_->start(1);
+  measure(1s, 1min);
+  deliver();
+  cluster_->restore(1, backup);
+  link().down_until = cluster_->now() + 1h;
+  cluster_->start(1);
+  measure(1s, 3h);
+  deliver();
+  deliver();
+  EXPECT_GT(agent().replica().stats().epochs_begun, 0u);
+  // The first crash may have lost the readings of five seconds.
+  EXPECT_THAT(taken_.first - StoredAir(gateway()).totals().first,
+              testing::AllOf(testing::Ge(0), testing::Le(5)));
 }
 
 TEST_F(PaidLink, NothingTakesItBeyondItsBudget) {

@@ -5,7 +5,7 @@
 
 namespace dunlin {
 
-// The smallest budget. It pays for a daily connection with TLS.
+// The smallest budget. An agent that disconnects needs twice as much for its handshakes.
 inline constexpr std::uint64_t kBudgetBytesMin = 500'000;
 inline constexpr std::uint64_t kBudgetBytesMax = 1'000'000'000'000;
 inline constexpr std::chrono::hours kSendIntervalMax{31 * 24};

@@ -63,6 +63,19 @@ TEST(NodeConfig, GatewaysLeaveMoreOfTheDiskFreeThanAgents) {
   EXPECT_EQ(ReadConfig(lines, Role::gateway).options.disk_free_min, 1u << 20);
 }
 
+TEST(NodeConfig, ALinkTakesRatesAndRefusesSettingsWithoutEffect) {
+  const ReadConfig read("[link]\nbudget = \"5MB/month\"\ncatch_up_rate = \"2kB/s\"\n");
+  EXPECT_THAT(read.errors, IsEmpty());
+  EXPECT_EQ(read.options.link.budget_bytes, 5'000'000u);
+  EXPECT_EQ(read.options.link.catch_up_bytes_per_second, 2000u);
+  for (const std::string wrong :
+       {"budget = \"5MB\"", "budget = \"5MB/day\"", "budget = \"1kB/month\"", "disconnect = true",
+        "send_interval = \"40d\"", "modem_on = [\"a\"]", "modem_on = [\"a\"]\nmodem_off = [\"b\"]"})
+    EXPECT_THAT(ReadConfig("[link]\n" + wrong).errors, ElementsAre(HasSubstr(wrong.substr(0, 6))))
+        << wrong;
+  EXPECT_EQ(ReadConfig("[link]\nsend_interval = \"1h\"\n", Role::gateway).errors.size(), 1u);
+}
+
 TEST(NodeConfig, AGatewayThatHadShardsStillStarts) {
   EXPECT_THAT(ReadConfig("[storage]\nshards = 2\n", Role::gateway).errors, IsEmpty());
   EXPECT_EQ(ReadConfig("[storage]\nshards = 2\n").errors.size(), 1u);

@@ -147,6 +147,20 @@ std::vector<Case> cases() {
       {"vector_problems",
        "Vector of minor version 3 with one warning and no failing input",
        {nonce, 33, Vector{{}, true, {}, Vector::Inputs{0, {}, {}, {{"full", "why", true}}}}}},
+      {"vector_link",
+       "Vector of minor version 5 of an agent that has used 1 of 5 MB, sends summaries of 60 s at "
+       "least hourly, and wants an Ack",
+       {nonce, 34,
+        Vector{
+            {},
+            true,
+            {},
+            Vector::Inputs{},
+            LinkReport{1'000'000, 4'200'000, 5'000'000, 2'000'000, 3600, 60, false, false, true}}}},
+      {"continuation",
+       "Continuation with the entries 301 and 302, which need track 0 up to 2; two bytes stand for "
+       "its columns, and zeros for its signature",
+       {nonce, 35, Continuation{{0xde, 0xad, 0xbe, 0xef}, 301, 302, 2, 0, {1, 2}, {}}}},
       {"fetch",
        "Fetch 99 of 51-300 and 41 of track 1, credit 65536",
        {nonce, 19, Fetch{99, 65536, {{log, set_of({{41, 41}, {51, 300}})}}}}},
@@ -226,6 +240,7 @@ TEST(Envelope, HaveNamesForTheMetrics) {
   EXPECT_EQ(message_name(TimeQuery{}), "time_query");
   EXPECT_EQ(message_name(TimeReply{}), "time_reply");
   EXPECT_EQ(message_name(Follow{}), "follow");
+  EXPECT_EQ(message_name(Continuation{}), "continuation");
   EXPECT_EQ(message_name(UnknownMessage{}), "unknown");
 }
 
