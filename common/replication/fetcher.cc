@@ -136,11 +136,11 @@ IntervalSet Fetcher::wanted_of_offer(const LogId& id, const Offer& offer) const 
 // ---- building a request for missing entries ----
 
 // Returns `wanted` without the entries that we are already fetching from another peer. Disregards
-// peers that have delivered nothing new for kTimeout.
+// peers that are silent, or have delivered nothing new for kTimeout.
 IntervalSet Fetcher::not_asked_of_others(const Moment& now, const LogId& log,
                                          IntervalSet wanted) const {
   for (const auto& [peer, session] : sessions_) {
-    if (session.news_at + kTimeout < now.mono) continue;
+    if (session.reminded_at || session.news_at + kTimeout < now.mono) continue;
     const auto asked = session.asked.find(log);
     if (asked != session.asked.end()) wanted.erase(asked->second);
   }

@@ -21,7 +21,7 @@ constexpr Duration kPhaseTimeout = std::chrono::seconds(10);
 // Raw readings may run ahead of the rate by so many hours before the agent withholds them.
 constexpr std::uint64_t kBurstHours = 12;
 constexpr Duration kDrainSpacing = std::chrono::minutes(10);
-// Two empty packets every 270 s, in bytes an hour.
+// Two empty packets every 265 s, in bytes an hour.
 constexpr std::uint64_t kKeepAliveRate = 1400;
 // After so long without readings, keep-alives have cost as much as a new connection.
 constexpr Duration kKeepAliveMax = std::chrono::hours(8);

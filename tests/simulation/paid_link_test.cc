@@ -122,7 +122,7 @@ class PaidLink : public testing::Test {
     return entries;
   }
 
-  // Takes a reading in each period, with the noise of a cheap sensor.
+  // Takes a reading in each period, with the noise of a cheap sensor and of its timer.
   void measure(Duration period, Duration length) {
     const auto noise = [&](std::int64_t width) {
       return static_cast<std::int64_t>(random_.below(static_cast<std::uint64_t>(width)));
@@ -130,9 +130,11 @@ class PaidLink : public testing::Test {
     for (Duration passed{}; passed < length; passed += period) {
       const std::int64_t values[] = {1960 + noise(40) + noise(40), 490 + noise(10) + noise(10),
                                      900 + noise(100), 3912};
+      const Duration jitter(noise(1000));
+      cluster_->run_for(jitter);
       agent().sample(kAirSchema, values);
       taken_ = {taken_.first + 1, taken_.second + values[0]};
-      cluster_->run_for(period);
+      cluster_->run_for(period - jitter);
     }
   }
   // Returns how long an alarm takes to the gateway's disk, or an hour if it does not arrive.
@@ -355,7 +357,8 @@ TEST_F(PaidLink, AReadingASecondStaysWithinFiveMegabytes) {
       measure(1s, 1h);
     }
   });
-  EXPECT_LT(bytes, 5'000'000u);
+  // A single day may have the raw readings of twelve hours on top.
+  EXPECT_LT(bytes, kWholeMonths ? 5'000'000u : 7'500'000u);
   deliver();
   const StoredAir there(gateway());
   EXPECT_EQ(there.totals(), taken_);

@@ -61,6 +61,9 @@ class MessageText {
     }
     return text_ + (message.done ? "; done" : "");
   }
+  std::string operator()(const Continuation& message) {
+    return "Continuation " + std::to_string(message.first);
+  }
   std::string operator()(const auto& other) { return std::string(message_name(other)); }
 
  private:

@@ -11,7 +11,7 @@ constexpr std::uint64_t kPacketBytes = 52, kPacketPayload = 1400, kRecordBytes =
 // TLS.
 constexpr std::uint64_t kSessionBytes = 1500, kTlsHandshakeBytes = 4600;
 constexpr std::uint64_t kFailedAttemptBytes = 400;
-constexpr Duration kTcpKeepAlive = std::chrono::seconds(270);
+constexpr Duration kTcpKeepAlive = std::chrono::seconds(265);
 constexpr Duration kNatNoticed = std::chrono::milliseconds(1500);
 constexpr Duration kOutageNoticed = std::chrono::seconds(60);
 constexpr Duration kRetransmission = std::chrono::milliseconds(1200);

@@ -57,8 +57,8 @@ TEST_F(RemoteSettingsTest, GiveNoShellAndReachNoFile) {
   EXPECT_THAT(error_of({{"input.x.type", "exec"}}), HasSubstr("command"));
   EXPECT_THAT(error_of({{"input.csv.file", "/etc/shadow"}}), HasSubstr("names a file"));
   EXPECT_THAT(error_of({{"broker.password_file", file_}}), HasSubstr("names a file"));
-  for (const char* key :
-       {"program.0.command", "manage.rollback_after", "node.data_dir", "http.listen"})
+  for (const char* key : {"program.0.command", "manage.rollback_after", "node.data_dir",
+                          "http.listen", "link.modem_on", "link.\"modem_off\".0"})
     EXPECT_THAT(error_of({{key, "x"}}), HasSubstr("cannot set")) << key;
   EXPECT_THAT(error_of({{"input.host.proc", "/etc"}}), HasSubstr("names a file"));
   EXPECT_THAT(error_of({{"input.x.type", "serial"}, {"input.x.port", "/dev/watchdog"}}),

@@ -369,7 +369,7 @@ TEST(Envelope, AFollowNamesALimitedNumberOfNodes) {
 }
 
 TEST(Envelope, UnknownMessagesAreKeptWhole) {
-  for (const std::uint64_t code : {0U, 10U, 11U, 1000U}) {
+  for (const std::uint64_t code : {0U, 11U, 12U, 1000U}) {
     const Bytes bytes = enveloped([&](CborWriter& w) {
       w.array(2);
       w.uint(code);

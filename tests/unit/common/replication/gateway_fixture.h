@@ -87,7 +87,7 @@ class GatewayTest : public ReplicaTest {
       if (send.cell != cell || send.payload.empty()) continue;
       auto envelope = decode_envelope(send.payload);
       EXPECT_TRUE(envelope.ok());
-      if (std::holds_alternative<T>(envelope->message))
+      if (std::holds_alternative<T>(envelope->message) && !is_reminder(envelope->message))
         found.push_back({std::move(send), *std::move(envelope)});
     }
     return found;

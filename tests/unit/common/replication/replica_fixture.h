@@ -13,6 +13,13 @@
 
 namespace dunlin::replication::test {
 
+// Returns whether a message only asks whether a Fetch still runs. The fixtures leave such messages
+// out.
+inline bool is_reminder(const Message& message) {
+  const auto* fetch = std::get_if<Fetch>(&message);
+  return fetch != nullptr && fetch->wants.empty() && fetch->credit == 0;
+}
+
 using dunlin::test::Peer;
 using dunlin::test::SegmentMaker;
 using namespace std::chrono_literals;
@@ -92,6 +99,7 @@ class ReplicaTest : public testing::Test {
     for (Send& send : take<Send>()) {
       auto envelope = decode_envelope(send.payload);
       EXPECT_TRUE(envelope.ok());
+      if (is_reminder(envelope->message)) continue;
       T* message = std::get_if<T>(&envelope->message);
       message != nullptr ? found.push_back(std::move(*message))
                          : unseen_.push_back(std::move(send));

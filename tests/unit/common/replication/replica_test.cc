@@ -391,7 +391,7 @@ TEST_F(PresenceTest, ANodeOfANewerMinorVersionIsUnderstood) {
   const auto own = known(replica_->self())->speaks;
   ASSERT_TRUE(own);
   EXPECT_EQ(own->minor, kProtocolMinor);
-  EXPECT_EQ(own->capabilities, (std::vector<std::string>{"columns", "zstd"}));
+  EXPECT_EQ(own->capabilities, (std::vector<std::string>{"columns", "zstd", "continues"}));
 
   peer_.minor = 3;
   // The peer adds two fields that this version does not know: 42 and [null], in CBOR.
