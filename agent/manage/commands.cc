@@ -153,7 +153,9 @@ Result<std::optional<manage::Report>> Commands::run(const manage::Command& comma
   // Without an argument, these names may still be those of programs.
   if ((name == "fetch" || name == "free" || name == "allow") && !command.argument.empty()) {
     node::Node& node = device_.database().node();
-    DUNLIN_ASSIGN(LinkAnswer answer, answer_link_command(name, command.argument, node.report()));
+    const node::NodeReport state = promised_.subtracted_from(node.report());
+    DUNLIN_ASSIGN(LinkAnswer answer, answer_link_command(name, command.argument, state));
+    promised_.add(answer.bytes, state);
     node.order_link(std::move(answer.order));
     device_.wake();  // an update may have waited for this order
     return Answer(outcome("done", answer.detail));

@@ -6,6 +6,7 @@
 #include <thread>
 
 #include "agent/manage/device.h"
+#include "agent/manage/link_orders.h"
 
 namespace dunlin::agent {
 
@@ -51,6 +52,7 @@ class Commands final : public Handler {
   bool gateway_is_there_ = false;  // a gateway has answered since the desired state arrived
   // When the desired state was signed. The present time cannot be earlier, whatever our clock says.
   UtcMicros signed_at_ = 0;
+  PromisedBytes promised_;
   std::list<Running> running_;
 };
 

@@ -34,6 +34,7 @@ Result<LinkAnswer> answer_fetch(const manage::FetchOrder& asked, const node::Nod
     return {Errc::too_large, "the readings cost about " + count_of(bytes, "byte") +
                                  ", but the budget can spare " + std::to_string(spare) +
                                  "; consent with --exceed-budget"};
+  answer.bytes = bytes;
   answer.order.extra_bytes = bytes - std::min(bytes, spare);
   answer.detail = "the device sends about " + count_of(bytes, "byte");
   if (held < all) {
@@ -49,6 +50,25 @@ std::optional<std::uint64_t> spare_bytes_in(const node::NodeReport& report) {
   const std::optional<replication::LinkReport>& link = own_status(report).link;
   if (!link || link->budget_bytes == 0 || link->free) return std::nullopt;
   return link->spare_bytes;
+}
+
+std::uint64_t PromisedBytes::left(std::uint64_t used) const {
+  return used >= from_ && used < until_ ? until_ - used : 0;  // a lower count is a new month's
+}
+
+void PromisedBytes::add(std::uint64_t bytes, const node::NodeReport& report) {
+  if (!spare_bytes_in(report)) return;
+  const std::uint64_t used = own_status(report).link->used_bytes;
+  until_ = used + left(used) + bytes;
+  from_ = used;
+}
+
+node::NodeReport PromisedBytes::subtracted_from(node::NodeReport report) const {
+  for (replication::NodeStatus& node : report.nodes) {
+    if (node.node == report.self && node.link)
+      node.link->spare_bytes -= std::min(node.link->spare_bytes, left(node.link->used_bytes));
+  }
+  return report;
 }
 
 Result<LinkAnswer> answer_link_command(const std::string& name, const std::string& argument,

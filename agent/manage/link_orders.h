@@ -10,9 +10,24 @@ namespace dunlin::agent {
 // limit, because it has no budget or its link is free.
 std::optional<std::uint64_t> spare_bytes_in(const node::NodeReport& report);
 
+// Remembers what fetches will still cost. Otherwise several could each count on the same spare
+// bytes.
+class PromisedBytes {
+ public:
+  void add(std::uint64_t bytes, const node::NodeReport& report);
+  // Returns the report with fewer spare bytes.
+  node::NodeReport subtracted_from(node::NodeReport report) const;
+
+ private:
+  std::uint64_t left(std::uint64_t used) const;
+  std::uint64_t from_ = 0,
+                until_ = 0;  // the month's count at the last promise, and once all is sent
+};
+
 struct LinkAnswer {
   replication::LinkOrder order;
-  std::string detail;  // for the result of the command
+  std::string detail;       // for the result of the command
+  std::uint64_t bytes = 0;  // what the order will cost
 };
 // Turns the command fetch, free or allow into an order. An error has a text for the operator.
 Result<LinkAnswer> answer_link_command(const std::string& name, const std::string& argument,

@@ -69,6 +69,8 @@ class InputSink {
   virtual bool clean(Reading&) { return true; }
   // Applies the input's deadband (deadband.h). Returns false if it drops the cleaned reading.
   virtual bool is_news(const Reading&, const Stamp&) { return true; }
+  // Makes the deadband forget its values, because a reading that it has passed was not stored.
+  virtual void forget_news() {}
   virtual void discarded(const Discard&) {}
   // Returns whether the input may use a stream that it has not used in this run. `quota_left` says
   // whether the input's own quota has room for it.

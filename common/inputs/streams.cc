@@ -228,6 +228,7 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Inpu
   if (sink.clean(copy)) {
     check_time(copy, stamp);  // the deadband must not believe a clock that is not set
     if (sink.is_news(copy, stamp)) added = add_clean(copy, stamp, sink);
+    if (!added.ok()) sink.forget_news();
   }
   reading.complaint = std::move(copy.complaint);
   return added;

@@ -65,6 +65,7 @@ Result<std::uint64_t> parse_allow_argument(const std::string& text) {
 }
 
 Result<void> check_command_argument(const std::string& name, const std::string& argument) {
+  if (argument.empty() && name != "restart-input") return {};  // it may name a program
   if (name == "fetch") {
     DUNLIN_TRY(parse_fetch_argument(argument));
   } else if (name == "free") {

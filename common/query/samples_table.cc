@@ -113,6 +113,10 @@ struct ReadingsCursor : sqlite3_vtab_cursor {
   std::size_t quick_end = 0;
   std::size_t field = 0;
   std::size_t fields = 0;  // number of fields and tags of the current reading
+  // The last question whose withheld readings were noted. A join repeats it for each outer row.
+  std::optional<
+      std::tuple<std::optional<std::string>, std::optional<std::string>, UtcMicros, UtcMicros>>
+      noted;
 };
 
 int fail(sqlite3_vtab* vtab, const Error& error) {
@@ -612,7 +616,10 @@ Result<void> start(ReadingsCursor& cursor, int order, Question question) {
   cursor.table().context->touched.add({listed(filter.wanted.stream),
                                        listed(question.node ? question.node : question.name),
                                        filter.time_min, filter.time_max});
-  DUNLIN_TRY(note_withheld(*cursor.table().context, filter));
+  const std::tuple asked(filter.wanted.stream, question.node ? question.node : question.name,
+                         filter.time_min, filter.time_max);
+  if (!filter.tags.empty() || std::exchange(cursor.noted, asked) != asked)
+    DUNLIN_TRY(note_withheld(*cursor.table().context, filter));
   cursor.timed = filter.timed;
   cursor.time_min = filter.time_min;
   cursor.time_max = filter.time_max;

@@ -132,7 +132,7 @@ Result<SeriesValues*> SeriesScan::next() {
   }
   if (next_ == groups_.size()) return nullptr;
   if (next_ == complete_) DUNLIN_TRY(read_batch());
-  if (groups_[next_].summarised.second != nullptr) note_latest(groups_[next_]);
+  if (groups_[next_].summarised.second != nullptr) DUNLIN_TRY(note_latest(groups_[next_]));
   return &groups_[next_++].values;
 }
 
@@ -308,7 +308,8 @@ Result<void> SeriesScan::add_latest_means(const Catalog::Stream& summaries) {
                    .nodes = request_.nodes,
                    .names = request_.names,
                    .where = request_.where,
-                   .time_min = request_.time_min,
+                   // A period of up to a day may begin before the range and reach into it.
+                   .time_min = request_.time_min - (is_open_end(request_.time_min) ? 0 : kUtcDay),
                    .time_max = request_.time_max,
                    .raw_only = true},
                   chosen, Wanted::latest);
@@ -317,21 +318,30 @@ Result<void> SeriesScan::add_latest_means(const Catalog::Stream& summaries) {
     DUNLIN_ASSIGN(const SeriesValues* const series, scan.next());
     if (series == nullptr) return {};
     if (series->last.empty() || series->last.back().log == nullptr) continue;
+    const auto* const seconds = std::get_if<std::int64_t>(&series->last.back().value);
+    const UtcMicros length = std::clamp<UtcMicros>(seconds ? *seconds : 1, 1, 86'400) * 1'000'000;
+    const auto end_of = [length](const Point& start) {
+      return std::min(start.time, ScanFilter::kHighest - length) + length - 1;
+    };
+    if (end_of(series->last.back()) < request_.time_min) continue;
     DUNLIN_ASSIGN(Group* const group, group_of(*series->log, series->tags));
     if (group == nullptr) continue;
     DUNLIN_TRY(bucket_of(*group, 0));
     for (std::size_t i = 0; i < fields_.columns.size(); ++i) {
-      const std::optional<Point> mean = mean_of(std::span(series->last).subspan(4 * i, 4));
+      std::optional<Point> mean = mean_of(std::span(series->last).subspan(4 * i, 4));
+      if (!mean || end_of(*mean) < request_.time_min) continue;
+      mean->time = std::max(mean->time, request_.time_min);
       Point& known = group->values.last[i];
-      if (mean && (known.log == nullptr || known.time < mean->time)) known = *mean;
+      if (known.log == nullptr || known.time < mean->time) known = *mean;
     }
     group->summarised =
         std::max(group->summarised, std::pair(series->last.back().time, series->log));
+    group->summarised_until = std::max(group->summarised_until, end_of(series->last.back()));
   }
 }
 
 // Says whether the latest values of a complete group are means, or older than its summaries.
-void SeriesScan::note_latest(const Group& group) {
+Result<void> SeriesScan::note_latest(const Group& group) {
   const auto& [newest, log] = group.summarised;
   Touched::Withheld& said = context_.touched.withheld;
   bool means = false, older = false;
@@ -340,13 +350,20 @@ void SeriesScan::note_latest(const Group& group) {
     means = means || point.log->log.track == kSummariesTrack;
     older = older || point.time < newest;
   }
-  const bool has_raw = std::ranges::any_of(group.values.last, [&](const Point& point) {
+  const auto raw = std::ranges::find_if(group.values.last, [&](const Point& point) {
     return point.log != nullptr && point.log->log.track != kSummariesTrack &&
            point.time >= group.summarised.first;
   });
+  const bool has_raw = raw != group.values.last.end();
   said.means = said.means || means;
   if (means) Touched::Withheld::add(said.summarised, log->node, log->name);
   if (!has_raw && (older || !means)) Touched::Withheld::add(said.lacking, log->node, log->name);
+  if (!has_raw || raw->time >= group.summarised_until) return {};
+  // The rest of the raw reading's period may have newer readings that are withheld.
+  ScanFilter rest = filter();
+  rest.logs = [&node = log->log.node](const Catalog::Log& each) { return each.log.node == node; };
+  rest.time_min = raw->time;
+  return note_withheld(context_, rest);
 }
 
 bool SeriesScan::hides(const Catalog::Log& log, Interval entries) const {

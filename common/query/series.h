@@ -81,6 +81,7 @@ class SeriesScan {
     SeriesRank rank = {};  // SeriesReadings and Timeline set it
     // For latest values: the start of the newest period with a summary, and the summary's log.
     std::pair<UtcMicros, const Catalog::Log*> summarised = {ScanFilter::kLowest, nullptr};
+    UtcMicros summarised_until = ScanFilter::kLowest;  // the end of that period
   };
   struct Run {
     const Catalog::Log& log;
@@ -95,7 +96,7 @@ class SeriesScan {
   Result<void> add_summary(const PeriodSummary& summary);
   Result<void> add_latest_means(const Catalog::Stream& summaries);
   const std::vector<Catalog::TotalsPlaces>& totals_in(const Catalog::Shape& summary);
-  void note_latest(const Group& group);
+  Result<void> note_latest(const Group& group);
   bool hides(const Catalog::Log& log, Interval entries) const;
   Result<void> read_unsorted(SegmentScan& scan);
   void finish_groups();

@@ -276,7 +276,7 @@ Result<FetchEstimate> estimate_fetch(SamplesContext& context, const NodeId& node
     return Result<bool>(true);
   }));
   if (!out.wanted.empty())
-    out.bytes = bounded(std::ceil(bytes), kBatchBytesMax) + kFetchOverheadBytes;
+    out.bytes = bounded(std::ceil(bytes * 9 / 8), kBatchBytesMax) + kFetchOverheadBytes;
   return out;
 }
 

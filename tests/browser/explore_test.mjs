@@ -240,6 +240,8 @@ scenario('a chart shows summaries, and fetches their raw readings', async (fleet
       (await pump.sql('SELECT count(*) FROM water'))[0][0] === first + 1500);
     await eventually(() => fleet.dunlin('run', 'pump', 'flush', '--config', 'gateway.toml'));
   }
+  const counted = "SELECT sum(count) FROM series('water', 'level', '1d')";
+  await eventually(async () => (await gateway.sql(counted))[0][0] === 3000);
   const page = await browser.open(`${gateway.url}#/readings?span=${HOUR}`);
   await shows(page, '.chart-note', /uses summaries of pump/);
   await click(page, 'Fetch raw readings');

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 
 #include "common/base/random.h"
+#include "common/base/wall_clock.h"
 #include "tests/integration/desk.h"
 
 namespace dunlin {
@@ -29,7 +30,11 @@ TEST(Withheld, SummariesAnswerUntilTheOperatorFetchesTheReadings) {
   DUNLIN_FLEET(fleet);
   const test::Desk desk(fleet);
   Member& gateway = desk.gateway;
-  Member& pump = fleet.add_agent("pump", {.more = "[link]\nbudget = '500kB/month'\n"});
+  // The spare bytes depend on the days that are left, so the month has just begun.
+  const int day = std::min(std::stoi(utc_text(utc_now()).substr(8, 2)), 28);
+  Member& pump = fleet.add_agent(
+      "pump",
+      {.more = "[link]\nbudget = '500kB/month'\nbilling_day = " + std::to_string(day) + "\n"});
   DUNLIN_ASSERT_OK(fleet.start());
   std::int64_t written = 0;
   const auto raw = [&] { return gateway.sql_integer("SELECT count(*) FROM air"); };

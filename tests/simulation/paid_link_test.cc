@@ -161,8 +161,8 @@ class PaidLink : public testing::Test {
     const std::uint64_t before = link().billed;
     const Instant began = cluster_->now();
     run();
-    const auto minutes = static_cast<std::uint64_t>((cluster_->now() - began) / 1min);
-    const std::uint64_t bytes = (link().billed - before) * 31 * 24 * 60 / minutes;
+    const auto length = static_cast<std::uint64_t>((cluster_->now() - began) / 1min);
+    const std::uint64_t bytes = (link().billed - before) * 31 * 24 * 60 / length;
     if (kWholeMonths) std::printf("%s: %.2f MB a month\n", name, static_cast<double>(bytes) / 1e6);
     return bytes;
   }
@@ -366,11 +366,11 @@ TEST_F(PaidLink, AReadingASecondStaysWithinFiveMegabytes) {
   EXPECT_EQ(lag(), 0u);
   const auto at_gateway = status_at(gateway());
   EXPECT_TRUE(std::ranges::any_of(at_gateway.logs, &replication::LogStatus::reduced_readings));
-  std::int64_t seconds = 0;
-  for (const auto& summary : there.summaries) seconds += summary.seconds;
+  std::int64_t periods = 0;
+  for (const auto& summary : there.summaries) periods += summary.seconds;
   if (kWholeMonths)
-    std::printf("mean period: %d s\n", static_cast<int>(seconds / std::ssize(there.summaries)));
-  EXPECT_LE(seconds / std::ssize(there.summaries), 120);
+    std::printf("mean period: %d s\n", static_cast<int>(periods / std::ssize(there.summaries)));
+  EXPECT_LE(periods / std::ssize(there.summaries), 120);
 
   // Fetch the oldest hour that the device has.
   const StoredAir here(agent());

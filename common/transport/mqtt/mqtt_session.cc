@@ -41,13 +41,6 @@ constexpr int kReasonRefused = 0x80;  // this and higher MQTT 5 reason codes are
 // system's OpenSSL configuration may permit older ones.
 const char* const kCiphers = "DEFAULT:!TLSv1.0:!SSLv3";
 
-// Lets only one session connect at a time. A session finds its socket by looking for the one that
-// appeared during its CONNECT.
-std::mutex& connecting() {
-  static std::mutex mutex;
-  return mutex;
-}
-
 Error from_exception(const std::exception& exception, const std::string& what) {
   const auto* paho = dynamic_cast<const mqtt::exception*>(&exception);
   const int code = paho ? paho->get_return_code() : 0;
@@ -104,6 +97,11 @@ std::optional<std::string> refused_filter(const mqtt::token& token) {
 MqttSession::MqttSession(const TransportOptions& options, const BrokerUrl& url,
                          TransportEvents& events, LinkMeter& meter)
     : options_(options), url_(url), events_(events), meter_(meter) {}
+
+std::mutex& MqttSession::connecting() {
+  static std::mutex mutex;
+  return mutex;
+}
 
 MqttSession::~MqttSession() {
   meter_.total();  // reads the counters before Paho can clear them

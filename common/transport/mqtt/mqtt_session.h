@@ -35,6 +35,9 @@ class MqttSession final : private mqtt::callback {
               LinkMeter& meter);
   // Ends the connection, with a DISCONNECT unless abandon() or close() was called.
   ~MqttSession() override;
+  // Lets only one connection to a broker begin at a time. A session finds its socket by looking for
+  // the one that appeared during its CONNECT.
+  static std::mutex& connecting();
   MqttSession(const MqttSession&) = delete;
   MqttSession& operator=(const MqttSession&) = delete;
 

@@ -241,6 +241,13 @@ Error MqttTransport::explain(Broker& broker, const std::optional<TcpState>& atte
   if (attempt && known && steady_now() - known->at < kExplanationLasts &&
       near(attempt->bytes_received, known->attempt.bytes_received))
     return known->cause;
+  // Another session must not mistake this connection for its own.
+  std::unique_lock turn(MqttSession::connecting(), std::defer_lock);
+  while (!turn.try_lock()) {
+    std::unique_lock lock(mutex_);
+    if (wake_.wait_for(lock, std::chrono::milliseconds(50), [this] { return stopping_; }))
+      return {Errc::closed, "stopped"};
+  }
   const std::uint64_t before = meter_.total();
   const Error cause = explain_failure(broker.url, options_, meter_);
   // An attempt whose socket we have missed took about as many bytes as its explanation.

@@ -31,6 +31,16 @@ TEST_F(LinkOrders, AFetchBeyondTheSpareBytesNeedsConsent) {
   EXPECT_EQ(fetch("12000 within-budget 7:51-100")->order.extra_bytes, 0U);
 }
 
+TEST_F(LinkOrders, FetchesUnderWayCountAsSpent) {
+  PromisedBytes promised;
+  const auto spare = [&] { return spare_bytes_in(promised.subtracted_from(report_)); };
+  report_.nodes[0].link->used_bytes = 1000;
+  promised.add(6000, report_);
+  EXPECT_EQ(spare(), 4000U);
+  report_.nodes[0].link = {.used_bytes = 7000, .budget_bytes = 500'000, .spare_bytes = 4000};
+  EXPECT_EQ(spare(), 4000U);
+}
+
 TEST_F(LinkOrders, AFetchSaysWhatIsGoneAndDoesNotPayForIt) {
   const Result<LinkAnswer> half = fetch("16000 within-budget 7:1-100");
   EXPECT_EQ(half->detail, "the device sends about 8000 bytes; 50 of 100 entries are gone");

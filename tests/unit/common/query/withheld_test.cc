@@ -236,6 +236,17 @@ TEST_F(WithheldReadings, EachInexactAnswerSaysSo) {
   EXPECT_EQ(said().note(), "");
 }
 
+TEST_F(WithheldReadings, ALatestReadingSaysThatItsPeriodHasWithheldOnes) {
+  fetch(withhold({{kMidnight + kSecond, "a", 10}}));
+  const Interval later = withhold({{kMidnight + 30 * kSecond, "a", 30}});
+  const std::string latest = "SELECT value || '' FROM latest('air')";
+  EXPECT_THAT(ask(latest), ElementsAre("1.0"));
+  EXPECT_EQ(said().lacking.size(), 1U);
+  fetch(later);
+  EXPECT_THAT(ask(latest), ElementsAre("3.0"));
+  EXPECT_EQ(said().note(), "");
+}
+
 TEST_F(WithheldReadings, SummariesOutliveRetentionAsHours) {
   withhold_two_minutes();
   retire(kSummariesTrack);
@@ -291,12 +302,12 @@ TEST_F(WithheldReadings, SummariesFollowWholeDeletionsAndRenames) {
 TEST_F(WithheldReadings, AFetchCostsTheBatchesThatAreNotHere) {
   withhold_two_minutes();
   const Interval later = withhold({{kMidnight + kHour, "a", 1}, {kMidnight + kHour, "b", 2}});
-  EXPECT_EQ(estimate(kMidnight + 70 * kSecond, kMidnight + 71 * kSecond).bytes, 4400U);
-  EXPECT_EQ(estimate(kMidnight, kMidnight + kHour).bytes, 4600U);
+  EXPECT_EQ(estimate(kMidnight + 70 * kSecond, kMidnight + 71 * kSecond).bytes, 4450U);
+  EXPECT_EQ(estimate(kMidnight, kMidnight + kHour).bytes, 4675U);
   EXPECT_EQ(estimate(kMidnight + 2 * kMinute, kMidnight + kHour - 1).bytes, 0U);
   fetch({1, 3});
   const FetchEstimate rest = estimate(kMidnight, kMidnight + kHour);
-  EXPECT_EQ(rest.bytes, 4300U);
+  EXPECT_EQ(rest.bytes, 4338U);
   EXPECT_EQ(rest.present_entries, 3U);
   EXPECT_THAT(rest.wanted.at(Epoch{kEpoch}).intervals(), ElementsAre(Interval{4, later.last}));
 }
