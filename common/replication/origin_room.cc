@@ -168,6 +168,11 @@ void Origin::make_room(OwnTrack& track, std::uint64_t bytes, Listing::Kind kind)
     if (!safer && !(equal && log.epoch != c_.epoch)) continue;
     best = Listing{log, bytes, acked ? Listing::Kind::acked : kind};
     from = acked.value_or(1);
+    if (acked || log.track != kWithheldTrack) continue;
+    // Somebody waits for released entries, so they go last.
+    IntervalSet others = c_.table.log(log).state.held();
+    others.erase(c_.released(log));
+    from = others.first().value_or(1);
   }
   if (kind == Listing::Kind::any) {
     if (!best && moving_log_) return;
@@ -267,8 +272,14 @@ bool Origin::on_oldest_listed(const Moment& now, const OldestListed& listed) {
   const IntervalSet& acked = c_.table.log(log).state.acked();
   std::vector<OldSegment> dropped;
   bool freed = false;
+  const IntervalSet released = withheld ? c_.released(log) : IntervalSet();
+  const auto is_awaited = [&](const OldSegment& old) {
+    return released.intersects(old.release.interval);
+  };
+  const bool spares_awaited = !std::ranges::all_of(*listed.segments, is_awaited);
   for (const OldSegment& old : *listed.segments) {
     const bool safe = acked.contains(old.release.interval);
+    if (!safe && spares_awaited && is_awaited(old)) continue;
     // Skip a segment of which gateways have acknowledged only a part.
     if (!safe && !may_lose && kind == Listing::Kind::acked) continue;
     if (!safe && !may_lose) break;

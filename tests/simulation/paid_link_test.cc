@@ -372,19 +372,19 @@ TEST_F(PaidLink, AReadingASecondStaysWithinFiveMegabytes) {
     std::printf("mean period: %d s\n", static_cast<int>(periods / std::ssize(there.summaries)));
   EXPECT_LE(periods / std::ssize(there.summaries), 120);
 
-  // Fetch the oldest hour that the device has.
+  // Fetch the oldest hour that the device has, which its disk bound would delete next.
   const StoredAir here(agent());
   const Interval hour{here.withheld.begin()->first, here.withheld.begin()->first + 719};
   LinkOrder order;
   order.release[agent().replica().epoch()].insert(hour);
   const std::uint64_t before = link().billed;
-  link().down_until = cluster_->now() + 10min;
+  link().down_until = cluster_->now() + 1h;
   agent().step(order);
   restart();
-  cluster_->run_for(2h);
+  measure(1s, 2h);
   EXPECT_EQ(StoredAir(gateway()).withheld,
             decltype(here.withheld)(here.withheld.begin(), here.withheld.upper_bound(hour.last)));
-  EXPECT_LT(link().billed - before, 60'000u);
+  EXPECT_LT(link().billed - before, 70'000u);
   EXPECT_EQ(lag(), 0u);
 }
 

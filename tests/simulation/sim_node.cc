@@ -207,7 +207,13 @@ void SimNode::sample(const StreamSchema& schema, std::span<const std::int64_t> v
   Append append{schema, Rows(values.size()), !at.synchronised, ++last_ticket_};
   append.rows.begin_row(at.utc);
   for (const std::int64_t value : values) append.rows.add_integer(value);
-  if (!take(std::move(append)).ok()) observer_.on_problem(options_.name + " refuses a reading");
+  Result<void> taken = take(append);
+  // A program waits while the node deletes old readings.
+  while (!taken.ok() && taken.error().code == Errc::backpressure && !job_.empty()) {
+    finish_job();
+    taken = take(append);
+  }
+  if (!taken.ok()) observer_.on_problem(options_.name + " refuses a reading");
   carry_out();
 }
 

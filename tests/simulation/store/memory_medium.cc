@@ -169,17 +169,16 @@ Result<std::vector<WriteOutcome>> MemoryStore::commit(const Changes& changes) {
     DUNLIN_TRY(cut(log(rollback.log), rollback.last, rollback.hash));
   for (const Release& release : changes.releases) {
     Log& from = log(release.log);
-    std::erase_if(from.segments, [&](const auto& item) {
-      const auto& [first, last] = item.first;
+    bool merged = false;
+    for (auto it = from.segments.begin();
+         it != from.segments.end() && it->first.first <= release.interval.last;) {
+      const auto [first, last] = it->first;
       const bool goes = first >= release.interval.first && last <= release.interval.last;
-      if (goes) from.bytes -= item.second.bytes->size();
-      return goes;
-    });
-    const bool merged =
-        std::any_of(from.segments.begin(), from.segments.end(), [&](const auto& item) {
-          return item.first.first <= release.interval.first &&
-                 item.first.second >= release.interval.last;
-        });
+      merged =
+          merged || (!goes && first <= release.interval.first && last >= release.interval.last);
+      if (goes) from.bytes -= it->second.bytes->size();
+      it = goes ? from.segments.erase(it) : std::next(it);
+    }
     if (!merged) from.state.release(release.interval, release.before, release.after);
   }
   std::vector<WriteOutcome> outcomes;
@@ -381,6 +380,7 @@ Result<std::vector<StoredSegment>> MemoryStore::read(const LogId& id, Interval w
     total += next->second.bytes->size();
     if (!found.empty() && total > bytes_max) break;
     found.push_back({{first, last}, *next->second.bytes});
+    if (total >= bytes_max) break;
   }
   return found;
 }
