@@ -146,6 +146,10 @@ class Examination {
   void check_broker() {
     if (say_problem("broker", "broker_not_connected") || say_problem("broker", "no_broker")) return;
     if (alone_) return say("broker", "ok", "The gateway runs without a broker.");
+    const json link = self_.is_object() ? self_.value("link", json()) : json();
+    if (!has_gateway_ && link.is_object() && link.value("sleeps", false))
+      return say("broker", "ok",
+                 "The node connects only for its sends, and has no problem with them.");
     if (connected_ && !has_gateway_)
       return say("broker", "warning", "The node is connected, but hears no gateway.",
                  "Start a gateway with the same broker, fleet and cell. If one runs, see in "

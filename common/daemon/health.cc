@@ -29,8 +29,10 @@ void HealthSocket::answer(node::NodeView& node, const std::string& warning) cons
   for (const auto& [reason, readings] : report.stats.readings_refused) refused += readings;
   std::string answer{
       static_cast<char>(report.disk.writable),
-      report.broker.configured ? static_cast<char>(!report.broker.missing()) : kNoBroker};
-  const std::string& reason = report.broker.connected ? warning : report.broker.reason;
+      report.broker.configured ? static_cast<char>(report.broker.connected) : kNoBroker};
+  const std::string reason = report.broker.connected ? warning
+                             : report.broker.resting ? "the agent connects only for its sends"
+                                                     : report.broker.reason;
   answer += std::to_string(refused) + " " + reason.substr(0, kReasonBytesMax);
   (void)::send(asker.get(), answer.data(), answer.size(),
                MSG_NOSIGNAL);  // fails if the client left

@@ -216,14 +216,14 @@ std::uint64_t read_rate(config::Table& table, const char* key, const std::string
   const std::string text = table.text(key);
   if (text.empty() || text == "0") return 0;
   const Result<std::uint64_t> bytes = parse_size(text.substr(0, text.rfind('/')));
-  if (text.ends_with(per) && bytes.ok() && *bytes > 0) return *bytes;
+  if (text.ends_with(per) && bytes.ok()) return std::max<std::uint64_t>(*bytes, 1);
   table.add_error(key, "should be a size and " + per + ", such as \"5MB" + per + "\"");
   return 0;
 }
 
 // Runs a command that switches a modem, and waits for its end.
 Result<void> switch_modem(const std::vector<std::string>& command) {
-  constexpr Duration kTimeout = std::chrono::minutes(2);
+  constexpr Duration kTimeout = std::chrono::minutes(1);
   DUNLIN_ASSIGN(ChildProgram program, ChildProgram::start(command));
   for (const Instant end = steady_now() + kTimeout; steady_now() < end;) {
     char ignored[4096];
@@ -235,7 +235,7 @@ Result<void> switch_modem(const std::vector<std::string>& command) {
     }
     ::poll(nullptr, 0, 20);
   }
-  return {Errc::timeout, command.front() + " did not end within two minutes"};
+  return {Errc::timeout, command.front() + " did not end within a minute"};
 }
 
 void read_link(config::Table link, DatabaseOptions& options) {
@@ -250,6 +250,8 @@ void read_link(config::Table link, DatabaseOptions& options) {
     link.add_error("budget", "should be from 500kB/month to 1000GB/month");
   out.billing_day = static_cast<int>(link.integer("billing_day", 1, 1, 28));
   out.catch_up_bytes_per_second = read_rate(link, "catch_up_rate", "/s");
+  if (out.catch_up_bytes_per_second > 0 && out.catch_up_bytes_per_second < 100)
+    link.add_error("catch_up_rate", "should be at least 100B/s");
   out.disconnect = link.boolean("disconnect", false);
   if (out.disconnect && !out.paced()) link.add_error("disconnect", "needs send_interval or budget");
   if (out.disconnect && out.budget_bytes > 0 && out.budget_bytes < 2 * kBudgetBytesMin)

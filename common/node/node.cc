@@ -722,8 +722,13 @@ void Node::steer_link() {
                                                   : Transport::Mode::kept_open);
   }
   const LinkTrouble trouble = replica_.link_trouble();
-  if (std::exchange(link_trouble_, trouble) != trouble)
-    problems_.set("link", link_problems(trouble));
+  if (std::exchange(link_trouble_, trouble) == trouble) return;
+  std::vector<Problem> problems = link_problems(trouble);
+  for (const Problem& each : problems) {
+    log::event(each.severity == Problem::Severity::notice ? log::Level::info : log::Level::warn,
+               "link_problem", {{"code", each.code}, {"detail", each.cause}});
+  }
+  problems_.set("link", std::move(problems));
 }
 
 void Node::note_own_readings(const Write& write) {

@@ -25,7 +25,7 @@ constexpr Duration kDrainSpacing = std::chrono::minutes(10);
 constexpr std::uint64_t kKeepAliveRate = 1400;
 // After so long without readings, keep-alives have cost as much as a new connection.
 constexpr Duration kKeepAliveMax = std::chrono::hours(8);
-constexpr std::uint64_t kOverheadMin = 200, kOverheadMax = 32'000;
+constexpr std::uint64_t kOverheadMin = 200, kCalmOverhead = 3000, kOverheadMax = 32'000;
 constexpr std::size_t kSampleSegments = 64, kSampleBytes = 16 * 1024;
 // A sleeping agent waits so long for commands after its work, and so long for a silent gateway.
 constexpr Duration kLinger = std::chrono::seconds(10), kPatience = std::chrono::seconds(90);
@@ -353,8 +353,9 @@ bool Pacer::wants_link(const Moment& now) {
   if (mode_ == LinkMode::closed) {
     if (c_.link_up || !c_.budget.affords(Use::urgent, Budget::kConnectBytes)) return false;
     // Without an errand, the agent connects again only as often as a quarter of its rate pays for.
+    // A low overhead shows that it has not done so lately, so it need not wait then.
     const auto rested = [&] {
-      return !connected_at_ ||
+      return !connected_at_ || (overhead_bytes_ < kCalmOverhead && !c_.budget.runs_low()) ||
              reached(now.mono, *connected_at_ + time_for(now.mono, 4 * Budget::kConnectBytes));
     };
     return (has_errand() || (!sleeps() && rested())) && reached(now.mono, retry_at_);

@@ -109,13 +109,18 @@ void Summariser::write_batch(const Moment& now) {
   const SummaryTable::Batch batch{run.log.epoch, {run.first, run.next - 1}, raw};
   const std::uint64_t allowed =
       std::min(raw / 2, run.limits.bytes * batch.entries.size() / run.entries.size());
-  std::vector<SummaryRows> summaries;
-  std::uint64_t bytes = 0;
-  do {
-    summaries = run.table.rows(batch);
-    bytes = encoded_bytes(summaries);
-  } while (bytes > allowed && run.table.coarsen());
+  std::vector<SummaryRows> summaries = run.table.rows(batch);
+  std::uint64_t bytes = encoded_bytes(summaries);
   period_ = run.table.period();
+  while (bytes > allowed && run.table.coarsen()) {
+    std::vector<SummaryRows> coarser = run.table.rows(batch);
+    const std::uint64_t fewer = encoded_bytes(coarser);
+    // If nothing fits, one late reading must not stretch all periods for the sake of a few bytes.
+    if (fewer > allowed && fewer > bytes - bytes / 5) continue;
+    summaries = std::move(coarser);
+    bytes = fewer;
+    period_ = run.table.period();
+  }
   run_bytes_ += bytes;
   run.table = SummaryTable(period_);
   run.first = run.next;

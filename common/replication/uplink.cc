@@ -311,7 +311,10 @@ void Uplink::forget_delivered() {
     entries.erase(log->state.acked());
     if (!entries.empty()) open[epoch] = std::move(entries);
   }
-  if (open != c_.budget.memory().released) c_.budget.change().released = std::move(open);
+  if (open == c_.budget.memory().released) return;
+  // The gateways should learn what the fetch has cost.
+  news_.round_due = news_.round_due || (open.empty() && c_.schedule.paced);
+  c_.budget.change().released = std::move(open);
 }
 
 // ---- reports to gateways ----

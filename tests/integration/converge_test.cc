@@ -183,6 +183,7 @@ TEST_F(ConvergeTest, ReportsItsStatusOverHttp) {
     EXPECT_EQ(node["lag_seconds"], 0.0);
     EXPECT_EQ(node["protocol"], "1.5");
     json capabilities = json::array({"columns", "zstd", std::string("dunlin/") + kVersion});
+    if (node["role"] == "gateway") capabilities.insert(capabilities.begin() + 2, "continues");
     if (node["role"] == "agent") {
       capabilities.push_back("managed");
       capabilities.push_back("conditions/2");

@@ -324,6 +324,31 @@ TEST_F(PaidLink, AnAlarmLeavesAtOnceAfterANatHasForgottenTheConnection) {
   EXPECT_LT(monthly("idle behind a NAT", [&] { cluster_->run_for(31 * 24h); }), 1'000'000u);
 }
 
+TEST_F(PaidLink, AnIdleDeviceReturnsSoonAfterARestartOfTheBroker) {
+  options_.pacing.budget_bytes = 5'000'000;
+  start();
+  cluster_->run_for(2min);
+  cluster_->stop_broker_for(1s);
+  cluster_->run_for(2min);
+  EXPECT_EQ(link().connections, 2u);
+}
+
+TEST_F(PaidLink, OneLateReadingDoesNotStretchThePeriods) {
+  options_.pacing.budget_bytes = 500'000;
+  start();
+  measure(1s, 2h);
+  deliver();
+  const std::size_t before = StoredAir(gateway()).summaries.size();
+  agent().jump_clock(-72h);
+  measure(1s, 1s);
+  agent().jump_clock(72h);
+  measure(1s, 10s);
+  deliver();
+  const auto summaries = StoredAir(gateway()).summaries;
+  ASSERT_GT(summaries.size(), before);
+  for (const auto& summary : summaries) EXPECT_LE(summary.seconds, 3600);
+}
+
 TEST_F(PaidLink, ReadingsThatFitStayRawAndGoAsOftenAsTheBudgetAllows) {
   options_.pacing.budget_bytes = 5'000'000;
   options_.paid_link->nat_timeout = 5min;

@@ -237,6 +237,7 @@ TEST_F(WithheldReadings, EachInexactAnswerSaysSo) {
 }
 
 TEST_F(WithheldReadings, ALatestReadingSaysThatItsPeriodHasWithheldOnes) {
+  define();
   fetch(withhold({{kMidnight + kSecond, "a", 10}}));
   const Interval later = withhold({{kMidnight + 30 * kSecond, "a", 30}});
   const std::string latest = "SELECT value || '' FROM latest('air')";
