@@ -350,6 +350,8 @@ void Uplink::push_newest(const Moment& now) {
   if (!options_.pushes) return;
   pushed_.clear();
   pushed_bytes_ = 0;
+  // The gateway may have missed our last pushes, so the next one must not build on them.
+  if (!c_.schedule.paced) progress_.clear();
   say_soon(now);
   if (!confirmed_ && c_.schedule.paced) probe_soon(now);
   if (!confirmed_) return;

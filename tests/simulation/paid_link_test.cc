@@ -268,6 +268,38 @@ TEST_F(PaidLink, AReadingAMinuteSentHourlyTakesLessThanTwoMegabytes) {
   EXPECT_EQ(StoredAir(gateway()).totals(), taken_);
 }
 
+// JSON gives doubles, which take three times the bytes of decimals. tests/link/run has such a
+// round.
+TEST_F(PaidLink, DoublesSentHourlyTakeLessThanTwoMegabytes) {
+  options_.pacing.send_interval = 1h;
+  start();
+  StreamSchema schema = kAirSchema;
+  for (Field& field : schema.fields) field = {field.name, FieldType::float64, ""};
+  std::size_t round = 0;
+  also_ = [&](std::size_t, const replication::Output& output) {
+    const auto* send = std::get_if<replication::Send>(&output);
+    if (send && send->message == "continuation") round = send->payload.size();
+  };
+  const auto between = [&](std::uint64_t low, std::uint64_t width, double scale) {
+    return static_cast<double>(low + random_.below(width) + random_.below(width)) / scale;
+  };
+  const auto run = [&] {
+    for (int minute = 0; minute < (kWholeMonths ? 31 : 2) * 1440; ++minute) {
+      Sensors::Batch batch{{schema, Rows(4)}, {}};
+      batch.append.rows.begin_row(agent().moment().utc +
+                                  static_cast<UtcMicros>(random_.below(1000)));
+      for (const double value :
+           {between(1951, 50, 100), between(489, 12, 10), between(900, 50, 1), 3.912})
+        batch.append.rows.add_real(value);
+      ASSERT_TRUE(agent().append(std::move(batch)).ok());
+      cluster_->run_for(1min);
+    }
+  };
+  EXPECT_LT(monthly("hourly doubles", run), 2'000'000u);
+  if (kWholeMonths) std::printf("a round: %d bytes\n", static_cast<int>(round + 135));
+  also_ = {};
+}
+
 TEST_F(PaidLink, ADeviceThatDisconnectsIsAsleepWhileItKeepsItsSchedule) {
   options_.pacing = {.send_interval = 6h, .disconnect = true};
   options_.real_stores = true;  // which remember when a gateway last heard a node
@@ -544,7 +576,8 @@ TEST_F(PaidLink, ALinkThatBreaksAllTheTimeLeavesTheReserveForAlarms) {
       measure(5min, 5min);
     }
   });
-  EXPECT_LT(bytes, 4'500'000u);
+  // Over a few days, the first quick reconnects weigh more than in a month.
+  EXPECT_LT(bytes, kWholeMonths ? 4'500'000u : 4'700'000u);
   EXPECT_LT(alarm(), 5s);
   deliver();
   EXPECT_EQ(StoredAir(gateway()).totals(), taken_);
