@@ -15,7 +15,9 @@ using Use = Budget::Use;
 constexpr Duration kHour = std::chrono::hours(1);
 // An agent with a budget sends a message at least this often. Its MQTT keep-alive is longer.
 constexpr Duration kContactMax = std::chrono::hours(16);
-constexpr Duration kReportPeriod = std::chrono::hours(4);
+// The usage of a budget is worth more reports.
+constexpr Duration kReportPeriod = std::chrono::hours(12),
+                   kBudgetReportPeriod = std::chrono::hours(4);
 constexpr Duration kSummariesSpacingMin = std::chrono::minutes(1);
 constexpr Duration kPhaseTimeout = std::chrono::seconds(10);
 // Raw readings may run ahead of the rate by so many hours before the agent withholds them.
@@ -321,7 +323,8 @@ void Pacer::send(const Moment& now) {
   const Duration contact = next_contact(now.mono);
   const bool reports = report_due_ || contact > c_.schedule.contact ||
                        sleeps() != c_.schedule.sleeps ||
-                       now.mono >= uplink_.reported_at() + kReportPeriod;
+                       now.mono >= uplink_.reported_at() +
+                                       (c_.budget.exists() ? kBudgetReportPeriod : kReportPeriod);
   if (reports) c_.schedule.contact = contact;
   c_.schedule.sleeps = sleeps();
   c_.schedule.summary_period =
