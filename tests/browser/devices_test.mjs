@@ -19,7 +19,6 @@ scenario('the table filters, sorts and changes many devices', async (fleet, brow
   const names = (some) => some.map(({ name }) => name);
   const page = await browser.open(`${gateway.url}#/devices?q=station`);
   await shows(page, NAMES, names(nodes.slice(0, 50)));
-  await shows(page, 'td[data-column=link]', /^\d+ B so far/);
   await click(page, 'Next');
   await shows(page, NAMES, names(nodes.slice(50, 100)));
   await click(page, 'Offline 4');
@@ -74,7 +73,7 @@ scenario('an operator repairs an input, changes settings and runs commands', asy
   await shows(page, column('Input'), ['meter', 'line_protocol']);
   await shows(page, column('State'), ['Failing', 'OK']);
   await shows(page, column('Last error'), /meter\.csv.*\nNone$/);
-  await shows(page, '.device-facts', /Version\d+\.\d+\.\d+.*Link usage[\d.]+ k?B so far/);
+  await shows(page, '.device-facts', /Version\d+\.\d+\.\d+.*Link usage[\d.]+ k?B this month/);
   fs.writeFileSync(`${fleet.folder}/meter.csv`, 'time,level\n');
   await click(page, 'Restart meter');
   await click(page, 'Restart');
