@@ -439,9 +439,11 @@ TEST_F(PaidLink, AReadingASecondStaysWithinFiveMegabytes) {
   agent().step(order);
   restart();
   measure(1s, 2h);
+  EXPECT_LT(link().billed - before, 70'000u);
+  // The last day of the month has no room for all of it, so the rest waits for the next month.
+  if (kWholeMonths) measure(1s, 30h);
   EXPECT_EQ(StoredAir(gateway()).withheld,
             decltype(here.withheld)(here.withheld.begin(), here.withheld.upper_bound(hour.last)));
-  EXPECT_LT(link().billed - before, 70'000u);
   EXPECT_EQ(lag(), 0u);
 }
 
