@@ -741,7 +741,7 @@ Result<std::optional<CorrectionRequest>> correction_in_sql(Reader& reader, const
   const std::string table = lower(name_in(sql, words[place]));
   const Value name[] = {table};
   // An ordinary table hides the stream of its name.
-  for (const std::string schema : {"main", "tables"}) {
+  for (const std::string schema : {"main", "temp", "tables"}) {
     const Result<Table> found =
         reader.query("SELECT 1 FROM " + schema + ".sqlite_schema WHERE lower(name) = ?", name);
     if (!found.ok()) return found.error();

@@ -22,6 +22,7 @@
 #include "common/storage/log_file.h"
 #include "common/storage/sandbox.h"
 #include "common/storage/slow_functions.h"
+#include "common/storage/views.h"
 
 namespace dunlin::query {
 
@@ -98,7 +99,10 @@ int authorize(void* data, int action, const char* first, const char* second, con
   switch (action) {
     case SQLITE_READ:
       // Hide the internal merge state of the replicated tables from users.
-      return std::string_view(first).starts_with("dunlin_") ? SQLITE_DENY : SQLITE_OK;
+      return std::string_view(first).starts_with("dunlin_") &&
+                     std::string_view(first) != "dunlin_schema"
+                 ? SQLITE_DENY
+                 : SQLITE_OK;
     case SQLITE_SELECT:
     case SQLITE_RECURSIVE:
     case SQLITE_FUNCTION:
@@ -249,6 +253,12 @@ struct Reader::Impl {
   // need the catalog of streams.
   std::map<std::string, UserStatement> table_queries;
 
+  std::vector<std::string> views;
+  std::int64_t views_version = -1;  // the schema_version of tables.db when we created the views
+  storage::Statement select_views_version;
+
+  Result<void> update_views();
+  bool hides_tables(const std::string& sql) const;
   void start_clock(const QueryLimits& limits);
   bool expired();
   Result<void> configure();
@@ -316,11 +326,41 @@ void Reader::Impl::attach_tables() {
   table_queries.clear();
   tables_version = -1;
   select_tables_version = {};
+  views_version = -1;
+  select_views_version = {};
   if (tables_file != 0) (void)db.execute("DETACH tables");
   sqlite3_limit(db.raw(), SQLITE_LIMIT_ATTACHED, kFilesMax);
   // Ignore a failure here: a query that needs the tables will report them as missing.
   tables_file = now != 0 && storage::attach(db, file, "tables").ok() ? now : 0;
   sqlite3_limit(db.raw(), SQLITE_LIMIT_ATTACHED, 0);
+}
+
+// Creates the shared views anew if the schema of the tables has changed since the last query.
+Result<void> Reader::Impl::update_views() {
+  if (tables_file == 0) return {};
+  if (!select_views_version.prepared()) {
+    DUNLIN_ASSIGN(select_views_version, db.prepare("PRAGMA tables.schema_version"));
+  }
+  DUNLIN_TRY(select_views_version.step());
+  const std::int64_t version = select_views_version.integer(0);
+  select_views_version.reset();
+  if (version == views_version) return {};
+  table_queries.clear();
+  // Reading a table makes SQLite load the new schema.
+  DUNLIN_TRY(db.execute("SELECT 1 FROM tables.sqlite_schema LIMIT 1; PRAGMA query_only = OFF"));
+  const Result<void> dropped = views.empty() ? Result<void>() : storage::drop_views(db);
+  const auto created = dropped.ok() ? storage::create_views(db, "tables") : dropped.error();
+  if (created.ok()) views = *created;
+  if (created.ok()) views_version = version;
+  if (!created.ok()) (void)storage::drop_views(db);
+  return db.execute("PRAGMA query_only = ON");
+}
+
+// SQLite's authorizer may not report a table that is joined with USING or NATURAL, also in a view.
+bool Reader::Impl::hides_tables(const std::string& sql) const {
+  const std::string text = lower(sql);
+  const auto has = [&](const std::string& word) { return text.find(word) != text.npos; };
+  return has("using") || has("natural") || std::ranges::any_of(views, has);
 }
 
 // Makes the next transaction reload the catalog if a device was replaced or readings were corrected
@@ -410,10 +450,7 @@ Result<void> Reader::Impl::begin_current(int kibibytes, const std::string* sql) 
 
 // Begins the transaction of a statement. Keeps a partial catalog if the statement compiles with it.
 Result<void> Reader::Impl::begin_for(const std::string& sql) {
-  // SQLite's authorizer may not report a table that is joined with USING or NATURAL.
-  const bool joins = sqlite3_strlike("%using%", sql.c_str(), 0) == 0 ||
-                     sqlite3_strlike("%natural%", sql.c_str(), 0) == 0;
-  DUNLIN_TRY(begin_current(kSqlCacheKibibytes, joins ? nullptr : &sql));
+  DUNLIN_TRY(begin_current(kSqlCacheKibibytes, hides_tables(sql) ? nullptr : &sql));
   if (!catalog->is_partial()) return {};
   access = {.trusted = false, .partial = catalog.get()};
   const bool compiles = prepare_one(db.raw(), sql).ok();
@@ -484,10 +521,8 @@ Result<Table> Reader::Impl::run(const std::string& sql, std::span<const Value> p
                                 const QueryLimits& limits, const TakeRows& take) {
   constexpr std::size_t kCachedMax = 16;
   constexpr int kCachedBytesMax = 16 << 10;  // size limit for one cached statement
-  // We cache only statements that read nothing but replicated tables. SQLite's authorizer may not
-  // report a table that is joined with USING or NATURAL, so do not cache SQL with these words.
-  access.beyond_tables = sqlite3_strlike("%using%", sql.c_str(), 0) == 0 ||
-                         sqlite3_strlike("%natural%", sql.c_str(), 0) == 0;
+  // We cache only statements that read nothing but replicated tables.
+  access.beyond_tables = hides_tables(sql);
   DUNLIN_ASSIGN(UserStatement statement, prepare_one(db.raw(), sql));
   const auto has_readings = [this](const std::string& table) {
     return table == "samples" || catalog->tables().contains(table) ||
@@ -552,6 +587,7 @@ Result<Reader> Reader::open(const std::string& path, const std::string& tables) 
 Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value> parameters,
                                   const QueryLimits& limits, const TakeRows& take) {
   attach_tables();
+  (void)update_views();  // a query that needs a view will report it as missing
   if (const auto cached = table_queries.find(sql); cached != table_queries.end()) {
     access.trusted = false;
     Result<Table> table = execute(cached->second.get(), parameters, limits, take);

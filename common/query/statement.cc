@@ -25,10 +25,17 @@ StatementKind kind_of_statement(std::string_view sql) {
     in_list = word && (!closed || is_one_of(*word, {"as", ","}));
   }
   if (!word) return StatementKind::reads;
-  if (is_one_of(*word, {"insert", "update", "delete", "replace", "consensus"}))
-    return StatementKind::writes;
-  if (is_one_of(*word, {"create", "alter", "drop"})) return StatementKind::defines;
-  return StatementKind::reads;
+  const auto defines = [&] { return is_one_of(*word, {"create", "alter", "drop", "migration"}); };
+  if (defines()) return StatementKind::defines;
+  bool writes = is_one_of(*word, {"insert", "update", "delete", "replace", "consensus", "begin"});
+  if (!writes && !is_one_of(*word, {"pragma"})) return StatementKind::reads;
+  for (bool first = false; word && sql.find(';') != sql.npos;
+       word = storage::next_word(sql, *word)) {
+    if (first && defines()) return StatementKind::defines;
+    writes = writes || (first && !is_one_of(*word, {";"}));
+    first = is_one_of(*word, {";"});
+  }
+  return writes ? StatementKind::writes : StatementKind::reads;
 }
 
 std::optional<std::string> from_both_ends(

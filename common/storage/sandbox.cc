@@ -34,7 +34,7 @@ constexpr std::string_view kAllowedFunctions =
     " days hours minutes now present_definition present_name present_node present_schema"
     " present_stream time_of time_text"
     " median percentile value_at"
-    " dunlin_expect dunlin_id dunlin_null_id dunlin_touch ";
+    " dunlin_cell dunlin_expect dunlin_id dunlin_null_id dunlin_touch ";
 
 constexpr std::string_view kLogTables =
     " log_blocks log_chunks log_parts series_index series_tags sqlite_sequence"

@@ -1,6 +1,7 @@
 dunlin_library(table
   SOURCES
     access.cc change.cc change_list.cc definition.cc describe.cc change_applier.cc guard.cc local_change.cc
+    expression.cc layout.cc script.cc sql_text.cc store_schema.cc
     merge.cc parse_definitions.cc recorder.cc snapshot_writer.cc schema.cc store.cc tables.cc value.cc write.cc
   DEPS dunlin::storage dunlin::codec dunlin::log)
 # sqlite3.h declares the pre-update hook only on request.

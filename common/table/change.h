@@ -55,6 +55,13 @@ struct Change {
 // it to their timestamps, so that their writes beat those of all agents.
 inline constexpr UtcMicros kGatewayStamps = UtcMicros{1} << 60;
 
+// In Part::columns, the complement of a column's id marks values that have the stamp kWeakStamp.
+// Every ordinary write beats them. They are the rows that a migration inserts, and filled values.
+constexpr DefinitionId weak_id(DefinitionId column) {
+  return ~column;
+}
+inline constexpr UtcMicros kWeakStamp = 1;
+
 inline constexpr std::size_t kChangeRowsMax = 1000;
 
 TableOp encode_change(const Change& change);

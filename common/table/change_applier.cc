@@ -65,6 +65,24 @@ ChangeApplier::Outcome ChangeApplier::refuse(const std::string& reason) {
 Result<ChangeApplier::Outcome> ChangeApplier::define(const Change& change) {
   if (!change.definitions.empty() && (!author_.may_define || author_.log.track == kManagementTrack))
     return refuse("the node may not define tables");
+  if (change.definitions.empty()) return Outcome::applied;
+  DUNLIN_TRY(store_.number_of(author_.log));
+  // SQLite may still refuse the new schema. The savepoint then undoes the definitions.
+  DUNLIN_TRY(store_.db().execute("SAVEPOINT definitions"));
+  DUNLIN_ASSIGN(const Outcome outcome, add_definitions(change));
+  const Result<Store::Settled> settled = store_.settle();
+  if (settled.ok()) {
+    freed_ = freed_ || settled->freed;
+    DUNLIN_TRY(store_.db().execute("RELEASE definitions"));
+    return outcome;
+  }
+  if (settled.error().code != Errc::invalid_argument) return settled.error();
+  DUNLIN_TRY(store_.db().execute("ROLLBACK TO definitions; RELEASE definitions"));
+  DUNLIN_TRY(store_.schema().load());
+  return refuse(settled.error().context);
+}
+
+Result<ChangeApplier::Outcome> ChangeApplier::add_definitions(const Change& change) {
   UtcMicros previous = 0, offset = 0;
   for (const Change::Defined& defined : change.definitions) {
     // Times decide the order of columns. Earlier versions gave one time to all definitions of a
@@ -72,14 +90,14 @@ Result<ChangeApplier::Outcome> ChangeApplier::define(const Change& change) {
     offset = defined.time == std::exchange(previous, defined.time) ? offset + 1 : 0;
     const bool column = std::holds_alternative<ColumnDefinition>(defined.definition);
     const UtcMicros time = std::min(defined.time + (column ? offset : 0), kGatewayStamps - 1);
-    DUNLIN_ASSIGN(const std::uint32_t log, store_.number_of(author_.log));
-    const Result<bool> added = store_.define(defined.definition, time, log);
+    const Result<bool> added = store_.define(defined.definition, time, author_);
     if (added.ok()) {
       defined_ = defined_ || *added;
       if (*added) store_.note(Event::Kind::schema, author_.log.node.to_string());
     } else if (added.error().code == Errc::not_found) {
       return Outcome::waits;
-    } else if (added.error().code == Errc::invalid_argument) {
+    } else if (added.error().code == Errc::invalid_argument ||
+               added.error().code == Errc::untrusted) {
       return refuse(added.error().context);
     } else {
       return added.error();
@@ -92,12 +110,21 @@ Result<ChangeApplier::Outcome> ChangeApplier::resolve(const Change& change,
                                                       std::vector<Target>& targets) {
   for (const Change::Part& part : change.parts) {
     Target& target = targets.emplace_back();
-    target.table = store_.schema().find(part.table);
+    target.table = store_.schema().find_even_dropped(part.table);
     if (target.table == nullptr) return Outcome::waits;
     for (const DefinitionId id : part.columns) {
-      const auto column = target.table->column(id);
-      if (!column) return Outcome::waits;
-      target.columns.push_back(*column);
+      const Table& table = *target.table;
+      Target::Column& column = target.columns.emplace_back();
+      column.weak = store_.schema().definition(id) == nullptr;
+      const DefinitionId real = column.weak ? weak_id(id) : id;
+      if ((column.place = table.column(real))) {
+        column.definition = &table.columns[*column.place].definition;
+        column.named = &table.sql_columns[*column.place];
+      }
+      for (const auto& [merged, named] : table.dropped) {
+        if (named.id == real) column = {{}, &merged.definition, &named, column.weak};
+      }
+      if (column.definition == nullptr) return Outcome::waits;
     }
   }
   for (std::size_t i = 0; i < targets.size(); ++i) {
@@ -126,7 +153,8 @@ bool ChangeApplier::is_valid(const Change& change, const Change::Row& row,
                            (table.rule == RowRule::gateways && author_.role != Role::agent);
   if (row.time >= kGatewayStamps && !late_stamps) return false;
   return std::all_of(row.cells.begin(), row.cells.end(), [&](const Change::Cell& cell) {
-    const ColumnDefinition& column = target.table->columns[target.columns[cell.column]].definition;
+    const ColumnDefinition& column = *target.columns[cell.column].definition;
+    if (target.columns[cell.column].weak && column.rule != Rule::latest) return false;
     if (column.required && cell.value.is_null()) return false;
     return fits(column.type, cell.value) && (cell.time < kGatewayStamps || late_stamps);
   });
@@ -144,9 +172,17 @@ Result<IncomingRow> ChangeApplier::incoming(const Change& change, const Change::
   in.cells.reserve(row.cells.size());
   totals_.clear();
   for (const Change::Cell& cell : row.cells) {
-    const std::size_t column = target.columns[cell.column];
-    if (!moved_from_ || table.columns[column].definition.rule != Rule::counter) {
-      in.cells.push_back({column, &cell.value, from_snapshot ? cell.time : time, log_});
+    const Target::Column& written = target.columns[cell.column];
+    const UtcMicros stamp = written.weak ? kWeakStamp : from_snapshot ? cell.time : time;
+    const Rule rule = written.definition->rule;
+    const std::size_t column = written.place.value_or(0);
+    if (!written.place) {
+      // The stamp of a dropped value passes to the row. An extreme may have lost on its own node
+      // despite a later stamp, so it must not take the row from the node that still keeps it.
+      const bool extreme = rule == Rule::max || rule == Rule::min;
+      in.time = std::max(in.time, extreme ? kWeakStamp : stamp);
+    } else if (!moved_from_ || rule != Rule::counter) {
+      in.cells.push_back({column, &cell.value, stamp, log_});
     } else if (!from_snapshot) {
       // This counter change was copied to a new log after its old log split into two conflicting
       // versions. Count only its increment, because its total includes what the old log already
@@ -168,6 +204,8 @@ Result<void> ChangeApplier::apply_row(const Change& change, const Change::Row& r
   DUNLIN_ASSIGN(const IncomingRow in, incoming(change, row, target));
   const Bytes key = encode_key(row.key);
   DUNLIN_ASSIGN(RowState state, store_.read_state(table, key));
+  DUNLIN_TRY(list_dropped(change, row, target, state));
+  if (table.dropped_seen) return {};
   const bool existed = state.exists();
   std::vector<Value> values(table.columns.size()), before;
   if (existed) {
@@ -186,6 +224,18 @@ Result<void> ChangeApplier::apply_row(const Change& change, const Change::Row& r
   if (agreed && store_.on_agreed_row && (later || (existed && values != before)))
     store_.on_agreed_row(table, key);
   ++rows_;
+  if (const Result<void> filled =
+          state.exists() ? store_.fill(table, row.key, state, values) : Result<void>();
+      !filled.ok()) {
+    if (filled.error().code != Errc::invalid_argument) return filled;
+    DUNLIN_TRY(store_.add_conflict({table.name,
+                                    key_text(row.key),
+                                    "",
+                                    Value(filled.error().context),
+                                    {},
+                                    {change.time, log_},
+                                    {}}));
+  }
   DUNLIN_TRY(store_.write_state(table, key, state));
   if (existed || state.exists()) DUNLIN_TRY(store_.write_values(table, row.key, values, state));
   DUNLIN_TRY(list_change(change, row, table, existed ? &before : nullptr,
@@ -194,10 +244,42 @@ Result<void> ChangeApplier::apply_row(const Change& change, const Change::Row& r
                                                         : Result<void>();
 }
 
+Result<void> ChangeApplier::list_dropped(const Change& change, const Change::Row& row,
+                                         const Target& target, RowState& state) {
+  const Table& table = *target.table;
+  if (change.snapshot_of || row.generation % 2 == 0) return {};
+  // A node that applies old logs cannot tell which writes the author of the drop had seen.
+  const auto list = [&](UtcMicros seen, const std::string& column, const Value& lost) {
+    if (change.time <= seen && !store_.changes().is_news(change.time)) return Result<void>();
+    return store_.add_conflict(
+        {table.name, key_text(row.key), column, lost, {}, {change.time, log_}, {}});
+  };
+  if (table.dropped_seen && row.cells.empty()) return list(*table.dropped_seen, "", {});
+  for (const Change::Cell& cell : row.cells) {
+    const Target::Column& column = target.columns[cell.column];
+    // A hidden column only feeds fills, so its value is lost where somebody has written theirs.
+    const auto overruled = [&](const Expression& fill) {
+      return state.find(table.columns[table.target(fill)].number) != nullptr &&
+             std::ranges::count(fill.operands, table.definition.key.size() + *column.place,
+                                &Expression::Operand::place) > 0;
+    };
+    const bool hidden = column.place && *column.place >= table.shown;
+    if (column.weak || (!table.dropped_seen && column.place &&
+                        !(hidden && std::ranges::any_of(table.fills, overruled))))
+      continue;
+    const UtcMicros seen = hidden ? change.time : table.dropped_seen.value_or(column.named->seen);
+    DUNLIN_TRY(list(seen, column.named->name, cell.added != 0 ? Value(cell.added) : cell.value));
+  }
+  return {};
+}
+
 Result<void> ChangeApplier::list_change(const Change& change, const Change::Row& row,
                                         const Table& table, const std::vector<Value>* before,
                                         const std::vector<Value>* after) {
-  if (before == after || (before != nullptr && after != nullptr && *before == *after)) return {};
+  if (before == after || (before != nullptr && after != nullptr &&
+                          std::ranges::equal(std::span(*before).first(table.shown),
+                                             std::span(*after).first(table.shown))))
+    return {};
   store_.note(Event::Kind::change, table.name);
   if (store_.changes().is_news(change.time))
     return store_.changes().add(table, row.key, before, after, log_, change.time);

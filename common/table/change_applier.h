@@ -24,16 +24,27 @@ class ChangeApplier {
   std::uint64_t rows() const { return rows_; }  // number of rows changed so far
   // Measures the work so far: the number of changes, definitions and rows examined, applied or not.
   std::uint64_t looked_at() const { return looked_at_; }
-  bool defined() const { return defined_; }  // whether the schema has grown
+  bool defined() const { return defined_; }  // whether the schema has changed
+  bool freed() const { return freed_; }      // whether a drop has removed values
 
  private:
   struct Target {  // the table and columns that a Change::Part refers to
     Table* table = nullptr;
-    std::vector<std::size_t> columns;  // indexes into Table::columns
+    struct Column {
+      std::optional<std::size_t> place;  // an index into Table::columns; empty if it was dropped
+      const ColumnDefinition* definition = nullptr;
+      const Table::Column* named = nullptr;
+      bool weak = false;
+    };
+    std::vector<Column> columns;
   };
 
   Outcome refuse(const std::string& reason);
   Result<Outcome> define(const Change& change);
+  Result<Outcome> add_definitions(const Change& change);
+  // Lists in `conflicts` what a row writes to a dropped table or column.
+  Result<void> list_dropped(const Change& change, const Change::Row& row, const Target& target,
+                            RowState& state);
   // Looks up the tables and columns that a change refers to. Checks write permissions and types.
   Result<Outcome> resolve(const Change& change, std::vector<Target>& targets);
   bool is_valid(const Change& change, const Change::Row& row, const Target& target) const;
@@ -56,7 +67,7 @@ class ChangeApplier {
   // only pointers to them.
   std::deque<Value> totals_;
   std::uint64_t rows_ = 0, looked_at_ = 0;
-  bool defined_ = false;
+  bool defined_ = false, freed_ = false;
   std::set<std::uint32_t> outdated_;  // tables whose watchers were told to read them again
 };
 

@@ -18,12 +18,12 @@ void encode_row(const Table& table, const std::vector<Value>& key, const std::ve
   out.clear();
   if (values == nullptr) return;
   CborWriter writer(out);
-  writer.array(2 * (key.size() + values->size()));
+  writer.array(2 * (key.size() + table.shown));
   for (std::size_t i = 0; i < key.size(); ++i) {
     writer.text(table.definition.key[i].name);
     encode_value(writer, key[i]);
   }
-  for (std::size_t i = 0; i < values->size(); ++i) {
+  for (std::size_t i = 0; i < table.shown; ++i) {
     writer.text(table.sql_columns[i].name);
     encode_value(writer, (*values)[i]);
   }

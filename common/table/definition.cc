@@ -2,19 +2,23 @@
 
 #include <algorithm>
 
+#include "common/base/big_endian.h"
 #include "common/base/sha256.h"
 #include "common/base/utf8.h"
+#include "common/table/sql_text.h"
 
 namespace dunlin::table {
 
 namespace {
 
-enum class Part : std::uint8_t { table, column, index };  // the numbers are part of the wire format
+// The numbers are part of the wire format. `again` adds an incarnation to a table or a column.
+enum class Part : std::uint8_t { table, column, index, alteration, again };
 
 constexpr std::size_t kIdentifierBytesMax = 64;
 constexpr std::size_t kKeyColumnsMax = 16;
 constexpr std::size_t kFallbackBytesMax = 1024;
 constexpr std::size_t kChecksMax = 16, kCheckBytesMax = 1024;
+constexpr std::size_t kOperandsMax = 64, kExpressionBytesMax = 4 << 10, kViewBytesMax = 16 << 10;
 constexpr std::size_t kIdDigits = 16;
 
 Error invalid(std::string reason) {
@@ -108,9 +112,7 @@ struct Checker {
       return invalid(column.name + ": MAX and MIN need the type INTEGER, REAL, TEXT or BLOB");
     }
     if (column.required && column.fallback.is_null()) {
-      return invalid(column.name +
-                     ": NOT NULL needs a DEFAULT, because rows of other nodes may lack the"
-                     " column");
+      return invalid(column.name + ": NOT NULL needs a DEFAULT here");
     }
     constexpr std::int64_t kExponent = 0x7ff0000000000000;
     if (column.fallback.kind == Value::Kind::real &&
@@ -130,6 +132,34 @@ struct Checker {
     for (const std::string& column : index.columns) DUNLIN_TRY(check_name(column));
     return {};
   }
+  Result<void> operator()(const Alteration& change) const {
+    using enum Alteration::Kind;
+    const Alteration::Kind kind = change.kind;
+    const bool expression = kind == fill || kind == check || kind == default_value;
+    const bool list = kind == index || kind == unique || kind == foreign_key;
+    const bool alone = kind == view || kind == migration;
+    const std::size_t most = alone                           ? 0
+                             : list                          ? kKeyColumnsMax
+                             : kind == fill || kind == check ? kOperandsMax
+                                                             : 1;
+    if (change.ids.size() > most || (change.ids.empty() && !alone && kind != check))
+      return invalid("an index or a key has 1 to 16 columns, and an expression at most 64");
+    if (kind != drop && (change.table == 0) != alone) return invalid("a clause without its table");
+    const std::string all = change.name + change.text;
+    if (!is_utf8(all) || all.find('\0') != all.npos || change.name.size() > 200 ||
+        change.text.size() > (kind == view ? kViewBytesMax : kExpressionBytesMax))
+      return invalid("a view is UTF-8 of at most 16 KiB, and an expression of at most 4 KiB");
+    if (change.number >= std::uint64_t{1} << 62 || (kind == foreign_key && change.number >= 25))
+      return invalid("a number is out of range");
+    if (expression && !is_plain_expression(change.text))
+      return invalid("a DEFAULT or a CHECK is one expression, without a query");
+    if (kind == view && split_statements(change.text).size() != 1)
+      return invalid("a view has one query");
+    if (kind == collate && change.name != "nocase" && change.name != "rtrim")
+      return invalid("COLLATE is BINARY, NOCASE or RTRIM");
+    const bool named = kind == rename || kind == view || kind == foreign_key;
+    return named || (list && !change.name.empty()) ? check_name(change.name) : Result<void>();
+  }
 };
 
 struct Encoder {
@@ -139,7 +169,24 @@ struct Encoder {
   void number(Enum value) const {
     w.uint(static_cast<std::uint64_t>(value));
   }
+  void again(std::uint64_t incarnation) const {
+    if (incarnation == 0) return;
+    w.array(3);
+    number(Part::again);
+    w.uint(incarnation);
+  }
+  void operator()(const Alteration& change) const {
+    w.array(6 + change.ids.size());
+    number(Part::alteration);
+    number(change.kind);
+    w.uint(change.table);
+    w.uint(change.number);
+    w.text(change.name);
+    w.text(change.text);
+    for (const DefinitionId id : change.ids) w.uint(id);
+  }
   void operator()(const TableDefinition& table) const {
+    again(table.incarnation);
     w.array(4 + 2 * table.key.size());
     number(Part::table);
     w.text(table.name);
@@ -156,6 +203,7 @@ struct Encoder {
     }
   }
   void operator()(const ColumnDefinition& column) const {
+    again(column.incarnation);
     w.array(7);
     number(Part::column);
     w.uint(column.table);
@@ -233,6 +281,39 @@ Result<Definition> read_index(CborReader& r, std::uint64_t items) {
   return Definition(std::move(index));
 }
 
+Result<Definition> read_alteration(CborReader& r, std::uint64_t items) {
+  Alteration change;
+  if (items < 6) return r.error(Errc::malformed, "an alteration with too few items");
+  DUNLIN_TRY(read_enum(r, change.kind, Alteration::Kind::migration));
+  DUNLIN_ASSIGN(change.table, r.uint());
+  DUNLIN_ASSIGN(change.number, r.uint());
+  DUNLIN_ASSIGN(change.name, read_string(r));
+  DUNLIN_ASSIGN(change.text, read_string(r));
+  for (std::uint64_t i = 6; i < items; ++i) {
+    DUNLIN_ASSIGN(change.ids.emplace_back(), r.uint());
+  }
+  return Definition(std::move(change));
+}
+
+Result<Definition> read_definition(CborReader& r, std::uint64_t incarnation) {
+  DUNLIN_ASSIGN(const std::uint64_t items, r.array());
+  Part part = Part::table;
+  DUNLIN_TRY(read_enum(r, part, Part::again));
+  if (part == Part::table || part == Part::column) {
+    DUNLIN_ASSIGN(Definition read,
+                  part == Part::table ? read_table(r, items) : read_column(r, items));
+    (part == Part::table ? std::get<TableDefinition>(read).incarnation
+                         : std::get<ColumnDefinition>(read).incarnation) = incarnation;
+    return read;
+  }
+  if (incarnation > 0) return r.error(Errc::malformed, "an incarnation of something else");
+  if (part == Part::index) return read_index(r, items);
+  if (part == Part::alteration) return read_alteration(r, items);
+  DUNLIN_ASSIGN(incarnation, r.uint());
+  if (items != 3 || incarnation == 0) return r.error(Errc::malformed, "a bad incarnation");
+  return read_definition(r, incarnation);
+}
+
 }  // namespace
 
 std::string_view to_string(Type type) {
@@ -270,13 +351,21 @@ DefinitionId id_of(const Definition& definition) {
   return id;
 }
 
+DefinitionId table_of(const Definition& definition) {
+  if (const auto* column = std::get_if<ColumnDefinition>(&definition)) return column->table;
+  if (const auto* index = std::get_if<IndexDefinition>(&definition)) return index->table;
+  if (const auto* change = std::get_if<Alteration>(&definition)) return change->table;
+  return id_of(definition);
+}
+
+std::string hex_id(DefinitionId id) {
+  std::uint8_t bytes[8];
+  put_be64(bytes, id);
+  return to_hex(bytes);
+}
+
 Result<Definition> decode_definition(CborReader& reader) {
-  DUNLIN_ASSIGN(const std::uint64_t items, reader.array());
-  Part part = Part::table;
-  DUNLIN_TRY(read_enum(reader, part, Part::index));
-  Result<Definition> definition = part == Part::table    ? read_table(reader, items)
-                                  : part == Part::column ? read_column(reader, items)
-                                                         : read_index(reader, items);
+  Result<Definition> definition = read_definition(reader, 0);
   if (!definition.ok()) return definition;
   if (const Result<void> valid = check_definition(*definition); !valid.ok()) {
     return reader.error(Errc::malformed, valid.error().context);

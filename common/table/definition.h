@@ -10,8 +10,8 @@
 
 namespace dunlin::table {
 
-// A schema consists of definitions: tables, columns and indexes. Definitions never change, and
-// nothing removes them, so a schema only grows (docs/internals/tables.md).
+// A schema follows from a set of definitions, in whatever order they arrive. Definitions never
+// change. To drop or rename something, a node adds an Alteration (docs/internals/tables.md).
 
 enum class Type : std::uint8_t { any, integer, real, text, blob };
 // How concurrent writes to a column merge: last write wins, sum, maximum or minimum.
@@ -39,6 +39,7 @@ struct TableDefinition {
   RowRule rule = RowRule::columns;
   Writers writers = Writers::everybody;
   std::vector<std::string> checks = {};  // the expressions of CHECK; only agreed tables have any
+  std::uint64_t incarnation = 0;  // tells this table from earlier ones with the same definition
 
   bool agreed() const { return rule == RowRule::agreed; }
   // Returns whether the key is one INTEGER column, which an INSERT may leave out.
@@ -54,11 +55,13 @@ struct ColumnDefinition {
   std::string name;
   Type type = Type::any;
   Rule rule = Rule::latest;
-  bool required = false;  // the column is NOT NULL
-  Value fallback;         // the column's DEFAULT value
+  bool required = false;          // the column is NOT NULL
+  Value fallback;                 // the column's DEFAULT value
+  std::uint64_t incarnation = 0;  // tells this column from earlier ones with the same definition
   bool operator==(const ColumnDefinition&) const = default;
 };
 
+// An index without a name. `columns` has the names with which the columns were defined.
 struct IndexDefinition {
   DefinitionId table = 0;
   bool unique = false;
@@ -66,9 +69,46 @@ struct IndexDefinition {
   bool operator==(const IndexDefinition&) const = default;
 };
 
-using Definition = std::variant<TableDefinition, ColumnDefinition, IndexDefinition>;
+// Every other part of a schema. It refers to tables and columns by their ids, so renames do not
+// affect it. In an expression, `dunlin_N` stands for the column `ids[N]`.
+struct Alteration {
+  // The numbers are part of the wire format.
+  enum class Kind : std::uint8_t {
+    drop,           // removes ids[0]; `number` is the newest stamp that its author saw in the table
+    hide,           // drops the column ids[0], but keeps its values for the fills that read them
+    rename,         // gives `name` to ids[0]; the highest `number` wins
+    fill,           // `text` is the value of ids[0] in rows in which nobody has written it
+    index,          // has the columns `ids`, and may have a `name`
+    unique,         // like `index`
+    check,          // local writes must satisfy `text`
+    not_null,       // local writes must give ids[0] a value
+    default_value,  // a local insert that leaves out ids[0] evaluates `text`
+    collate,        // ids[0] has the collation `name`
+    foreign_key,    // `ids` refer to the columns `text` of the table `name`; see kActions
+    view,           // `text` follows the `name` in CREATE VIEW
+    migration,      // the migration `number` with this `name` was applied; `text` is its hash
+  };
+  Kind kind = Kind::drop;
+  DefinitionId table = 0;  // 0 for a migration, a view, and the drop of a view
+  std::vector<DefinitionId> ids = {};
+  std::string name = {}, text = {};
+  std::uint64_t number = 0;  // unless the kind says otherwise, like `incarnation` of a table
+  bool operator==(const Alteration&) const = default;
+};
+// The `number` of a foreign key is the index of its ON DELETE here, plus 5 times that of ON UPDATE.
+inline constexpr std::string_view kActions[] = {"NO ACTION", "RESTRICT", "SET NULL", "SET DEFAULT",
+                                                "CASCADE"};
+
+using Definition = std::variant<TableDefinition, ColumnDefinition, IndexDefinition, Alteration>;
 
 DefinitionId id_of(const Definition& definition);
+// Returns the id of the table that a definition creates or belongs to, or 0.
+DefinitionId table_of(const Definition& definition);
+// Returns the id of a column of a table's key.
+constexpr DefinitionId key_id(DefinitionId table, std::size_t position) {
+  return table + 1 + position;
+}
+std::string hex_id(DefinitionId id);
 // Checks a definition without regard to the schema. Returns `invalid_argument` with the reason.
 Result<void> check_definition(const Definition& definition);
 void encode_definition(CborWriter& writer, const Definition& definition);
@@ -81,44 +121,5 @@ bool fits(Type type, const Value& value);
 // because SQLite treats 1 and 1.0 as the same key.
 bool fits_key(Type type, const Value& value);
 std::string_view to_string(Type type);  // the type's name in SQL
-
-// Describes an existing table, for parsing statements that refer to it.
-struct KnownTable {
-  DefinitionId id = 0;
-  std::string name;
-  std::vector<std::string> columns;  // names of all columns, including the key columns
-};
-
-// Splits SQL into statements, and strips the semicolons and surrounding comments.
-std::vector<std::string_view> split_statements(std::string_view sql);
-
-// Describes which columns an INSERT or a REPLACE assigns.
-struct InsertForm {
-  bool whole_row = false;                 // the statement has values, but no list of columns
-  bool or_ignore = false;                 // the statement begins with INSERT OR IGNORE
-  std::vector<std::string> columns = {};  // the list of columns, in lower case
-};
-// Parses one statement that SQLite has accepted. Returns nothing if it inserts no rows.
-std::optional<InsertForm> insert_form(std::string_view statement);
-
-// Returns whether SQL can stand in parentheses as one expression, and has no subquery.
-bool is_plain_expression(std::string_view sql);
-
-// One statement, split at a final `IF REVISION 7` or `IF REVISION ?2`.
-struct Conditional {
-  std::string_view statement;
-  std::optional<std::string_view> revision = {};  // the text after IF REVISION
-};
-Conditional split_condition(std::string_view statement);
-
-// Returns the lower-case words after CONSENSUS, if the SQL begins with that word.
-std::optional<std::string> consensus_command(std::string_view sql);
-
-// Parses CREATE TABLE, CREATE INDEX or ALTER TABLE ... ADD COLUMN. Returns `invalid_argument` for
-// SQL features that replicated tables do not support. Accepts two extensions:
-// - COUNTER, MAX or MIN in a column's type selects its merge rule.
-// - `WRITERS gateways|operator|owner` and `MERGE versions|gateways|agreed` may follow the columns.
-Result<std::vector<Definition>> parse_definitions(std::string_view sql,
-                                                  std::span<const KnownTable> known);
 
 }  // namespace dunlin::table

@@ -18,7 +18,7 @@ constexpr int kPatternBytesMax = 100;
 constexpr std::size_t kRecordedMax = 16 << 20;  // limit on the bytes of recorded changes
 
 constexpr const char* kOnlyRows =
-    "a write has INSERT, UPDATE, DELETE and SELECT only; definitions are made separately";
+    "a write has INSERT, UPDATE, DELETE, SELECT, CREATE, ALTER TABLE and DROP only";
 
 Duration steady_time() {
   return std::chrono::duration_cast<Duration>(std::chrono::steady_clock::now().time_since_epoch());
@@ -102,7 +102,8 @@ const char* Guard::refuse(int action, std::string_view first) const {
       return "a write has no PRAGMA";
     case SQLITE_TRANSACTION:
     case SQLITE_SAVEPOINT:
-      return "a write is one transaction already; leave out BEGIN, COMMIT and SAVEPOINT";
+      return "a write is one transaction already; leave out ROLLBACK and SAVEPOINT, or try "
+             "--dry-run";
     default:
       return kOnlyRows;
   }

@@ -31,16 +31,17 @@ std::uint64_t next_generation(const Table& table, const RowState& state, bool ex
 }
 
 // Lists in `part` only those columns of the table that were written, and renumbers each value's
-// column to its position in that list.
+// column to its position in that list. A weak value has its column plus the number of columns.
 void name_columns_of(Change::Part& part, const Table& table) {
-  std::vector<std::uint32_t> place(table.columns.size(), 0);
+  std::vector<std::uint32_t> place(2 * table.columns.size(), 0);
   for (const Change::Row& row : part.rows) {
     for (const Change::Cell& cell : row.cells) place[cell.column] = 1;
   }
   for (std::size_t i = 0; i < place.size(); ++i) {
     if (place[i] == 0) continue;
     place[i] = static_cast<std::uint32_t>(part.columns.size());
-    part.columns.push_back(table.sql_columns[i].id);
+    const DefinitionId id = table.sql_columns[i % table.columns.size()].id;
+    part.columns.push_back(i < table.columns.size() ? id : weak_id(id));
   }
   for (Change::Row& row : part.rows) {
     for (Change::Cell& cell : row.cells) cell.column = place[cell.column];
@@ -78,23 +79,28 @@ Result<void> LocalChange::read_row(Recorder::Row recorded, Bytes key_cbor) {
     DUNLIN_TRY(store_.write_values(table, row.key, row.after, RowState{.generation = 1}));
   }
   row.before.reserve(table.columns.size());
-  for (std::size_t i = 0; i < table.columns.size(); ++i) {
-    // A column without a timestamp holds its DEFAULT, whatever SQLite has reported.
+  for (std::size_t i = 0; i < table.shown; ++i) {
+    // A column without a timestamp or a fill holds its DEFAULT, whatever SQLite has reported.
+    const bool filled = recorded.before && std::ranges::any_of(table.fills, [&](const auto& fill) {
+                          return table.target(fill) == i;
+                        });
     const bool stamped = recorded.before && row.state.find(table.columns[i].number) != nullptr;
-    row.before.push_back(stamped ? std::move((*recorded.before)[i])
-                                 : table.columns[i].definition.fallback);
+    row.before.push_back(stamped || filled ? std::move((*recorded.before)[i])
+                                           : table.columns[i].definition.fallback);
     // A replacement leaves alone a column that nobody has set. Its writer may never have heard of
     // that column, so the write must not depend on its definition.
     const bool named = recorded.named[i] || (recorded.replaced && stamped);
     if (recorded.exists && (row.changes(i) || (named && renews(row, i)))) row.writes.push_back(i);
   }
+  for (std::size_t i = table.shown; i < row.after.size(); ++i) row.before.push_back(row.after[i]);
   if (action == SQLITE_UPDATE && row.writes.empty()) return {};
   if (recorded.exists && (table.definition.rule == RowRule::versions || table.is_register())) {
-    row.writes.resize(table.columns.size());
+    row.writes.resize(table.shown);
     std::iota(row.writes.begin(), row.writes.end(), 0);
   }
   DUNLIN_TRY(check_unique(row));
   DUNLIN_TRY(check(row));
+  if (recorded.exists) DUNLIN_TRY(check_constraints(row));
   rows_.push_back(std::move(row));
   return {};
 }
@@ -170,6 +176,44 @@ Result<void> LocalChange::check_unique(const Row& row) {
   return {};
 }
 
+Result<void> LocalChange::check_constraints(const Row& row) {
+  const Table& table = *row.table;
+  for (std::size_t i = 0; i < table.shown; ++i) {
+    if (table.sql_columns[i].not_null && row.after[i].is_null() &&
+        (row.action == SQLITE_INSERT || row.changes(i)))
+      return refused(Errc::invalid_argument, table, row.key,
+                     "NOT NULL constraint failed: " + table.sql_columns[i].name);
+  }
+  for (Expression check : table.checks) {
+    const std::string text = std::exchange(check.text, "(" + check.text + ") IS NOT FALSE");
+    DUNLIN_ASSIGN(const Value holds, store_.evaluator().evaluate(check, row.key, row.after));
+    check.text = text;
+    if (holds.number == 0)
+      return refused(Errc::invalid_argument, table, row.key,
+                     "CHECK constraint failed: " + table.text_of(check));
+  }
+  return {};
+}
+
+Result<void> LocalChange::keep_filled(Row& row, Change::Row& out) {
+  const Table& table = *row.table;
+  std::vector<Value> computed = row.after;
+  const Result<void> filled = store_.fill(table, row.key, row.state, computed);
+  if (!filled.ok() && filled.error().code != Errc::invalid_argument) return filled;
+  const auto shown = [&](const std::vector<Value>& all) {
+    return std::span(all).first(table.shown);
+  };
+  if (filled.ok() && std::ranges::equal(shown(computed), shown(row.after))) return {};
+  for (std::size_t i = 0; i < table.shown; ++i) {
+    const auto fills_it = [&](const Expression& fill) { return table.target(fill) == i; };
+    const std::uint32_t number = table.columns[i].number;
+    if (row.state.find(number) != nullptr || std::ranges::none_of(table.fills, fills_it)) continue;
+    row.state.cell(number) = {number, {kWeakStamp, log_}, out.seen, 0};
+    out.cells.push_back({static_cast<std::uint32_t>(table.columns.size() + i), row.after[i]});
+  }
+  return {};
+}
+
 Result<void> LocalChange::record_user(const std::string& user) {
   for (Row& row : rows_) {
     std::optional<std::size_t> column = row.table->column(manage::kRequestedByColumn);
@@ -239,7 +283,11 @@ Result<bool> LocalChange::stamp(Row& row, UtcMicros now, Change::Row& out) {
       out.cells.back().added =
           counter_difference(row.after[column].number, row.before[column].number);
   }
-  if (undone) DUNLIN_TRY(store_.write_values(table, row.key, row.after, row.state));
+  const bool writes = !out.cells.empty() || !same_generation;
+  if (writes && row.state.exists() && !table.fills.empty()) DUNLIN_TRY(keep_filled(row, out));
+  // A statement does not delete the values of hidden columns.
+  if (undone || (!row.state.exists() && table.shown < table.columns.size()))
+    DUNLIN_TRY(store_.write_values(table, row.key, row.after, row.state));
   if (out.cells.empty() && !same_generation) row.state.cell(0) = {0, {time, log_}, out.seen, 0};
   store_.charge(table, row.key_cbor, row.state, row.after, 1);
   if (out.cells.empty() && same_generation) return false;

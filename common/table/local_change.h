@@ -40,6 +40,9 @@ class LocalChange {
   bool renews(Row& row, std::size_t column) const;
   Result<void> check(const Row& row) const;
   Result<void> check_unique(const Row& row);
+  Result<void> check_constraints(const Row& row);
+  // Logs the filled values of a row, if other nodes would compute different ones after this write.
+  Result<void> keep_filled(Row& row, Change::Row& out);
   // Timestamps a modified row and stores its merge state. Returns false if the row has no change to
   // replicate.
   Result<bool> stamp(Row& row, UtcMicros now, Change::Row& out);

@@ -45,6 +45,7 @@ Recorder::Row& Recorder::touch(Table& table, ReadColumn get, bool existed) {
   if (!existed) return row;
   std::vector<Value>& before = row.before.emplace();
   for (const MergeColumn& column : table.columns) {
+    if (before.size() == table.shown) break;
     before.push_back(
         read(sqlite3_preupdate_old, row.key.size() + before.size(), column.definition.type));
     bytes_ += sizeof(Value) + before.back().bytes.size();
@@ -54,7 +55,7 @@ Recorder::Row& Recorder::touch(Table& table, ReadColumn get, bool existed) {
 
 // Remembers the best value of each MAX and MIN column, which a later statement must not undo.
 void Recorder::note_extremes(Row& row) const {
-  for (std::size_t i = 0; i < row.table->columns.size(); ++i) {
+  for (std::size_t i = 0; i < row.table->shown; ++i) {
     const ColumnDefinition& column = row.table->columns[i].definition;
     if (!row.named[i] || (column.rule != Rule::max && column.rule != Rule::min)) continue;
     Value value = read(sqlite3_preupdate_new, row.key.size() + i, column.type);

@@ -1,97 +1,73 @@
 #include "common/table/schema.h"
 
 #include <algorithm>
-#include <functional>
-#include <numeric>
+#include <set>
 #include <tuple>
 
-#include "common/base/big_endian.h"
 #include "common/manage/fleet_schema.h"
 #include "common/storage/row_values.h"
 #include "common/storage/sandbox.h"
 
 namespace dunlin::table {
 
-using storage::loaded;
-using storage::Statement;
-using storage::stored;
-
 namespace {
+
+using Kind = Alteration::Kind;
 
 // Maximum number of columns per table, below SQLite's limit of 2,000. Nodes that reach this limit
 // could disagree on which columns they keep, so local statements have a much lower limit.
 constexpr std::size_t kColumnsMax = 1900;
 
-std::string hex_id(DefinitionId id) {
-  std::uint8_t bytes[8];
-  put_be64(bytes, id);
-  return to_hex(bytes);
-}
-
-std::string in_quotes(std::string_view name) {
-  return '"' + std::string(name) + '"';
-}
-
-// Returns the SQL that declares a column, with its DEFAULT as a literal that loses no precision.
-Result<std::string> declare_column(storage::Connection& db, const std::string& name,
-                                   const ColumnDefinition& column) {
-  DUNLIN_ASSIGN(Statement quote, db.prepare("SELECT quote(?1)"));
-  bind_value(quote.raw(), 1, column.fallback);
-  DUNLIN_TRY(quote.step());
-  return in_quotes(name) + " " + std::string(to_string(column.type)) +
-         (column.required ? " NOT NULL" : "") + " DEFAULT " + std::string(quote.text(0));
-}
-
-// `others` declares the columns outside the key, each with a comma after it.
-std::string create_table(const std::string& name, const Table& table,
-                         const std::string& others = {}) {
-  // If an INSERT omits an integer key or sets it to NULL, generate one that is unique in the fleet.
-  const char* const id =
-      table.definition.has_id() ? " ON CONFLICT REPLACE DEFAULT (dunlin_id())" : "";
-  std::string columns, key;
-  for (const TableDefinition::Key& part : table.definition.key) {
-    columns +=
-        in_quotes(part.name) + " " + std::string(to_string(part.type)) + " NOT NULL" + id + ", ";
-    key += (key.empty() ? "" : ", ") + in_quotes(part.name);
-  }
-  return "CREATE TABLE " + in_quotes(name) + "(" + columns + others + "PRIMARY KEY(" + key +
-         ")) STRICT, WITHOUT ROWID;";
-}
-
-// INSERT OR IGNORE would silently skip a row whose id is NULL, so a trigger reports such ids.
-std::string create_trigger(const std::string& name, const Table& table) {
-  if (!table.definition.has_id()) return {};
-  return "CREATE TRIGGER dunlin_id_" + hex_id(table.id) + " BEFORE INSERT ON " + in_quotes(name) +
-         " WHEN NEW." + in_quotes(table.definition.key[0].name) +
-         " IS NULL BEGIN SELECT dunlin_null_id(); END;";
-}
-
-// Creates a plain SQLite index even for UNIQUE, because rows from other nodes must never be
-// refused. We check uniqueness ourselves, for local writes only.
-std::string create_index(const Table& table, const IndexDefinition& index) {
-  std::string columns;
-  for (const std::string& column : index.columns)
-    columns += (columns.empty() ? "" : ", ") + in_quotes(column);
-  return "CREATE INDEX dunlin_index_" + hex_id(id_of(index)) + " ON " + in_quotes(table.name) +
-         "(" + columns + ");";
-}
-
 // Returns null unless the table is one of those that manage the fleet.
 const manage::FleetTable* as_fleet_table(const Table& table) {
   for (const manage::FleetTable& each : manage::kFleetTables) {
-    if (table.built_in() && each.name == table.name) return &each;
+    if (table.built_in() && each.name == table.definition.name) return &each;
   }
   return nullptr;
 }
 
-}  // namespace
-
-std::string_view wanted_name(const Table& table, const ColumnDefinition& column) {
+// Returns the name that a column has until somebody renames it.
+std::string_view first_name(const Table& table, const ColumnDefinition& column) {
   for (const auto& [defined, renamed] : manage::kRenamedColumns) {
     if (column.name == defined && as_fleet_table(table) != nullptr) return renamed;
   }
   return column.name;
 }
+
+// Something that wants a name.
+struct Claim {
+  std::string wanted;
+  UtcMicros time = 0;
+  DefinitionId id = 0;
+  std::string* name = nullptr;
+  bool preferred = false;  // wins a collision, even against older claims
+  bool reserved = false;   // nothing gets this name
+};
+
+// If several claims want one name, the first gets it and the others get NAME_ID.
+void give_names(std::vector<Claim> all) {
+  std::ranges::sort(all, [](const Claim& a, const Claim& b) {
+    return std::tie(a.wanted, b.preferred, a.time, a.id) <
+           std::tie(b.wanted, a.preferred, b.time, b.id);
+  });
+  bool taken = false;
+  for (std::size_t i = 0; i < all.size(); ++i) {
+    taken = taken && all[i - 1].wanted == all[i].wanted;
+    const bool gets = !taken && !all[i].reserved;
+    *all[i].name = all[i].wanted + (gets ? "" : "_" + hex_id(all[i].id));
+    taken = taken || gets;
+  }
+}
+
+template <typename Matches>
+Table* find_in(const TableList& tables, const Matches& matches) {
+  for (const auto& table : tables) {
+    if (matches(*table)) return table.get();
+  }
+  return nullptr;
+}
+
+}  // namespace
 
 bool Table::is_register() const {
   if (const manage::FleetTable* const fleet = as_fleet_table(*this)) return fleet->replaces_rows;
@@ -103,326 +79,478 @@ Track Table::track() const {
   return fleet != nullptr && !fleet->reaches_devices ? kManagementTrack : kTablesTrack;
 }
 
-std::optional<std::size_t> Table::column(DefinitionId wanted) const {
+std::optional<std::size_t> Table::column(DefinitionId column) const {
   for (std::size_t i = 0; i < sql_columns.size(); ++i) {
-    if (sql_columns[i].id == wanted) return i;
+    if (sql_columns[i].id == column) return i;
   }
   return std::nullopt;
 }
 
 std::optional<std::size_t> Table::column(std::string_view sql_name) const {
-  for (std::size_t i = 0; i < sql_columns.size(); ++i) {
+  for (std::size_t i = 0; i < shown; ++i) {
     if (sql_columns[i].name == sql_name) return i;
   }
   return std::nullopt;
 }
 
+NamedIds Table::named_ids() const {
+  NamedIds all;
+  for (const TableDefinition::Key& key : definition.key)
+    all.emplace_back(key.name, key_id(id, all.size()));
+  for (std::size_t i = 0; i < shown; ++i) all.emplace_back(sql_columns[i].name, sql_columns[i].id);
+  return all;
+}
+
+std::string Table::name_of(DefinitionId of) const {
+  if (const DefinitionId position = of - key_id(id, 0); position < definition.key.size())
+    return definition.key[static_cast<std::size_t>(position)].name;
+  if (const auto found = column(of)) return sql_columns[*found].name;
+  for (const auto& each : dropped) {
+    if (each.second.id == of) return each.second.name;
+  }
+  return "?";
+}
+
+std::string Table::text_of(const Expression& expression) const {
+  std::vector<std::string> names;
+  const std::size_t keys = definition.key.size();
+  for (const Expression::Operand& operand : expression.operands) {
+    const std::size_t place = operand.place.value_or(0);
+    names.push_back(!operand.place ? "NULL"
+                                   : sql_name(place < keys ? definition.key[place].name
+                                                           : sql_columns[place - keys].name));
+  }
+  return with_names(expression.text, names);
+}
+
 std::string Table::key_condition() const {
   std::string sql;
-  for (std::size_t i = 0; i < definition.key.size(); ++i) {
-    sql += (i == 0 ? "" : " AND ") + in_quotes(definition.key[i].name) + " = ?" +
-           std::to_string(i + 1);
-  }
+  for (std::size_t i = 0; i < definition.key.size(); ++i)
+    sql += (i == 0 ? "\"" : " AND \"") + definition.key[i].name + "\" = ?" + std::to_string(i + 1);
   return sql;
 }
 
-void Table::forget_statements() {
-  for (Statement* statement : {&select, &replace, &erase}) *statement = Statement();
-  for (Statement& each : twins) each = Statement();
-}
-
-Table* Schema::find(DefinitionId id) {
-  for (const auto& table : tables_) {
-    if (table->id == id) return table.get();
+// Derives the tables and views from the definitions.
+class Schema::Builder {
+ public:
+  explicit Builder(Schema& schema) : schema_(schema) {
+    for (const auto& [id, stored] : schema.stored_) all_.push_back(&stored);
+    // Built-in definitions all have the time 0, and keep their order.
+    std::ranges::sort(all_, {}, [](const Stored* each) {
+      return std::pair(each->time, each->time == 0 ? DefinitionId{each->number} : each->id);
+    });
   }
-  return nullptr;
-}
 
-Table* Schema::find_number(std::uint32_t number) {
-  for (const auto& table : tables_) {
-    if (table->number == number) return table.get();
+  void run() {
+    each<Alteration>([&](const Stored& stored, const Alteration& c) { note_fate(stored, c); });
+    each<TableDefinition>([&](const Stored& s, const TableDefinition& t) { add_table(s, t); });
+    each<ColumnDefinition>([&](const Stored& s, const ColumnDefinition& c) { add_column(s, c); });
+    for (const auto& [id, table] : tables_) finish_columns(*table);
+    each<Alteration>([&](const Stored& s, const Alteration& c) { add_attribute(s, c); });
+    name_tables();
+    each<IndexDefinition>([&](const Stored& s, const IndexDefinition& i) { add_unnamed(s, i); });
+    each<Alteration>([&](const Stored& s, const Alteration& c) { add_clause(s, c); });
+    std::ranges::stable_sort(schema_.migrations_, {}, &Alteration::number);
   }
-  return nullptr;
-}
 
-Table* Schema::find_name(std::string_view sql_name) {
-  for (const auto& table : tables_) {
-    if (table->name == sql_name) return table.get();
+ private:
+  struct Fate {
+    std::optional<UtcMicros> dropped;  // the newest stamp that an author of a drop saw
+    bool hidden = false;
+    const Stored* rename = nullptr;
+  };
+
+  template <typename Type, typename Visit>
+  void each(const Visit& visit) {
+    for (const Stored* stored : all_) {
+      if (const auto* found = std::get_if<Type>(&stored->definition)) visit(*stored, *found);
+    }
   }
-  return nullptr;
-}
-
-bool Schema::is_agreed(const Definition& definition) {
-  if (const auto* table = std::get_if<TableDefinition>(&definition)) return table->agreed();
-  const auto* column = std::get_if<ColumnDefinition>(&definition);
-  const Table* table =
-      find(column != nullptr ? column->table : std::get<IndexDefinition>(definition).table);
-  return table != nullptr && table->definition.agreed();
-}
-
-std::vector<KnownTable> Schema::known() const {
-  std::vector<KnownTable> out;
-  for (const auto& table : tables_) {
-    KnownTable& known = out.emplace_back(KnownTable{table->id, table->name, {}});
-    for (const TableDefinition::Key& key : table->definition.key) known.columns.push_back(key.name);
-    for (const Table::Column& column : table->sql_columns) known.columns.push_back(column.name);
+  static const Alteration& change_of(const Stored& stored) {
+    return std::get<Alteration>(stored.definition);
   }
-  return out;
+
+  void note_fate(const Stored& stored, const Alteration& change) {
+    if (change.kind > Kind::rename) return;
+    Fate& fate = fates_[change.ids[0]];
+    if (change.kind == Kind::drop) {
+      fate.dropped = std::max(fate.dropped.value_or(0), static_cast<UtcMicros>(change.number));
+    } else if (change.kind == Kind::hide) {
+      fate.hidden = true;
+    } else {
+      // Of two renames that did not know each other, the later one wins.
+      if (fate.rename == nullptr || change.number >= change_of(*fate.rename).number)
+        fate.rename = &stored;
+      if (change.ids[0] == change.table) former_names_[change.name] = change.table;
+    }
+  }
+
+  Claim claim_of(DefinitionId id, std::string_view defined, UtcMicros time, std::string* name) {
+    const Stored* const rename = fates_[id].rename;
+    if (rename == nullptr) return {std::string(defined), time, id, name};
+    return {change_of(*rename).name, rename->time, id, name};
+  }
+
+  void add_table(const Stored& stored, const TableDefinition& definition) {
+    auto table = std::make_unique<Table>();
+    table->number = stored.number;
+    table->id = stored.id;
+    table->time = stored.time;
+    table->definition = definition;
+    table->key_defaults.resize(definition.key.size());
+    table->name = table->wanted = claim_of(stored.id, definition.name, 0, nullptr).wanted;
+    table->dropped_seen = fates_[stored.id].dropped;
+    tables_[stored.id] = table.get();
+    if (!table->dropped_seen) former_names_[definition.name] = stored.id;
+    (table->dropped_seen ? schema_.dropped_ : schema_.tables_).push_back(std::move(table));
+  }
+
+  void add_column(const Stored& stored, const ColumnDefinition& definition) {
+    Table& table = *tables_.at(definition.table);
+    const Fate& fate = fates_[stored.id];
+    const std::string_view first = first_name(table, definition);
+    if (definition.incarnation == 0) first_names_.try_emplace({table.id, first}, stored.id);
+    const std::string name = claim_of(stored.id, first, 0, nullptr).wanted;
+    const Table::Column column{name, name, stored.id, stored.time, fate.dropped.value_or(0)};
+    if (fate.dropped) return table.dropped.push_back({{stored.number, definition}, column});
+    const auto place =
+        static_cast<std::ptrdiff_t>(fate.hidden ? table.columns.size() : table.shown++);
+    table.columns.insert(table.columns.begin() + place, {stored.number, definition});
+    table.sql_columns.insert(table.sql_columns.begin() + place, column);
+  }
+
+  void finish_columns(Table& table) {
+    std::vector<Claim> claims;
+    const auto& defined = std::get<TableDefinition>(*schema_.definition(table.id)).key;
+    for (std::size_t i = 0; i < defined.size(); ++i) {
+      const DefinitionId id = key_id(table.id, i);
+      first_names_[{table.id, defined[i].name}] = id;
+      claims.push_back(claim_of(id, defined[i].name, 0, &table.definition.key[i].name));
+      claims.back().preferred = true;
+    }
+    for (std::size_t i = 0; i < table.shown; ++i) {
+      Table::Column& column = table.sql_columns[i];
+      claims.push_back(claim_of(column.id, column.wanted, column.time, &column.name));
+    }
+    give_names(std::move(claims));
+  }
+
+  // Handles the alterations that other ones build on.
+  void add_attribute(const Stored& stored, const Alteration& change) {
+    if (change.kind == Kind::migration) schema_.migrations_.push_back(change);
+    if (change.kind == Kind::view && !fates_[stored.id].dropped)
+      schema_.views_.push_back({stored.id, "", change.name, change.text});
+    if (change.kind < Kind::not_null || change.kind > Kind::collate) return;
+    Table& table = *tables_.at(change.table);
+    const DefinitionId position = change.ids[0] - key_id(table.id, 0);
+    if (position < table.key_defaults.size() && change.kind == Kind::default_value)
+      table.key_defaults[static_cast<std::size_t>(position)] = change.text;
+    const std::optional<std::size_t> place = table.column(change.ids[0]);
+    if (!place) return;
+    Table::Column& column = table.sql_columns[*place];
+    if (change.kind == Kind::not_null) column.not_null = true;
+    if (change.kind == Kind::default_value) column.default_sql = change.text;
+    if (change.kind == Kind::collate) column.collation = change.name;
+  }
+
+  void name_tables() {
+    std::vector<Claim> claims;
+    for (const auto& table : schema_.tables_) {
+      Claim& claim =
+          claims.emplace_back(claim_of(table->id, table->wanted, table->time, &table->name));
+      // If an ordinary table took the name of an agreed one, writes to that name would bypass etcd.
+      // Built-in tables have the time 0, so they come before both.
+      claim.preferred = table->built_in() || table->definition.agreed();
+      claim.reserved = storage::could_be_hidden(claim.wanted) || claim.wanted == "conflicts";
+    }
+    // SQLite looks for a view first, so a view would also hide the tables of log.db.
+    for (View& view : schema_.views_) {
+      claims.push_back({view.wanted, *schema_.time_of(view.id), view.id, &view.name, false,
+                        storage::is_built_in_table(view.wanted) || view.wanted == "conflicts"});
+    }
+    give_names(std::move(claims));
+  }
+
+  // Returns the present names of columns; nothing if one of them was dropped.
+  static std::optional<std::vector<std::string>> names_of(const Table& table,
+                                                          const std::vector<DefinitionId>& ids) {
+    const NamedIds all = table.named_ids();
+    std::vector<std::string> names;
+    for (const DefinitionId id : ids) {
+      const auto found = std::ranges::find(all, id, &NamedIds::value_type::second);
+      if (found == all.end()) return std::nullopt;
+      names.push_back(found->first);
+    }
+    return names;
+  }
+
+  void add_index(Table& table, Table::Index index) {
+    if (fates_[index.id].dropped) return;
+    if (index.name.empty()) {
+      index.name = table.name;
+      for (const std::string& column : index.columns) index.name += "_" + column;
+      index.name = index.name.substr(0, 58) + (index.unique ? "_key" : "_index");
+    }
+    const IndexDefinition unique{table.id, true, index.columns};
+    if (index.unique && std::ranges::count(table.unique, unique) == 0) {
+      table.unique.push_back(unique);
+      table.twins.emplace_back();
+    }
+    table.indexes.push_back(std::move(index));
+  }
+
+  void add_unnamed(const Stored& stored, const IndexDefinition& index) {
+    Table& table = *tables_.at(index.table);
+    std::vector<DefinitionId> ids;
+    for (const std::string& name : index.columns) ids.push_back(first_names_[{table.id, name}]);
+    if (const auto names = names_of(table, ids))
+      add_index(table, {stored.id, "", index.unique, *names});
+  }
+
+  static Expression expression_of(const Table& table, const Stored& stored) {
+    Expression out{stored.id, change_of(stored).text, {}};
+    const std::size_t keys = table.definition.key.size();
+    for (const DefinitionId id : change_of(stored).ids) {
+      Expression::Operand& operand = out.operands.emplace_back();
+      if (const DefinitionId position = id - key_id(table.id, 0); position < keys) {
+        operand.place = static_cast<std::size_t>(position);
+        operand.type = table.definition.key[*operand.place].type;
+      } else if (const auto place = table.column(id)) {
+        operand = {keys + *place,
+                   table.columns[*place].definition.type,
+                   {},
+                   table.sql_columns[*place].collation};
+      }
+      for (const auto& [column, named] : table.dropped) {
+        if (named.id == id)
+          operand = {{}, column.definition.type, column.definition.fallback, named.collation};
+      }
+    }
+    return out;
+  }
+
+  // A foreign key names its parent. If no table has that name, it follows a rename.
+  Table::ForeignKey foreign_key_of(const Alteration& change, std::vector<std::string> columns) {
+    const Table* parent = schema_.find_name(change.name);
+    if (parent == nullptr) parent = schema_.find(former_names_[change.name]);
+    Table::ForeignKey key{std::move(columns), parent != nullptr ? parent->name : change.name,
+                          static_cast<std::size_t>(change.number % 5),
+                          static_cast<std::size_t>(change.number / 5)};
+    if (parent == nullptr) return key;
+    const auto is_key = [&](const TableDefinition& table) {
+      std::string names;
+      for (const TableDefinition::Key& part : table.key) names += part.name + ",";
+      return change.text.empty() || change.text + "," == names;
+    };
+    key.valid = !parent->built_in() && !parent->definition.agreed() &&
+                parent->definition.key.size() == key.columns.size() &&
+                (is_key(parent->definition) ||
+                 is_key(std::get<TableDefinition>(*schema_.definition(parent->id))));
+    return key;
+  }
+
+  void add_clause(const Stored& stored, const Alteration& change) {
+    if (change.table == 0) return;
+    Table& table = *tables_.at(change.table);
+    if (change.kind == Kind::fill) {
+      const std::optional<std::size_t> target = table.column(change.ids[0]);
+      if (!target) return;
+      table.fills.push_back(expression_of(table, stored));
+      table.fills.back().type = table.columns[*target].definition.type;
+    }
+    const auto names = names_of(table, change.ids);
+    if (!names) return;
+    if (change.kind == Kind::index || change.kind == Kind::unique)
+      add_index(table, {stored.id, change.name, change.kind == Kind::unique, *names});
+    if (change.kind == Kind::check) table.checks.push_back(expression_of(table, stored));
+    if (change.kind == Kind::foreign_key)
+      table.foreign_keys.push_back(foreign_key_of(change, *names));
+  }
+
+  Schema& schema_;
+  std::vector<const Stored*> all_;
+  std::map<DefinitionId, Fate> fates_;
+  std::map<DefinitionId, Table*> tables_;  // also the dropped ones
+  std::map<std::string, DefinitionId> former_names_;
+  // For each table and name, the first column that was defined with that name.
+  std::map<std::pair<DefinitionId, std::string_view>, DefinitionId> first_names_;
+};
+
+std::optional<TableList> Schema::derive() {
+  if (!std::exchange(changed_, false)) return std::nullopt;
+  TableList former = std::exchange(tables_, {});
+  dropped_.clear();
+  views_.clear();
+  migrations_.clear();
+  Builder(*this).run();
+  return former;
+}
+
+Table* Schema::find(DefinitionId id) const {
+  return find_in(tables_, [&](const Table& table) { return table.id == id; });
+}
+
+Table* Schema::find_even_dropped(DefinitionId id) const {
+  Table* const found = find(id);
+  return found != nullptr ? found : find_in(dropped_, [&](const Table& t) { return t.id == id; });
+}
+
+Table* Schema::find_number(std::uint32_t number) const {
+  return find_in(tables_, [&](const Table& table) { return table.number == number; });
+}
+
+Table* Schema::find_name(std::string_view sql_name) const {
+  return find_in(tables_, [&](const Table& table) { return table.name == sql_name; });
+}
+
+const View* Schema::find_view(std::string_view name) const {
+  const auto found = std::ranges::find(views_, name, &View::name);
+  return found != views_.end() ? &*found : nullptr;
+}
+
+bool Schema::has_foreign_keys() const {
+  return find_in(tables_, [](const Table& t) { return !t.foreign_keys.empty(); }) != nullptr;
+}
+
+bool Schema::is_agreed(const Definition& definition) const {
+  const Definition* const owner = std::holds_alternative<TableDefinition>(definition)
+                                      ? &definition
+                                      : this->definition(table_of(definition));
+  const auto* const table = std::get_if<TableDefinition>(owner);
+  return table != nullptr && table->agreed();
+}
+
+std::optional<UtcMicros> Schema::time_of(DefinitionId id) const {
+  const auto found = stored_.find(id);
+  return found != stored_.end() ? std::optional(found->second.time) : std::nullopt;
+}
+
+const Definition* Schema::definition(DefinitionId id) const {
+  const auto found = stored_.find(id);
+  return found != stored_.end() ? &found->second.definition : nullptr;
+}
+
+std::uint64_t Schema::next_rename(DefinitionId id) const {
+  std::uint64_t next = 0;
+  for (const auto& [ignored, stored] : stored_) {
+    const auto* const change = std::get_if<Alteration>(&stored.definition);
+    if (change != nullptr && change->kind == Kind::rename && change->ids[0] == id)
+      next = std::max(next, change->number + 1);
+  }
+  return next;
 }
 
 Result<void> Schema::load() {
-  tables_.clear();
-  DUNLIN_ASSIGN(Statement select, db_->prepare("SELECT number, id, time, definition"
-                                               " FROM dunlin_definitions ORDER BY number"));
+  stored_.clear();
+  widths_.clear();
+  DUNLIN_ASSIGN(storage::Statement select,
+                db_->prepare("SELECT number, id, time, definition FROM dunlin_definitions"));
   DUNLIN_FOR_EACH_ROW(select) {
     CborReader reader(select.blob(3));
-    const Result<Definition> definition = decode_definition(reader);
-    if (!definition.ok()) return storage::as_corrupt(definition.error());
-    DUNLIN_TRY(place(*definition, static_cast<std::uint32_t>(select.integer(0)),
-                     loaded(select.integer(1)), select.integer(2), Ddl::skip));
+    Result<Definition> read = decode_definition(reader);
+    if (!read.ok()) return storage::as_corrupt(read.error());
+    const DefinitionId id = storage::loaded(select.integer(1));
+    if (std::holds_alternative<ColumnDefinition>(*read)) ++widths_[table_of(*read)];
+    stored_[id] = {static_cast<std::uint32_t>(select.integer(0)), id, select.integer(2),
+                   *std::move(read)};
   }
+  for (const auto& [id, stored] : stored_) {
+    const DefinitionId table = table_of(stored.definition);
+    if (table != 0 && std::get_if<TableDefinition>(definition(table)) == nullptr)
+      return {Errc::corrupt, "a definition without its table"};
+  }
+  changed_ = true;
+  derive();
   return {};
 }
 
-// Checks a column or index definition against its table.
-Result<void> Schema::check(const Definition& definition, UtcMicros time) {
-  const auto* column = std::get_if<ColumnDefinition>(&definition);
-  const auto* index = std::get_if<IndexDefinition>(&definition);
-  if (column == nullptr && index == nullptr) return {};
-  const Table* table = find(column != nullptr ? column->table : index->table);
+// The checks look only at definitions, and never at what was dropped or renamed. So every node
+// comes to the same result.
+Result<void> Schema::check(const Definition& checked, UtcMicros time) const {
+  if (std::holds_alternative<TableDefinition>(checked)) return {};
+  const DefinitionId id = table_of(checked);
+  const auto* const change = std::get_if<Alteration>(&checked);
+  if (change != nullptr && id == 0) return check(*change);
+  const auto* const table = std::get_if<TableDefinition>(definition(id));
   if (table == nullptr) return {Errc::not_found, "a definition of an unknown table"};
-  const auto is_key = [&](const std::string& name) {
-    return std::any_of(table->definition.key.begin(), table->definition.key.end(),
-                       [&](const TableDefinition::Key& key) { return key.name == name; });
+  const auto refuse = [&](const std::string& why) {
+    return Error{Errc::invalid_argument, table->name + why};
   };
-  // Any gateway may define a column, which could break the management of the fleet.
-  if (column != nullptr && table->built_in() && time > 0 && table->name != "kv")
-    return {Errc::invalid_argument, table->name + " is built in, and takes no further columns"};
-  if (column != nullptr && is_key(column->name)) {
-    return {Errc::invalid_argument, table->name + "." + column->name + " is in the key"};
+  // Any gateway may make definitions, which must not break the management of the fleet.
+  const bool built_in = time_of(id) == 0 && time > 0;
+  if (change != nullptr) {
+    if (built_in) return refuse(" is built in, and cannot be changed");
+    if (!table->agreed()) return check(*change);
+    return refuse(
+        " is an agreed table. Such a table has no DROP, RENAME, foreign key, COLLATE or computed"
+        " DEFAULT, and its NOT NULL needs a DEFAULT");
   }
-  if (column != nullptr && column->rule != Rule::latest &&
-      (table->definition.rule == RowRule::versions || table->definition.agreed())) {
-    return {Errc::invalid_argument, table->name + "." + column->name + ": MERGE " +
-                                        (table->definition.agreed() ? "agreed" : "versions") +
-                                        " decides whole rows, so a column has no rule of its own"};
-  }
-  if (column != nullptr && table->columns.size() >= kColumnsMax) {
-    return {Errc::invalid_argument, table->name + " has 1900 columns already"};
-  }
-  if (index == nullptr) return {};
-  // Any gateway may define an index, and a UNIQUE one would let it block the operator's writes.
-  if (index->unique && table->built_in() && table->name != "kv")
-    return {Errc::invalid_argument, table->name + " is built in, and takes no UNIQUE index"};
-  for (const std::string& name : index->columns) {
-    if (!is_key(name) && !table->column(name)) {
-      return {Errc::not_found, "an index of an unknown column"};
-    }
-  }
-  return {};
-}
-
-Result<std::optional<UtcMicros>> Schema::time_of(DefinitionId id) {
-  DUNLIN_ASSIGN(Statement select,
-                db_->prepare("SELECT time FROM dunlin_definitions WHERE id = ?1"));
-  DUNLIN_ASSIGN(const bool found, select.with(id).step());
-  return found ? std::optional<UtcMicros>(select.integer(0)) : std::nullopt;
-}
-
-Result<bool> Schema::add(const Definition& definition, UtcMicros time) {
-  const DefinitionId id = id_of(definition);
-  DUNLIN_ASSIGN(const std::optional<UtcMicros> known, time_of(id));
-  if (known && *known <= time) return false;
-  if (!known) DUNLIN_TRY(check(definition, time));
-  // SQLite may still refuse the definition. The savepoint then undoes all its effects.
-  DUNLIN_TRY(db_->execute("SAVEPOINT definition"));
-  const Result<void> done = known ? set_time(id, time) : make(definition, id, time);
-  if (done.ok()) {
-    DUNLIN_TRY(db_->execute("RELEASE definition"));
-    return !known;
-  }
-  // After a full disk or an I/O error, SQLite may have rolled back the whole transaction.
-  if (sqlite3_get_autocommit(db_->raw()) == 0) {
-    DUNLIN_TRY(db_->execute("ROLLBACK TO definition; RELEASE definition"));
-    DUNLIN_TRY(load());
-  }
-  return done.error();
-}
-
-Result<void> Schema::make(const Definition& definition, DefinitionId id, UtcMicros time) {
-  Bytes canonical;
-  CborWriter writer(canonical);
-  encode_definition(writer, definition);
-  DUNLIN_TRY(
-      db_->run("INSERT INTO dunlin_definitions(id, time, definition)"
-               " VALUES(?1, ?2, ?3)",
-               id, time, canonical));
-  const auto number = static_cast<std::uint32_t>(sqlite3_last_insert_rowid(db_->raw()));
-  return place(definition, number, id, time, Ddl::run);
-}
-
-Result<void> Schema::set_time(DefinitionId id, UtcMicros time) {
-  DUNLIN_TRY(db_->run("UPDATE dunlin_definitions SET time = ?2 WHERE id = ?1", id, time));
-  for (const auto& table : tables_) {
-    if (table->id == id) {
-      table->time = time;
-      return name_tables(Ddl::run);
-    }
-    if (const auto column = table->column(id)) {
-      table->sql_columns[*column].time = time;
-      return name_columns(*table, Ddl::run);
-    }
-  }
-  return {};
-}
-
-Result<void> Schema::place(const Definition& definition, std::uint32_t number, DefinitionId id,
-                           UtcMicros time, Ddl ddl) {
-  if (const auto* made = std::get_if<TableDefinition>(&definition)) {
-    auto table = std::make_unique<Table>();
-    table->number = number;
-    table->id = id;
-    table->time = time;
-    table->definition = *made;
-    tables_.push_back(std::move(table));
-    return name_tables(ddl);
-  }
-  const auto* column = std::get_if<ColumnDefinition>(&definition);
-  const auto* index = std::get_if<IndexDefinition>(&definition);
-  Table* table = find(column != nullptr ? column->table : index->table);
-  if (table == nullptr) return {Errc::corrupt, "a definition without its table"};
-  if (column == nullptr) return add_index(*table, *index, ddl);
-  table->columns.push_back({number, *column});
-  table->sql_columns.push_back({"", id, time});
-  return name_columns(*table, ddl);
-}
-
-Result<void> Schema::add_index(Table& table, const IndexDefinition& index, Ddl ddl) {
-  table.indexes.push_back(index);
-  if (index.unique) {
-    table.unique.push_back(index);
-    table.twins.emplace_back();
-  }
-  return ddl == Ddl::skip ? Result<void>() : db_->execute(create_index(table, index).c_str());
-}
-
-struct Schema::Named {
-  std::string_view wanted;
-  UtcMicros time;
-  DefinitionId id;
-  std::string* name;
-  bool preferred = false;  // this definition wins a name collision, even against older ones
-  bool reserved = false;   // no definition gets this name
-
-  // Assigns each definition its SQL name, resolving collisions. Calls `apply(definition, new_name)`
-  // for each definition that is renamed, or named for the first time.
-  static Result<void> settle(
-      std::vector<Named> all,
-      const std::function<Result<void>(const Named&, const std::string&)>& apply) {
-    std::sort(all.begin(), all.end(), [](const Named& a, const Named& b) {
-      return std::tie(a.wanted, b.preferred, a.time, a.id) <
-             std::tie(b.wanted, a.preferred, b.time, b.id);
-    });
-    // If several definitions want the same name, the first gets it and the others get NAME_ID.
-    // Rename those others before it, because one of them may still hold the name.
-    for (const bool plain : {false, true}) {
-      for (std::size_t i = 0; i < all.size(); ++i) {
-        const bool first = !all[i].reserved && (i == 0 || all[i - 1].wanted != all[i].wanted);
-        if (first != plain) continue;
-        const std::string name =
-            std::string(all[i].wanted) + (first ? "" : "_" + hex_id(all[i].id));
-        if (*all[i].name == name) continue;
-        DUNLIN_TRY(apply(all[i], name));
-        *all[i].name = name;
-      }
-    }
+  if (const auto* index = std::get_if<IndexDefinition>(&checked)) {
+    if (index->unique && built_in && table->name != "kv")
+      return refuse(" is built in, and takes no UNIQUE index");
     return {};
   }
-};
-
-Result<void> Schema::name_tables(Ddl ddl) {
-  std::vector<Named> all;
-  for (const auto& table : tables_) {
-    // If an ordinary table took the name of an agreed one, writes to that name would bypass etcd.
-    // Built-in tables have the time 0, so they come before both.
-    all.push_back({table->definition.name, table->time, table->id, &table->name,
-                   table->built_in() || table->definition.agreed(),
-                   storage::could_be_hidden(table->definition.name)});
-  }
-  return Named::settle(all, [&](const Named& named, const std::string& name) -> Result<void> {
-    Table& table = *find(named.id);
-    table.forget_statements();
-    if (ddl == Ddl::skip) return {};
-    const std::string sql =
-        table.name.empty()
-            ? create_table(name, table) + create_trigger(name, table)
-            : "ALTER TABLE " + in_quotes(table.name) + " RENAME TO " + in_quotes(name);
-    return db_->execute(sql.c_str());
-  });
+  const auto& column = std::get<ColumnDefinition>(checked);
+  if (built_in && table->name != "kv") return refuse(" is built in, and takes no further columns");
+  if (column.incarnation == 0 &&
+      std::ranges::count(table->key, column.name, &TableDefinition::Key::name) > 0)
+    return refuse("." + column.name + " is in the key");
+  if (column.rule != Rule::latest && (table->rule == RowRule::versions || table->agreed()))
+    return refuse("." + column.name + ": MERGE " + (table->agreed() ? "agreed" : "versions") +
+                  " decides whole rows, so a column has no rule of its own");
+  if (widths_.contains(id) && widths_.at(id) >= kColumnsMax)
+    return refuse(" has had 1900 columns already");
+  return {};
 }
 
-Result<void> Schema::name_columns(Table& table, Ddl ddl) {
-  std::vector<Named> all;
-  for (std::size_t i = 0; i < table.columns.size(); ++i) {
-    Table::Column& column = table.sql_columns[i];
-    all.push_back(
-        {wanted_name(table, table.columns[i].definition), column.time, column.id, &column.name});
-  }
-  table.forget_statements();
-  const auto apply = [&](const Named& named, const std::string& name) -> Result<void> {
-    if (ddl == Ddl::skip) return {};
-    std::string sql = "ALTER TABLE " + in_quotes(table.name);
-    if (named.name->empty()) {
-      const ColumnDefinition& column = table.columns[*table.column(named.id)].definition;
-      DUNLIN_ASSIGN(const std::string declared, declare_column(*db_, name, column));
-      sql += " ADD COLUMN " + declared;
-    } else {
-      sql += " RENAME COLUMN " + in_quotes(*named.name) + " TO " + in_quotes(name);
+Result<void> Schema::check(const Alteration& change) const {
+  const auto* const table = std::get_if<TableDefinition>(definition(change.table));
+  for (const DefinitionId id : change.ids) {
+    const bool first = id == change.ids[0];
+    if (table != nullptr && id - key_id(change.table, 0) < table->key.size()) {
+      if (change.kind == Kind::rename && table->writers == Writers::owner)
+        return {Errc::invalid_argument, "the key of a table with WRITERS owner keeps its names"};
+      if (change.kind > Kind::fill || change.kind == Kind::rename || !first) continue;
+      return {Errc::invalid_argument, "a column of the key cannot be dropped"};
     }
-    return db_->execute(sql.c_str());
-  };
-  DUNLIN_TRY(Named::settle(all, apply));
-  return sort_columns(table, ddl);
+    const Definition* const target = definition(id);
+    if (target == nullptr) return {Errc::not_found, "a change of an unknown column"};
+    const auto* const column = std::get_if<ColumnDefinition>(target);
+    const bool fits = column != nullptr || change.kind == Kind::drop ||
+                      (change.kind == Kind::rename && id == change.table);
+    if (!fits || table_of(*target) != change.table ||
+        (change.kind == Kind::fill && first && column->rule != Rule::latest))
+      return {Errc::invalid_argument, "a change does not fit what it changes"};
+  }
+  if (change.kind != Kind::view && change.kind != Kind::default_value) return {};
+  DUNLIN_ASSIGN(storage::Connection db, open_scratch());
+  const std::string sql = change.kind == Kind::view
+                              ? "CREATE VIEW v " + change.text
+                              : "CREATE TABLE t(c DEFAULT (" + change.text + "))";
+  if (db.run(sql).ok()) return {};
+  return {Errc::invalid_argument, sqlite3_errmsg(db.raw())};
 }
 
-// Definitions arrive in any order, but `SELECT *` and `INSERT ... VALUES` must mean the same on
-// every node. Built-in columns all have the time 0, and keep their order.
-Result<void> Schema::sort_columns(Table& table, Ddl ddl) {
-  std::vector<std::size_t> order(table.columns.size());
-  std::iota(order.begin(), order.end(), 0);
-  const auto place = [&](std::size_t i) {
-    const Table::Column& column = table.sql_columns[i];
-    return std::pair(column.time, column.time == 0 ? DefinitionId{i} : column.id);
-  };
-  if (std::ranges::is_sorted(order, {}, place)) return {};
-  std::ranges::sort(order, {}, place);
-  const std::vector<MergeColumn> columns = std::exchange(table.columns, {});
-  const std::vector<Table::Column> sql_columns = std::exchange(table.sql_columns, {});
-  for (const std::size_t i : order) {
-    table.columns.push_back(columns[i]);
-    table.sql_columns.push_back(sql_columns[i]);
+Result<bool> Schema::add(const Definition& added, UtcMicros time) {
+  const DefinitionId id = id_of(added);
+  if (const auto known = stored_.find(id); known != stored_.end()) {
+    if (known->second.time <= time) return false;
+    DUNLIN_TRY(db_->run("UPDATE dunlin_definitions SET time = ?2 WHERE id = ?1", id, time));
+    known->second.time = time;
+    changed_ = true;
+    return false;
   }
-  return ddl == Ddl::skip ? Result<void>() : rebuild(table);
-}
-
-// Copies the rows into a new SQLite table, because SQLite cannot move a column.
-Result<void> Schema::rebuild(Table& table) {
-  std::string declared, names;
-  for (const TableDefinition::Key& key : table.definition.key)
-    names += (names.empty() ? "" : ", ") + in_quotes(key.name);
-  for (std::size_t i = 0; i < table.columns.size(); ++i) {
-    DUNLIN_ASSIGN(const std::string column,
-                  declare_column(*db_, table.sql_columns[i].name, table.columns[i].definition));
-    declared += column + ", ";
-    names += ", " + in_quotes(table.sql_columns[i].name);
-  }
-  const std::string name = in_quotes(table.name);
-  std::string sql = create_table("dunlin_copy", table, declared) +
-                    "INSERT INTO dunlin_copy SELECT " + names + " FROM " + name + "; DROP TABLE " +
-                    name + "; ALTER TABLE dunlin_copy RENAME TO " + name + ";" +
-                    create_trigger(table.name, table);
-  for (const IndexDefinition& index : table.indexes) sql += create_index(table, index);
-  return db_->execute(sql.c_str());
+  DUNLIN_TRY(check(added, time));
+  Bytes canonical;
+  CborWriter writer(canonical);
+  encode_definition(writer, added);
+  DUNLIN_TRY(db_->run("INSERT INTO dunlin_definitions(id, time, definition) VALUES(?1, ?2, ?3)", id,
+                      time, canonical));
+  stored_[id] = {static_cast<std::uint32_t>(sqlite3_last_insert_rowid(db_->raw())), id, time,
+                 added};
+  if (std::holds_alternative<ColumnDefinition>(added)) ++widths_[table_of(added)];
+  changed_ = true;
+  return true;
 }
 
 }  // namespace dunlin::table

@@ -5,6 +5,7 @@
 #include "common/codec/log_state_codec.h"
 #include "common/storage/row_values.h"
 #include "common/storage/sandbox.h"
+#include "common/storage/views.h"
 
 namespace dunlin::table {
 
@@ -30,8 +31,10 @@ constexpr const char* kCreate =
     " kept_time INTEGER);"
     "CREATE TABLE IF NOT EXISTS dunlin_changes(number INTEGER PRIMARY KEY, mark INTEGER,"
     " \"table\" TEXT, before BLOB, after BLOB, log INTEGER, time INTEGER);"
+    "CREATE TABLE IF NOT EXISTS dunlin_hidden(\"table\" INTEGER, key BLOB, \"column\" INTEGER,"
+    " value, PRIMARY KEY(\"table\", key, \"column\")) WITHOUT ROWID;"
     "CREATE TABLE dunlin_building AS SELECT 1;"
-    "PRAGMA user_version = 5";
+    "PRAGMA user_version = 6";
 
 // What each thing counts against its author's quota, besides keys, texts and blobs. Definitions
 // count more than their size, because every connection keeps the whole schema in memory.
@@ -43,9 +46,8 @@ constexpr std::size_t kConflictValueBytesMax = 1024;
 
 std::string column_list(const Table& table) {
   std::string sql;
-  for (const Table::Column& column : table.sql_columns) {
-    sql += (sql.empty() ? "\"" : ", \"") + column.name + '"';
-  }
+  for (std::size_t i = 0; i < table.shown; ++i)
+    sql += (sql.empty() ? "\"" : ", \"") + table.sql_columns[i].name + '"';
   return sql.empty() ? "1" : sql;
 }
 
@@ -69,12 +71,14 @@ Result<std::unique_ptr<Store>> Store::open(const std::string& path) {
   std::unique_ptr<Store> store(new Store(std::move(db)));
   DUNLIN_TRY(store->create());
   DUNLIN_TRY(store->reload());
+  DUNLIN_TRY(storage::create_views(store->db_, "main"));
   return store;
 }
 
 Result<void> Store::create() {
   // Commits need not be durable. If a crash loses a transaction, it also loses the record that its
   // log entries were applied, so they are applied again.
+  DUNLIN_TRY(db_.execute("PRAGMA auto_vacuum = INCREMENTAL; PRAGMA legacy_alter_table = ON"));
   DUNLIN_TRY(db_.query_text("PRAGMA journal_mode = WAL"));
   DUNLIN_TRY(
       db_.execute("PRAGMA synchronous = NORMAL; PRAGMA cache_size = -8000;"
@@ -82,8 +86,8 @@ Result<void> Store::create() {
                   // those pages into the database less often.
                   " PRAGMA wal_autocheckpoint = 2048; PRAGMA journal_size_limit = 8388608"));
   DUNLIN_ASSIGN(const std::int64_t version, db_.query_integer("PRAGMA user_version"));
-  if (version > 5) return {Errc::unsupported, "tables.db is of a later version"};
-  if (version > 0 && version < 5) return {Errc::stale, "tables.db is of an earlier version"};
+  if (version > 6) return {Errc::unsupported, "tables.db is of a later version"};
+  if (version > 0 && version < 6) return {Errc::stale, "tables.db is of an earlier version"};
   if (version == 0) {
     DUNLIN_ASSIGN(storage::Transaction transaction, storage::Transaction::begin(db_));
     DUNLIN_TRY(db_.execute(kCreate));
@@ -165,8 +169,14 @@ Result<void> Store::set_cursor(const LogId& log, const LogCursor& cursor) {
   return update_cursor_.bind(3, stored(cursor.rollbacks)).bind(4, stored(cursor.bytes)).run();
 }
 
-Result<bool> Store::define(const Definition& definition, UtcMicros time, std::uint32_t log) {
-  DUNLIN_ASSIGN(const std::optional<UtcMicros> known, schema_.time_of(id_of(definition)));
+Result<bool> Store::define(const Definition& definition, UtcMicros time, const Author& author) {
+  const auto* const table = std::get_if<TableDefinition>(schema_.definition(table_of(definition)));
+  if (std::holds_alternative<Alteration>(definition) && table != nullptr &&
+      table->writers == Writers::fleet_operator && author.role != Role::fleet_operator)
+    return Error{Errc::untrusted, "only the operator changes the table " + table->name,
+                 kOperatorOnly};
+  DUNLIN_ASSIGN(const std::uint32_t log, number_of(author.log));
+  const std::optional<UtcMicros> known = schema_.time_of(id_of(definition));
   DUNLIN_ASSIGN(const bool added, schema_.add(definition, time));
   if (known && time < *known) charges_[log] += kTableCharge;  // this may have moved a column
   DUNLIN_TRY(
@@ -224,11 +234,22 @@ Result<std::vector<Value>> Store::read_values(Table& table, const std::vector<Va
   std::vector<Value> values;
   values.reserve(table.columns.size());
   for (std::size_t i = 0; i < table.columns.size(); ++i) {
-    values.push_back(found
+    values.push_back(found && i < table.shown
                          ? read_value(sqlite3_column_value(table.select.raw(), static_cast<int>(i)))
                          : table.columns[i].definition.fallback);
   }
   table.select.reset();
+  if (table.shown == table.columns.size()) return values;
+  const Bytes cbor = encode_key(key);
+  DUNLIN_ASSIGN(Statement hidden, db_.cached("SELECT \"column\", value FROM dunlin_hidden"
+                                             " WHERE \"table\" = ?1 AND key = ?2"));
+  hidden.with(table.number, cbor);
+  DUNLIN_FOR_EACH_ROW(hidden) {
+    for (std::size_t i = table.shown; i < values.size(); ++i) {
+      if (table.columns[i].number == hidden.integer(0))
+        values[i] = read_value(sqlite3_column_value(hidden.raw(), 1));
+    }
+  }
   return values;
 }
 
@@ -241,8 +262,8 @@ Result<void> Store::write_values(Table& table, const std::vector<Value>& key,
   } else if (!statement.prepared()) {
     std::string names, places;
     for (const TableDefinition::Key& part : table.definition.key) names += '"' + part.name + "\", ";
-    for (const Table::Column& column : table.sql_columns) names += '"' + column.name + "\", ";
-    for (std::size_t i = 0; i < key.size() + values.size(); ++i) places += "?, ";
+    for (std::size_t i = 0; i < table.shown; ++i) names += '"' + table.sql_columns[i].name + "\", ";
+    for (std::size_t i = 0; i < key.size() + table.shown; ++i) places += "?, ";
     names.resize(names.size() - 2);
     places.resize(places.size() - 2);
     DUNLIN_ASSIGN(statement, db_.prepare("REPLACE INTO \"" + table.name + "\"(" + names +
@@ -250,10 +271,24 @@ Result<void> Store::write_values(Table& table, const std::vector<Value>& key,
   }
   int index = 0;
   for (const Value& value : key) bind_value(statement.raw(), ++index, value);
-  if (state.exists()) {
-    for (const Value& value : values) bind_value(statement.raw(), ++index, value);
+  for (std::size_t i = 0; state.exists() && i < table.shown; ++i)
+    bind_value(statement.raw(), ++index, values[i]);
+  for (std::size_t i = table.shown; i < table.columns.size(); ++i) {
+    DUNLIN_TRY(write_hidden(table, encode_key(key), i,
+                            state.exists() ? values[i] : table.columns[i].definition.fallback));
   }
   return statement.run();
+}
+
+Result<void> Store::write_hidden(const Table& table, ByteView key, std::size_t column,
+                                 const Value& value) {
+  const bool erases = value == table.columns[column].definition.fallback;
+  DUNLIN_ASSIGN(Statement write,
+                db_.cached(erases ? "DELETE FROM dunlin_hidden WHERE \"table\" = ?1 AND key = ?2"
+                                    " AND \"column\" = ?3"
+                                  : "REPLACE INTO dunlin_hidden VALUES(?1, ?2, ?3, ?4)"));
+  if (!erases) bind_value(write.raw(), 4, value);
+  return write.run(table.number, key, table.columns[column].number);
 }
 
 Result<std::vector<std::vector<Value>>> Store::twins(Table& table, std::size_t unique,
@@ -297,7 +332,9 @@ void Store::note(Event::Kind kind, const std::string& subject, const std::string
 Result<void> Store::add_conflict(const Conflict& conflict) {
   note(Event::Kind::conflict, conflict.table, "[" + conflict.row + "] " + conflict.column);
   const std::string lost_node = logs_[conflict.lost_stamp.log].node.to_string();
-  const std::string kept_node = logs_[conflict.kept_stamp.log].node.to_string();
+  // Against a drop, no node has won.
+  const std::uint32_t kept_log = conflict.kept_stamp.log;
+  const std::string kept_node = kept_log == 0 ? "" : logs_[kept_log].node.to_string();
   const Value lost = shortened(conflict.lost, kConflictValueBytesMax);
   const Value kept = shortened(conflict.kept, kConflictValueBytesMax);
   Statement& insert = insert_conflict_;

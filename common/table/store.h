@@ -41,8 +41,23 @@ class Store {
   // Also stores what charge() has counted, so call it at the end of each transaction.
   Result<void> set_cursor(const LogId& log, const LogCursor& cursor);
 
-  // Adds a definition as Schema::add() does, and records that the log with this number has it.
-  Result<bool> define(const Definition& definition, UtcMicros time, std::uint32_t log);
+  // Adds a definition as Schema::add() does, and records that the author's log has it. Returns
+  // `untrusted` if the author may not make it. Call settle() afterwards.
+  Result<bool> define(const Definition& definition, UtcMicros time, const Author& author);
+  struct Settled {
+    std::optional<Error> failed_fill;  // why a fill left a row at its DEFAULT
+    bool freed = false;                // rows or values were dropped
+  };
+  // Brings the tables and their rows into line with the new definitions. This may replace all
+  // Table objects.
+  Result<Settled> settle();
+  // Computes the columns that have a fill and no stamp. One whose fill fails gets its DEFAULT, and
+  // the result is then that `invalid_argument`.
+  Result<void> fill(const Table& table, const std::vector<Value>& key, RowState& state,
+                    std::vector<Value>& values);
+  Evaluator& evaluator() { return evaluator_; }
+  // Returns the newest stamp in a table.
+  Result<UtcMicros> newest_stamp(const Table& table);
 
   // Counts each cell of a row against the log that wrote it. Call it with the `sign` -1 before the
   // row changes, and with 1 afterwards.
@@ -89,10 +104,18 @@ class Store {
   explicit Store(storage::Connection db) : db_(std::move(db)), schema_(db_), changes_(db_) {}
   Result<void> create();
   Result<void> prepare();
+  using VisitRow = std::function<Result<void>(const Bytes& key, RowState& state)>;
+  Result<void> each_row(const Table& table, const VisitRow& visit);
+  Result<void> shed(Table& former, const Table& table, const Bytes& key, RowState& state);
+  Result<void> refill(Table& table, const Bytes& key, RowState& state, Settled& settled);
+  Result<void> announce(const TableList& former);
+  Result<void> write_hidden(const Table& table, ByteView key, std::size_t column,
+                            const Value& value);
 
   storage::Connection db_;
   Schema schema_;
   ChangeList changes_;
+  Evaluator evaluator_;
   std::vector<Event> events_;
   std::vector<LogId> logs_;  // indexed by our number for each log; 0 is unused
   std::map<LogId, std::uint32_t> numbers_;

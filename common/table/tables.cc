@@ -7,6 +7,7 @@
 #include "common/storage/set_aside.h"
 #include "common/table/change_applier.h"
 #include "common/table/describe.h"
+#include "common/table/parse_definitions.h"
 
 namespace dunlin::table {
 
@@ -15,80 +16,20 @@ namespace {
 // Every node has this table from the start. Never change the definition: its hash is its identity.
 constexpr std::string_view kKeyValueTable = "CREATE TABLE kv(key TEXT PRIMARY KEY, value)";
 constexpr std::uint64_t kApplyRowsMax = 1000;  // rows to apply in one transaction, about 10 ms
-// Local statements cannot grow a table beyond this many columns.
-constexpr std::size_t kOwnColumnsMax = 500;
 
-// Refuses a local definition whose name is taken. Only definitions from different nodes may share a
-// name.
-Result<void> check_own(Schema& schema, const Definition& definition) {
-  if (const auto* table = std::get_if<TableDefinition>(&definition)) {
-    if (storage::is_built_in_table(table->name) && schema.find_name(table->name) == nullptr)
-      return {Errc::invalid_argument,
-              "queries use the name '" + table->name + "' for something else; choose another one"};
-    const Table* known = schema.find_name(table->name);
-    if (known == nullptr || known->id == id_of(definition)) return {};
-    return {Errc::exists, "the table '" + table->name + "' exists with another key, MERGE or " +
-                              (table->agreed() ? "CHECK" : "WRITERS")};
-  }
-  const auto* column = std::get_if<ColumnDefinition>(&definition);
-  const Table* owner = column == nullptr ? nullptr : schema.find(column->table);
-  if (owner == nullptr) return {};
-  const std::optional<std::size_t> known = owner->column(column->name);
-  if (known && owner->sql_columns[*known].id != id_of(definition)) {
-    return {Errc::exists, "the column '" + owner->name + "." + column->name +
-                              "' exists with another type, rule or DEFAULT"};
-  }
-  if (!known && owner->built_in())
-    return {Errc::invalid_argument, owner->name + " is built in, and takes no further columns"};
-  if (!known && owner->columns.size() >= kOwnColumnsMax) {
-    return {Errc::invalid_argument, owner->name + " has 500 columns already"};
-  }
-  return {};
-}
-
-// Returns the time for a new definition. Columns are sorted by their times, so a new column must be
-// later than all others of its table, whatever the clock says.
-UtcMicros time_for(Schema& schema, const Definition& definition, UtcMicros earliest) {
-  const auto* column = std::get_if<ColumnDefinition>(&definition);
-  const Table* owner = column == nullptr ? nullptr : schema.find(column->table);
-  if (owner != nullptr && !owner->sql_columns.empty())
-    earliest = std::max(earliest, owner->sql_columns.back().time + 1);
-  return std::min(earliest, kGatewayStamps - 1);
-}
-
-// Refuses a script that lists the columns of a table in another order than the table has them.
-// An INSERT without a list of columns would put its values into the wrong ones.
-Result<void> check_order(Schema& schema, const std::vector<ColumnDefinition>& listed) {
-  std::map<DefinitionId, std::size_t> last;
-  std::set<DefinitionId> seen;
-  for (const ColumnDefinition& column : listed) {
-    const Table& table = *schema.find(column.table);
-    if (!seen.insert(id_of(column)).second) continue;
-    if (table.definition.agreed() && column.name == kRevisionColumn) continue;
-    const std::size_t place = *table.column(id_of(column));
-    const std::size_t previous = last.try_emplace(table.id, place).first->second;
-    if (place < previous) {
-      return {Errc::exists, "the table " + table.name + " has the column " + column.name +
-                                " before " + table.sql_columns[previous].name +
-                                "; list the columns in that order, and new ones at the end"};
-    }
-    last[table.id] = place;
-  }
-  return {};
-}
+}  // namespace
 
 // Returns a random first id. Each run of a node counts up from there, so two runs collide only if
 // their ranges overlap. All ids are below 2^53, so a JavaScript number holds them exactly.
-std::int64_t first_id(std::uint64_t seed) {
+std::int64_t Tables::first_id(std::uint64_t seed) {
   constexpr std::uint64_t kMargin = std::uint64_t{1} << 40, kEnd = std::uint64_t{1} << 53;
   return static_cast<std::int64_t>(kMargin + Random(seed).below(kEnd - 2 * kMargin));
 }
 
-}  // namespace
-
 Tables::Tables(std::unique_ptr<Store> store, const Author& self, const TablesOptions& options)
     : self_(self),
       next_id_(first_id(options.seed)),
+      read_readings_(options.read_readings),
       guard_(options.write_time_max),
       store_(std::move(store)) {}
 Tables::~Tables() = default;
@@ -119,10 +60,12 @@ Result<void> Tables::prepare() {
   std::vector<std::string_view> built_in{kKeyValueTable};
   for (const manage::FleetTable& table : manage::kFleetTables) built_in.push_back(table.definition);
   for (const std::string_view sql : built_in) {
-    DUNLIN_ASSIGN(const std::vector<Definition> definitions, parse_definitions(sql, {}));
+    DUNLIN_ASSIGN(const std::vector<Definition> definitions,
+                  parse_definitions(sql, Schema(store_->db())));
     for (const Definition& definition : definitions)
       DUNLIN_TRY(store_->schema().add(definition, 0));
   }
+  DUNLIN_TRY(store_->settle());
   const Result<void> done = transaction_->commit();
   transaction_.reset();
   return done;
@@ -141,6 +84,7 @@ Result<void> Tables::begin(Scope scope) {
   scope_ = scope;
   self_.log.track = kTablesTrack;
   store_->begin_transaction();
+  running_.reset();
   return {};
 }
 
@@ -219,48 +163,6 @@ Result<Written> Tables::finish(const Result<Change>& change) {
                                       " bytes; split what takes more than 47 KiB"};
   }
   return written;
-}
-
-Result<Written> Tables::define(std::string_view sql, UtcMicros now) {
-  if (!self_.may_define) return {Errc::untrusted, "this node may not define tables"};
-  DUNLIN_TRY(check_complete());
-  DUNLIN_TRY(begin(Scope::structure));
-  guard_.enter(nullptr, rehearsing_);  // starts the time limit for has_row()
-  guard_.leave();
-  return finish(apply_definitions(sql, now));
-}
-
-Result<Change> Tables::apply_definitions(std::string_view sql, UtcMicros now) {
-  Schema& schema = store_->schema();
-  Change change{.time = std::clamp<UtcMicros>(now, 1, kGatewayStamps - 1)};
-  statements_.clear();
-  DUNLIN_ASSIGN(const std::uint32_t log, store_->number_of(self_.log));
-  DUNLIN_ASSIGN(const std::int64_t used, store_->used_by(self_.log.node));
-  std::vector<ColumnDefinition> listed;
-  for (const std::string_view statement : split_statements(sql)) {
-    DUNLIN_ASSIGN(const std::vector<Definition> definitions,
-                  parse_definitions(statement, schema.known()));
-    for (const Definition& definition : definitions) {
-      DUNLIN_TRY(check_own(schema, definition));
-      if (const auto* column = std::get_if<ColumnDefinition>(&definition))
-        listed.push_back(*column);
-      DUNLIN_ASSIGN(const std::optional<UtcMicros> known, schema.time_of(id_of(definition)));
-      // Skip a definition that exists already, so that its creation time stays the same on all
-      // nodes.
-      if (known) continue;
-      if (schema.is_agreed(definition) != rehearsing_)
-        return rehearsing_ ? mixes_tables() : needs_consensus();
-      const UtcMicros time =
-          time_for(schema, definition,
-                   change.definitions.empty() ? change.time : change.definitions.back().time + 1);
-      DUNLIN_TRY(store_->define(definition, time, log));
-      change.definitions.push_back({definition, time});
-    }
-  }
-  DUNLIN_TRY(check_order(schema, listed));
-  DUNLIN_TRY(check_quota(used));
-  store_->note(Event::Kind::schema, self_.log.node.to_string());
-  return change;
 }
 
 // Refuses the open transaction if it makes this node's writes grow beyond their quota.
@@ -398,6 +300,7 @@ Result<void> Tables::apply_entries(const Author& author, std::span<const Entry> 
   }
   applied.rows = applier.rows();
   applied.defined = applier.defined();
+  if (applier.freed()) measure_at_.clear();
   return {};
 }
 

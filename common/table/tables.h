@@ -4,6 +4,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 
@@ -53,9 +54,10 @@ class Tables {
   // conflicts, schema additions and rejected remote changes.
   void on_event(OnEvent callback) { on_event_ = std::move(callback); }
 
-  // Executes schema statements separated by semicolons (see parse_definitions()). Like write(),
-  // leaves the transaction open if the result contains an `op`.
-  Result<Written> define(std::string_view sql, UtcMicros now);
+  // Like write(), but the script may also change the schema (parse_definitions.h), and may have
+  // migrations (docs/internals/tables.md, "Scripts and migrations").
+  Result<Written> define(std::string_view sql, UtcMicros now,
+                         const std::vector<Value>& values = {});
   // Runs statements in one transaction. If rows changed, the transaction stays open until commit()
   // or roll_back(); until then, other calls return `backpressure`. Errors roll it back:
   // - `untrusted`: this node may not write one of the rows.
@@ -72,6 +74,8 @@ class Tables {
   // commit fails, do not retry the write (see the class comment).
   Result<void> commit(Seq seq);
   void roll_back();
+  // Returns whether the last write may have changed the schema.
+  bool defined() const { return scope_ == Scope::structure; }
 
   // ---- For gateway/consensus, which writes the agreed tables. ----
 
@@ -113,6 +117,8 @@ class Tables {
     storage::Statement statement;
     Assignments assignments;
   };
+  class Script;
+  static std::int64_t first_id(std::uint64_t seed);
   Tables(std::unique_ptr<Store> store, const Author& self, const TablesOptions& options);
   Result<void> prepare();
   Result<void> add_functions();
@@ -126,10 +132,16 @@ class Tables {
   Result<void> check_complete() const;
   void committed();
   Result<void> run(const Sql& sql);
+  // Handles BEGIN, COMMIT and PRAGMA foreign_keys. Returns false for any other statement.
+  Result<bool> control(std::string_view statement);
+  // Checks what must hold at the end of a write.
+  Result<void> check_end(const Sql& sql);
+  // Replaces each query of a statement that needs readings with its result.
+  Result<std::string> with_readings(std::string_view statement, const Sql& sql);
+  Result<std::string> select_readings(const std::string& query, const Sql& sql);
   Result<void> run(Prepared& prepared);
   Result<Change> record(std::span<const Sql> statements, UtcMicros now);
   Result<void> choose_log(const Recorder::Rows& rows);
-  Result<Change> apply_definitions(std::string_view sql, UtcMicros now);
   Result<void> check_quota(std::int64_t used_before);
   Result<Written> finish(const Result<Change>& change);
   Result<void> apply_entries(const Author& author, std::span<const Entry> entries,
@@ -146,7 +158,23 @@ class Tables {
     std::optional<Recorder> recorder;
     std::optional<std::int64_t> changes;  // how many rows its last statement changed
     SqlResult returned;
+    std::size_t parameters = 0;  // the greatest number of parameters in a statement so far
+    bool begun = false;          // BEGIN lacks its COMMIT
+    bool foreign_keys = true;
+    std::set<std::string> changed;    // the tables and views that earlier parts of a script changed
+    std::vector<SqlResult> readings;  // the results that dunlin_cell() returns
+
+    void reset() {
+      changes.reset();
+      returned = {};
+      parameters = 0;
+      begun = false;
+      foreign_keys = true;
+      changed.clear();
+      readings.clear();
+    }
   } running_;
+  decltype(TablesOptions::read_readings) read_readings_;
   Guard guard_;
   std::unique_ptr<Store> store_;
   std::optional<storage::Transaction> transaction_;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -37,8 +38,11 @@ struct TablesOptions {
   std::uint64_t seed = 0;
   Duration write_time_max = std::chrono::seconds(5);  // slower writes fail with `timeout`
   // Adds SQL functions for writes. They need not be deterministic, because a write logs the values
-  // that it has computed. Definitions cannot call them.
+  // that it has computed. A CHECK and a fill cannot call them.
   Result<void> (*add_functions)(storage::Connection&) = nullptr;
+  // Runs a query of a write that reads readings. It sees the tables as they were before the write.
+  std::function<Result<SqlResult>(const std::string& sql, const SqlValues& values)> read_readings =
+      {};
 };
 
 // Controls log compaction, in which a node replaces its logged table changes with a snapshot

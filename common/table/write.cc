@@ -38,6 +38,40 @@ bool speaks_of_consensus(const Sql& sql) {
          });
 }
 
+std::string_view first_statement(std::string_view sql) {
+  std::optional<storage::Word> word = storage::next_word(sql);
+  while (word && !word->quoted && word->text == ";") word = storage::next_word(sql, *word);
+  const std::size_t begin = word ? word->begin : 0;
+  std::size_t end = begin;
+  for (; word && (word->quoted || word->text != ";"); word = storage::next_word(sql, *word))
+    end = word->end;
+  return sql.substr(begin, end - begin);
+}
+
+// Returns whether the last statement failed for a name that queries of readings may know.
+bool needs_readings(storage::Connection& db) {
+  const std::string_view said = sqlite3_errmsg(db.raw());
+  return said.starts_with("no such table") || said.starts_with("no such function");
+}
+
+// Turns each ? into ?N, so that a part of the statement keeps its parameters.
+std::string with_numbered_parameters(std::string_view sql) {
+  const std::vector<storage::Word> words = storage::words_of(sql);
+  std::string out;
+  std::size_t copied = 0, highest = 0;
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    if (!is(words, i, "?")) continue;
+    const bool joined = i + 1 < words.size() && words[i + 1].begin == words[i].end;
+    if (const auto number = number_from<std::size_t>(joined ? words[i + 1].text : "")) {
+      highest = std::max(highest, *number);
+      continue;
+    }
+    out += std::string(sql.substr(copied, words[i].end - copied)) + std::to_string(++highest) + " ";
+    copied = words[i].end;
+  }
+  return out + std::string(sql.substr(copied));
+}
+
 void answer_with(sqlite3_context* context, std::optional<std::int64_t> value, const char* error) {
   if (value) return sqlite3_result_int64(context, *value);
   sqlite3_result_error(context, error, -1);
@@ -91,6 +125,25 @@ Result<void> Tables::add_functions() {
                                 nullptr) != SQLITE_OK)
       return storage::sqlite_error(db, std::string("cannot add the function ") + name);
   }
+  const auto cell = [](sqlite3_context* context, int, sqlite3_value** at) {
+    const auto index = [&](int i) { return static_cast<std::size_t>(sqlite3_value_int(at[i])); };
+    const std::vector<SqlResult>& all = self(context).running_.readings;
+    if (index(0) >= all.size() || index(1) >= all[index(0)].rows.size() ||
+        index(2) >= all[index(0)].columns.size())
+      return;
+    const SqlValue& value = all[index(0)].rows[index(1)][index(2)];
+    if (const auto* integer = std::get_if<std::int64_t>(&value))
+      sqlite3_result_int64(context, *integer);
+    if (const auto* real = std::get_if<double>(&value)) sqlite3_result_double(context, *real);
+    if (const auto* text = std::get_if<std::string>(&value))
+      sqlite3_result_text64(context, text->data(), text->size(), SQLITE_TRANSIENT, SQLITE_UTF8);
+    if (const auto* blob = std::get_if<Bytes>(&value))
+      sqlite3_result_blob64(context, blob->empty() ? "" : as_text(*blob).data(), blob->size(),
+                            SQLITE_TRANSIENT);
+  };
+  if (sqlite3_create_function(db, "dunlin_cell", 3, SQLITE_UTF8, this, cell, nullptr, nullptr) !=
+      SQLITE_OK)
+    return storage::sqlite_error(db, "cannot add the function dunlin_cell");
   return {};
 }
 
@@ -107,7 +160,7 @@ Result<Written> Tables::rehearse(const Sql& sql, bool defines, UtcMicros now) {
   // The guard checks a statement when it is prepared, so the two kinds of writes share none.
   auto others = std::exchange(statements_, {});
   rehearsing_ = true;
-  Result<Written> written = defines ? define(sql.text, now) : write(sql, now);
+  Result<Written> written = defines ? define(sql.text, now, sql.values) : write(sql, now);
   rehearsing_ = false;
   statements_ = std::move(others);
   return written;
@@ -128,17 +181,23 @@ Result<bool> Tables::has_row(const Sql& query) {
 
 Result<Change> Tables::record(std::span<const Sql> statements, UtcMicros now) {
   sqlite3* db = store_->db().raw();
-  running_.changes.reset();
+  // Foreign keys are off at all other times, because rows of other nodes are never refused.
+  const bool foreign_keys = store_->schema().has_foreign_keys();
+  if (foreign_keys)
+    sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_FKEY, int{running_.foreign_keys}, nullptr);
   guard_.enter(&running_.recorder.emplace(db, store_->schema()), rehearsing_);
   Result<void> done;
   for (const Sql& sql : statements) {
     done = run(sql);
+    if (done.ok() && scope_ == Scope::rows) done = check_end(sql);
     if (!done.ok()) break;
   }
+  if (!done.ok()) done = guard_.explain(as_constraint_error(db, done.error()));
   guard_.leave();
+  sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_FKEY, 0, nullptr);
   Recorder::Rows rows = std::move(running_.recorder->rows());
   running_.recorder.reset();
-  if (!done.ok()) return guard_.explain(as_constraint_error(db, done.error()));
+  DUNLIN_TRY(done);
 
   DUNLIN_TRY(choose_log(rows));
   DUNLIN_ASSIGN(const std::uint32_t log, store_->number_of(self_.log));
@@ -168,35 +227,166 @@ Result<void> Tables::choose_log(const Recorder::Rows& rows) {
   return {};
 }
 
-// Executes each statement of `sql` in order.
+Result<bool> Tables::control(std::string_view statement) {
+  const std::optional<storage::Word> first = storage::next_word(statement);
+  if (!first || first->quoted) return false;
+  if (first->text == "begin" || first->text == "commit" || first->text == "end") {
+    const bool begins = first->text == "begin";
+    if (storage::words_of(statement).size() > 3) return false;
+    if (std::exchange(running_.begun, begins) != begins) return true;
+    return {Errc::invalid_argument, "each BEGIN needs one COMMIT in the same write"};
+  }
+  const std::vector<storage::Word> words = storage::words_of(statement);
+  if (first->text != "pragma" || !is(words, 1, "foreign_keys") || words.size() < 4) return false;
+  const std::string& value = words[3].text;
+  running_.foreign_keys = value == "on" || value == "1" || value == "true" || value == "yes";
+  if (running_.recorder)
+    sqlite3_db_config(store_->db().raw(), SQLITE_DBCONFIG_ENABLE_FKEY, int{running_.foreign_keys},
+                      nullptr);
+  return true;
+}
+
+Result<void> Tables::check_end(const Sql& sql) {
+  if (running_.begun)
+    return {Errc::invalid_argument,
+            "BEGIN lacks its COMMIT; a write is one transaction, so send"
+            " all its statements together"};
+  if (const std::size_t used = std::exchange(running_.parameters, 0); used != sql.values.size())
+    return {Errc::invalid_argument, "the statement has " + count_of(used, "parameter") +
+                                        ", but got " + count_of(sql.values.size(), "value") + ": " +
+                                        sql.text};
+  int broken = 0, highest = 0;
+  sqlite3_db_status(store_->db().raw(), SQLITE_DBSTATUS_DEFERRED_FKS, &broken, &highest, 0);
+  if (broken == 0) return {};
+  return {Errc::invalid_argument,
+          "FOREIGN KEY constraint failed: the write leaves a row without the parent that it names"};
+}
+
+// Executes each statement of `sql` in order. Stops at one that lacks values; see check_end().
 Result<void> Tables::run(const Sql& sql) {
-  std::size_t used = 0;  // the greatest number of parameters in any statement so far
+  storage::Connection& db = store_->db();
   for (std::string_view rest = without_blanks(sql.text); !rest.empty();) {
     auto known = statements_.find(rest);
+    std::optional<Prepared> once;  // a statement with readings is not cached
+    std::size_t length = 0;
     if (known == statements_.end()) {
+      const std::string_view first = first_statement(rest);
+      if (first.empty()) break;  // only an SQL comment was left
+      length = static_cast<std::size_t>(first.data() - rest.data()) + first.size();
+      DUNLIN_ASSIGN(const bool handled, control(first));
+      if (handled) {
+        rest = without_blanks(rest.substr(length));
+        continue;
+      }
       if (statements_.size() >= kStatementsMax) statements_.clear();
       (void)guard_.take_updated();  // SQLite may have prepared an earlier statement again
-      DUNLIN_ASSIGN(storage::Statement statement, store_->db().prepare(rest));
-      if (!statement.prepared()) break;  // only an SQL comment was left
-      DUNLIN_TRY(storage::check_program_size(statement.raw()));
-      Assignments assignments{guard_.take_updated(), insert_form(sqlite3_sql(statement.raw()))};
-      known =
-          statements_.emplace(rest, Prepared{std::move(statement), std::move(assignments)}).first;
+      Result<storage::Statement> statement = db.prepare(rest);
+      const bool reads = !statement.ok() && needs_readings(db);
+      if (reads) {
+        DUNLIN_ASSIGN(const std::string rewritten, with_readings(first, sql));
+        (void)guard_.take_updated();
+        statement = db.prepare(rewritten);
+      }
+      if (!statement.ok()) return statement.error();
+      if (!statement->prepared()) break;
+      DUNLIN_TRY(storage::check_program_size(statement->raw()));
+      Prepared prepared{*std::move(statement), {guard_.take_updated(), insert_form(first)}};
+      if (reads)
+        once = std::move(prepared);
+      else
+        known = statements_.emplace(rest, std::move(prepared)).first;
     }
-    sqlite3_stmt* raw = known->second.statement.raw();
+    Prepared& prepared = once ? *once : known->second;
+    sqlite3_stmt* raw = prepared.statement.raw();
     const auto parameters = static_cast<std::size_t>(sqlite3_bind_parameter_count(raw));
-    used = std::max(used, parameters);
-    if (used > sql.values.size()) break;
+    running_.parameters = std::max(running_.parameters, parameters);
+    if (running_.parameters > sql.values.size()) break;
     for (std::size_t i = 0; i < parameters; ++i) {
       bind_value(raw, static_cast<int>(i + 1), sql.values[i]);
     }
-    DUNLIN_TRY(run(known->second));
-    rest = without_blanks(rest.substr(std::strlen(sqlite3_sql(raw))));
+    DUNLIN_TRY(run(prepared));
+    rest = without_blanks(rest.substr(once ? length : std::strlen(sqlite3_sql(raw))));
   }
-  if (used == sql.values.size()) return {};
-  return {Errc::invalid_argument, "the statement has " + count_of(used, "parameter") +
-                                      ", but got " + count_of(sql.values.size(), "value") + ": " +
-                                      sql.text};
+  return {};
+}
+
+// Returns a query with the same result that does not need the readings.
+Result<std::string> Tables::select_readings(const std::string& query, const Sql& sql) {
+  storage::Connection& db = store_->db();
+  if (!read_readings_ || db.prepare(query).ok() || !needs_readings(db)) return query;
+  std::set<std::string> changed = running_.changed;
+  for (const auto& [place, row] : running_.recorder->rows()) changed.insert(row.table->name);
+  std::string reach = query;  // with the text of each view that it uses
+  for (std::set<std::string> seen;;) {
+    const auto& views = store_->schema().views();
+    const auto next = std::ranges::find_if(views, [&](const View& view) {
+      return mentions(reach, view.name) && seen.insert(view.name).second;
+    });
+    if (next == views.end()) break;
+    reach += "\n" + next->text;
+  }
+  for (const std::string& name : changed) {
+    if (mentions(reach, name))
+      return {Errc::invalid_argument, "a query of readings cannot see what the same write did to " +
+                                          name + "; make two writes"};
+  }
+  SqlValues values;
+  const std::vector<storage::Word> words = storage::words_of(query);
+  for (std::size_t i = 0; i + 1 < words.size(); ++i) {
+    const std::size_t number =
+        is(words, i, "?") ? number_from<std::size_t>(words[i + 1].text).value_or(0) : 0;
+    running_.parameters = std::max(running_.parameters, number);
+    while (values.size() < std::min(number, sql.values.size()))
+      values.push_back(to_sql_value(sql.values[values.size()]));
+  }
+  DUNLIN_ASSIGN(SqlResult result, read_readings_(query, values));
+  if (result.truncated)
+    return {Errc::too_large, "a query of readings in a write has more than 10,000 rows; narrow it"};
+  std::string select, rows;
+  for (std::size_t i = 0; i < result.columns.size(); ++i) {
+    select += std::string(i == 0 ? "SELECT" : ",") + " dunlin_cell(" +
+              std::to_string(running_.readings.size()) + ", dunlin_row.key, " + std::to_string(i) +
+              ") AS " + double_quoted(result.columns[i]);
+  }
+  for (std::size_t i = 0; i < result.rows.size(); ++i) rows += i == 0 ? "0" : ",0";
+  running_.readings.push_back(std::move(result));
+  return select + " FROM json_each('[" + rows + "]') dunlin_row WHERE true ";
+}
+
+Result<std::string> Tables::with_readings(std::string_view statement, const Sql& sql) {
+  const std::string text = with_numbered_parameters(statement);
+  const std::vector<storage::Word> words = storage::words_of(text);
+  const auto find = [&](std::size_t at, int depth, auto matches) {
+    while (at < words.size() && (words[at].depth != depth || !matches(at))) ++at;
+    return at;
+  };
+  const auto is_query = [&](std::size_t at) {
+    return is(words, at, "select") || is(words, at, "with");
+  };
+  const std::size_t verb = find(
+      0, 0, [&](std::size_t at) { return is(words, at, "insert") || is(words, at, "replace"); });
+  if (const std::size_t query = find(verb, 0, is_query); query < words.size()) {
+    const std::size_t end = find(query, 0, [&](std::size_t at) {
+      return is(words, at, "returning") || (is(words, at, "on") && is(words, at + 1, "conflict"));
+    });
+    const std::string with = text.substr(0, words[verb].begin);
+    DUNLIN_ASSIGN(const std::string rows,
+                  select_readings(with + std::string(text_of(text, words, query, end)), sql));
+    return std::string(text_of(text, words, verb, query)) + " " + rows + " " +
+           std::string(text_of(text, words, end, words.size()));
+  }
+  std::string out;
+  std::size_t copied = 0;
+  for (std::size_t at = 1; at < words.size(); ++at) {
+    if (!is(words, at - 1, "(") || !is_query(at)) continue;
+    const std::size_t end = find(at, words[at].depth - 1, [](std::size_t) { return true; });
+    DUNLIN_ASSIGN(const std::string rows,
+                  select_readings(std::string(text_of(text, words, at, end)), sql));
+    out += text.substr(copied, words[at].begin - copied) + rows;
+    copied = words[end - 1].end;
+    at = end;
+  }
+  return out + text.substr(copied);
 }
 
 // Executes one statement, and keeps the rows that it returns.

@@ -172,8 +172,7 @@ Result<table::Written> LocalCopy::adopt_definitions(const Change& change) {
     const table::DefinitionId id = table::id_of(defined.definition);
     confirmed_definitions_.insert(id);
     std::erase(missing_definitions_, defined.definition);
-    DUNLIN_ASSIGN(const std::optional<UtcMicros> known, store_.schema().time_of(id));
-    if (!known) fresh.definitions.push_back(defined);
+    if (!store_.schema().time_of(id)) fresh.definitions.push_back(defined);
   }
   if (fresh.definitions.empty()) return table::Written{};
   DUNLIN_ASSIGN(table::Written written, tables_.adopt(fresh));
@@ -260,7 +259,7 @@ Result<void> LocalCopy::report_twins(const AgreedRow& row) {
 Result<Change> LocalCopy::snapshot_of_missing(std::uint64_t revision) {
   Change change = change_with({});
   for (const table::Definition& definition : missing_definitions_) {
-    DUNLIN_ASSIGN(const auto time, store_.schema().time_of(table::id_of(definition)));
+    const auto time = store_.schema().time_of(table::id_of(definition));
     change.definitions.push_back({definition, time.value_or(change.time)});
     if (size_of(change) > kJoinedBytesMax) break;
   }

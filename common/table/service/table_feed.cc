@@ -1,5 +1,6 @@
 #include "common/table/service/table_feed.h"
 
+#include "common/query/query.h"
 #include "common/query/time_functions.h"
 #include "common/storage/set_aside.h"
 #include "common/telemetry/log.h"
@@ -27,12 +28,23 @@ std::vector<Problem> name_problems(const Schema& schema) {
          "Check that your programs use the table or column that they mean."});
   };
   for (const auto& table : schema.tables()) {
-    check(table->definition.name, table->name);
-    for (std::size_t i = 0; i < table->columns.size(); ++i) {
-      const std::string wanted(wanted_name(*table, table->columns[i].definition));
+    check(table->wanted, table->name);
+    for (std::size_t i = 0; i < table->shown; ++i) {
+      const std::string& wanted = table->sql_columns[i].wanted;
       if (wanted != table->sql_columns[i].name)
         check(table->name + "." + wanted, table->sql_columns[i].name);
     }
+  }
+  for (const View& view : schema.views()) check(view.wanted, view.name);
+  const std::vector<Alteration>& migrations = schema.migrations();
+  for (std::size_t i = 1; i < migrations.size(); ++i) {
+    if (migrations[i].number != migrations[i - 1].number ||
+        migrations[i].text == migrations[i - 1].text)
+      continue;
+    found.push_back({Problem::Severity::notice, "table_name_taken",
+                     "Two nodes applied different migrations with the number " +
+                         std::to_string(migrations[i].number) + ", and both took effect.",
+                     "Check the result with `dunlin schema`."});
   }
   return found;
 }
@@ -51,6 +63,12 @@ Result<void> TableFeed::open_tables() {
   DUNLIN_ASSIGN(const std::optional<Author> author, stored_.author_of(self()));
   if (!author) return {Errc::untrusted, "this node has no certificate"};
   TablesOptions options{.add_functions = query::register_time_functions};
+  options.read_readings = [file = log_file_in(options_.data_dir)](
+                              const std::string& sql,
+                              const SqlValues& values) -> Result<SqlResult> {
+    DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(file));
+    return reader.query(sql, values);
+  };
   options.seed = options_.random();
   DUNLIN_ASSIGN(tables_, Tables::open(path(), *author, options));
   DUNLIN_ASSIGN(building_, tables_->building());

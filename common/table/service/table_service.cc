@@ -58,7 +58,8 @@ Result<TableService::Outcome> TableService::execute(const std::string& user,
   for (const SqlValue& value : values) sql->values.push_back(value_of(value));
   const bool defines = query::kind_of_statement(text) == query::StatementKind::defines;
   const auto step = [sql, defines](Tables& tables) {
-    return defines ? tables.define(sql->text, utc_now()) : tables.write(*sql, utc_now());
+    return defines ? tables.define(sql->text, utc_now(), sql->values)
+                   : tables.write(*sql, utc_now());
   };
   Result<Outcome> outcome = submit(step, dry);
   if (!outcome.ok() && outcome.error().reason == kNeedsConsensus && agreement_)
@@ -194,6 +195,7 @@ Result<void> TableService::open_feed() {
   if (self == LogId{}) return {Errc::closed, "the node has stopped"};
   feed_.reset();  // close tables.db before opening it again
   const auto on_event = [this](const Event& event) {
+    wrote_ = wrote_ || event.kind == Event::Kind::schema;  // a drop makes changes outdated
     const auto repeated = event.kind == Event::Kind::refused
                               ? warnings_.pass(event.subject, steady_now())
                               : std::nullopt;
@@ -257,7 +259,7 @@ Result<TableService::Outcome> TableService::run_job(const Job& job, const std::s
     if (!written->op) return Outcome{{.returned = written->returned}};
     const Result<Seq> entry = append(*written, stop);
     if (entry.ok()) {
-      if (written->rows == 0) rescan();  // changes of others may wait for these definitions
+      if (feed_->tables().defined()) rescan();  // changes of others may wait for these definitions
       return Outcome{{written->rows, *entry, feed_->self().epoch.value, written->track.value,
                       written->returned}};
     }

@@ -28,7 +28,42 @@ std::string RandomSql::column(std::uint64_t number) {
                 : kTypes[number]);
 }
 
+// The tables t1 and t6 have the same key and trade names, as do the columns c2 and c5.
+std::string RandomSql::alteration(const std::string& name) {
+  const std::string alter = "ALTER TABLE " + name;
+  switch (random_.below(plain_ ? 7 : 9)) {
+    case 0:
+      return "DROP TABLE " + name;
+    case 1:
+      return pick({"ALTER TABLE t1 RENAME TO t6", "ALTER TABLE t6 RENAME TO t1"});
+    case 2:
+      return alter + pick({" RENAME COLUMN c2 TO c5", " RENAME c5 TO c2"});
+    case 3:
+      return alter + " DROP COLUMN c" + std::to_string(random_.below(kRandomColumns + 1));
+    case 4:
+    case 5:
+      return alter + " ADD COLUMN c1 TEXT DEFAULT 'grey'; UPDATE " + name +
+             " SET c1 = " + pick({"'was ' || c3", "c3 * 2 WHERE c3 <> 7", "typeof(c0); "}) + ";" +
+             (random_.below(2) == 0 ? alter + " DROP COLUMN c3" : "");
+    case 6:
+      return write() + ";" + alter + " DROP COLUMN c4;" + alter + " ADD COLUMN c4 BLOB";
+    case 7:
+      return "CREATE INDEX i" + name + " ON " + name + "(c2)";
+    default:
+      return pick({"DROP INDEX it1", "CREATE VIEW t6 AS SELECT 1", "DROP VIEW t6"});
+  }
+}
+
 std::string RandomSql::definition() {
+  if (random_.below(3) == 0) {
+    const std::uint64_t number = random_.below(kRandomTables);
+    const std::string sql = alteration("t" + std::to_string(number));
+    if (plain_ || random_.below(2) == 0) return sql;
+    // Equal scripts get equal numbers, so that nodes that are apart apply the same migration.
+    std::uint64_t sum = 1;
+    for (const char c : sql) sum += static_cast<unsigned char>(c);
+    return "MIGRATION " + std::to_string(sum) + " 'drawn';" + sql;
+  }
   const std::uint64_t table = random_.below(kRandomTables);
   const std::string name = "t" + std::to_string(table);
   if (random_.below(3) != 0)

@@ -19,6 +19,7 @@ class RandomSql {
   std::string write();
 
  private:
+  std::string alteration(const std::string& table);
   std::string statement();
   std::string column(std::uint64_t number);
   std::string key(std::uint64_t table);

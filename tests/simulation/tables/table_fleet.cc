@@ -137,7 +137,8 @@ bool TableFleet::agree() {
     bool idle = false;
     for (int tries = 0; tries < 20 && !(idle = tables(node).work()); ++tries)
       cluster_.run_for(std::chrono::seconds(1));
-    kinds.insert(idle ? rows_of(node) : "busy");
+    const std::string schema = "SELECT group_concat(name || ifnull(sql, '')) FROM dunlin_schema";
+    kinds.insert(idle ? rows_of(node) + tables(node).query(schema) : "busy");
   }
   return kinds.size() == 1 && !kinds.contains("busy");
 }

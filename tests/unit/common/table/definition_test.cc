@@ -2,19 +2,26 @@
 
 #include <gtest/gtest.h>
 
+#include "common/table/parse_definitions.h"
+#include "tests/unit/common/table/replica.h"
+
 namespace dunlin::table {
 namespace {
 
-const std::vector<KnownTable> kKnown = {{42, "stock", {"item", "amount"}}};
+Result<std::vector<Definition>> parse_with_shelf(std::string_view sql) {
+  fixture::Replica node(1);
+  node.define("CREATE TABLE shelf(item TEXT PRIMARY KEY, amount)");
+  return parse_definitions(sql, node.tables().store().schema());
+}
 
 std::vector<Definition> parsed(std::string_view sql) {
-  const auto definitions = parse_definitions(sql, kKnown);
+  const auto definitions = parse_with_shelf(sql);
   EXPECT_TRUE(definitions.ok()) << sql << ": " << definitions.error().message();
   return definitions.ok() ? *definitions : std::vector<Definition>();
 }
 
 std::string reason(std::string_view sql) {
-  const auto definitions = parse_definitions(sql, kKnown);
+  const auto definitions = parse_with_shelf(sql);
   return definitions.ok() ? "(accepted)" : definitions.error().context;
 }
 
@@ -37,16 +44,6 @@ TEST(Definition, ReadsATableWithRulesAndWriters) {
   EXPECT_EQ(std::get<IndexDefinition>(all[6]), (IndexDefinition{id, true, {"note", "any"}}));
 }
 
-TEST(Definition, ReadsAddedColumnsAndIndexes) {
-  EXPECT_EQ(parsed("ALTER TABLE stock ADD COLUMN place TEXT DEFAULT 'hall'"),
-            std::vector<Definition>{
-                (ColumnDefinition{42, "place", Type::text, Rule::latest, false, Value("hall")})});
-  EXPECT_EQ(parsed("CREATE INDEX by_amount ON stock(amount, item)"),
-            std::vector<Definition>{(IndexDefinition{42, false, {"amount", "item"}})});
-  EXPECT_EQ(parsed("CREATE UNIQUE INDEX u ON stock(amount)"),
-            std::vector<Definition>{(IndexDefinition{42, true, {"amount"}})});
-}
-
 TEST(Definition, AnIdLeavesOutTheOtherColumns) {
   const auto id = [](std::string_view sql) { return id_of(parsed(sql).front()); };
   EXPECT_EQ(id("CREATE TABLE t(k TEXT PRIMARY KEY, a)"), id("create table T(K text primary key)"));
@@ -60,24 +57,12 @@ TEST(Definition, AnIdLeavesOutTheOtherColumns) {
 TEST(Definition, RefusesUnmergeableDefinitionsWithTheReason) {
   const std::pair<const char*, const char*> refusals[] = {
       {"CREATE TABLE t(a, b)", "a table needs a PRIMARY KEY"},
-      {"CREATE TABLE t(a INTEGER PRIMARY KEY AUTOINCREMENT)", "AUTOINCREMENT does not merge"},
-      {"CREATE TABLE t(a PRIMARY KEY, b REFERENCES stock)", "foreign keys do not merge"},
-      {"CREATE TABLE t(a PRIMARY KEY, b, FOREIGN KEY(b) REFERENCES stock)", "foreign keys"},
       {"CREATE TABLE t(k TEXT PRIMARY KEY, n COUNTR)", "unknown word"},
       {"CREATE TABLE t(k TEXT PRIMARY KEY, n INTEGER MAXIMUM)", "unknown word"},
-      {"CREATE TRIGGER x AFTER INSERT ON stock BEGIN SELECT 1; END", "one definition at a time"},
-      {"CREATE TRIGGER x AFTER INSERT ON stock", "triggers, views and other statements"},
-      {"CREATE VIEW v AS SELECT 1", "triggers, views and other statements"},
-      {"DROP TABLE stock", "triggers, views and other statements"},
-      {"ALTER TABLE stock RENAME TO other", "triggers, views and other statements"},
       {"CREATE TABLE t(a PRIMARY KEY, b GENERATED ALWAYS AS (a + 1))", "generated columns"},
       {"CREATE TABLE t(a PRIMARY KEY, b AS (a + 1) STORED)", "generated columns"},
       {"CREATE TABLE t(a TEXT COLLATE NOCASE PRIMARY KEY)", "COLLATE is not supported"},
-      {"CREATE TABLE t(a PRIMARY KEY, b CHECK(b > 0))", "CHECK is not supported"},
       {"CREATE TABLE t(a PRIMARY KEY ON CONFLICT REPLACE)", "ON CONFLICT is not supported"},
-      {"CREATE TABLE t(a PRIMARY KEY, b INTEGER NOT NULL)", "NOT NULL needs a DEFAULT"},
-      {"CREATE TABLE t(a PRIMARY KEY, b DEFAULT CURRENT_TIMESTAMP)", "must be a literal"},
-      {"CREATE TABLE t(a PRIMARY KEY, b DEFAULT (random()))", "must be a literal"},
       {"CREATE TABLE t(a PRIMARY KEY, b TEXT COUNTER)", "a COUNTER is an INTEGER"},
       {"CREATE TABLE t(a PRIMARY KEY, b INTEGER COUNTER DEFAULT 5)", "begins at 0"},
       {"CREATE TABLE t(a PRIMARY KEY, b INTEGER MAX MIN)", "one merge rule"},
@@ -92,14 +77,19 @@ TEST(Definition, RefusesUnmergeableDefinitionsWithTheReason) {
       {"CREATE TABLE conflicts(a PRIMARY KEY)", "reserved"},
       {"CREATE TABLE dunlin_rows(a PRIMARY KEY)", "reserved"},
       {"CREATE TABLE t_1234567812345678(a PRIMARY KEY)", "reserved"},
-      {"CREATE TABLE t(a PRIMARY KEY, b DEFAULT 1.0)", "needs the type REAL"},
       {"CREATE TABLE t(a PRIMARY KEY, b TEXT DEFAULT x'610062')", "without a NUL byte"},
       {"CREATE TABLE t(a PRIMARY KEY, b TEXT DEFAULT x'ff')", "must be UTF-8"},
-      {"CREATE INDEX i ON stock(amount) WHERE amount > 1", "WHERE is not supported"},
-      {"CREATE INDEX i ON stock(amount + 1)", "an index of an expression"},
+      {"CREATE INDEX i ON shelf(amount + 1)", "an index of an expression"},
+      {"CREATE TRIGGER x AFTER INSERT ON shelf", "triggers do not merge"},
+      {"CREATE VIRTUAL TABLE x USING fts5(a)", "none is temporary or virtual"},
+      {"CREATE UNIQUE INDEX i ON shelf(amount) WHERE amount > 1", "UNIQUE with WHERE"},
+      {"CREATE TABLE t(a PRIMARY KEY, b CHECK(b > random()))", "is not deterministic"},
+      {"CREATE VIEW segments AS SELECT 1", "reserved"},
+      {"ALTER TABLE shelf RENAME TO kv", "has the name 'kv' already"},
+      {"ALTER TABLE shelf DROP nothing", "no such column"},
+      {"DROP INDEX nothing", "no such index"},
       {"CREATE INDEX i ON nowhere(a)", "there is no table 'nowhere'"},
       {"CREATE TABLE t(a PRIMARY KEY,,)", "syntax error"},
-      {"", "a schema has CREATE TABLE"},
       {"CREATE TABLE", "a table needs a list of columns"},
       {"CREATE TABLE t(a PRIMARY KEY, 'b", "unrecognized token"},
   };
@@ -114,7 +104,8 @@ TEST(Definition, RefusesUnmergeableDefinitionsWithTheReason) {
 TEST(Definition, ComesBackFromItsBytes) {
   for (const Definition& definition :
        parsed("CREATE TABLE t(b TEXT, a INT, c REAL DEFAULT 1.5, d BLOB DEFAULT x'00ff', e INTEGER"
-              " DEFAULT -3, PRIMARY KEY(b, a), UNIQUE(c)) MERGE versions")) {
+              " DEFAULT -3, f NOT NULL CHECK(f > e) REFERENCES shelf, PRIMARY KEY(b, a), "
+              "UNIQUE(c)) MERGE versions")) {
     Bytes bytes;
     CborWriter writer(bytes);
     encode_definition(writer, definition);

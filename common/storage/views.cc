@@ -1,0 +1,33 @@
+#include "common/storage/views.h"
+
+#include "common/base/text.h"
+
+namespace dunlin::storage {
+
+Result<std::vector<std::string>> create_views(Connection& db, const std::string& schema) {
+  std::vector<std::string> names, texts;
+  // A file of an earlier version has no views.
+  if (sqlite3_table_column_metadata(db.raw(), schema.c_str(), "dunlin_views", nullptr, nullptr,
+                                    nullptr, nullptr, nullptr, nullptr) != SQLITE_OK)
+    return names;
+  DUNLIN_ASSIGN(Statement select, db.prepare("SELECT name, text FROM " + schema + ".dunlin_views"));
+  DUNLIN_FOR_EACH_ROW(select) {
+    names.emplace_back(select.text(0));
+    texts.emplace_back(select.text(1));
+  }
+  for (std::size_t i = 0; i < names.size(); ++i)
+    DUNLIN_TRY(db.run("CREATE TEMP VIEW " + double_quoted(names[i]) + " " + texts[i]));
+  return names;
+}
+
+Result<void> drop_views(Connection& db) {
+  std::string sql;
+  DUNLIN_ASSIGN(Statement select,
+                db.prepare("SELECT name FROM temp.sqlite_schema WHERE type = 'view'"));
+  DUNLIN_FOR_EACH_ROW(select) {
+    sql += "DROP VIEW temp." + double_quoted(select.text(0)) + ";";
+  }
+  return db.execute(sql.c_str());
+}
+
+}  // namespace dunlin::storage
