@@ -71,7 +71,7 @@ struct Batch {
   std::vector<std::unique_ptr<query::SegmentRows>> segments;
 };
 
-// All present rows of a replicated table.
+// Present rows of a replicated table: all of them, or those that have changed.
 struct TableCopy {
   enum class Type { integer, real, text, blob, any };
   struct Column {

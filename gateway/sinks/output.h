@@ -65,6 +65,13 @@ class Output {
   virtual Result<void> erase(const Entries&) { return {}; }
   // Replaces the output's copy of a replicated table.
   virtual Result<void> write_table(const TableCopy&) { return {}; }
+  // Deletes the rows with these primary keys from a copy, and adds the given rows, in one step.
+  // Returns false if the output cannot. The sink then calls write_table().
+  virtual Result<bool> update_table(const TableCopy&, const std::set<SqlValues>& /*keys*/) {
+    return false;
+  }
+  // Removes the copy of a replicated table, if the output has one.
+  virtual Result<void> remove_table(const std::string& /*name*/) { return {}; }
 
   // The next six functions let an output follow corrections (docs/internals/sinks.md). The first
   // three are called only with OutputConfig::replaces.

@@ -217,9 +217,11 @@ Result<void> Sink::heartbeat() {
   const Instant now = steady_now();
   if (!cursors_read_) locked([](Backlog& backlog) { backlog.retry(true); });
   if (!cursors_read_ || heartbeat.rewound || regrouped) {
-    tables_.changed("");
+    tables_.copy_all();
     next_cursors_ = now;
   }
+  // The former owner of a table may still write an older state, until its next heartbeat.
+  if (regrouped) copy_all_at_ = now + 3 * kScanEvery;
   if (regrouped || now >= next_gateways_) refresh_gateways(heartbeat.others);
   if (now >= next_cursors_) {
     DUNLIN_TRY(read_cursors({}));
@@ -273,7 +275,7 @@ void Sink::refresh_gateways(const std::vector<Output::Writer>& others) {
   absent_ = std::move(absent);
   cut_off_ = cut_off;
   // Copy all tables now, and again when the other gateways have noticed the change, too.
-  tables_.changed("");
+  tables_.copy_all();
   copy_all_at_ = now + 3 * kScanEvery;
 }
 
@@ -468,7 +470,7 @@ Result<void> Sink::copy_tables() {
   if (!config_.output.takes_tables || began < next_table_) return {};
   if (copy_all_at_ && began >= *copy_all_at_) {
     copy_all_at_.reset();
-    tables_.changed("");
+    tables_.copy_all();
   }
   const Result<bool> copied = tables_.copy_one(*output_, [&](const std::string& table) {
     return locked([&](Backlog& backlog) { return !cut_off_ && backlog.owns(table, absent_); });

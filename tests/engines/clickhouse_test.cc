@@ -224,6 +224,8 @@ TEST_F(ClickHouseSink, CopiesTablesAndFindsAndFixesMissingRows) {
               "fuse\t3\tA\\0\nwire\t\\N\t\\N");
   ASSERT_EQ(gateway_->dunlin({"sql", "DELETE FROM stock WHERE item = 'fuse'"}).code, 0);
   EXPECT_SOON(servers_->sql("SELECT item FROM dunlin.table_stock", 1), "wire");
+  ASSERT_EQ(gateway_->dunlin({"sql", "DROP TABLE stock"}).code, 0);
+  EXPECT_SOON(servers_->sql("EXISTS TABLE dunlin.table_stock", 1), "0");
 
   count(0, 50);
   ASSERT_TRUE(await_metric("readings_total", 50));

@@ -99,6 +99,8 @@ TEST_F(FilesSink, WritesWhatExportPrintsIntoTheFileOfEachDay) {
                              "INSERT INTO stock VALUES('fuse', 3)"})
     ASSERT_EQ(gateway_->dunlin({"sql", change}).code, 0);
   EXPECT_SOON(folder_.sh("zcat table_stock.csv.gz"), "item,amount\r\nfuse,3\r\n");
+  ASSERT_EQ(gateway_->dunlin({"sql", "DROP TABLE stock"}).code, 0);
+  EXPECT_SOON(folder_.sh("find . -name 'table_stock*'"), "");
 }
 
 TEST_F(FilesSink, WritesLineProtocolWithZstdIntoItsOwnFolder) {

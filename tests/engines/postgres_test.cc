@@ -5,6 +5,7 @@
 
 #include <filesystem>
 
+#include "dunlin/tables.h"
 #include "tests/engines/feeding.h"
 
 namespace dunlin::test {
@@ -432,6 +433,72 @@ TEST_F(PostgresSink, ARestoredGatewaySendsTheReadingsThatWaited) {
   DUNLIN_ASSERT_OK(server_.start());
   DUNLIN_ASSERT_OK(gateway_->start());
   EXPECT_EQ(await_numbers(server_, 10), "");
+}
+
+TEST_F(PostgresSink, WritesOnlyTheChangedRowsOfATable) {
+  DUNLIN_ASSERT_OK(fleet_->start());
+  const auto tables = SharedTables::connect(gateway_->data_dir());
+  DUNLIN_ASSERT_OK(tables->write("CREATE TABLE parts(id INTEGER PRIMARY KEY, name TEXT, n INT)"));
+  for (std::int64_t from = 0; from < 10'000; from += 1000) {
+    DUNLIN_ASSERT_OK(
+        tables->write("WITH RECURSIVE c(i) AS (SELECT ?1 UNION ALL SELECT i + 1 FROM c LIMIT 1000)"
+                      " INSERT INTO parts SELECT i, 'part ' || i, 0 FROM c",
+                      {from}));
+  }
+  EXPECT_SQL("SELECT count(*) FROM dunlin.table_parts", "10000");
+  const std::string newest = server_.sql("SELECT max(xmin::text::bigint) FROM dunlin.table_parts");
+  for (std::int64_t i = 1; i <= 5; ++i) {
+    DUNLIN_ASSERT_OK(tables->write("UPDATE parts SET n = 1 WHERE id = ?", {i * 900}));
+    EXPECT_SQL("SELECT sum(n) FROM dunlin.table_parts", std::to_string(i));
+  }
+  EXPECT_SQL("SELECT count(*), count(*) FILTER (WHERE xmin::text::bigint > " + newest +
+                 ") FROM dunlin.table_parts",
+             "10000|5");
+}
+
+TEST_F(PostgresSink, UpdatesRowsByKeysOfEachTypeAndRepairsALostCopy) {
+  DUNLIN_ASSERT_OK(fleet_->start());
+  const auto tables = SharedTables::connect(gateway_->data_dir());
+  DUNLIN_ASSERT_OK(
+      tables->write("CREATE TABLE t(a TEXT, b BLOB, c REAL, n INT, PRIMARY KEY(a, b, c))"));
+  DUNLIN_ASSERT_OK(
+      tables->write("INSERT INTO t(a, b, c, n) VALUES(char(39, 92), x'', 0.1, 1),"
+                    " ('x', x'00', 2, 2), ('y', x'01', 3, 3)"));
+  const std::string values = "SELECT string_agg(a || n, ' ' ORDER BY n) FROM dunlin.table_t";
+  EXPECT_SQL(values, "'\\1 x2 y3");
+  const std::string writer = "SELECT xmin FROM dunlin.table_t WHERE a = 'y'";
+  const std::string first = server_.sql(writer);
+  DUNLIN_ASSERT_OK(tables->write("UPDATE t SET n = 4 WHERE n = 1; DELETE FROM t WHERE n = 2"));
+  EXPECT_SQL(values, "y3 '\\4");
+  EXPECT_SQL(writer, first);
+  server_.sql("DROP TABLE dunlin.table_t");
+  DUNLIN_ASSERT_OK(tables->write("UPDATE t SET n = 5 WHERE n = 4"));
+  EXPECT_SQL(values, "y3 '\\5");
+}
+
+TEST_F(PostgresSink, FollowsDroppedAndRenamedTablesAndColumns) {
+  DUNLIN_ASSERT_OK(fleet_->start());
+  const auto write = [&](const std::string& sql) {
+    ASSERT_EQ(gateway_->dunlin({"sql", sql}).code, 0) << sql;
+  };
+  const std::string copies = "SELECT tablename FROM pg_tables WHERE tablename ~ '^table_[ab]$'";
+  write("CREATE TABLE a(k TEXT PRIMARY KEY, old INT, gone TEXT, viewed TEXT)");
+  write("INSERT INTO a VALUES('k', 1, 'g', 'v')");
+  EXPECT_SQL("SELECT * FROM dunlin.table_a", "k|1|g|v");
+  server_.sql("CREATE VIEW dunlin.mine AS SELECT viewed FROM dunlin.table_a");
+  write("ALTER TABLE a DROP COLUMN gone; ALTER TABLE a DROP COLUMN viewed");
+  write("ALTER TABLE a RENAME COLUMN old TO young");
+  EXPECT_SQL("SELECT to_json(t) FROM dunlin.table_a t", R"({"k":"k","viewed":null,"young":1})");
+  write("ALTER TABLE a RENAME TO b");
+  EXPECT_SQL("SELECT * FROM dunlin.table_b", "k|1");
+  EXPECT_SQL("SELECT count(*) FROM dunlin.mine", "0");
+  server_.sql("DROP VIEW dunlin.mine");
+  restart_gateway([](auto&) {});
+  EXPECT_SQL(copies, "table_b");
+  write("DROP TABLE b; CREATE TABLE b(k INTEGER PRIMARY KEY)");
+  EXPECT_SQL("SELECT count(*), pg_typeof(min(k)) FROM dunlin.table_b", "0|bigint");
+  write("DROP TABLE b");
+  EXPECT_SQL(copies, "");
 }
 
 TEST_F(PostgresSink, AGatewayWithoutABrokerOwnsNoTable) {

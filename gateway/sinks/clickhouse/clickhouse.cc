@@ -180,7 +180,7 @@ class ClickHouse final : public Output {
     const std::string layout = " (" + joined(columns) + ") ENGINE = MergeTree ORDER BY tuple()";
     const std::string name = "table_" + identifier(table.name),
                       draft = "dunlin_new_" + identifier(user_.writer);
-    const Result<void> copied = schema_.on_each_server([&](Client& server) -> Result<void> {
+    return change_copies([&](Client& server) -> Result<void> {
       const std::string present = server.table(name), next = server.table(draft),
                         old = server.table("dunlin_old_" + identifier(user_.writer));
       for (const std::string& sql : {"DROP TABLE IF EXISTS " + next, "DROP TABLE IF EXISTS " + old,
@@ -192,10 +192,12 @@ class ClickHouse final : public Output {
           server.run("RENAME TABLE " + present + " TO " + old + ", " + next + " TO " + present));
       return server.run("DROP TABLE " + old);
     });
-    // Return `invalid_argument`, so that the sink goes on sending readings without this table. If
-    // the connection is at fault, the next heartbeat() fails anyway.
-    if (copied.ok() || copied.error().code == Errc::closed) return copied;
-    return {Errc::invalid_argument, copied.error().context};
+  }
+
+  Result<void> remove_table(const std::string& name) override {
+    return change_copies([&](Client& server) {
+      return server.run("DROP TABLE IF EXISTS " + server.table("table_" + identifier(name)));
+    });
   }
 
   Result<std::optional<Counts>> count(const Entries& entries) override {
@@ -208,6 +210,14 @@ class ClickHouse final : public Output {
   }
 
  private:
+  // Changes the copy of a table on each server. Fails with `invalid_argument`, so that the sink
+  // goes on sending readings. If the connection is at fault, the next heartbeat() fails anyway.
+  Result<void> change_copies(const std::function<Result<void>(Client&)>& change) {
+    const Result<void> changed = schema_.on_each_server(change);
+    if (changed.ok() || changed.error().code == Errc::closed) return changed;
+    return {Errc::invalid_argument, changed.error().context};
+  }
+
   // Fills `slots_` with one sharding key for each shard. A Distributed table gives each shard as
   // many consecutive keys as the shard's weight says.
   Result<void> read_cluster() {

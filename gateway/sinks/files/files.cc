@@ -215,8 +215,14 @@ class Files final : public Output {
     for (const TableCopy::Column& column : table.columns) text.columns.push_back(column.name);
     const std::string bytes = query::compressed(query::format_csv(text), options_.compression);
     DUNLIN_ASSIGN(const FileDescriptor locked, lock());
-    return update::replace_file(
-        folder_ + "table_" + identifier(table.name) + options_.ending("csv"), bytes);
+    return update::replace_file(table_path(table.name), bytes);
+  }
+
+  Result<void> remove_table(const std::string& name) override {
+    DUNLIN_ASSIGN(const FileDescriptor locked, lock());
+    const std::string path = table_path(name);
+    if (::unlink(path.c_str()) != 0 && errno != ENOENT) return os_error(path);
+    return sync_folder_of(path);
   }
 
  private:
@@ -228,6 +234,9 @@ class Files final : public Output {
     std::string text = {};      // readings that are not compressed yet
   };
 
+  std::string table_path(const std::string& name) const {
+    return folder_ + "table_" + identifier(name) + options_.ending("csv");
+  }
   std::string followed_path() const { return own_ + "corrections-" + identifier(user_.writer); }
 
   Result<void> make_own_folder() const {

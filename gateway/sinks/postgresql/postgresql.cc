@@ -4,6 +4,7 @@
 
 #include "common/base/host_port.h"
 #include "common/base/text.h"
+#include "common/base/utf8.h"
 #include "common/formats/format_table.h"
 #include "common/security/private_file.h"
 #include "common/storage/row_values.h"
@@ -82,6 +83,8 @@ class Postgres final : public Output {
   Result<Refused> write(const Batch& batch) override;
   Result<void> erase(const Entries& entries) override;
   Result<void> write_table(const TableCopy& table) override;
+  Result<bool> update_table(const TableCopy& table, const std::set<SqlValues>& keys) override;
+  Result<void> remove_table(const std::string& name) override;
   Result<Refused> replace(const Batch& batch, const std::set<std::string>& streams) override;
   Result<bool> change(const Selection& selection, const Constants& set) override {
     return PgStreamTable(*db_, pg_name(schema_), selection.stream)
@@ -102,6 +105,9 @@ class Postgres final : public Output {
   std::string table(const std::string& name) const {
     return pg_name(schema_) + "." + pg_name(name);
   }
+  std::string copy_of(const std::string& name) const { return table("table_" + identifier(name)); }
+  // Deletes the rows of a copy that meet a condition, and adds the given rows.
+  Result<void> replace_rows(const TableCopy& copy, const std::string& condition);
   Result<void> create_bookkeeping();
   // `removal` is SQL that deletes the rows that the batch replaces; "" if its entries are new.
   Result<void> try_write(const Batch& batch, const std::string& removal);
@@ -319,30 +325,103 @@ void append_table_value(std::string& out, const SqlValue& value) {
   append_copy_text(out, query::plain_text(value));
 }
 
+// The types for the values of TableCopy::Type.
+constexpr const char* kPgCopyTypes[] = {"bigint", "double precision", "text", "bytea", "text"};
+
+std::string pg_type(const TableCopy::Column& column) {
+  return kPgCopyTypes[static_cast<int>(column.type)];
+}
+
+std::string pg_column(const TableCopy::Column& column) {
+  return is_system_column(column.name) ? column_of_field(column.name) : identifier(column.name);
+}
+
+// Returns SQL that runs `drop`, or else `instead` if a user's view depends on the dropped object.
+std::string pg_drop_unless_used(const std::string& drop, const std::string& instead) {
+  return "DO " +
+         pg_literal("BEGIN " + drop + "; EXCEPTION WHEN dependent_objects_still_exist THEN " +
+                    instead + "; END") +
+         ";";
+}
+
+// Turns an error such as a lock timeout into one after which the sink goes on sending readings.
+Result<void> as_copy_result(const Result<PgConnection::Rows>& done) {
+  if (done.ok()) return {};
+  return {done.error().code == Errc::io ? Errc::invalid_argument : done.error().code,
+          done.error().context};
+}
+
 Result<void> Postgres::write_table(const TableCopy& copy) {
-  constexpr const char* kTypes[] = {"bigint", "double precision", "text", "bytea", "text"};
-  const std::string name = table("table_" + identifier(copy.name));
+  const std::string name = copy_of(copy.name);
   DUNLIN_ASSIGN(
       const auto present,
       db_->run(db_->begin_change(pg_name(schema_)) + "CREATE TABLE IF NOT EXISTS " + name +
-               " (); SELECT attname FROM pg_attribute WHERE attrelid = to_regclass(" +
+               " (); SELECT attname, atttypid::regtype FROM pg_attribute WHERE attnum > 0 AND NOT"
+               " attisdropped AND attgenerated = '' AND attrelid = to_regclass(" +
                pg_literal(name) + ")"));
-  std::string sql, columns, text;
-  for (const TableCopy::Column& column : copy.columns) {
-    const std::string its =
-        is_system_column(column.name) ? column_of_field(column.name) : identifier(column.name);
-    if (std::ranges::count(present, std::vector{its}) == 0)
-      sql += "ALTER TABLE " + name + " ADD " + pg_name(its) + " " +
-             kTypes[static_cast<int>(column.type)] + ";";
-    columns += (columns.empty() ? "" : ", ") + pg_name(its);
+  std::string sql;
+  std::set<std::string> kept;
+  for (const auto& row : present) {
+    if (row.size() != 2) continue;  // the answer to the lock
+    const auto column = std::ranges::find(copy.columns, row[0], pg_column);
+    // A type that the sink never uses is the user's choice, and stays.
+    if (column != copy.columns.end() &&
+        (row[1] == pg_type(*column) || std::ranges::count(kPgCopyTypes, row[1]) == 0)) {
+      kept.insert(row[0]);
+    } else {
+      sql += pg_drop_unless_used("ALTER TABLE " + name + " DROP " + double_quoted(row[0]), "NULL");
+    }
   }
+  for (const TableCopy::Column& column : copy.columns) {
+    if (!kept.contains(pg_column(column)))
+      sql += "ALTER TABLE " + name + " ADD IF NOT EXISTS " + pg_name(pg_column(column)) + " " +
+             pg_type(column) + ";";
+  }
+  DUNLIN_TRY(as_copy_result(db_->run(sql + "COMMIT")));
+  return replace_rows(copy, "true");
+}
+
+Result<bool> Postgres::update_table(const TableCopy& copy, const std::set<SqlValues>& keys) {
+  std::string columns, values;
+  std::vector<std::string> types;
+  for (const TableCopy::Column& column : copy.columns) {
+    if (!column.key) continue;
+    // Different keys, such as 1 and '1', may have the same text in PostgreSQL.
+    if (column.type == TableCopy::Type::any) return false;
+    columns += (columns.empty() ? "" : ", ") + pg_name(pg_column(column));
+    types.push_back(pg_type(column));
+  }
+  for (const SqlValues& key : keys) {
+    values += values.empty() ? "(" : ", (";
+    for (std::size_t i = 0; i < key.size(); ++i) {
+      const Bytes* const blob = std::get_if<Bytes>(&key[i]);
+      const std::string text = blob ? "\\x" + to_hex(*blob) : query::plain_text(key[i]);
+      if (!is_utf8(text) || text.find('\0') != text.npos) return false;  // may be ambiguous, too
+      values += (i == 0 ? "" : ", ") + pg_literal(text) + "::" + types[i];
+    }
+    values += ")";
+  }
+  const Result<void> done = replace_rows(copy, "(" + columns + ") IN (VALUES " + values + ")");
+  if (done.ok() || done.error().code == Errc::invalid_argument) return done.ok();
+  return done.error();
+}
+
+Result<void> Postgres::remove_table(const std::string& name) {
+  return as_copy_result(db_->run(
+      db_->begin_change(pg_name(schema_)) +
+      pg_drop_unless_used("DROP TABLE IF EXISTS " + copy_of(name), "DELETE FROM " + copy_of(name)) +
+      "COMMIT"));
+}
+
+Result<void> Postgres::replace_rows(const TableCopy& copy, const std::string& condition) {
+  const std::string name = copy_of(copy.name);
+  std::string columns, text;
+  for (const TableCopy::Column& column : copy.columns)
+    columns += (columns.empty() ? "" : ", ") + pg_name(pg_column(column));
   // The lock keeps other gateways out. Readers see the old rows until the commit.
-  const auto begun = db_->run(sql + "COMMIT; BEGIN; SET LOCAL lock_timeout = '2s'; LOCK " + name +
-                              " IN EXCLUSIVE MODE; DELETE FROM " + name + "; COPY " + name + " (" +
-                              columns + ") FROM STDIN");
-  if (!begun.ok())
-    return {begun.error().code == Errc::io ? Errc::invalid_argument : begun.error().code,
-            begun.error().context};
+  DUNLIN_TRY(as_copy_result(db_->run(
+      "BEGIN; SET LOCAL lock_timeout = '2s'; LOCK " + name + " IN EXCLUSIVE MODE; DELETE FROM " +
+      name + " WHERE " + condition + "; COPY " + name + " (" + columns + ") FROM STDIN")));
   for (const SqlValues& row : copy.rows) {
     for (const SqlValue& value : row) {
       append_table_value(text, value);
