@@ -12,9 +12,11 @@
 #include "cli/commands/node_command.h"
 #include "cli/import/import_lines.h"
 #include "cli/import/import_readings.h"
+#include "cli/import/table_guess.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
+#include "common/daemon/print_sql.h"
 #include "common/formats/csv_layout.h"
 #include "common/formats/field_spec.h"
 
@@ -24,6 +26,8 @@ namespace {
 
 constexpr std::size_t kImportValuesMax = 2000;  // maximum number of values in one INSERT
 constexpr std::size_t kRecordBytesMax = 128 * 1024;
+constexpr std::size_t kPreviewTableRows = 5;
+constexpr char kOtherWidth[] = "the row has another number of fields than the header";
 
 // Converts an unquoted CSV field to an SQL value. It becomes a number only if the conversion
 // round-trips exactly, so 007 stays text.
@@ -90,7 +94,7 @@ class RowImport {
       if (!good || values.size() >= kImportValuesMax) DUNLIN_TRY(write(std::exchange(values, {})));
       if (!row.ok()) return row.error();
       if (row->empty()) return {};
-      if (!good) return {Errc::malformed, "the row has another number of fields than the header"};
+      if (!good) return {Errc::malformed, kOtherWidth};
     }
   }
 
@@ -125,17 +129,74 @@ class RowImport {
   std::string insert_, places_, update_;
 };
 
-Result<int> import_rows(const NodeArguments& args) {
+// Shows the first rows of a file, and returns a CREATE TABLE that fits all its rows. Leaves `in`
+// where it was.
+Result<std::string> preview_table(const NodeArguments& args, const SqlValues& header,
+                                  std::istream& in) {
+  in.clear();  // the header may have ended the file
+  const std::streampos start = in.tellg();
+  if (start < 0) return {Errc::invalid_argument, "create the table first, or import a plain file"};
+  SqlResult first;
+  for (const SqlValue& name : header) first.columns.push_back(query::plain_text(name));
+  TableGuess guess(first.columns);
+  std::size_t rows = 0;
+  for (;; ++rows) {
+    const Result<SqlValues> row = read_record(in);
+    if (row.ok() && row->empty()) break;
+    if (!row.ok() || row->size() != header.size())
+      return {Errc::malformed,
+              args.file + ", row " + std::to_string(rows + 1) +
+                  " after the header: " + (row.ok() ? kOtherWidth : row.error().context)};
+    guess.add(*row);
+    if (rows < kPreviewTableRows) first.rows.push_back(*row);
+  }
+  in.clear();
+  in.seekg(start);
+  const std::string create = guess.create_statement(args.table);
+  daemon::print_line("The table does not exist. This definition fits the " + count_of(rows, "row") +
+                     " of the file:\n\n" + create + ";\n");
+  DUNLIN_TRY(daemon::print_result(first, "text"));
+  if (!guess.has_key())
+    std::puts(
+        "\nThe file has no key, so rows get generated ids, and a second import doubles them.");
+  std::puts("\nFor other types or another key, create the table with `dunlin sql` first.");
+  return create;
+}
+
+Result<int> import_rows(const NodeArguments& args, const ImportOptions& options) {
   DUNLIN_ASSIGN(const Target node, find_node(args.named, Needs::node));
   std::ifstream in(args.file, std::ios::binary);
   if (!in) return {Errc::io, "cannot open " + args.file + ": " + last_os_error()};
   if (in.peek() == 0xef) in.ignore(3);  // a byte-order mark
-  DUNLIN_ASSIGN(const SqlValues header, read_record(in));
+  DUNLIN_ASSIGN(SqlValues header, read_record(in));
   if (header.empty()) return {Errc::malformed, args.file + " is empty"};
   if (query::plain_text(header[0]).find_first_of(";\t") != std::string::npos)
     return {Errc::malformed, args.file + " must separate its fields with commas"};
   DUNLIN_ASSIGN(const auto tables, open_tables(node));
+  const Result<SqlResult> found =
+      tables->query("SELECT * FROM tables." + double_quoted(args.table) + " LIMIT 0");
+  if (!found.ok() && found.error().code != Errc::invalid_argument) return found.error();
+  for (SqlValue& name : header) {
+    const std::string heading = query::plain_text(name);
+    if (!found.ok() || std::ranges::count(found->columns, heading) == 0)
+      name = column_for_heading(heading);
+  }
+  std::string create;
+  if (!found.ok()) {
+    DUNLIN_ASSIGN(create, preview_table(args, header, in));
+    DUNLIN_TRY(tables->dry_run(create));
+  }
+  if (options.dry_run) {
+    std::puts("Nothing was stored, because of --dry-run.");
+    return kOk;
+  }
   RowImport job(*tables, args.table, header);
+  if (!create.empty()) {
+    DUNLIN_ASSIGN(const bool confirmed,
+                  options.yes ? true : confirms("Create this table for the whole fleet?"));
+    if (!confirmed) return kFailure;
+    DUNLIN_ASSIGN(job.writes.emplace_back(), tables->write(create));
+  }
   const Result<void> done = job.run(in);
   std::printf("%s imported\n", count_of(job.rows, "row").c_str());
   if (!done.ok())
@@ -430,7 +491,7 @@ void add_import_command(CLI::App& app, Command& chosen) {
   const auto options = std::make_shared<ImportOptions>();
   const auto lines = std::make_shared<LineArguments>();
   const auto run = [options, lines](const NodeArguments& args) {
-    return args.table.empty() ? import_file(args, *options, *lines) : import_rows(args);
+    return args.table.empty() ? import_file(args, *options, *lines) : import_rows(args, *options);
   };
   NodeCommand command(app, chosen, "import",
                       "Import readings from a file, or rows of a table. It reads CSV, line "
@@ -438,7 +499,8 @@ void add_import_command(CLI::App& app, Command& chosen) {
                       "zstd. The same import again resumes, and doubles nothing",
                       run, Needs::nothing);
   command.with("file", &NodeArguments::file, "File to import, or - for readings on standard input")
-      .with("--table", &NodeArguments::table, "Insert or update rows of this table")
+      .with("--table", &NodeArguments::table,
+            "Insert or update rows of this table; create it if it is missing")
       .with_wait();
   CLI::Option* const table = command.app->get_option("--table");
   command.app->get_option("--wait")->needs(table);
@@ -476,12 +538,8 @@ void add_import_command(CLI::App& app, Command& chosen) {
                  "Also store readings that the node has, after a gateway has deleted them")
       ->excludes(table)
       ->group("Readings");
-  command.app->add_flag("--dry-run", options->dry_run, "Show what the file has, and store nothing")
-      ->excludes(table)
-      ->group("Readings");
-  command.app->add_flag("--yes", options->yes, "Do not ask for confirmation before storing CSV")
-      ->excludes(table)
-      ->group("Readings");
+  command.app->add_flag("--dry-run", options->dry_run, "Show what the file has, and store nothing");
+  command.app->add_flag("--yes", options->yes, "Do not ask for confirmation before storing CSV");
 }
 
 }  // namespace dunlin::cli

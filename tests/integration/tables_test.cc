@@ -358,6 +358,31 @@ TEST(SharedTables, TheCommandLineImportsRowsAndShowsTheirPast) {
               HasSubstr(gateway.node() + "  name = good"));
 }
 
+TEST(SharedTables, AnImportCreatesAMissingTableAfterAPreview) {
+  DUNLIN_FLEET(fleet);
+  const Member& gateway = fleet.add_gateway();
+  DUNLIN_ASSERT_OK(fleet.start());
+  const std::string file = fleet.folder().file("parts.csv");
+  std::ofstream(file) << "amount,id,unit price,note\n3,12,1.50,\n3,007,2,new\n";
+  EXPECT_THAT(gateway.dunlin({"import", file, "--table", "parts", "--dry-run"}).text,
+              HasSubstr("\"id\" TEXT PRIMARY KEY,\n  \"amount\" INTEGER,\n  \"unit_price\" REAL,"));
+  EXPECT_THAT(gateway.dunlin({"import", file, "--table", "parts"}).text, HasSubstr("use --yes"));
+  EXPECT_NE(gateway.dunlin({"sql", "SELECT * FROM parts"}).code, 0);
+  EXPECT_THAT(gateway.dunlin({"import", file, "--table", "parts", "--yes"}).text,
+              HasSubstr("2 rows imported"));
+  EXPECT_EQ(gateway.dunlin({"import", file, "--table", "parts"}).text, "2 rows imported\n");
+  EXPECT_EQ(gateway.sql("SELECT id, unit_price FROM parts ORDER BY id").rows,
+            (std::vector<SqlValues>{{"007", 2.0}, {"12", 1.5}}));
+
+  std::ofstream(file) << "id,note\n1,a\n1,b";
+  EXPECT_THAT(gateway.dunlin({"import", file, "--table", "notes", "--yes"}).text,
+              HasSubstr("row_id INTEGER PRIMARY KEY"));
+  EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM notes"), 2);
+  std::ofstream(file) << "id,note\n1,a\n2\n";
+  EXPECT_THAT(gateway.dunlin({"import", file, "--table", "bad", "--yes"}).text, HasSubstr("row 2"));
+  EXPECT_NE(gateway.dunlin({"sql", "SELECT * FROM bad"}).code, 0);
+}
+
 TEST(SharedTables, TheOnlyGatewayGetsItsTablesBackFromAnAgent) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();
