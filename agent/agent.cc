@@ -9,6 +9,7 @@
 #include "agent/manage/input_reports.h"
 #include "agent/manage/reconciler.h"
 #include "agent/manage/rules.h"
+#include "agent/manage/schema_reports.h"
 #include "agent/manage/settings.h"
 #include "agent/manage/updates.h"
 #include "agent/modules.h"
@@ -33,7 +34,7 @@ void attach_inputs(feature::Context& context, inputs::Sampler& sampler,
 // Serves HTTP, tables and the desired state while the database is open. Returns when the program
 // stops, or when the device must open its database anew.
 Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_reports,
-                   const std::stop_token& stop) {
+                   SchemaReports& schema_reports, const std::stop_token& stop) {
   const daemon::NodeConfig config = device.config().node;
   Database& database = device.database();
   std::stop_source session = device.session();
@@ -43,6 +44,7 @@ Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_r
     DUNLIN_ASSIGN(tables, load_tables(database.node(), config));
   }
   feature::Context context({database.node(), config, database.path(), tables.get(), &database});
+  schema_reports.attach(context);
   attach_inputs(context, device.sampler(), session.get_token());
   context.set_link_free = std::bind_front(&Database::set_link_free, &database);
   api::HttpApi* http = nullptr;
@@ -108,10 +110,12 @@ int run(AgentConfig config, inputs::RunningInputs& inputs, const std::stop_token
   Rules rules(device);
   Updates updates(device);
   InputReports input_reports(device);
-  Reconciler reconciler(device, {&settings, &rules, &commands, &updates, &input_reports});
+  SchemaReports schema_reports(device);
+  Reconciler reconciler(device,
+                        {&settings, &rules, &commands, &updates, &input_reports, &schema_reports});
   while (true) {
     Result<void> served = device.open();
-    if (served.ok()) served = serve(device, reconciler, input_reports, stop);
+    if (served.ok()) served = serve(device, reconciler, input_reports, schema_reports, stop);
     const bool ends = served.ok() ? stop.stop_requested() || device.restarts()
                                   : !settings.revert(served.error().context);
     const bool reloads =

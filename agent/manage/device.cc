@@ -62,6 +62,7 @@ Result<void> Device::open() {
     if (listed) options.capabilities.push_back(*listed);
     if (!listed) announced_inputs_.clear();
   }
+  if (options.tables) options.capabilities.emplace_back(manage::kTablesCapability);
   DUNLIN_ASSIGN(database_, Database::open(std::move(options)));
   session_ = {};
   gate_.open(*database_);

@@ -37,6 +37,7 @@ void add_quarantine_commands(CLI::App& app, Command& chosen);
 void add_console_command(CLI::App& app, Command& chosen);
 void add_image_commands(CLI::App& app, Command& chosen);
 void add_table_commands(CLI::App& app, Command& chosen);
+void add_schema_commands(CLI::App& app, Command& chosen);
 void add_correction_commands(CLI::App& app, Command& chosen);
 void add_import_command(CLI::App& app, Command& chosen);
 void add_key_value_commands(CLI::App& app, Command& chosen);

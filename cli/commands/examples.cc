@@ -46,6 +46,9 @@ dunlin history stock fuse
 dunlin outbox
 dunlin watch stock
 dunlin events
+dunlin migrate migrations --dry-run
+dunlin migrate migrations --yes --wait gateways=2
+dunlin schema > schema.sql
 dunlin put config/interval 10s --wait gateways=1
 dunlin get config/interval
 dunlin del config/interval

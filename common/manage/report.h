@@ -15,6 +15,8 @@ namespace dunlin::manage {
 
 // The name of the stream of reports, and of its track. No sensor input can make a name with '@'.
 inline constexpr char kReports[] = "@reports";
+// An agent with [tables] announces this capability, and sends reports of the kind "schema".
+inline constexpr char kTablesCapability[] = "tables";
 inline constexpr std::size_t kDetailBytesMax = 1024, kDataBytesMax = 32 * 1024;
 
 struct Report {

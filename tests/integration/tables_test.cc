@@ -383,6 +383,61 @@ TEST(SharedTables, AnImportCreatesAMissingTableAfterAPreview) {
   EXPECT_NE(gateway.dunlin({"sql", "SELECT * FROM bad"}).code, 0);
 }
 
+TEST(SharedTables, MigrationsApplyOnceAndTheSchemaNamesDevicesThatAreBehind) {
+  DUNLIN_FLEET(fleet);
+  const Member& gateway = fleet.add_gateway();
+  Member& van = fleet.add_agent("van", {.more = "[tables]\n"});
+  fleet.add_agent("pump");
+  DUNLIN_ASSERT_OK(fleet.start());
+  const std::string folder = fleet.folder().file("migrations");
+  std::filesystem::create_directory(folder);
+  const auto put = [&](const char* name, const char* sql) {
+    std::ofstream(folder + "/" + name) << sql;
+  };
+  const auto migrate = [&](const char* flag) {
+    return gateway.dunlin({"migrate", folder, flag}).text;
+  };
+  const auto schema_says = [&](const std::string& text) {
+    return after_replication(
+        [&] { return gateway.dunlin({"schema"}).text.find(text) != text.npos; });
+  };
+  put("001_stock.sql", "BEGIN; CREATE TABLE stock(item TEXT PRIMARY KEY); COMMIT;");
+  put("001_stock.down.sql", "DROP TABLE stock");
+  put("2_van's.up.sql", "INSERT INTO stock VALUES(1), (2), (3), (4), (5), (6), (7) -- seeds");
+  put("10_typo.sql", "ALTER TABLE stok ADD COLUMN colour TEXT");
+  EXPECT_THAT(migrate("--yes"), HasSubstr("10_typo.sql: "));
+  std::filesystem::remove(folder + "/10_typo.sql");
+  EXPECT_THAT(migrate("--dry-run"), HasSubstr("2 more rows"));
+  EXPECT_THAT(gateway.dunlin({"migrate", folder}).text, HasSubstr("use --yes"));
+  EXPECT_TRUE(schema_says("-- schema version 0\n"));
+  EXPECT_THAT(migrate("--yes"), HasSubstr("at version 2."));
+  EXPECT_EQ(migrate("--yes"), "The schema is up to date, at version 2.\n");
+  const auto at_van = SharedTables::connect(van.data_dir());
+  DUNLIN_ASSERT_OK(at_van->require_schema(2, std::chrono::seconds(60)));
+  EXPECT_TRUE(schema_says("no device is behind")) << gateway.dunlin({"schema"}).text;
+  EXPECT_THAT(van.dunlin({"schema"}).text, HasSubstr("only a gateway knows"));
+
+  van.stop();
+  put("3_colour.sql", "ALTER TABLE stock ADD COLUMN colour TEXT;");
+  EXPECT_THAT(migrate("--yes"), HasSubstr("at version 3."));
+  EXPECT_THAT(
+      gateway.dunlin({"schema"}).text,
+      testing::AllOf(HasSubstr("colour"), HasSubstr("van (" + van.node() + ") has version 2")));
+  EXPECT_THAT(gateway.dunlin({"schema", "--json"}).text, HasSubstr(R"("version":2}])"));
+  const Result<void> required = at_van->require_schema(3, {});
+  ASSERT_FALSE(required.ok());
+  EXPECT_THAT(required.error().context, HasSubstr("version 3, but this node has 2"));
+  DUNLIN_ASSERT_OK(van.start());
+  EXPECT_TRUE(schema_says("no device is behind"));
+
+  put("3_colour.sql", "ALTER TABLE stock ADD COLUMN color TEXT;");
+  EXPECT_THAT(migrate("--yes"), HasSubstr("3_colour.sql differs"));
+  put("03_size.sql", "");
+  EXPECT_THAT(migrate("--yes"), HasSubstr("have the same number"));
+  std::filesystem::rename(folder + "/03_size.sql", folder + "/size.sql");
+  EXPECT_THAT(migrate("--yes"), HasSubstr("size.sql must begin with a number"));
+}
+
 TEST(SharedTables, TheOnlyGatewayGetsItsTablesBackFromAnAgent) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();

@@ -82,6 +82,12 @@ class SharedTables {
   Result<void> wait_for_gateways(const Written& written, std::size_t gateways,
                                  std::chrono::milliseconds timeout);
 
+  // Returns the highest number of the migrations that this node has applied; 0 without any.
+  Result<std::int64_t> schema_version();
+  // Waits until this node has the schema that a program needs: `version` or a later one. Returns
+  // `timeout` otherwise, with a message that names both versions.
+  Result<void> require_schema(std::int64_t version, std::chrono::milliseconds timeout);
+
   // Returns the events of a table after a cursor, in the order of their commits, and does not wait.
   // Cursors survive restarts. An empty cursor gives a single `reset` event. Read the table after a
   // reset; later calls return all later changes. Errors: `not_found` for an unknown table;

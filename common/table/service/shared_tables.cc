@@ -28,7 +28,8 @@ Value stored_form(const std::string& value) {
   return Bytes(value.begin(), value.end());
 }
 
-Result<SqlResult> read_kv(SharedTables& tables, const std::string& sql, const SqlValues& values) {
+Result<SqlResult> read_builtin(SharedTables& tables, const std::string& sql,
+                               const SqlValues& values) {
   Result<SqlResult> rows = tables.query(sql, values);
   if (rows.ok() || rows.error().code != Errc::invalid_argument) return rows;
   return {Errc::closed,
@@ -88,6 +89,32 @@ Result<void> SharedTables::wait_for_gateways(const Written& written, std::size_t
   return {};
 }
 
+Result<std::int64_t> SharedTables::schema_version() {
+  DUNLIN_ASSIGN(const SqlResult found,
+                read_builtin(*this, "SELECT max(version) FROM dunlin_schema", {}));
+  const auto* const version =
+      found.rows.empty() ? nullptr : std::get_if<std::int64_t>(&found.rows[0].at(0));
+  return version == nullptr ? 0 : *version;
+}
+
+Result<void> SharedTables::require_schema(std::int64_t version, std::chrono::milliseconds timeout) {
+  const auto start = std::chrono::steady_clock::now();
+  while (true) {
+    // An error may pass, because a node that starts has no tables yet.
+    const Result<std::int64_t> present = schema_version();
+    if (present.ok() && *present >= version) return {};
+    const auto waited = std::chrono::steady_clock::now() - start;
+    if (std::chrono::floor<std::chrono::milliseconds>(waited) >= timeout) {
+      const std::string needs = "the program needs the schema version " + std::to_string(version);
+      if (!present.ok()) return {present.error().code, needs + ", but " + present.error().context};
+      return {Errc::timeout, needs + ", but this node has " + std::to_string(*present) +
+                                 "; run `dunlin migrate`, or bring the node within reach of a"
+                                 " gateway"};
+    }
+    std::this_thread::sleep_for(std::chrono::milliseconds(50));
+  }
+}
+
 bool SharedTables::is_text(const std::string& value) {
   return value.find('\0') == std::string::npos && is_utf8(value);
 }
@@ -98,8 +125,9 @@ Result<std::optional<std::string>> SharedTables::get(const std::string& key) {
   const SqlValues values{key};
   DUNLIN_ASSIGN(
       const query::Table table,
-      read_kv(*this, "SELECT lower(hex(value)) FROM tables.kv WHERE key = ?1 AND value NOT NULL",
-              values));
+      read_builtin(*this,
+                   "SELECT lower(hex(value)) FROM tables.kv WHERE key = ?1 AND value NOT NULL",
+                   values));
   if (table.rows.empty()) return std::optional<std::string>();
   DUNLIN_ASSIGN(const Bytes value, from_hex(std::get<std::string>(table.rows[0][0])));
   return std::optional(std::string(value.begin(), value.end()));
@@ -111,10 +139,10 @@ Result<std::vector<std::string>> SharedTables::keys(const std::string& prefix,
   const SqlValues values{prefix, after};
   DUNLIN_ASSIGN(
       const query::Table table,
-      read_kv(*this,
-              "SELECT key FROM tables.kv WHERE key >= ?1 AND key < ?1 || x'ff' AND key > ?2"
-              " AND value NOT NULL ORDER BY key",
-              values));
+      read_builtin(*this,
+                   "SELECT key FROM tables.kv WHERE key >= ?1 AND key < ?1 || x'ff' AND key > ?2"
+                   " AND value NOT NULL ORDER BY key",
+                   values));
   std::vector<std::string> keys;
   for (const std::vector<Value>& row : table.rows) keys.push_back(std::get<std::string>(row[0]));
   return keys;
