@@ -13,6 +13,9 @@ using std::chrono::seconds;
 // Interval at which this node broadcasts hashes of its logs, so that peers can detect differences.
 // The interval doubles while no log changes.
 constexpr Backoff kDigestPeriod{seconds(30), seconds(300)};
+// A gateway broadcasts its hashes within this time after it has met another gateway. It repeats
+// them once after the same time, because a new connection may lose its first messages.
+constexpr Duration kDigestRetry = seconds(1);
 // After this node has broadcast the hashes of its logs, it accepts peers' replies for this long.
 constexpr Duration kAsked = seconds(10);
 // Limits on the traffic for comparing logs: the size of a message, and the byte rate to each peer.
@@ -91,10 +94,12 @@ void AntiEntropy::on_replica_up(const Moment& now, const NodeId& node, CellIndex
   if (!state) state = std::make_unique<DigestState>(DigestState{{kBytesPerSecond, kBurst}});
   // Compare logs soon, because the peer or this node may have missed entries while they were apart.
   // The random delay keeps all nodes from sending their hashes at the same moment.
-  const Instant soon = now.mono + Duration(c_.random.below(kGreetingSpread));
+  const bool gateways = role_ == Role::gateway && c_.peers.is_gateway(node);
+  const std::uint64_t spread = gateways ? kDigestRetry.count() : kGreetingSpread;
+  const Instant soon = now.mono + Duration(c_.random.below(spread));
   if (c_.peers.replicas(cell).size() == 1) scope->second.due = soon;
   scope->second.due = std::min(scope->second.due, soon);
-  scope->second.period = kDigestPeriod.first;
+  scope->second.period = gateways ? kDigestRetry : kDigestPeriod.first;
 }
 
 void AntiEntropy::on_link_down() {
@@ -121,7 +126,12 @@ void AntiEntropy::leave_answer(Scope& scope) {
 
 void AntiEntropy::say(const Moment& now, CellIndex cell, Scope& scope) {
   const DigestPair roots = scope.trie.roots();
-  rest(now, scope, roots == scope.said);
+  if (scope.period == kDigestRetry) {
+    scope.period = Duration{};  // the usual periods begin after the repetition
+    scope.due = now.mono + kDigestRetry;
+  } else {
+    rest(now, scope, roots == scope.said);
+  }
   scope.said = roots;
   scope.asked_at = now.mono;
   send(now, cell, nullptr, {roots, {}, {}});

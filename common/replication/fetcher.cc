@@ -12,9 +12,15 @@ namespace {
 
 // Delay before we request entries that a peer says it has. They may already be on their way to us.
 constexpr Duration kOfferGrace = std::chrono::milliseconds(500);
+// An agent delays a request to a gateway by a random time below this, in microseconds. The delay is
+// short, because agents have already spread the subscriptions that lead to such requests.
+constexpr std::uint64_t kGatewaySpread = 250'000;
 // If the peer sends nothing for this long, we remind it. A new request would make it send again
 // what is still on its way over a slow link. The Fetch fails once the longest wait has passed.
 constexpr Backoff kFetchPatience{std::chrono::seconds(3), std::chrono::seconds(48)};
+// A request for table changes or for a gateway's metadata gets its first reminder this early,
+// unless the link is paid.
+constexpr Duration kShortPatience = std::chrono::seconds(1);
 // A gateway waits so long before it fetches from a paced agent that another gateway serves.
 constexpr Duration kLeaveToOther = std::chrono::minutes(5);
 // We stop repeating a failed request to a paced agent at this back-off, because it pays for each.
@@ -40,6 +46,21 @@ IntervalSet newest(const IntervalSet& set, std::size_t max) {
 // Returns the sort key that orders the logs of one node.
 std::pair<Epoch, Track> place_of(const LogId& log) {
   return {log.epoch, log.track};
+}
+
+// Returns whether we lack the key or the certificate of another node.
+bool lacks_key(const Context& context, const NodeId& node) {
+  if (node == context.self()) return false;
+  const auto known = context.table.nodes.find(node);
+  return known == context.table.nodes.end() || known->second.public_key.empty() ||
+         !context.members.has_certificate(node);
+}
+
+// Returns whether the request asks for an entry that has the node's key.
+bool asks_for_key(const Fetch& fetch, const NodeId& node) {
+  return std::ranges::any_of(fetch.wants, [&](const Fetch::Want& want) {
+    return want.log.node == node && want.log.track == kControlTrack && want.wanted.contains(1);
+  });
 }
 
 }  // namespace
@@ -68,7 +89,9 @@ void Fetcher::schedule(const Moment& now, const NodeId& peer, Duration delay, bo
   FetchState& source = *state_of(peer);
   if (news) source.backoff = Duration{};
   // Several agents may lack the same entries. A random delay keeps them from all asking at once.
-  if (!options_.archives) delay += Duration(c_.random.below(kGreetingSpread));
+  const bool soon = c_.peers.is_gateway(peer) && !c_.schedule.paced;
+  if (!options_.archives)
+    delay += Duration(c_.random.below(soon ? kGatewaySpread : kGreetingSpread));
   const Instant at = now.mono + std::max(delay, source.backoff);
   fetch_at(peer, source, std::min(source.fetch_at.value_or(at), at));
 }
@@ -180,7 +203,14 @@ void Fetcher::add_offers(const Moment& now, FetchState& source, Fetch& fetch) {
   for (const auto& [log, offer] : source.offers) {
     if (fetch.wants.size() == kFetchLogsMax) break;
     const IntervalSet wanted = not_asked_of_others(now, log, wanted_of_offer(log, offer));
-    if (!wanted.empty()) fetch.wants.push_back({log, newest(wanted, kWantIntervalsMax)});
+    if (wanted.empty()) continue;
+    // Ask for the author's key in the same request; the peer sends it first. Otherwise a long log
+    // would overflow the buffer of segments that wait for the key.
+    if (holds_tables(log.track) && lacks_key(c_, log.node) && !asks_for_key(fetch, log.node)) {
+      if (fetch.wants.size() + 2 > kFetchLogsMax) break;
+      fetch.wants.push_back({log.control(), IntervalSet().complement({1, 1})});
+    }
+    fetch.wants.push_back({log, newest(wanted, kWantIntervalsMax)});
   }
 }
 
@@ -245,7 +275,12 @@ void Fetcher::open_session(const Moment& now, const NodeId& peer, FetchState& so
   fetch.request = c_.random.next() | 1;
   Session& session = sessions_[peer];
   session = {.request = fetch.request, .heard_at = now.mono, .news_at = now.mono};
-  session.patience = kFetchPatience.first;
+  const auto of_tables = [](const Fetch::Want& want) { return holds_tables(want.log.track); };
+  const bool paid = c_.schedule.paced || c_.peers.find(peer)->contact > Duration{};
+  const auto of_metadata = [](const Fetch::Want& want) { return want.log.track == kControlTrack; };
+  const bool urgent = std::ranges::any_of(fetch.wants, of_tables) ||
+                      (c_.peers.is_gateway(peer) && std::ranges::all_of(fetch.wants, of_metadata));
+  session.patience = urgent && !paid ? kShortPatience : kFetchPatience.first;
   fetch_at(peer, source, std::nullopt);
   for (const Fetch::Want& want : fetch.wants) session.asked[want.log].insert(want.wanted);
   c_.send(TopicClass::inbox, peer, Lane::bulk, std::move(fetch));
@@ -301,9 +336,15 @@ void Fetcher::close_session(const Moment& now, const NodeId& peer, bool failed) 
     source.backoff = failed ? kBackoffFirst : Duration{};
     fetched_.insert(peer);
   } else {
+    // A late "done" answers our reminder, so the link may have lost the request or its segments.
+    const bool lost =
+        !failed && source.backoff == Duration{} && now.mono >= session.news_at + kShortPatience;
     source.backoff = kFetchBackoff.after(source.backoff);
     // The peer sent nothing new, so forget which entries it claimed to have in the requested logs.
-    for (const auto& [log, wanted] : session.asked) source.offers.erase(log);
+    // Table changes get a second attempt if they may have been lost.
+    for (const auto& [log, wanted] : session.asked) {
+      if (!lost || !holds_tables(log.track)) source.offers.erase(log);
+    }
     // The budget of a paced agent may have no room for the entries. Its next report makes us ask
     // again.
     if (c_.peers.find(peer)->contact > Duration{} &&
@@ -353,8 +394,10 @@ void Fetcher::wait_for_control(const Moment& now, Waiting segment) {
     waiting_bytes_ -= waiting_.front().bytes->size();
     waiting_.pop_front();
   }
+  // A gateway has the key for each segment that it relays, so an agent need not back off.
+  const bool relayed = c_.role == Role::agent && segment.request == 0 && c_.peers.is_gateway(from);
   put_back(std::move(segment));
-  schedule(now, from, kGapGrace, false);
+  schedule(now, from, kGapGrace, relayed);
   if (origin != from) schedule(now, origin, kGapGrace, false);
 }
 

@@ -105,8 +105,13 @@ Result<void> Replica::on_hello(const Moment& now, const Received& received, cons
     // A retained will is older than the Hello of this connection, so a paced agent spares the
     // bytes.
     if (hello.nonce == context_.nonce && hello.state == NodeState::down && context_.link_up &&
-        !(received.retained && context_.schedule.paced))
+        !(received.retained && context_.schedule.paced)) {
       publish_hello(now);
+      // The will has ended our subscription at the gateways.
+      for (const NodeId& gateway : context_.peers.gateways()) {
+        if (!context_.schedule.paced) subscriber_.on_gateway_up(now, gateway);
+      }
+    }
     // If our own announcement is on a topic that we no longer use, it is left over from an earlier
     // configuration. Remove it.
     if (topic != presence()) clear_hello(self(), topic);

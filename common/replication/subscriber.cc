@@ -9,6 +9,9 @@ namespace {
 // Initial interval at which the subscription is renewed. The interval then doubles.
 constexpr Backoff kFollowPeriod{std::chrono::seconds(30), std::chrono::seconds(300)};
 constexpr Backoff kPacedFollowPeriod{kFollowPeriod.first, std::chrono::hours(16)};
+// An agent with tables subscribes within this time after it has met a gateway. If the gateway does
+// not answer within the same time, the agent repeats the subscription once.
+constexpr Duration kFollowRetry = std::chrono::seconds(1);
 
 // The maximum number of logs for which an agent tracks whether a gateway's table changes have
 // arrived.
@@ -40,9 +43,10 @@ void Subscriber::on_gateway_up(const Moment& now, const NodeId& gateway) {
 
 void Subscriber::follow_soon(const Moment& now) {
   if (!follows_any()) return;
-  const Instant soon = now.mono + Duration(c_.random.below(kGreetingSpread));
-  c_.timers.pull_forward(Timer::follow, soon);
-  period_ = kFollowPeriod.first;
+  const bool hurries = interest_.tables && !c_.schedule.paced;
+  const std::uint64_t spread = hurries ? kFollowRetry.count() : kGreetingSpread;
+  c_.timers.pull_forward(Timer::follow, now.mono + Duration(c_.random.below(spread)));
+  period_ = hurries ? kFollowRetry : kFollowPeriod.first;
 }
 
 void Subscriber::on_link_down() {
@@ -131,12 +135,19 @@ void Subscriber::tick(const Moment& now) {
 void Subscriber::on_deadline(const Moment& now) {
   c_.timers[Timer::follow].reset();
   if (c_.peers.gateways().empty()) return;
+  // A period of zero marks the deadline at which the first answers must have arrived.
+  const bool retries = period_ == Duration{};
+  if (retries) period_ = kFollowPeriod.first;
+  c_.timers[Timer::follow] = now.mono + period_;
+  const Backoff& periods = c_.schedule.paced ? kPacedFollowPeriod : kFollowPeriod;
+  period_ = period_ == kFollowRetry ? Duration{} : periods.after(period_);
   Follow follow{interest_.follows};
   if (interest_.tables) follow.follows.push_back({std::string(kEveryNode), kTablesTrack});
-  for (const NodeId& gateway : c_.peers.gateways())
-    c_.send(TopicClass::inbox, gateway, Lane::live, follow);
-  c_.timers[Timer::follow] = now.mono + period_;
-  period_ = (c_.schedule.paced ? kPacedFollowPeriod : kFollowPeriod).after(period_);
+  for (const NodeId& gateway : c_.peers.gateways()) {
+    const auto catch_up = catch_ups_.find(gateway);
+    const bool answered = catch_up == catch_ups_.end() || catch_up->second.answered;
+    if (!retries || !answered) c_.send(TopicClass::inbox, gateway, Lane::live, follow);
+  }
 }
 
 }  // namespace dunlin::replication

@@ -353,7 +353,7 @@ void Uplink::push_newest(const Moment& now) {
   // The gateway may have missed our last pushes, so the next one must not build on them.
   if (!c_.schedule.paced) progress_.clear();
   say_soon(now);
-  if (!confirmed_ && c_.schedule.paced) probe_soon(now);
+  if (!confirmed_ || !c_.schedule.paced) probe_soon(now);
   if (!confirmed_) return;
   if (c_.schedule.paced) return void(news_.round_due = true);
   // Send our metadata log first. It is small, and a gateway needs the key and the stream

@@ -86,9 +86,12 @@ TEST_F(AntiEntropyTest, PeriodsGrowWhileNothingChanges) {
   const Instant began = now_.mono;
   const auto greeting = next_said(450s);
   ASSERT_TRUE(greeting.has_value());
-  EXPECT_LE(greeting->at - began, 2s);
+  EXPECT_LE(greeting->at - began, 1s);
+  const auto repeated = next_said(450s);
+  ASSERT_TRUE(repeated.has_value());
+  EXPECT_EQ(repeated->at - greeting->at, 1s);
   Duration period = 30s;
-  Instant last = greeting->at;
+  Instant last = repeated->at;
   for (int i = 0; i < 8; ++i) {
     const auto next = next_said(450s);
     ASSERT_TRUE(next.has_value());

@@ -287,7 +287,7 @@ class KeepingTablesTest : public ReplicaTest {
 TEST_F(KeepingTablesTest, FetchesTheTrackZeroOfTheWriter) {
   EXPECT_EQ(replica_->presence(), TopicClass::hello) << "it is no mirror";
   const auto follows = sent<Follow>();
-  ASSERT_THAT(follows, SizeIs(1));
+  ASSERT_THAT(follows, SizeIs(2)) << "it repeats a Follow that has no answer";
   EXPECT_THAT(follows[0].follows, ElementsAre(Followed{"*", kTablesTrack}));
   // The agent must not fetch anything yet. It will need to fetch the author's key when the first
   // table change arrives, and an open request would delay that.
