@@ -181,7 +181,7 @@ int main(int argc, char** argv) {
   run_tables_command
       ->add_option("--parts", tables.parts, "parts to measure, comma-separated (default: all)")
       ->delimiter(',')
-      ->check(CLI::IsMember({"writes", "reads", "cell", "backlog", "growth"}));
+      ->check(CLI::IsMember({"writes", "reads", "cell", "backlog", "newcomer", "growth"}));
   run_tables_command->add_option("--sync-delay", tables.sync_delay_us,
                                  "imitate a slower disk: microseconds to add to each fdatasync");
   run_tables_command->add_option(

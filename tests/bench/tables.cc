@@ -148,6 +148,12 @@ Result<storage::Connection> open_plain(const test::TempDir& folder) {
   return db;
 }
 
+// Returns the promised speed of writes. The promise holds only for `--sync-delay 2000`.
+std::optional<double> bound_of_writes(std::int64_t rows) {
+  if (sync_delay_us != 2000) return std::nullopt;
+  return rows == 1 ? 0.78 : 0.53;
+}
+
 Result<void> measure_writes(Figures& out) {
   test::TempDir folder;
   LocalNode node(folder);
@@ -170,7 +176,7 @@ Result<void> measure_writes(Figures& out) {
                      .system = "dunlin/sqlite",
                      .mode = inserts ? "insert" : "update",
                      .batch = static_cast<std::uint64_t>(rows),
-                     .bound = rows == 1 ? 0.6 : 0.5,
+                     .bound = bound_of_writes(rows),
                      .higher_is_better = true});
     }
   }
@@ -354,6 +360,47 @@ Result<void> measure_cell(Figures& out) {
   return {};
 }
 
+// Starts a node, and returns the seconds until its table `stock` has `rows` rows.
+Result<double> time_to_join(test::Member& node, std::int64_t rows) {
+  const auto begin = steady_clock::now();
+  DUNLIN_TRY(node.start());
+  const std::string question = "SELECT count(*) = " + std::to_string(rows) + " FROM stock";
+  while (seconds_since(begin) < 120) {
+    auto seen = storage::Connection::open(node.data_dir() + "/tables.db", SQLITE_OPEN_READONLY);
+    if (seen.ok() && holds(*seen, question)) return seconds_since(begin);
+    std::this_thread::sleep_for(std::chrono::milliseconds(50));
+  }
+  return {Errc::timeout, node.name() + " does not get the table"};
+}
+
+// Measures how long a new agent and a new gateway take to get a table that a gateway wrote.
+Result<void> measure_newcomers(bool tls, Figures& out) {
+  constexpr std::int64_t kTableRows = 100'000, kEach = 500;
+  DUNLIN_ASSIGN(const std::unique_ptr<test::Fleet> fleet, start_fleet(tls));
+  const test::Member& first = fleet->add_gateway({.manages = true});
+  DUNLIN_TRY(fleet->start());
+  const auto tables = SharedTables::connect(first.data_dir());
+  DUNLIN_TRY(tables->write(kStock));
+  for (std::int64_t from = 0; from < kTableRows; from += kEach) {
+    DUNLIN_TRY(tables->write(
+        "INSERT INTO stock WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < " +
+        std::to_string(kEach) + ") SELECT i + " + std::to_string(from) +
+        ", random() % 1000, hex(randomblob(16)) FROM n"));
+  }
+  for (const bool agent : {true, false}) {
+    test::Member& node = agent ? fleet->add_agent("new", {.more = "[tables]\n"})
+                               : fleet->add_gateway({.name = "second"});
+    DUNLIN_ASSIGN(const double took, time_to_join(node, kTableRows));
+    out.push_back({.figure = "newcomer_has_table",
+                   .value = took,
+                   .unit = "s",
+                   .system = agent ? "agent" : "gateway",
+                   .mode = tls ? "tls" : "open",
+                   .bound = 5.0});
+  }
+  return {};
+}
+
 // Makes the log of a device that inserts rows and then updates each of them.
 Result<std::vector<SegmentRecord>> make_backlog(std::int64_t changes) {
   test::TempDir folder;
@@ -463,6 +510,9 @@ Result<Figures> run_tables(const TablesOptions& options) {
   if (wanted("reads")) DUNLIN_TRY(measure_reads(out));
   if (wanted("cell")) DUNLIN_TRY(measure_cell(out));
   if (wanted("backlog")) DUNLIN_TRY(measure_backlog(out));
+  for (const bool tls : {false, true}) {
+    if (wanted("newcomer")) DUNLIN_TRY(measure_newcomers(tls, out));
+  }
   if (wanted("growth")) DUNLIN_TRY(measure_growth(options.updates, out));
   return out;
 }

@@ -9,7 +9,7 @@
 namespace dunlin::bench {
 
 struct TablesOptions {
-  // Any of "writes", "reads", "cell", "backlog", "growth"; empty = all.
+  // Any of "writes", "reads", "cell", "backlog", "newcomer", "growth"; empty = all.
   std::set<std::string> parts;
   // The number of updates that the "growth" benchmark makes.
   std::uint64_t updates = 1'000'000;
