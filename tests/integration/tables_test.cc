@@ -383,6 +383,41 @@ TEST(SharedTables, AnImportCreatesAMissingTableAfterAPreview) {
   EXPECT_NE(gateway.dunlin({"sql", "SELECT * FROM bad"}).code, 0);
 }
 
+TEST(SharedTables, ViewsReplicateAndWritesReadReadings) {
+  DUNLIN_FLEET(fleet);
+  const Member& gateway = fleet.add_gateway();
+  const Member& van = fleet.add_agent("van", {.more = "[tables]\n"});
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_EQ(van.dunlin({"append", "air", "celsius=20.5"}).code, 0);
+  run(gateway,
+      "CREATE TABLE sensors(name TEXT PRIMARY KEY, shift REAL, last REAL);"
+      " CREATE TABLE means(name TEXT PRIMARY KEY, mean REAL, at INTEGER DEFAULT (now()));"
+      " INSERT INTO sensors(name, shift) VALUES('van', 1); CREATE VIEW calibrated AS"
+      " SELECT device, celsius + shift AS value FROM air JOIN sensors ON sensors.name = device");
+  for (const Member* member : {&gateway, &van}) {
+    const auto value = [&] { return run(*member, "SELECT value FROM calibrated"); };
+    ASSERT_TRUE(after_replication([&] { return value().find("21.5") != std::string::npos; }))
+        << value();
+  }
+  const auto tables = SharedTables::connect(van.data_dir());
+  DUNLIN_ASSERT_OK(tables->write(
+      "BEGIN; DELETE FROM means; INSERT INTO means(name, mean) SELECT device, avg(value) * ? FROM"
+      " calibrated GROUP BY 1 ON CONFLICT DO NOTHING; UPDATE sensors SET last = m FROM"
+      " (SELECT device, max(celsius) AS m FROM air GROUP BY 1) WHERE name = device; COMMIT",
+      {2}));
+  EXPECT_THAT(run(van, "SELECT mean + last FROM means JOIN sensors USING(name) WHERE at > 0"),
+              HasSubstr("63.5"));
+  EXPECT_THAT(run(van,
+                  "UPDATE sensors SET shift = 2;"
+                  " REPLACE INTO means(name, mean) SELECT * FROM calibrated"),
+              HasSubstr("make two writes"));
+  // A view that hides a stream must not let a DELETE through to the readings.
+  run(gateway, "DROP VIEW calibrated; CREATE VIEW air AS SELECT celsius FROM stream_air");
+  EXPECT_THAT(run(gateway, "SELECT * FROM calibrated"), HasSubstr("calibrated"));
+  EXPECT_THAT(run(gateway, "DELETE FROM air"), HasSubstr("is a view"));
+  EXPECT_THAT(run(gateway, "SELECT * FROM air"), HasSubstr("20.5"));
+}
+
 TEST(SharedTables, MigrationsApplyOnceAndTheSchemaNamesDevicesThatAreBehind) {
   DUNLIN_FLEET(fleet);
   const Member& gateway = fleet.add_gateway();

@@ -3,6 +3,7 @@
 #include "common/query/query.h"
 #include "common/query/time_functions.h"
 #include "common/storage/set_aside.h"
+#include "common/table/layout.h"
 #include "common/telemetry/log.h"
 
 namespace dunlin::table {
@@ -131,8 +132,36 @@ Result<void> TableFeed::note_usage(const Author& author) {
   return {};
 }
 
+// The search reads whole tables, so it runs at most twice a minute.
+Result<void> TableFeed::find_orphans() {
+  const UtcMicros now = options_.now();
+  Store& store = tables_->store();
+  if (!store.schema().has_foreign_keys()) orphans_.clear();
+  if (!store.schema().has_foreign_keys() || (!merged_ && orphans_.empty()) ||
+      (orphans_found_at_ && std::abs(now - *orphans_found_at_) < 30'000'000))
+    return {};
+  orphans_found_at_ = now;
+  merged_ = false;
+  orphans_.clear();
+  for (const auto& table : store.schema().tables()) {
+    const std::string query = orphans_query(*table, store.schema());
+    if (query.empty()) continue;
+    // SQLite may refuse the query for a table with hundreds of foreign keys.
+    const auto count = store.db().query_integer("SELECT count(*) FROM (" + query + ")");
+    if (!count.ok() && count.error().code != Errc::invalid_argument) return count.error();
+    if (count.ok() && *count > 0)
+      orphans_.push_back({Problem::Severity::notice, "table_orphans",
+                          "In the table " + table->name + ", " + std::to_string(*count) +
+                              " foreign keys name a row that does not exist.",
+                          "`SELECT * FROM orphans` lists them. Change or delete these rows."});
+  }
+  return {};
+}
+
 Result<std::vector<Problem>> TableFeed::problems() {
   std::vector<Problem> found = name_problems(tables_->store().schema());
+  DUNLIN_TRY(find_orphans());
+  found.insert(found.end(), orphans_.begin(), orphans_.end());
   const auto add = [&](const NodeId& node, const char* code, std::string cause,
                        const char* advice) {
     if (!found.empty() && found.back().node == node && found.back().code == code) return;
@@ -247,6 +276,7 @@ Result<bool> TableFeed::step() {
     return true;
   }
   DUNLIN_TRY(note_usage(log.author));
+  merged_ = merged_ || applied->rows > 0 || applied->defined;
   batch_.next += applied->next;
   if (applied->over_quota) {
     due_.erase(batch_.log);  // the next rescan() tries the log again

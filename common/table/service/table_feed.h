@@ -79,6 +79,7 @@ class TableFeed {
   bool own_is_due() const;
   bool own_waits() const;
   Result<void> on_replaced(const LogId& log, const Error& why);
+  Result<void> find_orphans();
   Result<void> note_usage(const Author& author);
 
   Options options_;
@@ -94,6 +95,9 @@ class TableFeed {
     UtcMicros since = 0;
   };
   std::map<LogId, Delay> delays_;
+  std::vector<Problem> orphans_;
+  std::optional<UtcMicros> orphans_found_at_;
+  bool merged_ = true;                // changes were applied since the search for orphans
   std::map<NodeId, Author> crowded_;  // the nodes that were near their quota
 };
 
