@@ -306,6 +306,20 @@ TEST_F(KeepingTablesTest, FetchesTheTrackZeroOfTheWriter) {
   EXPECT_EQ(stored(writer_.log()).head(), 0u);
 }
 
+// Without the key, the agent would have to drop all of a long log but the last megabyte.
+TEST_F(KeepingTablesTest, AsksForTheKeyTogetherWithTheChanges) {
+  (void)writer_.open();
+  const SegmentInfo change = writer_.change().info;
+  const Digest::Leaf leaf{{}, true, {{{change.log, change.last, change.after, {}}}}};
+  hear(TopicClass::inbox, gateway_.node(), gateway_.wrap(Digest{{}, {}, {leaf}}));
+  pass(800ms);
+  const auto fetches = sent<Fetch>();
+  ASSERT_THAT(fetches, SizeIs(1));
+  ASSERT_THAT(fetches[0].wants, SizeIs(2));
+  EXPECT_EQ(fetches[0].wants[0].log, writer_.log(kControlTrack));
+  EXPECT_EQ(fetches[0].wants[1].log, change.log);
+}
+
 TEST_F(KeepingTablesTest, LeavesRoomForItsOwnReadings) {
   hear(TopicClass::inbox, gateway_.node(), gateway_.segments({writer_.open(), writer_.change()}));
   serve();
