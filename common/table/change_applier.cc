@@ -180,7 +180,7 @@ Result<IncomingRow> ChangeApplier::incoming(const Change& change, const Change::
       // The stamp of a dropped value passes to the row. An extreme may have lost on its own node
       // despite a later stamp, so it must not take the row from the node that still keeps it.
       const bool extreme = rule == Rule::max || rule == Rule::min;
-      in.time = std::max(in.time, extreme ? kWeakStamp : stamp);
+      in.time = std::max({in.time, kWeakStamp, extreme ? kWeakStamp : stamp});
     } else if (!moved_from_ || rule != Rule::counter) {
       in.cells.push_back({column, &cell.value, stamp, log_});
     } else if (!from_snapshot) {

@@ -1,7 +1,6 @@
 #include "common/table/layout.h"
 
 #include <algorithm>
-#include <bit>
 
 #include "common/base/text.h"
 #include "common/storage/views.h"
@@ -12,20 +11,6 @@ namespace {
 
 std::string in_quotes(std::string_view name) {
   return '"' + std::string(name) + '"';
-}
-
-// Returns a value as a literal that loses no precision.
-std::string literal_of(const Value& value) {
-  if (value.kind == Value::Kind::blob) return "X'" + to_hex(as_bytes(value.bytes)) + "'";
-  const std::unique_ptr<char, void (*)(void*)> text(
-      value.kind == Value::Kind::text ? sqlite3_mprintf("%Q", value.bytes.c_str())
-                                      : sqlite3_mprintf("%s", to_text(value).c_str()),
-      sqlite3_free);
-  if (value.kind != Value::Kind::real) return text ? text.get() : "NULL";
-  const double real = std::bit_cast<double>(value.number);
-  if (text && number_from<double>(text.get()) == real) return text.get();
-  char exact[40];
-  return sqlite3_snprintf(sizeof exact, exact, "%!.20e", real);
 }
 
 std::string list_of(const std::vector<std::string>& names) {

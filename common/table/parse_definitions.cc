@@ -104,8 +104,7 @@ Result<std::optional<Value>> read_default(const std::string& text, const ColumnD
   if (text.empty()) return std::optional(column.rule == Rule::counter ? Value(0) : Value());
   const Words words = words_of(text);
   const bool blob = words.size() == 2 && words[0].text == "x" && words[1].quoted;
-  const bool number = number_from<double>(text.substr(text[0] == '+' ? 1 : 0)) ||
-                      (words.size() == 1 && text[0] >= '0' && text[0] <= '9');
+  const bool number = is_decimal(text) || (words.size() == 1 && text[0] >= '0' && text[0] <= '9');
   const bool word = words.size() == 1 && !is(words, 0, "current_timestamp") &&
                     !is(words, 0, "current_date") && !is(words, 0, "current_time");
   if (!blob && !number && !word) return std::optional<Value>();
@@ -291,7 +290,7 @@ class TableReader {
       if (!column.collation.empty()) add({Kind::collate, id_, {id}, column.collation});
       if (column.default_sql.empty() || lower(column.default_sql) == "null") continue;
       add({Kind::default_value, id_, {id}, "", column.default_sql});
-      if (added && fresh && number_from<double>(column.default_sql))
+      if (added && fresh && is_decimal(column.default_sql))
         add({Kind::fill, id_, {id}, "", column.default_sql});
     }
     return {};

@@ -2,6 +2,9 @@
 
 #include <bit>
 #include <limits>
+#include <memory>
+
+#include "common/base/text.h"
 
 namespace dunlin::table {
 
@@ -58,6 +61,23 @@ std::string to_text(const Value& value) {
   return shortened(Value(std::move(text)), kShownMax).bytes;
 }
 
+std::string literal_of(const Value& value) {
+  if (value.kind == Value::Kind::blob) return "X'" + to_hex(as_bytes(value.bytes)) + "'";
+  const std::unique_ptr<char, void (*)(void*)> text(
+      value.kind == Value::Kind::text ? sqlite3_mprintf("%Q", value.bytes.c_str())
+                                      : sqlite3_mprintf("%s", to_text(value).c_str()),
+      sqlite3_free);
+  if (value.kind != Value::Kind::real) return text ? text.get() : "NULL";
+  const double real = std::bit_cast<double>(value.number);
+  if (text && number_from<double>(text.get()) == real) return text.get();
+  char exact[40];
+  return sqlite3_snprintf(sizeof exact, exact, "%!.20e", real);
+}
+
+bool is_decimal(std::string_view text) {
+  return number_from<double>(text.substr(text.starts_with('+') ? 1 : 0)).has_value();
+}
+
 Value shortened(Value value, std::size_t bytes_max) {
   if (value.bytes.size() <= bytes_max) return value;
   const bool text = value.kind == Value::Kind::text;
@@ -111,6 +131,17 @@ Value read_value(sqlite3_value* value) {
   const auto* data = static_cast<const char*>(sqlite3_value_blob(value));
   if (data != nullptr) out.bytes.assign(data, static_cast<std::size_t>(sqlite3_value_bytes(value)));
   return out;
+}
+
+void set_result(sqlite3_context* context, const SqlValue& value) {
+  if (const auto* integer = std::get_if<std::int64_t>(&value))
+    sqlite3_result_int64(context, *integer);
+  if (const auto* real = std::get_if<double>(&value)) sqlite3_result_double(context, *real);
+  if (const auto* text = std::get_if<std::string>(&value))
+    sqlite3_result_text64(context, text->data(), text->size(), SQLITE_TRANSIENT, SQLITE_UTF8);
+  if (const auto* blob = std::get_if<Bytes>(&value))
+    sqlite3_result_blob64(context, blob->empty() ? "" : as_text(*blob).data(), blob->size(),
+                          SQLITE_TRANSIENT);
 }
 
 void bind_value(sqlite3_stmt* statement, int index, const Value& value) {

@@ -38,6 +38,11 @@ struct Value {
 // Formats the value for display, truncated to 100 bytes.
 std::string to_text(const Value& value);
 
+// Returns a value as an SQL literal that loses no precision.
+std::string literal_of(const Value& value);
+// Returns whether a text is a decimal number, such as -4.99 or 1e-3.
+bool is_decimal(std::string_view text);
+
 // Truncates a text or blob value to `bytes_max` bytes. Truncated text ends with "...".
 Value shortened(Value value, std::size_t bytes_max);
 
@@ -49,6 +54,7 @@ SqlValue to_sql_value(Value value);
 // Convert from and to SQLite. bind_value() does not copy, so `value` must stay valid while the
 // statement runs.
 Value read_value(sqlite3_value* value);
+void set_result(sqlite3_context* context, const SqlValue& value);
 void bind_value(sqlite3_stmt* statement, int index, const Value& value);
 
 void encode_value(CborWriter& writer, const Value& value);

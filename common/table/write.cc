@@ -131,15 +131,7 @@ Result<void> Tables::add_functions() {
     if (index(0) >= all.size() || index(1) >= all[index(0)].rows.size() ||
         index(2) >= all[index(0)].columns.size())
       return;
-    const SqlValue& value = all[index(0)].rows[index(1)][index(2)];
-    if (const auto* integer = std::get_if<std::int64_t>(&value))
-      sqlite3_result_int64(context, *integer);
-    if (const auto* real = std::get_if<double>(&value)) sqlite3_result_double(context, *real);
-    if (const auto* text = std::get_if<std::string>(&value))
-      sqlite3_result_text64(context, text->data(), text->size(), SQLITE_TRANSIENT, SQLITE_UTF8);
-    if (const auto* blob = std::get_if<Bytes>(&value))
-      sqlite3_result_blob64(context, blob->empty() ? "" : as_text(*blob).data(), blob->size(),
-                            SQLITE_TRANSIENT);
+    set_result(context, all[index(0)].rows[index(1)][index(2)]);
   };
   if (sqlite3_create_function(db, "dunlin_cell", 3, SQLITE_UTF8, this, cell, nullptr, nullptr) !=
       SQLITE_OK)

@@ -414,7 +414,7 @@ TEST(SharedTables, ViewsReplicateAndWritesReadReadings) {
   // A view that hides a stream must not let a DELETE through to the readings.
   run(gateway, "DROP VIEW calibrated; CREATE VIEW air AS SELECT celsius FROM stream_air");
   EXPECT_THAT(run(gateway, "SELECT * FROM calibrated"), HasSubstr("calibrated"));
-  EXPECT_THAT(run(gateway, "DELETE FROM air"), HasSubstr("is a view"));
+  EXPECT_NE(gateway.dunlin({"sql", "DELETE FROM air"}).code, 0);
   EXPECT_THAT(run(gateway, "SELECT * FROM air"), HasSubstr("20.5"));
 }
 

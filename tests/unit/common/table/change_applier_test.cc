@@ -16,7 +16,7 @@ using fixture::Replica;
 // Returns the part of a change that describes the table and columns that `sql` creates, but no
 // rows.
 Change::Part part_for(std::string_view sql) {
-  const std::vector<Definition> definitions = *parse_definitions(sql, {});
+  const std::vector<Definition> definitions = fixture::definitions_of(sql);
   Change::Part part;
   for (const Definition& definition : definitions) {
     const DefinitionId id = id_of(definition);
@@ -159,7 +159,7 @@ TEST(ChangeApplier, AFullDiskIsNoRefusal) {
   for (int i = 0; i < 12; ++i) {
     sql += ", c" + std::to_string(i) + " DEFAULT '" + std::string(1000, 'x') + "'";
   }
-  const std::vector<Definition> definitions = *parse_definitions(sql + ")", {});
+  const std::vector<Definition> definitions = fixture::definitions_of(sql + ")");
   for (const Definition& each : definitions) change.definitions.push_back({each, kNow});
   const Author author{{NodeId{{1}}, Epoch{1}, Track{2}}};
   int full = 0;
@@ -192,7 +192,7 @@ constexpr const char* kSpares =
 
 Change spares_defined() {
   Change change{.time = kNow};
-  const std::vector<Definition> definitions = parse_definitions(kSpares, {}).value();
+  const std::vector<Definition> definitions = fixture::definitions_of(kSpares);
   for (const Definition& each : definitions) change.definitions.push_back({each, kNow});
   return change;
 }

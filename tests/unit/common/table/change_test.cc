@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "common/codec/entry_codec.h"
+#include "tests/unit/common/table/replica.h"
 #include "tests/vectors/golden.h"
 
 namespace dunlin::table {
@@ -14,8 +15,8 @@ constexpr UtcMicros kTime = 1'700'000'000'000'000;
 // replaces both.
 struct Examples {
   Examples() {
-    const auto stock = *parse_definitions(
-        "CREATE TABLE stock(item TEXT PRIMARY KEY, amount INTEGER COUNTER, place TEXT)", {});
+    const auto stock = fixture::definitions_of(
+        "CREATE TABLE stock(item TEXT PRIMARY KEY, amount INTEGER COUNTER, place TEXT)");
     const DefinitionId table = id_of(stock[0]), amount = id_of(stock[1]), place = id_of(stock[2]);
     for (const Definition& each : stock) definitions.definitions.push_back({each, kTime});
     write.parts = {{.table = table, .columns = {amount, place}}};
@@ -29,6 +30,21 @@ struct Examples {
   }
   Change definitions{.time = kTime}, write{.time = kTime}, snapshot;
 };
+
+TEST(Change, AlterationsComeBackFromTheirBytes) {
+  const TableDefinition again{.name = "stock", .key = {{"item", Type::text}}, .incarnation = 1};
+  const DefinitionId id = id_of(again);
+  Change change{.time = kTime};
+  change.definitions = {
+      {again, kTime},
+      {Alteration{Alteration::Kind::rename, id, {key_id(id, 0)}, "part"}, kTime + 1},
+      {Alteration{Alteration::Kind::drop, id, {id}, "", "", kTime}, kTime + 2}};
+  const Bytes bytes = encode_change(change).cbor;
+  test::expect_golden(
+      "alterations.txt", "Changes of a schema (docs/internals/tables.md).",
+      {{"alterations", "a second table stock, a rename of its key, its drop", bytes}});
+  EXPECT_EQ(decode_change(bytes).value(), change);
+}
 
 TEST(Change, ComesBackFromItsBytes) {
   const Examples all;

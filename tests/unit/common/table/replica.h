@@ -5,12 +5,19 @@
 #include <string>
 #include <vector>
 
+#include "common/table/parse_definitions.h"
 #include "common/table/tables.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::table::fixture {
 
 inline constexpr UtcMicros kNow = 1'700'000'000'000'000;
+
+// Returns the definitions of a statement on a node that has none yet.
+inline std::vector<Definition> definitions_of(std::string_view sql) {
+  storage::Connection unused;
+  return parse_definitions(sql, Schema(unused)).value();
+}
 
 // A test node with replicated tables and an in-memory log. Its methods fail the test on error.
 class Replica {

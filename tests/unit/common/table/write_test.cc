@@ -24,10 +24,15 @@ class WriteTest : public testing::Test {
     a_.tables().roll_back();
     return written.ok() ? "(no error)" : written.error().context;
   }
+  // Returns a log entry that defines a table with the key `k`, whatever its name.
+  static std::vector<Entry> defining_table(const std::string& name) {
+    const Change change{.time = kNow, .definitions = {{TableDefinition{name, {{"k"}}}, kNow}}};
+    return {{1, {}, {encode_change(change)}}};
+  }
   // Returns a log entry that defines what `sql` says, with one time for all definitions.
   static std::vector<Entry> defining(const std::string& sql) {
     Change change{.time = kNow};
-    const std::vector<Definition> definitions = parse_definitions(sql, {}).value();
+    const std::vector<Definition> definitions = fixture::definitions_of(sql);
     for (const Definition& each : definitions) change.definitions.push_back({each, kNow});
     return {{1, {}, {encode_change(change)}}};
   }
@@ -167,7 +172,7 @@ TEST_F(WriteTest, NoTableGetsABuiltInName) {
     const std::string sql = "CREATE TABLE " + name + "(k PRIMARY KEY)";
     EXPECT_THAT(refused_definition(sql), HasSubstr("choose another one"));
     author.log.epoch.value += 1;
-    EXPECT_TRUE(a_.apply(author, defining(sql)).defined);
+    EXPECT_TRUE(a_.apply(author, defining_table(name)).defined);
     EXPECT_EQ(a_.query("SELECT count(*), sum(name = '" + name +
                        "') FROM sqlite_schema"
                        " WHERE name GLOB '" +
@@ -182,7 +187,7 @@ TEST_F(WriteTest, OlderLogsKeepTheirColumnsInKvAndTheirTableLogs) {
   a_.apply(other_, defining("CREATE TABLE kv(key TEXT PRIMARY KEY, value, n INTEGER COUNTER)"));
   Author author = other_;
   author.log.epoch.value += 1;
-  a_.apply(author, defining("CREATE TABLE logs(k PRIMARY KEY)"));
+  a_.apply(author, defining_table("logs"));
   a_.define("CREATE TABLE logs(k PRIMARY KEY, more)");
   a_.write("INSERT INTO kv VALUES('a', 1, 2); INSERT INTO logs VALUES(3, 4)");
   a_.write("UPDATE kv SET n = n + 1");

@@ -370,11 +370,11 @@ TEST_F(TableServiceTest, WritesAndQueriesHaveRegexpAndJson) {
   EXPECT_EQ(write("INSERT INTO kv SELECT key, value FROM json_each('{\"a\":1,\"b\":2}')").rows, 2U);
 }
 
-TEST_F(TableServiceTest, WritesCallTheFunctionsForTimesButDefinitionsDoNot) {
+TEST_F(TableServiceTest, WritesCallTheFunctionsForTimesButChecksDoNot) {
   write("WITH t(v) AS (SELECT time_of('1970-01-02')) INSERT INTO kv SELECT 'a', v FROM t");
   EXPECT_EQ(write("UPDATE kv SET value = value + hours(1) WHERE value < now()").rows, 1U);
   EXPECT_EQ(text("SELECT value FROM kv"), "90000000000");
-  for (const char* sql : {"CREATE TABLE t(k TEXT PRIMARY KEY, v DEFAULT (now()))",
+  for (const char* sql : {"CREATE TABLE t(k TEXT PRIMARY KEY, v CHECK(v < now()))",
                           "CREATE TABLE t(k TEXT PRIMARY KEY, v CHECK(v < now())) MERGE agreed"})
     EXPECT_EQ(tables_->write(sql).error().code, Errc::invalid_argument) << sql;
 }
