@@ -4,6 +4,7 @@
 
 #include "cli/commands/node_command.h"
 #include "common/base/files.h"
+#include "common/base/ids.h"
 #include "common/base/text.h"
 #include "common/daemon/print_sql.h"
 #include "common/formats/format_table.h"
