@@ -233,7 +233,41 @@ RunResult tables_last_write_wins(const RunOptions& options) {
   return finish(cluster, cluster.problems());
 }
 
+// Nodes that are apart migrate, rename and write one table, so that these meet in every round.
+RunResult tables_migrated(const RunOptions& options) {
+  TableFleet fleet(options);
+  Cluster& cluster = fleet.cluster();
+  const auto draw = [&](std::uint64_t end) { return std::to_string(cluster.random().below(end)); };
+  fleet.write_now(0, "CREATE TABLE m(k INTEGER PRIMARY KEY, v INTEGER, a TEXT)");
+  if (!fleet.converge()) cluster.on_problem("the nodes differ at the start");
+  for (int round = 1; round <= 5; ++round) {
+    const std::string column = "f" + std::to_string(round);
+    std::string migration = "MIGRATION " + std::to_string(round) + " 'fill'; ALTER TABLE m ADD " +
+                            column + " INTEGER; UPDATE m SET " + column + " = 2 * v + k;";
+    if (round > 2) migration += "ALTER TABLE m DROP f" + std::to_string(round - 2);
+    for (std::size_t node = 0; node < cluster.size(); ++node) cluster.partition_for(node, 1min);
+    for (int left = 30; left > 0; --left) {
+      const std::size_t node = cluster.random().below(cluster.size());
+      const std::string key = draw(12), value = draw(100);
+      const std::string third =
+          fleet.tables(node).query("SELECT name FROM pragma_table_info('m') WHERE cid = 2");
+      const std::string choices[] = {migration, "ALTER TABLE m RENAME " + third + " TO a" + value,
+                                     "INSERT INTO m(k, v) VALUES(" + key + ", " + value + ")",
+                                     "UPDATE m SET v = " + value + " WHERE k = " + key,
+                                     "DELETE FROM m WHERE k = " + key};
+      fleet.write_now(node, choices[cluster.random().below(std::size(choices))]);
+      cluster.run_for(1s);
+    }
+    fleet.check("after a round of migrations");
+  }
+  cluster.reflash(cluster.size() - 1);
+  fleet.check("with a newcomer");
+  return finish(cluster, cluster.problems());
+}
+
 const Register kTableScenarios[] = {
+    Register({"tables_migrated", "nodes that are apart migrate, rename and write one table",
+              tables_migrated}),
     Register(
         {"tables_revoked", "nodes join after the authors of tables were revoked", tables_revoked}),
     Register({"tables_handed_on", "a gateway and its only agent lose their databases in turn",
