@@ -232,6 +232,8 @@ Result<bool> Tables::control(std::string_view statement) {
   if (first->text != "pragma" || !is(words, 1, "foreign_keys") || words.size() < 4) return false;
   const std::string& value = words[3].text;
   running_.foreign_keys = value == "on" || value == "1" || value == "true" || value == "yes";
+  if (!running_.foreign_keys && value != "off" && value != "0" && value != "false" && value != "no")
+    return {Errc::invalid_argument, "PRAGMA foreign_keys is ON or OFF"};
   if (running_.recorder)
     sqlite3_db_config(store_->db().raw(), SQLITE_DBCONFIG_ENABLE_FKEY, int{running_.foreign_keys},
                       nullptr);

@@ -160,6 +160,7 @@ TEST_F(Scripts, RefusesWithTheReasonAndWritesNothing) {
       {"ALTER TABLE t ADD x INTEGER; UPDATE t SET x = note", "cannot fill x"},
       {"BEGIN; DROP TABLE t", "lacks its COMMIT"},
       {"BEGIN; DROP TABLE t; ROLLBACK", "leave out ROLLBACK"},
+      {"PRAGMA foreign_keys = onn; DELETE FROM t", "is ON or OFF"},
       {"DROP TABLE kv", "is built in"},
       {"DROP TABLE safe", "only the operator"},
       {"CREATE TABLE x(k PRIMARY KEY, n REFERENCES t(note))", "must name the PRIMARY KEY"},
