@@ -59,7 +59,9 @@ std::string advice_for(const Error& error, const std::string& sql, const Target&
     const std::string name = text_of(nlohmann::json::parse(error.payload, nullptr, false), "name");
     const bool prefixed = name.starts_with("stream_");
     const std::string meant = config::nearest(name.substr(prefixed ? 7 : 0), streams_of(node));
-    if (meant.empty()) return "; `dunlin streams` lists the streams, and each is a table";
+    if (meant.empty())
+      return "; `dunlin streams` lists the streams, and each is a table; `dunlin schema` lists the "
+             "other tables";
     // A stream with this very name has only the table with the prefix.
     const std::string table = (prefixed || meant == name ? "stream_" : "") + meant;
     return "; did you mean " + (has_pattern(meant, "[-./]") ? "[" + table + "]" : table) + "?";

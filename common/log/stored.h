@@ -124,6 +124,8 @@ struct OldSegment {
   Release release;
   std::uint64_t readings = 0;
   std::uint64_t bytes = 0;
+  // Another node whose snapshot replaces these changes of tables. It needs the operator's rights.
+  std::optional<NodeId> replaced_by = {};
 };
 
 }  // namespace dunlin

@@ -16,6 +16,7 @@ class ChangeLog {
 
   // Returns the id of the log to which this node currently appends changes, on track 2.
   virtual LogId tables_log() = 0;
+  virtual bool is_gateway() const = 0;
   virtual replication::TableLogLimits table_limits() const = 0;
   // Appends a change to `log` and returns its sequence number once it is durable. Calls must not
   // overlap. Nothing was appended if the error is `revoked` (`log` is no longer current),

@@ -78,6 +78,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   LogId tables_log() override;
   Result<Seq> change(const LogId& log, TableOp op, const std::stop_token& stop) override;
   std::size_t gateways_holding(const SharedTables::Written& written) override;
+  bool is_gateway() const override { return options_.replica.role == Role::gateway; }
   replication::TableLogLimits table_limits() const override;
   Result<bool> import_segment(Bytes segment, Bytes certificate) override;
   void on_event(OnEvent callback) override;

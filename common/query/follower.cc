@@ -59,6 +59,7 @@ Result<void> Follower::add(const storage::Statement& row, std::vector<FollowedLo
 
   log.released = state->released();
   log.acked = state->acked();
+  if (state->sealed()) log.sealed = state->sealed()->last;
   if (const auto found = rollbacks_.find(log.id); found != rollbacks_.end())
     log.rollbacks = found->second;
   if (const auto revoked = revocations_.find(id.node); revoked != revocations_.end()) {

@@ -27,6 +27,7 @@ struct FollowedLog {
   // Later entries are invalid, because the fleet has revoked the author. The sets above and
   // Follower::next() leave them out.
   Seq last = kSeqMax;
+  Seq sealed = 0;  // the entry with which the author has closed the log, or 0
 };
 
 // A stored segment with entries that the consumer has not processed yet.
@@ -80,6 +81,9 @@ class Follower {
   Result<std::shared_ptr<const Catalog>> catalog(
       const Replacements& replaced = {},
       const std::shared_ptr<const Corrections>& corrections = {});
+
+  // Returns the revocations as of the last poll.
+  const std::map<NodeId, Revoke>& revocations() const { return revocations_; }
 
   storage::Connection& db() { return db_; }
 

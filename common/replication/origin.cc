@@ -682,9 +682,10 @@ Result<void> Origin::move(const Moment& now, const StoredSegment& segment, Seq l
   // From here on nothing fails.
   OwnTrack& track = header.log.track == kControlTrack ? control_ : owner_of(header.log);
   for (Entry& entry : entries) {
-    // Skip entries that stay in the old log. Also skip the entry that ends a snapshot of the
-    // tables, because it refers to sequence numbers of the old log.
-    if (entry.seq <= last || snapshot_ended_by(entry)) continue;
+    // Skip entries that stay in the old log. Also skip the entries that end a snapshot of the
+    // tables, because they refer to sequence numbers of the old log.
+    if (entry.seq <= last || snapshot_ended_by(entry) || replaces_in(entry, header.log.track))
+      continue;
     // Withheld readings would get summaries a second time, so only their summaries stay.
     if (header.log.track == kWithheldTrack && entry.seq <= c_.summarised(header.log)) {
       c_.notice(Notice::Kind::reduced, c_.self(),

@@ -631,9 +631,10 @@ void Receiver::on_retire(Retire retire) {
 // readings are counted only the first time.
 void Receiver::retired(const Retire& retire) {
   std::uint64_t readings = 0;
-  for (const auto& [release, held, bytes] : retire.segments) {
+  for (const OldSegment& old : retire.segments) {
+    const Release& release = old.release;
     LogState& state = c_.table.log(release.log).state;
-    if (state.held().contains(release.interval)) readings += held;
+    if (state.held().contains(release.interval)) readings += old.readings;
     state.release(release.interval, release.before, release.after);
   }
   if (retire.reason == Retire::Reason::compacted) return;

@@ -232,6 +232,7 @@ void Replica::on_retire(const Moment& now, const Retire& retire) {
   std::vector<OldSegment> own;
   Retire foreign{{}, retire.reason};
   for (const OldSegment& old : retire.segments) {
+    if (old.replaced_by && !context_.members.manages(*old.replaced_by)) continue;
     (context_.receives(old.release.log) ? foreign.segments : own).push_back(old);
   }
   origin_.on_retire(now, own);

@@ -94,7 +94,8 @@ class LogStore {
   Result<std::vector<OldSegment>> overtaken(std::optional<Track> track = std::nullopt);
   // Returns the ranges of logged table changes that a later snapshot has made obsolete, so that
   // they can be deleted. The ranges may include entries that never arrived. On an agent, its own
-  // entries are left out until a gateway has acknowledged them.
+  // entries are left out until a gateway has acknowledged them. The caller must check the rights of
+  // OldSegment::replaced_by.
   Result<std::vector<OldSegment>> obsolete_segments(Role role);
 
   // Merges some small segments of one log in a separate, short transaction. Returns the reduction
@@ -161,6 +162,7 @@ class LogStore {
   Result<std::optional<SegmentRecord>> winner(const LogRow& row, const SegmentRecord& segment,
                                               const Difference& parting);
   Result<std::optional<LogState::Sealed>> end_of(const LogRow& row);
+  Result<bool> add_replaced(const LogId& log, Interval snapshot, std::vector<OldSegment>& found);
   Result<std::optional<Hash>> hash_at(const LogRow& row, Seq seq);
   Result<void> set_aside(LogRow& row, Seq from, const SegmentInfo& winner, Seq parting);
   Result<void> apply_control(const SegmentRecord& segment, std::map<LogId, LogRow>& changed);

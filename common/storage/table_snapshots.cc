@@ -5,6 +5,7 @@
 
 #include "common/codec/segment_codec.h"
 #include "common/codec/table_ops.h"
+#include "common/log/limits.h"
 #include "common/storage/log_store.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"
@@ -89,6 +90,44 @@ Result<void> roll_back_snapshot(Connection& db, const LogState& before, std::int
   return note_snapshot(db, found);
 }
 
+// Adds the entries of other logs that a stored snapshot in `log` replaces. Each of these logs keeps
+// the segment with its last entry, which proves the head to other nodes. Returns whether all are
+// deleted already.
+Result<bool> LogStore::add_replaced(const LogId& log, Interval snapshot,
+                                    std::vector<OldSegment>& found) {
+  constexpr std::uint64_t kTailBytes = 512 << 10;  // a snapshot names the logs at its end
+  DUNLIN_ASSIGN(const std::vector<StoredSegment> tail, read(log, snapshot, kTailBytes));
+  std::vector<Replaces::Log> named;
+  for (const StoredSegment& segment : tail) {
+    DUNLIN_ASSIGN(const std::vector<Entry> entries, entries_of(segment.bytes));
+    for (const Entry& entry : entries) {
+      const std::optional<Replaces> replaces = replaces_in(entry, log.track);
+      if (replaces && replaces->snapshot.first == snapshot.first && entry.seq < snapshot.last)
+        named.insert(named.end(), replaces->logs.begin(), replaces->logs.end());
+    }
+  }
+  DUNLIN_ASSIGN(Statement select_revoked, db_.prepare("SELECT 1 FROM revocations WHERE node = ?1"));
+  bool done = true;
+  for (const auto& [id, last] : named) {
+    if (id == log) continue;
+    const LogState* const other = state(id);
+    if (other != nullptr && other->released().contains(last)) continue;
+    DUNLIN_ASSIGN(const bool revoked, select_revoked.with(id.node.bytes).step());
+    select_revoked.reset();
+    if (other == nullptr || !other->held().contains(last) || (id.node != log.node && !revoked)) {
+      done = false;  // the last entry or the revocation may still arrive
+      continue;
+    }
+    DUNLIN_ASSIGN(const std::optional<Release> release, release_before(*this, id, last));
+    if (!release || other->released().contains(release->interval)) continue;
+    done = false;
+    compactor_.listed(id, release->interval.last);
+    found.push_back({*release});
+    if (id.node != log.node) found.back().replaced_by = log.node;
+  }
+  return done;
+}
+
 Result<std::vector<OldSegment>> LogStore::obsolete_segments(Role role) {
   std::vector<OldSegment> found;
   DUNLIN_ASSIGN(const auto snapshots, read_snapshots(db_));
@@ -96,17 +135,26 @@ Result<std::vector<OldSegment>> LogStore::obsolete_segments(Role role) {
   for (const auto& [log, row] : rows_) {
     if (!holds_tables(log.track)) continue;
     const auto known = snapshots.find(snapshot_key(log));
-    if (known == snapshots.end() || !row.state.held().contains(known->second)) continue;
+    if (known == snapshots.end()) continue;
+    if (!row.state.held().contains(known->second)) {
+      // A snapshot in another log may have replaced this one.
+      if (row.state.released().contains(known->second.first)) DUNLIN_TRY(forget_snapshot(db_, log));
+      continue;
+    }
     // A snapshot that a revocation has taken back replaces nothing.
     DUNLIN_ASSIGN(const std::optional<LogState::Sealed> end, end_of(row));
     if (end && end->last < known->second.last) continue;
     Seq keep = known->second.first;
-    if (role == Role::agent && is_own(log)) keep = std::min(keep, row.state.acked().prefix() + 1);
+    const Seq safe = role == Role::agent && is_own(log) ? row.state.acked().prefix() : kSeqMax;
+    keep = std::min(keep, safe + 1);
+    DUNLIN_ASSIGN(const bool others_done, safe < known->second.last
+                                              ? Result<bool>(false)
+                                              : add_replaced(log, known->second, found));
     DUNLIN_ASSIGN(const std::optional<Release> release, release_before(*this, log, keep));
     if (release && !row.state.released().contains(release->interval)) {
       compactor_.listed(log, release->interval.last);
       found.push_back({*release});
-    } else if (keep == known->second.first) {
+    } else if (others_done) {
       DUNLIN_TRY(forget_snapshot(db_, log));
     }
   }

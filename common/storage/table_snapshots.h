@@ -5,7 +5,8 @@
 
 namespace dunlin::storage {
 
-// A snapshot in a log of table changes makes all earlier entries obsolete.
+// A snapshot in a log of table changes makes all earlier entries obsolete, and those of the
+// other logs that it names.
 // The table `meta` records each log's newest snapshot until those entries are deleted.
 // LogStore::obsolete_segments() finds them.
 

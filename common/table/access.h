@@ -1,6 +1,7 @@
 #pragma once
 
 #include <limits>
+#include <set>
 
 #include "common/table/change.h"
 
@@ -17,6 +18,9 @@ struct Author {
   // How many bytes of the tables the node's writes may take (Store::used_by()). It refuses its own
   // writes beyond that, and other nodes stop applying its changes at limit().
   std::int64_t quota = std::numeric_limits<std::int64_t>::max() / 10;
+  // For the operator: the nodes of which a revocation has left nothing valid. Readers ignore what
+  // the operator's snapshots repeat of them.
+  std::set<NodeId> invalidated = {};
 
   // Readers may see inserts long before the deletes that the author had seen, so they allow more.
   std::int64_t limit() const { return 10 * quota; }

@@ -39,6 +39,11 @@ Result<ChangeApplier::Outcome> ChangeApplier::apply(const ChangeBytes& bytes) {
   const LogId& log = change->snapshot_of ? *change->snapshot_of : author_.log;
   if (log.node != author_.log.node && author_.role != Role::fleet_operator)
     return refuse("only the operator writes a snapshot for the log of another node");
+  if (log.node != author_.log.node && author_.invalidated.contains(log.node))
+    return Outcome::applied;
+  // What a snapshot repeats of another log still belongs to that log after a move.
+  if (change->snapshot_of && (log.node != author_.log.node || moved_from_ != log.epoch))
+    moved_from_.reset();
   DUNLIN_ASSIGN(const Outcome definitions, define(*change));
   if (definitions != Outcome::applied) return definitions;
   std::vector<Target> targets;
@@ -67,6 +72,7 @@ Result<ChangeApplier::Outcome> ChangeApplier::define(const Change& change) {
     return refuse("the node may not define tables");
   if (change.definitions.empty()) return Outcome::applied;
   DUNLIN_TRY(store_.number_of(author_.log));
+  if (change.snapshot_of && !moved_from_) DUNLIN_TRY(store_.number_of(*change.snapshot_of));
   // SQLite may still refuse the new schema. The savepoint then undoes the definitions.
   DUNLIN_TRY(store_.db().execute("SAVEPOINT definitions"));
   DUNLIN_ASSIGN(const Outcome outcome, add_definitions(change));
@@ -84,13 +90,15 @@ Result<ChangeApplier::Outcome> ChangeApplier::define(const Change& change) {
 
 Result<ChangeApplier::Outcome> ChangeApplier::add_definitions(const Change& change) {
   UtcMicros previous = 0, offset = 0;
+  Author author = author_;
+  if (change.snapshot_of && !moved_from_) author.log = *change.snapshot_of;
   for (const Change::Defined& defined : change.definitions) {
     // Times decide the order of columns. Earlier versions gave one time to all definitions of a
     // change, so count on from there.
     offset = defined.time == std::exchange(previous, defined.time) ? offset + 1 : 0;
     const bool column = std::holds_alternative<ColumnDefinition>(defined.definition);
     const UtcMicros time = std::min(defined.time + (column ? offset : 0), kGatewayStamps - 1);
-    const Result<bool> added = store_.define(defined.definition, time, author_);
+    const Result<bool> added = store_.define(defined.definition, time, author);
     if (added.ok()) {
       defined_ = defined_ || *added;
       if (*added) store_.note(Event::Kind::schema, author_.log.node.to_string());

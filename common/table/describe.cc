@@ -1,5 +1,7 @@
 #include "common/table/describe.h"
 
+#include <map>
+
 #include "common/table/store.h"
 
 namespace dunlin::table {
@@ -72,8 +74,19 @@ std::string describe_row(const Table& table, const Change::Part& part, const Cha
 
 std::vector<RowText> describe(const Change& change, const Author& author, Schema& schema) {
   std::vector<RowText> rows;
-  for (const Change::Defined& each : change.definitions)
-    rows.push_back(describe_definition(each.definition, schema));
+  std::map<DefinitionId, std::string> names;  // of new tables, as the statements so far left them
+  for (const Change::Defined& each : change.definitions) {
+    RowText& row = rows.emplace_back(describe_definition(each.definition, schema));
+    if (std::holds_alternative<TableDefinition>(each.definition))
+      names[id_of(each.definition)] = row.table;
+    const auto name = names.find(table_of(each.definition));
+    if (name == names.end()) continue;
+    row.table = name->second;
+    const auto* const rename = std::get_if<Alteration>(&each.definition);
+    if (rename != nullptr && rename->kind == Alteration::Kind::rename &&
+        rename->ids[0] == rename->table)
+      name->second = rename->name;
+  }
   for (const Change::Part& part : change.parts) {
     const Table* const table = schema.find_even_dropped(part.table);
     for (const Change::Row& row : part.rows) {

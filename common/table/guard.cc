@@ -99,7 +99,8 @@ const char* Guard::refuse(int action, std::string_view first) const {
       if (first.starts_with("sqlite_")) return kOnlyRows;
       return internal || first == "conflicts" ? "this table is read-only" : nullptr;
     case SQLITE_PRAGMA:
-      return "a write has no PRAGMA";
+      return "a write has no PRAGMA but foreign_keys; `SELECT * FROM orphans` replaces "
+             "foreign_key_check, and `dunlin migrate` replaces user_version";
     case SQLITE_TRANSACTION:
     case SQLITE_SAVEPOINT:
       return "a write is one transaction already; leave out ROLLBACK and SAVEPOINT, or try "

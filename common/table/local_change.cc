@@ -54,7 +54,9 @@ Result<void> LocalChange::read(Recorder::Rows recorded) {
   for (auto& [place, row] : recorded) {
     DUNLIN_TRY(read_row(std::move(row), place.second));
     if (rows_.size() > kChangeRowsMax)
-      return {Errc::too_large, "the write changes more than 1000 rows; split it"};
+      return {Errc::too_large,
+              "the write changes more than 1000 rows; split it, or fill a new column: ADD COLUMN "
+              "and UPDATE in one script take any number of rows"};
   }
   return {};
 }

@@ -116,7 +116,11 @@ class Tables::Script {
       } else {
         made = parse_fills(statement, schema_, fresh_);
       }
-      if (!defines && made.empty()) pending_ += std::string(statement) + ";";
+      if (own_id_ && made.empty() && !defines && copies_rows(statement)) {
+        DUNLIN_TRY(copy_rows(statement));
+      } else if (!defines && made.empty()) {
+        pending_ += std::string(statement) + ";";
+      }
       for (const Definition& each : made) {
         if (verb == "alter" && std::holds_alternative<ColumnDefinition>(each))
           fresh_.insert(id_of(each));
@@ -124,6 +128,28 @@ class Tables::Script {
       DUNLIN_TRY(define(std::move(made)));
     }
     return write_rows();
+  }
+
+  static bool copies_rows(std::string_view statement) {
+    const std::vector<storage::Word> words = storage::words_of(statement);
+    const auto has = [&](std::string_view text) {
+      return std::ranges::any_of(words, [&](const auto& w) { return !w.quoted && w.text == text; });
+    };
+    return has("into") && has("from");
+  }
+
+  // Runs an INSERT of a migration that reads other rows. Two nodes may find different rows, to
+  // which they would give the same ids.
+  Result<void> copy_rows(std::string_view statement) {
+    DUNLIN_TRY(write_rows());
+    const std::int64_t id = tables_.next_id_;
+    pending_ = statement;
+    DUNLIN_TRY(write_rows());
+    if (tables_.next_id_ == id) return {};
+    return {
+        Errc::invalid_argument,
+        "a migration cannot generate ids for rows that it reads from a table, because two nodes "
+        "may apply it to different rows; select the id too, or insert the rows with `dunlin sql`"};
   }
 
   Result<void> define(std::vector<Definition> made) {
@@ -156,7 +182,7 @@ class Tables::Script {
       change_.definitions.push_back({definition, time});
     }
     DUNLIN_ASSIGN(const Store::Settled settled, store_.settle());
-    if (settled.freed) tables_.measure_at_.clear();
+    if (settled.freed) tables_.dropped_ = true;
     const auto is_fill = [](const Definition& each) {
       return std::holds_alternative<Alteration>(each) &&
              std::get<Alteration>(each).kind == Kind::fill;

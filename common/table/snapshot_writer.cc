@@ -104,7 +104,8 @@ class SnapshotWriter::Builder {
   bool open_ = false;  // the current row was already added to the change that is being built
 };
 
-SnapshotWriter::SnapshotWriter(Store& store, const Author& self) : store_(store), self_(self) {}
+SnapshotWriter::SnapshotWriter(Store& store, const Author& self, std::set<LogId> logs)
+    : store_(store), may_define_(self.may_define), logs_(std::move(logs)) {}
 SnapshotWriter::~SnapshotWriter() = default;
 
 SnapshotWriter::Builder& SnapshotWriter::builder_of(const LogId& log) {
@@ -114,10 +115,12 @@ SnapshotWriter::Builder& SnapshotWriter::builder_of(const LogId& log) {
 }
 
 Result<std::optional<TableOp>> SnapshotWriter::step() {
-  if (!std::exchange(begun_, true) && self_.may_define) {
+  if (!std::exchange(begun_, true) && may_define_) {
     // An older node cannot read an operation that defines an agreed table. So these definitions get
     // operations of their own.
-    for (const bool agreed : {false, true}) DUNLIN_TRY(add_definitions(agreed));
+    for (const LogId& log : logs_) {
+      for (const bool agreed : {false, true}) DUNLIN_TRY(add_definitions(log, agreed));
+    }
   }
   if (!read_all_) DUNLIN_TRY(read_rows());
   if (ready_.empty()) return std::optional<TableOp>();
@@ -126,11 +129,10 @@ Result<std::optional<TableOp>> SnapshotWriter::step() {
   return op;
 }
 
-// Adds the definitions that this log has made. Those of other nodes stay in their logs, so that a
-// revocation can take them back.
-Result<void> SnapshotWriter::add_definitions(bool agreed) {
-  builder_of(self_.log).finish();
-  DUNLIN_ASSIGN(const std::uint32_t log, store_.number_of(self_.log));
+// Adds the definitions that a log has made. They stay with that log, so that a revocation can take
+// them back.
+Result<void> SnapshotWriter::add_definitions(const LogId& id, bool agreed) {
+  DUNLIN_ASSIGN(const std::uint32_t log, store_.number_of(id));
   DUNLIN_ASSIGN(storage::Statement select,
                 store_.db().prepare("SELECT d.definition, time FROM dunlin_definitions d"
                                     " JOIN dunlin_authors a ON a.definition = id"
@@ -141,8 +143,9 @@ Result<void> SnapshotWriter::add_definitions(bool agreed) {
     Result<Definition> definition = decode_definition(reader);
     if (!definition.ok()) return storage::as_corrupt(definition.error());
     if (store_.schema().is_agreed(*definition) != agreed) continue;
-    builder_of(self_.log).add(*std::move(definition), select.integer(1));
+    builder_of(id).add(*std::move(definition), select.integer(1));
   }
+  builder_of(id).finish();
   return {};
 }
 
@@ -169,8 +172,7 @@ Result<void> SnapshotWriter::read_rows() {
       if (cell.stamp.log >= store_.logs().size()) return {Errc::corrupt, "a log is missing"};
       const LogId& log = store_.logs()[cell.stamp.log];
       const Track track = log.track == kManagementTrack ? log.track : kTablesTrack;
-      if (log.control() == self_.log.control() && track == self_.log.track)
-        own.insert(cell.stamp.log);
+      if (logs_.contains({log.node, log.epoch, track})) own.insert(cell.stamp.log);
     }
     for (const std::uint32_t log : own) DUNLIN_TRY(add_row(*state, log));
   }

@@ -3,6 +3,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <set>
 
 #include "common/table/access.h"
 #include "common/table/store.h"
@@ -16,8 +17,8 @@ namespace dunlin::table {
 // because cells retain their original timestamps, so newer writes still win.
 class SnapshotWriter {
  public:
-  // Covers the log `self.log` alone.
-  SnapshotWriter(Store& store, const Author& self);
+  // Covers `logs`, which include `self.log` and share its track.
+  SnapshotWriter(Store& store, const Author& self, std::set<LogId> logs);
   ~SnapshotWriter();
 
   // Scans up to 2,000 rows. Returns the snapshot's next log operation, if one is complete.
@@ -27,13 +28,14 @@ class SnapshotWriter {
  private:
   class Builder;
   Builder& builder_of(const LogId& log);
-  Result<void> add_definitions(bool agreed);
+  Result<void> add_definitions(const LogId& id, bool agreed);
   Result<void> read_rows();
   Result<void> add_row(RowState& state, std::uint32_t log);
 
   Store& store_;
-  const Author self_;
-  // Holds one snapshot builder for each log id. Besides this node's own log, there may be
+  const bool may_define_;
+  const std::set<LogId> logs_;
+  // Holds one snapshot builder for each log id. Besides `logs_`, there may be
   // artificial ids that hold counter totals (see MovedTotals).
   std::map<LogId, std::unique_ptr<Builder>> builders_;
   std::deque<TableOp> ready_;

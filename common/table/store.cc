@@ -21,7 +21,7 @@ constexpr const char* kCreate =
     " time INTEGER, definition BLOB);"
     "CREATE TABLE IF NOT EXISTS dunlin_logs(number INTEGER PRIMARY KEY, node BLOB, epoch INTEGER,"
     " track INTEGER, taken BLOB, rollbacks INTEGER, bytes INTEGER, used INTEGER, role INTEGER,"
-    " UNIQUE(node, epoch, track));"
+    " replaced INTEGER, UNIQUE(node, epoch, track));"
     "CREATE TABLE IF NOT EXISTS dunlin_authors(log INTEGER, definition INTEGER,"
     " PRIMARY KEY(log, definition)) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS dunlin_rows(\"table\" INTEGER, key BLOB, state BLOB,"
@@ -34,7 +34,7 @@ constexpr const char* kCreate =
     "CREATE TABLE IF NOT EXISTS dunlin_hidden(\"table\" INTEGER, key BLOB, \"column\" INTEGER,"
     " value, PRIMARY KEY(\"table\", key, \"column\")) WITHOUT ROWID;"
     "CREATE TABLE dunlin_building AS SELECT 1;"
-    "PRAGMA user_version = 6";
+    "PRAGMA user_version = 7";
 
 // What each thing counts against its author's quota, besides keys, texts and blobs. Definitions
 // count more than their size, because every connection keeps the whole schema in memory.
@@ -86,8 +86,8 @@ Result<void> Store::create() {
                   // those pages into the database less often.
                   " PRAGMA wal_autocheckpoint = 2048; PRAGMA journal_size_limit = 8388608"));
   DUNLIN_ASSIGN(const std::int64_t version, db_.query_integer("PRAGMA user_version"));
-  if (version > 6) return {Errc::unsupported, "tables.db is of a later version"};
-  if (version > 0 && version < 6) return {Errc::stale, "tables.db is of an earlier version"};
+  if (version > 7) return {Errc::unsupported, "tables.db is of a later version"};
+  if (version > 0 && version < 7) return {Errc::stale, "tables.db is of an earlier version"};
   if (version == 0) {
     DUNLIN_ASSIGN(storage::Transaction transaction, storage::Transaction::begin(db_));
     DUNLIN_TRY(db_.execute(kCreate));
@@ -99,9 +99,11 @@ Result<void> Store::create() {
 Result<void> Store::prepare() {
   DUNLIN_ASSIGN(
       select_cursor_,
-      db_.prepare("SELECT taken, rollbacks, bytes, role FROM dunlin_logs WHERE number = ?1"));
-  DUNLIN_ASSIGN(update_cursor_, db_.prepare("UPDATE dunlin_logs SET taken = ?2, rollbacks = ?3,"
-                                            " bytes = ?4, role = ?5 WHERE number = ?1"));
+      db_.prepare(
+          "SELECT taken, rollbacks, bytes, role, replaced FROM dunlin_logs WHERE number = ?1"));
+  DUNLIN_ASSIGN(update_cursor_,
+                db_.prepare("UPDATE dunlin_logs SET taken = ?2, rollbacks = ?3,"
+                            " bytes = ?4, role = ?5, replaced = ?6 WHERE number = ?1"));
   DUNLIN_ASSIGN(select_used_, db_.prepare("SELECT sum(used) FROM dunlin_logs WHERE node = ?1"));
   DUNLIN_ASSIGN(update_used_,
                 db_.prepare("UPDATE dunlin_logs SET used = used + ?2 WHERE number = ?1"));
@@ -132,7 +134,7 @@ Result<std::uint32_t> Store::number_of(const LogId& log) {
   const auto known = numbers_.find(log);
   if (known != numbers_.end()) return known->second;
   DUNLIN_ASSIGN(Statement insert, db_.prepare("INSERT INTO dunlin_logs VALUES(?1, ?2, ?3, ?4,"
-                                              " x'80', 0, 0, ?5, 0)"));
+                                              " x'80', 0, 0, ?5, 0, 0)"));
   const auto number = static_cast<std::uint32_t>(logs_.size());
   insert.bind(1, std::int64_t{number}).bind(2, ByteView(log.node.bytes)).bind(5, kLogCharge);
   DUNLIN_TRY(insert.bind(3, stored(log.epoch.value)).bind(4, stored(log.track.value)).run());
@@ -151,9 +153,10 @@ Result<LogCursor> Store::cursor(const LogId& log) {
   Result<IntervalSet> taken = decode_intervals(reader);
   const std::uint64_t rollbacks = loaded(select.integer(1)), bytes = loaded(select.integer(2));
   const auto role = static_cast<Role>(select.integer(3));
+  const Seq replaced = loaded(select.integer(4));
   select.reset();
   if (!taken.ok()) return storage::as_corrupt(taken.error());
-  return LogCursor{{*std::move(taken), rollbacks}, bytes, role};
+  return LogCursor{{*std::move(taken), rollbacks}, bytes, role, replaced};
 }
 
 Result<void> Store::set_cursor(const LogId& log, const LogCursor& cursor) {
@@ -165,7 +168,7 @@ Result<void> Store::set_cursor(const LogId& log, const LogCursor& cursor) {
   CborWriter writer(taken);
   encode_intervals(writer, cursor.taken);
   update_cursor_.bind(1, std::int64_t{number}).bind(2, ByteView(taken));
-  update_cursor_.bind(5, static_cast<std::int64_t>(cursor.role));
+  update_cursor_.bind(5, static_cast<std::int64_t>(cursor.role)).bind(6, stored(cursor.replaced));
   return update_cursor_.bind(3, stored(cursor.rollbacks)).bind(4, stored(cursor.bytes)).run();
 }
 

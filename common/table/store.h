@@ -14,8 +14,16 @@ namespace dunlin::table {
 
 // Records which entries of a log have been applied to the tables.
 struct LogCursor : storage::Cursor {
-  std::uint64_t bytes = 0;  // bytes of changes logged since the log's last snapshot
+  std::uint64_t bytes = 0;  // roughly the bytes of the changes that no snapshot has replaced
   Role role = Role::agent;  // the author's role when its entries were applied
+  Seq replaced = 0;  // an applied snapshot in another log replaces the entries up to this one
+
+  // Returns the entries whose effect is in the tables.
+  IntervalSet present() const {
+    IntervalSet all = taken;
+    if (replaced > 0) all.insert({1, replaced});
+    return all;
+  }
 };
 
 // Provides access to tables.db. The file holds the user tables and their metadata: schema, per-row

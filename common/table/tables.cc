@@ -98,7 +98,7 @@ void Tables::roll_back() {
   if (!transaction_) return;
   transaction_.reset();
   if (scope_ == Scope::snapshot) compaction_ = {};  // abandon the incomplete snapshot
-  if (scope_ != Scope::structure) return;
+  if (scope_ == Scope::rows) return;
   statements_.clear();
   (void)store_->reload();
 }
@@ -110,7 +110,7 @@ Result<void> Tables::commit(Seq seq) {
   if (cursor.ok()) {
     cursor->taken.insert({seq, seq});
     cursor->role = self_.role;
-    cursor->bytes = op_bytes_ ? cursor->bytes + *op_bytes_ : 0;
+    cursor->bytes += static_cast<std::uint64_t>(op_bytes_);
     done = store_->set_cursor(self_.log, *cursor);
   } else {
     done = cursor.error();
@@ -155,7 +155,7 @@ Result<Written> Tables::finish(const Result<Change>& change) {
     return written;
   }
   written.op = encode_change(*change);
-  op_bytes_ = written.op->cbor.size();
+  op_bytes_ = std::ssize(written.op->cbor);
   constexpr std::size_t kRoomForSnapshot = 128;
   if (written.op->cbor.size() > kEntryOpsBytesMax - kRoomForSnapshot) {
     roll_back();
@@ -188,15 +188,62 @@ Result<Written> Tables::adopt(const Change& change) {
   return finish(Error{Errc::malformed, "a row or a definition does not fit its table"});
 }
 
+void Tables::set_ended(const LogId& log, Seq last) {
+  if (!may_replace(self_, log)) return;
+  ended_[log] = last;
+  ended_bytes_.clear();
+}
+
+bool Tables::may_replace(const Author& author, const LogId& log) const {
+  if (log.node == author.log.node) return log.epoch != author.log.epoch;
+  return author.role == Role::fleet_operator && !author.invalidated.contains(log.node);
+}
+
+Result<void> Tables::note_replaced(const Author& author, std::span<const Replaces::Log> logs) {
+  for (const auto& [log, last] : logs) {
+    if (!may_replace(author, log)) continue;
+    DUNLIN_ASSIGN(LogCursor cursor, store_->cursor(log));
+    cursor.replaced = std::max(cursor.replaced, last);
+    if (cursor.taken.last().value_or(0) <= last) cursor.bytes = 0;
+    DUNLIN_TRY(store_->set_cursor(log, cursor));
+  }
+  ended_bytes_.clear();
+  return {};
+}
+
+// Finds the logs that a snapshot would repeat and replace.
+Result<Tables::Compaction> Tables::plan_compaction(Track track) {
+  const LogId own{self_.log.node, self_.log.epoch, track};
+  DUNLIN_ASSIGN(const LogCursor own_cursor, store_->cursor(own));
+  Compaction plan{.track = track, .logs = {own}, .own_bytes = own_cursor.bytes};
+  for (const LogId& log : store_->logs()) {
+    const auto ended = ended_.find(log);
+    if (log.track != track || !may_replace(self_, log)) continue;
+    DUNLIN_ASSIGN(const LogCursor cursor, store_->cursor(log));
+    // The rows of a log that was replaced before may exist only in a log that is replaced now.
+    if (ended == ended_.end() && cursor.replaced == 0) continue;
+    plan.logs.insert(log);
+    const bool whole = ended != ended_.end() && cursor.present().prefix() >= ended->second;
+    const Seq last = std::max(cursor.replaced, whole ? ended->second : 0);
+    if (last > 1) plan.replaces.push_back({log, last});  // the last entry stays anyway
+    if (last > std::max<Seq>(cursor.replaced, 1)) plan.other_bytes += cursor.bytes;
+  }
+  ended_bytes_[track] = plan.other_bytes;
+  return plan;
+}
+
 Result<Written> Tables::compact(const CompactionPolicy& policy) {
   DUNLIN_TRY(check_complete());
   for (const Track track : {kTablesTrack, kManagementTrack}) {
     if (compacting()) break;
-    Author author = self_;
-    author.log.track = track;
-    DUNLIN_ASSIGN(const LogCursor own, store_->cursor(author.log));
-    if (own.bytes >= std::max(policy.bytes_min, measure_at_[track]))
-      compaction_ = {std::make_unique<SnapshotWriter>(*store_, author), track};
+    if (!ended_bytes_.contains(track)) DUNLIN_TRY(plan_compaction(track));
+    DUNLIN_ASSIGN(const LogCursor own, store_->cursor({self_.log.node, self_.log.epoch, track}));
+    const bool dropped = track == kTablesTrack && std::exchange(dropped_, false);
+    if (dropped) measure_at_[track] = 0;
+    if (own.bytes + ended_bytes_[track] < std::max(policy.bytes_min, measure_at_[track])) continue;
+    DUNLIN_ASSIGN(compaction_, plan_compaction(track));
+    compaction_.after_drop = dropped;
+    compaction_.pass = std::make_unique<SnapshotWriter>(*store_, self_, compaction_.logs);
   }
   if (!compacting()) return Written{};
   DUNLIN_TRY(begin(Scope::snapshot));
@@ -213,27 +260,36 @@ Result<Written> Tables::compact(const CompactionPolicy& policy) {
 Result<std::optional<TableOp>> Tables::compact_step(const CompactionPolicy& policy) {
   const Track track = compaction_.track;
   if (compaction_.first > 0 && compaction_.pass->done()) {
-    op_bytes_.reset();
-    return std::optional(snapshot_end_op(std::exchange(compaction_, {}).first));
+    std::vector<Replaces::Log>& left = compaction_.replaces;
+    op_bytes_ = left.empty() ? -static_cast<std::int64_t>(compaction_.own_bytes) : 0;
+    if (left.empty()) return std::optional(snapshot_end_op(std::exchange(compaction_, {}).first));
+    const auto named = std::span(left).last(std::min(left.size(), Replaces::kLogsMax));
+    DUNLIN_TRY(note_replaced(self_, named));
+    TableOp op = replaces_op(compaction_.first, named);
+    left.resize(left.size() - named.size());
+    return std::optional(std::move(op));
   }
   DUNLIN_ASSIGN(std::optional<TableOp> op, compaction_.pass->step());
-  op_bytes_ = op ? op->cbor.size() : 0;
+  op_bytes_ = op ? std::ssize(op->cbor) : 0;
   if (compaction_.first > 0) return op;
-  compaction_.bytes += *op_bytes_;
-  if (compaction_.pass->done()) {
-    DUNLIN_ASSIGN(const LogCursor own, store_->cursor(self_.log));
-    const std::uint64_t worth_at = policy.times * compaction_.bytes;
-    if (own.bytes < worth_at) {
-      measure_at_[track] = std::max(worth_at, own.bytes + own.bytes / 4);
-      compaction_ = {};
-    } else {
-      // Start writing the snapshot. It is built from the tables, so it can replace only those log
-      // entries that the tables already contain.
-      measure_at_[track] = 0;
-      compaction_ = {std::make_unique<SnapshotWriter>(*store_, self_), track,
-                     own.taken.first_absent(1)};
-    }
+  compaction_.bytes += static_cast<std::uint64_t>(op_bytes_);
+  if (!compaction_.pass->done()) return std::optional<TableOp>();
+  const Compaction measured = std::exchange(compaction_, {});
+  DUNLIN_ASSIGN(Compaction plan, plan_compaction(track));
+  const std::uint64_t logged = plan.own_bytes + plan.other_bytes;
+  const std::uint64_t worth_at = policy.times * measured.bytes;
+  const bool frees = measured.after_drop && logged >= measured.bytes + policy.bytes_min;
+  if (logged < worth_at && !frees) {
+    measure_at_[track] = std::max(worth_at, logged + logged / 4);
+    return std::optional<TableOp>();
   }
+  // Start writing the snapshot. It is built from the tables, so it can replace only those log
+  // entries that the tables already contain.
+  DUNLIN_ASSIGN(const LogCursor own, store_->cursor(self_.log));
+  measure_at_[track] = worth_at;
+  compaction_ = std::move(plan);
+  compaction_.pass = std::make_unique<SnapshotWriter>(*store_, self_, compaction_.logs);
+  compaction_.first = own.present().first_absent(1);
   return std::optional<TableOp>();
 }
 
@@ -280,15 +336,18 @@ Result<void> Tables::apply_entries(const Author& author, std::span<const Entry> 
     if (const auto snapshot = snapshot_ended_by(entry); snapshot && !taken.contains(entry.seq)) {
       // This entry marks the end of a snapshot. Once the whole snapshot is applied, all earlier
       // entries of the log count as applied too, because the snapshot replaces them.
-      if (taken.first_absent(snapshot->first) < entry.seq) continue;
+      if (cursor.present().first_absent(snapshot->first) < entry.seq) continue;
       taken.insert({1, entry.seq});
-      cursor.bytes = 0;
+    }
+    if (const auto replaces = replaces_in(entry, author.log.track)) {
+      if (cursor.present().first_absent(replaces->snapshot.first) < entry.seq) continue;
+      DUNLIN_TRY(note_replaced(author, replaces->logs));
     }
     bool waits = false;
     for (const Op& op : entry.ops) {
       const std::optional<ChangeBytes> change = change_in(op);
       if (!change || taken.contains(entry.seq)) continue;
-      cursor.bytes += change->cbor.size();
+      if (entry.seq > cursor.replaced) cursor.bytes += change->cbor.size();
       DUNLIN_ASSIGN(const ChangeApplier::Outcome outcome, applier.apply(*change));
       applied.refused += outcome == ChangeApplier::Outcome::refused ? 1U : 0U;
       waits = waits || outcome == ChangeApplier::Outcome::waits;
@@ -300,7 +359,8 @@ Result<void> Tables::apply_entries(const Author& author, std::span<const Entry> 
   }
   applied.rows = applier.rows();
   applied.defined = applier.defined();
-  if (applier.freed()) measure_at_.clear();
+  dropped_ = dropped_ || applier.freed();
+  if (ended_.contains(author.log)) ended_bytes_.clear();
   return {};
 }
 

@@ -8,6 +8,7 @@
 #include <span>
 #include <string>
 
+#include "common/codec/table_ops.h"
 #include "common/table/access.h"
 #include "common/table/guard.h"
 #include "common/table/snapshot_writer.h"
@@ -104,6 +105,10 @@ class Tables {
   // counter then return `backpressure`, because they would miss that entry's additions.
   void set_own_entry_waits(bool waits) { own_entry_waits_ = waits; }
 
+  // Tells that a log of a former epoch or of a revoked node ends with entry `last`, and has no
+  // branch that may still move. Snapshots then replace it too, if this node has the right.
+  void set_ended(const LogId& log, Seq last);
+
   // Runs one step of log compaction, which replaces this node's logged changes with a snapshot. The
   // first steps measure the snapshot. Later steps write it, if `policy` finds that worthwhile.
   //
@@ -146,6 +151,10 @@ class Tables {
   Result<Written> finish(const Result<Change>& change);
   Result<void> apply_entries(const Author& author, std::span<const Entry> entries,
                              LogCursor& cursor, Applied& applied);
+  bool may_replace(const Author& author, const LogId& log) const;
+  Result<void> note_replaced(const Author& author, std::span<const Replaces::Log> logs);
+  struct Compaction;
+  Result<Compaction> plan_compaction(Track track);
   Result<std::optional<TableOp>> compact_step(const CompactionPolicy& policy);
 
   Author self_;  // its log has the track that the open transaction writes
@@ -178,17 +187,23 @@ class Tables {
   Guard guard_;
   std::unique_ptr<Store> store_;
   std::optional<storage::Transaction> transaction_;
-  // The number of bytes that the open transaction adds to the log. Absent if the transaction writes
-  // the last part of a snapshot.
-  std::optional<std::size_t> op_bytes_;
+  // By how many bytes the open transaction lets the log grow. The end of a snapshot shrinks it.
+  std::int64_t op_bytes_ = 0;
   struct Compaction {
     std::unique_ptr<SnapshotWriter> pass;
     Track track;
     Seq first = 0;  // the snapshot's first log entry; 0 while its size is only being measured
-    std::uint64_t bytes = 0;  // the snapshot's size so far
+    std::uint64_t bytes = 0;                       // the snapshot's size so far
+    std::set<LogId> logs = {};                     // the logs that the snapshot repeats
+    std::vector<Replaces::Log> replaces = {};      // the other logs that it has yet to name
+    std::uint64_t own_bytes = 0, other_bytes = 0;  // what it replaces
+    bool after_drop = false;
   } compaction_;
-  // For each track, check again whether a snapshot is worthwhile when this many bytes of changes
-  // have been logged since the last snapshot.
+  std::map<LogId, Seq> ended_;
+  std::map<Track, std::uint64_t> ended_bytes_;  // caches Compaction::other_bytes
+  bool dropped_ = false;  // a drop has removed values since the last measuring
+  // For each track, check again whether a snapshot is worthwhile when the logs have this many
+  // bytes.
   std::map<Track, std::uint64_t> measure_at_;
   std::optional<std::pair<LogId, Seq>> missed_;  // an own entry whose commit to the tables failed
   Scope scope_ = Scope::rows;                    // what the open transaction may modify

@@ -46,12 +46,13 @@ struct TablesOptions {
 };
 
 // Controls log compaction, in which a node replaces its logged table changes with a snapshot
-// (SnapshotWriter). Compaction starts when the bytes logged since the last one reach both
+// (SnapshotWriter). Compaction starts when the logs that it would replace reach both
 // thresholds.
 struct CompactionPolicy {
   std::uint64_t bytes_min = 256 << 10;
-  // The logged changes must be this many times as large as the snapshot that would replace them.
-  std::uint64_t times = 2;
+  // The logs must be this many times as large as the snapshot. After a drop it is enough that the
+  // snapshot saves `bytes_min`.
+  std::uint64_t times = 3;
 };
 
 struct Applied {

@@ -229,6 +229,8 @@ Result<bool> Tables::control(std::string_view statement) {
     return {Errc::invalid_argument, "each BEGIN needs one COMMIT in the same write"};
   }
   const std::vector<storage::Word> words = storage::words_of(statement);
+  // Foreign keys are always checked at the end of a write.
+  if (first->text == "pragma" && is(words, 1, "defer_foreign_keys")) return true;
   if (first->text != "pragma" || !is(words, 1, "foreign_keys") || words.size() < 4) return false;
   const std::string& value = words[3].text;
   running_.foreign_keys = value == "on" || value == "1" || value == "true" || value == "yes";

@@ -233,14 +233,17 @@ void HostileNode::look(Problems& problems) const {
   }
 }
 
-void revoke(Cluster& cluster, const std::vector<Revoke>& revocations) {
+void revoke(Cluster& cluster, const std::vector<Revoke>& revocations,
+            const std::vector<Revoke>& later) {
   const std::unique_ptr<Signer> authority = authority_key(cluster.options().light);
   const LogId log{authority->node(), Epoch{1}, kControlTrack};
   const Hash start = chain_start(log);
   Chain chain;
   const Hash open =
       chain.add({1, Hlc::of(1, 0), {Open{authority->public_key(), "authority"}}}, start)->after;
-  (void)chain.add({2, Hlc::of(2, 0), {revocations.begin(), revocations.end()}}, open);
+  const Hash second =
+      chain.add({2, Hlc::of(2, 0), {revocations.begin(), revocations.end()}}, open)->after;
+  if (!later.empty()) (void)chain.add({3, Hlc::of(3, 0), {later.begin(), later.end()}}, second);
   Segments message{Lane::live, 0, true, {}};
   const auto built = build_segments(log, start, 0, chain, *authority).value();
   for (const SegmentRecord& segment : built) message.segments.push_back(segment.bytes);

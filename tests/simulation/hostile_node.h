@@ -62,6 +62,7 @@ class HostileNode {
 };
 
 // Makes the fleet's certificate authority publish these revocations, as the whole of its log.
-void revoke(Cluster& cluster, const std::vector<Revoke>& revocations);
+void revoke(Cluster& cluster, const std::vector<Revoke>& revocations,
+            const std::vector<Revoke>& later = {});
 
 }  // namespace dunlin::simulation

@@ -78,7 +78,7 @@ class FixedAdmission final : public Admission {
     const ByteView said = certificate.subspan(head);
     if (!verifier_.verify(authority_, said, signature).ok())
       return {Errc::untrusted, "of another authority"};
-    of.gateway = said[0] == 1;
+    of.gateway = of.manages = said[0] == 1;
     of.fleet = said[0] == 3;
     of.mirror = said[0] == 2 || of.fleet;
     std::copy_n(said.begin() + 1, of.node.bytes.size(), of.node.bytes.begin());

@@ -126,7 +126,7 @@ Result<void> build_tables_as_of(const std::string& data_dir, UtcMicros time,
   }
   for (const History::Log& log : history.logs) {
     DUNLIN_ASSIGN(const LogCursor cursor, tables->cursor(log.feed.log));
-    if (cursor.taken.prefix() >= log.feed.released.prefix()) continue;
+    if (cursor.present().prefix() >= log.feed.released.prefix()) continue;
     return {Errc::compacted, "the history does not reach back to " + utc_text(time) + ": node " +
                                  log.feed.log.node.to_string() +
                                  " has compacted its changes since then"};

@@ -1,5 +1,6 @@
 #include "common/table/service/table_feed.h"
 
+#include "common/log/limits.h"
 #include "common/query/query.h"
 #include "common/query/time_functions.h"
 #include "common/storage/set_aside.h"
@@ -48,6 +49,27 @@ std::vector<Problem> name_problems(const Schema& schema) {
                      "Check the result with `dunlin schema`."});
   }
   return found;
+}
+
+// Reports for a week that two nodes have applied the same migration.
+Result<void> add_repeated_migration(Store& store, UtcMicros now, std::vector<Problem>& found) {
+  constexpr UtcMicros kWeek = 7LL * 24 * 3600 * 1'000'000;
+  for (const Alteration& migration : store.schema().migrations()) {
+    const DefinitionId id = id_of(migration);
+    if (now - store.schema().time_of(id).value_or(0) > kWeek) continue;
+    DUNLIN_ASSIGN(storage::Statement nodes,
+                  store.db().prepare("SELECT count(DISTINCT node) FROM dunlin_logs JOIN"
+                                     " dunlin_authors ON log = number WHERE definition = ?1",
+                                     id));
+    DUNLIN_TRY(nodes.step());
+    if (nodes.integer(0) < 2) continue;
+    found.push_back(
+        {Problem::Severity::notice, "migration_repeated",
+         "Two nodes applied migration " + std::to_string(migration.number) +
+             " while they were apart, each to the rows that it had.",
+         "If it copies, updates or deletes rows, check them, and the table conflicts."});
+  }
+  return {};
 }
 
 }  // namespace
@@ -132,6 +154,14 @@ Result<void> TableFeed::note_usage(const Author& author) {
   return {};
 }
 
+// Returns whether log.db has deleted entries whose snapshot is not in the tables.
+Result<bool> TableFeed::lacks_snapshot(const LogId& id) {
+  const Seq released = logs_.at(id).feed.released.prefix();
+  if (released == 0) return false;
+  DUNLIN_ASSIGN(const LogCursor cursor, tables_->cursor(id));
+  return cursor.present().prefix() < released;
+}
+
 // The search reads whole tables, so it runs at most twice a minute.
 Result<void> TableFeed::find_orphans() {
   const UtcMicros now = options_.now();
@@ -162,6 +192,7 @@ Result<std::vector<Problem>> TableFeed::problems() {
   std::vector<Problem> found = name_problems(tables_->store().schema());
   DUNLIN_TRY(find_orphans());
   found.insert(found.end(), orphans_.begin(), orphans_.end());
+  DUNLIN_TRY(add_repeated_migration(tables_->store(), options_.now(), found));
   const auto add = [&](const NodeId& node, const char* code, std::string cause,
                        const char* advice) {
     if (!found.empty() && found.back().node == node && found.back().code == code) return;
@@ -179,13 +210,19 @@ Result<std::vector<Problem>> TableFeed::problems() {
   }
   for (const auto& [log, delay] : delays_) {
     if (options_.now() - delay.since < kUsualDelay) continue;
+    if (delay.cause == Delay::Cause::snapshot) {
+      DUNLIN_ASSIGN(const bool lacks, lacks_snapshot(log));
+      if (!lacks) continue;
+    }
     constexpr std::pair<const char*, const char*> kTexts[] = {
         {"The node's changes of tables wait for its certificate.",
          "Start the node, or a gateway that has met it."},
         {"Some of the node's changes of tables need an unknown table or column.",
          "Run the statements that define it again, or update Dunlin here."},
         {"The node has replaced changes that the tables here still contain.",
-         "The tables will be rebuilt within minutes. If this repeats, revoke the node."}};
+         "The tables will be rebuilt within minutes. If this repeats, revoke the node."},
+        {"Some of the node's changes of tables were deleted here, and their snapshot is not valid.",
+         "Compare the rows with another gateway. Write missing ones again."}};
     const auto& [cause, advice] = kTexts[static_cast<int>(delay.cause)];
     add(log.node, "table_changes_wait", cause, advice);
   }
@@ -210,6 +247,14 @@ Result<void> TableFeed::add(const query::FollowedLog& log) {
     return {Errc::revoked, "the tables have entries that " + log.log.to_string() + " has lost"};
   if (!cursor.taken.empty() && cursor.role != author->role)
     return {Errc::revoked, "the author of " + log.log.to_string() + " has other rights now"};
+  if (cursor.replaced > 0 && log.last == 0 &&
+      stored_.follower.revocations().at(log.log.node).ends.empty())
+    return {Errc::revoked, "a snapshot has rows of " + log.log.to_string() + ", which is invalid"};
+  if (log.log.node != self().node) {
+    if (log.last < kSeqMax) tables_->set_ended(log.log, log.last);
+  } else if (options_.gateway || (log.sealed > 0 && log.sealed == last)) {
+    tables_->set_ended(log.log, last);
+  }
   queue(logs_[log.log] = {log, *author, {}}, cursor.taken);
   return note_usage(*author);
 }
@@ -242,9 +287,10 @@ Result<bool> TableFeed::next_batch() {
       return true;
     }
     due_.erase(id);
-    if (log.waits) {
+    DUNLIN_ASSIGN(const bool lacks, lacks_snapshot(id));
+    if (log.waits || lacks) {
       delays_.try_emplace(id, Delay{{}, options_.now()}).first->second.cause =
-          Delay::Cause::definition;
+          log.waits ? Delay::Cause::definition : Delay::Cause::snapshot;
     } else {
       delays_.erase(id);
     }

@@ -24,7 +24,8 @@ class TableFeed {
  public:
   struct Options {
     std::string data_dir;
-    LogId self;  // the log to which this node appends its own table changes
+    LogId self;            // the log to which this node appends its own table changes
+    bool gateway = false;  // a gateway never continues or repairs the logs of its former epochs
     std::function<UtcMicros()> now = utc_now;
     std::function<std::uint64_t()> random = security::random_u64;
     OnEvent on_event = {};  // receives the tables' events; see table::Tables::on_event()
@@ -53,6 +54,7 @@ class TableFeed {
   // Returns what keeps the tables from being complete, or needs a person for another reason.
   Result<std::vector<Problem>> problems();
 
+  bool is_built() const { return !building_; }
   const LogId& self() const { return options_.self; }
   Tables& tables() { return *tables_; }
 
@@ -79,6 +81,7 @@ class TableFeed {
   bool own_is_due() const;
   bool own_waits() const;
   Result<void> on_replaced(const LogId& log, const Error& why);
+  Result<bool> lacks_snapshot(const LogId& id);
   Result<void> find_orphans();
   Result<void> note_usage(const Author& author);
 
@@ -91,7 +94,7 @@ class TableFeed {
   Batch batch_;
   // Why the changes of a log are not all applied, and since when.
   struct Delay {
-    enum class Cause { certificate, definition, rebuild } cause;
+    enum class Cause { certificate, definition, rebuild, snapshot } cause;
     UtcMicros since = 0;
   };
   std::map<LogId, Delay> delays_;

@@ -44,6 +44,11 @@ Result<std::optional<Author>> TableLogs::author_of(const LogId& log) {
   const bool privileged = role != Role::agent;
   Author author{log, *role, privileged};
   if (limits_) author.quota = static_cast<std::int64_t>(limits_->quota_of(privileged));
+  if (role == Role::fleet_operator) {
+    for (const auto& [node, revocation] : follower.revocations()) {
+      if (revocation.ends.empty()) author.invalidated.insert(node);
+    }
+  }
   return std::optional(author);
 }
 

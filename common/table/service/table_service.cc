@@ -158,7 +158,7 @@ void TableService::run(const std::stop_token& stop) {
       warn("tables_behind", more.error());
       feed_.reset();
     }
-    const bool busy = more.ok() && (compact(stop) || *more);
+    const bool busy = more.ok() && ((feed_->is_built() && compact(stop)) || *more);
     if (const std::shared_ptr<Job> job = next_job(stop, busy))
       job->done.set_value(run_job(*job, stop));
   }
@@ -207,6 +207,7 @@ Result<void> TableService::open_feed() {
   const auto may_rebuild = [this] { return rebuilds_.take(steady_now(), kRebuildCost); };
   DUNLIN_ASSIGN(feed_, TableFeed::open({.data_dir = data_dir_,
                                         .self = self,
+                                        .gateway = log_.is_gateway(),
                                         .on_event = on_event,
                                         .limits = log_.table_limits(),
                                         .may_rebuild = may_rebuild}));
@@ -220,7 +221,7 @@ std::shared_ptr<TableService::Job> TableService::next_job(const std::stop_token&
   if (!busy) wake_.wait_for(lock, stop, next_rescan_ - steady_now(), has_work);
   if (steady_now() >= next_rescan_) {
     next_rescan_ = steady_now() + kRescanEvery;
-    changed_ = true;
+    changed_ = wrote_ = true;  // a log may have ended, which is a reason for a snapshot, too
     if (feed_) feed_->rescan();
   }
   if (jobs_.empty()) return nullptr;
@@ -277,6 +278,10 @@ bool TableService::compact(const std::stop_token& stop) {
     if (written.op) DUNLIN_TRY(append(written, stop));
     return {};
   }();
+  if (!step.ok() && step.error().code == Errc::revoked) {
+    feed_.reset();  // the node has switched to a new log, so begin again there
+    return true;
+  }
   if (!step.ok()) warn("tables_not_compacted", step.error());
   wrote_ = step.ok() && feed_->tables().compacting();
   return wrote_;

@@ -72,10 +72,10 @@ class TableService final : public SharedTables {
 
   node::ChangeLog& log_;
   std::optional<TableFeed> feed_;  // worker thread only; empty until opened and after an error
-  bool wrote_ = false;           // worker thread only: our log has grown, so it may need compacting
-  std::optional<Error> damage_;  // worker thread only: why tables.db must still be rebuilt
-  RateLimit warnings_;           // worker thread only
-  Instant next_rescan_;          // time of the next periodic check of all logs; worker thread only
+  bool wrote_ = false;             // worker thread only: the logs may need compacting
+  std::optional<Error> damage_;    // worker thread only: why tables.db must still be rebuilt
+  RateLimit warnings_;             // worker thread only
+  Instant next_rescan_;  // time of the next periodic check of all logs; worker thread only
   // Counts seconds. It allows 10 rebuilds of tables.db at once, and then one in 5 minutes.
   static constexpr std::int64_t kRebuildCost = 300;
   TokenBucket rebuilds_{1, 10 * kRebuildCost};  // worker thread only

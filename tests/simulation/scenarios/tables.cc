@@ -133,6 +133,76 @@ RunResult tables_revoked(const RunOptions& options) {
   return fleet.finish();
 }
 
+// Returns how many entries on track 2 the node `at` stores of the logs that `counts` accepts.
+std::uint64_t entries_held(Cluster& cluster, std::size_t at,
+                           const std::function<bool(const LogId&)>& counts) {
+  std::uint64_t held = 0;
+  const Result<SimStore::Contents> contents = cluster.node(at).contents();
+  for (const LogState& log : contents->logs) {
+    if (log.id().track == kTablesTrack && counts(log.id())) held += log.held().count();
+  }
+  return held;
+}
+
+// Nodes write in many short epochs, and one is revoked. Snapshots must replace all these logs.
+RunResult tables_bounded(const RunOptions& options) {
+  TableFleet fleet(options, in_one_cell, true);
+  Cluster& cluster = fleet.cluster();
+  const std::size_t gateway = 1, retired = cluster.first_agent(), reflashed = retired + 1;
+  constexpr std::uint64_t kEpochs = 8, kWrites = 20;
+  const auto write = [&](std::size_t node, std::uint64_t times) {
+    for (; times > 0; --times) {
+      fleet.write_now(node, "REPLACE INTO kv VALUES('" + cluster.node(node).client_id() +
+                                "', hex(zeroblob(50)) || " + std::to_string(times) + ")");
+    }
+  };
+  fleet.use(1s, 60s);
+  for (const std::size_t node : {gateway, retired, reflashed}) fleet.tables(node).compacts = false;
+  for (std::uint64_t epoch = 0; epoch < kEpochs; ++epoch) {
+    for (const std::size_t node : {gateway, retired, reflashed}) write(node, kWrites);
+    fleet.use(1s, 10s);
+    fleet.check("before a new epoch");
+    cluster.crash(gateway);
+    cluster.start(gateway);
+    cluster.reflash(reflashed);
+    fleet.check("in a new epoch");
+  }
+  const NodeId id = cluster.node(retired).id();
+  const std::string before = fleet.tables(0).query("SELECT group_concat(key || value) FROM kv");
+  cluster.abandon(retired);
+  const Revoke first = revocation_of(cluster, id);
+  revoke(cluster, {first});
+  for (const std::size_t node : {gateway, reflashed}) fleet.tables(node).compacts = true;
+  for (int round = 0; round < 5; ++round) fleet.check("after the revocation");
+  for (const std::size_t newcomer : {cluster.size() - 1, Cluster::kGateway}) {
+    cluster.reflash(newcomer);
+    fleet.check("with a newcomer");
+    if (fleet.tables(newcomer).query("SELECT group_concat(key || value) FROM kv") != before)
+      cluster.on_problem("a newcomer lacks rows of a replaced log");
+  }
+  for (std::size_t at = 0; at < cluster.size(); ++at) {
+    for (const std::size_t node : {gateway, retired, reflashed}) {
+      if (cluster.gone(at)) continue;
+      const NodeId author = cluster.node(node).id();
+      const std::uint64_t held =
+          entries_held(cluster, at, [&](const LogId& log) { return log.node == author; });
+      if (held > kEpochs * kWrites / 2)
+        cluster.on_problem(cluster.node(at).client_id() + " still has " + std::to_string(held) +
+                           " entries of " + cluster.node(node).client_id());
+    }
+  }
+  // A later revocation that leaves nothing valid also takes back what the snapshots have of it.
+  const std::string row =
+      "SELECT count(*) FROM kv WHERE key = '" + cluster.node(retired).client_id() + "'";
+  revoke(cluster, {first}, {{id, {}}});
+  cluster.run_for(15min);
+  for (const std::size_t at : {Cluster::kGateway, gateway, reflashed}) {
+    if (!fleet.tables(at).work() || fleet.tables(at).query(row) != "0")
+      cluster.on_problem("an invalid row stays on " + cluster.node(at).client_id());
+  }
+  return finish(cluster, cluster.problems());
+}
+
 // The only copy of some changes moves from a gateway to a reflashed agent, and on to a new gateway.
 RunResult tables_handed_on(const RunOptions& options) {
   TableFleet fleet(options, [](ClusterOptions& cluster) {
@@ -270,6 +340,8 @@ const Register kTableScenarios[] = {
               tables_migrated}),
     Register(
         {"tables_revoked", "nodes join after the authors of tables were revoked", tables_revoked}),
+    Register({"tables_bounded", "snapshots replace the logs of former epochs and revoked nodes",
+              tables_bounded}),
     Register({"tables_handed_on", "a gateway and its only agent lose their databases in turn",
               tables_handed_on}),
     Register({"tables_like_sqlite", "nodes take turns, and must end like plain SQLite",

@@ -85,6 +85,7 @@ Result<void> SimTables::step() {
     DUNLIN_ASSIGN(feed_,
                   table::TableFeed::open({.data_dir = node().store()->data_dir(),
                                           .self = self,
+                                          .gateway = index_ < cluster_.gateways(),
                                           .now = [this] { return node().moment().utc; },
                                           .random = [this] { return cluster_.random().next(); },
                                           .role_of = std::bind_front(&SimTables::role_of, this)}));
@@ -96,6 +97,11 @@ Result<void> SimTables::step() {
                 node().store()->obsolete_segments(node().options().replica.role));
   if (!obsolete.empty())
     node().step(replication::Retire{obsolete, replication::Retire::Reason::compacted});
+  if (const Instant minute_ago = cluster_.now() - std::chrono::minutes(1); scanned_ < minute_ago) {
+    scanned_ = cluster_.now();
+    feed_->rescan();
+    behind_ = wrote_ = true;
+  }
   if (std::exchange(behind_, false)) DUNLIN_TRY(feed_->poll());
   for (bool more = true; more;) {
     DUNLIN_ASSIGN(more, feed_->step());
@@ -103,7 +109,8 @@ Result<void> SimTables::step() {
   DUNLIN_TRY(feed_->complete_own({}));
   // Write a snapshot of this node's table changes step by step. Sometimes stop early, so that
   // writes and faults happen while the snapshot is incomplete.
-  while (compacts && wrote_ && !acknowledged_ && cluster_.random().below(8) != 0) {
+  while (compacts && feed_->is_built() && wrote_ && !acknowledged_ &&
+         cluster_.random().below(8) != 0) {
     DUNLIN_ASSIGN(const table::Written written, feed_->tables().compact({.bytes_min = 1000}));
     wrote_ = feed_->tables().compacting();
     if (written.op) append(written, [] {});

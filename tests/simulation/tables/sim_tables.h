@@ -54,6 +54,7 @@ class SimTables {
   std::function<void()> acknowledged_;  // called when the pending write is durable
   std::optional<Seq> entry_;            // the entry that the log assigned to the pending write
   bool wrote_ = false;
+  Instant scanned_{};  // when the node last looked at all logs
   bool behind_ = true, scheduled_ = false;
   std::string cursor_;
   // The counters of the table `counts` by key, as rebuilt from its change events.

@@ -59,6 +59,8 @@ TEST(Change, ComesBackFromItsBytes) {
        {"restatement", "what the log of that write still decides",
         encode_change(all.snapshot).cbor},
        {"restated", "the end of a snapshot that began with entry 300", snapshot_end_op(300).cbor},
+       {"replaces", "that snapshot also replaces entries 1 to 40 of epoch 3",
+        replaces_op(300, {{{{NodeId{{1}}, Epoch{3}, kTablesTrack}, 40}}}).cbor},
        {"moved", "the write above, moved out of epoch 3",
         moved_op(Epoch{3}, encode_change(all.write)).cbor}});
   for (const Change& change : {all.definitions, all.write, all.snapshot}) {

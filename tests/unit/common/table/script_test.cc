@@ -43,6 +43,33 @@ class Scripts : public testing::Test {
 
 #define EXPECT_SAYS(text, part) EXPECT_PRED_FORMAT2(testing::IsSubstring, part, text)
 
+TEST_F(Scripts, AMigrationGeneratesNoIdsForRowsThatItReads) {
+  const std::string create = "MIGRATION 1 'copy'; CREATE TABLE u(id INTEGER PRIMARY KEY, note);";
+  EXPECT_SAYS(refused(create + "INSERT INTO u(note) SELECT note FROM t"), "cannot generate ids");
+  desk.define(create + "PRAGMA defer_foreign_keys = ON; INSERT INTO u(note) VALUES('from');" +
+              "INSERT INTO u SELECT k, note FROM t");
+  expect_everywhere("SELECT note FROM u ORDER BY 1", "a\nfrom\n");
+}
+
+TEST_F(Scripts, ADropFreesRowsThatASnapshotHas) {
+  desk.define("CREATE TABLE big(k INTEGER PRIMARY KEY, v); CREATE TABLE rest(k PRIMARY KEY, v)");
+  desk.write(
+      "INSERT INTO big VALUES(1, zeroblob(5000)); INSERT INTO rest VALUES(1, zeroblob(9000))");
+  desk.compact();
+  const auto snapshot_bytes = [&] {
+    desk.log().clear();
+    do {
+      desk.keep(desk.tables().compact({.bytes_min = 1000}));
+    } while (desk.tables().compacting());
+    std::size_t bytes = 0;
+    for (const Entry& entry : desk.log()) bytes += std::get<TableOp>(entry.ops[0]).cbor.size();
+    return bytes;
+  };
+  EXPECT_EQ(snapshot_bytes(), 0U);
+  desk.define("DROP TABLE big");
+  EXPECT_NEAR(snapshot_bytes(), 9500, 500);
+}
+
 TEST_F(Scripts, ARenameLosesNoOfflineWrite) {
   desk.define(
       "ALTER TABLE t RENAME TO u; ALTER TABLE u RENAME c TO d; ALTER TABLE u RENAME k TO c");
