@@ -162,6 +162,7 @@ class LogStore {
   Result<std::optional<SegmentRecord>> winner(const LogRow& row, const SegmentRecord& segment,
                                               const Difference& parting);
   Result<std::optional<LogState::Sealed>> end_of(const LogRow& row);
+  Result<bool> is_revoked(const NodeId& node);
   Result<bool> add_replaced(const LogId& log, Interval snapshot, std::vector<OldSegment>& found);
   Result<std::optional<Hash>> hash_at(const LogRow& row, Seq seq);
   Result<void> set_aside(LogRow& row, Seq from, const SegmentInfo& winner, Seq parting);
@@ -209,6 +210,7 @@ class LogStore {
   std::int64_t last_segment_ = 0;  // the greatest segment id ever used
   std::int64_t scrubbed_ = 0;      // id of the segment that scrub() read last
   std::int64_t scrubbed_part_ = 0, scrubbed_chunk_ = 0, scrubbed_series_ = 0;
+  std::uint64_t replaced_cost_ = 0;  // bytes that add_replaced() has read beyond its allowance
   Compactor compactor_;
   bool has_blocks_ = false;
   std::optional<IdleBytes> idle_block_bytes_;  // empty after a change

@@ -90,6 +90,11 @@ Result<void> roll_back_snapshot(Connection& db, const LogState& before, std::int
   return note_snapshot(db, found);
 }
 
+Result<bool> LogStore::is_revoked(const NodeId& node) {
+  DUNLIN_ASSIGN(Statement select, db_.cached("SELECT 1 FROM revocations WHERE node = ?1"));
+  return select.with(node.bytes).step();
+}
+
 // Adds the entries of other logs that a stored snapshot in `log` replaces. Each of these logs keeps
 // the segment with its last entry, which proves the head to other nodes. Returns whether all are
 // deleted already.
@@ -97,27 +102,29 @@ Result<bool> LogStore::add_replaced(const LogId& log, Interval snapshot,
                                     std::vector<OldSegment>& found) {
   constexpr std::uint64_t kTailBytes = 512 << 10;  // a snapshot names the logs at its end
   DUNLIN_ASSIGN(const std::vector<StoredSegment> tail, read(log, snapshot, kTailBytes));
-  std::vector<Replaces::Log> named;
+  std::map<LogId, Seq> named;
   for (const StoredSegment& segment : tail) {
+    replaced_cost_ += segment.bytes.size();
     DUNLIN_ASSIGN(const std::vector<Entry> entries, entries_of(segment.bytes));
     for (const Entry& entry : entries) {
       const std::optional<Replaces> replaces = replaces_in(entry, log.track);
-      if (replaces && replaces->snapshot.first == snapshot.first && entry.seq < snapshot.last)
-        named.insert(named.end(), replaces->logs.begin(), replaces->logs.end());
+      if (!replaces || replaces->snapshot.first != snapshot.first || entry.seq >= snapshot.last)
+        continue;
+      replaced_cost_ += replaces->logs.size() * sizeof(Replaces::Log);
+      for (const auto& [id, last] : replaces->logs) named.emplace(id, last);
     }
   }
-  DUNLIN_ASSIGN(Statement select_revoked, db_.prepare("SELECT 1 FROM revocations WHERE node = ?1"));
   bool done = true;
   for (const auto& [id, last] : named) {
     if (id == log) continue;
     const LogState* const other = state(id);
     if (other != nullptr && other->released().contains(last)) continue;
-    DUNLIN_ASSIGN(const bool revoked, select_revoked.with(id.node.bytes).step());
-    select_revoked.reset();
+    DUNLIN_ASSIGN(const bool revoked, is_revoked(id.node));
     if (other == nullptr || !other->held().contains(last) || (id.node != log.node && !revoked)) {
       done = false;  // the last entry or the revocation may still arrive
       continue;
     }
+    replaced_cost_ += std::min<std::uint64_t>(log_bytes(id), kSegmentBytesMax);
     DUNLIN_ASSIGN(const std::optional<Release> release, release_before(*this, id, last));
     if (!release || other->released().contains(release->interval)) continue;
     done = false;
@@ -132,6 +139,10 @@ Result<std::vector<OldSegment>> LogStore::obsolete_segments(Role role) {
   std::vector<OldSegment> found;
   DUNLIN_ASSIGN(const auto snapshots, read_snapshots(db_));
   if (snapshots.empty()) return found;
+  // A hostile snapshot may name logs that it never gets to replace, so limit the work for them.
+  constexpr std::uint64_t kAllowance = 256 << 10;
+  replaced_cost_ -= std::min(replaced_cost_, kAllowance);
+  const bool rests = replaced_cost_ > 0;
   for (const auto& [log, row] : rows_) {
     if (!holds_tables(log.track)) continue;
     const auto known = snapshots.find(snapshot_key(log));
@@ -143,11 +154,12 @@ Result<std::vector<OldSegment>> LogStore::obsolete_segments(Role role) {
     }
     // A snapshot that a revocation has taken back replaces nothing.
     DUNLIN_ASSIGN(const std::optional<LogState::Sealed> end, end_of(row));
-    if (end && end->last < known->second.last) continue;
+    DUNLIN_ASSIGN(const bool revoked, is_revoked(log.node));
+    if (end ? end->last < known->second.last : revoked) continue;
     Seq keep = known->second.first;
     const Seq safe = role == Role::agent && is_own(log) ? row.state.acked().prefix() : kSeqMax;
     keep = std::min(keep, safe + 1);
-    DUNLIN_ASSIGN(const bool others_done, safe < known->second.last
+    DUNLIN_ASSIGN(const bool others_done, rests || safe < known->second.last
                                               ? Result<bool>(false)
                                               : add_replaced(log, known->second, found));
     DUNLIN_ASSIGN(const std::optional<Release> release, release_before(*this, log, keep));

@@ -222,9 +222,15 @@ Result<Tables::Compaction> Tables::plan_compaction(Track track) {
     DUNLIN_ASSIGN(const LogCursor cursor, store_->cursor(log));
     // The rows of a log that was replaced before may exist only in a log that is replaced now.
     if (ended == ended_.end() && cursor.replaced == 0) continue;
+    // Another node repeats its former epochs itself until it is revoked.
+    const auto of_node = ended_.lower_bound({log.node, {}, {}});
+    const bool foreign = log.node != own.node;
+    if (foreign && (of_node == ended_.end() || of_node->first.node != log.node)) continue;
     plan.logs.insert(log);
     const bool whole = ended != ended_.end() && cursor.present().prefix() >= ended->second;
-    const Seq last = std::max(cursor.replaced, whole ? ended->second : 0);
+    // A revoked node may have named an end that its log never had.
+    const Seq last =
+        whole && foreign ? ended->second : std::max(cursor.replaced, whole ? ended->second : 0);
     if (last > 1) plan.replaces.push_back({log, last});  // the last entry stays anyway
     if (last > std::max<Seq>(cursor.replaced, 1)) plan.other_bytes += cursor.bytes;
   }

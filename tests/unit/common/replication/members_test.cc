@@ -624,7 +624,8 @@ TEST_F(IntroducedTest, NeedACertificateOfTheAuthority) {
 TEST_F(IntroducedTest, KeepTheirFirstCertificate) {
   const Bytes own = certificate(*far_, *authority_);
   ASSERT_TRUE(members_.admit(hello_of(*far_, own)).value());
-  const Bytes other = simulation::fixed_certificate(*authority_, {far_->node(), true, "far"});
+  const Bytes other =
+      simulation::fixed_certificate(*authority_, {far_->node(), false, "far", true});
   EXPECT_EQ(members_.introduce(other).value(), std::nullopt);
   EXPECT_EQ(*members_.certificate_of(far_->node()), own) << "others change nothing of it";
 }
