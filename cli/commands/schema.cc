@@ -15,6 +15,7 @@ namespace dunlin::cli {
 namespace {
 
 constexpr std::size_t kPlanRowsOfTable = 5;  // a plan shows this many changed rows of each table
+constexpr char kFileInFolder[] = "migration.sql";  // Prisma has a folder for each migration
 
 struct MigrationFile {
   std::string path;
@@ -27,7 +28,7 @@ Error in_file(const MigrationFile& file, const Error& error) {
 }
 
 Result<MigrationFile> read_migration(const std::filesystem::path& path) {
-  std::string name = path.stem();
+  std::string name = path.filename() == kFileInFolder ? path.parent_path().filename() : path.stem();
   if (name.ends_with(".up")) name.resize(name.size() - 3);
   const std::string digits = name.substr(0, name.find_first_not_of("0123456789"));
   const std::int64_t number = number_from<std::int64_t>(digits).value_or(0);
@@ -40,6 +41,9 @@ Result<MigrationFile> read_migration(const std::filesystem::path& path) {
   for (const char c : name) script.append(c == '\'' ? 2 : 1, c);
   DUNLIN_ASSIGN(std::string sql, read_small_file(path));
   if (sql.starts_with("\xef\xbb\xbf")) sql.erase(0, 3);  // a byte-order mark
+  // Files of dbmate, goose and sql-migrate end with the statements that undo them.
+  for (const char* down : {"\n-- migrate:down", "\n-- +goose down", "\n-- +migrate down"})
+    sql.resize(std::min(sql.size(), lower(sql).find(down)));
   // The file may end in a comment, or without a semicolon.
   return MigrationFile{path, number, script + "'; " + sql + "\n;\n"};
 }
@@ -49,9 +53,12 @@ Result<std::map<std::int64_t, MigrationFile>> read_migrations(const std::string&
   std::map<std::int64_t, MigrationFile> files;
   std::error_code failed;
   for (const auto& entry : std::filesystem::directory_iterator(folder, failed)) {
-    const std::string name = entry.path().filename();
+    std::filesystem::path path = entry.path();
+    if (std::error_code none; std::filesystem::exists(path / kFileInFolder, none))
+      path /= kFileInFolder;
+    const std::string name = path.filename();
     if (!name.ends_with(".sql") || name.ends_with(".down.sql") || name.starts_with('.')) continue;
-    DUNLIN_ASSIGN(const MigrationFile file, read_migration(entry.path()));
+    DUNLIN_ASSIGN(const MigrationFile file, read_migration(path));
     if (const auto [other, added] = files.emplace(file.number, file); !added)
       return {Errc::invalid_argument,
               other->second.path + " and " + file.path + " have the same number"};

@@ -82,6 +82,11 @@ std::string advice_for(const Error& error, const std::string& sql, const Target&
   if ((error.reason == query::kNoSuchColumn || error.reason == query::kNoSuchStream) &&
       reads_readings(sql, node))
     return "; `dunlin streams` lists the exact names of tags and fields";
+  if (error.code == Errc::invalid_argument && has_pattern(sql, R"(\bon\s+conflict\s*\()"))
+    return "; here ON CONFLICT can name only the primary key, not a UNIQUE column";
+  if (has_pattern(sql, R"(^\s*(pragma|analyze|vacuum)\b[^;]*;?\s*$)"))
+    return "; Dunlin maintains its files itself, and `dunlin schema` shows tables and their "
+           "version";
   return "";
 }
 
@@ -92,7 +97,9 @@ Error with_sql_advice(Error error, const std::string& sql, const Target& node) {
   return error;
 }
 
-void warn_of_text_times(const std::string& sql, const Target& node) {
+void warn_of_pitfalls(const std::string& sql, const Target& node) {
+  if (has_pattern(sql, R"(\bfrom\s+sqlite_(master|schema)\b)"))
+    std::fputs("Warning: this lists the tables of the log. Yours are in dunlin_schema.\n", stderr);
   const bool compared =
       has_pattern(sql, R"(\btime\s*([<>=]+|between|like)\s*('[0-9]{4}-|date(time)?\())");
   const bool formatted =

@@ -436,7 +436,10 @@ TEST(SharedTables, MigrationsApplyOnceAndTheSchemaNamesDevicesThatAreBehind) {
     return after_replication(
         [&] { return gateway.dunlin({"schema"}).text.find(text) != text.npos; });
   };
-  put("001_stock.sql", "BEGIN; CREATE TABLE stock(item TEXT PRIMARY KEY); COMMIT;");
+  std::filesystem::create_directory(folder + "/001_stock");
+  put("001_stock/migration.sql",
+      "BEGIN; CREATE TABLE stock(item TEXT PRIMARY KEY); COMMIT;\n-- migrate:down\nDROP TABLE "
+      "stock");
   put("001_stock.down.sql", "DROP TABLE stock");
   put("2_van's.up.sql", "INSERT INTO stock VALUES(1), (2), (3), (4), (5), (6), (7) -- seeds");
   put("10_typo.sql", "ALTER TABLE stok ADD COLUMN colour TEXT");
