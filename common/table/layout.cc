@@ -204,29 +204,36 @@ Result<void> show_schema(storage::Connection& db, const Schema& schema) {
 
 }  // namespace
 
-std::string orphans_query(const Table& table, const Schema& schema) {
-  std::string row, all;
+std::string orphans_query(const Table& table, const Table::ForeignKey& key, const Schema& schema) {
+  const Table* const parent = schema.find_name(key.parent);
+  std::string row, names, set, same;
   for (const std::string& name : key_names(table))
     row += (row.empty() ? "" : " || ', ' || ") + ("child." + in_quotes(name));
-  for (const Table::ForeignKey& key : table.foreign_keys) {
-    if (!key.valid) continue;
-    const Table* const parent = schema.find_name(key.parent);
-    std::string names, set, same;
-    for (std::size_t i = 0; i < key.columns.size(); ++i) {
-      const std::string column = "child." + in_quotes(key.columns[i]);
-      names += (i == 0 ? "" : ", ") + key.columns[i];
-      set += " AND " + column + " NOT NULL";
-      if (parent != nullptr)
-        same += " AND parent." + in_quotes(parent->definition.key[i].name) + " = +" + column;
-    }
-    all += std::string(all.empty() ? "" : " UNION ALL ") + "SELECT '" + table.name + "', " + row +
-           ", '" + names + "', '" + key.parent + "' FROM " + in_quotes(table.name) +
-           " child WHERE true" + set;
+  for (std::size_t i = 0; i < key.columns.size(); ++i) {
+    const std::string column = "child." + in_quotes(key.columns[i]);
+    names += (i == 0 ? "" : ", ") + key.columns[i];
+    set += " AND " + column + " NOT NULL";
     if (parent != nullptr)
-      all += " AND NOT EXISTS (SELECT 1 FROM " + in_quotes(key.parent) + " parent WHERE true" +
-             same + ")";
+      same += " AND parent." + in_quotes(parent->definition.key[i].name) + " = +" + column;
+  }
+  if (parent != nullptr)
+    set += " AND NOT EXISTS (SELECT 1 FROM " + in_quotes(key.parent) + " parent WHERE true" + same +
+           ")";
+  return "SELECT '" + table.name + "', " + row + ", '" + names + "', '" + key.parent + "' FROM " +
+         in_quotes(table.name) + " child WHERE true" + set;
+}
+
+std::string orphans_query(const Table& table, const Schema& schema) {
+  std::string all;
+  for (const Table::ForeignKey& key : table.foreign_keys) {
+    if (key.valid) all += (all.empty() ? "" : " UNION ALL ") + orphans_query(table, key, schema);
   }
   return all;
+}
+
+Error orphan_error() {
+  return {Errc::invalid_argument,
+          "FOREIGN KEY constraint failed: the write leaves a row without the parent that it names"};
 }
 
 Result<void> lay_out(storage::Connection& db, const TableList& former, const Schema& schema) {

@@ -13,5 +13,9 @@ Result<void> lay_out(storage::Connection& db, const TableList& former, const Sch
 // Returns a query for the rows whose foreign key has no parent, with the columns `table`, `row`,
 // `column` and `parent`. Returns "" for a table without foreign keys.
 std::string orphans_query(const Table& table, const Schema& schema);
+// Returns that query for one valid foreign key. The caller may append conditions with AND.
+std::string orphans_query(const Table& table, const Table::ForeignKey& key, const Schema& schema);
+// Returns the error for a local write that would make an orphan.
+Error orphan_error();
 
 }  // namespace dunlin::table

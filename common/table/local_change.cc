@@ -6,6 +6,7 @@
 #include "common/base/utf8.h"
 #include "common/log/limits.h"
 #include "common/manage/fleet_schema.h"
+#include "common/table/layout.h"
 
 namespace dunlin::table {
 
@@ -55,7 +56,8 @@ Result<void> LocalChange::read(Recorder::Rows recorded) {
     DUNLIN_TRY(read_row(std::move(row), place.second));
     if (rows_.size() > kChangeRowsMax)
       return {Errc::too_large,
-              "the write changes more than 1000 rows; split it, or fill a new column: ADD COLUMN "
+              "the write changes more than 1000 rows; split it, use `dunlin import --table`, or "
+              "fill a new column: ADD COLUMN "
               "and UPDATE in one script take any number of rows"};
   }
   return {};
@@ -159,15 +161,50 @@ Result<void> LocalChange::check(const Row& row) const {
   return {};
 }
 
+bool LocalChange::Row::sets_any(const std::vector<std::string>& names) const {
+  if (action != SQLITE_UPDATE) return action == SQLITE_INSERT;
+  return std::ranges::any_of(names, [&](const std::string& name) {
+    const std::optional<std::size_t> column = table->column(name);
+    return column && changes(*column);
+  });
+}
+
+Result<void> LocalChange::check_foreign_keys() {
+  // Binds the key of each chosen row to a query for orphans.
+  const auto probe = [&](const std::string& query, auto chosen) -> Result<void> {
+    storage::Statement select;
+    for (const Row& row : rows_) {
+      if (!chosen(row)) continue;
+      if (!select.prepared()) {
+        DUNLIN_ASSIGN(select, store_.db().prepare(query));
+      }
+      for (std::size_t i = 0; i < row.key.size(); ++i)
+        bind_value(select.raw(), static_cast<int>(i + 1), row.key[i]);
+      DUNLIN_ASSIGN(const bool found, select.step());
+      if (found) return orphan_error();
+      select.reset();
+    }
+    return {};
+  };
+  for (const auto& child : store_.schema().tables()) {
+    for (const Table::ForeignKey& key : child->foreign_keys) {
+      if (!key.valid) continue;
+      std::string query = orphans_query(*child, key, store_.schema());
+      DUNLIN_TRY(probe(query + " AND " + child->key_condition(), [&](const Row& row) {
+        return row.table == child.get() && row.sets_any(key.columns);
+      }));
+      for (const std::string& column : key.columns) query += " AND \"" + column + "\" = ?";
+      DUNLIN_TRY(probe(query, [&](const Row& row) {
+        return row.action == SQLITE_DELETE && row.table->name == key.parent;
+      }));
+    }
+  }
+  return {};
+}
+
 Result<void> LocalChange::check_unique(const Row& row) {
-  for (std::size_t i = 0; i < row.table->unique.size() && row.action != SQLITE_DELETE; ++i) {
-    const auto changes = [&](const std::string& name) {
-      const std::optional<std::size_t> column = row.table->column(name);
-      return column && row.changes(*column);
-    };
-    const bool written =
-        row.action == SQLITE_INSERT || std::ranges::any_of(row.table->unique[i].columns, changes);
-    if (!written) continue;
+  for (std::size_t i = 0; i < row.table->unique.size(); ++i) {
+    if (!row.sets_any(row.table->unique[i].columns)) continue;
     DUNLIN_ASSIGN(const auto twins, store_.twins(*row.table, i, row.key));
     if (twins.empty()) continue;
     return refused(Errc::exists, *row.table, row.key,

@@ -16,6 +16,9 @@ class LocalChange {
 
   // Reads the present values of the recorded rows, and checks them.
   Result<void> read(Recorder::Rows recorded);
+  // Refuses rows that make an orphan. SQLite only counts orphans, so it misses a new one if the
+  // write also removes one that a merge has made. Call it after read().
+  Result<void> check_foreign_keys();
   // Writes `user` into the column `requested_by` of each row that was written to a table fleet_*,
   // whatever the statement put there. Does nothing if `user` is empty. Call it after read().
   Result<void> record_user(const std::string& user);
@@ -33,6 +36,8 @@ class LocalChange {
     RowState state;
 
     bool changes(std::size_t column) const { return before[column] != after[column]; }
+    // Returns whether the write inserts the row, or changes one of these columns.
+    bool sets_any(const std::vector<std::string>& names) const;
   };
 
   Result<void> read_row(Recorder::Row recorded, Bytes key_cbor);

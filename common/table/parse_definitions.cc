@@ -96,6 +96,9 @@ Result<Declared> read_type(const std::string& declared) {
     out.type = found;
     break;
   }
+  // Clients send decimals as text, which must compare as a number.
+  const bool fraction = type.find(',') != std::string::npos && !type.ends_with(", 0 ) ");
+  if (type == "decimal " || (out.type == Type::any && fraction)) out.type = Type::real;
   return out;
 }
 

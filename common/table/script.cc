@@ -5,6 +5,7 @@
 #include "common/base/text.h"
 #include "common/log/limits.h"
 #include "common/table/change_applier.h"
+#include "common/table/layout.h"
 #include "common/table/parse_definitions.h"
 #include "common/table/tables.h"
 
@@ -39,6 +40,7 @@ class Tables::Script {
     if (invalid_keys() > invalid)
       return {Errc::invalid_argument,
               "a foreign key must name the PRIMARY KEY of a table that is not built in or agreed"};
+    DUNLIN_TRY(check_references());
     DUNLIN_TRY(tables_.check_quota(used));
     if (!rows_.empty()) DUNLIN_TRY(apply_again());
     if (!change_.definitions.empty())
@@ -193,32 +195,75 @@ class Tables::Script {
     return {};
   }
 
+  Result<void> refuse_rows(const std::string& query, Error error) {
+    DUNLIN_ASSIGN(const std::int64_t found,
+                  store_.db().query_integer("SELECT EXISTS(" + query + ")"));
+    return found != 0 ? Result<void>(std::move(error)) : Result<void>();
+  }
+  static std::string rows_of(const Table& table) {
+    return "SELECT 1 FROM main.\"" + table.name + "\" WHERE true";
+  }
+
+  Result<void> check_unique(const Table& table, const std::vector<std::string>& names) {
+    std::string query = rows_of(table);
+    for (const std::string& name : names) query += " AND \"" + name + "\" NOT NULL";
+    return refuse_rows(
+        query + " GROUP BY " + quoted_list(names) + " HAVING count(*) > 1",
+        {Errc::exists, "rows of " + table.name + " have equal values in " + quoted_list(names)});
+  }
+
   // Refuses a constraint that the present rows break, as SQLite does.
   Result<void> check_rows(const Definition& definition, bool filled) {
     const auto* const change = std::get_if<Alteration>(&definition);
     const Table* const table = change != nullptr ? schema_.find(change->table) : nullptr;
     if (table == nullptr) return {};
-    std::string query = "SELECT 1 FROM main.\"" + table->name + "\" WHERE true";
-    Error broken{Errc::invalid_argument,
-                 table->name +
-                     " has rows, so a new column needs a constant DEFAULT for NOT NULL, and"
-                     " cannot have another kind of DEFAULT"};
-    if (change->kind == Kind::unique) {
-      std::vector<std::string> names;
-      for (const DefinitionId id : change->ids)
-        query += " AND \"" + names.emplace_back(table->name_of(id)) + "\" NOT NULL";
-      query += " GROUP BY " + quoted_list(names) + " HAVING count(*) > 1";
-      broken = {Errc::exists,
-                "rows of " + table->name + " have equal values in " + quoted_list(names)};
-    } else if (filled || (change->kind != Kind::not_null && change->kind != Kind::default_value) ||
-               !table->column(change->ids[0])) {
-      return {};
-    } else {
-      query += " AND \"" + table->name_of(change->ids[0]) + "\" IS NULL";
+    std::vector<std::string> names;
+    for (const DefinitionId id : change->ids) names.push_back(table->name_of(id));
+    if (change->kind == Kind::unique) return check_unique(*table, names);
+    if (change->kind == Kind::fill || change->kind == Kind::foreign_key)
+      referring_.emplace(table->id, change->ids[0]);
+    if (change->kind == Kind::fill) return check_filled(*table, names[0]);
+    for (const Expression& check : table->checks) {
+      if (check.id == id_of(definition)) return check_holds(*table, check);
     }
-    DUNLIN_ASSIGN(const std::int64_t found,
-                  store_.db().query_integer("SELECT EXISTS(" + query + ")"));
-    return found != 0 ? Result<void>(broken) : Result<void>();
+    if (filled || (change->kind != Kind::not_null && change->kind != Kind::default_value) ||
+        !table->column(change->ids[0]))
+      return {};
+    return refuse_rows(
+        rows_of(*table) + " AND \"" + names[0] + "\" IS NULL",
+        {Errc::invalid_argument,
+         table->name + " has rows, so a new column needs a constant DEFAULT for NOT NULL, and"
+                       " cannot have another kind of DEFAULT"});
+  }
+
+  Result<void> check_holds(const Table& table, const Expression& check) {
+    const std::string text = table.text_of(check);
+    return refuse_rows(rows_of(table) + " AND (" + text + ") IS FALSE",
+                       {Errc::invalid_argument, table.name + ": CHECK constraint failed: " + text});
+  }
+
+  Result<void> check_filled(const Table& table, const std::string& column) {
+    for (const Expression& check : table.checks) {
+      if (mentions(table.text_of(check), column)) DUNLIN_TRY(check_holds(table, check));
+    }
+    for (const IndexDefinition& index : table.unique) {
+      if (std::ranges::count(index.columns, column) > 0)
+        DUNLIN_TRY(check_unique(table, index.columns));
+    }
+    return {};
+  }
+
+  // Checks the foreign keys of the columns that got their values from a fill or a DEFAULT.
+  Result<void> check_references() {
+    for (const auto& [id, column] : referring_) {
+      const Table* const table = schema_.find(id);
+      if (table == nullptr || tables_.running_.allows_orphans) continue;
+      for (const Table::ForeignKey& key : table->foreign_keys) {
+        if (key.valid && std::ranges::count(key.columns, table->name_of(column)) > 0)
+          DUNLIN_TRY(refuse_rows(orphans_query(*table, key, schema_), orphan_error()));
+      }
+    }
+    return {};
   }
 
   // Runs the statements since the last definition, and adds their rows to those of earlier ones.
@@ -302,7 +347,8 @@ class Tables::Script {
   Change change_;
   std::string pending_;           // the statements that change rows, since the last definition
   std::set<DefinitionId> fresh_;  // the added columns that no statement has written yet
-  std::map<DefinitionId, std::map<Bytes, Row>> rows_;  // by table and encode_key()
+  std::set<std::pair<DefinitionId, DefinitionId>> referring_;  // tables and columns
+  std::map<DefinitionId, std::map<Bytes, Row>> rows_;          // by table and encode_key()
   std::optional<std::int64_t> own_id_;  // from the first migration on: the node's own next id
 };
 

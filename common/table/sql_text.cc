@@ -113,6 +113,9 @@ std::string quoted_list(const std::vector<std::string>& names) {
 Result<storage::Connection> open_scratch() {
   DUNLIN_ASSIGN(auto db, storage::Connection::open(":memory:", SQLITE_OPEN_READWRITE));
   DUNLIN_TRY(storage::enter_sandbox(db));
+  // Otherwise SQLite 3.40 refuses JSON functions in a CHECK. The sandbox still checks each
+  // function.
+  sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_TRUSTED_SCHEMA, 1, nullptr);
   return db;
 }
 

@@ -170,6 +170,7 @@ class Tables {
     std::size_t parameters = 0;  // the greatest number of parameters in a statement so far
     bool begun = false;          // BEGIN lacks its COMMIT
     bool foreign_keys = true;
+    bool allows_orphans = false;      // foreign keys were off for a part of the write
     std::set<std::string> changed;    // the tables and views that earlier parts of a script changed
     std::vector<SqlResult> readings;  // the results that dunlin_cell() returns
 
@@ -179,6 +180,7 @@ class Tables {
       parameters = 0;
       begun = false;
       foreign_keys = true;
+      allows_orphans = false;
       changed.clear();
       readings.clear();
     }

@@ -4,6 +4,7 @@
 #include "common/base/text.h"
 #include "common/base/utf8.h"
 #include "common/storage/slow_functions.h"
+#include "common/table/layout.h"
 #include "common/table/local_change.h"
 #include "common/table/tables.h"
 
@@ -75,6 +76,13 @@ std::string with_numbered_parameters(std::string_view sql) {
 void answer_with(sqlite3_context* context, std::optional<std::int64_t> value, const char* error) {
   if (value) return sqlite3_result_int64(context, *value);
   sqlite3_result_error(context, error, -1);
+}
+
+// Returns whether the transaction has made more orphans than it has removed.
+bool counts_orphans(sqlite3* db) {
+  int broken = 0, highest = 0;
+  sqlite3_db_status(db, SQLITE_DBSTATUS_DEFERRED_FKS, &broken, &highest, 0);
+  return broken != 0;
 }
 
 bool changes_a_counter(const Change& change) {
@@ -196,6 +204,9 @@ Result<Change> Tables::record(std::span<const Sql> statements, UtcMicros now) {
   DUNLIN_ASSIGN(const std::int64_t used, store_->used_by(self_.log.node));
   LocalChange local(*store_, self_, log);
   DUNLIN_TRY(local.read(std::move(rows)));
+  // While SQLite counts an orphan, a later part of a script may still insert its parent.
+  if (foreign_keys && !running_.allows_orphans && !counts_orphans(db))
+    DUNLIN_TRY(local.check_foreign_keys());
   if (!statements.empty()) DUNLIN_TRY(local.record_user(statements.front().user));
   DUNLIN_ASSIGN(Change change, local.build(now));
   DUNLIN_TRY(check_quota(used));
@@ -229,6 +240,11 @@ Result<bool> Tables::control(std::string_view statement) {
     return {Errc::invalid_argument, "each BEGIN needs one COMMIT in the same write"};
   }
   const std::vector<storage::Word> words = storage::words_of(statement);
+  // A dump of SQLite has these statements for its own counters and statistics.
+  const bool own_table = is(words, 2, "sqlite_sequence") || is(words, 2, "sqlite_stat1");
+  if (first->text == "analyze" ||
+      (own_table && (first->text == "insert" || first->text == "delete")))
+    return true;
   // Foreign keys are always checked at the end of a write.
   if (first->text == "pragma" && is(words, 1, "defer_foreign_keys")) return true;
   if (first->text != "pragma" || !is(words, 1, "foreign_keys") || words.size() < 4) return false;
@@ -236,6 +252,7 @@ Result<bool> Tables::control(std::string_view statement) {
   running_.foreign_keys = value == "on" || value == "1" || value == "true" || value == "yes";
   if (!running_.foreign_keys && value != "off" && value != "0" && value != "false" && value != "no")
     return {Errc::invalid_argument, "PRAGMA foreign_keys is ON or OFF"};
+  running_.allows_orphans = running_.allows_orphans || !running_.foreign_keys;
   if (running_.recorder)
     sqlite3_db_config(store_->db().raw(), SQLITE_DBCONFIG_ENABLE_FKEY, int{running_.foreign_keys},
                       nullptr);
@@ -251,11 +268,8 @@ Result<void> Tables::check_end(const Sql& sql) {
     return {Errc::invalid_argument, "the statement has " + count_of(used, "parameter") +
                                         ", but got " + count_of(sql.values.size(), "value") + ": " +
                                         sql.text};
-  int broken = 0, highest = 0;
-  sqlite3_db_status(store_->db().raw(), SQLITE_DBSTATUS_DEFERRED_FKS, &broken, &highest, 0);
-  if (broken == 0) return {};
-  return {Errc::invalid_argument,
-          "FOREIGN KEY constraint failed: the write leaves a row without the parent that it names"};
+  if (counts_orphans(store_->db().raw())) return orphan_error();
+  return {};
 }
 
 // Executes each statement of `sql` in order. Stops at one that lacks values; see check_end().

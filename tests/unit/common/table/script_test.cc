@@ -67,7 +67,25 @@ TEST_F(Scripts, ADropFreesRowsThatASnapshotHas) {
   };
   EXPECT_EQ(snapshot_bytes(), 0U);
   desk.define("DROP TABLE big");
-  EXPECT_NEAR(snapshot_bytes(), 9500, 500);
+  EXPECT_NEAR(static_cast<double>(snapshot_bytes()), 9500, 500);
+}
+
+TEST_F(Scripts, TheOperatorReplacesOnlyLogsOfRevokedNodesUpToTheirTrueEnd) {
+  Replica chief{5, Role::fleet_operator};
+  for (const char* sql : {"UPDATE t SET c = 1", "UPDATE t SET c = 2"}) van.write(sql);
+  exchange({&chief, &desk, &van});
+  Author later = van.self();
+  later.log.epoch.value += 1;
+  chief.apply(later, {{1, Hlc{}, {replaces_op(1, {{{van.self().log, 1000}}})}}});
+  const auto named_end = [&] {
+    chief.write("UPDATE t SET note = note || 'x'");
+    chief.compact();
+    const auto replaces = replaces_in(chief.log().back(), kTablesTrack);
+    return replaces ? replaces->logs.at(0).last : 0;
+  };
+  EXPECT_EQ(named_end(), 0U);
+  chief.tables().set_ended(van.self().log, 2);
+  EXPECT_EQ(named_end(), 2U);
 }
 
 TEST_F(Scripts, ARenameLosesNoOfflineWrite) {
@@ -152,6 +170,28 @@ TEST_F(Scripts, ChecksForeignKeysLocallyAndKeepsOrphansOfAMerge) {
   const Result<Written> orphans = desk.tables().write(Sql{"SELECT * FROM orphans"}, kNow);
   ASSERT_TRUE(orphans.ok()) << orphans.error().message();
   EXPECT_EQ(orphans->returned.rows, (std::vector<SqlValues>{{"child", 2, "t", "parent"}}));
+
+  // Removing that orphan must not make up for a new one.
+  desk.define(
+      "CREATE TABLE pet(id PRIMARY KEY, t REFERENCES parent);"
+      " INSERT INTO parent(k) VALUES(5); INSERT INTO pet VALUES(1, 5)");
+  for (const char* sql : {"INSERT INTO child VALUES(3, 7); DELETE FROM child WHERE id = 2",
+                          "UPDATE pet SET t = 7; INSERT INTO parent(k) VALUES(1)",
+                          "DELETE FROM parent; DELETE FROM child"})
+    EXPECT_SAYS(desk.refusal(sql), "FOREIGN KEY constraint failed") << sql;
+  desk.write("PRAGMA foreign_keys = OFF; UPDATE pet SET t = 7; PRAGMA foreign_keys = ON");
+}
+
+TEST_F(Scripts, AFillKeepsTheConstraintsOfItsColumn) {
+  desk.define("INSERT INTO t VALUES(2, 10, 'b'); CREATE TABLE notes(name TEXT PRIMARY KEY)");
+  EXPECT_SAYS(refused("ALTER TABLE t ADD x CHECK(x < 2); UPDATE t SET x = k"), "CHECK");
+  EXPECT_SAYS(refused("ALTER TABLE t ADD x DEFAULT 1 CHECK(x = k)"), "CHECK");
+  EXPECT_SAYS(refused("ALTER TABLE t ADD x; CREATE UNIQUE INDEX i ON t(x); UPDATE t SET x = c"),
+              "equal values");
+  const std::string refer = "ALTER TABLE t ADD x REFERENCES notes; UPDATE t SET x = note;";
+  EXPECT_SAYS(refused(refer), "FOREIGN KEY");
+  desk.define(refer + "INSERT INTO notes VALUES('a'), ('b')");
+  expect_everywhere("SELECT x FROM t", "a\nb\n");
 }
 
 TEST_F(Scripts, TakesTheUsualClausesAndPrintsASchemaThatRunsAgain) {
@@ -174,6 +214,17 @@ TEST_F(Scripts, TakesTheUsualClausesAndPrintsASchemaThatRunsAgain) {
   EXPECT_EQ(desk.query("SELECT count(*) FROM dunlin_schema WHERE type = 'index'"), "1\n");
   expect_everywhere("SELECT length(id), length(created), \"order\", price FROM post",
                     "16|19|0.001|4.99\n");
+}
+
+TEST_F(Scripts, TakesADumpWithDecimalsAndJson) {
+  desk.define(
+      "CREATE TABLE a(id INTEGER PRIMARY KEY AUTOINCREMENT, p NUMERIC(10,2), j "
+      "CHECK(json_valid(j)));"
+      " INSERT INTO a VALUES(1, '0.99', '{}'), (2, 20, '[]'); ANALYZE sqlite_schema;"
+      " DELETE FROM sqlite_sequence; INSERT INTO sqlite_sequence VALUES('a', 2)");
+  expect_everywhere("SELECT id FROM a WHERE p > 5", "2\n");
+  EXPECT_SAYS(desk.refusal("UPDATE a SET j = '{'"), "CHECK constraint failed");
+  EXPECT_SAYS(refused("ALTER TABLE a ADD x CHECK(fts3_tokenizer(x))"), "not authorized");
 }
 
 TEST_F(Scripts, RefusesWithTheReasonAndWritesNothing) {

@@ -70,6 +70,14 @@ TEST_F(TableServiceTest, NewTablesHaveNoProblem) {
   EXPECT_EQ(feed.problems().value(), std::vector<Problem>());
 }
 
+TEST_F(TableServiceTest, TheStatusNamesOrphans) {
+  write("CREATE TABLE a(k PRIMARY KEY); CREATE TABLE b(k PRIMARY KEY, a REFERENCES a)");
+  write("PRAGMA foreign_keys = OFF; INSERT INTO b VALUES(1, 2)");
+  tables_.reset();
+  auto feed = TableFeed::open({.data_dir = folder_.path(), .self = node_->tables_log()}).value();
+  EXPECT_EQ(std::ranges::count(feed.problems().value(), "table_orphans", &Problem::code), 1);
+}
+
 TEST_F(TableServiceTest, QueriesSeeTablesBesideTheLog) {
   auto reader = query::Reader::open(folder_.file("log.db"));
   ASSERT_TRUE(reader.ok());
