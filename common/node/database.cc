@@ -276,7 +276,7 @@ void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& f
 }
 
 // Loads the certificates from the data directory, if the node's fleet uses certificates.
-Result<void> join_fleet(const std::string& data_dir, const NodeId& self,
+Result<void> join_fleet(const std::string& data_dir, const NodeId& self, Verifier& verifier,
                         storage::LogStore::Options& file, node::NodeOptions& node) {
   DUNLIN_ASSIGN(const std::optional<security::Membership> membership,
                 security::load_membership(data_dir));
@@ -284,7 +284,7 @@ Result<void> join_fleet(const std::string& data_dir, const NodeId& self,
   if (membership->certificate.node() != self)
     return {Errc::untrusted, data_dir + ": the certificate belongs to another key"};
   file.authority = membership->authority.node();
-  node.replica.admission = security::make_admission(membership->authority);
+  node.replica.admission = security::make_admission(membership->authority, &verifier);
   node.replica.certificate = membership->certificate.der();
   return {};
 }
@@ -374,7 +374,7 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   storage::LogStore::Options file = file_options(options, impl->path);
   DUNLIN_ASSIGN(node::NodeOptions node, node_options(options));
   bound_storage(options, file, node);
-  DUNLIN_TRY(join_fleet(options.data_dir, self, file, node));
+  DUNLIN_TRY(join_fleet(options.data_dir, self, *impl->verifier, file, node));
   storage::LogStore::free_room(impl->path);
   const std::string interest = gateway ? std::string() : apply_interest(options, self, file, node);
   std::vector<storage::LogStore::Salvage> salvages;

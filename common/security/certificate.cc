@@ -15,7 +15,6 @@
 #include <cstring>
 
 #include "common/base/check.h"
-#include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/security/mbedtls.h"
@@ -309,8 +308,8 @@ Result<void> parse(ByteView der, ParsedCertificate& out) {
 
 // Returns whether the key signed `body`, the first part of a certificate or request. The algorithm
 // and the signature follow it. Accepts only ECDSA with SHA-256.
-bool is_signed(const mbedtls_x509_buf& whole, const mbedtls_x509_buf& body,
-               mbedtls_pk_context& key) {
+bool is_signed(const mbedtls_x509_buf& whole, const mbedtls_x509_buf& body, ByteView public_key,
+               Verifier* verifier = nullptr) {
   unsigned char* at = body.p + body.len;
   const unsigned char* const end = whole.p + whole.len;
   mbedtls_asn1_buf algorithm{}, parameters{};
@@ -319,8 +318,10 @@ bool is_signed(const mbedtls_x509_buf& whole, const mbedtls_x509_buf& body,
     return false;
   std::size_t size = 0;
   if (mbedtls_asn1_get_bitstring_null(&at, end, &size) != 0) return false;
-  const Hash digest = sha256({body.p, body.len});
-  return mbedtls_pk_verify(&key, MBEDTLS_MD_SHA256, digest.data(), digest.size(), at, size) == 0;
+  const Result<Signature> signature = signature_from_der({at, size});
+  const std::unique_ptr<Verifier> reference = make_mbedtls_verifier();
+  if (verifier == nullptr) verifier = reference.get();
+  return signature.ok() && verifier->verify(public_key, {body.p, body.len}, *signature).ok();
 }
 
 bool is_name(std::string_view text) {
@@ -381,25 +382,18 @@ std::string Certificate::to_pem() const {
 namespace {
 
 // Returns whether the authority signed a certificate. Ignores its validity period.
-Result<bool> is_signed_by(const Certificate& certificate, const Certificate& authority) {
-  ParsedCertificate parsed, issuer;
-  DUNLIN_TRY(parse(certificate.der(), parsed));
-  DUNLIN_TRY(parse(authority.der(), issuer));
-  std::uint32_t flags = 0;
-  const int code = mbedtls_x509_crt_verify(parsed.get(), issuer.get(), nullptr, nullptr, &flags,
-                                           nullptr, nullptr);
-  constexpr std::uint32_t kTimes = MBEDTLS_X509_BADCERT_EXPIRED | MBEDTLS_X509_BADCERT_FUTURE;
-  if (code != 0 && code != MBEDTLS_ERR_X509_CERT_VERIFY_FAILED) return failed("verifying", code);
-  return (flags & ~kTimes) == 0;
+bool is_signed_by(const Certificate& certificate, const Certificate& authority,
+                  Verifier* verifier = nullptr) {
+  ParsedCertificate parsed;
+  return parse(certificate.der(), parsed).ok() &&
+         common_name_of(parsed->issuer) == authority.common_name() &&
+         is_signed(parsed->raw, parsed->tbs, authority.public_key(), verifier);
 }
 
 }  // namespace
 
 bool is_signed_by_itself(const Certificate& certificate) {
-  // Check the signature directly. is_signed_by(certificate, certificate) would not do so, because
-  // Mbed TLS skips the signature of a certificate that is itself the trust anchor.
-  ParsedCertificate parsed;
-  return parse(certificate.der(), parsed).ok() && is_signed(parsed->raw, parsed->tbs, parsed->pk);
+  return is_signed_by(certificate, certificate);
 }
 
 bool succeeds(const Certificate& newer, const Certificate& former) {
@@ -407,18 +401,17 @@ bool succeeds(const Certificate& newer, const Certificate& former) {
       newer.common_name() != former.common_name() ||
       newer.validity().until <= former.validity().until)
     return false;
-  const Result<bool> by_its_key = is_signed_by(newer, former);
-  return by_its_key.ok() && *by_its_key;
+  return is_signed_by(newer, former);
 }
 
 Result<void> verify(const Certificate& certificate, const Certificate& authority,
-                    std::optional<UtcMicros> now) {
+                    std::optional<UtcMicros> now, Verifier* verifier) {
   const auto untrusted = [](const std::string& why) { return Error{Errc::untrusted, why}; };
   if (!authority.is_authority()) return untrusted("its issuer is not an authority");
   if (!certificate.member() || certificate.is_authority())
     return untrusted("it is not the certificate of a member");
-  DUNLIN_ASSIGN(const bool ours, is_signed_by(certificate, authority));
-  if (!ours) return untrusted("the fleet's authority did not sign it");
+  if (!is_signed_by(certificate, authority, verifier))
+    return untrusted("the fleet's authority did not sign it");
   if (certificate.common_name() != certificate.node().to_string())
     return untrusted("it names another node than the one of its key");
   if (certificate.member()->fleet != authority.common_name())
@@ -435,11 +428,12 @@ namespace {
 
 class CertificateAdmission final : public Admission {
  public:
-  explicit CertificateAdmission(Certificate authority) : authority_(std::move(authority)) {}
+  CertificateAdmission(Certificate authority, Verifier* verifier)
+      : authority_(std::move(authority)), verifier_(verifier) {}
   const NodeId& authority() const override { return node_; }
   Result<Admitted> examine(ByteView der) override {
     DUNLIN_ASSIGN(const Certificate certificate, Certificate::from_der(der));
-    DUNLIN_TRY(verify(certificate, authority_, std::nullopt));
+    DUNLIN_TRY(verify(certificate, authority_, std::nullopt, verifier_));
     const Member& member = *certificate.member();
     const bool mirror = member.role == kMirrorRole;
     if (!member.is_agent() && member.role != "gateway")
@@ -460,13 +454,14 @@ class CertificateAdmission final : public Admission {
 
  private:
   Certificate authority_;
+  Verifier* verifier_;
   NodeId node_ = authority_.node();
 };
 
 }  // namespace
 
-std::unique_ptr<Admission> make_admission(Certificate authority) {
-  return std::make_unique<CertificateAdmission>(std::move(authority));
+std::unique_ptr<Admission> make_admission(Certificate authority, Verifier* verifier) {
+  return std::make_unique<CertificateAdmission>(std::move(authority), verifier);
 }
 
 namespace {
@@ -550,7 +545,7 @@ Result<Request> read_request(std::string_view pem) {
   Request request;
   DUNLIN_ASSIGN(request.public_key, public_key_of(parsed->pk));
   request.name = common_name_of(parsed->subject);
-  if (!is_signed(parsed->raw, parsed->cri, parsed->pk))
+  if (!is_signed(parsed->raw, parsed->cri, request.public_key))
     return {Errc::bad_signature, "the request was not signed with its key"};
   return request;
 }

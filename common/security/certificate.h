@@ -84,9 +84,9 @@ class Certificate {
 // Checks that the authority signed a member's certificate, that the node id matches the key, and
 // that the certificate is valid now. Pass no time if it is unknown; the check then ignores the
 // validity period. Errors: `untrusted`, `expired` (also if not valid yet), `malformed`. Makes one
-// signature check.
+// signature check, with `verifier` or else with Mbed TLS.
 Result<void> verify(const Certificate& certificate, const Certificate& authority,
-                    std::optional<UtcMicros> now);
+                    std::optional<UtcMicros> now, Verifier* verifier = nullptr);
 
 // Returns whether a certificate's own key signed it. The signature protects all fields of an
 // authority's certificate, including its validity.
@@ -97,8 +97,8 @@ bool is_signed_by_itself(const Certificate& certificate);
 bool succeeds(const Certificate& newer, const Certificate& former);
 
 // Returns the interface by which the replica checks certificates of agents and gateways. It ignores
-// validity periods.
-std::unique_ptr<Admission> make_admission(Certificate authority);
+// validity periods. A `verifier` must outlive the result.
+std::unique_ptr<Admission> make_admission(Certificate authority, Verifier* verifier = nullptr);
 
 // The fleet's certificate authority, which signs the members' certificates.
 class Authority {

@@ -1,5 +1,6 @@
 #include "common/security/keys.h"
 
+#include <mbedtls/asn1.h>
 #include <mbedtls/ecdsa.h>
 #include <mbedtls/pk.h>
 #include <sys/random.h>
@@ -20,8 +21,6 @@ namespace dunlin::security {
 namespace {
 
 constexpr std::size_t kPemBytesMax = 4096;
-// An encoded public key ends with its uncompressed curve point, which has this size.
-constexpr std::size_t kPointBytes = 65;
 
 using Mpi = MbedObject<mbedtls_mpi, mbedtls_mpi_init, mbedtls_mpi_free>;
 using Point = MbedObject<mbedtls_ecp_point, mbedtls_ecp_point_init, mbedtls_ecp_point_free>;
@@ -38,6 +37,15 @@ bool is_high(const mbedtls_mpi& s, const Curve& curve) {
   DUNLIN_CHECK(mbedtls_mpi_copy(half.get(), &curve.value.N) == 0);
   DUNLIN_CHECK(mbedtls_mpi_shift_r(half.get(), 1) == 0);
   return mbedtls_mpi_cmp_mpi(&s, half.get()) > 0;
+}
+
+Signature low_signature(Mpi& r, Mpi& s, const Curve& curve) {
+  if (is_high(s.value, curve))
+    DUNLIN_CHECK(mbedtls_mpi_sub_mpi(s.get(), &curve.value.N, s.get()) == 0);
+  Signature signature;
+  DUNLIN_CHECK(mbedtls_mpi_write_binary(r.get(), signature.data(), 32) == 0);
+  DUNLIN_CHECK(mbedtls_mpi_write_binary(s.get(), signature.data() + 32, 32) == 0);
+  return signature;
 }
 
 }  // namespace
@@ -150,12 +158,24 @@ Result<Signature> NodeKey::sign(ByteView message) {
                                  digest.size(), MBEDTLS_MD_SHA256, fill_random, nullptr) != 0) {
     return {Errc::io, "signing failed"};
   }
-  if (is_high(s.value, impl_->curve))
-    DUNLIN_CHECK(mbedtls_mpi_sub_mpi(s.get(), &group.N, s.get()) == 0);
-  Signature signature;
-  DUNLIN_CHECK(mbedtls_mpi_write_binary(r.get(), signature.data(), 32) == 0);
-  DUNLIN_CHECK(mbedtls_mpi_write_binary(s.get(), signature.data() + 32, 32) == 0);
-  return signature;
+  return low_signature(r, s, impl_->curve);
+}
+
+Result<Signature> signature_from_der(ByteView der) {
+  auto* at = const_cast<unsigned char*>(der.data());  // Mbed TLS only reads
+  const unsigned char* const end = at + der.size();
+  std::size_t size = 0;
+  const Curve curve;
+  Mpi r, s;
+  const auto read = [&](Mpi& number) {
+    return mbedtls_asn1_get_mpi(&at, end, number.get()) == 0 &&
+           mbedtls_mpi_cmp_mpi(number.get(), &curve.value.N) < 0;
+  };
+  if (mbedtls_asn1_get_tag(&at, end, &size, MBEDTLS_ASN1_CONSTRUCTED | MBEDTLS_ASN1_SEQUENCE) !=
+          0 ||
+      at + size != end || !read(r) || !read(s) || at != end)
+    return {Errc::malformed, "not a P-256 signature"};
+  return low_signature(r, s, curve);
 }
 
 namespace {

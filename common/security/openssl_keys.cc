@@ -5,7 +5,6 @@
 #include <openssl/pem.h>
 #include <openssl/x509.h>
 #include <algorithm>
-#include <vector>
 
 #include "common/base/owned.h"
 #include "common/base/sha256.h"
@@ -59,7 +58,6 @@ class OpensslSigner final : public Signer {
 };
 
 using Key = Owned<EVP_PKEY, EVP_PKEY_free>;
-using Context = Owned<EVP_MD_CTX, EVP_MD_CTX_free>;
 using EcdsaSignature = Owned<ECDSA_SIG, ECDSA_SIG_free>;
 using Number = Owned<BIGNUM, BN_free>;
 
@@ -71,7 +69,7 @@ constexpr std::uint8_t kHalfOrder[32] = {
 class OpensslVerifier final : public Verifier {
  public:
   Result<void> verify(ByteView public_key, ByteView message, const Signature& signature) override {
-    DUNLIN_ASSIGN(EVP_PKEY* const key, parsed(public_key));
+    if (!load(public_key)) return {Errc::malformed, "not a P-256 public key"};
     const Error refused{Errc::bad_signature, "the key did not make this signature"};
     if (std::lexicographical_compare(std::begin(kHalfOrder), std::end(kHalfOrder),
                                      signature.begin() + 32, signature.end())) {
@@ -86,39 +84,30 @@ class OpensslVerifier final : public Verifier {
     unsigned char der[80];
     unsigned char* end = der;
     const int size = i2d_ECDSA_SIG(pair.get(), &end);
-    const Context context(EVP_MD_CTX_new());
-    if (size <= 0 || !context ||
-        EVP_DigestVerifyInit(context.get(), nullptr, EVP_sha256(), nullptr, key) != 1 ||
-        EVP_DigestVerify(context.get(), der, static_cast<std::size_t>(size), message.data(),
-                         message.size()) != 1) {
+    const Hash digest = sha256(message);
+    const SigningContext context(EVP_PKEY_CTX_new(key_.get(), nullptr));
+    if (size <= 0 || !context || EVP_PKEY_verify_init(context.get()) != 1 ||
+        EVP_PKEY_verify(context.get(), der, static_cast<std::size_t>(size), digest.data(),
+                        digest.size()) != 1) {
       return refused;
     }
     return {};
   }
 
  private:
-  // Cache parsed keys: parsing costs as much as verifying a signature, and a gateway sees the same
-  // keys repeatedly.
-  static constexpr std::size_t kCachedKeys = 256;
-  struct Cached {
-    Bytes der;
-    Key key;
-  };
-
-  Result<EVP_PKEY*> parsed(ByteView der) {
-    const Error refused{Errc::malformed, "not a P-256 public key"};
-    if (!is_public_key_form(der)) return refused;
-    const NodeId id = node_id_of(der);
-    Cached& slot = cache_[std::hash<NodeId>{}(id) % kCachedKeys];
-    if (std::equal(der.begin(), der.end(), slot.der.begin(), slot.der.end())) return slot.key.get();
+  // Parsing a key costs more than verifying a signature. So only the first key is parsed, and later
+  // ones replace its point. Both ways check that the point is on the curve.
+  bool load(ByteView der) {
+    if (!is_public_key_form(der)) return false;
+    if (key_)
+      return EVP_PKEY_set1_encoded_public_key(key_.get(), der.last(kPointBytes).data(),
+                                              kPointBytes) == 1;
     const unsigned char* at = der.data();
-    Key key(d2i_PUBKEY(nullptr, &at, static_cast<long>(der.size())));
-    if (!key) return refused;
-    slot = {Bytes(der.begin(), der.end()), std::move(key)};
-    return slot.key.get();
+    key_.reset(d2i_PUBKEY(nullptr, &at, static_cast<long>(der.size())));
+    return key_ != nullptr;
   }
 
-  std::vector<Cached> cache_{kCachedKeys};
+  Key key_;
 };
 
 }  // namespace

@@ -14,6 +14,8 @@ namespace dunlin::security {
 // some accepted a key, or if one key had several node ids. The cryptography library checks that the
 // point is on the curve.
 inline constexpr std::size_t kPublicKeyBytes = 91;
+// An encoded public key ends with its uncompressed curve point, which has this size.
+inline constexpr std::size_t kPointBytes = 65;
 
 inline bool is_public_key_form(ByteView der) {
   constexpr std::uint8_t kPrefix[] = {
