@@ -174,6 +174,18 @@ Result<int> rename_readings(const NodeArguments& args, CorrectionOptions options
     if (!options.fields.empty()) body["old_name"] = options.fields.front();
     body["new_name"] = options.new_name;
   }
+  const std::string old = !options.tags.empty()
+                              ? options.tags[0].substr(options.tags[0].find('=') + 1)
+                          : options.fields.empty() ? args.stream
+                                                   : options.fields[0];
+  const Result<SqlResult> rules = ask_gateway(args, "/v1/rules");
+  for (std::size_t i = 0; rules.ok() && i < rules->rows.size(); ++i) {
+    const std::string condition = query::plain_text(rules->rows[i].at(1));
+    if (condition.find(old) != std::string::npos)
+      std::fprintf(
+          stderr, "Warning: rules do not follow a rename. Check %s\n",
+          query::printable(query::plain_text(rules->rows[i][0]) + ": " + condition).c_str());
+  }
   return correct(args, options, {body});
 }
 

@@ -1,4 +1,4 @@
-// The commands fetch and free (docs/guides/manage.md).
+// The commands fetch and free (docs/guides/paid-links.md).
 #include <cstdio>
 
 #include "cli/client/stream_reader.h"

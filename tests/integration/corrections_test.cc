@@ -173,7 +173,9 @@ TEST_F(LoneGateway, UndoesAnImportWhoseStreamWasRenamed) {
   folder_.write("air.csv", "time,t\n2026-03-02 08:00,1\n2026-03-02 08:10,2\n");
   sh("echo 'climate t=7i 1700000000000000000' | dunlin import -");
   const std::string undo = word_after(sh("dunlin import air.csv --yes"), "import, run: ");
-  sh("dunlin rename air room --yes; dunlin rename room climate --yes");
+  sh("dunlin rule add hot 'air.t > 50'");
+  EXPECT_THAT(sh("dunlin rename air room --yes 2>&1"), HasSubstr("Check hot: air.t > 50"));
+  sh("dunlin rename room climate --yes");
   const std::string undone = sh(undo + " --yes");
   EXPECT_THAT(undone, HasSubstr("affects 2 readings"));
   EXPECT_EQ(values_at(gateway_, "climate"), "7");
