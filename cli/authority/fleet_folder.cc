@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <pwd.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -17,6 +18,7 @@
 #include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/utf8.h"
+#include "common/base/version.h"
 #include "common/log/limits.h"
 #include "common/node/topics.h"
 #include "common/security/passphrase.h"
@@ -70,8 +72,8 @@ std::string operator_path(const std::string& folder, const std::string& kind) {
 std::string broker_path(const std::string& folder) {
   return folder + "/broker/broker.crt";
 }
-std::string member_path(const std::string& folder, const NodeId& node) {
-  return folder + "/members/" + node.to_string() + ".crt";
+std::string rights_path(const std::string& folder) {
+  return folder + "/broker/acl";
 }
 
 // The validity begins in 1970, because a device must trust its broker before it knows the time.
@@ -82,6 +84,20 @@ security::Validity long_validity(UtcMicros now) {
 std::string user_name() {
   const passwd* entry = ::getpwuid(::geteuid());
   return entry != nullptr ? entry->pw_name : "mosquitto";
+}
+
+// Appends a text durably, or else tries to leave the file as it was. The broker's user may own the
+// folder, so links are refused.
+bool append_whole(const std::string& path, std::string_view text) {
+  const FileDescriptor file(
+      ::open(path.c_str(), O_WRONLY | O_APPEND | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+  struct stat before {};
+  if (::fstat(file.get(), &before) != 0 || !S_ISREG(before.st_mode) || before.st_nlink != 1)
+    return false;
+  if (::write(file.get(), text.data(), text.size()) == std::ssize(text) && ::fsync(file.get()) == 0)
+    return true;
+  std::ignore = ::ftruncate(file.get(), before.st_size);
+  return false;
 }
 
 Result<void> check_cells(const Member& member) {
@@ -121,15 +137,17 @@ Result<Fleet> Fleet::create(const std::string& folder, const Plan& plan, UtcMicr
   if (fs::exists(key_path(folder))) return exists;
   std::error_code failed;
   const std::string root = fs::absolute(folder).lexically_normal().string();
-  for (const char* each : {"/members", "/tokens", "/broker"}) {
+  for (const char* each : {"/tokens", "/broker"}) {
     fs::create_directories(root + each, failed);
     if (failed) return {Errc::io, "cannot create " + root + each + ": " + failed.message()};
   }
   DUNLIN_ASSIGN(FileDescriptor lock, lock_folder(root));
   // Refuse if the folder has a key or members. Another process may have just created the fleet, or
   // an existing fleet may keep its key elsewhere.
-  if (fs::exists(key_path(root)) || !fs::is_empty(root + "/members", failed) || failed)
-    return exists;
+  if (fs::exists(key_path(root)) || fs::exists(root + "/members")) return exists;
+  DUNLIN_ASSIGN(MemberStore members, MemberStore::create(root));
+  DUNLIN_ASSIGN(const std::set<std::string> cells, members.cells());
+  if (!cells.empty()) return exists;
   // Creating a fleet writes the key last, so a log without a key is left from an interrupted
   // attempt. No node has a copy of that log, so we can delete it.
   for (const char* each : {"", "-wal", "-shm"}) {
@@ -143,7 +161,7 @@ Result<Fleet> Fleet::create(const std::string& folder, const Plan& plan, UtcMicr
   }
   const security::Validity validity = long_validity(now);
   DUNLIN_ASSIGN(Authority authority, Authority::create(std::move(key), name, validity));
-  Fleet fleet(std::move(lock), root, authority.certificate(), addresses, {});
+  Fleet fleet(std::move(lock), root, authority.certificate(), addresses, {}, std::move(members));
   fleet.unlocked_ = std::move(authority);
   DUNLIN_TRY(fleet.make_login("broker", validity, plan.broker_hosts));
   DUNLIN_TRY(security::write_private_file(
@@ -161,8 +179,10 @@ Result<Fleet> Fleet::open(const std::string& folder, Passphrase passphrase) {
   DUNLIN_ASSIGN(FileDescriptor lock, lock_folder(folder));
   DUNLIN_ASSIGN(const std::string text, read_file(certificate_path(folder)));
   DUNLIN_ASSIGN(Certificate authority, Certificate::from_pem(text));
+  DUNLIN_ASSIGN(MemberStore members, MemberStore::open(folder, authority));
   return Fleet(std::move(lock), fs::absolute(folder).lexically_normal().string(),
-               std::move(authority), security::read_addresses(text), std::move(passphrase));
+               std::move(authority), security::read_addresses(text), std::move(passphrase),
+               std::move(members));
 }
 
 Result<void> Fleet::unlock() {
@@ -232,13 +252,10 @@ Result<std::optional<Certificate>> Fleet::holder(const Member& member) {
       !std::all_of(member.name.begin(), member.name.end(), printable))
     return {Errc::invalid_argument,
             "the name of a member must have 1 to 128 bytes of printable UTF-8"};
-  DUNLIN_ASSIGN(std::vector<Certificate> known, members());
-  DUNLIN_ASSIGN(const auto gone, revocations());
-  for (Certificate& other : known) {
-    if (gone.contains(other.node())) continue;
-    if (other.member()->cell == member.cell && other.member()->name == member.name)
-      return std::optional(std::move(other));
-  }
+  DUNLIN_ASSIGN(std::vector<Certificate> namesakes, members_.named(member.name));
+  std::erase_if(namesakes, [&](const auto& each) { return each.member()->cell != member.cell; });
+  DUNLIN_ASSIGN(namesakes, unrevoked(std::move(namesakes)));
+  if (!namesakes.empty()) return std::optional(namesakes.front());
   return std::optional<Certificate>();
 }
 
@@ -259,43 +276,63 @@ Result<Certificate> Fleet::issue(ByteView public_key, const Member& member, UtcM
   DUNLIN_TRY(unlock());
   // Backdate the certificate by a day, because the broker's clock may be behind ours.
   const UtcMicros from = member.role == "gateway" ? 0 : now - kUtcDay;
-  DUNLIN_ASSIGN(Certificate certificate,
-                unlocked_->issue(public_key, member, {from, now + days * kUtcDay}, hosts));
-  DUNLIN_TRY(
-      security::write_private_file(member_path(folder_, certificate.node()), certificate.to_pem()));
-  return certificate;
+  return unlocked_->issue(public_key, member, {from, now + days * kUtcDay}, hosts);
 }
 
 Result<Certificate> Fleet::admit(ByteView public_key, const Member& member, UtcMicros now, int days,
                                  const std::vector<std::string>& hosts) {
   DUNLIN_TRY(check_free(member, node_id_of(public_key)));
   DUNLIN_ASSIGN(Certificate certificate, issue(public_key, member, now, days, hosts));
-  DUNLIN_TRY(write_rights());
+  DUNLIN_TRY(record({&certificate, 1}));
   return certificate;
 }
 
-Result<security::Bundle> Fleet::add(const Member& member, UtcMicros now, int days,
-                                    const std::vector<std::string>& hosts,
-                                    const std::string& key_file) {
+Result<security::Bundle> Fleet::make_bundle(const Member& member, UtcMicros now, int days,
+                                            const std::vector<std::string>& hosts,
+                                            const std::string& key_file) {
   const auto key_of_member = [&]() -> Result<std::unique_ptr<NodeKey>> {
     if (key_file.empty()) return NodeKey::generate();
     DUNLIN_ASSIGN(const std::string pem, security::read_private_file(key_file));
     return NodeKey::from_pem(pem);
   };
   DUNLIN_ASSIGN(const std::unique_ptr<NodeKey> key, key_of_member());
-  DUNLIN_ASSIGN(const auto revoked, revocations());
-  if (revoked.contains(key->node())) return {Errc::revoked, "the fleet has revoked " + key_file};
+  if (!key_file.empty()) {
+    DUNLIN_ASSIGN(const auto revoked, revocations());
+    if (revoked.contains(key->node())) return {Errc::revoked, "the fleet has revoked " + key_file};
+  }
+  DUNLIN_TRY(check_free(member, key->node()));
   DUNLIN_ASSIGN(std::string key_pem, key->to_pem());
-  DUNLIN_ASSIGN(Certificate certificate, admit(key->public_key(), member, now, days, hosts));
+  DUNLIN_ASSIGN(Certificate certificate, issue(key->public_key(), member, now, days, hosts));
   return security::Bundle{{std::move(certificate), authority(), addresses_}, std::move(key_pem)};
 }
 
-Result<Certificate> Fleet::member(const NodeId& node) const {
-  const std::string path = member_path(folder_, node);
-  DUNLIN_ASSIGN(Certificate certificate, read_certificate(path));
-  DUNLIN_TRY(verify(certificate, authority(), std::nullopt));
-  if (certificate.node() != node) return {Errc::untrusted, path + " belongs to another node"};
-  return certificate;
+Result<void> Fleet::record(std::span<const Certificate> certificates) {
+  DUNLIN_ASSIGN(const std::string stored, members_.stamp());
+  DUNLIN_ASSIGN(std::string stamp, rights_stamp());
+  // A new agent changes nobody else's rights, so its lines can go to the end of the list.
+  bool appends = stamp == stored;
+  for (const Certificate& each : certificates) {
+    DUNLIN_ASSIGN(const auto former, members_.with_id(each.node().to_string()));
+    appends = appends && former.empty() && each.member()->role == "agent";
+  }
+  DUNLIN_TRY(members_.put(certificates, ""));
+  if (appends) {
+    DUNLIN_ASSIGN(const auto fetchers, unrevoked(members_.gateways_and_mirrors()));
+    const std::string lines = member_rights(name(), authority().node(), certificates, fetchers);
+    if (append_whole(rights_path(folder_), lines)) {
+      DUNLIN_ASSIGN(stamp, rights_stamp());
+      DUNLIN_TRY(members_.put({}, stamp));
+    }
+  }
+  return write_rights();
+}
+
+Result<Certificate> Fleet::member(const NodeId& node) {
+  DUNLIN_ASSIGN(const auto found, members_.with_id(node.to_string()));
+  if (found.empty()) return {Errc::not_found, node.to_string() + " is not a member"};
+  DUNLIN_TRY(verify(found[0], authority(), std::nullopt));
+  if (found[0].node() == node) return found[0];
+  return {Errc::untrusted, "members.db has another node's certificate for " + node.to_string()};
 }
 
 Result<Certificate> Fleet::renew(const NodeId& node, UtcMicros now, int days) {
@@ -304,7 +341,11 @@ Result<Certificate> Fleet::renew(const NodeId& node, UtcMicros now, int days) {
   if (gone.contains(node)) return {Errc::revoked, node.to_string() + " was revoked"};
   if (former.validity().until < now)
     return {Errc::expired, "the certificate of " + node.to_string() + " has expired"};
-  return issue(former.public_key(), *former.member(), now, days, former.hosts());
+  DUNLIN_ASSIGN(Certificate renewed,
+                issue(former.public_key(), *former.member(), now, days, former.hosts()));
+  DUNLIN_ASSIGN(const std::string stamp, members_.stamp());
+  DUNLIN_TRY(members_.put({&renewed, 1}, stamp));
+  return renewed;
 }
 
 Result<std::string> Fleet::answer(const Certificate& certificate) {
@@ -312,27 +353,11 @@ Result<std::string> Fleet::answer(const Certificate& certificate) {
   return write_answer({certificate, authority_, addresses_}, unlocked_->key());
 }
 
-Result<std::vector<Certificate>> Fleet::members() const {
-  std::vector<Certificate> found;
-  std::error_code failed;
-  for (const auto& entry : fs::directory_iterator(folder_ + "/members", failed)) {
-    if (entry.path().extension() != ".crt") continue;
-    DUNLIN_ASSIGN(const std::string pem, read_file(entry.path().string()));
-    Result<Certificate> certificate = Certificate::from_pem(pem);
-    const Result<void> ours = certificate.ok() ? verify(*certificate, authority(), std::nullopt)
-                                               : Result<void>(certificate.error());
-    if (!ours.ok())
-      return Error{ours.error().code, entry.path().string() + ": " + ours.error().context};
-    found.push_back(*std::move(certificate));
-  }
-  if (failed) return {Errc::io, folder_ + "/members: " + failed.message()};
-  std::sort(found.begin(), found.end(), [](const Certificate& a, const Certificate& b) {
-    const auto order = [](const Certificate& c) {
-      return std::tuple(c.member()->cell, c.member()->name, c.node());
-    };
-    return order(a) < order(b);
-  });
-  return found;
+Result<std::vector<Certificate>> Fleet::unrevoked(Result<std::vector<Certificate>> certificates) {
+  if (!certificates.ok() || certificates->empty()) return certificates;
+  DUNLIN_ASSIGN(const auto gone, revocations());
+  std::erase_if(*certificates, [&](const Certificate& each) { return gone.contains(each.node()); });
+  return certificates;
 }
 
 Result<AuthorityLog> Fleet::log() const {
@@ -359,11 +384,7 @@ Result<void> Fleet::publish() && {
   // Rewrite the broker's ACL, in case an earlier command recorded a revocation and crashed before
   // it updated the ACL.
   DUNLIN_TRY(write_rights());
-  DUNLIN_ASSIGN(const std::vector<Certificate> known, members());
-  std::set<std::string> cells;
-  for (const Certificate& member : known) {
-    for (const std::string& cell : security::cells_of(member.member()->cell)) cells.insert(cell);
-  }
+  DUNLIN_ASSIGN(const std::set<std::string> cells, members_.cells());
   if (cells.empty()) return {};
   DUNLIN_ASSIGN(AuthorityLog written, log());
   DUNLIN_ASSIGN(const Bytes message, written.message());
@@ -378,15 +399,44 @@ Result<void> Fleet::publish() && {
   return cli::publish(std::move(how), name(), authority().node(), cells, message);
 }
 
-Result<void> Fleet::write_rights() {
-  DUNLIN_ASSIGN(std::vector<Certificate> known, members());
+Result<std::string> Fleet::rights_stamp() {
   DUNLIN_ASSIGN(const auto gone, revocations());
-  std::erase_if(known, [&](const Certificate& each) { return gone.contains(each.node()); });
-  const std::string at = folder_ + "/broker/";
   DUNLIN_ASSIGN(const Certificate me, read_certificate(operator_path(folder_, "crt")));
-  DUNLIN_TRY(security::write_private_file(
-      at + "acl", broker_rights(name(), authority().node(), me.node(), known)));
-  const Result<void> reloaded = reload_broker(at + "mosquitto.pid");
+  struct stat file {};
+  std::ignore = ::lstat(rights_path(folder_).c_str(), &file);
+  return std::string(kRevision) + " " + me.node().to_string() + " " + std::to_string(gone.size()) +
+         " " + std::to_string(file.st_size) + " " + std::to_string(file.st_ctim.tv_sec) + "." +
+         std::to_string(file.st_ctim.tv_nsec);
+}
+
+std::string Fleet::broker_advice() const {
+  constexpr std::uintmax_t kSlowBytes = 2'000'000;  // some 1,700 devices
+  std::error_code failed;
+  const std::string path = folder_ + "/broker/mosquitto.conf";
+  const Result<std::string> text = read_file(path);
+  if (fs::file_size(rights_path(folder_), failed) < kSlowBytes || !text.ok() ||
+      text->find("\nacl_file ") == std::string::npos)
+    return "";
+  const fs::path prefix = fs::read_symlink("/proc/self/exe", failed).parent_path().parent_path();
+  return "mosquitto stalls whenever it reads an access list of this size. In " + path +
+         ",\nreplace the line `acl_file` with these lines, and restart the broker:\n  plugin " +
+         (prefix / "lib/dunlin/dunlin-mosquitto.so").string() + "\n  plugin_opt_acl_file " +
+         rights_path(folder_) + "\n  max_queued_messages 100000\n";
+}
+
+Result<void> Fleet::write_rights() {
+  DUNLIN_ASSIGN(const std::string stored, members_.stamp());
+  DUNLIN_ASSIGN(std::string stamp, rights_stamp());
+  if (stamp != stored) {
+    DUNLIN_ASSIGN(const std::vector<Certificate> known, unrevoked(members_.all()));
+    DUNLIN_ASSIGN(const Certificate me, read_certificate(operator_path(folder_, "crt")));
+    DUNLIN_TRY(security::write_private_file(
+        rights_path(folder_), operator_rights(name(), authority().node(), me.node()) +
+                                  member_rights(name(), authority().node(), known, known)));
+    DUNLIN_ASSIGN(stamp, rights_stamp());
+    DUNLIN_TRY(members_.put({}, stamp));
+  }
+  const Result<void> reloaded = reload_broker(folder_ + "/broker/mosquitto.pid");
   if (!reloaded.ok()) log::warn("broker_not_reloaded", {{"reason", reloaded.error().message()}});
   return {};
 }

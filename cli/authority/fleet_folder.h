@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "cli/authority/authority_log.h"
+#include "cli/authority/member_store.h"
 #include "common/base/file_descriptor.h"
 #include "common/security/bundle.h"
 #include "dunlin/transport.h"
@@ -21,13 +22,13 @@ Result<security::Certificate> read_certificate(const std::string& path);
 //   authority.key, authority.crt   the authority's key (0600, perhaps with a passphrase)
 //   log.db                         the authority's log
 //   operator.key, operator.crt     the operator's login for broker and gateways
-//   members/NODE.crt               the certificate of every member
+//   members.db                     the certificate of every member
 //   tokens/                        see Invitation in issuer.h
 //   broker/                        files for the broker
 //
 // Anybody with the authority's key can make members, so never put it on a device. Only functions
-// that sign read it: add, admit, renew, answer, revoke, rotate. They return `untrusted` for a wrong
-// passphrase and `invalid_argument` if there is none. An object locks the folder, and other
+// that sign read it: make_bundle, admit, renew, answer, revoke, rotate. They return `untrusted` for
+// a wrong passphrase and `invalid_argument` if there is none. An object locks the folder, and other
 // processes wait for it.
 class Fleet {
  public:
@@ -66,20 +67,23 @@ class Fleet {
                                       UtcMicros now, int days,
                                       const std::vector<std::string>& hosts = {});
   // Makes a certificate for a new member, and a key unless the node has one in `key_file`. Returns
-  // both as the bundle for the device.
-  Result<security::Bundle> add(const security::Member& member, UtcMicros now, int days,
-                               const std::vector<std::string>& hosts = {},
-                               const std::string& key_file = {});
+  // both as the bundle for the device. The fleet knows the member only after record().
+  Result<security::Bundle> make_bundle(const security::Member& member, UtcMicros now, int days,
+                                       const std::vector<std::string>& hosts = {},
+                                       const std::string& key_file = {});
+  // Stores the certificates, all or none, and gives their holders rights at the broker. The cost
+  // for a new agent does not depend on the size of the fleet.
+  Result<void> record(std::span<const security::Certificate> certificates);
   // Reissues a member's certificate with a new validity period. Returns `not_found`, `revoked`, or
   // `expired` when the previous certificate has expired; the device then needs a token.
   Result<security::Certificate> renew(const NodeId& node, UtcMicros now, int days);
   // Returns a member's certificate; `not_found` when the node never had one.
-  Result<security::Certificate> member(const NodeId& node) const;
+  Result<security::Certificate> member(const NodeId& node);
   // Returns the signed enrolment answer that delivers a certificate; see
   // cli/authority/enrolment.h.
   Result<std::string> answer(const security::Certificate& certificate);
-  // Returns all issued certificates by cell and name, including revoked ones.
-  Result<std::vector<security::Certificate>> members() const;
+  // Returns the issued certificates, including revoked ones.
+  MemberStore& members() { return members_; }
   // Replaces the keys of operator and broker and revokes the operator's old key. Also extends the
   // authority's certificate by kYears with the same key. Members still trust the new certificate,
   // and get it with their next renewal. After a crash, call it again.
@@ -93,21 +97,27 @@ class Fleet {
   // Writes the broker's files, and publishes the log of revocations to all groups of nodes (cells);
   // see cli/broker/broker.h. Releases the folder's lock before waiting for the broker.
   Result<void> publish() &&;
-  // Writes broker/acl again and makes a broker on this machine reload it. Only logs a failed
-  // reload; until the next one the broker uses the old rights.
+  // Writes broker/acl again unless it is up to date, and makes a broker on this machine reload it.
+  // Only logs a failed reload; until the next one the broker uses the old rights.
   Result<void> write_rights();
+  // Returns what the operator should do if the fleet has outgrown mosquitto's acl_file, else "".
+  std::string broker_advice() const;
 
  private:
   Fleet(FileDescriptor lock, std::string folder, security::Certificate authority,
-        security::Addresses addresses, Passphrase passphrase)
+        security::Addresses addresses, Passphrase passphrase, MemberStore members)
       : lock_(std::move(lock)),
         folder_(std::move(folder)),
         authority_(std::move(authority)),
         addresses_(std::move(addresses)),
-        passphrase_(std::move(passphrase)) {}
+        passphrase_(std::move(passphrase)),
+        members_(std::move(members)) {}
 
   // Returns the certificate of the node that now has this member's name. Ignores revoked nodes.
   Result<std::optional<security::Certificate>> holder(const security::Member& member);
+  Result<MemberStore::Certificates> unrevoked(Result<MemberStore::Certificates> certificates);
+  // Describes the file broker/acl and all else that it depends on, apart from the members.
+  Result<std::string> rights_stamp();
   Result<AuthorityLog> log() const;
   Result<void> append(UtcMicros now, Revoke revoke);
   Result<security::Certificate> issue(ByteView public_key, const security::Member& member,
@@ -123,6 +133,7 @@ class Fleet {
   security::Certificate authority_;
   security::Addresses addresses_;
   Passphrase passphrase_;
+  MemberStore members_;
   std::optional<security::Authority> unlocked_;
 };
 

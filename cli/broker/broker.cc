@@ -130,17 +130,23 @@ std::string broker_configuration(const std::string& folder, const std::vector<st
          "max_keepalive 65535\n";
 }
 
-std::string broker_rights(const std::string& fleet, const NodeId& authority,
-                          const NodeId& fleet_operator,
-                          const std::vector<security::Certificate>& members) {
-  using replication::TopicClass;
-  std::string out = "# Made by dunlin, which replaces this file when the members change.\n";
-  out += "\n# the operator\nuser " + fleet_operator.to_string() + "\ntopic readwrite " +
-         node::topic_name(fleet, "+", TopicClass::authority, authority) +
+std::string operator_rights(const std::string& fleet, const NodeId& authority,
+                            const NodeId& fleet_operator) {
+  return "# Made by dunlin, which replaces this file when the members change.\n"
+         "\n# the operator\nuser " +
+         fleet_operator.to_string() + "\ntopic readwrite " +
+         node::topic_name(fleet, "+", replication::TopicClass::authority, authority) +
          "\ntopic read $SYS/broker/#\n";
+}
+
+std::string member_rights(const std::string& fleet, const NodeId& authority,
+                          std::span<const security::Certificate> members,
+                          std::span<const security::Certificate> fetchers) {
+  using replication::TopicClass;
+  std::string out;
   // For each cell (group of nodes), the nodes that fetch logs from its agents.
   std::map<std::string, std::vector<NodeId>> fetching;
-  for (const security::Certificate& certificate : members) {
+  for (const security::Certificate& certificate : fetchers) {
     const security::Member& member = *certificate.member();
     if (member.role != "gateway" && member.role != security::kMirrorRole) continue;
     for (const std::string& cell : security::cells_of(member.cell))
@@ -211,10 +217,12 @@ Result<void> publish(TransportOptions how, const std::string& fleet, const NodeI
   DUNLIN_ASSIGN(const std::unique_ptr<Transport> transport, make_transport(std::move(how)));
   DUNLIN_TRY(transport->start(echo, subscriptions, {}));
   if (!echo.hears({})) return echo.failure("cannot reach the broker " + broker);
-  for (const std::string& topic : topics)
+  // The broker takes only a few unacknowledged messages, so send them one by one.
+  for (const std::string& topic : topics) {
     DUNLIN_TRY(transport->publish(topic, message, {.qos = 1, .retain = true}));
-  if (!echo.hears(topics))
-    return echo.failure(broker + " took the authority's log, but did not send it back");
+    if (!echo.hears({topic}))
+      return echo.failure(broker + " took the authority's log, but did not send it back");
+  }
   transport->stop(true);
   return {};
 }

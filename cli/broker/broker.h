@@ -1,6 +1,7 @@
 #pragma once
 
 #include <set>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -18,7 +19,11 @@ namespace dunlin::cli {
 std::string broker_configuration(const std::string& folder, const std::vector<std::string>& hosts,
                                  std::uint16_t port, const std::string& user);
 
-// Returns the rights of all members as a mosquitto acl_file:
+// Returns the beginning of a mosquitto acl_file, with the rights of the operator.
+std::string operator_rights(const std::string& fleet, const NodeId& authority,
+                            const NodeId& fleet_operator);
+
+// Returns the lines of that file for `members`. `fetchers` must include all gateways and mirrors.
 //
 //   agent     writes its own hello and live topics, the gossip and bulk topics of its cell, and the
 //             inboxes of gateways and mirrors there; reads its own inbox and hello, and the cell's
@@ -27,9 +32,9 @@ std::string broker_configuration(const std::string& folder, const std::vector<st
 //   authority's log: the operator and gateways write it
 //
 // Everything else is forbidden.
-std::string broker_rights(const std::string& fleet, const NodeId& authority,
-                          const NodeId& fleet_operator,
-                          const std::vector<security::Certificate>& members);
+std::string member_rights(const std::string& fleet, const NodeId& authority,
+                          std::span<const security::Certificate> members,
+                          std::span<const security::Certificate> fetchers);
 
 // Publishes the authority's log of revocations as a retained MQTT message in each cell (group of
 // nodes). `how` has the broker's address and the login. Returns when the broker has delivered the

@@ -5,11 +5,13 @@
 #include <filesystem>
 #include <memory>
 
+#include "cli/authority/device_list.h"
 #include "cli/authority/fleet_folder.h"
 #include "cli/client/log_ends.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/scope.h"
 #include "cli/commands/terminal.h"
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/config/nearest.h"
 #include "common/formats/format_table.h"
@@ -26,6 +28,7 @@ struct DeviceOptions {
   std::string folder;
   std::string passphrase_file;
   std::string name;
+  std::string list;  // a file that names several devices
   // The cell (group of nodes) of the device. If it is empty, a new device joins the cell "default",
   // and a search for a device looks in all cells.
   std::string cell;
@@ -47,15 +50,17 @@ struct DeviceOptions {
 // Returns the certificate of the only member with that node id, or else with that name.
 Result<security::Certificate> find_member(const DeviceOptions& args) {
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
-  DUNLIN_ASSIGN(const auto members, fleet.members());
+  DUNLIN_ASSIGN(auto members, fleet.members().with_id(args.name));
+  if (members.empty()) {
+    DUNLIN_ASSIGN(members, fleet.members().named(args.name));
+  }
   DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
   std::vector<security::Certificate> found;
   bool was_member = false;
   for (const security::Certificate& each : members) {
     const security::Member& member = *each.member();
     const bool by_id = each.node().to_string() == args.name;
-    if (!by_id && (member.name != args.name || (!args.cell.empty() && member.cell != args.cell)))
-      continue;
+    if (!by_id && !args.cell.empty() && member.cell != args.cell) continue;
     was_member = true;
     if (revoked.contains(each.node())) continue;
     if (by_id) return each;
@@ -149,47 +154,76 @@ void give_to_caller(const std::string& path) {
     std::fprintf(stderr, "Cannot give %s to you; use sudo to copy it.\n", path.c_str());
 }
 
-Result<std::set<std::string>> cells_of_gateways(Fleet& fleet) {
-  DUNLIN_ASSIGN(const auto members, fleet.members());
-  std::set<std::string> cells;
-  for (const security::Certificate& each : members) {
+Result<void> name_unserved_cells(Fleet& fleet, const std::vector<security::Member>& agents) {
+  DUNLIN_ASSIGN(const auto fetchers, fleet.members().gateways_and_mirrors());
+  std::set<std::string> served, named;
+  for (const security::Certificate& each : fetchers) {
     if (each.member()->role != "gateway") continue;
-    for (const std::string& cell : security::cells_of(each.member()->cell)) cells.insert(cell);
+    for (const std::string& cell : security::cells_of(each.member()->cell)) served.insert(cell);
   }
-  return cells;
+  for (const security::Member& agent : agents) {
+    if (!served.empty() && !served.contains(agent.cell) && named.insert(agent.cell).second)
+      std::printf("No gateway serves the cell %s yet%s\n", agent.cell.c_str(),
+                  config::did_you_mean(agent.cell, {served.begin(), served.end()}).c_str());
+  }
+  return {};
+}
+
+// Writes all bundles before the fleet records a member, so that the command can simply be repeated
+// after a failure. `out` is a folder if there is a list, and else a file.
+Result<std::vector<security::Certificate>> write_bundles(
+    Fleet& fleet, const DeviceOptions& args, const std::vector<security::Member>& members,
+    const std::string& out) {
+  std::optional<security::Wifi> wifi;
+  if (!args.wifi_network.empty()) {
+    DUNLIN_ASSIGN(wifi, security::read_wifi(args.wifi_network, args.wifi_passphrase_file));
+  }
+  if (!args.list.empty()) {
+    for (const security::Member& member : members) {
+      if (const Result<void> free = fleet.check_free(member, {}); !free.ok())
+        return {free.error().code, "no device was added: " + query::printable(member.name) + ": " +
+                                       free.error().context};
+    }
+    if (::mkdir(out.c_str(), 0700) == 0) give_to_caller(out);
+  }
+  std::vector<security::Certificate> certificates;
+  for (const security::Member& member : members) {
+    DUNLIN_ASSIGN(security::Bundle bundle,
+                  fleet.make_bundle(member, utc_now(), args.days, args.hosts, args.key_file));
+    bundle.wifi = wifi;
+    const std::string path = args.list.empty() ? out : out + "/" + member.name + ".bundle";
+    DUNLIN_TRY(security::write_private_file(path, write_bundle(bundle)));
+    give_to_caller(path);
+    certificates.push_back(std::move(bundle.membership.certificate));
+  }
+  return certificates;
 }
 
 Result<int> add(const DeviceOptions& args) {
   if (!args.key_file.empty() && args.role == "gateway" && !args.manages)
     return {Errc::invalid_argument,
             "add --manage, or the fleet would refuse the rules and settings that this gateway has"};
-  std::optional<security::Wifi> wifi;
-  if (!args.wifi_network.empty()) {
-    DUNLIN_ASSIGN(wifi, security::read_wifi(args.wifi_network, args.wifi_passphrase_file));
-  }
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
   security::Member member{fleet.name(), args.cell, args.role, args.name, args.manages};
   if (args.backbone && args.role != "reader" && args.role != security::kMirrorRole)
     return {Errc::invalid_argument, "--backbone needs --reader or --mirror"};
   if (member.cell.empty() && !(args.backbone && args.role == "reader")) member.cell = "default";
   if (args.backbone) member.cell += (member.cell.empty() ? "" : ",") + std::string(kBackboneName);
-  DUNLIN_ASSIGN(security::Bundle bundle,
-                fleet.add(member, utc_now(), args.days, args.hosts, args.key_file));
-  bundle.wifi = std::move(wifi);
-  const std::string path = args.out.empty() ? args.name + ".bundle" : args.out;
-  DUNLIN_TRY(security::write_private_file(path, write_bundle(bundle)));
-  give_to_caller(path);
+  DUNLIN_ASSIGN(const auto members, listed_members(member, args.list));
+  const std::string out = !args.out.empty()   ? args.out
+                          : args.list.empty() ? args.name + ".bundle"
+                                              : "bundles";
+  DUNLIN_ASSIGN(const auto certificates, write_bundles(fleet, args, members, out));
+  DUNLIN_TRY(fleet.record(certificates));
+  const std::string added =
+      args.list.empty() ? member.role_name() + " " + certificates[0].node().to_string() + "\nbundle"
+                        : count_of(members.size(), member.role_name()) + "\nbundles";
   std::printf(
-      "%s %s\nbundle: %s\nIf the broker runs on another machine, copy broker/acl there and reload "
-      "it.\n",
-      member.role_name().c_str(), bundle.membership.certificate.node().to_string().c_str(),
-      path.c_str());
+      "%s: %s\nIf the broker runs on another machine, copy broker/acl there and reload it.\n%s",
+      added.c_str(), out.c_str(), fleet.broker_advice().c_str());
   if (args.role == "gateway" && args.hosts.empty())
     std::puts("Without --host, other machines cannot verify this gateway over HTTPS.");
-  DUNLIN_ASSIGN(const std::set<std::string> served, cells_of_gateways(fleet));
-  if (args.role == "agent" && !served.empty() && !served.contains(member.cell))
-    std::printf("No gateway serves the cell %s yet%s\n", member.cell.c_str(),
-                config::did_you_mean(member.cell, {served.begin(), served.end()}).c_str());
+  if (args.role == "agent") DUNLIN_TRY(name_unserved_cells(fleet, members));
   return kOk;
 }
 
@@ -210,11 +244,13 @@ Result<security::Certificate> lasting(const DeviceOptions& args,
   member.manages = member.manages || args.manages;
   if (member.manages && member.role != "gateway")
     return {Errc::invalid_argument, "--manage is for gateways, but " + member.name + " is none"};
-  if (member == *latest.member() && now < latest.validity().until - third) return latest;
+  const std::vector<std::string>& hosts = args.hosts.empty() ? latest.hosts() : args.hosts;
+  const bool same = member == *latest.member() && hosts == latest.hosts();
+  if (same && now < latest.validity().until - third) return latest;
+  if (same && now < latest.validity().until) return fleet.renew(latest.node(), now, args.days);
   // Nodes keep the certificate that expires last, so the new one must outlast the present one.
   const auto days_left = static_cast<int>((latest.validity().until - now) / kUtcDay);
-  return fleet.admit(latest.public_key(), member, now, std::max(args.days, days_left + 2),
-                     latest.hosts());
+  return fleet.admit(latest.public_key(), member, now, std::max(args.days, days_left + 2), hosts);
 }
 
 Result<int> renew_device(const DeviceOptions& args) {
@@ -382,7 +418,7 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   };
   CLI::App* command =
       subcommand("add", "Make a member and write its bundle, which belongs on the device", add);
-  command->add_option("name", args->name, "Name of the device")->required();
+  command->add_option("name", args->name, "Name of the device");
   command->add_option(
       "--cell", args->cell,
       "Cell of the device (default: default). Gateways and readers may have several, separated by "
@@ -407,7 +443,14 @@ void add_device_commands(CLI::App& app, Command& chosen) {
                           "File with the passphrase of that network");
   network->needs(passphrase);
   passphrase->needs(network);
-  command->add_option("--out", args->out, "File for the bundle (default: NAME.bundle)");
+  command->add_option("--out", args->out,
+                      "File for the bundle (default: NAME.bundle), or folder for those of a list "
+                      "(default: bundles)");
+  command
+      ->add_option("--list", args->list,
+                   "Add a device for each line NAME or NAME,CELL of this file")
+      ->type_name("FILE")
+      ->excludes("--key", "--host", "--backbone");
 
   command =
       subcommand("renew", "Renew the certificate in a member's bundle or node.crt on this machine",
@@ -417,6 +460,7 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   command->add_option("--days", args->days, "Days until the new certificate expires (default: 825)")
       ->check(CLI::Range(1, 7300));
   command->add_flag("--manage", args->manages, kManage);
+  command->add_option("--host", args->hosts, "Replace the host names and addresses of a gateway");
 
   command = subcommand("revoke", "End a membership. Readings that a gateway already has stay valid",
                        revoke);

@@ -89,6 +89,7 @@ dunlin fleet publish
 dunlin fleet token greenhouse-7 --cell north > greenhouse-7.token
 dunlin fleet serve --listen 127.0.0.1:7390
 dunlin device add greenhouse-7 --cell north
+dunlin device add --list devices.csv
 dunlin device add gate --gateway --manage --cell north --host gate.example.org
 dunlin device renew greenhouse-7.bundle
 dunlin device revoke greenhouse-7

@@ -2,6 +2,7 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 
+#include "cli/authority/device_list.h"
 #include "cli/authority/fleet_folder.h"
 #include "cli/authority/issuer.h"
 #include "cli/client/target.h"
@@ -24,6 +25,7 @@ struct FleetOptions {
   bool json = false;
   bool backbone = false;
   security::Member member{"", "default", "agent", ""};
+  std::string list;  // a file that names several devices
   std::string gateway;
   int hours = 24;
   std::string listen = "127.0.0.1:7390";
@@ -67,7 +69,7 @@ void print_json(const Fleet& fleet, const std::vector<security::Certificate>& me
 
 Result<int> show(const FleetOptions& args) {
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
-  DUNLIN_ASSIGN(const auto members, fleet.members());
+  DUNLIN_ASSIGN(const auto members, fleet.members().all());
   DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
   if (args.json) {
     print_json(fleet, members, revoked);
@@ -135,11 +137,15 @@ Result<int> token(const FleetOptions& args) {
   security::Member member = args.member;
   member.fleet = fleet.name();
   if (args.backbone) member.cell += "," + std::string(kBackboneName);
-  DUNLIN_TRY(fleet.check_inviting(member, utc_now()));
-  const security::Token made = security::make_token(gateway, fleet.authority().node());
+  DUNLIN_ASSIGN(const auto members, listed_members(member, args.list));
+  for (const security::Member& each : members) DUNLIN_TRY(fleet.check_inviting(each, utc_now()));
   const UtcMicros until = utc_now() + args.hours * UtcMicros{3'600'000'000};
-  DUNLIN_TRY(write_invitation(fleet.folder(), made.id, {made.secret, member, until, {}}));
-  std::printf("%s\n", write_token(made).c_str());
+  for (const security::Member& each : members) {
+    const security::Token made = security::make_token(gateway, fleet.authority().node());
+    DUNLIN_TRY(write_invitation(fleet.folder(), made.id, {made.secret, each, until, {}}));
+    std::puts(((args.list.empty() ? "" : each.name + ",") + write_token(made)).c_str());
+  }
+  std::fputs(fleet.broker_advice().c_str(), stderr);
   return kOk;
 }
 
@@ -175,7 +181,7 @@ void add_fleet_commands(CLI::App& app, Command& chosen) {
   add_passphrase(command, args->passphrase_file);
   add("publish", "Publish the authority's log to the broker again", publish);
   command = add("token", "Print a token with which one device can enrol", token);
-  command->add_option("name", args->member.name, "Name of the device")->required();
+  command->add_option("name", args->member.name, "Name of the device");
   command->add_option("--cell", args->member.cell, "Cell of the device (default: default)");
   command->add_option("--gateway", args->gateway,
                       "https://HOST:PORT of the gateway where the device enrols");
@@ -184,6 +190,11 @@ void add_fleet_commands(CLI::App& app, Command& chosen) {
       "Make an agent that may keep all logs of its cell");
   command->add_flag("--backbone", args->backbone, "Let the mirror keep all cells")
       ->needs("--mirror");
+  command
+      ->add_option("--list", args->list,
+                   "Print NAME,TOKEN for each line NAME or NAME,CELL of this file")
+      ->type_name("FILE")
+      ->excludes("--backbone");
   command->add_option("--hours", args->hours, "Hours until the token expires (default: 24)")
       ->check(CLI::Range(1, 24 * 366));
   command =

@@ -29,12 +29,12 @@ class OpenFleet {
   }
   const std::string& folder() const { return folder_; }
   std::vector<security::Certificate> members() const {
-    return cli::Fleet::open(folder_).value().members().value();
+    return cli::Fleet::open(folder_).value().members().all().value();
   }
-  bool has_members() const { return !std::filesystem::is_empty(folder_ + "/members"); }
+  bool has_members() const { return !members().empty(); }
   void begin_anew() {
-    std::filesystem::remove_all(folder_ + "/members");
-    std::filesystem::create_directory(folder_ + "/members");
+    std::filesystem::remove(folder_ + "/members.db");
+    DUNLIN_CHECK(cli::MemberStore::create(folder_).ok());
     open();
   }
 

@@ -177,6 +177,10 @@ TEST_F(Enrolment, CommandRenewsABundleFile) {
   EXPECT_TRUE(test::eventually([&] { return !brief.events("broker_connected").empty(); }))
       << brief.log();
 
+  ASSERT_EQ(dunlin({"device", "renew", bundle("watch"), "--host", "new.example.org"}), 0);
+  EXPECT_EQ(security::read_bundle(read_file(bundle("watch")))->membership.certificate.hosts(),
+            std::vector<std::string>{"new.example.org"});
+
   // A revoked member cannot renew its certificate.
   std::ofstream(bundle("brief"), std::ios::trunc) << first;
   EXPECT_EQ(dunlin({"device", "revoke", "brief", "--invalidate-all"}), 0);

@@ -8,6 +8,7 @@
 #include <future>
 #include <sstream>
 
+#include "cli/authority/device_list.h"
 #include "cli/broker/broker.h"
 #include "common/codec/segment_codec.h"
 #include "common/log/chain.h"
@@ -36,6 +37,13 @@ class FleetTest : public testing::Test {
         .value();
   }
 
+  static Result<security::Bundle> add(Fleet& fleet, const security::Member& member, UtcMicros now,
+                                      int days, const std::vector<std::string>& hosts = {}) {
+    DUNLIN_ASSIGN(security::Bundle bundle, fleet.make_bundle(member, now, days, hosts));
+    DUNLIN_TRY(fleet.record({&bundle.membership.certificate, 1}));
+    return bundle;
+  }
+
   test::TempDir folder_;
   std::string path_ = folder_.file("fleet");
 };
@@ -61,7 +69,7 @@ TEST_F(FleetTest, AnInterruptedCreationCanBeRepeated) {
   std::filesystem::remove(path_ + "/authority.key");
   {
     Fleet fleet = Fleet::create(path_, plan, kNow).value();
-    EXPECT_TRUE(fleet.add({"mountain", "north", "agent", "pond"}, kNow, 10).ok());
+    EXPECT_TRUE(add(fleet, {"mountain", "north", "agent", "pond"}, kNow, 10).ok());
   }
   // create() must not overwrite a fleet that has members, even if the operator has moved the
   // authority's key elsewhere.
@@ -90,16 +98,17 @@ TEST_F(FleetTest, APassphraseProtectsTheAuthoritysKey) {
     return typed;
   };
   // Commands that only read need no passphrase.
-  EXPECT_TRUE(Fleet::open(path_)->members().ok());
+  EXPECT_TRUE(Fleet::open(path_)->members().all().ok());
   EXPECT_TRUE(Fleet::open(path_)->revocations().ok());
-  EXPECT_EQ(Fleet::open(path_)->add(pond, kNow, 10).error().code, Errc::invalid_argument);
-  EXPECT_EQ(Fleet::open(path_, passphrase)->add(pond, kNow, 10).error().code, Errc::untrusted);
-  EXPECT_TRUE(Fleet::open(path_)->members()->empty());
+  EXPECT_EQ(Fleet::open(path_)->make_bundle(pond, kNow, 10).error().code, Errc::invalid_argument);
+  EXPECT_EQ(Fleet::open(path_, passphrase)->make_bundle(pond, kNow, 10).error().code,
+            Errc::untrusted);
+  EXPECT_TRUE(Fleet::open(path_)->members().all()->empty());
   typed = "correct horse";
   asked = 0;
   Fleet fleet = Fleet::open(path_, passphrase).value();
   EXPECT_EQ(asked, 0);
-  EXPECT_TRUE(fleet.add(pond, kNow, 10).ok());
+  EXPECT_TRUE(add(fleet, pond, kNow, 10).ok());
   EXPECT_TRUE(fleet.revoke(NodeId{}, {}, kNow).ok());
   EXPECT_EQ(asked, 1);
 }
@@ -115,7 +124,7 @@ TEST_F(FleetTest, RotatesTheKeysInDailyUse) {
   const security::Certificate authority = fleet.authority();
   const security::Certificate operator_before = certificate("/operator.crt");
   const security::Certificate broker_before = certificate("/broker/broker.crt");
-  const auto pond = fleet.add({"mountain", "north", "agent", "pond"}, kNow, 10).value();
+  const auto pond = add(fleet, {"mountain", "north", "agent", "pond"}, kNow, 10).value();
   constexpr UtcMicros kLater = kNow + 86'400'000'000;
   ASSERT_TRUE(fleet.rotate(kLater).ok());
   EXPECT_TRUE(succeeds(fleet.authority(), authority));
@@ -138,7 +147,7 @@ TEST_F(FleetTest, RotatesTheKeysInDailyUse) {
   EXPECT_NE(rights.find(certificate("/operator.crt").node().to_string()), std::string::npos);
   EXPECT_NE(rights.find(pond.membership.certificate.node().to_string()), std::string::npos);
   // The fleet still works.
-  EXPECT_TRUE(fleet.add({"mountain", "north", "agent", "lake"}, kLater, 10).ok());
+  EXPECT_TRUE(add(fleet, {"mountain", "north", "agent", "lake"}, kLater, 10).ok());
   EXPECT_TRUE(fleet.rotate(kLater + 1'000'000).ok());
 }
 
@@ -149,18 +158,19 @@ TEST_F(FleetTest, RefusesNamesThatAreNoTopics) {
     EXPECT_EQ(Fleet::create(path_, {"a", {host}}, kNow).error().code, Errc::invalid_argument);
   Fleet fleet = create();
   for (const char* cell : {"", "north,", "a/b", "+"})
-    EXPECT_EQ(fleet.add({"mountain", cell, "agent", "a"}, kNow, 10).error().code,
+    EXPECT_EQ(add(fleet, {"mountain", cell, "agent", "a"}, kNow, 10).error().code,
               Errc::invalid_argument)
         << cell;
 }
 
 TEST_F(FleetTest, KnowsItsMembers) {
   Fleet fleet = create();
-  const auto pond = fleet.add({"mountain", "north", "agent", "pond"}, kNow, 10).value();
-  const auto gate = fleet.add({"mountain", "north,south", "gateway", "gate"}, kNow, 10).value();
-  EXPECT_EQ(fleet.add({"mountain", "north", "agent", "pond"}, kNow, 10).error().code, Errc::exists);
-  EXPECT_TRUE(fleet.add({"mountain", "south", "agent", "pond"}, kNow, 10).ok());
-  const auto members = fleet.members().value();
+  const auto pond = add(fleet, {"mountain", "north", "agent", "pond"}, kNow, 10).value();
+  const auto gate = add(fleet, {"mountain", "north,south", "gateway", "gate"}, kNow, 10).value();
+  EXPECT_EQ(add(fleet, {"mountain", "north", "agent", "pond"}, kNow, 10).error().code,
+            Errc::exists);
+  EXPECT_TRUE(add(fleet, {"mountain", "south", "agent", "pond"}, kNow, 10).ok());
+  const auto members = fleet.members().all().value();
   ASSERT_EQ(members.size(), 3u);
   EXPECT_EQ(members[0].der(), pond.membership.certificate.der());
   EXPECT_EQ(members[1].der(), gate.membership.certificate.der());
@@ -168,12 +178,48 @@ TEST_F(FleetTest, KnowsItsMembers) {
   EXPECT_TRUE(verify(certificate, fleet.authority(), kNow).ok());
   EXPECT_EQ(verify(certificate, fleet.authority(), kNow + 11LL * 86'400'000'000).error().code,
             Errc::expired);
-  // A foreign certificate in the members folder is an error.
+}
+
+TEST_F(FleetTest, ANewAgentOnlyAppendsToTheAccessList) {
+  Fleet fleet = create();
+  const std::string path = path_ + "/broker/acl";
+  for (const char* name : {"gate", "gone"})
+    ASSERT_TRUE(add(fleet, {"mountain", "north", "gateway", name}, kNow, 10).ok());
+  ASSERT_TRUE(fleet.revoke(fleet.members().named("gone")->at(0).node(), {}, kNow).ok());
+  std::ifstream same_file(path);
+  ASSERT_TRUE(add(fleet, {"mountain", "north", "agent", "pond"}, kNow, 10).ok());
+  const std::string appended(std::istreambuf_iterator<char>(same_file), {});
+  // After a torn append, the next command writes the whole list.
+  std::ofstream(path, std::ios::app) << "topi";
+  ASSERT_TRUE(add(fleet, {"mountain", "north", "agent", "well"}, kNow, 10).ok());
+  EXPECT_TRUE(read(path).starts_with(appended + "\n# agent well\n")) << read(path);
+}
+
+TEST_F(FleetTest, ReadsAListOfDevices) {
+  const auto listed = [&](const std::string& text) {
+    return listed_members({"mountain", "north", "agent", ""}, folder_.write("list", text));
+  };
+  EXPECT_EQ(listed("\xef\xbb\xbfName,Cell\r\npond\r\n\r\nold well , south").value(),
+            (std::vector<security::Member>{{"mountain", "north", "agent", "pond"},
+                                           {"mountain", "south", "agent", "old well"}}));
+  for (const char* bad : {"", "a\na,south", "../a", "a;south", "\"a\""})
+    EXPECT_FALSE(listed(bad).ok()) << bad;
+}
+
+TEST_F(FleetTest, TakesOverTheMembersOfTheFormerRelease) {
+  const auto pond = create().make_bundle({"mountain", "north", "agent", "pond"}, kNow, 10).value();
+  std::filesystem::remove(path_ + "/members.db");
+  EXPECT_EQ(Fleet::open(path_).error().code, Errc::not_found);
+  std::filesystem::create_directory(path_ + "/members");
+  std::ofstream(path_ + "/members/pond.crt") << pond.membership.certificate.to_pem();
   const security::Authority other =
       security::Authority::create(security::NodeKey::generate().value(), "mountain", {0, 2 * kNow})
           .value();
   std::ofstream(path_ + "/members/x.crt") << other.certificate().to_pem();
-  EXPECT_EQ(fleet.members().error().code, Errc::untrusted);
+  EXPECT_EQ(Fleet::open(path_).error().code, Errc::untrusted);
+  std::filesystem::remove(path_ + "/members/x.crt");
+  EXPECT_EQ(Fleet::open(path_)->members().named("pond")->size(), 1U);
+  EXPECT_FALSE(std::filesystem::exists(path_ + "/members"));
 }
 
 TEST_F(FleetTest, TheBrokerIsTrustedFrom1970On) {
@@ -185,8 +231,8 @@ TEST_F(FleetTest, TheBrokerIsTrustedFrom1970On) {
 
 TEST_F(FleetTest, TheAccessListGivesEachMemberItsTopics) {
   Fleet fleet = create();
-  const auto pond = fleet.add({"mountain", "north", "agent", "pond"}, kNow, 10).value();
-  const auto gate = fleet.add({"mountain", "north,south", "gateway", "gate"}, kNow, 10).value();
+  const auto pond = add(fleet, {"mountain", "north", "agent", "pond"}, kNow, 10).value();
+  const auto gate = add(fleet, {"mountain", "north,south", "gateway", "gate"}, kNow, 10).value();
   const std::string p = pond.membership.certificate.node().to_string();
   const std::string g = gate.membership.certificate.node().to_string();
   const std::string root = "dunlin/v1/mountain/";
@@ -221,8 +267,8 @@ TEST_F(FleetTest, TheAccessListGivesEachMemberItsTopics) {
 // it read those nodes' topics and send messages to them.
 TEST_F(FleetTest, AMirrorHasTheRightsOfItsCell) {
   Fleet fleet = create();
-  const auto mirror = fleet.add({"mountain", "north", "keeper", "pump"}, kNow, 10).value();
-  const auto pond = fleet.add({"mountain", "north", "agent", "pond"}, kNow, 10).value();
+  const auto mirror = add(fleet, {"mountain", "north", "keeper", "pump"}, kNow, 10).value();
+  const auto pond = add(fleet, {"mountain", "north", "agent", "pond"}, kNow, 10).value();
   const std::string k = mirror.membership.certificate.node().to_string();
   const std::string p = pond.membership.certificate.node().to_string();
   const std::string rights = read(path_ + "/broker/acl"), at = "dunlin/v1/mountain/north/";
@@ -236,16 +282,17 @@ TEST_F(FleetTest, AMirrorHasTheRightsOfItsCell) {
        {"write " + at + "hello/+", "write " + at + "gate/+", std::string("_core"),
         std::string("south"), "write " + at + "authority"})
     EXPECT_EQ(rights.find(more), std::string::npos) << more;
-  EXPECT_FALSE(fleet.add({"mountain", "north,south", "keeper", "both"}, kNow, 10).ok());
-  EXPECT_FALSE(fleet.add({"mountain", "_core", "keeper", "nowhere"}, kNow, 10).ok());
-  EXPECT_FALSE(fleet.add({"mountain", "north,_core", "agent", "pond"}, kNow, 10).ok());
+  EXPECT_FALSE(add(fleet, {"mountain", "north,south", "keeper", "both"}, kNow, 10).ok());
+  EXPECT_FALSE(add(fleet, {"mountain", "_core", "keeper", "nowhere"}, kNow, 10).ok());
+  EXPECT_FALSE(add(fleet, {"mountain", "north,_core", "agent", "pond"}, kNow, 10).ok());
 }
 
 // An agent that replicates the whole fleet may also use the topics that gateways share (the
 // backbone).
 TEST_F(FleetTest, AMirrorOfTheFleetHasTheRightsOfTheBackbone) {
   Fleet fleet = create();
-  const auto mirror = fleet.add({"mountain", "north,_core", "keeper", "display"}, kNow, 10).value();
+  const auto mirror =
+      add(fleet, {"mountain", "north,_core", "keeper", "display"}, kNow, 10).value();
   const std::string k = mirror.membership.certificate.node().to_string();
   const std::string rights = read(path_ + "/broker/acl"), at = "dunlin/v1/mountain/_core/";
   for (const std::string& line :
@@ -270,7 +317,7 @@ TEST_F(FleetTest, PublishingWritesTheRightsAnew) {
 TEST_F(FleetTest, InvitesExpiredMembers) {
   Fleet fleet = create();
   const security::Member pond{"mountain", "north", "agent", "pond"};
-  const security::Bundle made = fleet.add(pond, kNow, 10).value();
+  const security::Bundle made = add(fleet, pond, kNow, 10).value();
   const UtcMicros until = made.membership.certificate.validity().until;
   EXPECT_EQ(fleet.check_inviting(pond, until).error().code, Errc::exists);
   EXPECT_TRUE(fleet.check_inviting(pond, until + 1).ok());
@@ -280,14 +327,14 @@ TEST_F(FleetTest, InvitesExpiredMembers) {
 
 TEST_F(FleetTest, RevokedMembersHaveNoRightsAndLeaveTheirName) {
   Fleet fleet = create();
-  const auto pond = fleet.add({"mountain", "north", "agent", "pond"}, kNow, 10).value();
+  const auto pond = add(fleet, {"mountain", "north", "agent", "pond"}, kNow, 10).value();
   const NodeId node = pond.membership.certificate.node();
   EXPECT_NE(read(path_ + "/broker/acl").find(node.to_string()), std::string::npos);
   const Revoke::End end{Epoch{7}, kSamplesTrack, 30, sha256(as_bytes("thirty"))};
   ASSERT_TRUE(fleet.revoke(node, {end}, kNow).ok());
   EXPECT_EQ(read(path_ + "/broker/acl").find(node.to_string()), std::string::npos);
   EXPECT_EQ(fleet.revocations()->at(node), (Revoke{node, {end}}));
-  EXPECT_TRUE(fleet.add({"mountain", "north", "agent", "pond"}, kNow, 10).ok());
+  EXPECT_TRUE(add(fleet, {"mountain", "north", "agent", "pond"}, kNow, 10).ok());
   // A second revocation supersedes the first even if the clock has gone backwards.
   ASSERT_TRUE(fleet.revoke(node, {}, kNow - 1'000'000'000).ok());
   EXPECT_TRUE(fleet.revocations()->at(node).ends.empty());
@@ -296,14 +343,14 @@ TEST_F(FleetTest, RevokedMembersHaveNoRightsAndLeaveTheirName) {
 TEST_F(FleetTest, AcceptsOnlyValidMembers) {
   Fleet fleet = create();
   const auto fault = [&](const security::Member& member) {
-    return fleet.add(member, kNow, 10).error().code;
+    return add(fleet, member, kNow, 10).error().code;
   };
   for (const std::string& name : {std::string(), std::string(129, 'x'), std::string("a\ntopic #"),
                                   std::string("\xff"), std::string("a\x7f")})
     EXPECT_EQ(fault({"mountain", "north", "agent", name}), Errc::invalid_argument);
   EXPECT_EQ(fault({"mountain", "north,south", "agent", "a"}), Errc::invalid_argument);
   EXPECT_EQ(fault({"mountain", "north/+", "agent", "a"}), Errc::invalid_argument);
-  EXPECT_TRUE(fleet.add({"mountain", "north", "agent", "Gewächshaus 7"}, kNow, 10).ok());
+  EXPECT_TRUE(add(fleet, {"mountain", "north", "agent", "Gewächshaus 7"}, kNow, 10).ok());
 }
 
 // The authority must not replace a lost or damaged log with an empty one, because the log holds all
@@ -440,7 +487,8 @@ TEST_F(FleetTest, RotationCertifiesNoHostsThatTheBrokersUserChose) {
   Fleet fleet = create();
   const std::string other = folder_.file("other");
   ASSERT_TRUE(Fleet::create(other, {"mountain", {"evil.example.org"}}, kNow).ok());
-  const auto gate = fleet.add({"mountain", "north", "gateway", "gate"}, kNow, 10, {"gate"}).value();
+  const auto gate =
+      add(fleet, {"mountain", "north", "gateway", "gate"}, kNow, 10, {"gate"}).value();
   for (const std::string& pem : {read(other + "/broker/broker.crt"), fleet.authority().to_pem(),
                                  gate.membership.certificate.to_pem()}) {
     std::ofstream(path_ + "/broker/broker.crt") << pem;

@@ -83,7 +83,7 @@ TEST_F(IssuerTest, IssuesACertificateForTheKeyThatPresentsAToken) {
   EXPECT_EQ(issued.node(), key_->node());
   EXPECT_EQ(*issued.member(), (security::Member{"mountain", "north", "agent", "pond"}));
   EXPECT_EQ(issued.validity().until, kIssuedAt + kDays * kIssuerDay);
-  EXPECT_EQ(fleet.members()->size(), 1u);
+  EXPECT_EQ(fleet.members().all()->size(), 1u);
   const json read = signed_part(answer);
   EXPECT_EQ(read.at("broker"), "mqtts://broker:8883");
   EXPECT_EQ(read.at("gateway"), "https://gate:7443");
@@ -96,7 +96,8 @@ TEST_F(IssuerTest, AnAnswerThatWasLostIsGivenAgain) {
   const Certificate first = certificate(ask(body(*key_, token)));
   EXPECT_EQ(certificate(ask(body(*key_, token), kIssuedAt + 5 * kIssuerDay)).der(), first.der());
   // Simulate a crash after the token was marked as used but before the certificate was saved.
-  std::filesystem::remove(folder_ + "/members/" + first.node().to_string() + ".crt");
+  std::filesystem::remove(folder_ + "/members.db");
+  ASSERT_TRUE(MemberStore::create(folder_).ok());
   EXPECT_EQ(outcome(body(*key_, token)), "200");
   // Simulate a crash before the broker's ACL was written.
   const std::string rights = folder_ + "/broker/acl";
@@ -110,7 +111,7 @@ TEST_F(IssuerTest, ATokenWorksOnceAndOnlyUntilItExpires) {
   EXPECT_EQ(outcome(body(*key_, token), kIssuedAt + kIssuerDay + 1), "403 expired");
   EXPECT_EQ(outcome(body(*key_, token)), "200");
   EXPECT_EQ(outcome(body(*other_, token)), "409 exists");
-  EXPECT_EQ(Fleet::open(folder_)->members()->size(), 1u);
+  EXPECT_EQ(Fleet::open(folder_)->members().all()->size(), 1u);
 }
 
 TEST_F(IssuerTest, RefusesRequestsWithoutAToken) {
@@ -132,7 +133,7 @@ TEST_F(IssuerTest, RefusesRequestsWithoutAToken) {
   const std::string proof = to_hex(security::prove(token.secret, forged));
   const std::string said = outcome({{"request", forged}, {"token", token.id}, {"proof", proof}});
   EXPECT_TRUE(said == "403 bad_signature" || said == "400 malformed") << said;
-  EXPECT_TRUE(Fleet::open(folder_)->members()->empty());
+  EXPECT_TRUE(Fleet::open(folder_)->members().all()->empty());
   EXPECT_EQ(outcome(body(*key_, token)), "200") << "and the token is still good";
 }
 
@@ -163,7 +164,7 @@ TEST_F(IssuerTest, AnExpiredMemberReturnsWithAToken) {
   const Certificate second = certificate(ask(body(*key_, invite("pond", late + kIssuerDay)), late));
   EXPECT_EQ(second.node(), first.node());
   EXPECT_EQ(second.validity().until, late + kDays * kIssuerDay);
-  EXPECT_EQ(Fleet::open(folder_)->members()->size(), 1u);
+  EXPECT_EQ(Fleet::open(folder_)->members().all()->size(), 1u);
   // The device can also enrol again with its first token, until that token expires.
   EXPECT_EQ(certificate(ask(body(*key_, token), late + (kDays + 1) * kIssuerDay)).validity().until,
             late + (2 * kDays + 1) * kIssuerDay);
@@ -189,7 +190,9 @@ TEST_F(IssuerTest, RenewsAGatewayWithItsHosts) {
   {
     Fleet fleet = Fleet::open(folder_).value();
     const security::Member member{"mountain", "north,south", "gateway", "gate"};
-    const auto bundle = fleet.add(member, kIssuedAt, 10, {"gate.example.org", "10.0.0.7"}).value();
+    const auto bundle =
+        fleet.make_bundle(member, kIssuedAt, 10, {"gate.example.org", "10.0.0.7"}).value();
+    ASSERT_TRUE(fleet.record({&bundle.membership.certificate, 1}).ok());
     EXPECT_EQ(bundle.membership.certificate.validity().from, 0) << "devices wake in 1970";
     key = NodeKey::from_pem(bundle.key_pem).value();
   }
