@@ -12,6 +12,12 @@ inline Duration patience(Duration base, Duration round_trip) {
   return base + std::min<Duration>(30 * round_trip, std::chrono::seconds(90));
 }
 
+// A step of connecting or closing fails after this long without progress; see patience().
+inline constexpr Duration kSilentBrokerTime = std::chrono::seconds(12);
+// A broker that has begun the TLS handshake gets longer. After its restart it works through the
+// handshakes of the whole fleet, and a client that gives up makes it do the work again.
+inline constexpr Duration kBusyBrokerTime = std::chrono::seconds(120);
+
 // Decides from samples of a TCP connection when it is dead: we have sent something, and no packet
 // has come back. TCP_USER_TIMEOUT would also end a connection whose peer only reads slowly.
 class Liveness {

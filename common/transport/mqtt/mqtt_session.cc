@@ -18,8 +18,6 @@ namespace dunlin {
 namespace {
 
 constexpr std::size_t kReceiveBufferBytes = 256 * 1024;
-// A step of connecting or closing fails after this long without progress; see patience().
-constexpr std::chrono::seconds kAnswerTimeout{12};
 constexpr std::chrono::seconds kStepTimeMax{300};
 constexpr std::chrono::milliseconds kProgressPoll{10};
 constexpr std::chrono::milliseconds kLivenessPoll{1000}, kLivenessPollAfterIdle{50};
@@ -180,6 +178,14 @@ Result<void> MqttSession::open(const Will& will, std::chrono::seconds& keep_aliv
     find_socket(others);
     return settled;
   });
+  // A busy broker must not find the abandoned handshake later, nor get a second one for diagnosis.
+  if (const std::optional<TcpState> state = tcp();
+      !in_time && url_.tls && state && state->packets_received > 0) {
+    reset_connection(socket_.get());
+    return {Errc::not_connected,
+            url_.address() + (state->bytes_received == 0 ? ": no answer to the TLS handshake"
+                                                         : ": the broker has stopped answering")};
+  }
   // Paho does not tell why an open port stays silent, but explain_failure() may.
   if (!in_time && (!tcp() || tcp()->packets_received > 0))
     return {Errc::io, "connecting: no answer from " + url_.address()};
@@ -334,7 +340,7 @@ bool MqttSession::settles_within(std::chrono::milliseconds time) {
 
 // Calls `done_soon`, which waits briefly, until it returns true. Returns false if the connection
 // makes no progress for too long.
-bool MqttSession::wait_with_patience(const std::function<bool()>& done_soon) const {
+bool MqttSession::wait_with_patience(const std::function<bool()>& done_soon) {
   const Instant began = steady_now();
   Instant moved_at = began;
   std::uint64_t moved = 0;
@@ -343,8 +349,11 @@ bool MqttSession::wait_with_patience(const std::function<bool()>& done_soon) con
     const Instant now = steady_now();
     const std::uint64_t bytes = state.bytes_acked + state.bytes_received;
     if (std::exchange(moved, bytes) != bytes) moved_at = now;
-    if (now - moved_at > patience(kAnswerTimeout, state.round_trip) || now - began > kStepTimeMax)
-      return false;
+    const std::lock_guard lock(mutex_);
+    const bool busy =
+        url_.tls && state.bytes_received > 0 && !state.awaits_ack && !state.ended && !cancelled_;
+    const Duration limit = patience(busy ? kBusyBrokerTime : kSilentBrokerTime, state.round_trip);
+    if (now - moved_at > limit || now - began > kStepTimeMax) return false;
   }
   return true;
 }
@@ -369,12 +378,17 @@ void MqttSession::answered(const mqtt::token& token, std::optional<Error> refusa
 
 Error MqttSession::wait_until_lost() {
   Liveness liveness(steady_now());
+  Instant window_moved = steady_now();
   std::unique_lock lock(mutex_);
   // After a long silence, the first message wakes this thread, which then samples more often.
   while (!lost_ && !refusal_ && !cancelled_) {
     const std::optional<TcpState> state = tcp();
+    // A busy mosquitto drops acknowledgements, too. Only a new connection frees their window.
+    if (in_flight_.acknowledged.exchange(false) || in_flight_.unacknowledged < receive_maximum_)
+      window_moved = steady_now();
+    const bool stuck = steady_now() - window_moved > kBusyBrokerTime;
     // A reset is a packet, too, but it is no sign of life. Paho is about to report it.
-    if (state && !state->ended && liveness.is_dead(*state, steady_now())) {
+    if (stuck || (state && !state->ended && liveness.is_dead(*state, steady_now()))) {
       lost_ = Error{Errc::not_connected, "connection to " + url_.address() + " lost: no answer"};
       woken_ = true;
       break;
@@ -529,7 +543,9 @@ Error MqttSession::refused(const mqtt::token& token, const std::string& filter) 
 }
 
 void MqttSession::InFlight::on_success(const mqtt::token& token) {
-  take_off(reinterpret_cast<std::size_t>(token.get_user_context()));
+  const auto weight = reinterpret_cast<std::size_t>(token.get_user_context());
+  if (weight % 2 == 1) acknowledged = true;
+  take_off(weight);
 }
 
 void MqttSession::InFlight::on_failure(const mqtt::token& token) {

@@ -94,6 +94,7 @@ class MqttSession final : private mqtt::callback {
 
     std::atomic<std::size_t> bytes{0};
     std::atomic<std::size_t> unacknowledged{0};
+    std::atomic<bool> acknowledged{false};  // set by each acknowledgement
   };
 
   void connection_lost(const std::string& cause) override;
@@ -109,7 +110,7 @@ class MqttSession final : private mqtt::callback {
   bool fits_socket(std::size_t in_flight, std::size_t size) const;
   void expect(mqtt::token::Type request, std::size_t answers);
   bool settles_within(std::chrono::milliseconds time);
-  bool wait_with_patience(const std::function<bool()>& done_soon) const;
+  bool wait_with_patience(const std::function<bool()>& done_soon);
   Result<void> outcome(bool in_time, const char* what);
   Error refused(const mqtt::token& token, const std::string& filter) const;
   void answered(const mqtt::token& token, std::optional<Error> refusal);
