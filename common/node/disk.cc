@@ -121,8 +121,17 @@ void Disk::submit(replication::Output request) {
     } else {
       requests_.push(std::move(std::get<ListOldest>(request)));
     }
+    if (held_) return;
   }
   wake_.notify_one();
+}
+
+void Disk::hold(bool held) {
+  {
+    const std::lock_guard lock(mutex_);
+    held_ = held;
+  }
+  if (!held) wake_.notify_one();
 }
 
 Result<void> Disk::use_store(const Task& task, bool grows) {
@@ -190,8 +199,9 @@ void Disk::run() {
       std::unique_lock lock(mutex_);
       auto until = steady_clock::now() + (written_since_check_ > 0 ? kCheckEvery : kCheckIdle);
       if (store_ && store_->compactions_due() > 0) until = std::min(until, compact_at_);
-      wake_.wait_until(lock, until,
-                       [this] { return stopping_ || !requests_.empty() || !tasks_.empty(); });
+      wake_.wait_until(lock, until, [this] {
+        return stopping_ || (!requests_.empty() && !held_) || !tasks_.empty();
+      });
       if (requests_.empty() && tasks_.empty() && stopping_) break;
       round = requests_.next_round();
     }
@@ -466,8 +476,9 @@ void Disk::reconsider() {
 
 void Disk::check_space(bool force) {
   const auto now = steady_clock::now();
-  if (!force && written_since_check_ < options_.check_bytes && now - checked_at_ < kCheckEvery)
-    return;
+  // A check visits every log, so it runs less often in a large fleet.
+  const auto pause = kCheckEvery * (1 + static_cast<int>(logs_ / 3000));
+  if (!force && written_since_check_ < options_.check_bytes && now - checked_at_ < pause) return;
   if (!store_) return;
   check_place();
   if (const Result<void> sound = store_->scrub(kScrubBytes); !sound.ok()) {
@@ -503,7 +514,9 @@ void Disk::check_space(bool force) {
     }
   }
   if (!used.ok()) return log::warn("disk_not_measured", {{"error", used.error().message()}});
-  for (const LogId& id : store_->logs()) {
+  const std::vector<LogId> logs = store_->logs();
+  logs_ = logs.size();
+  for (const LogId& id : logs) {
     if (id.node != options_.node && holds_tables(id.track))
       used->tables[id.node] += store_->log_bytes(id);
     if (id.node == options_.node && !is_kept_whole(id.track)) used->own[id] = store_->log_bytes(id);

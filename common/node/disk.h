@@ -52,6 +52,8 @@ class Disk {
 
   void submit(replication::Output request);  // `request` is a Write, Read or ListOldest
   void stop();                               // finishes submitted requests first
+  // Lets requests wait while `held` is true, so that the writes among them share a commit.
+  void hold(bool held);
 
   // Runs `task` on the disk thread between two rounds of requests, and waits for it. Returns
   // `closed` after stop(). A task that `grows` the file gets `storage_full` when a write would.
@@ -92,6 +94,7 @@ class Disk {
   std::optional<Epoch> next_epoch_;
   bool last_write_ok_ = true;
   RateLimit warnings_;
+  std::size_t logs_ = 0;  // as of the last check of the space
   std::uint64_t written_since_check_ = 0;
   std::chrono::steady_clock::time_point checked_at_{};
   std::chrono::steady_clock::time_point compact_at_{};
@@ -102,7 +105,7 @@ class Disk {
   std::condition_variable wake_;
   DiskQueue requests_;
   std::deque<std::packaged_task<Result<void>()>> tasks_;
-  bool stopping_ = false;
+  bool stopping_ = false, held_ = false;
   DiskState state_;
   std::thread thread_;
 };

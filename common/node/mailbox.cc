@@ -24,7 +24,8 @@ Mailbox::Sender::Sender() : rate(kBytesPerSecond, kBurst) {}
 Mailbox::Sender& Mailbox::sender_of(const NodeId& node, Instant now) {
   const auto known = senders_.find(node);
   if (known != senders_.end()) return known->second;
-  if (senders_.size() >= kSendersMax) {
+  if (senders_.size() >= kSendersMax && now >= sweep_at_) {
+    sweep_at_ = now + std::chrono::seconds(1);
     std::erase_if(senders_, [&](const auto& item) {
       return item.second.messages.empty() && item.second.heard_at + std::chrono::seconds(10) < now;
     });

@@ -53,6 +53,7 @@ class Mailbox {
   std::size_t bytes_ = 0;
   std::size_t messages_ = 0;
   std::map<NodeId, Sender> senders_;
+  Instant sweep_at_{};  // when to look for idle senders again
   Sender others_;
   std::deque<Sender*> turns_;  // senders with waiting messages
 };

@@ -34,6 +34,12 @@ constexpr Duration kLiveComes = std::chrono::milliseconds(200);
 constexpr std::size_t kBulkAhead = 4;
 // The event loop processes messages for this long before it checks for completed disk requests.
 constexpr Duration kReadingTime = std::chrono::milliseconds(2);
+// Many lone readings wait this long for each other, and then share a wake-up and a commit.
+constexpr Duration kGatherTime = std::chrono::milliseconds(250);
+constexpr Duration kRetainedPoll = std::chrono::milliseconds(20);
+// A gateway requests at most this many missed Hellos in each period.
+constexpr std::size_t kHellosMax = 256;
+constexpr Duration kHellosPeriod = std::chrono::seconds(2);
 // The headers of MQTT, TLS, TCP and IP of a message and of its TCP acknowledgement.
 constexpr std::size_t kHeaderBytes = 130;
 
@@ -488,6 +494,7 @@ void Node::on_message(std::string_view topic, ByteView payload, bool retained) {
   {
     const std::lock_guard lock(mutex_);
     const Instant current = now().mono;
+    const bool was_empty = mailbox_.empty();
     const bool taken = (bulk ? bulk_ : mailbox_).push(parsed->node, size, current, task);
     if (!taken) {
       // Dropping a message is safe: nodes compare their logs later and fetch the missing entries.
@@ -499,6 +506,11 @@ void Node::on_message(std::string_view topic, ByteView payload, bool retained) {
     } else if (parsed->topic == TopicClass::live) {
       live_at_ = current;
     }
+    const bool lone = taken && is_continuation(payload);
+    if (lone && !lone_pushes_.take(current)) gathers_until_ = current + std::chrono::seconds(1);
+    const bool gathers = lone && current < gathers_until_;
+    if (gathers && !was_empty) return;
+    read_at_ = gathers ? current + kGatherTime : std::min(read_at_, current);
   }
   wake_.notify_one();
 }
@@ -540,18 +552,20 @@ Instant Node::next_wake(Instant current) const {
   if (const auto deadline = replica_.next_deadline()) at = std::min(at, *deadline);
   if (!bulk_reads_.empty() && !bulk_reading_) at = std::min(at, current + kUnsentPoll);
   if (const auto end = muted_.deadline()) at = std::min(at, *end);
-  return at;
+  if (!unsent_.empty()) at = std::min(at, current + kRetainedPoll);
+  return std::min(at, hellos_at_.value_or(at));
 }
 
 bool Node::work_waits() const {
-  return stopping_ || !tasks_.empty() || !mailbox_.empty();
+  return stopping_ || !tasks_.empty() || (!mailbox_.empty() && steady_now() >= read_at_);
 }
 
 // Blocks until work is queued or a timer expires.
 void Node::wait_for_work(std::unique_lock<std::mutex>& lock) {
   while (!work_waits()) {
     const bool bulk = !bulk_.empty() || ahead_.size(Lane::bulk) > 0;
-    const Instant until = bulk ? std::min(wakes_at_, bulk_at_) : wakes_at_;
+    Instant until = bulk ? std::min(wakes_at_, bulk_at_) : wakes_at_;
+    if (!mailbox_.empty()) until = std::min(until, read_at_);
     if (now().mono >= until) break;
     wake_.wait_until(lock, std::chrono::steady_clock::time_point(until.time_since_epoch()));
   }
@@ -590,6 +604,8 @@ void Node::run() {
     }
     for (Task& task : bulk) task(now());
     read_messages();
+    send_retained();
+    request_hellos(now().mono);
     if (std::exchange(listens_anew_, false)) listen();
     if (ahead_.size(Lane::bulk) > 0 && now().mono >= bulk_at_) {
       const Moment begin = now();
@@ -610,12 +626,20 @@ void Node::run() {
 
 // Reads messages in rounds until the mailbox is empty or kReadingTime has passed.
 void Node::read_messages() {
-  const Instant end = now().mono + kReadingTime;
+  const Instant began = now().mono;
+  bool gathered = false;
+  {
+    const std::lock_guard lock(mutex_);
+    if (mailbox_.empty() || began < read_at_) return;
+    gathered = began < gathers_until_;
+  }
+  if (gathered) disk_->hold(true);
+  const Instant end = began + (gathered ? 10 : 1) * kReadingTime;
   do {
     std::deque<Task> round;
     {
       const std::lock_guard lock(mutex_);
-      if (mailbox_.empty()) return;
+      if (mailbox_.empty()) break;
       mailbox_.take_round(round);
     }
     for (Task& task : round) {
@@ -624,6 +648,7 @@ void Node::read_messages() {
     }
     while (ahead_.size(Lane::live) > 0) read_message(now(), ahead_.take(Lane::live));
   } while (now().mono < end);
+  if (gathered) disk_->hold(false);
 }
 
 void Node::step(const Moment& now, Input input) {
@@ -755,6 +780,9 @@ void Node::send(const Send& send) {
   for (const std::string& topic :
        topic_names(options_.fleet, options_.replica.cells, send, replica_.self())) {
     const Result<void> sent = transport_->publish(topic, send.payload, how);
+    unsent_.erase(topic);
+    if (retained && !sent.ok() && sent.error().code == Errc::backpressure)
+      unsent_[topic] = send.payload;
     if (!sent.ok()) {
       log::debug("publish_failed", {{"message", send.message}, {"error", sent.error().message()}});
       continue;
@@ -763,6 +791,31 @@ void Node::send(const Send& send) {
     log::debug("sent",
                {{"topic", topic}, {"message", send.message}, {"bytes", send.payload.size()}});
   }
+}
+
+// The replica does not repeat retained messages. mosquitto takes only 20 at a time, and a gateway
+// has a Hello for each of its cells.
+void Node::send_retained() {
+  for (; !unsent_.empty(); unsent_.erase(unsent_.begin())) {
+    const auto& [topic, payload] = *unsent_.begin();
+    const Result<void> sent = transport_->publish(topic, payload, {.qos = 1, .retain = true});
+    if (!sent.ok() && sent.error().code == Errc::backpressure) return;
+  }
+}
+
+// Subscribes to missed Hellos by name for one period, which makes the broker deliver them again.
+void Node::request_hellos(Instant current) {
+  std::map<NodeId, CellIndex>& missed = replica_.unannounced();
+  if (hellos_at_ && current >= *hellos_at_) {
+    hellos_at_.reset();
+    const std::set<Muted::Writer> former = std::exchange(hellos_, {});
+    for (; !missed.empty() && hellos_.size() < kHellosMax; missed.erase(missed.begin())) {
+      const Muted::Writer node{missed.begin()->second, missed.begin()->first};
+      if (!former.contains(node)) hellos_.insert(node);
+    }
+    if (hellos_ != former) listens_anew_ = true;
+  }
+  if (!hellos_at_ && !(missed.empty() && hellos_.empty())) hellos_at_ = current + kHellosPeriod;
 }
 
 // Deletes the retained MQTT message by which this agent once told the gateways that it replicates
@@ -809,6 +862,13 @@ void Node::listen() {
   // Fall back to wildcards if there are too many topic filters, since the broker might reject them.
   listens_narrowly_ = !muted.empty() && all.size() <= kNamedFiltersMax;
   if (!listens_narrowly_) all = all_subscriptions();
+  for (const Muted::Writer& each : hellos_) {
+    for (const TopicClass topic : {TopicClass::hello, TopicClass::gate}) {
+      const Transport::Subscription named{
+          topic_name(options_.fleet, cells[each.cell], topic, each.node), 1};
+      if (!muted.contains(each) && std::ranges::count(all, named) == 0) all.push_back(named);
+    }
+  }
   control_channel_.add_to(all);
   transport_->listen(std::move(all));
 }

@@ -139,6 +139,8 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   void read_messages();
   void read_bulk();
   void send(const replication::Send& send);
+  void send_retained();
+  void request_hellos(Instant current);
   void count_link();
   void steer_link();
   void leave_backbone();
@@ -160,15 +162,18 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::mutex turn_;
   std::mutex mutex_;
   std::condition_variable wake_;
-  Instant wakes_at_{};      // when the event loop wakes if no work arrives
-  std::deque<Task> tasks_;  // work that other threads have queued for the event loop
-  Mailbox mailbox_;         // messages from other nodes
-  Mailbox bulk_;            // old data that we asked peers for; has the lowest priority
-  Muted muted_;             // senders that are ignored for flooding
-  Instant live_at_{};       // when new readings last arrived from a peer
-  bool closing_ = false;    // refuses new appends
-  bool stopping_ = false;   // the event loop exits once its queue is empty
-  bool ended_ = false;      // the loop has ended
+  Instant wakes_at_{};               // when the event loop wakes if no work arrives
+  std::deque<Task> tasks_;           // work that other threads have queued for the event loop
+  Mailbox mailbox_;                  // messages from other nodes
+  Mailbox bulk_;                     // old data that we asked peers for; has the lowest priority
+  Muted muted_;                      // senders that are ignored for flooding
+  Instant live_at_{};                // when new readings last arrived from a peer
+  TokenBucket lone_pushes_{20, 20};  // while it has tokens, each Continuation is read at once
+  Instant gathers_until_{};          // until then, Continuations wait for each other
+  Instant read_at_{};                // until then, `mailbox_` has only such messages
+  bool closing_ = false;             // refuses new appends
+  bool stopping_ = false;            // the event loop exits once its queue is empty
+  bool ended_ = false;               // the loop has ended
 
   std::vector<std::string> failing_;  // the last argument of set_failing(); guarded by mutex_
   std::condition_variable durable_changed_;
@@ -199,8 +204,11 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::optional<replication::Token> bulk_reading_;  // the read in progress
   std::uint64_t refused_ = 0;                       // refused messages and segments
   std::uint64_t mutes_ = 0;
-  bool listens_narrowly_ = false;  // we subscribe to each peer separately, to omit muted ones
-  bool listens_anew_ = false;      // the loop must renew its subscriptions
+  bool listens_narrowly_ = false;        // we subscribe to each peer separately, to omit muted ones
+  bool listens_anew_ = false;            // the loop must renew its subscriptions
+  std::map<std::string, Bytes> unsent_;  // retained messages that wait for the transport, by topic
+  std::set<Muted::Writer> hellos_;       // the nodes whose Hello we have requested again
+  std::optional<Instant> hellos_at_;     // when to request the next ones
   OnReplicated on_replicated_;
   OnReadings on_readings_;
   // The earliest timestamp among this node's readings that are on their way to the disk.

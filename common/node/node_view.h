@@ -45,6 +45,12 @@ struct NodeReport {
   bool round_runs = false;             // an agent may be about to write summaries
 };
 
+// Returns the pause between two routine passes over all nodes. It grows with the fleet, so that
+// such passes take a fixed share of the processor.
+inline Duration routine_pause(std::size_t nodes) {
+  return std::chrono::milliseconds(4 * static_cast<std::int64_t>(nodes));
+}
+
 // Interface for querying the status of a running node. Thread-safe.
 class NodeView {
  public:

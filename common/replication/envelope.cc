@@ -727,15 +727,29 @@ Result<Envelope> decode_envelope(ByteView bytes) {
   return envelope;
 }
 
+namespace {
+
+// Reads an envelope up to the code of its message.
+std::optional<std::uint64_t> peek_code(CborReader& r) {
+  if (!r.array().ok()) return {};
+  for (std::uint64_t i = 1; i < kEnvelopeItems; ++i) {
+    if (!r.uint().ok()) return {};
+  }
+  if (!r.array().ok()) return {};
+  const Result<std::uint64_t> code = r.uint();
+  return code.ok() ? std::optional(*code) : std::nullopt;
+}
+
+}  // namespace
+
+bool is_continuation(ByteView envelope) {
+  CborReader r(envelope);
+  return peek_code(r) == Continuation::kCode;
+}
+
 Lane peek_lane(ByteView envelope) {
   CborReader r(envelope);
-  if (!r.array().ok()) return Lane::live;
-  for (std::uint64_t i = 1; i < kEnvelopeItems; ++i) {
-    if (!r.uint().ok()) return Lane::live;
-  }
-  if (!r.array().ok()) return Lane::live;
-  const Result<std::uint64_t> code = r.uint();
-  if (!code.ok() || *code != Segments::kCode) return Lane::live;
+  if (peek_code(r) != Segments::kCode) return Lane::live;
   const Result<std::uint64_t> lane = r.uint();
   return lane.ok() && *lane == static_cast<std::uint64_t>(Lane::bulk) ? Lane::bulk : Lane::live;
 }

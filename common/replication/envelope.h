@@ -42,6 +42,8 @@ Result<Envelope> decode_envelope(ByteView bytes);
 // Returns a message's lane (its priority) without decoding the whole envelope: `bulk` for a
 // Segments message that is marked as bulk, and `live` for everything else.
 Lane peek_lane(ByteView envelope);
+// Returns in the same way whether the message is a Continuation.
+bool is_continuation(ByteView envelope);
 
 // Returns the name of the message's type in lower case, such as "hello".
 std::string_view message_name(const Message& message);

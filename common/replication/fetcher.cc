@@ -1,6 +1,7 @@
 #include "common/replication/fetcher.h"
 
 #include <algorithm>
+#include <cstring>
 
 #include "common/base/backoff.h"
 #include "common/base/check.h"
@@ -401,9 +402,18 @@ void Fetcher::wait_for_control(const Moment& now, Waiting segment) {
   if (origin != from) schedule(now, origin, kGapGrace, false);
 }
 
-std::deque<Fetcher::Waiting> Fetcher::take_waiting() {
-  waiting_bytes_ = 0;
-  return std::exchange(waiting_, {});
+std::deque<Fetcher::Waiting> Fetcher::take_waiting(const NodeId& origin) {
+  std::deque<Waiting> taken;
+  for (auto each = waiting_.begin(); each != waiting_.end();) {
+    if (std::memcmp(&each->origin, &origin, sizeof origin) != 0) {  // inlined, unlike operator==
+      ++each;
+      continue;
+    }
+    waiting_bytes_ -= each->bytes->size();
+    taken.push_back(std::move(*each));
+    each = waiting_.erase(each);
+  }
+  return taken;
 }
 
 void Fetcher::put_back(Waiting segment) {

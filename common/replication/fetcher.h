@@ -82,7 +82,8 @@ class Fetcher {
   // Buffers a segment that arrived before its author's key or stream definitions, and requests
   // those. If the buffer is full, drops the oldest buffered segment.
   void wait_for_control(const Moment& now, Waiting segment);
-  std::deque<Waiting> take_waiting();
+  // Removes the segments of `origin` from the buffer, and returns them.
+  std::deque<Waiting> take_waiting(const NodeId& origin);
   void put_back(Waiting segment);
 
   void on_deadline(const Moment& now);

@@ -359,8 +359,8 @@ void Receiver::keep(KnownNode member) {
 // `origin`. The work per call is limited; the remaining segments are retried after the next commit.
 void Receiver::retry_waiting(const Moment& now, const NodeId& origin) {
   std::size_t decoded = 0;
-  for (Fetcher::Waiting& item : fetcher_.take_waiting()) {
-    if (item.origin != origin || decoded >= kDecodedMax / 4) {
+  for (Fetcher::Waiting& item : fetcher_.take_waiting(origin)) {
+    if (decoded >= kDecodedMax / 4) {
       fetcher_.put_back(std::move(item));
       continue;
     }

@@ -118,6 +118,9 @@ class Replica {
   const Bytes* key_of(const NodeId& node) const;
   // Returns the nodes known to be in `cell` (a group of nodes).
   std::vector<NodeId> met_in(CellIndex cell) const { return context_.peers.nodes_in(cell); }
+  // Returns the nodes that this gateway has heard without a Hello of their present run, each with
+  // its cell. The driver erases those whose retained Hello it requests from the broker again.
+  std::map<NodeId, CellIndex>& unannounced() { return unannounced_; }
   // Returns the class of MQTT topic on which this node announces itself.
   TopicClass presence() const {
     return presence_topic(options_.role == Role::gateway || options_.interest.any());
@@ -152,6 +155,7 @@ class Replica {
                    PeerRecord& peer, bool same_instance);
   Result<void> greet(const Moment& now, const Received& received, const Hello& hello, bool fresh);
   void heard(const Moment& now, const Received& received, Nonce instance);
+  void check_announced(const Received& received, Nonce instance);
   void on_peer_up(const Moment& now, const NodeId& node, CellIndex cell);
   void on_peer_down(const Moment& now, const NodeId& node);
   void meet(const Moment& now, const NodeId& node, CellIndex cell);
@@ -207,6 +211,7 @@ class Replica {
   TimeSync time_sync_;
   Pacer pacer_;
   std::optional<Token> last_seen_token_;  // identifies the pending write of last-seen times
+  std::map<NodeId, CellIndex> unannounced_;
   Bytes will_;
 };
 

@@ -55,6 +55,7 @@ Result<void> Replica::on_received(const Moment& now, const Received& received) {
     traffic.messages += 1;
     traffic.bytes += received.payload.size();
     result = dispatch(now, received, *envelope);
+    if (options_.role == Role::gateway) check_announced(received, envelope->nonce);
     if (result.ok()) context_.stats.unknown.fields += envelope->later.items;
   }
   // Count and log an invalid message, but do not fail step(): the fault is the peer's.

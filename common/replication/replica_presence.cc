@@ -261,6 +261,21 @@ void Replica::heard(const Moment& now, const Received& received, Nonce instance)
   on_peer_up(now, node, received.cell);
 }
 
+// A node sends its Hello once, and a busy broker drops messages. Without the Hello, we would refuse
+// a new node for good, and address the Acks of a restarted one to its former run.
+void Replica::check_announced(const Received& received, Nonce instance) {
+  constexpr std::size_t kUnannouncedMax = 16'384;
+  const NodeId& node = received.topic_node;
+  const PeerRecord* const peer = context_.peers.find(node);
+  if (is_retained(received.topic) || node == self() ||
+      (peer != nullptr && peer->speaks && peer->nonce == instance) ||
+      context_.members.revoked(node) || context_.members.was_turned_down(node)) {
+    unannounced_.erase(node);
+  } else if (unannounced_.size() < kUnannouncedMax) {
+    unannounced_.emplace(node, received.cell);
+  }
+}
+
 void Replica::on_peer_up(const Moment& now, const NodeId& node, CellIndex cell) {
   const bool gateway = context_.peers.is_gateway(node);
   if (gateway) subscriber_.on_gateway_up(now, node);

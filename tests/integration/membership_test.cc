@@ -2,6 +2,9 @@
 // member has only the rights that it needs at the broker.
 #include "tests/integration/membership.h"
 
+#include <csignal>
+#include <regex>
+
 namespace dunlin {
 namespace {
 
@@ -71,7 +74,63 @@ TEST_F(Membership, ANodeWithoutACertificateStaysOutside) {
       gets_in(as(issue(ours, "early", {always.until - 1'000'000, always.until}), "early")));
 }
 
-TEST_F(Membership, BrokerEnforcesTheRightsOfEachMember) {
+// A broker drops messages when the queue of a gateway is full. Here its access list does that.
+TEST_F(Membership, AGatewayRequestsAHelloThatTheBrokerDropped) {
+  const std::string file = fleet_ + "/broker/acl", rights = read_file(file);
+  broker_ = {};
+  std::ofstream(file) << std::regex_replace(rights, std::regex("topic read .*/hello/[+]\n"), "");
+  start_broker();
+  Member gateway = make("gate", true), a = make("a");
+  DUNLIN_ASSERT_OK(gateway.start());
+  ASSERT_TRUE(test::eventually([&] { return !gateway.events("broker_connected").empty(); }));
+  DUNLIN_ASSERT_OK(a.start());
+  ASSERT_TRUE(a.say("pond level=1i\n"));
+  ASSERT_TRUE(test::eventually([&] { return !gateway.events("message_refused").empty(); }));
+  std::ofstream(file) << rights;
+  broker_.kill(SIGHUP);
+  EXPECT_TRUE(
+      test::eventually([&] { return gateway.readings(a.node()) == 1; }, std::chrono::seconds(90)));
+}
+
+// mosquitto takes 20 unacknowledged messages, and each cell needs one.
+TEST_F(Membership, HellosAndRevocationsReachTheLastOfManyCells) {
+  std::string cells;
+  for (int n = 0; n < 60; ++n) cells += "c" + std::to_string(n) + ",";
+  ASSERT_EQ(dunlin({"device", "add", "wide", "--gateway", "--cell", cells + "north", "--out",
+                    bundle("wide")}),
+            0);
+  const std::string list = folder_.write("list", "x,c1\ny\n");
+  for (const int code : {0, 1})
+    ASSERT_EQ(dunlin({"device", "add", "--list", list, "--cell", "north", "--out", folder_.path()}),
+              code);
+  broker_ = {};
+  start_broker();
+  Member gateway(folder_, {.name = "wide",
+                           .gateway = true,
+                           .broker_url = url(),
+                           .node_keys = "bundle = '" + bundle("wide") + "'\n"});
+  Member y = make("y");
+  for (Member* member : {&gateway, &y}) DUNLIN_ASSERT_OK(member->start());
+  EXPECT_TRUE(test::eventually([&] { return !y.events("peer_up").empty(); }));
+  EXPECT_EQ(dunlin({"device", "revoke", "x", "--invalidate-all"}), 0);
+  EXPECT_TRUE(test::eventually([&] { return !y.events("node_revoked").empty(); }));
+}
+
+// The parameter says whether our plugin reads the access list.
+class AccessList : public Membership, public testing::WithParamInterface<bool> {};
+INSTANTIATE_TEST_SUITE_P(Plugin, AccessList, testing::Bool());
+
+TEST_P(AccessList, BrokerEnforcesTheRightsOfEachMember) {
+  if (GetParam()) {
+    const std::string file = fleet_ + "/broker/mosquitto.conf";
+    const auto programs = std::filesystem::read_symlink("/proc/self/exe").parent_path();
+    std::string text = read_file(file);
+    text.insert(text.find("acl_file"),
+                "plugin " + programs.string() + "/../lib/dunlin/dunlin-mosquitto.so\nplugin_opt_");
+    std::ofstream(file) << text;
+    broker_ = {};
+    start_broker();
+  }
   Member gateway = make("gate", true), a = make("a");
   for (Member* member : {&gateway, &a}) ASSERT_TRUE(member->start().ok());
   const Member b = stolen("b"), c = stolen("c"), watch = stolen("watch", true),
