@@ -81,10 +81,13 @@ Result<std::vector<FollowedLog>> Follower::poll() {
   std::vector<FollowedLog> logs;
   if (newest == newest_) return logs;
   const std::int64_t known = std::exchange(newest_, -1);
-  DUNLIN_ASSIGN(storage::Statement select,
-                db_.prepare("SELECT id, node, epoch, track, state FROM logs WHERE ?1 < 0"
-                            " OR id IN (SELECT log FROM segments WHERE id > ?1)",
-                            known));
+  // One condition for both cases would make SQLite read all logs each time.
+  DUNLIN_ASSIGN(
+      storage::Statement select,
+      db_.prepare(
+          std::string("SELECT id, node, epoch, track, state FROM logs WHERE ") +
+              (known < 0 ? "?1 < 0" : "id IN (SELECT log FROM segments NOT INDEXED WHERE id > ?1)"),
+          known));
   DUNLIN_FOR_EACH_ROW(select) {
     DUNLIN_TRY(add(select, logs));
   }

@@ -62,7 +62,8 @@ class Packing {
       context_.problems().set("blocks", std::move(problems));
       pending_ = packer_ ? packer_->pending() : 0;
       std::unique_lock lock(mutex);
-      wake.wait_for(lock, stop, std::chrono::seconds(failed ? 10 : 1), [] { return false; });
+      const Duration more = node::routine_pause(packer_ ? packer_->logs() / 4 : 0);
+      wake.wait_for(lock, stop, std::chrono::seconds(failed ? 10 : 1) + more, [] { return false; });
     }
   }
 

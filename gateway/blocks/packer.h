@@ -33,6 +33,7 @@ class Packer {
 
   // Returns the number of logs that tick() will work on, even if they get no more readings.
   std::size_t pending() const;
+  std::size_t logs() const { return logs_.size(); }  // each tick() visits that many logs
   std::vector<Problem> problems() const;
 
  private:

@@ -15,6 +15,7 @@ using std::chrono::seconds;
 
 constexpr Duration kLookForReports = std::chrono::milliseconds(100);
 constexpr Duration kLookAtNodes = seconds(2);
+constexpr Duration kResumeAfter = std::chrono::milliseconds(5);  // while the connection is full
 // After a connect, the gateway needs this long to learn of table changes that it has missed.
 constexpr Duration kCatchUpFirst = seconds(1);
 // The gateway waits at most this long for missing table changes, because their author may be gone.
@@ -165,24 +166,24 @@ Result<void> Controller::read_view(const std::function<void(const FleetView&)>& 
 }
 
 void Controller::run(const std::stop_token& stop) {
-  while (!stop.stop_requested()) {
+  for (Instant refresh_at{}; !stop.stop_requested();) {
     const Moment now = node::Node::now();
     std::unique_lock view(view_mutex_);
     Result<void> done = [&]() -> Result<void> {
       // The connection to the broker takes only so many messages at a time. If that has interrupted
       // publish_all(), resume it without refreshing the view first.
-      if (resume_at_ != NodeId() && now.mono < nodes_at_ + kLookAtNodes) return publish_all(now);
+      if (resume_at_ != NodeId() && now.mono < refresh_at) return publish_all(now);
       DUNLIN_ASSIGN(const bool changed, refresh(now));
+      refresh_at = now.mono + kLookAtNodes + 5 * (node::Node::now().mono - now.mono);
       if (!view_.manages || (!changed && !unfinished_)) return {};
       unfinished_ = true;
       const Result<void> stopped = stop_rollouts();
       DUNLIN_TRY(publish_all(now));
       return stopped;
     }();
-    Duration pause = kLookForReports;
-    if (done.ok() && idle()) pause = kLookAtNodes;
-    if (!done.ok() && done.error().code == Errc::backpressure && resume_at_ != NodeId())
-      pause = std::chrono::milliseconds(1);
+    const Duration pause = done.ok() && idle() ? kLookAtNodes : kLookForReports;
+    const bool resumes =
+        !done.ok() && done.error().code == Errc::backpressure && resume_at_ != NodeId();
     const bool passes = done.ok() || done.error().code == Errc::backpressure ||
                         done.error().code == Errc::not_connected;
     if (!passes && warnings_.pass("controller", now.mono))
@@ -200,7 +201,8 @@ void Controller::run(const std::stop_token& stop) {
     // and most of the CPU time must remain for storing readings.
     const Duration took = node::Node::now().mono - now.mono;
     std::unique_lock lock(mutex_);
-    wake_.wait_for(lock, stop, pause + 4 * took, [this] { return woken_; });
+    wake_.wait_for(lock, stop, resumes ? kResumeAfter : pause + 4 * took,
+                   [this] { return woken_; });
     woken_ = false;
   }
 }
@@ -237,11 +239,13 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
   const std::size_t known = view_.devices.size();
   const bool reports = read_reports(now);
   if (idle()) return false;
+  const Duration pause = kLookAtNodes + node::routine_pause(tables_behind_ ? 0 : known);
   // Also call read_nodes() if reports have added devices, because it removes the revoked ones.
   const bool nodes =
-      plan || peers || known != view_.devices.size() || now.mono >= nodes_at_ + kLookAtNodes;
+      plan || peers || known != view_.devices.size() || now.mono >= nodes_at_ + pause;
   if (nodes) read_nodes(now);
   if (!nodes && !reports) return false;
+  view_.version += 1;
   view_.plan_rollouts(now);
   database_.node().problems().set("devices", view_.problems(now));
   return true;

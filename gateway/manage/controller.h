@@ -15,7 +15,8 @@ namespace dunlin::gateway {
 
 // What the operator wants, and what the devices report.
 struct FleetView {
-  bool manages = false;  // this gateway has the right to publish desired states
+  bool manages = false;       // this gateway has the right to publish desired states
+  std::uint64_t version = 0;  // grows whenever the view may have changed
   manage::Plan plan;
   query::Replacements replacements;
   std::shared_ptr<const query::Corrections> corrections =

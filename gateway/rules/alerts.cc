@@ -112,11 +112,15 @@ void Alerts::run(const std::stop_token& stop) {
     lock.unlock();
     const Instant began = steady_now();
     std::unique_lock work(work_mutex_);
-    const Result<void> done = pass(changed);
+    const bool rests =
+        changed.empty() && unrecorded_.empty() && offered_at_ == manager_.nodes().now.mono &&
+        std::ranges::all_of(notifiers_, [](const auto& each) { return each.second.idle(); }) &&
+        manager_.is_current();
+    const Result<void> done = rests ? Result<void>() : pass(changed);
     if (done.ok()) changed.clear();
     if (!done.ok() && done.error().code != Errc::backpressure && warnings_.pass("", began))
       log::warn("rules_not_run", {{"error", done.error().message()}});
-    show_problems(done);
+    if (!rests) show_problems(done);
     const bool idle = done.ok() && manager_.rules().empty() &&
                       std::ranges::all_of(notifiers_, [&](const auto& each) {
                         return each.second.idle() && notifications_for(each.first).empty();
@@ -166,6 +170,7 @@ Result<void> Alerts::pass(const std::set<std::string>& changed) {
   if (table_wait_.lasts(report) || now < connected_at_ + wait) return recorded;
   for (auto& [name, notifier] : notifiers_)
     notifier.offer(notifications_for(name), rank_in(report, name), now);
+  offered_at_ = now;
   if (!recorded.ok() || now < prune_at_) return recorded;
   prune_at_ = now + kPruneEvery;
   return prune();

@@ -78,6 +78,7 @@ class Alerts {
   manage::NotifiedAlerts notified_;            // the last delivered alerts, including `unrecorded_`
   manage::NotifiedAlerts unrecorded_;          // delivered alerts that are not in the table yet
   std::vector<manage::Silence> silences_;
+  Instant offered_at_{};   // the time of the manager's state that the notifiers were last offered
   UtcMicros horizon_ = 0;  // see horizon_of()
   std::uint64_t connects_ = 0;
   Instant connected_at_{}, prune_at_{};

@@ -114,6 +114,7 @@ void RuleManager::note_changed_table(const std::string& table) {
 
 void RuleManager::list_instances(const FleetView& view, const Moment& now) {
   rules_.clear();
+  view_version_ = view.version;
   replacements_ = view.replacements;
   for (const manage::Plan::ScopedRule& each : view.plan.rules) {
     rules_.emplace(each.rule.name, ManagedRule{each, manage::Condition::parse(each.rule.condition),
@@ -260,6 +261,14 @@ Result<void> RuleManager::follow_evaluated(Instant now) {
 
 std::string RuleManager::name_of(const replication::NodeStatus& board) const {
   return replacements_.name_of(replacements_.present(board.node.to_string()), board.name);
+}
+
+bool RuleManager::is_current() {
+  bool same = false;
+  const auto compare = [&](const FleetView& view) { same = view.version == view_version_; };
+  return evaluators_.empty() &&
+         steady_now() < nodes_.now.mono + 2 * node::routine_pause(nodes_.nodes.size()) &&
+         controller_.read_view(compare).ok() && same;
 }
 
 Result<void> RuleManager::update(bool fresh) {

@@ -51,6 +51,8 @@ class RuleManager {
   // this time.
   bool is_corrected(const manage::Condition& condition, const NodeId& node,
                     const std::string& series, UtcMicros began) const;
+  // Returns whether update() can wait, because only devices evaluate rules and none has reported.
+  bool is_current();
 
  private:
   struct Checked {
@@ -81,6 +83,7 @@ class RuleManager {
   Controller& controller_;
   const DatabaseOptions& options_;
   std::map<std::string, ManagedRule> rules_;
+  std::uint64_t view_version_ = 0;
   node::NodeReport nodes_;
   query::Replacements replacements_;
   std::map<NodeId, RuleEvaluator> evaluators_;

@@ -180,7 +180,7 @@ Result<void> Sink::poll_logs(bool all) {
   });
   if (first) review();
   if (!all) return {};
-  next_scan_ = now + kScanEvery;
+  next_scan_ = now + kScanEvery + node::routine_pause(changed->size() / 4);
   // Go on if saving fails. The disk may be full, and delivering entries lets retention delete them.
   if (const Result<void> saved = save(); !saved.ok())
     complain("cannot save the sink's progress: " + saved.error().context);

@@ -68,8 +68,7 @@ Result<Duration> HappeningRecorder::look() {
   note_problems(look_at_nodes(report));
   const std::size_t series = note_alerts();
   DUNLIN_TRY(controller_.read_view(std::bind_front(&HappeningRecorder::note_reports, this)));
-  const auto work = static_cast<std::int64_t>(report.nodes.size() + series / 20);
-  return Duration(std::chrono::milliseconds(900 + work));
+  return std::chrono::milliseconds(900) + node::routine_pause(report.nodes.size() + series / 80);
 }
 
 HappeningRecorder::Problems HappeningRecorder::look_at_nodes(const node::NodeReport& report) {
