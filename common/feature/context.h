@@ -91,8 +91,6 @@ class Context {
   // Subscribes to new readings, which queries and followers can see from then on. The callback runs
   // on the node's event loop, and must not block.
   void on_readings(node::NodeView::OnReadings callback);
-  // Opens a follower of the logs. Poll it when on_readings() wakes you.
-  Result<query::Follower> follow() const { return query::Follower::open(log_path()); }
 
   void route(std::string method, std::string path, Permission permission, http::Handler handler);
   // Returns the list of problems that `dunlin status` shows. Use on_status() for a problem that you
