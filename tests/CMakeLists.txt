@@ -45,6 +45,7 @@ add_subdirectory(integration)
 add_subdirectory(engines)
 add_subdirectory(firmware)
 add_subdirectory(bench)
+add_subdirectory(crowd)
 # `./check file` builds this program from the few files of unit tests that it names.
 if(DUNLIN_TEST_FILES)
   list(TRANSFORM DUNLIN_TEST_FILES PREPEND ${PROJECT_SOURCE_DIR}/ OUTPUT_VARIABLE sources)
