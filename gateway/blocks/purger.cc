@@ -53,6 +53,14 @@ IntervalSet within_hole_limit(const IntervalSet& dead, IntervalSet holes) {
   return chosen;
 }
 
+// Returns the dead entries that no other entry precedes, except those in `holes`.
+IntervalSet at_start_of_log(IntervalSet dead, IntervalSet holes) {
+  holes.insert(dead);
+  const IntervalSet others = holes.complement({1, kSeqMax});
+  if (!others.empty()) dead.erase(Interval{others.intervals().front().first, kSeqMax});
+  return dead;
+}
+
 // Splits a block where its segments change between dead and alive.
 Result<void> separate(Job& job, const storage::Block& block, const IntervalSet& dead) {
   DUNLIN_ASSIGN(Statement select,
@@ -331,7 +339,14 @@ Result<void> Purger::finish(Job& job, const Work& work) {
   DUNLIN_ASSIGN(auto purged, storage::read_purged(job.db));
   IntervalSet holes = work.log.released;
   holes.insert(purged[log]);
-  const IntervalSet dead = within_hole_limit(work.dead, std::move(holes));
+  // Only the hash chain from its end proves the log of a revoked node. After a new hole, no other
+  // gateway would accept the earlier entries.
+  DUNLIN_ASSIGN(Statement revocation,
+                job.db.prepare("SELECT 1 FROM revocations WHERE node = ?1", log.node.bytes));
+  DUNLIN_ASSIGN(const bool revoked, revocation.step());
+  revocation.reset();
+  const IntervalSet dead =
+      revoked ? at_start_of_log(work.dead, holes) : within_hole_limit(work.dead, holes);
   Progress progress = progress_[log];
   std::uint64_t freed = 0;
   if (!dead.empty()) {

@@ -140,6 +140,14 @@ TEST_F(PurgerTest, KeepsWhatAnUndoCouldBringBack) {
   EXPECT_EQ(held(), "1-3 5-5 ");
 }
 
+TEST_F(PurgerTest, KeepsTheHashChainOfARevokedNode) {
+  for (const char* const room : {"junk", "hall", "junk", "hall", "junk"}) write({room}, true);
+  const Revoke revoke{origin_.log().node, {{origin_.log().epoch, kSamplesTrack, 5, {}}}};
+  ASSERT_TRUE(store_->commit({.revocations = {{Hlc::of(1, 0), revoke}}}).ok());
+  add({.tags = {{"room", {"junk"}}}}, true);
+  EXPECT_EQ(held(), "2-5 ");
+}
+
 TEST_F(PurgerTest, MakesOnlySoManyHoles) {
   for (std::size_t i = 0; i < Purger::kHolesMax + 2; ++i) {
     write({"junk"}, true);
