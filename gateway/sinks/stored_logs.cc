@@ -40,13 +40,16 @@ const query::FieldColumn* databases_of(const query::SegmentRows::Columns& column
   return nullptr;
 }
 
-// Returns the logical time of each unprocessed entry in milliseconds. Only this time orders the
-// writes of different epochs.
+// Returns the logical time of each unprocessed entry in 4096ths of a millisecond. Only this time
+// orders the writes of different epochs. After a clock was ahead, only the counter grows for a
+// while. ClickHouse stores the time as a double, which has room for 12 bits of that counter.
 Result<std::map<Seq, std::int64_t>> logged_times(const query::FollowedSegment& segment) {
   DUNLIN_ASSIGN(const std::vector<Entry> entries, segment.entries());
   std::map<Seq, std::int64_t> times;
-  for (const Entry& entry : entries)
-    times[entry.seq] = static_cast<std::int64_t>(entry.hlc.millis());
+  for (const Entry& entry : entries) {
+    times[entry.seq] = static_cast<std::int64_t>(entry.hlc.millis()) * 4096 +
+                       std::min<std::int64_t>(entry.hlc.counter(), 4095);
+  }
   return times;
 }
 
