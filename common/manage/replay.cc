@@ -298,6 +298,21 @@ Result<void> replay_last_readings(query::SamplesContext& context, ReplayRequest 
   return replay_streams(context, request, {.on_series = keep}, &earlier);
 }
 
+// Calls `read` with a catalog in which a new board does not continue the one that it replaces.
+Result<void> with_boards_apart(query::SamplesContext& context,
+                               const std::function<Result<void>(query::SamplesContext&)>& read) {
+  query::Replacements only_names;
+  for (const query::Catalog::Log& log : context.catalog->logs()) {
+    if (log.node != log.log.node.to_string()) only_names.names[log.node] = log.name;
+  }
+  if (only_names.names.empty()) return read(context);
+  const auto corrections = std::make_shared<query::Corrections>(context.catalog->corrections());
+  DUNLIN_ASSIGN(const auto catalog, query::Catalog::load(*context.db, only_names, corrections));
+  query::SamplesContext apart = context;
+  apart.catalog = catalog.get();
+  return read(apart);
+}
+
 }  // namespace
 
 Result<StoredState> read_stored_state(query::Reader& reader, const ReplayRequest& request) {
@@ -319,7 +334,10 @@ Result<StoredState> read_stored_state(query::Reader& reader, const ReplayRequest
     const Result<void> replayed = replay_last_readings(context, request, state);
     return replayed.ok() || replayed.error().code == Errc::timeout ? Result<void>() : replayed;
   };
-  DUNLIN_TRY(reader.scan(request.time_max, read));
+  // A new board inherits the series that must not be missing, but not the values of a broken one.
+  DUNLIN_TRY(reader.scan(request.time_max, [&](query::SamplesContext& context) {
+    return condition.is_missing() ? read(context) : with_boards_apart(context, read);
+  }));
   return state;
 }
 

@@ -98,6 +98,22 @@ TEST(Replace, ABoardThatStillRunsLosesItsRules) {
   EXPECT_TRUE(reports(old, "removed"));
 }
 
+TEST(Replace, TheLastValueOfABrokenBoardRaisesNoAlert) {
+  DUNLIN_FLEET(fleet);
+  const Desk desk(fleet);
+  Member &old = fleet.add_agent("pond"), &spare = fleet.add_agent("spare");
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(stores_old_reading(spare, desk.gateway, 1));
+  ASSERT_TRUE(stores_old_reading(old, desk.gateway, 9));
+  ASSERT_TRUE(desk.does({"device", "replace", "pond", "spare"}));
+  // The gateway evaluates a rule with a limit, and begins with the stored values.
+  ASSERT_TRUE(desk.does({"sql",
+                         "CREATE TABLE limits(device TEXT PRIMARY KEY, highest REAL);"
+                         "INSERT INTO limits VALUES('pond', 5)"}));
+  ASSERT_TRUE(desk.does({"rule", "add", "warm", "air.t > limit(limits.highest)"}));
+  EXPECT_TRUE(desk.sees({"rule", "list"}, ",ok,1,"));
+}
+
 TEST(Replace, TellsBoardsWithOneNameApartAndFollowsChains) {
   DUNLIN_OPEN_FLEET(fleet);
   const Desk desk(fleet);
