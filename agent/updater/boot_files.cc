@@ -17,33 +17,22 @@ std::string uefi_entry(const BootFiles& files) {
   return entry;
 }
 
-// The setting os_prefix selects the folder with the kernel.
-std::string raspberrypi_settings(const std::string& slot) {
-  return "arm_64bit=1\nkernel=kernel\ninitramfs initrd followkernel\nupstream_kernel=1\n"
-         "enable_uart=1\ndtparam=watchdog=on\nos_prefix=" +
-         slot + "/\n";
-}
-
 }  // namespace
 
 BootFiles::Texts BootFiles::of_slot() const {
   if (loader == Loader::uefi) return {};
-  if (loader == Loader::raspberrypi) return {{slot + "/cmdline.txt", command_line(*this)}};
   return {{slot + "/arguments.env", "bootargs=" + command_line(*this)}};
 }
 
 BootFiles::Texts BootFiles::chosen() const {
   if (loader == Loader::uefi) return {{"loader/entries/dunlin-kept.conf", uefi_entry(*this)}};
-  if (loader == Loader::raspberrypi) return {{"config.txt", raspberrypi_settings(slot)}};
   // U-Boot also writes this file, so use the same bytes as it does, including the final zero byte.
   return {{"slot.env", "slot=" + slot + "\ntry=none\n" + '\0'}};
 }
 
 // systemd-boot prefers the entry whose name sorts last, until it has used up the tries in its name.
-// A Raspberry Pi reads tryboot.txt after a special reboot.
 BootFiles::Texts BootFiles::tried() const {
   if (loader == Loader::uefi) return {{"loader/entries/dunlin-try+1.conf", uefi_entry(*this)}};
-  if (loader == Loader::raspberrypi) return {{"tryboot.txt", raspberrypi_settings(slot)}};
   const std::string kept = slot == "a" ? "b" : "a";
   return {{"slot.env", "slot=" + kept + "\ntry=" + slot + "\n\n\n\n" + '\0'}};
 }

@@ -9,7 +9,7 @@ namespace dunlin::updater {
 // boots. `dunlin image build` writes them first, and dunlin-updater changes them. Each text fits
 // into one sector and keeps its length, so a change in place is atomic.
 
-enum class Loader { u_boot, uefi, raspberrypi };
+enum class Loader { u_boot, uefi };
 
 // The file in a slot's folder with the kernel arguments that do not depend on the device.
 inline constexpr char kArgumentsFile[] = "arguments";

@@ -52,9 +52,7 @@ Result<ImageSlots> ImageSlots::open(const std::string& root) {
   DUNLIN_ASSIGN(slots.disk_, first_line(slots.run("disk")));
   DUNLIN_ASSIGN(slots.serial_, first_line(slots.run("serial")));
   std::error_code missing;
-  slots.loader_ = fs::exists(slots.boot("boot.scr"), missing)     ? Loader::u_boot
-                  : fs::exists(slots.boot("config.txt"), missing) ? Loader::raspberrypi
-                                                                  : Loader::uefi;
+  slots.loader_ = fs::exists(slots.boot("boot.scr"), missing) ? Loader::u_boot : Loader::uefi;
   return slots;
 }
 
@@ -139,7 +137,6 @@ Result<void> ImageSlots::try_other() {
   }
   DUNLIN_TRY(write_texts(files.of_slot()));
   DUNLIN_TRY(write_texts(files.tried()));
-  if (loader_ == Loader::raspberrypi) DUNLIN_TRY(update::replace_file(run("tryboot"), ""));
   // Show the state "installed" to the agent last, because the agent reboots as soon as it sees it.
   return update::replace_file(run("update-status"), update::write_status(status()));
 }
@@ -147,8 +144,6 @@ Result<void> ImageSlots::try_other() {
 Result<void> ImageSlots::choose(const std::string& slot) {
   DUNLIN_ASSIGN(const BootFiles files, boot_files(slot));
   DUNLIN_TRY(write_texts(files.chosen()));
-  std::error_code missing;
-  fs::remove(run("tryboot"), missing);
   if (loader_ != Loader::uefi) return {};
   return remove_files(boot("loader/entries"),
                       [](const std::string& name) { return name.starts_with("dunlin-try"); });

@@ -1,10 +1,8 @@
 // dunlin-updater installs a release that the agent has downloaded, and decides which slot starts.
 // Scripts of the images and of the archives call it (docs/internals/updates.md).
-#include <linux/reboot.h>
 #include <signal.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -135,17 +133,11 @@ int guard(FolderSlots& slots, Installer& installer, std::vector<std::string> arg
 }
 
 const Error kUsage{Errc::invalid_argument,
-                   "usage: dunlin-updater image start|step|expire|authority|tryboot\n"
+                   "usage: dunlin-updater image start|step|expire|authority\n"
                    "       dunlin-updater folder SLOT step DATA_DIR\n"
                    "       dunlin-updater folder SLOT guard ARGUMENT..."};
 
 Result<void> on_image(const std::string& verb) {
-  if (verb == "tryboot") {
-    ::sync();
-    ::syscall(SYS_reboot, LINUX_REBOOT_MAGIC1, LINUX_REBOOT_MAGIC2, LINUX_REBOOT_CMD_RESTART2,
-              "0 tryboot");
-    return os_error("reboot");
-  }
   DUNLIN_ASSIGN(ImageSlots slots, ImageSlots::open());
   Installer installer(slots, kVersion, "/data/agent");
   if (verb == "start") return installer.start(slots.running());

@@ -78,9 +78,8 @@ Result<int> roll_out(const NodeArguments& args, const UpdateArguments& given) {
   DUNLIN_ASSIGN(Publisher publisher, Publisher::open(args.node, folder));
   report_progress("reading " + args.file);
   DUNLIN_ASSIGN(const image::ReleaseFiles files, image::read_release_files(args.file));
-  std::string device_class = given.device_class;
-  if (device_class.empty() && files.target.starts_with("image/"))
-    device_class = files.target.substr(files.target.find('/') + 1);
+  const std::string device_class =
+      given.device_class.empty() ? files.device_class : given.device_class;
   for (const std::string& path : given.from) {
     DUNLIN_ASSIGN(image::ReleaseFiles base, image::read_release_files(path));
     if (base.target != files.target)

@@ -24,10 +24,12 @@ std::string uefi_loader(const std::string& architecture) {
   return architecture == "amd64" ? "x64" : architecture == "arm64" ? "aa64" : "arm";
 }
 
-Result<void> write_u_boot(const BootSlot& slot, Stage& stage) {
+// `tree` names the variable of U-Boot with the address of the device tree for the kernel.
+Result<void> write_u_boot(const BootSlot& slot, Stage& stage, const std::string& tree) {
   const bool is_64_bit = slot.profile.architecture == "arm64";
   DUNLIN_ASSIGN(std::string script, read_file(slot.profiles + "/base/boot.cmd"));
   replace(script, "@BOOT@", is_64_bit ? "booti" : "bootz");
+  replace(script, "@TREE@", tree);
   const std::string source = stage.folder() + ".cmd";
   DUNLIN_TRY(write_file(source, script));
   DUNLIN_TRY(run({{"mkimage", "-T", "script", "-C", "none", "-A", is_64_bit ? "arm64" : "arm", "-n",
@@ -45,17 +47,39 @@ Result<void> write_uefi(const BootSlot& slot, Stage& stage) {
   return write_file(stage.path("loader/loader.conf"), "default dunlin-*\ntimeout 0\neditor no\n");
 }
 
+// Puts U-Boot's settings into a device tree of a Raspberry Pi. The file uboot.env cannot hold them,
+// because U-Boot reads it only from its first MMC controller, which need not have the boot disk.
+Result<void> add_u_boot_settings(const std::string& tree) {
+  const std::string command =
+      // A sensor on the serial port may send the byte of Ctrl-C, which would end the boot script.
+      "setenv stdin nulldev; "
+      // The default addresses leave 34 MiB for the kernel. These leave 94 MiB.
+      "setenv kernel_addr_r 0x200000; setenv scriptaddr 0x6000000; "
+      "setenv ramdisk_addr_r 0x6100000; "
+      // Never boot from the network, and never wait at the prompt.
+      "setenv boot_targets mmc0 mmc1 mmc2 usb0; run distro_bootcmd; reset";
+  DUNLIN_TRY(run({{"fdtput", "-p", "-t", "s", tree, "/config", "bootcmd", command}}));
+  // With a delay of -2, U-Boot does not look for a key that stops the boot.
+  DUNLIN_TRY(run({{"fdtput", "-t", "i", "--", tree, "/config", "bootdelay", "-2"}}));
+  return {};
+}
+
+// The board's firmware adapts a device tree to the board, and starts U-Boot with it. The kernel
+// needs these changes, so both slots use that tree.
 Result<void> write_raspberrypi(const BootSlot& slot, Stage& stage) {
   // Copy only the standard Raspberry Pi firmware, not its debug, camera or low-memory variants.
   for (const char* each : {"bootcode.bin", "start.elf", "fixup.dat", "start4.elf", "fixup4.dat"})
     DUNLIN_TRY(stage.add_file(std::string("usr/lib/raspi-firmware/") + each, each));
+  DUNLIN_TRY(stage.add_file("usr/lib/u-boot/rpi_arm64/u-boot.bin", "u-boot.bin"));
+  DUNLIN_TRY(copy_file(slot.profiles + "/base/config.txt", stage.path("config.txt")));
   const std::string trees = "usr/lib/linux-image-" + slot.release + "/broadcom/";
   DUNLIN_ASSIGN(const std::string folder, stage.packages().find(trees));
   for (const auto& each : fs::directory_iterator(folder)) {
     const std::string name = each.path().filename().string();
-    DUNLIN_TRY(stage.add_file(trees + name, "a/" + name));
+    DUNLIN_TRY(stage.add_file(trees + name, name));
+    DUNLIN_TRY(add_u_boot_settings(stage.path(name)));
   }
-  return {};
+  return write_u_boot(slot, stage, "fdt_addr");
 }
 
 }  // namespace
@@ -65,18 +89,16 @@ Result<void> BootSlot::write(Stage& stage) const {
   DUNLIN_TRY(stage.add_file("boot/vmlinuz-" + release, "a/kernel"));
   std::string arguments = "console=" + profile.console;
   for (const std::string& each : recipe.arguments) arguments += " " + each;
-  const Loader loader = recipe.boot == "u-boot" ? Loader::u_boot
-                        : recipe.boot == "uefi" ? Loader::uefi
-                                                : Loader::raspberrypi;
+  const Loader loader = recipe.boot == "uefi" ? Loader::uefi : Loader::u_boot;
   const updater::BootFiles files{loader, "a", arguments, serial};
   updater::BootFiles::Texts texts = files.chosen();
   texts.merge(files.of_slot());
-  if (loader == Loader::raspberrypi) texts.merge(updater::BootFiles{loader, "b", {}, {}}.tried());
   texts[std::string("a/") + updater::kArgumentsFile] = arguments + "\n";
   texts[updater::kRecordFile] = std::string(updater::kRecordBytes, '\n');
   for (const auto& [name, text] : texts) DUNLIN_TRY(write_file(stage.path(name), text));
-  if (loader == Loader::u_boot) return write_u_boot(*this, stage);
-  return loader == Loader::uefi ? write_uefi(*this, stage) : write_raspberrypi(*this, stage);
+  if (loader == Loader::uefi) return write_uefi(*this, stage);
+  if (recipe.boot == "raspberrypi") return write_raspberrypi(*this, stage);
+  return write_u_boot(*this, stage, "fdtcontroladdr");
 }
 
 Result<void> make_fat(const std::string& file, const std::string& folder, const Fat& fat) {

@@ -65,6 +65,9 @@ class Build {
         boot_(work_.file("boot"), packages_) {}
 
   Result<BuiltImage> run_all() {
+    manifest_.profile = profile_.name;
+    manifest_.architecture = profile_.architecture;
+    manifest_.boot = recipe_.boot;
     DUNLIN_TRY(read_own());
     DUNLIN_ASSIGN(release_, release_in(packages_));
     DUNLIN_TRY(load_modules());
@@ -128,7 +131,7 @@ class Build {
     DUNLIN_TRY(root_.add_applets(recipe_.applets));
     DUNLIN_TRY(root_.add_tree(base("root")));
     DUNLIN_TRY(write_file(root_.path("etc/dunlin/agent.toml"), agent_settings(profile_)));
-    DUNLIN_TRY(write_file(root_.path(updater::kTargetFile), "image/" + profile_.name + "\n"));
+    DUNLIN_TRY(write_file(root_.path(updater::kTargetFile), manifest_.target() + "\n"));
     fs::create_symlink("/run/resolv.conf", root_.path("etc/resolv.conf"));
     fs::create_symlink("/run/openntpd", root_.path("var/lib/openntpd"));
     return {};
@@ -245,9 +248,6 @@ class Build {
   }
 
   Result<void> write_manifest_file() {
-    manifest_.profile = profile_.name;
-    manifest_.architecture = profile_.architecture;
-    manifest_.boot = recipe_.boot;
     manifest_.version = kVersion;
     manifest_.revision = kRevision;
     manifest_.kernel = release_;

@@ -30,6 +30,7 @@ const std::map<std::string, std::string> kPackages = {
     {"mcopy", "mtools"},
     {"mmd", "mtools"},
     {"sfdisk", "fdisk"},
+    {"fdtput", "device-tree-compiler"},
     {"mkimage", "u-boot-tools"},
     {"mkenvimage", "u-boot-tools"},
     {"mke2fs", "e2fsprogs"},

@@ -80,14 +80,17 @@ Result<ReleaseFiles> read_image(const std::string& path, const WorkFolder& work)
     return {Errc::malformed, path + " is a disk that was updated; use `dunlin image build`"};
   if (!slot.differs.empty())
     return {Errc::malformed, path + " is damaged: " + slot.differs[0] + " differs from its hash"};
-  ReleaseFiles out{"image/" + slot.manifest.profile, slot.manifest.version, {}};
+  if (slot.manifest.boot == "raspberrypi" && !fs::exists(work.file("boot/u-boot.bin")))
+    return {Errc::unsupported, path +
+                                   " has no U-Boot, so a Raspberry Pi with it cannot be updated; "
+                                   "build a new image and flash the card again"};
+  ReleaseFiles out{slot.manifest.target(), slot.manifest.version, {}, slot.manifest.profile};
   DUNLIN_TRY(add_folder(work.file("boot/a"), false, out));
   if (!out.files.contains(updater::kArgumentsFile))
     return {Errc::malformed, path + " was built by a version of Dunlin without updates"};
-  for (const auto loader : {updater::Loader::u_boot, updater::Loader::raspberrypi}) {
-    for (const auto& [name, text] : updater::BootFiles{loader, "a", {}, {}}.of_slot())
-      out.files.erase(name.substr(name.find('/') + 1));
-  }
+  for (const auto& [name, text] :
+       updater::BootFiles{updater::Loader::u_boot, "a", {}, {}}.of_slot())
+    out.files.erase(name.substr(name.find('/') + 1));
   for (const Manifest::Part& part : slot.manifest.parts) {
     if (part.name != "root") continue;
     DUNLIN_ASSIGN(out.files["root"].content,

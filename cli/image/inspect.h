@@ -43,9 +43,10 @@ struct ReleaseFiles {
     std::string content;
     bool executable = false;
   };
-  std::string target;  // "image/CLASS" or "archive/ARCHITECTURE"
+  std::string target;  // Manifest::target(), or "archive/ARCHITECTURE"
   std::string version;
   std::map<std::string, File> files;  // keyed by each file's path in the slot
+  std::string device_class = {};      // empty for an archive
 };
 
 // Reads NAME.img, NAME.img.zst, NAME.img.xz, NAME.tar or NAME.tar.xz. Returns `invalid_argument`

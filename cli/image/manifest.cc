@@ -13,6 +13,11 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Manifest::Content, package, version, licences
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Manifest, profile, architecture, boot, version, revision, kernel,
                                    security_updates, time, parts, contents)
 
+// The suffix makes a Raspberry Pi that was flashed without U-Boot refuse the release.
+std::string Manifest::target() const {
+  return "image/" + profile + (boot == "raspberrypi" ? "/u-boot" : "");
+}
+
 std::string write_manifest(const Manifest& manifest) {
   nlohmann::json json = manifest;
   json["format"] = kFormat;

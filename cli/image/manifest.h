@@ -30,6 +30,9 @@ struct Manifest {
     bool operator==(const Content&) const = default;
   };
   std::vector<Content> contents;
+
+  // Returns the target of the image as a release. A device takes only releases of its own target.
+  std::string target() const;
   bool operator==(const Manifest&) const = default;
 };
 

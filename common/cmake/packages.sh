@@ -29,7 +29,7 @@ firmware_packages=(g++-aarch64-linux-gnu g++-arm-linux-gnueabihf mmdebstrap qemu
 # Needed to make disk images and to boot them.
 image_packages=(
   mmdebstrap squashfs-tools e2fsprogs mtools fdisk kmod binutils u-boot-tools xz-utils zstd
-  qemu-system-arm qemu-system-x86 u-boot-qemu ovmf
+  qemu-system-arm qemu-system-x86 u-boot-qemu ovmf device-tree-compiler
 )
 # Content of a sysroot.
 sysroot_packages=(libc6-dev libstdc++-12-dev "${library_packages[@]}")

@@ -17,11 +17,12 @@ if test "${try}" = "${other}"; then
   fi
 fi
 for each in ${first} ${other}; do
+  echo "boot: starting slot ${each}"
   if load ${from} ${kernel_addr_r} ${each}/arguments.env; then
     env import -t ${kernel_addr_r} ${filesize} bootargs
     if load ${from} ${kernel_addr_r} ${each}/kernel; then
       if load ${from} ${ramdisk_addr_r} ${each}/initrd; then
-        @BOOT@ ${kernel_addr_r} ${ramdisk_addr_r}:${filesize} ${fdtcontroladdr}
+        @BOOT@ ${kernel_addr_r} ${ramdisk_addr_r}:${filesize} ${@TREE@}
       fi
     fi
   fi

@@ -60,11 +60,11 @@ TEST_P(EveryClass, ImageContainsTheBootFiles) {
   EXPECT_FALSE(text("a/initrd").empty());
 
   std::string arguments;
-  if (manifest.boot == "u-boot") {
+  if (manifest.boot != "uefi") {
     text("boot.scr");
     EXPECT_TRUE(has("slot.env", "slot=a\n"));
     arguments = "a/arguments.env";
-  } else if (manifest.boot == "uefi") {
+  } else {
     const auto& cpu = manifest.architecture;
     text(std::string("EFI/BOOT/BOOT") +
          (cpu == "amd64"   ? "X64"
@@ -73,21 +73,18 @@ TEST_P(EveryClass, ImageContainsTheBootFiles) {
          ".EFI");
     EXPECT_TRUE(has("loader/loader.conf", "default dunlin-*\n"));
     arguments = "loader/entries/dunlin-kept.conf";
-  } else {
-    ASSERT_EQ(manifest.boot, "raspberrypi");
+  }
+  if (manifest.boot == "raspberrypi") {
     for (const char* each : {"bootcode.bin", "start.elf", "fixup.dat", "start4.elf", "fixup4.dat"})
       text(each);
-    // The board's firmware has a separate configuration file for each of the two boot slots (A/B).
-    EXPECT_TRUE(has("config.txt", "\nos_prefix=a/\n"));
-    EXPECT_TRUE(has("tryboot.txt", "\nos_prefix=b/\n"));
-    for (const char* file : {"config.txt", "tryboot.txt"})
-      for (const char* each :
-           {"arm_64bit=1\n", "kernel=kernel\n", "initramfs initrd followkernel\n"})
-        EXPECT_TRUE(has(file, each)) << file << ": " << each;
+    text("u-boot.bin");
+    EXPECT_TRUE(has("config.txt", "\nkernel=u-boot.bin\n"));
     for (const char* each :
-         {"bcm2837-rpi-zero-2-w", "bcm2837-rpi-3-b", "bcm2837-rpi-3-b-plus", "bcm2711-rpi-4-b"})
-      EXPECT_TRUE(has(std::string("a/") + each + ".dtb", "\xd0\x0d\xfe\xed")) << each;
-    arguments = "a/cmdline.txt";
+         {"bcm2837-rpi-zero-2-w", "bcm2837-rpi-3-b", "bcm2837-rpi-3-b-plus", "bcm2711-rpi-4-b"}) {
+      const std::string tree = boot() + "/" + each + ".dtb";
+      EXPECT_EQ(image::run({{"fdtget", "-t", "i", tree, "/config", "bootdelay"}}).value(), "-2\n")
+          << each;
+    }
   }
   const auto profile = image::load_profile(profiles_, GetParam());
   EXPECT_TRUE(has(arguments, "console=" + profile.value().console));
