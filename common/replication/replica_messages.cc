@@ -275,7 +275,10 @@ Result<void> Replica::on_segments(const Moment& now, const Received& received,
   if (options_.role == Role::agent && received.topic == TopicClass::inbox)
     branch_repair_.on_segments(now, segments);
   if (!keeps_others()) return {};
-  heard(now, received, instance);
+  // Backlog waits in a queue of its own, so the sender's last will may have overtaken it.
+  const PeerRecord* const sender = context_.peers.find(received.topic_node);
+  if (segments.lane == Lane::live || sender == nullptr || sender->up)
+    heard(now, received, instance);
   Segments fresh = segments;
   if (options_.role == Role::gateway && received.topic != TopicClass::inbox &&
       context_.peers.is_gateway(received.topic_node)) {

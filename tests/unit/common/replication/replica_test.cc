@@ -107,6 +107,16 @@ TEST_F(PresenceTest, APeerThatReportsBeforeItsHelloIsAnnouncedOnce) {
   EXPECT_EQ(notices(), (std::vector{Notice::Kind::peer_up}));
 }
 
+TEST_F(PresenceTest, BacklogThatAWillHasOvertakenIsNoSignOfLife) {
+  start_linked();
+  greet(peer_, Role::agent);
+  hear(TopicClass::hello, peer_.node(), peer_.hello(NodeState::down));
+  Segments backlog;
+  backlog.lane = Lane::bulk;
+  hear(TopicClass::inbox, peer_.node(), peer_.wrap(backlog));
+  EXPECT_EQ(state(peer_), PeerState::down);
+}
+
 TEST_F(PresenceTest, AGatewayDoesNotAnswerAnAnswer) {
   start_linked();
   greet(peer_, Role::agent);
