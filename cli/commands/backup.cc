@@ -50,6 +50,12 @@ Result<void> copy_database(const std::string& from, const std::string& to) {
   return {done.error().code, "cannot copy " + from + ": " + done.error().context};
 }
 
+// Makes a node that opens this copy of its log begin a new epoch.
+Result<void> end_epoch(const std::string& path) {
+  DUNLIN_ASSIGN(auto db, storage::Connection::open(path, SQLITE_OPEN_READWRITE));
+  return db.execute("REPLACE INTO meta SELECT 'restored', value FROM meta WHERE key = 'epoch'");
+}
+
 // Returns the files in which a gateway's sinks keep their progress, relative to `data_dir`.
 Result<std::vector<fs::path>> files_of_sinks(const fs::path& data_dir) {
   std::vector<fs::path> names;
@@ -106,6 +112,7 @@ Result<void> copy_node(const fs::path& from, const fs::path& to) {
     const fs::path copy = to / (name == kLogFile ? "log.db.unfinished" : name);
     if (name.extension() == ".db") {
       DUNLIN_TRY(copy_database(from / name, copy));
+      if (name == kLogFile) DUNLIN_TRY(end_epoch(copy));
     } else if (!fs::copy_file(from / name, copy, error)) {
       return {Errc::io, "cannot copy " + (from / name).string() + ": " + error.message()};
     }

@@ -165,7 +165,15 @@ Result<void> LogStore::take_epoch(Epoch fresh_epoch) {
   const bool used = known && std::any_of(rows_.begin(), rows_.end(), [&](const auto& row) {
                       return is_own(row.first) && row.second.state.head() > 0;
                     });
-  return used ? Result<void>{} : begin_epoch(fresh_epoch);
+  if (!used) return begin_epoch(fresh_epoch);
+  // The original of a restored snapshot may have continued these logs. A second branch could then
+  // displace entries that gateways have acknowledged.
+  DUNLIN_ASSIGN(const std::int64_t restored,
+                db_.query_integer("SELECT count(*) FROM meta r, meta e WHERE r.key = 'restored'"
+                                  " AND e.key = 'epoch' AND r.value = e.value"));
+  if (restored == 0) return {};
+  DUNLIN_TRY(load());  // finds the logical clock, which the new epoch continues
+  return begin_epoch(fresh_epoch);
 }
 
 // Runs at every start, because appending to an old WAL is unsafe. After a failed fsync, parts of it

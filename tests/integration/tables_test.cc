@@ -286,6 +286,11 @@ TEST(SharedTables, ARestoredSnapshotCountsNothingTwice) {
     run(*member, "UPDATE stock SET amount = amount + 1000");
     EXPECT_EQ(rows(*member), "fuse 1012 shelf");
   }
+  // The agent has left the snapshot's epoch without the word of a gateway, which might be behind.
+  EXPECT_EQ(tables.van.sql_integer("SELECT count(DISTINCT epoch) FROM logs"
+                                   " WHERE lower(hex(node)) = '" +
+                                   tables.van.node() + "'"),
+            2);
   DUNLIN_ASSERT_OK(fleet.broker().restart());
   EXPECT_TRUE(tables.all_have("fuse 2212 shelf"));
 }
