@@ -31,8 +31,7 @@ struct Block {
   query::SegmentRows::Part part;
   // The next two members are set only if the schema has the tag that makes readings points.
   const query::FieldColumn* databases = nullptr;  // the values of that tag
-  std::int64_t logged =
-      0;  // when the device logged the entry, by its logical clock in milliseconds
+  std::int64_t logged = 0;  // the logical time of the entry, in 4096ths of a millisecond
 
   // Returns the tags and fields. A tag has the type FieldType::tag. A field that a correction has
   // joined into another has no name and no values.
