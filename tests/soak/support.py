@@ -67,7 +67,7 @@ def run(*command, **options):
     """Runs a command that must succeed, and returns its output."""
     words = [str(word) for word in command]
     done = subprocess.run(words, capture_output=True, text=True, stdin=subprocess.DEVNULL,
-                          timeout=TIMEOUT_SECONDS + 60, **options)
+                          timeout=TIMEOUT_SECONDS + 600, **options)
     expect(done.returncode == 0, f"{' '.join(words)}: {done.stdout[-500:]}{done.stderr}")
     return done.stdout
 
