@@ -11,7 +11,7 @@ import shutil
 import signal
 import time
 
-from support import Failure, eventually, run, say
+from support import Failure, eventually, request, run, say
 
 
 class Faults:
@@ -232,7 +232,12 @@ class Faults:
         with node.sensors:
             node.stop(signal.SIGTERM)
             node.old = False
+        stopped_us = time.time_ns() // 1000
         self.named("offline", node)
         yield
         node.start()
         self.cleared("offline", node)
+        # 0.1.0 takes relayed segments of a revoked node for forgeries. The operator discards them.
+        for (digest,) in node.sql("SELECT lower(hex(hash)) FROM quarantine"
+                                  f" WHERE reason = 'revoked' AND at < {stopped_us}"):
+            request(node.port, f"/v1/quarantine?hash={digest}&action=discard", "")
