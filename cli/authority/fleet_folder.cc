@@ -421,7 +421,9 @@ std::string Fleet::broker_advice() const {
   return "mosquitto stalls whenever it reads an access list of this size. In " + path +
          ",\nreplace the line `acl_file` with these lines, and restart the broker:\n  plugin " +
          (prefix / "lib/dunlin/dunlin-mosquitto.so").string() + "\n  plugin_opt_acl_file " +
-         rights_path(folder_) + "\n  max_queued_messages 100000\n";
+         rights_path(folder_) + "\n  max_queued_messages 100000\n" +
+         "The broker's machine needs that plugin from Dunlin's package; the Docker images lack "
+         "it.\n";
 }
 
 Result<void> Fleet::write_rights() {

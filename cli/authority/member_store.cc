@@ -1,5 +1,8 @@
 #include "cli/authority/member_store.h"
 
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include <filesystem>
 
 #include "common/base/files.h"
@@ -39,6 +42,11 @@ Result<MemberStore> MemberStore::open(const std::string& folder,
   }
   DUNLIN_ASSIGN(MemberStore store, create(folder));
   DUNLIN_TRY(store.put(found, ""));
+  // `sudo dunlin fleet show` must not take the members away from their owner.
+  struct stat owner = {};
+  if (::geteuid() == 0 && ::stat(files.c_str(), &owner) == 0 &&
+      ::lchown((files + ".db").c_str(), owner.st_uid, owner.st_gid) != 0)
+    return {Errc::io, "cannot give " + files + ".db to the owner of " + files};
   // Without the folder, an older `dunlin` fails instead of writing an incomplete access list.
   if (!failed) std::filesystem::remove_all(files, failed);
   if (failed) return {Errc::io, files + ": " + failed.message()};

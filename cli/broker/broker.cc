@@ -67,7 +67,8 @@ class Echo final : public TransportEvents {
     reason_ = reason;
     changed_.notify_all();
   }
-  void on_message(std::string_view topic, ByteView payload, bool) override {
+  void on_message(std::string_view topic, ByteView payload, bool retained) override {
+    if (retained) return;  // from an earlier run
     const std::lock_guard lock(mutex_);
     if (std::equal(payload.begin(), payload.end(), message_.begin(), message_.end()))
       heard_.emplace(topic);

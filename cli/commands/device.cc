@@ -237,6 +237,12 @@ Result<security::Certificate> lasting(const DeviceOptions& args,
   DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
   if (revoked.contains(shown.node()))
     return {Errc::revoked, shown.node().to_string() + " was revoked"};
+  // An interrupted `device add` may have written a bundle without recording its member.
+  if (const auto known = fleet.member(shown.node());
+      !known.ok() && known.error().code == Errc::not_found && shown.member()) {
+    DUNLIN_TRY(fleet.check_free(*shown.member(), shown.node()));
+    DUNLIN_TRY(fleet.record({&shown, 1}));
+  }
   DUNLIN_ASSIGN(security::Certificate latest, fleet.member(shown.node()));
   const UtcMicros now = utc_now();
   const UtcMicros third = args.days * kUtcDay / 3;

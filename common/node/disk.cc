@@ -129,7 +129,7 @@ void Disk::submit(replication::Output request) {
 void Disk::hold(bool held) {
   {
     const std::lock_guard lock(mutex_);
-    held_ = held;
+    held_ = held && requests_.empty();  // or holds in quick succession would starve requests
   }
   if (!held) wake_.notify_one();
 }

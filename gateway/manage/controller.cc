@@ -239,7 +239,8 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
   const std::size_t known = view_.devices.size();
   const bool reports = read_reports(now);
   if (idle()) return false;
-  const Duration pause = kLookAtNodes + node::routine_pause(tables_behind_ ? 0 : known);
+  const bool catches_up = tables_behind_ || now.mono < connected_at_ + kCatchUpMax;
+  const Duration pause = kLookAtNodes + node::routine_pause(catches_up ? 0 : known);
   // Also call read_nodes() if reports have added devices, because it removes the revoked ones.
   const bool nodes =
       plan || peers || known != view_.devices.size() || now.mono >= nodes_at_ + pause;

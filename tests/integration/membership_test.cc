@@ -114,6 +114,7 @@ TEST_F(Membership, HellosAndRevocationsReachTheLastOfManyCells) {
   EXPECT_TRUE(test::eventually([&] { return !y.events("peer_up").empty(); }));
   EXPECT_EQ(dunlin({"device", "revoke", "x", "--invalidate-all"}), 0);
   EXPECT_TRUE(test::eventually([&] { return !y.events("node_revoked").empty(); }));
+  EXPECT_EQ(dunlin({"fleet", "publish"}), 0);
 }
 
 // The parameter says whether our plugin reads the access list.
