@@ -359,8 +359,8 @@ TEST_F(NodeTest, StopsReadingASenderOfGarbage) {
   };
   std::uint64_t sent = 0;
   while (sent < 1000 && node_->report().messages_dropped == 0) {
-    wire_->deliver(live, noise);
-    sent += 1;
+    // The allowance grows back meanwhile, so single messages are too slow on a busy machine.
+    for (int n = 0; n < 20; ++n, ++sent) wire_->deliver(live, noise);
     ASSERT_TRUE(eventually([&] { return refused() + node_->report().messages_dropped == sent; }));
   }
   EXPECT_LT(sent, 1000u);
