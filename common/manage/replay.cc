@@ -298,7 +298,7 @@ Result<void> replay_last_readings(query::SamplesContext& context, ReplayRequest 
   return replay_streams(context, request, {.on_series = keep}, &earlier);
 }
 
-// Calls `read` with a catalog in which a new board does not continue the one that it replaces.
+// Calls `read` with a catalog that treats a replaced board and its successor as two devices.
 Result<void> with_boards_apart(query::SamplesContext& context,
                                const std::function<Result<void>(query::SamplesContext&)>& read) {
   query::Replacements only_names;

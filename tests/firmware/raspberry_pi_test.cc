@@ -99,7 +99,7 @@ class RaspberryPi : public Firmware {
     const auto arrived = [&] { return gateway_->sql_integer("SELECT count(*) FROM " + rows) > 0; };
     const auto ended = [&] {
       if (arrived() || !qemu_.running() || !qemu_.write_stdin("\x03\n7\n")) return true;
-      std::this_thread::sleep_for(std::chrono::milliseconds(500));
+      std::this_thread::sleep_for(std::chrono::milliseconds(500));  // paces the serial input
       return false;
     };
     if (eventually(ended, 8 * kBoot) && arrived()) return testing::AssertionSuccess();

@@ -69,7 +69,7 @@ class Faults:
                 stack.callback(say, f"end of {fault.__name__}: {victim.name}")
                 stack.enter_context(contextlib.contextmanager(fault)(victim))
                 self.people.act()
-            time.sleep(self.random.uniform(2, 6))
+            time.sleep(self.random.uniform(2, 6))  # the faults last this long
             self.people.act()
 
     def named(self, code, subject, asked=None):

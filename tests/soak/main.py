@@ -98,7 +98,7 @@ def main():
         subprocess.run(["cp", "-a", "--sparse=always", work, kept], stderr=subprocess.DEVNULL)
         print(f"FAILED: {error}\nThe logs and data are in {kept}. To replay: {replay}")
         while options.hold:
-            time.sleep(60)
+            time.sleep(60)  # keeps the failed fleet running for inspection
         os._exit(1)
     os._exit(0)  # the threads and servers end with the namespace
 

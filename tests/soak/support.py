@@ -50,7 +50,7 @@ def eventually(check, *arguments):
             if waited > 30 and not announced:
                 say(f"still waiting: {failure}")
                 announced = True
-            time.sleep(min(0.1 + waited / 5, 5))
+            time.sleep(min(0.1 + waited / 5, 5))  # polls with backoff
 
 
 def in_background(function, *arguments):

@@ -30,7 +30,7 @@ class Sensors:
             with self.node.sensors:
                 if self.node.process and not self.node.retired:
                     self._write()
-            time.sleep(self.random.uniform(0.5, 5))
+            time.sleep(self.random.uniform(0.5, 5))  # the interval between two writes
 
     def _write(self):
         if self.node.old:
@@ -74,7 +74,7 @@ class Sensors:
         readings = self._take("air", 3)
         lines = "".join(f"air n={r.n}i,v={r.v}i {r.time_us}000\n" for r in readings)
         self.node.process.child.stdin.write(lines.encode())
-        time.sleep(0.6)
+        time.sleep(0.6)  # saves polls; the condition follows
         query = f"SELECT n FROM stream_air WHERE time = {readings[-1].time_us}"
         eventually(lambda: expect(self.node.sql(query), f"{self.node.name} stores nothing"))
         self.model.logged(readings, confirmed=True)
@@ -117,7 +117,7 @@ class Console:
                 connection.request("GET", "/v1/stream")
                 self._follow(connection.getresponse())
             connection.close()
-            time.sleep(2)
+            time.sleep(2)  # the delay before a reconnect
 
     def _follow(self, lines):
         event, loaded = b"", 0

@@ -178,7 +178,7 @@ Result<void> MqttSession::open(const Will& will, std::chrono::seconds& keep_aliv
     find_socket(others);
     return settled;
   });
-  // A busy broker must not find the abandoned handshake later, nor get a second one for diagnosis.
+  // Reset the connection and skip the diagnosis, which saves a busy broker two TLS handshakes.
   if (const std::optional<TcpState> state = tcp();
       !in_time && url_.tls && state && state->packets_received > 0) {
     reset_connection(socket_.get());
