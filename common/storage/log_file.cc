@@ -56,6 +56,7 @@ Result<Connection> open_connection(const std::string& path) {
 
 Result<void> attach(Connection& db, const std::string& path, const std::string& schema) {
   return open_readable(path, [&](const std::string& uri) -> Result<void> {
+    const std::shared_lock lock(file_names_mutex());
     DUNLIN_TRY(db.run("ATTACH ?1 AS " + schema, uri));
     const Result<std::int64_t> read =
         db.query_integer("SELECT count(*) FROM " + schema + ".sqlite_schema");

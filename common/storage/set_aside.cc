@@ -4,9 +4,11 @@
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
+#include <mutex>
 #include <set>
 
 #include "common/base/wall_clock.h"
+#include "common/storage/sqlite.h"
 
 namespace dunlin::storage {
 
@@ -42,6 +44,7 @@ Result<std::string> set_aside(const std::string& path, Keep keep) {
   const std::string stem = path + ".damaged-" + utc_stamp();
   std::string target = stem;
   for (int n = 2; std::filesystem::exists(target); ++n) target = stem + "-" + std::to_string(n);
+  const std::lock_guard lock(file_names_mutex());
   for (const char* suffix : {"-wal", "-shm", ""}) {
     const std::string from = path + suffix;
     if (::rename(from.c_str(), (target + suffix).c_str()) != 0 && errno != ENOENT) {

@@ -1,6 +1,7 @@
 #include "common/storage/sqlite.h"
 
 #include <map>
+#include <mutex>
 
 #include "common/base/owned.h"
 
@@ -49,7 +50,13 @@ bool database_exists(const std::string& path) {
   return vfs->xAccess(vfs, path.c_str(), SQLITE_ACCESS_EXISTS, &found) == SQLITE_OK && found != 0;
 }
 
+std::shared_mutex& file_names_mutex() {
+  static std::shared_mutex mutex;
+  return mutex;
+}
+
 Result<void> delete_database(const std::string& path) {
+  const std::lock_guard lock(file_names_mutex());
   sqlite3_vfs* const vfs = sqlite3_vfs_find(nullptr);
   for (const char* const end : {"", "-wal", "-shm"}) {  // SQLite ignores a WAL without its database
     const int code = vfs->xDelete(vfs, (path + end).c_str(), 1);
@@ -109,6 +116,7 @@ ByteView Statement::blob(int column) const {
 }
 
 Result<Connection> Connection::open(const std::string& path, int flags) {
+  const std::shared_lock lock(file_names_mutex());
   Connection connection;
   sqlite3* db = nullptr;
   const int code = sqlite3_open_v2(path.c_str(), &db, flags | SQLITE_OPEN_NOMUTEX, nullptr);
@@ -116,6 +124,10 @@ Result<Connection> Connection::open(const std::string& path, int flags) {
   if (code != SQLITE_OK) return sqlite_error(db, "cannot open " + path);
   sqlite3_extended_result_codes(db, 1);
   sqlite3_busy_timeout(db, 5000);
+  // The caller's first statement meets any other error again.
+  if ((flags & SQLITE_OPEN_READONLY) != 0 &&
+      (sqlite3_exec(db, "PRAGMA schema_version", nullptr, nullptr, nullptr) & 0xff) == SQLITE_BUSY)
+    return sqlite_error(db, "cannot read " + path);
   return connection;
 }
 

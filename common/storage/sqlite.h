@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <memory>
+#include <shared_mutex>
 #include <string>
 #include <string_view>
 
@@ -21,6 +22,12 @@ Error sqlite_error(sqlite3* db, std::string_view what);
 // These two functions use SQLite's VFS layer, so they also work on the simulator's disks.
 bool database_exists(const std::string& path);          // returns false for an empty file
 Result<void> delete_database(const std::string& path);  // also deletes the WAL
+
+// SQLite opens the -shm file by name, at a connection's first read. If the database was replaced in
+// between, the connection takes the new one's -shm, and closing it releases the locks of the whole
+// process. The next outside reader then truncates the mapped file, and we die of SIGBUS. So readers
+// share this lock from opening to the first read, and who deletes or renames a database takes it.
+std::shared_mutex& file_names_mutex();
 
 class Statement {
  public:

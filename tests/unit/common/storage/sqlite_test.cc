@@ -1,0 +1,37 @@
+#include "common/storage/sqlite.h"
+
+#include <fcntl.h>
+#include <gtest/gtest.h>
+
+#include "common/base/file_descriptor.h"
+#include "tests/support/temp_dir.h"
+
+namespace dunlin::storage {
+namespace {
+
+Connection create_with_wal(const std::string& path) {
+  Connection db = Connection::open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE).value();
+  EXPECT_TRUE(db.execute("PRAGMA journal_mode = WAL; CREATE TABLE t(x)").ok());
+  return db;
+}
+
+// Without that lock, another process truncates the -shm file, and the writer dies of SIGBUS.
+TEST(Sqlite, AReaderOfADeletedDatabaseLeavesTheLockOfTheNewOne) {
+  const test::TempDir folder;
+  const std::string path = folder.file("tables.db");
+  create_with_wal(path);
+  std::optional reader = Connection::open(path, SQLITE_OPEN_READONLY).value();
+  ASSERT_TRUE(delete_database(path).ok());
+  const Connection writer = create_with_wal(path);
+  EXPECT_TRUE(reader->query_integer("SELECT count(*) FROM t").ok());
+  reader.reset();
+
+  const FileDescriptor index(::open((path + "-shm").c_str(), O_RDWR | O_CLOEXEC));
+  struct flock64 lock {};
+  lock.l_type = F_WRLCK;
+  ASSERT_EQ(::fcntl64(index.get(), F_OFD_GETLK, &lock), 0);
+  EXPECT_EQ(lock.l_type, F_RDLCK);
+}
+
+}  // namespace
+}  // namespace dunlin::storage
