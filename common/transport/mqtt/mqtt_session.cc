@@ -20,6 +20,8 @@ namespace {
 constexpr std::size_t kReceiveBufferBytes = 256 * 1024;
 constexpr std::chrono::seconds kStepTimeMax{300};
 constexpr std::chrono::milliseconds kProgressPoll{10};
+// The broker's answer ends a wait at once, so this poll only notices silence.
+constexpr std::chrono::milliseconds kSilencePoll{500};
 constexpr std::chrono::milliseconds kLivenessPoll{1000}, kLivenessPollAfterIdle{50};
 // Estimates for connections that the kernel does not count for us.
 constexpr std::uint64_t kPlainConnectBytes = 1500, kTlsConnectBytes = 10'000;
@@ -174,7 +176,7 @@ Result<void> MqttSession::open(const Will& will, std::chrono::seconds& keep_aliv
     events_.on_handshake();
   }
   const bool in_time = wait_with_patience([&] {
-    const bool settled = settles_within(kProgressPoll);
+    const bool settled = settles_within(socket_.get() < 0 ? kProgressPoll : kSilencePoll);
     find_socket(others);
     return settled;
   });
@@ -232,7 +234,7 @@ Result<void> MqttSession::subscribe(const std::vector<Transport::Subscription>& 
   subscribed_ = subscriptions;
   std::ranges::sort(subscribed_);
   send_subscribes(subscriptions);
-  return outcome(wait_with_patience([this] { return settles_within(kProgressPoll); }),
+  return outcome(wait_with_patience([this] { return settles_within(kSilencePoll); }),
                  "subscribing");
 }
 
@@ -389,7 +391,10 @@ Error MqttSession::wait_until_lost() {
     const bool stuck = steady_now() - window_moved > kBusyBrokerTime;
     // A reset is a packet, too, but it is no sign of life. Paho is about to report it.
     if (stuck || (state && !state->ended && liveness.is_dead(*state, steady_now()))) {
-      lost_ = Error{Errc::not_connected, "connection to " + url_.address() + " lost: no answer"};
+      lost_ = Error{Errc::not_connected,
+                    "connection to " + url_.address() + " lost: " +
+                        (stuck ? "the broker drops acknowledgements; raise its max_queued_messages"
+                               : "no answer")};
       woken_ = true;
       break;
     }
