@@ -396,7 +396,9 @@ class Catalog::Builder {
           !catalog_.definitions_.contains(origin))
         continue;
       log.definitions = &catalog_.definitions_[origin];
-      log.boots = &catalog_.boots_[origin];
+      static const Boots kNoBoots;
+      const auto boots = catalog_.boots_.find(origin);
+      log.boots = boots != catalog_.boots_.end() ? &boots->second : &kNoBoots;
       log.corrected = std::ranges::any_of(
           *log.definitions, [](const auto& each) { return !each.second->steps.empty(); });
     }

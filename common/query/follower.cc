@@ -1,6 +1,10 @@
 #include "common/query/follower.h"
 
+#include <sys/stat.h>
+
 #include <algorithm>
+#include <atomic>
+#include <mutex>
 #include <utility>
 
 #include "common/codec/log_state_codec.h"
@@ -17,9 +21,44 @@ Result<std::vector<Entry>> FollowedSegment::entries() const {
   return all;
 }
 
+// The newest plain catalog of a file. It takes a kilobyte for each device. Thread-safe.
+class Follower::SharedCatalog {
+ public:
+  static std::shared_ptr<SharedCatalog> of(const std::string& path) {
+    static std::mutex mutex;
+    static std::map<std::pair<dev_t, ino_t>, std::weak_ptr<SharedCatalog>> all;
+    auto fresh = std::make_shared<SharedCatalog>();
+    struct stat file {};
+    if (::stat(path.c_str(), &file) != 0) return fresh;
+    const std::lock_guard lock(mutex);
+    std::erase_if(all, [](const auto& each) { return each.second.expired(); });
+    auto known = all.try_emplace({file.st_dev, file.st_ino}, fresh).first->second.lock();
+    return known != nullptr ? known : fresh;
+  }
+
+  std::uint64_t loads_begun() const { return loads_; }
+
+  Result<std::shared_ptr<const Catalog>> newer_than(std::uint64_t loads, storage::Connection& db) {
+    const std::lock_guard lock(mutex_);
+    if (catalog_ == nullptr || loads_ <= loads) {
+      loads_ += 1;
+      catalog_.reset();
+      DUNLIN_ASSIGN(catalog_, Catalog::load(db));
+    }
+    return catalog_;
+  }
+
+ private:
+  std::mutex mutex_;
+  std::atomic<std::uint64_t> loads_ = 0;
+  std::shared_ptr<const Catalog> catalog_;
+};
+
 Result<Follower> Follower::open(const std::string& path, Logs wanted) {
   DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(path));
   Follower follower(std::move(db), wanted);
+  follower.shared_ = SharedCatalog::of(path);
+  follower.outdated_loads_ = follower.shared_->loads_begun();
   DUNLIN_ASSIGN(
       follower.select_segment_,
       follower.db_.prepare("SELECT first, last, readings, body, streams, log FROM segments"
@@ -31,6 +70,7 @@ Result<Follower> Follower::open(const std::string& path, Logs wanted) {
 void Follower::catalog_changed() {
   catalog_.reset();
   catalog_version_ += 1;
+  outdated_loads_ = shared_->loads_begun();
 }
 
 // Rollbacks and revocations remove entries without adding a segment, so they cause a full scan.
@@ -52,9 +92,10 @@ Result<void> Follower::add(const storage::Statement& row, std::vector<FollowedLo
   const Result<LogState> state = decode_log_state(id, row.blob(4));
   if (!state.ok()) return storage::as_corrupt(state.error());
   FollowedLog log{.id = row.integer(0), .log = id, .held = state->held()};
-  const Seq definitions = id.track == kControlTrack ? log.held.count() : 0;
-  const auto [seen, added] = seen_.try_emplace(id, definitions);
-  if (std::exchange(seen->second, definitions) != definitions || added) catalog_changed();
+  const Seen now{log.id, id, id.track == kControlTrack ? log.held.count() : 0};
+  auto seen = std::ranges::lower_bound(seen_, log.id, {}, &Seen::id);
+  if (seen == seen_.end() || seen->id != log.id) seen = seen_.emplace(seen);
+  if (std::exchange(*seen, now) != now) catalog_changed();
   if (id.track == kControlTrack) return {};
 
   log.released = state->released();
@@ -131,6 +172,10 @@ Result<std::optional<FollowedSegment>> Follower::next(const FollowedLog& log,
 
 Result<std::shared_ptr<const Catalog>> Follower::catalog(
     const Replacements& replaced, const std::shared_ptr<const Corrections>& corrections) {
+  // A catalog with corrections has a cache for one thread. An open transaction sees an older state.
+  if (replaced == Replacements() && (corrections == nullptr || corrections->empty()) &&
+      sqlite3_txn_state(db_.raw(), nullptr) == SQLITE_TXN_NONE)
+    return shared_->newer_than(outdated_loads_, db_);
   if (catalog_ == nullptr || corrections != corrections_) {
     DUNLIN_ASSIGN(catalog_, Catalog::load(db_, replaced, corrections));
     corrections_ = corrections;

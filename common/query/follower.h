@@ -77,7 +77,8 @@ class Follower {
   std::uint64_t catalog_version() const { return catalog_version_; }
   // Returns a catalog that is at least as new as the last poll. Loading takes long in a large
   // fleet, so it happens only after a change. `replaced` must always be the same. Without
-  // `corrections`, it shows all as it was written.
+  // `corrections`, it shows all as it was written. Without both, all followers of the file in this
+  // process share the newest catalog, so do not keep it longer than you need it.
   Result<std::shared_ptr<const Catalog>> catalog(
       const Replacements& replaced = {},
       const std::shared_ptr<const Corrections>& corrections = {});
@@ -88,6 +89,7 @@ class Follower {
   storage::Connection& db() { return db_; }
 
  private:
+  class SharedCatalog;
   Follower(storage::Connection db, Logs wanted) : db_(std::move(db)), wanted_(wanted) {}
   Result<void> read_branches();
   Result<void> add(const storage::Statement& row, std::vector<FollowedLog>& logs);
@@ -102,8 +104,16 @@ class Follower {
   std::optional<std::uint64_t> redefined_;  // the log store counts revocations with this number
   std::map<std::int64_t, storage::Rollbacks> rollbacks_;
   std::map<NodeId, Revoke> revocations_;
-  std::map<LogId, Seq> seen_;  // all logs, with the number of entries if they hold definitions
-  std::shared_ptr<const Catalog> catalog_;          // null if it must be loaded
+  struct Seen {
+    std::int64_t id = 0;
+    LogId log;
+    Seq definitions = 0;  // the number of entries, if the log holds definitions
+    bool operator==(const Seen&) const = default;
+  };
+  std::vector<Seen> seen_;  // all logs, sorted by id
+  std::shared_ptr<SharedCatalog> shared_;
+  std::uint64_t outdated_loads_ = 0;        // so many loads of `shared_` may have missed a change
+  std::shared_ptr<const Catalog> catalog_;  // the unshared one; null if it must be loaded
   std::shared_ptr<const Corrections> corrections_;  // those of `catalog_`
   std::uint64_t catalog_version_ = 0;
 };

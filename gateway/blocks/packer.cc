@@ -124,9 +124,7 @@ Result<void> Packer::follow_corrections() {
     corrected_ = catalog_;
     return {};
   }
-  if (std::exchange(corrected_version_, follower_.catalog_version()) !=
-          follower_.catalog_version() ||
-      changed) {
+  if (std::exchange(corrected_after_, catalog_).lock() != catalog_ || changed) {
     DUNLIN_ASSIGN(corrected_, Catalog::load(follower_.db(), {}, corrections_));
   }
   if (!changed && now_ < noted_ + kNoteEvery) return {};

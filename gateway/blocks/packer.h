@@ -69,8 +69,8 @@ class Packer {
   query::Follower follower_;
   query::CorrectionWatch watch_;
   std::shared_ptr<const query::Corrections> corrections_;
-  std::shared_ptr<const query::Catalog> corrected_;  // like `catalog_`, but with `corrections_`
-  std::uint64_t corrected_version_ = 0;
+  std::shared_ptr<const query::Catalog> corrected_;      // like `catalog_`, but with `corrections_`
+  std::weak_ptr<const query::Catalog> corrected_after_;  // `corrected_` is no older than this one
   Instant noted_{};  // when the ends of the corrections were last noted
   Limits limits_;
   UseStore use_store_;

@@ -99,8 +99,8 @@ Result<std::vector<StoredLog>> StoredLogs::changed(bool all) {
   // Limit how often the catalog is loaded. Loading is slow in a large fleet, and any device can
   // make the catalog stale at any time.
   const Instant began = steady_now();
-  if (corrections_changed_ ||
-      (catalog_version_ != follower_.catalog_version() && (all || began >= next_load_))) {
+  if (corrections_changed_ || all ||
+      (catalog_version_ != follower_.catalog_version() && began >= next_load_)) {
     DUNLIN_ASSIGN(catalog_, follower_.catalog({}, corrections_));
     corrections_changed_ = false;
     next_load_ = began + kCatalogRest * (steady_now() - began);

@@ -49,6 +49,20 @@ TEST_F(FollowerTest, DeliversEachEntryOnce) {
   EXPECT_EQ(take(), "3 ");
 }
 
+TEST_F(FollowerTest, SharesTheNewestCatalogButNeverTakesAnOutdatedOne) {
+  Follower other = *Follower::open(path_);
+  DUNLIN_ASSERT_OK(other.poll());
+  take();
+  const auto first = *other.catalog();
+  EXPECT_EQ(*follower_.catalog(), first);
+  append(1);  // begins a log
+  take();
+  const auto second = *follower_.catalog();
+  EXPECT_NE(second, first);
+  EXPECT_EQ(*other.catalog(), second);
+  EXPECT_NE(*other.catalog({.successors = {{"a", "b"}}, .names = {}}), second);
+}
+
 TEST_F(FollowerTest, GoesOnAfterCompactionAndARestart) {
   for (int i = 0; i < 40; ++i) append(1);
   EXPECT_NE(take(), "");
