@@ -30,7 +30,17 @@ Backlog::Backlog(std::string self, const ProgressByLog& saved, bool output_delet
 Backlog::Log& Backlog::log_of(const LogId& log) {
   const auto [found, added] = logs_.try_emplace(log);
   if (added) found->second.owner = owner_of(log.node.to_string());
+  active_.try_emplace(log, found->second);
   return found->second;
+}
+
+// Returns whether the log has nothing to send, to erase, to wait for or to count.
+bool Backlog::is_idle(const Log& log) {
+  const Progress& progress = log.progress;
+  return !log.waits_since && !log.aside_since && !log.adopted_until && log.aside.empty() &&
+         progress.to_erase.empty() && progress.refused.readings == 0 &&
+         without(log.stored.held, without(progress.taken, progress.skipped)).empty() &&
+         progress.undelivered(log.stored.released).empty();
 }
 
 // Uses rendezvous hashing. When a gateway comes or goes, only its own logs change their owner.
@@ -117,8 +127,13 @@ void Backlog::set_cursors(const Entries& cursors, const std::vector<LogId>& logs
   };
   for (const LogId& id : logs) set(id, log_of(id));
   if (!logs.empty()) return;
-  for (const auto& [id, taken] : cursors) log_of(id);
-  for (auto& [id, log] : logs_) set(id, log);
+  for (const auto& [id, taken] : cursors) {
+    if (!logs_.contains(id)) log_of(id);
+  }
+  for (auto& [id, log] : logs_) {
+    set(id, log);
+    if (!is_idle(log)) active_.try_emplace(id, log);
+  }
 }
 
 void Backlog::delivered(const Entries& entries) {
@@ -144,7 +159,7 @@ void Backlog::refused(const LogId& log, const RefusedReadings& refused) {
 
 std::map<NodeId, std::uint64_t> Backlog::refused_readings() const {
   std::map<NodeId, std::uint64_t> readings;
-  for (const auto& [id, log] : logs_) {
+  for (const auto& [id, log] : active_) {
     if (log.progress.refused.readings > 0) readings[id.node] += log.progress.refused.readings;
   }
   return readings;
@@ -152,9 +167,9 @@ std::map<NodeId, std::uint64_t> Backlog::refused_readings() const {
 
 Entries Backlog::to_erase(std::size_t logs_max) {
   Entries entries;
-  auto next = logs_.upper_bound(erased_last_);
-  for (std::size_t i = 0; i < logs_.size() && entries.size() < logs_max; ++i, ++next) {
-    if (next == logs_.end()) next = logs_.begin();
+  auto next = active_.upper_bound(erased_last_);
+  for (std::size_t i = 0; i < active_.size() && entries.size() < logs_max; ++i, ++next) {
+    if (next == active_.end()) next = active_.begin();
     const IntervalSet& invalid = next->second.progress.to_erase;
     if (!invalid.empty()) entries[erased_last_ = next->first] = invalid;
   }
@@ -177,7 +192,7 @@ void Backlog::set_aside(const LogId& id, const IntervalSet& entries, bool refuse
 }
 
 void Backlog::retry(bool refused_too) {
-  for (auto& [id, log] : logs_) {
+  for (auto& [id, log] : active_) {
     if (log.aside.empty() || (log.refused && !refused_too)) continue;
     log.live.insert(std::exchange(log.aside, {}));
     queue(Lane::live).logs.insert(id);
@@ -231,7 +246,7 @@ void Backlog::put_back(const LogId& log, Lane lane) {
 std::vector<LogId> Backlog::logs_to_verify(Instant now) const {
   std::vector<LogId> logs;
   if (others_.empty()) return logs;
-  for (const auto& [id, log] : logs_) {
+  for (const auto& [id, log] : active_) {
     const bool left_to_owner = !log.ours() && !log.progress.undelivered(log.stored.held).empty();
     // Also check entries that retention deleted before we sent them. Another gateway may still hold
     // and deliver them.
@@ -254,7 +269,8 @@ void Backlog::verified(const std::vector<LogId>& logs, Instant now) {
 
 Backlog::Totals Backlog::review(Instant now) {
   Totals totals;
-  for (auto& [id, log] : logs_) {
+  std::erase_if(active_, [](const auto& each) { return is_idle(each.second); });
+  for (auto& [id, log] : active_) {
     const Progress& progress = log.progress;
     if (log.adopted_until && now >= *log.adopted_until) log.adopted_until.reset();
     if (log.aside_since && now - *log.aside_since >= kSetAsideFor)

@@ -116,7 +116,8 @@ class Backlog {
     std::set<LogId> logs;
     LogId last{};  // the log that next() returned last
   };
-  Log& log_of(const LogId& log);
+  Log& log_of(const LogId& log);  // also makes the log active
+  static bool is_idle(const Log& log);
   const Output::Writer* owner_of(std::string_view name,
                                  const std::set<std::string>& absent = {}) const;
 
@@ -127,6 +128,8 @@ class Backlog {
   const bool output_deletes_;           // see OutputConfig::deletes
   std::vector<Output::Writer> others_;  // sorted by id
   std::map<LogId, Log> logs_;
+  // Has all logs that are not idle. The work of each second looks only at these.
+  std::map<LogId, Log&> active_;
   std::array<Queue, 3> lanes_;
   LogId erased_last_{};
 };

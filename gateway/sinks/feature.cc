@@ -148,7 +148,7 @@ void Sinks::add_status(feature::Status& status) const {
     const std::string subject = "The sink " + sink.name;
     if (!sink.error.empty()) {
       out.push_back({warning, "sink_down", subject + " is down: " + sink.error,
-                     "Check its output, or correct its [[sink]] and reload Dunlin. "
+                     "Check its output, or correct its [[sink]] and restart Dunlin. "
                      "The readings wait as long as the disk has room."});
     } else if (sink.lag > kSinkLagMax) {
       out.push_back({warning, "sink_behind", subject + " is more than ten minutes behind.",
