@@ -2,9 +2,11 @@
 // itself searches all users for each line that it reads, and serves no client meanwhile. This
 // plugin has a hash table. It knows only the lines that broker.cc writes, and denies what they do
 // not allow.
+#include <algorithm>
 #include <fstream>
 #include <string>
 #include <unordered_map>
+#include <vector>
 
 #include "common/transport/topic_filter.h"
 
@@ -28,9 +30,9 @@ constexpr int kRead = 1, kWrite = 2;  // the kinds of access
 constexpr int kSuccess = 0, kInvalid = 3, kDenied = 12;
 constexpr int kLogError = 8;
 
-// Topic filters, each followed by a line break.
+// Sorted topic filters.
 struct Rights {
-  std::string read, write;
+  std::vector<std::string> read, write;
 };
 using AccessList = std::unordered_map<std::string, Rights>;
 
@@ -46,23 +48,27 @@ std::string read_list(const char* path, AccessList& list) {
     if (line.starts_with("user ")) {
       user = &list[line.substr(sizeof "user")];
     } else if (user != nullptr && (reads || writes)) {
-      line.erase(0, line.find(' ', sizeof "topic") + 1) += '\n';
-      if (reads) user->read += line;
-      if (writes) user->write += line;
+      line.erase(0, line.find(' ', sizeof "topic") + 1);
+      if (reads) user->read.push_back(line);
+      if (writes) user->write.push_back(line);
     } else if (!line.empty() && line[0] != '#') {
       return "unknown line: " + line;
     }
   }
+  for (auto& [name, rights] : list) {
+    std::ranges::sort(rights.read);
+    std::ranges::sort(rights.write);
+  }
   return file.eof() ? "" : "cannot read the file that plugin_opt_acl_file names";
 }
 
-bool allows(std::string_view filters, std::string_view topic) {
-  while (!filters.empty()) {
-    const std::size_t end = filters.find('\n');
-    if (dunlin::topic_matches(filters.substr(0, end), topic)) return true;
-    filters.remove_prefix(end + 1);
-  }
-  return false;
+// A gateway has hundreds of filters. Wildcards sort before letters and digits, so the search begins
+// just before the topic's place.
+bool allows(const std::vector<std::string>& filters, std::string_view topic) {
+  const auto matches = [&](const std::string& each) { return dunlin::topic_matches(each, topic); };
+  const auto after = std::upper_bound(filters.begin(), filters.end(), topic);
+  return std::any_of(std::make_reverse_iterator(after), filters.rend(), matches) ||
+         std::any_of(after, filters.end(), matches);
 }
 
 }  // namespace
