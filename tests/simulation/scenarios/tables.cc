@@ -197,8 +197,9 @@ RunResult tables_bounded(const RunOptions& options) {
   revoke(cluster, {first}, {{id, {}}});
   cluster.run_for(15min);
   for (const std::size_t at : {Cluster::kGateway, gateway, reflashed}) {
-    fleet.tables(at).work();  // may begin a snapshot
-    if (fleet.tables(at).query(row) != "0")
+    // work() may begin a snapshot, and then waits for the disk.
+    for (int tries = 0; tries < 100 && !fleet.tables(at).work(); ++tries) cluster.run_for(1s);
+    if (!fleet.tables(at).work() || fleet.tables(at).query(row) != "0")
       cluster.on_problem("an invalid row stays on " + cluster.node(at).client_id());
   }
   return finish(cluster, cluster.problems());
