@@ -2,6 +2,7 @@
 #include <unistd.h>
 
 #include <cstdio>
+#include <fstream>
 
 #include "common/api/http_api.h"
 #include "common/base/data_files.h"
@@ -44,6 +45,30 @@ void greet(const daemon::NodeConfig& config, int port) {
   std::fflush(stdout);
 }
 
+// Returns free memory to the system whenever the process has grown. glibc keeps a heap for each
+// thread, and each would stay as large as that thread's last pass over the fleet.
+class HeapTrimmer {
+ public:
+  Duration operator()() {
+    constexpr long kGrowthBytes = 8 << 20;
+    const long now = resident_bytes();
+    lowest_ = std::min(lowest_, now);
+    if (now > lowest_ + kGrowthBytes) {
+      ::malloc_trim(0);
+      lowest_ = resident_bytes();
+    }
+    return std::chrono::seconds(1);
+  }
+
+ private:
+  static long resident_bytes() {
+    long size = 0, resident = 0;
+    std::ifstream("/proc/self/statm") >> size >> resident;
+    return resident * ::sysconf(_SC_PAGESIZE);
+  }
+  long lowest_ = 0;
+};
+
 // Runs the features and the inputs until `stop` is requested.
 Result<void> serve(Database& database, const daemon::NodeConfig& config, GatewayConfig& own,
                    const table::StartAgreement& agreement, inputs::Sampler& sampler,
@@ -69,9 +94,9 @@ Result<void> serve(Database& database, const daemon::NodeConfig& config, Gateway
     http->answer_commands(std::move(listener));
     return Result<void>();
   };
-  daemon::serve_until(
-      stop, database, config,
-      {http->port(), http->https_port(), answer_commands, [&] { sampler.supervise(); }});
+  daemon::serve_until(stop, database, config,
+                      {http->port(), http->https_port(), answer_commands,
+                       [&] { sampler.supervise(); }, HeapTrimmer()});
   return {};
 }
 

@@ -193,7 +193,8 @@ std::vector<feature::Route> influx_query_routes(const feature::Context& context,
       read->corrector.emplace(CorrectionWriter{*context.tables(), user, &context.node()});
     }
     read->request.now = utc_now() * 1000;
-    std::call_once(shared->asked, [&] { shared->self = context.node().report().self.to_string(); });
+    std::call_once(shared->asked,
+                   [&] { shared->self = context.node().brief_report().self.to_string(); });
     read->request.self = shared->self;
     read->request.created = &shared->databases;
     return queries->submit(

@@ -24,7 +24,7 @@ Result<HealthSocket> HealthSocket::listen(const std::string& data_dir) {
 void HealthSocket::answer(node::NodeView& node, const std::string& warning) const {
   const FileDescriptor asker = socket_.accept();
   if (asker.get() < 0) return;
-  const node::NodeReport report = node.report();  // blocks if the node's event loop hangs
+  const node::NodeReport report = node.brief_report();  // blocks if the event loop hangs
   std::uint64_t refused = 0;
   for (const auto& [reason, readings] : report.stats.readings_refused) refused += readings;
   std::string answer{

@@ -299,7 +299,7 @@ void serve_until(const std::stop_token& stop, Database& database, const NodeConf
   AckWatch acks;
   ProblemList& problems = database.node().problems();
   chores.push_back({kAcksEvery, [&] {
-                      acks.check(node.report());
+                      if (config.database.role == Role::agent) acks.check(node.report());
                       problems.set("acks", acks.problems());
                     }});
   const std::stop_callback on_refused_reload(config.reload_refused, [&] {

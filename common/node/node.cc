@@ -410,13 +410,13 @@ bool Node::keeps_other_cells() {
   return ask([&](const Moment&) { return replica_.keeps_other_cells(); }).value_or(true);
 }
 
-// Returns one page of the status report: up to kReportNodes nodes, starting after `after`.
-NodeReport Node::report_after(const Moment& now, const NodeId* after) {
+// Returns one page of the status report: up to `nodes` nodes, starting after `after`.
+NodeReport Node::report_after(const Moment& now, const NodeId* after, std::size_t nodes) {
   NodeReport part{.now = now,
                   .utc = replica_.utc(now),
                   .self = replica_.self(),
                   .epoch = replica_.epoch(),
-                  .nodes = replica_.status(now, after, kReportNodes),
+                  .nodes = replica_.status(now, after, nodes),
                   .stats = replica_.stats(),
                   .broker = link_.state(),
                   .broker_exposed = options_.broker_exposed,
@@ -432,13 +432,18 @@ NodeReport Node::report_after(const Moment& now, const NodeId* after) {
   return part;
 }
 
+NodeReport Node::brief_report() {
+  return ask([&](const Moment& now) { return report_after(now, nullptr, 0); })
+      .value_or(NodeReport());
+}
+
 // Builds the report page by page, so that a large fleet does not stall the event loop.
 NodeReport Node::report() {
   std::vector<replication::NodeStatus> nodes;
   for (;;) {
     const NodeId* const after = nodes.empty() ? nullptr : &nodes.back().node;
     std::optional<NodeReport> report =
-        ask([&](const Moment& now) { return report_after(now, after); });
+        ask([&](const Moment& now) { return report_after(now, after, kReportNodes); });
     if (!report) return {};
     const bool last = report->nodes.size() < kReportNodes;
     std::move(report->nodes.begin(), report->nodes.end(), std::back_inserter(nodes));
@@ -799,7 +804,9 @@ void Node::send_retained() {
   for (; !unsent_.empty(); unsent_.erase(unsent_.begin())) {
     const auto& [topic, payload] = *unsent_.begin();
     const Result<void> sent = transport_->publish(topic, payload, {.qos = 1, .retain = true});
-    if (!sent.ok() && sent.error().code == Errc::backpressure) return;
+    if (sent.ok() || sent.error().code == Errc::not_connected) continue;  // LinkUp sends it again
+    if (sent.error().code == Errc::backpressure) return;
+    log::warn("publish_failed", {{"topic", topic}, {"error", sent.error().message()}});
   }
 }
 

@@ -88,6 +88,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   }
 
   NodeReport report() override;
+  NodeReport brief_report() override;
   bool revoked(const NodeId& who) override;
   bool keeps_other_cells() override;
   BrokerState broker() const override { return link_.state(); }
@@ -125,7 +126,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   // Calls `question` on the loop thread and returns its answer; nothing when the loop has ended.
   template <typename Question>
   auto ask(Question question) -> std::optional<decltype(question(Moment{}))>;
-  NodeReport report_after(const Moment& now, const NodeId* after);
+  NodeReport report_after(const Moment& now, const NodeId* after, std::size_t nodes);
   bool work_waits() const;                   // the caller must hold mutex_
   Instant next_wake(Instant current) const;  // the caller must hold both locks, turn_ and mutex_
   void wait_for_work(std::unique_lock<std::mutex>& lock);

@@ -57,6 +57,8 @@ class NodeView {
   virtual ~NodeView() = default;
   virtual NodeReport
   report() = 0;  // waits for the node's loop, several times if there are many nodes
+  // Returns a report without `nodes`, at a cost that does not depend on the fleet.
+  virtual NodeReport brief_report() = 0;
   // Returns whether the certificate of this node or client is revoked. Blocks on the event loop.
   virtual bool revoked(const NodeId& who) = 0;
   // Returns whether the node also replicates logs from outside the cells (groups of nodes) that it

@@ -59,7 +59,7 @@ class FleetTimeline {
     static std::atomic<bool> has_run = false;
     store_.add({.kind = "program",
                 .action = has_run.exchange(true) ? "reloaded" : "started",
-                .node = context.node().report().self.to_string(),
+                .node = context.node().brief_report().self.to_string(),
                 .detail = "version " + std::string(kVersion)});
     (void)store_.open();  // run() tries again, and reports the error
   }

@@ -14,6 +14,7 @@ class FakeNode final : public node::NodeView {
     const std::lock_guard lock(mutex);
     return told;
   }
+  node::NodeReport brief_report() override { return report(); }
   bool revoked(const NodeId& who) override { return out.contains(who); }
   bool keeps_other_cells() override { return others; }
   node::BrokerState broker() const override { return {.connected = true}; }
