@@ -7,7 +7,8 @@
 #include "common/log/interval_set.h"
 #include "dunlin/result.h"
 
-// The arguments of the commands about a paid link: fetch, free and allow (docs/guides/manage.md).
+// The arguments of the commands about a paid link: fetch, free and allow
+// (docs/guides/paid-links.md).
 namespace dunlin::manage {
 
 // Asks an agent to send withheld entries.
