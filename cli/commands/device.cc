@@ -284,8 +284,7 @@ void add_roles(CLI::App& command, std::string& chosen) {
   constexpr std::array<const char*, 3> kRoles[] = {
       {"--gateway", "gateway", "Make a gateway, not an agent"},
       {"--reader", "reader", "Make a reader, which may query gateways of its cells over HTTPS"},
-      {"--mirror,--keeper", security::kMirrorRole,
-       "Make an agent that may keep all logs of its cell"},
+      {"--mirror", security::kMirrorRole, "Make an agent that may keep all logs of its cell"},
       {"--operator", "operator",
        "Make an agent for your own computer, which writes tables as the operator"}};
   std::vector<CLI::Option*> flags;
@@ -471,7 +470,7 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   command = subcommand("revoke", "End a membership. Readings that a gateway already has stay valid",
                        revoke);
   command->add_option("name", args->name, "Name or node id of the device")->required();
-  command->add_flag("--invalidate-all,--nothing-counts", args->invalidate_all,
+  command->add_flag("--invalidate-all", args->invalidate_all,
                     "Also hide all readings of the device that gateways already have");
   command
       ->add_option("--keep-logs", args->keep_logs,

@@ -186,7 +186,7 @@ void add_fleet_commands(CLI::App& app, Command& chosen) {
   command->add_option("--gateway", args->gateway,
                       "https://HOST:PORT of the gateway where the device enrols");
   command->add_flag_callback(
-      "--mirror,--keeper", [args] { args->member.role = security::kMirrorRole; },
+      "--mirror", [args] { args->member.role = security::kMirrorRole; },
       "Make an agent that may keep all logs of its cell");
   command->add_flag("--backbone", args->backbone, "Let the mirror keep all cells")
       ->needs("--mirror");
