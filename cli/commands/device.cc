@@ -454,7 +454,7 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   command
       ->add_option("--list", args->list,
                    "Add a device for each line NAME or NAME,CELL of this file")
-      ->type_name("FILE")
+      ->option_text("FILE")
       ->excludes("--key", "--host", "--backbone");
 
   command =
@@ -475,7 +475,7 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   command
       ->add_option("--keep-logs", args->keep_logs,
                    "Keep only this many logs valid, if the device has too many")
-      ->type_name("N")
+      ->option_text("N")
       ->check(CLI::Range(std::size_t{1}, kRevokedLogsMax));
   command->add_option("--cell", args->cell, "Cell of the device, if several cells have this name");
   command->add_option(

@@ -193,7 +193,7 @@ void add_fleet_commands(CLI::App& app, Command& chosen) {
   command
       ->add_option("--list", args->list,
                    "Print NAME,TOKEN for each line NAME or NAME,CELL of this file")
-      ->type_name("FILE")
+      ->option_text("FILE")
       ->excludes("--backbone");
   command->add_option("--hours", args->hours, "Hours until the token expires (default: 24)")
       ->check(CLI::Range(1, 24 * 366));

@@ -30,6 +30,7 @@ const std::map<std::string, std::string> kSectionAt = {{"status", "Watch the fle
                                                        {"context", "This program"}};
 
 // The placeholders for the values of options. Other options use the last word of their name.
+// An option's own option_text() goes before both.
 const std::map<std::string, std::string> kPlaceholders = {
     {"config", "FILE"},    {"bundle", "FILE"},     {"token", "FILE"},     {"settings", "FILE"},
     {"disk", "FILE"},      {"out", "PATH"},        {"from", "TIME"},      {"to", "TIME"},
@@ -51,6 +52,7 @@ std::string term_of(const CLI::Option& option) {
   const std::string term =
       (option.get_snames().empty() ? "" : "-" + option.get_snames()[0] + ", ") + "--" + name;
   if (option.get_expected_min() == 0) return term;
+  if (!option.get_option_text().empty()) return term + " " + option.get_option_text();
   return term + " " +
          (kPlaceholders.contains(name) ? kPlaceholders.at(name)
                                        : capitals(name.substr(name.rfind('-') + 1)));

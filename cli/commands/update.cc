@@ -135,6 +135,7 @@ void add_update_command(CLI::App& app, Command& chosen) {
       .add_option("--from", given->from,
                   "The image or archive that devices were installed from, so that they download "
                   "only what changed. May be repeated")
+      ->option_text("FILE")
       ->allow_extra_args(false);
   options.add_flag("--downgrade", given->downgrade, "Also replace a higher version");
   add_folder(&options, given->folder);

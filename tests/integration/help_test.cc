@@ -29,6 +29,13 @@ TEST(Help, EachCommandHasASentenceAndAValidExample) {
   expect_help_with_examples(*cli::make_parser(chosen));
 }
 
+TEST(Help, OptionsOfOneNameMayTakeDifferentValues) {
+  const test::TempDir home;
+  EXPECT_THAT(run_shell(home, "dunlin export --help"), HasSubstr("--from TIME"));
+  EXPECT_THAT(run_shell(home, "dunlin update --help"), HasSubstr("--from FILE"));
+  EXPECT_THAT(run_shell(home, "dunlin device add --help"), HasSubstr("--list FILE"));
+}
+
 TEST(Help, SuggestsWhatTheUserMeant) {
   const test::TempDir home;
   EXPECT_THAT(run_shell(home, "dunlin stauts"), HasSubstr(R"(did you mean "status"?)"));
