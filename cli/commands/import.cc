@@ -42,9 +42,23 @@ SqlValue bare_value(const std::string& text) {
   return text;
 }
 
+// Turns a number such as 1,50 into 1.50, and leaves other texts alone.
+std::string with_decimal_point(const std::string& text) {
+  std::string number = text;
+  std::ranges::replace(number, ',', '.');
+  return is_decimal_text(number) ? number : text;
+}
+
+struct TableFile {
+  std::ifstream in;
+  std::optional<char> delimiter = {};       // the header decides
+  std::set<std::size_t> text_columns = {};  // their commas are never decimal commas
+};
+
 // Reads a record of RFC 4180, as `sql --format csv` writes it: an empty field without quotes is
 // NULL. Skips empty lines, and returns no fields at the end.
-Result<SqlValues> read_record(std::istream& in) {
+Result<SqlValues> read_record(TableFile& file) {
+  std::istream& in = file.in;
   while (in.peek() == '\n' || in.peek() == '\r') in.get();
   SqlValues fields;
   if (in.eof()) return fields;
@@ -53,19 +67,24 @@ Result<SqlValues> read_record(std::istream& in) {
   Result<void> split;
   // A quoted cell may go on in the next line.
   for (std::string line; (record.empty() || row.unclosed()) && std::getline(in, line);) {
+    if (!file.delimiter) file.delimiter = delimiter_of(line);
     const bool may_end = record.empty() || line.find('"') != line.npos;
     record += record.empty() ? line : '\n' + line;
     if (record.size() > kRecordBytesMax)
       return {Errc::malformed, "a quote is not closed, or the row is longer than 128 KiB"};
     if (may_end)
-      split = row.split(std::string_view(record).substr(0, record.find_last_not_of('\r') + 1), ',');
+      split = row.split(std::string_view(record).substr(0, record.find_last_not_of('\r') + 1),
+                        *file.delimiter);
   }
   if (in.bad()) return {Errc::io, "cannot read the file"};
   DUNLIN_TRY(split);
   if (!is_utf8(record)) return {Errc::malformed, "save the file with the encoding UTF-8"};
   for (std::size_t i = 0; i < row.cells().size(); ++i) {
     const std::string text(unescape_formula(row.cells()[i]));
-    fields.push_back(row.is_quoted(i) ? SqlValue(text) : bare_value(text));
+    const bool decimal_comma = file.delimiter == ';' && !file.text_columns.contains(i);
+    fields.push_back(row.is_quoted(i)
+                         ? SqlValue(text)
+                         : bare_value(decimal_comma ? with_decimal_point(text) : text));
   }
   return fields;
 }
@@ -85,10 +104,10 @@ class RowImport {
   }
 
   // Imports rows until the first invalid one. The rows before that one stay imported.
-  Result<void> run(std::istream& in) {
+  Result<void> run(TableFile& file) {
     SqlValues values;
     while (true) {
-      const Result<SqlValues> row = read_record(in);
+      const Result<SqlValues> row = read_record(file);
       const bool good = row.ok() && row->size() == columns_;
       if (good) values.insert(values.end(), row->begin(), row->end());
       if (!good || values.size() >= kImportValuesMax) DUNLIN_TRY(write(std::exchange(values, {})));
@@ -129,10 +148,11 @@ class RowImport {
   std::string insert_, places_, update_;
 };
 
-// Shows the first rows of a file, and returns a CREATE TABLE that fits all its rows. Leaves `in`
+// Shows the first rows of a file, and returns a CREATE TABLE that fits all its rows. Leaves `file`
 // where it was.
 Result<std::string> preview_table(const NodeArguments& args, const SqlValues& header,
-                                  std::istream& in) {
+                                  TableFile& file) {
+  std::istream& in = file.in;
   in.clear();  // the header may have ended the file
   const std::streampos start = in.tellg();
   if (start < 0) return {Errc::invalid_argument, "create the table first, or import a plain file"};
@@ -141,7 +161,7 @@ Result<std::string> preview_table(const NodeArguments& args, const SqlValues& he
   TableGuess guess(first.columns);
   std::size_t rows = 0;
   for (;; ++rows) {
-    const Result<SqlValues> row = read_record(in);
+    const Result<SqlValues> row = read_record(file);
     if (row.ok() && row->empty()) break;
     if (!row.ok() || row->size() != header.size())
       return {Errc::malformed,
@@ -163,15 +183,28 @@ Result<std::string> preview_table(const NodeArguments& args, const SqlValues& he
   return create;
 }
 
+// Returns the places in `header` of the table's columns of the type TEXT.
+Result<std::set<std::size_t>> text_columns_of(SharedTables& tables, const std::string& table,
+                                              const SqlValues& header) {
+  DUNLIN_ASSIGN(
+      const SqlResult texts,
+      tables.query("SELECT lower(name) FROM pragma_table_info(?, 'tables') WHERE type = 'TEXT'",
+                   {SqlValue(table)}));
+  std::set<std::size_t> places;
+  for (std::size_t i = 0; i < header.size(); ++i) {
+    const SqlValues name{SqlValue(lower(query::plain_text(header[i])))};
+    if (std::ranges::count(texts.rows, name) > 0) places.insert(i);
+  }
+  return places;
+}
+
 Result<int> import_rows(const NodeArguments& args, const ImportOptions& options) {
   DUNLIN_ASSIGN(const Target node, find_node(args.named, Needs::node));
-  std::ifstream in(args.file, std::ios::binary);
-  if (!in) return {Errc::io, "cannot open " + args.file + ": " + last_os_error()};
-  if (in.peek() == 0xef) in.ignore(3);  // a byte-order mark
-  DUNLIN_ASSIGN(SqlValues header, read_record(in));
+  TableFile file{std::ifstream(args.file, std::ios::binary)};
+  if (!file.in) return {Errc::io, "cannot open " + args.file + ": " + last_os_error()};
+  if (file.in.peek() == 0xef) file.in.ignore(3);  // a byte-order mark
+  DUNLIN_ASSIGN(SqlValues header, read_record(file));
   if (header.empty()) return {Errc::malformed, args.file + " is empty"};
-  if (query::plain_text(header[0]).find_first_of(";\t") != std::string::npos)
-    return {Errc::malformed, args.file + " must separate its fields with commas"};
   DUNLIN_ASSIGN(const auto tables, open_tables(node));
   const Result<SqlResult> found =
       tables->query("SELECT * FROM tables." + double_quoted(args.table) + " LIMIT 0");
@@ -183,7 +216,7 @@ Result<int> import_rows(const NodeArguments& args, const ImportOptions& options)
   }
   std::string create;
   if (!found.ok()) {
-    DUNLIN_ASSIGN(create, preview_table(args, header, in));
+    DUNLIN_ASSIGN(create, preview_table(args, header, file));
     DUNLIN_TRY(tables->dry_run(create));
   }
   if (options.dry_run) {
@@ -197,7 +230,10 @@ Result<int> import_rows(const NodeArguments& args, const ImportOptions& options)
     if (!confirmed) return kFailure;
     DUNLIN_ASSIGN(job.writes.emplace_back(), tables->write(create));
   }
-  const Result<void> done = job.run(in);
+  if (file.delimiter == ';') {
+    DUNLIN_ASSIGN(file.text_columns, text_columns_of(*tables, args.table, header));
+  }
+  const Result<void> done = job.run(file);
   std::printf("%s imported\n", count_of(job.rows, "row").c_str());
   if (!done.ok())
     return {done.error().code, args.file + ", row " + std::to_string(job.rows + 1) +

@@ -7,9 +7,6 @@
 
 namespace dunlin::cli {
 
-namespace {
-
-// Returns whether a REAL keeps the digits of a text such as 1.50. An id such as 007 is no number.
 bool is_decimal_text(std::string_view text) {
   if (text.starts_with('-')) text.remove_prefix(1);
   const std::size_t point = text.find_first_not_of("0123456789");
@@ -17,8 +14,6 @@ bool is_decimal_text(std::string_view text) {
          point + 1 < text.size() && text.find_first_not_of("0123456789", point + 1) == text.npos &&
          text.size() <= 18;
 }
-
-}  // namespace
 
 std::string column_for_heading(std::string_view heading) {
   std::string name;

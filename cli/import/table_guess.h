@@ -6,6 +6,9 @@
 
 namespace dunlin::cli {
 
+// Returns whether a REAL keeps the digits of a text such as 1.50. An id such as 007 is no number.
+bool is_decimal_text(std::string_view text);
+
 // Returns a valid name of a column for a heading: "price (EUR)" becomes price_EUR. A valid name
 // stays.
 std::string column_for_heading(std::string_view heading);

@@ -388,6 +388,20 @@ TEST(SharedTables, AnImportCreatesAMissingTableAfterAPreview) {
   EXPECT_NE(gateway.dunlin({"sql", "SELECT * FROM bad"}).code, 0);
 }
 
+TEST(SharedTables, AnImportTakesTabsAndSemicolonsWithDecimalCommas) {
+  DUNLIN_FLEET(fleet);
+  const Member& gateway = fleet.add_gateway();
+  DUNLIN_ASSERT_OK(fleet.start());
+  const std::string file = fleet.folder().file("parts.csv");
+  std::ofstream(file) << "name;price;pins\r\nfuse;1,50;3,4\r\nlamp;2;\"a;b\"\r\n";
+  EXPECT_THAT(gateway.dunlin({"import", file, "--table", "parts", "--yes"}).text,
+              HasSubstr("2 rows imported"));
+  std::ofstream(file) << "name\tprice\tpins\nplug\t0.5\tc;d,e\n";
+  EXPECT_EQ(gateway.dunlin({"import", file, "--table", "parts"}).text, "1 row imported\n");
+  EXPECT_EQ(gateway.sql("SELECT pins, price FROM parts ORDER BY name").rows,
+            (std::vector<SqlValues>{{"3,4", 1.5}, {"a;b", 2.0}, {"c;d,e", 0.5}}));
+}
+
 TEST(SharedTables, ViewsReplicateAndWritesReadReadings) {
   DUNLIN_FLEET(fleet);
   const Member& gateway = fleet.add_gateway();
