@@ -200,6 +200,7 @@ Result<RowSource> open_rows(const Target& target, bool original) {
       reader->touched() = {};
       const Result<void> done = reader->stream_rows(sql, values, sink, kLocalQueryMax);
       say(reader->touched().withheld.note());
+      if (reader->touched().expired) say(query::Touched::kExpiredNote);
       return done;
     });
   }
@@ -211,6 +212,8 @@ Result<RowSource> open_rows(const Target& target, bool original) {
         query_node(*node, original ? "/v1/sql?original=true" : "/v1/sql", sql, values, sink));
     if (completeness.is_object() && completeness["withheld"].is_object())
       say(completeness["withheld"].value("note", ""));
+    if (completeness.is_object() && completeness["expired"] == true)
+      say(query::Touched::kExpiredNote);
     return {};
   });
 }

@@ -60,7 +60,7 @@ nlohmann::json withheld_json(const query::Touched::Withheld& withheld) {
 
 bool Completeness::is_in_doubt(const MissingReadings& missing, const query::Touched& touched) {
   if (touched.empty()) return false;
-  return !missing.doubt.empty() || !touched.withheld.empty() ||
+  return !missing.doubt.empty() || !touched.withheld.empty() || touched.expired ||
          std::ranges::any_of(missing.gaps,
                              [&](const Gap& gap) { return is_touched(gap, touched); });
 }
@@ -137,6 +137,7 @@ std::string Completeness::note() const {
     say(*from == kEver ? "Readings of any time may still arrive."
                        : "Readings after " + utc_second_text(*from) + " may still arrive.");
   say(touched_.withheld.note());
+  if (touched_.expired) say(query::Touched::kExpiredNote);
   return text;
 }
 
@@ -172,6 +173,7 @@ std::string Completeness::to_json() const {
               {"may_change_from_us", from ? json(std::max<UtcMicros>(*from, 0)) : json()},
               {"gaps", std::move(listed)},
               {"withheld", withheld_json(touched_.withheld)},
+              {"expired", touched_.expired},
               {"note", note()},
               {"question", std::move(question)}}
       .dump(-1, ' ', false, json::error_handler_t::replace);

@@ -19,7 +19,9 @@ class Completeness {
   // Returns false if the answer surely has no note. This is cheap while few devices have gaps.
   static bool is_in_doubt(const MissingReadings& missing, const query::Touched& touched);
 
-  bool complete() const { return gaps_.empty() && doubt_.empty() && touched_.withheld.exact(); }
+  bool complete() const {
+    return gaps_.empty() && doubt_.empty() && touched_.withheld.exact() && !touched_.expired;
+  }
   bool has_note() const { return !complete() || !touched_.withheld.empty(); }
   // Returns some sentences for people, or "" if the answer is complete and has only raw readings.
   std::string note() const;

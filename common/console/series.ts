@@ -22,7 +22,7 @@ export interface View { aggregate?: string; period?: string; bytesMax?: number }
 export type Range = [from: number, to: number];
 // What a node says about readings that it lacks. It says nothing about a complete answer.
 interface Completeness {
-  note: string; may_change_from_us: number | null;
+  note: string; may_change_from_us: number | null; expired?: boolean;
   withheld?: { summarised: Record<string, string>; lacking: Record<string, string> } | null;
 }
 type Row = [time: number, node: string | null, name: string, field: string, count: number,
@@ -121,6 +121,7 @@ export class Series {
   private lines = new Map<string, Source & { fields: Map<string, Point[]> }>();
   private loaded: Range = [0, 0];
   private staleFrom = 0;
+  private expired = false;  // only an answer about the whole range says what retention has cut
   incomplete = "";  // why older readings may be missing
   note = "";  // which devices are behind or silent, or have lost readings
   changesFrom = Infinity;  // readings from this time on may still arrive
@@ -148,7 +149,7 @@ export class Series {
     const same = key === this.key && from >= this.loaded[0];
     if (same && to <= this.loaded[1] && this.staleFrom > this.loaded[1] + bucket) return true;
     // With other views, a new reading may also change earlier points.
-    const kept = same && !aggregate && !period && !this.withheld.length;
+    const kept = same && !aggregate && !period && !this.withheld.length && !this.expired;
     const first = kept ? Math.max(from, Math.min(this.staleFrom, this.loaded[1], to)) : from;
     const start = Math.max(0, period ? Math.floor(from) : Math.floor(first / bucket) * bucket);
     this.key = "";  // after a failure, the next load requests everything
@@ -158,6 +159,7 @@ export class Series {
       response => readUpTo(response, view.bytesMax));
     if (!answer) return false;
     let { completeness } = answer;
+    this.expired = completeness?.expired ?? false;
     const { summarised, lacking } = completeness?.withheld ?? {};
     this.withheld = Object.keys({ ...summarised, ...lacking });
     // Only an answer about the whole range can say which form of the readings the chart shows.

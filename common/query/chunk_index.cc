@@ -270,6 +270,25 @@ bool ChunkIndex::has_chunks(const Log& log) const {
   return !log.series || !log.series->empty() || !log.untagged.empty();
 }
 
+Result<bool> ChunkIndex::has_released() {
+  if (!catalog_->has_blocks() || filter_.untimed) return false;
+  // This spares a gateway without retention the search in each log.
+  DUNLIN_ASSIGN(storage::Statement any,
+                db_->cached("SELECT 1 FROM log_blocks INDEXED BY log_blocks_idle"
+                            " WHERE state > 0 AND state < 3 LIMIT 1"));
+  DUNLIN_ASSIGN(const bool some, any.step());
+  if (!some) return false;
+  DUNLIN_ASSIGN(storage::Statement select, db_->cached(R"sql(
+SELECT 1 FROM log_blocks INDEXED BY log_blocks_by_time
+WHERE log = ?1 AND state < 3 AND state > 0 AND time_max >= ?2 AND last >= ?3 LIMIT 1)sql"));
+  for (const Log& log : logs_) {
+    DUNLIN_ASSIGN(const bool found,
+                  select.with(log.log->id, filter_.time_min, filter_.seq_min).step());
+    if (found) return true;
+  }
+  return false;
+}
+
 Result<std::vector<ChunkIndex::Block>> ChunkIndex::blocks(const Log& log, int limit,
                                                           const Block* after) {
   if (!select_blocks_.prepared()) {

@@ -116,6 +116,9 @@ class ChunkIndex {
   Result<void> for_each_series(const std::function<Result<void>(const Series&)>& take);
   // Returns whether the blocks of a log can have chunks for the filter.
   bool has_chunks(const Log& log) const;
+  // Returns whether retention has released a block of the selected logs that ends in the filter's
+  // time range or later. Later blocks count, because the oldest ones vanish with their summaries.
+  Result<bool> has_released();
   // Returns up to `limit` blocks of a log in the filter's time range, by falling `time_max`. They
   // follow the block `after` in this order.
   Result<std::vector<Block>> blocks(const Log& log, int limit = -1, const Block* after = nullptr);

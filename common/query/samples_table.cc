@@ -102,6 +102,7 @@ struct ReadingsCursor : sqlite3_vtab_cursor {
   TimeScan by_time;
   std::optional<BucketRows> buckets;
   bool ordered = false;  // whether to return the readings in time order
+  bool newest_first = false;
   bool as_stored = false;
   bool at_end = true;
   // Rows outside of this range cannot match.
@@ -590,11 +591,19 @@ bool finds_field(ReadingsCursor& cursor) {
   return cursor.field < cursor.fields;
 }
 
+Result<void> note_expired(ReadingsCursor& cursor) {
+  bool& expired = cursor.table().context->touched.expired;
+  if (expired) return {};
+  ChunkIndex& index = cursor.ordered ? cursor.by_time.index() : cursor.scan.index();
+  DUNLIN_ASSIGN(expired, index.has_released());
+  return {};
+}
+
 // Moves to the next reading that yields at least one result row.
 Result<void> next_line(ReadingsCursor& cursor) {
   do {
     DUNLIN_TRY(next_reading(cursor));
-    if (cursor.at_end) return {};
+    if (cursor.at_end) return cursor.newest_first ? note_expired(cursor) : Result<void>();
     const SegmentRows::Columns& columns = *cursor.reading.part->columns;
     cursor.field = 0;
     cursor.fields = std::min(columns.fields.size(), columns.shape->fields.size());
@@ -624,11 +633,14 @@ Result<void> start(ReadingsCursor& cursor, int order, Question question) {
   cursor.time_min = filter.time_min;
   cursor.time_max = filter.time_max;
   cursor.ordered = order != kByLog;
+  cursor.newest_first = order == kNewestFirst;
   const Catalog& catalog = *cursor.table().context->catalog;
   const auto by_time =
       order == kNewestFirst ? TimeScan::Order::newest_first : TimeScan::Order::oldest_first;
   DUNLIN_TRY(cursor.ordered ? cursor.by_time.start(catalog, std::move(filter), by_time)
                             : cursor.scan.start(catalog, std::move(filter)));
+  // A question for the newest readings misses the deleted ones only if it reads to the end.
+  if (!cursor.newest_first) DUNLIN_TRY(note_expired(cursor));
   return next_line(cursor);
 }
 

@@ -152,6 +152,12 @@ Result<void> SeriesScan::start() {
   ScanFilter wanted = filter();
   wanted.wanted.entries = wanted.wanted.entries || !hidden_.empty();
   DUNLIN_TRY(scan_.start(*context_.catalog, std::move(wanted), enough));
+  // A timeline answers NULL where it would need deleted readings.
+  const bool needs_readings =
+      !latest_ && !for_timeline_ && (divert_ || !scan_.index().filter().summaries);
+  if (needs_readings && !context_.touched.expired) {
+    DUNLIN_ASSIGN(context_.touched.expired, scan_.index().has_released());
+  }
   for (ChunkIndex::Log& log : scan_.index().logs()) {
     if (!read_together_ || !has_many_streams(*context_.catalog, *log.log)) continue;
     log.loose = false;

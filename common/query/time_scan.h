@@ -30,6 +30,7 @@ class TimeScan {
   Result<bool> next();
   // Call this only after next() returned true. Valid until the next call of next().
   const ReadingPlace& place() const { return place_; }
+  ChunkIndex& index() { return index_; }
 
  private:
   // Lists segments in the order in which the scan needs them.

@@ -59,6 +59,12 @@ struct Touched {
   };
   Withheld withheld = {};
 
+  // Whether retention has deleted readings that a scan may have needed. Only gateways know that.
+  bool expired = false;
+  static constexpr char kExpiredNote[] =
+      "Retention has deleted older readings, so the answer may lack some. Buckets of whole hours "
+      "reach further back.";
+
   bool empty() const { return time_min > time_max; }
 
   struct Scan {

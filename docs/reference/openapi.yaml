@@ -967,6 +967,7 @@ components:
         may_change_from_us: {type: integer, format: int64, nullable: true}
         gaps: {type: array, items: {type: object}}
         withheld: {type: object, nullable: true}
+        expired: {type: boolean}
         note: {type: string}
         question: {type: object, nullable: true}
     Changed:

@@ -9,6 +9,7 @@
 #include "common/codec/log_state_codec.h"
 #include "common/query/query.h"
 #include "common/query/summary.h"
+#include "common/query/touched.h"
 #include "tests/support/generators.h"
 #include "tests/support/packing.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
@@ -160,6 +161,28 @@ TEST_F(PackerTest, SummariesOutliveTheReadings) {
   append(kDayMicros + 1, 260, {"hall"});
   origin_.flush();
   EXPECT_EQ(days(), "1:25:2 2:24:2 3:24:3") << "a late reading adds to a summary";
+}
+
+TEST_F(PackerTest, AnAnswerSaysThatRetentionHasCutIt) {
+  const auto is_cut = [this](const std::string& sql) {
+    Result<query::Reader> reader = query::Reader::open(path_);
+    EXPECT_TRUE(reader->query(sql).ok()) << sql;
+    return reader->touched().expired;
+  };
+  write_blocks(1, 3);
+  EXPECT_FALSE(is_cut("SELECT t FROM air"));
+  release();
+  for (int step = 0; step < 2; ++step) {
+    EXPECT_TRUE(is_cut("SELECT t FROM air"));
+    EXPECT_TRUE(is_cut("SELECT t FROM air('5m')"));
+    EXPECT_TRUE(is_cut("SELECT t FROM air ORDER BY time LIMIT 1"));
+    EXPECT_TRUE(is_cut("SELECT t FROM air ORDER BY time DESC"));
+    EXPECT_FALSE(is_cut("SELECT t FROM air ORDER BY time DESC LIMIT 1"));
+    EXPECT_FALSE(is_cut("SELECT t FROM air WHERE time >= " + std::to_string(2 * kDayMicros)));
+    EXPECT_FALSE(is_cut("SELECT t FROM air('1h')"));
+    EXPECT_FALSE(is_cut("SELECT t FROM air('latest')"));
+    pack({.block_bytes = 1});
+  }
 }
 
 TEST_F(PackerTest, RetentionLeavesABlockOfWhichItNamesOnlyAPart) {
