@@ -186,14 +186,14 @@ void add_fleet_commands(CLI::App& app, Command& chosen) {
   command->add_option("--gateway", args->gateway,
                       "https://HOST:PORT of the gateway where the device enrols");
   command->add_flag_callback(
-      "--mirror,--keeper", [args] { args->member.role = security::kMirrorRole; },
+      "--mirror", [args] { args->member.role = security::kMirrorRole; },
       "Make an agent that may keep all logs of its cell");
   command->add_flag("--backbone", args->backbone, "Let the mirror keep all cells")
       ->needs("--mirror");
   command
       ->add_option("--list", args->list,
                    "Print NAME,TOKEN for each line NAME or NAME,CELL of this file")
-      ->type_name("FILE")
+      ->option_text("FILE")
       ->excludes("--backbone");
   command->add_option("--hours", args->hours, "Hours until the token expires (default: 24)")
       ->check(CLI::Range(1, 24 * 366));
