@@ -198,7 +198,7 @@ class Bench {
     for (const auto& node : gateway_.get_json("/v1/nodes").value("nodes", nlohmann::json())) {
       if (node.value("name", "") != name) continue;
       for (const auto& log : node["logs"])
-        if (log["track"] != 0) entries += log["complete"].get<std::uint64_t>();
+        if (log["track"] == 1) entries += log["complete"].get<std::uint64_t>();
     }
     return entries;
   }

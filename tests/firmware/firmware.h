@@ -26,7 +26,7 @@ class Firmware : public ::testing::Test {
   nlohmann::json device() const;
   std::int64_t readings() const { return gateway_->readings(device().value("node", "none")); }
   bool has_readings(std::int64_t count) const { return !device().is_null() && readings() >= count; }
-  // The device's logs of readings, as /v1/nodes lists them.
+  // The device's logs of readings and of reports, as /v1/nodes lists them.
   std::vector<nlohmann::json> logs() const;
   // Waits until the gateway has all entries of the device, and returns the number of its epochs
   // (generations of logs). Fails the test if entries are missing or lost, or if a log has forked.

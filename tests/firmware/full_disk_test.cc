@@ -25,7 +25,8 @@ class FullDisk : public Firmware {
   // Returns the gateway's status of the device's log of readings, or {} unless exactly one such log
   // exists.
   nlohmann::json log() const {
-    const auto all = logs();
+    auto all = logs();
+    std::erase_if(all, [](const nlohmann::json& each) { return each["track"] != 1; });
     return all.size() == 1 ? all[0] : nlohmann::json::object();
   }
   std::int64_t live() const {

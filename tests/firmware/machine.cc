@@ -77,7 +77,7 @@ Result<std::int64_t> Machine::on_disk(const TempDir& folder, const std::string& 
 Result<std::int64_t> Machine::readings_on_disk(const TempDir& folder) const {
   return on_disk(folder,
                  "SELECT coalesce(sum(s.readings), 0) FROM segments s JOIN logs l ON l.id = s.log "
-                 "WHERE l.track <> 0");
+                 "WHERE l.track = 1");
 }
 
 Result<std::string> Machine::data_file_system() const {

@@ -32,6 +32,7 @@ class Machine {
   // Runs a query that yields one integer on the agent's database as it is on the disk now. The
   // query sees the data that would survive a power failure.
   Result<std::int64_t> on_disk(const TempDir& folder, const std::string& query) const;
+  // Counts the readings of the inputs, without the reports of the agent.
   Result<std::int64_t> readings_on_disk(const TempDir& folder) const;
   // Returns the free bytes of the data partition. The machine must be off.
   Result<std::uint64_t> free_data() const;

@@ -145,7 +145,7 @@ class Ntp : public Firmware {
         [&] { started = machine_->start(options); }, deaf);
     const std::string newest =
         "SELECT coalesce((SELECT s.time_max FROM segments s JOIN logs l ON l.id = s.log "
-        "WHERE l.track <> 0 ORDER BY s.log DESC, s.first DESC LIMIT 1), 0)";
+        "WHERE l.track = 1 ORDER BY s.log DESC, s.first DESC LIMIT 1), 0)";
     EXPECT_TRUE(eventually(
         [&] {
           const auto time = machine_->on_disk(folder_, newest);
