@@ -348,7 +348,8 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
 std::vector<std::string> Alerts::problems_of(const ManagedRule& rule) const {
   if (!rule.condition.ok()) return {rule.condition.error().context};
   std::vector<std::string> problems;
-  if (rule.instances.empty()) problems.push_back("no device is in the scope " + rule.rule.scope);
+  if (rule.instances.empty() && !rule.may_run_elsewhere)
+    problems.push_back("no device is in the scope " + rule.rule.scope);
   std::vector<std::string> without_limit;
   bool matches = rule.instances.empty(), old_agents = false;
   for (const auto& [node, each] : rule.instances) {

@@ -129,6 +129,11 @@ void RuleManager::list_instances(const FleetView& view, const Moment& now) {
       std::optional<AlertInstance> found =
           rule.condition.ok() ? instance_of(rule, device) : std::nullopt;
       if (!found && (device.replaced || !device.version.empty())) rule.excluded.insert(node);
+      if (!found && !rule.excluded.contains(node) && rule.condition.ok() &&
+          !rule.rule.scope.starts_with("device:")) {
+        rule.may_run_elsewhere = rule.condition->is_missing() || rule.rule.has_limits ||
+                                 rule.rule.renamed || rule.rule.series_renamed;
+      }
       if (!found) continue;
       if (found->evaluator == "gateway") conditions.insert(rule.rule.rule.condition);
       rule.instances.emplace(node, *std::move(found));

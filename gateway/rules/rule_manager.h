@@ -29,6 +29,7 @@ struct ManagedRule {
   std::map<NodeId, AlertInstance> instances = {};
   std::set<NodeId> excluded = {};          // devices to which the rule certainly does not apply
   std::vector<std::string> problems = {};  // with the tables and fields that the condition names
+  bool may_run_elsewhere = false;  // another gateway may evaluate it for devices that only it hears
 };
 
 // Finds the state of every rule for every series. It takes a device's own alert state if the device
