@@ -314,9 +314,17 @@ bool Backlog::is_settled(const LogId& log, const Interval& entries, bool may_rep
   return found->second.progress.undelivered(asked).empty();
 }
 
-ProgressByLog Backlog::progress() const {
+ProgressByLog Backlog::progress(bool unconfirmed) const {
   ProgressByLog all;
-  for (const auto& [id, log] : logs_) all[id] = log.progress;
+  for (const auto& [id, log] : logs_) {
+    all[id] = log.progress;
+    if (!unconfirmed) continue;
+    IntervalSet sent = log.stored.held;
+    sent.insert(log.stored.purged);
+    for (const IntervalSet* unsent : {&log.progress.skipped, &log.live, &log.aside, &log.overdue})
+      sent.erase(*unsent);
+    all[id].taken.insert(sent);
+  }
   return all;
 }
 

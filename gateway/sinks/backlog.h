@@ -90,7 +90,8 @@ class Backlog {
   // Returns whether the sink no longer needs these entries: they are delivered, excluded, revoked
   // or skipped. With `may_replay`, it still needs skipped entries.
   bool is_settled(const LogId& log, const Interval& entries, bool may_replay = false) const;
-  ProgressByLog progress() const;
+  // With `unconfirmed`, `taken` also has the waiting entries that may have been sent before.
+  ProgressByLog progress(bool unconfirmed = false) const;
   // Returns the progress that has changed since saved() was last called for it.
   ProgressByLog unsaved() const;
   void saved(const ProgressByLog& progress);

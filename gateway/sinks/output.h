@@ -139,6 +139,8 @@ struct OutputConfig {
       false;  // the output implements write_table(), and has a table for each stream
   bool answers_series = false;  // the output implements series()
   bool replaces = false;        // the output implements replace()
+  // After a failure, the output may have rows of entries that its cursors lack.
+  bool keeps_unconfirmed = false;
 };
 
 // A reading counts as dated in the future if its time is more than this ahead of the gateway's

@@ -341,11 +341,13 @@ Result<void> Sink::correct(std::size_t weight_max) {
     if (!saved.ok()) complain("cannot save the sink's progress: " + saved.error().context);
     return {};
   };
+  const auto progress = [this] {
+    return locked(
+        [this](Backlog& backlog) { return backlog.progress(config_.output.keeps_unconfirmed); });
+  };
   const bool shared = locked([this](Backlog&) { return state_.gateways > 1; });
-  const Result<bool> more = correcting_.step(
-      {*output_, *logs_, writer_, shared, weight_max,
-       [this] { return locked([](Backlog& backlog) { return backlog.progress(); }); }, admit,
-       keep});
+  const Result<bool> more =
+      correcting_.step({*output_, *logs_, writer_, shared, weight_max, progress, admit, keep});
   if (more.ok()) {
     const bool waits = !*more && correcting_.due_since();
     next_correction_ = waits ? steady_now() + kHeartbeatEvery : Instant();

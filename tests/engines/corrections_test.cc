@@ -168,6 +168,20 @@ TEST_F(CorrectedSink, ClickHouseFollowsThroughRestarts) {
   expect_rows_follow(server, false);
 }
 
+// The restart voids the claims of the rows, but the rows stay.
+TEST_F(CorrectedSink, ClickHouseFollowsADeletionDuringItsRestart) {
+  ClickHouseServers server(ClickHouseServers::Shape::single);
+  DUNLIN_START_ENGINE(server);
+  ask_ = [&server](const std::string& sql) { return server.sql(sql); };
+  start_fleet(server.sink_keys());
+  take(0, 30);
+  ASSERT_TRUE(await_metric("readings_total", 31));
+  server.kill(0);
+  correct(*gateway_, R"({"action":"delete","streams":["air"],"where":"n > 2"})");
+  DUNLIN_ASSERT_OK(server.start());
+  EXPECT_EQ(expect_same(), "r0|1|1|0\nr1|1|1|1\nr2|1|1|2");
+}
+
 TEST_F(CorrectedSink, PostgresCorrectsWhatOnlyItHasOrSaysSo) {
   PostgresServer server;
   DUNLIN_START_ENGINE(server);

@@ -346,7 +346,8 @@ OutputConfig read_clickhouse(config::Table& table, Duration timeout) {
           .deletes = true,
           .takes_tables = true,
           .answers_series = true,
-          .replaces = true};
+          .replaces = true,
+          .keeps_unconfirmed = true};
 }
 
 }  // namespace dunlin::gateway
