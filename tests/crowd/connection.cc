@@ -58,6 +58,8 @@ int Connection::open(std::uint16_t port, const Will& will,
   ssl_.reset(SSL_new(context.get()));
   SSL_set_mode(ssl_.get(), SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
                                SSL_MODE_RELEASE_BUFFERS);
+  // This is OpenSSL's first choice, unless the host's openssl.cnf prefers a slower curve.
+  SSL_set1_groups_list(ssl_.get(), "X25519:P-256:P-384");
   SSL_use_certificate(ssl_.get(), certificate_.get());
   SSL_use_PrivateKey(ssl_.get(), key_.get());
   SSL_set_fd(ssl_.get(), socket_.get());
