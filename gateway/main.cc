@@ -50,7 +50,7 @@ void greet(const daemon::NodeConfig& config, int port) {
 class HeapTrimmer {
  public:
   Duration operator()() {
-    constexpr long kGrowthBytes = 8 << 20;
+    constexpr long kGrowthBytes = 4 << 20;
     const long now = resident_bytes();
     lowest_ = std::min(lowest_, now);
     if (now > lowest_ + kGrowthBytes) {

@@ -438,7 +438,7 @@ NodeReport Node::brief_report() {
 }
 
 // Builds the report page by page, so that a large fleet does not stall the event loop.
-NodeReport Node::report() {
+NodeReport Node::report(Logs logs) {
   std::vector<replication::NodeStatus> nodes;
   for (;;) {
     const NodeId* const after = nodes.empty() ? nullptr : &nodes.back().node;
@@ -446,7 +446,12 @@ NodeReport Node::report() {
         ask([&](const Moment& now) { return report_after(now, after, kReportNodes); });
     if (!report) return {};
     const bool last = report->nodes.size() < kReportNodes;
-    std::move(report->nodes.begin(), report->nodes.end(), std::back_inserter(nodes));
+    for (NodeStatus& node : report->nodes) {
+      if (logs == Logs::with_gaps && node.role == Role::agent)
+        std::erase_if(node.logs, [](const LogStatus& log) { return log.missing_entries == 0; });
+      node.logs.shrink_to_fit();
+      nodes.push_back(std::move(node));
+    }
     if (!last) continue;
     report->nodes = std::move(nodes);
     return *std::move(report);

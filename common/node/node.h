@@ -87,7 +87,10 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
     return options_.replica.role == Role::gateway || options_.replica.interest.tables;
   }
 
-  NodeReport report() override;
+  // `with_gaps` leaves out the complete logs of agents, which are two thirds of a report.
+  enum class Logs { all, with_gaps };
+  NodeReport report(Logs logs);
+  NodeReport report() override { return report(Logs::all); }
   NodeReport brief_report() override;
   bool revoked(const NodeId& who) override;
   bool keeps_other_cells() override;

@@ -56,6 +56,8 @@ class Follower::SharedCatalog {
 
 Result<Follower> Follower::open(const std::string& path, Logs wanted) {
   DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(path));
+  // A gateway has many followers, and each commit empties their caches anyway.
+  DUNLIN_TRY(db.execute("PRAGMA cache_size = -512"));
   Follower follower(std::move(db), wanted);
   follower.shared_ = SharedCatalog::of(path);
   follower.outdated_loads_ = follower.shared_->loads_begun();

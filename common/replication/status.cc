@@ -154,7 +154,6 @@ std::vector<NodeStatus> Replica::status(const Moment& now, const NodeId* after,
       status.logs.push_back(status_of(now, log->first, log->second, awaits_acks));
       status.logs.back().forked = context_.table.forked.contains(log->first);
     }
-    status.logs.shrink_to_fit();
   }
   return out;
 }

@@ -253,7 +253,7 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
 }
 
 void Controller::read_nodes(const Moment& now) {
-  const node::NodeReport report = database_.node().report();
+  const node::NodeReport report = database_.node().report(node::Node::Logs::with_gaps);
   nodes_at_ = now.mono;
   tables_behind_ = table_wait_.lasts(report);
   view_.gateways.clear();

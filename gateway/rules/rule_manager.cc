@@ -245,11 +245,7 @@ void RuleManager::follow_limits() {
 
 void RuleManager::observe_broker() {
   nodes_ = node::NodeReport();  // frees the memory first
-  nodes_ = database_.node().report();
-  for (replication::NodeStatus& node : nodes_.nodes) {
-    std::erase_if(node.logs, [](const auto& log) { return log.missing_entries == 0; });
-    node.logs.shrink_to_fit();
-  }
+  nodes_ = database_.node().report(node::Node::Logs::with_gaps);
   const node::BrokerState& broker = nodes_.broker;
   stayed_ = std::exchange(connects_, broker.connects) == broker.connects && broker.connected;
   if (!stayed_) listening_since_ = nodes_.now.mono;

@@ -45,7 +45,7 @@ class RuleManager {
   // Brings rules() and nodes() up to date. With `fresh`, reads the table of rules first.
   Result<void> update(bool fresh);
   const std::map<std::string, ManagedRule>& rules() const { return rules_; }  // by name
-  const node::NodeReport& nodes() const { return nodes_; }  // has only the logs with gaps
+  const node::NodeReport& nodes() const { return nodes_; }  // see Node::Logs::with_gaps
   // Returns the name of the device that a board is or was part of.
   std::string name_of(const replication::NodeStatus& board) const;
   // Returns whether a correction, or the undoing of one, may have voided an episode that began at

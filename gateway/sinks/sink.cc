@@ -260,7 +260,7 @@ void Sink::refresh_gateways(const std::vector<Output::Writer>& others) {
   if (node_ == nullptr || !config_.output.takes_tables) return;
   std::set<std::string> absent;
   if (!others.empty()) {
-    const node::NodeReport report = node_->report();
+    const node::NodeReport report = node_->report(node::Node::Logs::with_gaps);
     for (const Output::Writer& other : others) {
       const auto is_its_gateway = [&](const replication::NodeStatus& node) {
         return node.role == Role::gateway && node.state == replication::PeerState::up &&

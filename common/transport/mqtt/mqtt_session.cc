@@ -139,6 +139,7 @@ void initialise_paho() {
     MQTTAsync_init_options options = MQTTAsync_init_options_initializer;
     options.do_openssl_init = 0;
     MQTTAsync_global_init(&options);
+    MQTTAsync_setTraceLevel(MQTTASYNC_TRACE_FATAL);  // or Paho formats a trace that nobody reads
     return true;
   }();
   (void)done;
