@@ -6,6 +6,7 @@
 
 #include "common/base/files.h"
 #include "tests/integration/receivers.h"
+#include "tests/integration/shell.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"
 #include "tests/support/lone_gateway.h"
@@ -108,6 +109,19 @@ TEST(OneProcess, KeepsAndPacksItsOwnReadingsAndAwaitsNobody) {
   const std::string backup = folder.file("backup");
   const Member::Printed saved = gateway.dunlin({"snapshot", "save", backup});
   EXPECT_EQ(saved.code, 0) << saved.text;
+}
+
+// OpenSSL raises SIGPIPE when a server hangs up.
+TEST(OneProcess, OnlyABrokenOutputEndsACommandWithoutAMessage) {
+  const test::TempDir folder;
+  Member gateway(folder, lone_gateway(folder));
+  DUNLIN_ASSERT_OK(gateway.start());
+  ASSERT_TRUE(gateway.say(rooms(0, 5000)));
+  ASSERT_TRUE(has_rooms(gateway, 5000));
+  const std::string begin = "mkfifo out; dunlin export climate --data-dir " + gateway.data_dir() +
+                            " >out & exec 3<out; rm out; read -r <&3; ";
+  EXPECT_EQ(run_shell(folder, begin + "kill -PIPE $!; wc -l <&3; wait $!"), "5000\n");
+  EXPECT_EQ(run_shell(folder, begin + "exec 3<&-; wait $!"), "exit 141");
 }
 
 TEST(OneProcess, RetentionDeletesItsOldestReadingsAndCallsNoneLost) {
