@@ -90,9 +90,11 @@ Result<void> copy_node(const fs::path& from, const fs::path& to) {
   for (const fs::directory_entry& entry : fs::directory_iterator(from, error)) {
     const std::string name = entry.path().filename();
     // Do not copy tables.db, because the node rebuilds it from its log. Also skip files with a
-    // suffix after ".db", such as SQLite's write-ahead logs and damaged databases.
-    const bool wanted =
-        name.ends_with(".db") ? name != kTablesFile : name.find(".db") == std::string::npos;
+    // suffix after ".db", such as SQLite's write-ahead logs and damaged databases, and those
+    // that the node is still writing.
+    const bool wanted = name.ends_with(".db")
+                            ? name != kTablesFile
+                            : name.find(".db") == std::string::npos && !name.ends_with(".new");
     if (std::error_code gone; wanted && entry.is_regular_file(gone)) names.emplace_back(name);
   }
   if (error) return {Errc::io, "cannot read " + from.string() + ": " + error.message()};
@@ -114,6 +116,8 @@ Result<void> copy_node(const fs::path& from, const fs::path& to) {
       DUNLIN_TRY(copy_database(from / name, copy));
       if (name == kLogFile) DUNLIN_TRY(end_epoch(copy));
     } else if (!fs::copy_file(from / name, copy, error)) {
+      // A running node may have deleted the file since we listed it.
+      if (std::error_code failed; !fs::exists(from / name, failed) && !failed) continue;
       return {Errc::io, "cannot copy " + (from / name).string() + ": " + error.message()};
     }
     // Some file systems, such as FAT, have no owners and modes.

@@ -103,8 +103,10 @@ TEST_F(CommandLine, TokensWorkInEveryFormSurviveARestoreAndCanBeRevoked) {
   EXPECT_THAT(sh("dunlin token add x --read --url " + http()), HasSubstr("exit 1"));
   gateway_.stop();
   const std::string data = gateway_.data_dir();
-  ASSERT_THAT(sh("dunlin snapshot save copy && rm -r " + data +
-                 " && dunlin snapshot restore copy --config gateway.toml"),
+  ASSERT_THAT(sh("touch " + data +
+                 "/desired.new && dunlin snapshot save copy &&"
+                 " ! test -e copy/desired.new && rm -r " +
+                 data + " && dunlin snapshot restore copy --config gateway.toml"),
               Not(HasSubstr("exit ")));
   DUNLIN_ASSERT_OK(gateway_.start());
   const std::string setup = "http=" + http() + " https=" + https() + R"sh( w=$(cat w) r=$(cat r)
