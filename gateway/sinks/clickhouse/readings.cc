@@ -15,7 +15,6 @@ namespace {
 constexpr std::size_t kStreamsMax = 1000;
 constexpr std::size_t kRowsInBlockMax = 250'000, kCellsInBlockMax = 4'000'000;
 constexpr std::size_t kSenders = 2;
-constexpr std::size_t kRangesInQueryMax = 300;
 
 std::string table_of_stream(const std::string& stream) {
   return "stream_" + identifier(stream);
@@ -188,19 +187,38 @@ class ReadingsBlock {
                       &row_ = native.add("row", "UInt64");
 };
 
+// Returns conditions on `seq` that together select these entries. ClickHouse needs seconds to
+// analyse hundreds of comparisons, so short ranges go into lists.
+std::vector<std::string> seq_conditions(const IntervalSet& entries) {
+  constexpr std::size_t kShortRange = 32, kListMax = 1000;
+  std::vector<std::string> conditions, list;
+  const auto end_list = [&] {
+    if (!list.empty()) conditions.push_back("seq IN (" + joined(std::exchange(list, {})) + ")");
+  };
+  for (const Interval& range : entries.intervals()) {
+    if (range.last - range.first >= kShortRange) {
+      conditions.push_back("seq >= " + std::to_string(range.first) +
+                           " AND seq <= " + std::to_string(range.last));
+      continue;
+    }
+    for (Seq seq = range.first; seq <= range.last; ++seq) list.push_back(std::to_string(seq));
+    if (list.size() >= kListMax) end_list();
+  }
+  end_list();
+  return conditions;
+}
+
 // Returns conditions in SQL that together select the readings of these entries, each once.
 std::vector<std::string> conditions_of(const Entries& entries) {
+  constexpr std::size_t kBytesMax = 24 << 10;  // about 200 ranges
   std::vector<std::string> conditions;
-  std::size_t ranges = 0;
   for (const auto& [log, set] : entries) {
     const std::string id = log.to_string();
-    for (const Interval& range : set.intervals()) {
-      if (ranges++ % kRangesInQueryMax == 0) conditions.emplace_back();
+    for (const std::string& seqs : seq_conditions(set)) {
+      if (conditions.empty() || conditions.back().size() > kBytesMax) conditions.emplace_back();
       conditions.back() += std::string(conditions.back().empty() ? "" : " OR ") + "(node = '" +
                            id.substr(0, 32) + "' AND epoch = '" + id.substr(33, 16) +
-                           "' AND track = " + id.substr(50) +
-                           " AND seq >= " + std::to_string(range.first) +
-                           " AND seq <= " + std::to_string(range.last) + ")";
+                           "' AND track = " + id.substr(50) + " AND " + seqs + ")";
     }
   }
   return conditions;
