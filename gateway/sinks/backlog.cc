@@ -136,6 +136,10 @@ void Backlog::set_cursors(const Entries& cursors, const std::vector<LogId>& logs
   }
 }
 
+void Backlog::interrupted(const Entries& entries) {
+  for (const auto& [id, sent] : entries) log_of(id).interrupted.insert(sent);
+}
+
 void Backlog::delivered(const Entries& entries) {
   for (const auto& [id, sent] : entries) {
     Log& log = log_of(id);
@@ -143,6 +147,7 @@ void Backlog::delivered(const Entries& entries) {
     log.progress.replayed.erase(sent);
     log.live.erase(sent);
     log.overdue.erase(sent);
+    log.interrupted.erase(sent);
     if (without(log.progress.undelivered(log.stored.held), log.progress.replayed).empty())
       log.waits_since.reset();
   }
@@ -322,7 +327,7 @@ ProgressByLog Backlog::progress(bool unconfirmed) const {
     IntervalSet sent = log.stored.held;
     sent.insert(log.stored.purged);
     for (const IntervalSet* unsent : {&log.progress.skipped, &log.live, &log.aside, &log.overdue})
-      sent.erase(*unsent);
+      sent.erase(without(*unsent, log.interrupted));
     all[id].taken.insert(sent);
   }
   return all;

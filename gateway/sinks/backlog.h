@@ -35,6 +35,7 @@ class Backlog {
   // or of all logs if `logs` is empty.
   void set_cursors(const Entries& cursors, const std::vector<LogId>& logs);
   void delivered(const Entries& entries);
+  void interrupted(const Entries& entries);  // their write has failed, maybe halfway
   // Notes readings that the output has refused among the entries that were just delivered.
   void refused(const LogId& log, const RefusedReadings& refused);
   // Returns the numbers of such readings, by device.
@@ -105,6 +106,7 @@ class Backlog {
     // `aside` has the entries that set_aside() has postponed. After kSetAsideFor they move to
     // `overdue`, and are then sent even if their readings still have no time.
     IntervalSet aside, overdue;
+    IntervalSet interrupted;
     IntervalSet offered;  // entries that the output lacked at the last verified()
     IntervalSet lacking;  // entries that retention deleted and the output lacked at verified()
     std::optional<Instant> waits_since, aside_since, adopted_until;

@@ -450,7 +450,10 @@ Result<void> Sink::write(const Batch& batch, Lane lane) {
     return {};
   }
   const Error& error = refused.error();
-  if (error.code != Errc::exists && error.code != Errc::invalid_argument) return error;
+  if (error.code != Errc::exists && error.code != Errc::invalid_argument) {
+    locked([&](Backlog& backlog) { backlog.interrupted(batch.entries); });
+    return error;
+  }
   if (error.code == Errc::exists) DUNLIN_TRY(read_cursors(logs));
   // Send each log of a refused batch alone from now on. That finds the device whose readings the
   // output refuses, so that it does not hold up the others.

@@ -50,6 +50,24 @@ TEST_F(BacklogTest, ASinkThatHasLostItsProgressSkipsNothingThatWaited) {
   EXPECT_EQ(next(backlog), entries(6, 10));
 }
 
+TEST_F(BacklogTest, KnowsWhichEntriesMayHaveReachedTheOutputUnconfirmed) {
+  store(20, false);
+  store(30, true);
+  EXPECT_EQ(backlog_.progress(true).at(log_).taken, entries(11, 20));
+  backlog_.interrupted({{log_, entries(21, 25)}});
+  EXPECT_EQ(backlog_.progress(true).at(log_).taken, entries(11, 25));
+  EXPECT_TRUE(backlog_.progress().at(log_).taken.empty());
+}
+
+TEST_F(BacklogTest, AnIdleLogHasWorkAgainWhenTheOutputLosesIt) {
+  backlog_.replay({{log_, entries(1, 10)}}, false);
+  store(20, false);
+  backlog_.delivered({{log_, entries(1, 20)}});
+  EXPECT_EQ(heartbeat(std::chrono::seconds(1)).waiting, 0U);
+  backlog_.set_cursors({{log_, entries(1, 15)}}, {});
+  EXPECT_EQ(heartbeat(std::chrono::seconds(1)).waiting, 5U);
+}
+
 TEST_F(BacklogTest, CountsRefusedReadingsUntilTheyAreSentAgain) {
   store(20, false);
   backlog_.delivered({{log_, entries(11, 20)}});
