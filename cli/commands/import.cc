@@ -49,6 +49,13 @@ std::string with_decimal_point(const std::string& text) {
   return is_decimal_text(number) ? number : text;
 }
 
+// Returns whether the point may as well separate thousands, as in 1.200.
+bool has_ambiguous_point(std::string_view text) {
+  if (text.starts_with('-')) text.remove_prefix(1);
+  return is_decimal_text(text) && text[0] != '0' && text.size() <= 7 && text.size() > 4 &&
+         text[text.size() - 4] == '.';
+}
+
 struct TableFile {
   std::ifstream in;
   std::optional<char> delimiter = {};       // the header decides
@@ -82,6 +89,10 @@ Result<SqlValues> read_record(TableFile& file) {
   for (std::size_t i = 0; i < row.cells().size(); ++i) {
     const std::string text(unescape_formula(row.cells()[i]));
     const bool decimal_comma = file.delimiter == ';' && !file.text_columns.contains(i);
+    if (decimal_comma && !row.is_quoted(i) && has_ambiguous_point(text))
+      return {Errc::malformed, text +
+                                   " is ambiguous in a file with semicolons; use decimal commas "
+                                   "and no separator for thousands"};
     fields.push_back(row.is_quoted(i)
                          ? SqlValue(text)
                          : bare_value(decimal_comma ? with_decimal_point(text) : text));
