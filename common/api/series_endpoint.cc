@@ -209,7 +209,6 @@ class SeriesAnswer {
     }
     const Result<void> added =
         query::add_history(table, reader_, history_, replacements_of(database_), question);
-    reader_.touched().expired = false;  // the outputs have answered, or we say why they have not
     if (added.ok()) return {};
     return out_.set_incomplete("older readings may be missing, because " + added.error().context);
   }

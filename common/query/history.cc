@@ -286,6 +286,7 @@ Result<void> add_history(Table& table, Reader& reader, const History& history,
   std::ranges::stable_sort(table.rows, {}, [](const SqlValues& row) {
     return std::tie(row[AnswerColumn::time], row[AnswerColumn::node], row[AnswerColumn::tags]);
   });
+  if (!answer.outputs.empty()) reader.touched().expired = false;
   return answer.failure.empty() ? Result<void>() : Error{Errc::not_connected, answer.failure};
 }
 
