@@ -20,6 +20,7 @@ class Faults:
         self.model, self.desk = workload.model, fleet.desk
         self.random = random.Random(f"{seed}/faults")
         self.counts = collections.Counter()
+        self.clock_shown = 0  # the latest time that a wrong clock has shown
 
     def deck(self, short):
         """Returns the faults of one round in a random order, each with its kind of victim."""
@@ -141,24 +142,27 @@ class Faults:
         node.disk_full = False
 
     def clock_ahead(self, node):
-        self.model.fastest_clock = float("inf")
         yield from self._wrong_clock(node, 40)
-        if not any(each.clock_offset_seconds > 0 for each in self.fleet.nodes):
-            self.model.clocks_are_right(time.time() + 40)
 
     def clock_behind(self, node):
         yield from self._wrong_clock(node, -600)
 
     def _wrong_clock(self, node, seconds):
+        self.model.fastest_clock = float("inf")
         node.stop(signal.SIGTERM)
         node.clock_offset_seconds = seconds
         node.start()
         self.named("clock_skew", node)
         yield
         node.stop(signal.SIGTERM)
+        self.named("offline", node)
         node.clock_offset_seconds = 0
+        self.clock_shown = max(self.clock_shown, time.time() + seconds)
         node.start()
+        self.cleared("offline", node)  # only now does the desk know the right clock
         self.cleared("clock_skew", node)
+        if not any(each.clock_offset_seconds for each in self.fleet.nodes):
+            self.model.clocks_are_right(max(self.clock_shown, time.time()))
 
     def restore(self, node):
         backup = f"{node.name}.backup"

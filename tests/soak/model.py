@@ -73,7 +73,7 @@ class Model:
     def correctable(self, stream):
         """Returns the numbers that a correction is sure to cover, wherever the readings are now.
 
-        A backlog from a clock that is ahead may escape (docs/internals/corrections.md).
+        A backlog from a wrong clock may escape (docs/internals/corrections.md).
         """
         readings = sorted((r for r in self.readings if r.stream == stream), key=lambda r: r.n)
         past = time.time() - 3
