@@ -51,7 +51,7 @@ TEST_F(FollowerTest, DeliversEachEntryOnce) {
 
 TEST_F(FollowerTest, SharesTheNewestCatalogButNeverTakesAnOutdatedOne) {
   Follower other = *Follower::open(path_);
-  DUNLIN_ASSERT_OK(other.poll());
+  ASSERT_TRUE(other.poll().ok());
   take();
   const auto first = *other.catalog();
   EXPECT_EQ(*follower_.catalog(), first);
