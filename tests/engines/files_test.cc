@@ -122,6 +122,7 @@ TEST_F(FilesSink, WritesTagsAsExportDoes) {
               "interval = \"50ms\"\nformat = \"line\"\nfolder = \"" + folder_.path + "/lines\"\n");
   ASSERT_TRUE(agent_->say("air,room=a\\ b,name=x,device=d n=1i 1780272000000000\n"));
   EXPECT_SOON(folder_.sh("zcat stream_air/* | wc -l"), "2\n");
+  EXPECT_SOON(folder_.sh("zcat lines/stream_air/* | wc -l"), "1\n");
   Member& south = fleet_->add_agent("south");
   DUNLIN_ASSERT_OK(fleet_->start());
   ASSERT_TRUE(south.say("air room=\"text\",n=2i 1780272001000000\n"));
