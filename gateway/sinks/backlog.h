@@ -35,7 +35,8 @@ class Backlog {
   // or of all logs if `logs` is empty.
   void set_cursors(const Entries& cursors, const std::vector<LogId>& logs);
   void delivered(const Entries& entries);
-  void interrupted(const Entries& entries);  // their write has failed, maybe halfway
+  // Notes that a write of these entries has failed. The output may have some of their rows.
+  void interrupted(const Entries& entries);
   // Notes readings that the output has refused among the entries that were just delivered.
   void refused(const LogId& log, const RefusedReadings& refused);
   // Returns the numbers of such readings, by device.
@@ -91,7 +92,8 @@ class Backlog {
   // Returns whether the sink no longer needs these entries: they are delivered, excluded, revoked
   // or skipped. With `may_replay`, it still needs skipped entries.
   bool is_settled(const LogId& log, const Interval& entries, bool may_replay = false) const;
-  // With `unconfirmed`, `taken` also has the waiting entries that may have been sent before.
+  // Returns the progress of all logs. With `unconfirmed`, an entry also counts as taken if it may
+  // have reached the output without an acknowledgement.
   ProgressByLog progress(bool unconfirmed = false) const;
   // Returns the progress that has changed since saved() was last called for it.
   ProgressByLog unsaved() const;
@@ -131,7 +133,7 @@ class Backlog {
   const bool output_deletes_;           // see OutputConfig::deletes
   std::vector<Output::Writer> others_;  // sorted by id
   std::map<LogId, Log> logs_;
-  // Has all logs that are not idle. The work of each second looks only at these.
+  // Indexes the logs that are not idle, so that a heartbeat need not scan all logs.
   std::map<LogId, Log&> active_;
   std::array<Queue, 3> lanes_;
   LogId erased_last_{};

@@ -15,7 +15,8 @@ Connection create_with_wal(const std::string& path) {
   return db;
 }
 
-// Without that lock, another process truncates the -shm file, and the writer dies of SIGBUS.
+// If the writer loses its lock on the -shm file, another process truncates that file, and the
+// writer gets SIGBUS.
 TEST(Sqlite, AReaderOfADeletedDatabaseLeavesTheLockOfTheNewOne) {
   const test::TempDir folder;
   const std::string path = folder.file("tables.db");
