@@ -14,6 +14,8 @@ constexpr Duration kAnswerTimeout = std::chrono::seconds(3);
 constexpr Duration kReordering = std::chrono::milliseconds(500);
 constexpr int kAsksMax = 4;
 constexpr Duration kIgnoredFor = std::chrono::minutes(10);
+// Keeps a gateway that comes and goes from holding up our logs all the time.
+constexpr Duration kStoppedIgnoredFor = std::chrono::seconds(30);
 // If our version of a forked log wins, we send it to the gateway. We send it again if the gateway
 // still reports the other version after this time.
 constexpr Duration kShowAgain = std::chrono::seconds(2);
@@ -299,7 +301,7 @@ void BranchRepair::next(const Moment& now) {
   job_.reset();
   if (!control_) {
     uplink_.settle_all();
-    return uplink_.inquire();  // ask the gateways whether other logs have forked too
+    return uplink_.inquire(now);  // ask the gateways whether other logs have forked too
   }
   if (!control_->data.empty()) return begin_data();
   job_ = std::exchange(control_, std::nullopt);
@@ -343,9 +345,15 @@ void BranchRepair::on_deadline(const Moment& now) {
   if (!job_) {
     postponed_until_.reset();
     uplink_.settle_all();
-    return uplink_.inquire();
+    return uplink_.inquire(now);
   }
   if (job_->denied) return denied(now);
+  // A gateway that has stopped has told no lie, so our branch must wait for another gateway.
+  if (const PeerRecord* const peer = c_.peers.find(job_->gateway); peer == nullptr || !peer->up) {
+    ignore(now.mono + kStoppedIgnoredFor);
+    drop();
+    return uplink_.inquire(now);
+  }
   if (job_->asked == kAsksMax) return give_up(now, "it does not answer");
   ask(now, job_->proven ? job_->at : job_->said.head);
 }

@@ -127,6 +127,7 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
     DUNLIN_CHECK(origin_.on_oldest_listed(now, *listed));
   } else if (const auto* used = std::get_if<StorageUsed>(&input)) {
     context_.storage = {used->bytes, used->disk_free, used->written};
+    uplink_.on_disk_measured(now, used->disk_free);
     context_.table_logs.measured(used->tables);
     origin_.on_storage_used(*used);
   } else if (const auto* retire = std::get_if<Retire>(&input)) {

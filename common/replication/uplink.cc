@@ -26,6 +26,8 @@ constexpr Duration kRepeatMax = std::chrono::hours(1);
 constexpr std::size_t kPushMessageBytes = 64 * 1024;
 // The maximum number of gateways to ask for acknowledgements at once.
 constexpr std::size_t kGatewaysAsked = 16;
+// Below the first, a gateway's status says `disk_low` (api/problems.cc).
+constexpr std::uint64_t kDiskLowBytes = 64 << 20, kDiskRecoveredBytes = 72 << 20;
 
 // With a schedule, each probe costs bytes that were not planned.
 constexpr Backoff kPacedProbe{seconds(10), std::chrono::hours(16)};
@@ -499,7 +501,14 @@ bool Uplink::in_flight(const LogId& log) const {
          std::ranges::any_of(reads_, [&](const auto& read) { return read.second.log == log; });
 }
 
-void Uplink::inquire() {
+void Uplink::on_disk_measured(const Moment& now, std::uint64_t free_bytes) {
+  const bool low = free_bytes < (disk_low_ == true ? kDiskRecoveredBytes : kDiskLowBytes);
+  if (std::exchange(disk_low_, low).value_or(low) == low || !options_.pushes) return;
+  c_.schedule.paced ? say_soon(now) : report(now);
+}
+
+void Uplink::inquire(const Moment& now) {
+  if (!confirmed_) probe_soon(now);
   if (c_.link_up && options_.pushes) c_.send(TopicClass::gossip, c_.self(), Lane::live, Vector{});
 }
 
@@ -512,14 +521,16 @@ Vector Uplink::own_vector() {
 }
 
 void Uplink::on_ack(const Moment& now, const NodeId& gateway, const Ack& ack) {
+  bool stray = false;
   for (const Vector::Item& item : ack.logs) {
     if (item.log.node != c_.self()) continue;
     const LogRecord* log = c_.table.find(item.log);
     const Seq head = log == nullptr ? 0 : log->state.head();
     const bool former = item.log.epoch != c_.epoch;
-    if (head == 0 && !former) continue;
-    const BranchCheck::Branch branch = head == 0 ? BranchCheck::Branch::ours : branch_of(now, item);
+    const BranchCheck::Branch branch =
+        head == 0 && former ? BranchCheck::Branch::ours : branch_of(now, item);
     if (branch == BranchCheck::Branch::unknown) doubtful_acks_[gateway] = ack;
+    stray = stray || (branch == BranchCheck::Branch::another && may_serve(item.log));
     if (branch != BranchCheck::Branch::ours) continue;
     // Once the gateway has acknowledged all of a log that we no longer write, schedule closing the
     // log unless it is closed already. Closing it tells other nodes where the log ends.
@@ -535,6 +546,11 @@ void Uplink::on_ack(const Moment& now, const NodeId& gateway, const Ack& ack) {
     state.acknowledge(std::move(acked));
     news_.acks = true;
   }
+  // Only a whole Vector starts a repair, and an agent that pushes quietly gets none unless it asks.
+  if (!stray || now.mono < inquiry_.at) return;
+  inquiry_.back_off = Backoff{kVectorPeriod, kRepeatMax}.after(inquiry_.back_off);
+  inquiry_.at = now.mono + inquiry_.back_off;
+  inquire(now);
 }
 
 void Uplink::forget(const NodeId& gateway) {

@@ -85,8 +85,10 @@ class Uplink {
   // Allows sending a diverged log again, because its repair has ended or was skipped.
   void settle(const LogId& log) { held_back_.erase(log); }
   void settle_all() { held_back_.clear(); }
-  // Asks all gateways which of this node's entries they store.
-  void inquire();
+  // Asks all gateways which of this node's entries they store. Asks again until confirm().
+  void inquire(const Moment& now);
+  // Tells the gateways if the disk has run low or has recovered.
+  void on_disk_measured(const Moment& now, std::uint64_t free_bytes);
   // Caches the last hash of a segment submitted to storage, for comparison with gateways' copies.
   void written(const SegmentInfo& segment) { branch_check_.written(segment); }
   void rolled_back(const LogId& log, Seq last);
@@ -212,6 +214,8 @@ class Uplink {
   std::optional<bool> round_pushed_;  // set during a round: whether it has pushed anything
   Instant reported_at_{};
   std::map<Track, Repeat> repeats_;
+  Repeat inquiry_{};  // after an Ack that names another branch
+  std::optional<bool> disk_low_;
   // True if we skipped sending a segment because too many bytes were in flight, and have not yet
   // told the gateways that it exists.
   bool skipped_ = false;

@@ -445,6 +445,53 @@ TEST_F(BranchRepairTest, ASilentGatewayDoesNotHoldUpTheAgent) {
   EXPECT_FALSE(sent<Segments>().empty());
 }
 
+TEST_F(BranchRepairTest, AnotherGatewayTakesOverIfTheFirstStops) {
+  live_first_life(3);
+  store_entry();
+  go_back(2, 4);
+  pass(1s);
+  store_entry();
+  link();
+  Peer first{Role::gateway};
+  greet(first, Role::gateway);
+  hear(TopicClass::inbox, first.node(), first.vector(there_));
+  ASSERT_EQ(sent<Fetch>().size(), 1u);
+  hear(TopicClass::gate, first.node(), first.hello(NodeState::down));
+  pass(20s);
+  serve();
+  EXPECT_TRUE(sent<Segments>().empty()) << "the agent has published its own branch";
+  EXPECT_EQ(refusals(), 0u);
+  be_the_gateway();
+  EXPECT_EQ(replica_->stats().entries_moved, 1u);
+}
+
+TEST_F(BranchRepairTest, AcksOfAnotherBranchCauseFewInquiries) {
+  live_first_life(3);
+  link();
+  say({item(own(kControlTrack), 2), item(own(), 3)});
+  serve();
+  outputs_.clear();
+  const Vector::Item unknown{own(kTablesTrack), 1, sha256(as_bytes("after the backup")), {}};
+  for (int n = 0; n < 5; ++n)
+    hear(TopicClass::inbox, gateway_.node(), gateway_.ack(replica_->self(), nonce_, {unknown}));
+  EXPECT_EQ(sent<Vector>().size(), 1u);
+}
+
+// An agent that pushes quietly gets Acks, but no Vectors.
+TEST_F(BranchRepairTest, AnAckOfAnotherBranchLeadsToARepair) {
+  live_first_life(3);
+  store_entry();
+  go_back(2, 4);
+  const Epoch old = replica_->epoch();
+  link();
+  say({there_[0], item(own(), 3)});
+  serve();
+  outputs_.clear();
+  hear(TopicClass::inbox, gateway_.node(), gateway_.ack(replica_->self(), nonce_, there_));
+  be_the_gateway();
+  EXPECT_EQ(seals(old)[kSamplesTrack], 4u);
+}
+
 // The agent's log has forked. One gateway has acknowledged the agent's version, and a second
 // gateway holds the conflicting version.
 TEST_F(BranchRepairTest, TheSmallerHashDecidesBetweenPublicBranches) {

@@ -303,6 +303,19 @@ TEST_F(PresenceTest, AnAgentReportsItsDisk) {
   EXPECT_EQ(known(replica_->self())->storage, said.back().storage);
 }
 
+TEST_F(PresenceTest, AnAgentReportsAtOnceWhenItsDiskRunsLowOrRecovers) {
+  start(agent_options());
+  serve();
+  ASSERT_TRUE(step(LinkUp{}).ok());
+  std::vector<std::uint64_t> reported;
+  for (const std::uint64_t megabytes : {900u, 64u, 63u, 65u, 20u, 500u, 400u}) {
+    (void)take<Send>();
+    ASSERT_TRUE(step(StorageUsed{.bytes = 4096, .disk_free = megabytes << 20}).ok());
+    for (const Vector& said : sent<Vector>()) reported.push_back(said.storage->free_bytes >> 20);
+  }
+  EXPECT_EQ(reported, (std::vector<std::uint64_t>{63, 500}));
+}
+
 // The MQTT topic identifies the sender, so a node cannot impersonate another or create logs for it.
 TEST_F(PresenceTest, APeerSpeaksOnlyForItself) {
   start_linked();
