@@ -306,6 +306,8 @@ void print_correction(const json& correction, bool dry_run, const std::string& f
   text += ".";
   if (!dry_run)
     text += " To undo it, run: dunlin corrections undo " + correction.at("id").get<std::string>();
+  if (const json warning = correction.value("warning", json()); warning.is_string())
+    text += "\nWarning: " + query::printable(warning.get<std::string>());
   daemon::print_line(text);
 }
 

@@ -32,12 +32,21 @@ void end_with(http::Deferred& out, http::Response response) {
   out.end(std::move(body));
 }
 
+json warning_of(const query::Preview& preview) {
+  const std::set<std::string>& devices = preview.wrong_clocks;
+  if (devices.empty()) return {};
+  return "A wrong clock has affected " + *devices.begin() +
+         (devices.size() > 1 ? " and " + std::to_string(devices.size() - 1) + " more" : "") +
+         ", so this may miss readings that have not arrived yet. Check them later.";
+}
+
 json describe(const query::Preview& preview) {
   return {{"id", preview.correction.id.empty() ? json() : json(preview.correction.id)},
           {"description", preview.correction.describe()},
           {"readings", preview.readings},
           {"summarised_hours", preview.summarised_hours},
-          {"counted_all", preview.counted_all}};
+          {"counted_all", preview.counted_all},
+          {"warning", warning_of(preview)}};
 }
 
 void read_entries(Body& body, Correction& out) {
@@ -79,9 +88,11 @@ Result<json> post_correction(query::Reader& reader, const CorrectionWriter& writ
                         .condition = body.get<std::string>("where", ""),
                         .old_name = body.get<std::string>("old_name", ""),
                         .new_name = body.get<std::string>("new_name", "")};
-  for (auto& [key, values] : body.get<std::map<std::string, Texts>>("tags", {{}}))
+  using TagValues = std::map<std::string, Texts>;
+  using Assignments = std::map<std::string, std::string>;
+  for (auto& [key, values] : body.get<TagValues>("tags", TagValues()))
     correction.tags.push_back({key, std::move(values)});
-  for (auto& [column, value] : body.get<std::map<std::string, std::string>>("set", {{}}))
+  for (auto& [column, value] : body.get<Assignments>("set", Assignments()))
     correction.set.push_back({column, std::move(value)});
   for (const bool end : {false, true}) {
     const json time = body.take(end ? "to" : "from");
@@ -173,14 +184,14 @@ Result<MadeCorrection> make_correction(query::Reader& reader, const CorrectionWr
     return {Errc::invalid_argument, "a reason has at most 1,000 bytes"};
   if (writer.node != nullptr) {
     // The skew is measured over the network, so only a clear one counts.
-    constexpr Duration kSlow = std::chrono::seconds(2);
+    constexpr Duration kClear = std::chrono::seconds(2);
     const node::NodeReport report = writer.node->report();
     if (!report.utc)
       return {Errc::invalid_argument,
               "this node's clock is not set, so it cannot tell which readings were written before "
               "a correction"};
     for (const replication::NodeStatus& node : report.nodes) {
-      if (node.skew && *node.skew < -kSlow)
+      if (node.skew && std::chrono::abs(*node.skew) > kClear)
         request.correction.lags[node.node.to_string()] = -node.skew->count();
     }
   }

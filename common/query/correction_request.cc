@@ -94,7 +94,7 @@ Result<std::string> plain_sql(const std::string& sql, std::span<const Value> par
     const bool numbered = i + 1 < words.size() && words[i + 1].begin == words[i].end &&
                           !words[i + 1].quoted && std::isdigit(words[i + 1].text[0] & 0x7f) != 0;
     const std::size_t number =
-        numbered ? std::strtoull(words[++i].text.c_str(), nullptr, 10) : highest + 1;
+        numbered ? std::strtoul(words[++i].text.c_str(), nullptr, 10) : highest + 1;
     highest = std::max(highest, number);
     copied = words[i].end;
     if (number == 0 || number > parameters.size()) continue;
@@ -188,7 +188,7 @@ class Planner {
       CorrectionSql sql;
       DUNLIN_TRY(sql.compile(out_));
       Corrector corrector(*context.db, *context.catalog, &sql);
-      DUNLIN_TRY(find_heads(*context.catalog, corrector));
+      DUNLIN_TRY(find_heads(*context.catalog, corrector, preview));
       return count(context, corrector, preview);
     };
     DUNLIN_TRY(reader_.scan(kCountTimeMax, count_all));
@@ -556,8 +556,9 @@ class Planner {
   }
 
   // Makes the correction cover all that this node has, even from devices whose clocks are ahead.
-  Result<void> find_heads(const Catalog& catalog, Corrector& corrector) {
+  Result<void> find_heads(const Catalog& catalog, Corrector& corrector, Preview& preview) {
     constexpr std::size_t kListedMax = 100;
+    constexpr UtcMicros kAheadMax = 2'000'000;
     std::map<std::string, std::int64_t> lags = std::exchange(out_.lags, {});
     if (out_.is_standing() || !out_.entries.empty()) return {};
     out_.written_before = out_.time - out_.time % 1000;
@@ -571,7 +572,10 @@ class Planner {
           (!out_.nodes.empty() && std::ranges::count(out_.nodes, node) == 0))
         continue;
       DUNLIN_ASSIGN(const auto newest, corrector.newest_entry(log));
-      const std::int64_t lag = out_.lags.size() < kListedMax ? lags[node] : 0;
+      const std::int64_t lag =
+          out_.lags.size() < kListedMax ? std::max<std::int64_t>(lags[node], 0) : 0;
+      if (lags[node] < 0 || newest.second > out_.written_before - lag + kAheadMax)
+        preview.wrong_clocks.insert(log.name);
       if (lag > 0) out_.lags[node] = lag;
       if (newest.second >= out_.written_before - lag)
         ahead.emplace(newest.second, std::pair(log.log, newest.first));

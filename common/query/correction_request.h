@@ -12,7 +12,8 @@ namespace dunlin::query {
 bool may_correct(std::string_view sql);
 
 // What a user asks for. In `correction`, `streams` may have wildcards, `nodes` may have names of
-// devices, and `set` has expressions of SQL also for tags. `columns` and `heads` are empty.
+// devices, and `set` has expressions of SQL also for tags. `columns` and `heads` are empty, and
+// `lags` is negative for a clock that is ahead.
 struct CorrectionRequest {
   Correction correction;
   bool prefixed = false;  // the SQL has the column names of the table stream_<name>
@@ -29,6 +30,8 @@ struct Preview {
   // How many hours of a series it selects of which only summaries remain.
   std::uint64_t summarised_hours = 0;
   bool counted_all = true;  // false if counting took too long, so that there may be more
+  // The selected devices whose clocks are wrong. The correction may miss what they have not sent.
+  std::set<std::string> wrong_clocks = {};
 };
 // Checks and completes a request, whose `time` is the present, and counts what it selects. Moves
 // the parts of its condition that test tags, devices and the time into their own members. Errors:

@@ -986,6 +986,7 @@ components:
         readings: {type: integer, format: int64}
         summarised_hours: {type: integer}
         counted_all: {type: boolean}
+        warning: {type: string, nullable: true}
     PostedTable:
       type: object
       required: [stream, columns, rows]

@@ -7,7 +7,10 @@ import { count, moment, number } from "../format";
 import { Condition, Tags, parseTags, tagsId } from "../tags";
 import "./corrections.css";
 
-interface Effect { id: string; readings: number; summarised_hours: number; counted_all: boolean }
+interface Effect {
+  id: string; readings: number; summarised_hours: number; counted_all: boolean;
+  warning: string | null;
+}
 
 const EXAMPLES = 5;
 
@@ -36,7 +39,7 @@ async function correct(body: object, done: (effect: Effect) => string,
   changed?: (undone: boolean) => unknown) {
   const effect = await send<Effect>("POST", "v1/corrections", body);
   changed?.(false);
-  notify(done(effect), async () => {
+  notify(done(effect) + (effect.warning ? ` ${effect.warning}` : ""), async () => {
     await send("POST", "v1/corrections/undo", { id: effect.id, reason: "undone in the console" });
     changed?.(true);
   });

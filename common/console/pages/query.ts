@@ -11,7 +11,8 @@ import { BUILT_IN } from "./tables";
 
 // A dry run has no `changed`. It has a row for each row or definition that would change.
 interface Written extends Partial<Rows> {
-  changed?: number; correction?: { readings: number; counted_all: boolean };
+  changed?: number;
+  correction?: { readings: number; counted_all: boolean; warning: string | null };
 }
 
 const CHANGES_SHOWN = 5;
@@ -25,6 +26,7 @@ function effectOf({ rows = [], truncated, correction }: Written) {
   return [
     h("p", {},
       rows.length ? `It ${effect}, in every copy of the data.` : "It changes nothing now."),
+    !!correction?.warning && h("p", {}, correction.warning),
     rows.length > 0 && table("Changes", ["Table", "Key", "Change"],
       rows.slice(0, CHANGES_SHOWN).map(row => row.map(String))),
     rows.length > CHANGES_SHOWN && muted(`These are the first ${CHANGES_SHOWN} changes.`),

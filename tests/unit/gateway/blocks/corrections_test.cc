@@ -303,6 +303,15 @@ TEST_F(CorrectedReadings, ADeletedRangeCanBeWrittenAgainEvenIfTheClockOfTheDevic
   EXPECT_THAT(values(), ElementsAre("hall 20 2.0"));
 }
 
+TEST_F(CorrectedReadings, ACorrectionNamesADeviceWhoseBacklogMayEscape) {
+  define();
+  write({{kStart, "hall", 127, 2}});
+  deliver();
+  EXPECT_EQ(try_correct("DELETE FROM air WHERE a > 200")->wrong_clocks.size(), 0u);
+  skew_ = kHour;
+  EXPECT_EQ(try_correct("DELETE FROM air WHERE a > 100")->wrong_clocks.size(), 1u);
+}
+
 TEST_F(CorrectedReadings, RenamesJoinHistoriesAndCoverLaterReadings) {
   define();
   origin_.define(3, 1,
