@@ -274,6 +274,12 @@ Result<void> Packer::work_on(const Catalog::Log& known, Log& log, bool all, bool
 void Packer::note_failure(const Catalog::Log& known, Log& log, const Error& error) {
   if (error.code == Errc::backpressure || error.code == Errc::closed) return;
   log.not_before = now_ + kRetryAfterFailure;
+  if (error.code == Errc::storage_full) {
+    // Make the log overdue. Only a further job ends the warning, and a slow log needs none for
+    // long.
+    log.loose = std::max<std::uint64_t>(log.loose, 1);
+    log.oldest = 0;
+  }
   if (!log.failure)
     log::warn("packing_failed", {{"log", known.log.to_string()}, {"error", error.message()}});
   log.failure = {Problem::Severity::warning,

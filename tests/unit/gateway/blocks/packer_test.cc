@@ -123,6 +123,25 @@ TEST_F(PackerTest, WaitsUntilALogHasEnoughReadingsOrGoesQuiet) {
   EXPECT_EQ(blocks(), "1-72");
 }
 
+TEST_F(PackerTest, TheWarningOfAFullDiskEndsEvenIfTheLogNeverGoesQuietAgain) {
+  bool full = true;
+  Packer packer = *Packer::open(path_, {}, [&](const Packer::Task& task, bool) -> Result<void> {
+    if (full) return {Errc::storage_full, "no room"};
+    return task(*store_);
+  });
+  Instant now{};
+  write_day(1, numbered("room", 0, 20));
+  for (int i = 0; i < 15; ++i) (void)packer.tick(now += seconds(1));
+  ASSERT_EQ(packer.problems().size(), 1U);
+  full = false;
+  for (int i = 0; i < 70; ++i) {
+    append(2 * kDayMicros + i, 0, {"hall"});
+    origin_.flush();
+    ASSERT_TRUE(packer.tick(now += seconds(1)).ok());
+  }
+  EXPECT_EQ(packer.problems().size(), 0U);
+}
+
 TEST_F(PackerTest, PacksAFewReadingsLongBeforeTheyExpire) {
   Packer packer = *test::open_packer(*store_, {.span = {{kSamplesTrack, std::chrono::hours(2)}}});
   Instant now{};
