@@ -49,6 +49,18 @@ std::int64_t seconds_since(Clock::time_point since) {
   return std::chrono::duration_cast<std::chrono::seconds>(Clock::now() - since).count();
 }
 
+// Returns the first word of "FILE:LINE", "SOCKET client N:LINE" or "HOST:PORT datagram N:LINE",
+// which ", stream NAME" may follow. So all errors of a source share a rate limit, also if a script
+// connects anew for each reading.
+std::string_view source_of(std::string_view where) {
+  where = where.substr(0, where.find(", stream "));
+  for (const std::string_view mark : {":", " client ", " datagram ", ":"}) {
+    const std::string_view rest = where.substr(0, where.find_last_not_of("0123456789") + 1);
+    if (rest.ends_with(mark)) where = rest.substr(0, rest.size() - mark.size());
+  }
+  return where;
+}
+
 // An input remembers how far it has read into a database, so another database needs a new input.
 std::string settings_of(const ConfiguredInput& input, const std::string& data_dir) {
   return input.contents + data_dir;
@@ -308,11 +320,7 @@ void Sampler::Runner::report(const std::string& where, const Error& error, std::
     };
     if (!cut_off_) (void)gate_.try_use(count);
   }
-  // Strip the line number from "file:line", so that all errors in one file share a rate limit.
-  const std::size_t end = where.find_last_not_of("0123456789") + 1;
-  const bool line = end > 0 && where[end - 1] == ':';
-  const std::string_view place(where.data(), line ? end : where.size());
-  if (const auto repeated = may_warn(place, error)) {
+  if (const auto repeated = may_warn(source_of(where), error)) {
     log::warn(
         "input_malformed",
         {{"input", id_}, {"where", where}, {"error", error.message()}, {"repeated", *repeated}});

@@ -193,6 +193,10 @@ TEST_F(SamplerTest, OneWarningDoesNotHideAnother) {
       for (int line = 1; line <= 100; ++line) {
         sink.report("a.csv:" + std::to_string(line), {Errc::malformed, "no number"});
         sink.report("b.csv:" + std::to_string(line), {Errc::malformed, "no time"});
+        sink.report("c.sock client " + std::to_string(line) + ":1", {Errc::malformed, "no field"});
+        const std::string n = std::to_string(line);
+        sink.report("10.0.0.1:" + n + " datagram " + n + ":1, stream s" + n,
+                    {Errc::malformed, "no tag"});
       }
       sink.report("a.csv:101", {Errc::too_large, "a long line"});
       return {};
@@ -205,8 +209,10 @@ TEST_F(SamplerTest, OneWarningDoesNotHideAnother) {
   EXPECT_EQ(log.said("a.csv:1 "), 1);
   EXPECT_EQ(log.said("b.csv:1 "), 1);
   EXPECT_EQ(log.said("a long line"), 1);
-  EXPECT_EQ(log.said("input_malformed"), 3);
-  EXPECT_EQ(sampler.counts().errors.at("csv"), 201U);
+  EXPECT_EQ(log.said("no field"), 1);
+  EXPECT_EQ(log.said("no tag"), 1);
+  EXPECT_EQ(log.said("input_malformed"), 5);
+  EXPECT_EQ(sampler.counts().errors.at("csv"), 401U);
   sampler.stop();
 }
 
