@@ -791,7 +791,7 @@ void Node::send(const Send& send) {
        topic_names(options_.fleet, options_.replica.cells, send, replica_.self())) {
     const Result<void> sent = transport_->publish(topic, send.payload, how);
     unsent_.erase(topic);
-    if (retained && !sent.ok() && sent.error().code == Errc::backpressure)
+    if (retained && !sent.ok() && sent.error().code != Errc::not_connected)
       unsent_[topic] = send.payload;
     if (!sent.ok()) {
       log::debug("publish_failed", {{"message", send.message}, {"error", sent.error().message()}});
