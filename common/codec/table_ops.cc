@@ -22,7 +22,7 @@ Result<Replaces> decode_replaces(ByteView cbor, Track track) {
   DUNLIN_ASSIGN(replaces.snapshot.first, r.uint());
   DUNLIN_ASSIGN(const std::uint64_t logs, r.array());
   if (logs > Replaces::kLogsMax) return {Errc::malformed, "too many logs"};
-  replaces.logs.resize(logs);
+  replaces.logs.resize(static_cast<std::size_t>(logs));
   for (auto& [id, last] : replaces.logs) {
     id.track = track;
     DUNLIN_TRY(r.array_of(3));

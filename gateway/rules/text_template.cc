@@ -18,7 +18,7 @@ std::string trimmed_name(std::string_view text) {
 }
 
 const nlohmann::json& fact_named(const nlohmann::json& facts, const nlohmann::json& item,
-                                 const std::string& name) {
+                                 std::string_view name) {
   static const nlohmann::json kAbsent;
   if (name.starts_with(kTagsPrefix)) {
     const nlohmann::json& tags = fact_named(facts, item, "tags");

@@ -61,7 +61,9 @@ TEST(RequestReader, RefusesWhatCouldHideAnotherRequest) {
   EXPECT_EQ(status(post + "X: y\nContent-Length: 1\r\n\r\nx"), 400) << "a bare line feed";
   EXPECT_EQ(status(post + "Transfer-Encoding: chunked\r\n\r\n1\r\nxy\r\n0\r\n\r\n"), 400);
   EXPECT_EQ(status(post + "Transfer-Encoding: chunked\r\n\r\n-1\r\n"), 400);
-  EXPECT_EQ(status(post + "Transfer-Encoding: chunked\r\n\r\nffffffffffffffff\r\n"), 413);
+  EXPECT_EQ(status(post + "Transfer-Encoding: chunked\r\n\r\n" +
+                   std::string(2 * sizeof(std::size_t), 'f') + "\r\n"),
+            413);
   EXPECT_EQ(status("GET /%4 HTTP/1.1\r\n\r\n"), 400);
   EXPECT_EQ(status("GET http://h/ HTTP/1.1\r\n\r\n"), 400);
   EXPECT_EQ(status("GET / HTTP/2.0\r\n\r\n"), 400);
