@@ -147,16 +147,17 @@ Result<SeriesRequest> question_of(query::Reader& reader, const http::Request& re
 class SeriesAnswer {
  public:
   SeriesAnswer(query::Reader& reader, const std::string& database, const query::History& history,
-               std::vector<std::size_t> columns, ResultStream& out)
+               std::vector<std::size_t> columns, ResultStream& out, std::size_t rows_in_memory)
       : reader_(reader),
         database_(database),
         history_(history),
         columns_(std::move(columns)),
-        out_(out) {}
+        out_(out),
+        rows_in_memory_(rows_in_memory) {}
 
   // Sends the rows for a request. If they do not fit into memory, sends each half of its time.
   Result<void> send(const SeriesRequest& question) {
-    Result<query::Table> table = reader_.series(question, {.rows_max = kRowsInMemory});
+    Result<query::Table> table = reader_.series(question, {.rows_max = rows_in_memory_});
     if (table.ok() && !table->truncated && history_) DUNLIN_TRY(add_older(*table, question));
     if (table.ok() && !table->truncated) return send_rows(*table);
     if (!table.ok() && table.error().code != Errc::too_large) return table.error();
@@ -180,8 +181,6 @@ class SeriesAnswer {
   }
 
  private:
-  static constexpr std::size_t kRowsInMemory = 100'000;
-
   // Returns the start of a bucket that divides a range of several buckets. Prefers the middle of
   // the stored readings, because the range may be open.
   Result<UtcMicros> middle_of(const SeriesRequest& question) {
@@ -229,6 +228,7 @@ class SeriesAnswer {
   const query::History& history_;
   const std::vector<std::size_t> columns_;
   ResultStream& out_;
+  const std::size_t rows_in_memory_;
 };
 
 }  // namespace
@@ -247,7 +247,7 @@ std::vector<query::TagCondition> tag_conditions_of(const http::Request& request)
 
 Result<void> send_series(const http::Request& request, query::Reader& reader,
                          const std::string& database, const query::History& history,
-                         ResultStream& out) {
+                         ResultStream& out, std::size_t rows_in_memory) {
   DUNLIN_ASSIGN(SeriesRequest question, question_of(reader, request));
   std::vector<std::string> names =
       items_of(request.parameter("values").value_or("count,mean,min,max"));
@@ -255,7 +255,7 @@ Result<void> send_series(const http::Request& request, query::Reader& reader,
   names.insert(names.begin(), {"time", "node", "name", "field"});
   names.emplace_back("tags");
   out.rows().begin(names);
-  return SeriesAnswer(reader, database, history, columns, out).send(question);
+  return SeriesAnswer(reader, database, history, columns, out, rows_in_memory).send(question);
 }
 
 }  // namespace dunlin::api

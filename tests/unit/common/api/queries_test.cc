@@ -5,6 +5,7 @@
 #include <set>
 
 #include "common/api/quota_watch.h"
+#include "common/api/series_endpoint.h"
 #include "tests/support/eventually.h"
 #include "tests/support/packing.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
@@ -32,12 +33,16 @@ class SeriesEndpoint : public storage::fleet::FleetTest {
   }
   http::Response ask(std::multimap<std::string, std::string> query) {
     if (!query.contains("stream")) query.emplace("stream", "air");
-    const http::Response first = queries_.series({.query = std::move(query)});
+    return whole(queries_.series({.query = std::move(query)}));
+  }
+  static http::Response whole(const http::Response& first) {
     if (!first.deferred) return first;
     http::Response response;
     using End = http::Deferred::Output::End;
     for (End end = End::not_yet; end == End::not_yet;) {
-      if (!test::eventually([&] { return first.deferred->has_output(); })) return {.status = 0};
+      // Queries have a low priority, so they wait long on a busy machine.
+      if (!test::eventually([&] { return first.deferred->has_output(); }, std::chrono::minutes(2)))
+        return {.status = 0};
       http::Deferred::Output output = first.deferred->take();
       if (output.head) response = *output.head;
       response.body += output.body;
@@ -182,16 +187,26 @@ TEST_F(SeriesEndpoint, NamesEachError) {
 TEST_F(SeriesEndpoint, HasNoRowLimit) {
   Origin third(*store_, 3);
   third.define(1, 1, {"air", {{"t", FieldType::int64, "Cel", 0}}});
-  for (std::int64_t entry = 0; entry < 101; ++entry) {
+  for (std::int64_t entry = 0; entry < 11; ++entry) {
     std::vector<storage::fleet::IntegerRow> readings;
     for (std::int64_t i = 0; i < 1000; ++i)
-      readings.push_back({kNoon + (entry * 1000 + i) * 1000, {i}});
+      readings.push_back({kNoon + (entry * 1000 + i) * 1'000'000, {i}});
     third.append({integers(1, readings)});
   }
   third.flush();
-  const http::Response response =
-      ask({{"format", "csv"}, {"bucket", "1ms"}, {"node", third.node()}});
-  EXPECT_EQ(std::ranges::count(response.body, '\n'), 101'001);
+  const http::Request request{
+      .query = {{"stream", "air"}, {"format", "csv"}, {"bucket", "1s"}, {"node", third.node()}}};
+  const std::string at_once = whole(queries_.series(request)).body;
+  EXPECT_EQ(std::ranges::count(at_once, '\n'), 11'001) << at_once.substr(0, 300);
+
+  const auto with_little_memory = [&](query::Reader& reader, http::Deferred& out,
+                                      const std::stop_token& stop) {
+    ResultStream result(query::RowWriter::Format::csv, out, stop);
+    result.finish(send_series(request, reader, path_, {}, result, 6'000));
+  };
+  const std::string in_parts =
+      whole(queries_.submit(QueryPool::Kind::chart, with_little_memory)).body;
+  EXPECT_TRUE(in_parts == at_once) << in_parts.substr(0, 300);
 }
 
 TEST_F(SeriesEndpoint, OneRowCannotOutlastTheTimeLimitOrAStop) {
