@@ -62,6 +62,7 @@ TEST_F(Faults, PowerCutsAtRandomMomentsLoseNothingThatWasOnTheDisk) {
 TEST_F(Faults, ADataPartitionBeyondRepairIsMadeAnew) {
   DUNLIN_ASSERT_OK(machine_->start());
   ASSERT_TRUE(goes_on(60));
+  ASSERT_EQ(epochs(), 1);  // waits for the backlog, which would be lost with the card
   machine_->cut_power();
   const std::int64_t before = readings();
   DUNLIN_ASSERT_OK(machine_->spoil_data());
@@ -105,6 +106,7 @@ TEST_F(Faults, DeviceUsesTheWholeCard) {
 TEST_F(Faults, ReflashedDeviceOpensANewEpoch) {
   DUNLIN_ASSERT_OK(machine_->start());
   ASSERT_TRUE(goes_on(60));
+  ASSERT_EQ(epochs(), 1);  // waits for the backlog, which would be lost with the card
   machine_->cut_power();
   const std::int64_t before = readings();
   machine_->new_disk();

@@ -110,7 +110,8 @@ std::int64_t Firmware::epochs() const {
     const auto all = logs();
     return std::all_of(all.begin(), all.end(),
                        [](const nlohmann::json& log) { return log["missing_entries"] == 0; });
-  })) << explain();
+  })) << nlohmann::json(logs())
+      << explain();
   for (const nlohmann::json& log : logs()) {
     EXPECT_FALSE(log["forked"]) << log;
     EXPECT_EQ(log["lost_entries"], 0) << log;

@@ -6,8 +6,8 @@
 namespace dunlin::test {
 namespace {
 
-// Bytes that the agent leaves free on this device class.
-constexpr std::uint64_t kMinFree = 8 << 20;
+// The agent deletes unacknowledged readings when less than a quarter of min_free_bytes is free.
+constexpr std::uint64_t kMinFree = (8 << 20) / 4;
 constexpr std::uint64_t kWal = 256 << 10;  // the size to which the agent lets the WAL grow
 constexpr std::int64_t kBurst = 400'000;
 
@@ -40,7 +40,7 @@ class FullDisk : public Firmware {
 TEST_F(FullDisk, AgentDropsAndReportsTheOldestEntries) {
   broker_.kill(SIGKILL);
   ASSERT_TRUE(broker_.wait(std::chrono::seconds(5)));
-  DUNLIN_ASSERT_OK(machine_->leave_free(folder_, kMinFree + kWal + (2 << 20)));
+  DUNLIN_ASSERT_OK(machine_->leave_free(folder_, kMinFree + kWal + (768 << 10)));
   DUNLIN_ASSERT_OK(machine_->start());
   ASSERT_TRUE(
       eventually([&] { return says("event=entries_lost") && says("event=input_ended"); }, kBoot))

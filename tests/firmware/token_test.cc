@@ -50,6 +50,7 @@ TEST_F(Firmware, DeviceWithoutABundleEnrolsWithAToken) {
     return names.find(name) != std::string::npos;
   };
   EXPECT_TRUE(eventually([&] { return !on_slot("token") && on_slot("device.bundle"); }));
+  ASSERT_EQ(epochs(), 1);  // waits for the backlog, which would be lost with the card
   machine_->cut_power();
   const std::string written = folder_.file("written.img");
   std::filesystem::copy_file(machine_->disk(), written);
