@@ -29,9 +29,13 @@ until_true() {
 
 # ---- the engine ----
 
+# The engine gets a bridge of its own, so that it leaves this machine's docker0 alone.
 start_engine() {
+  ip link add "dunlin$$" type bridge
+  bridge=dunlin$$
+  ip address add 198.18.73.1/24 dev "$bridge"
   dockerd --data-root "$work/data" --exec-root "$work/exec" -H "$DOCKER_HOST" --pidfile "$work/dockerd.pid" \
-    --iptables=false --ip6tables=false --ip-forward=false --bridge=none </dev/null &>"$work/dockerd.log" &
+    --iptables=false --ip6tables=false --ip-forward=false --bridge="$bridge" </dev/null &>"$work/dockerd.log" &
   engine=$!
   until_true 60 docker info >/dev/null || { tail "$work/dockerd.log" >&2 && fail "the Docker engine did not start"; }
 }
@@ -47,6 +51,7 @@ clean_up() {
     wait "$engine" || true
     umount "$work"/exec/netns/* 2>/dev/null || true
   fi
+  [[ -z ${bridge:-} ]] || ip link delete "$bridge"
   rm -rf "$work"
   exit "$code"
 }
@@ -65,7 +70,7 @@ import_base() {
 }
 
 # build CONTEXT TARGET TAG [OPTION...]: builds an image like compose. Uses the host's network,
-# because this engine has no other one.
+# because the others lead nowhere.
 build() {
   docker build -q --network host -f "$1/docker/Dockerfile" --target "$2" -t "dunlin-$2:$3" \
     --build-arg BASE="$base" "${@:4}" "$1" >/dev/null
