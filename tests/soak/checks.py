@@ -145,6 +145,16 @@ class Checks:
         same(f"{stream} in {output.name}", output.sql(output.points if stream == "power" else query),
              [(r.node.name, r.time_us, r.room, r.n, r.v) for r in readings])
 
+    def catches_up(self, output):
+        """Waits until an output has what the desk has now, while the sensors go on."""
+        wanted = {int(n) for (n,) in eventually(self.desk.sql, "SELECT n FROM air")}
+
+        def has_all():
+            wanted.intersection_update(int(n) for (n,) in self.desk.sql("SELECT n FROM air"))
+            missing = wanted - {int(n) for (n,) in output.sql("SELECT n FROM dunlin.stream_air")}
+            expect(not missing, f"air in {output.name}: {len(missing)} rows are missing")
+        eventually(has_all)
+
     def has_tables(self, node):
         expect(node.sql("SELECT * FROM totals"), f"{node.name} lacks the tables")
         if not node.old:

@@ -27,7 +27,8 @@ class Faults:
         deck = [(self.kill, "agent"), (self.kill, "gateway"), (self.partition, "any agent"),
                 (self.partition, "gateway"), (self.full_disk, "gateway"),
                 (self.clock_ahead, "agent"), (self.restore, "agent"), (self.restore, "gateway"),
-                (self.restore_output, "output"), (self.revoke, "agent"), (self.replace, "agent")]
+                (self.restore_output, "postgresql"), (self.restore_output, "clickhouse"),
+                (self.revoke, "agent"), (self.replace, "agent")]
         if not short:
             deck += [(self.silent_partition, "agent"), (self.silent_partition, "gateway"),
                      (self.partition, "any agent"), (self.full_disk, "agent"),
@@ -52,7 +53,7 @@ class Faults:
                 "gateway": [node for node in fleet.running("gateway") if node not in special],
                 "old": [node for node in fleet.nodes if node.old],
                 "metered": [fleet.metered], "output": fleet.outputs, "broker": [fleet.broker],
-                "fleet": [fleet]}[kind]
+                "fleet": [fleet], **{each.name: [each] for each in fleet.outputs}}[kind]
 
     def play(self, deck):
         """Takes up to three faults from the deck, and lets them overlap."""
@@ -72,6 +73,10 @@ class Faults:
                 self.people.act()
             time.sleep(self.random.uniform(2, 6))  # the faults last this long
             self.people.act()
+        # A gateway that starts later would fill the holes of an output, and so hide them.
+        for output in self.fleet.outputs:
+            if output in busy:
+                self.checks.catches_up(output)
 
     def named(self, code, subject, asked=None):
         eventually(self.checks.problem, asked or self.desk, code, subject, True)
