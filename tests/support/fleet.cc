@@ -203,8 +203,10 @@ std::int64_t Member::sql_integer(const std::string& query) const {
 }
 
 std::vector<std::vector<query::Value>> Member::samples(const std::string& node) const {
-  return sql("SELECT stream, node, epoch, seq, row, time, field, value FROM samples" +
-             where_node(node))
+  // An agent may write a report at any time, so only the readings of sensors count.
+  return sql("SELECT * FROM (SELECT stream, node, epoch, seq, row, time, field, value FROM "
+             "samples" +
+             where_node(node) + ") WHERE stream NOT GLOB '@*'")
       .rows;
 }
 
