@@ -117,6 +117,21 @@ TEST_F(Membership, HellosAndRevocationsReachTheLastOfManyCells) {
   EXPECT_EQ(dunlin({"fleet", "publish"}), 0);
 }
 
+TEST_F(Membership, RenewingABundleFinishesAnInterruptedAddition) {
+  // The fleet's folder returns to its former state, so the bundle is all that the command leaves.
+  broker_ = {};
+  const std::string before = folder_.file("before"), rights = fleet_ + "/broker/acl";
+  std::filesystem::copy(fleet_, before, std::filesystem::copy_options::recursive);
+  ASSERT_EQ(dunlin({"device", "add", "late", "--cell", "north", "--out", bundle("late")}), 0);
+  std::filesystem::remove_all(fleet_);
+  std::filesystem::rename(before, fleet_);
+  ASSERT_EQ(read_file(rights).find("# agent late\n"), std::string::npos);
+
+  EXPECT_EQ(dunlin({"device", "renew", bundle("late")}), 0)
+      << read_file(folder_.file("dunlin.log"));
+  EXPECT_NE(read_file(rights).find("# agent late\n"), std::string::npos);
+}
+
 // The parameter says whether our plugin reads the access list.
 class AccessList : public Membership, public testing::WithParamInterface<bool> {};
 INSTANTIATE_TEST_SUITE_P(Plugin, AccessList, testing::Bool());

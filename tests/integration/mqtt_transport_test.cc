@@ -11,6 +11,7 @@
 #include <mutex>
 #include <thread>
 
+#include "common/base/file_descriptor.h"
 #include "dunlin/transport.h"
 #include "tests/support/certificates.h"
 #include "tests/support/eventually.h"
@@ -563,6 +564,32 @@ TEST(MqttTransportTls, TrustsItsAuthorityAndTheRightNameOnly) {
   system_store.start(options, {});
   EXPECT_THAT(system_store.disconnects(), HasSubstr("certificate is not accepted"));
   EXPECT_EQ(system_store.connected(), 0);
+}
+
+// The port closes after the first connection, so a diagnosis would report "Connection refused".
+TEST(MqttTransportTls, SparesASilentBrokerASecondHandshake) {
+  const Authority authority("ours");
+  ASSERT_TRUE(authority.ok);
+  const FileDescriptor listener(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  sockaddr_in address{};
+  address.sin_family = AF_INET;
+  address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+  socklen_t size = sizeof(address);
+  ASSERT_EQ(bind(listener.get(), reinterpret_cast<sockaddr*>(&address), size), 0);
+  ASSERT_EQ(listen(listener.get(), 4), 0);
+  ASSERT_EQ(getsockname(listener.get(), reinterpret_cast<sockaddr*>(&address), &size), 0);
+  TransportOptions options;
+  options.url = "mqtts://127.0.0.1:" + std::to_string(ntohs(address.sin_port));
+  options.client_id = "a";
+  options.ca_file = authority.ca_file;
+  Peer a;
+  a.start(options, {{"x", 0}});
+  int fd = -1;
+  ASSERT_TRUE(eventually([&] { return (fd = accept(listener.get(), nullptr, nullptr)) >= 0; }));
+  const FileDescriptor silent(fd);
+  ASSERT_EQ(shutdown(listener.get(), SHUT_RDWR), 0);
+  ASSERT_TRUE(eventually([&] { return !a.reasons().empty(); }, std::chrono::seconds(100)));
+  EXPECT_THAT(a.disconnects(), HasSubstr("no answer to the TLS handshake"));
 }
 
 TEST(MqttTransportTls, ShowsItsOwnCertificate) {

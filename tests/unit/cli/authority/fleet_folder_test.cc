@@ -1,6 +1,7 @@
 #include "cli/authority/fleet_folder.h"
 
 #include <gtest/gtest.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <filesystem>
@@ -15,6 +16,7 @@
 #include "common/log/limits.h"
 #include "common/replication/envelope.h"
 #include "common/security/passphrase.h"
+#include "tests/support/as_root.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::cli {
@@ -220,6 +222,20 @@ TEST_F(FleetTest, TakesOverTheMembersOfTheFormerRelease) {
   std::filesystem::remove(path_ + "/members/x.crt");
   EXPECT_EQ(Fleet::open(path_)->members().named("pond")->size(), 1U);
   EXPECT_FALSE(std::filesystem::exists(path_ + "/members"));
+}
+
+TEST_F(FleetTest, RootLeavesTheMembersOfTheFormerReleaseToTheirOwner) {
+  DUNLIN_AS_ROOT("can give files away");
+  (void)create();
+  const std::string former = path_ + "/members", file = path_ + "/members.db";
+  std::filesystem::remove(file);
+  std::filesystem::create_directory(former);
+  ASSERT_EQ(::chown(former.c_str(), 1234, 5678), 0);
+  ASSERT_TRUE(Fleet::open(path_).ok());
+  struct stat owner = {};
+  ASSERT_EQ(::stat(file.c_str(), &owner), 0);
+  EXPECT_EQ(owner.st_uid, 1234U);
+  EXPECT_EQ(owner.st_gid, 5678U);
 }
 
 TEST_F(FleetTest, TheBrokerIsTrustedFrom1970On) {
