@@ -19,7 +19,7 @@ using test::Member;
 // retroactively.
 TEST(Clock, TimesFrom1970AreAcceptedMarkedAndCorrected) {
   const test::TempDir folder;
-  const std::string library = test::faketime_library(folder);
+  const std::string library = test::faketime_library();
   if (library.empty() && !std::getenv("CI")) GTEST_SKIP() << "faketime is not installed";
   ASSERT_NE(library, "") << "faketime is not installed";
   DUNLIN_FLEET(fleet);

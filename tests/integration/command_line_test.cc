@@ -1,5 +1,6 @@
 // Runs the program `dunlin` in a shell, with a real broker, gateway and agent.
 #include "tests/integration/shell.h"
+#include "tests/support/faketime.h"
 
 namespace dunlin {
 namespace {
@@ -341,10 +342,11 @@ TEST_F(CommandLine, DoctorNamesEachFaultAndItsCure) {
   broker_ = {};
   EXPECT_THAT(sh(doctor), ContainsRegex("failed +broker.*Start the broker"));
   EXPECT_TRUE(prints("dunlin doctor --config gateway.toml", "(failed|warning) +broker"));
-  const std::string faketime = "DONT_FAKE_MONOTONIC=1 faketime ";
-  EXPECT_THAT(sh(faketime + "2001-01-01 " + doctor), ContainsRegex("failed +clock.*NTP"));
-  EXPECT_THAT(sh(faketime + "'3 years' " + doctor),
-              ContainsRegex("failed +certificate.*expired.*renew"));
+  const std::string faketime =
+      "LD_PRELOAD=" + test::faketime_library() + " FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME=";
+  EXPECT_THAT(sh(faketime + "'@2001-01-01 00:00:00' " + doctor),
+              ContainsRegex("failed +clock.*NTP"));
+  EXPECT_THAT(sh(faketime + "+3y " + doctor), ContainsRegex("failed +certificate.*expired.*renew"));
   agent_.configure(
       [](Member::Options& options) { options.storage_keys = "min_free_bytes = '900000GiB'\n"; });
   EXPECT_THAT(sh(doctor), ContainsRegex("failed +disk.*Make room"));

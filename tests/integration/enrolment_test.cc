@@ -108,7 +108,7 @@ TEST_F(Enrolment, ATokenIsAllThatADeviceNeeds) {
 
 // The device's clock shows 1970, so its certificates must be valid from 1970.
 TEST_F(Enrolment, ADeviceWithoutAClockEnrolsAndConnects) {
-  const std::string library = test::faketime_library(folder_);
+  const std::string library = test::faketime_library();
   if (library.empty() && !std::getenv("CI")) GTEST_SKIP() << "faketime is not installed";
   const std::vector<std::string> past = test::clock_of_1970(library);
   ASSERT_EQ(enrol(invite("dazed"), data("dazed"), past), 0) << read_file(said());

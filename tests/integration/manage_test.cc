@@ -394,7 +394,7 @@ void expect_that_an_expired_command_does_not_run(const std::string& clock) {
   DUNLIN_OPEN_FLEET(fleet);
   Desk desk(fleet);
   const std::string marks = fleet.folder().file("marks");
-  const std::string faketime = test::faketime_library(fleet.folder());
+  const std::string faketime = test::faketime_library();
   ASSERT_NE(faketime, "") << "install faketime";
   Member& pump =
       fleet.add_agent("pump", {.more = marking("mark", marks),

@@ -183,7 +183,7 @@ TEST(Rules, ADeviceWithoutLinkOrClockSwitchesAndIsHeardLater) {
   add_sections(desk.gateway, webhook.channel("ops"));
   const std::string chip = fleet.folder().write("gpiochip", "");
   std::vector<std::string> environment = test::clock_of_1970(
-      test::built_program("test-gpio-chip.so") + " " + test::faketime_library(fleet.folder()));
+      test::built_program("test-gpio-chip.so") + " " + test::faketime_library());
   environment.push_back("ASAN_OPTIONS=verify_asan_link_order=0");
   Member& agent = fleet.add_agent(
       "pond", {.more = "[[output]]\nname = 'siren'\nline = '17'\nactive_low = true\nchip = '" +
@@ -277,6 +277,26 @@ TEST(Rules, GatewaysEvaluateMissingReadingsAndDevicesThatRunNoRules) {
   agent.kill();
   DUNLIN_ASSERT_OK(desk.gateway.start());
   DUNLIN_HEARS(silence, "silent firing on old; silent ok on old; silent firing on old; ");
+}
+
+TEST(Rules, AScopeIsNotEmptyIfAnotherGatewayHearsItsDevices) {
+  DUNLIN_FLEET(fleet);
+  const Desk desk(fleet, {"north"});
+  fleet.add_gateway({.name = "south", .manages = true, .cells = {"south"}});
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.does({"rule", "add", "silent", "freezer missing for 1h", "--cell", "south"}));
+  ASSERT_TRUE(desk.sees({"rule", "list"}, "no device is in the scope cell:south"));
+
+  // The northern gateway knows the device only from its reports on another rule.
+  ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.temperature > -15"}));
+  Member& agent = fleet.add_agent("pond", {.cells = {"south"}});
+  DUNLIN_ASSERT_OK(agent.start());
+  ASSERT_TRUE(test::after_replication([&] { return has_reported(agent, "waiting"); }));
+  ASSERT_TRUE(agent.say(freezer_line(-9)));
+  ASSERT_TRUE(desk.sees({"rule", "list"}, "firing,1,"));
+  const Member::Printed listed = desk.gateway.dunlin({"rule", "list", "-o", "csv"});
+  EXPECT_THAT(listed.text, HasSubstr("cell:south"));
+  EXPECT_THAT(listed.text, testing::Not(HasSubstr("no device is in the scope")));
 }
 
 TEST(Rules, AGatewayEvaluatesTheFirstReadingsOfANewDevice) {

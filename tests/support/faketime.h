@@ -1,25 +1,19 @@
 #pragma once
 
-#include <fstream>
+#include <filesystem>
 #include <string>
 #include <vector>
 
-#include "tests/support/process.h"
-#include "tests/support/temp_dir.h"
-
 namespace dunlin::test {
 
-// Returns the library that the faketime program would preload; "" if it is not installed. We do not
-// use the program itself, because it would run between the test and the agent's process.
-inline std::string faketime_library(const TempDir& folder) {
-  const std::string output = folder.file("faketime.out");
-  const auto code = run_program({.program = "faketime",
-                                 .args = {"-m", "-f", "+0", "printenv", "LD_PRELOAD"},
-                                 .output_file = output});
-  std::ifstream file(output);
-  std::string library;
-  if (code == 0) std::getline(file, library);
-  return library;
+// Returns the path of libfaketime for LD_PRELOAD; "" if it is not installed. Do not use the program
+// faketime: it fails if a killed process with the same id has left its semaphore behind.
+inline std::string faketime_library() {
+  for (const auto& folder : std::filesystem::directory_iterator("/usr/lib")) {
+    const std::filesystem::path library = folder.path() / "faketime/libfaketimeMT.so.1";
+    if (std::error_code unreadable; std::filesystem::exists(library, unreadable)) return library;
+  }
+  return "";
 }
 
 // Returns the environment of a process on a device without a clock battery. Fakes only the time of
