@@ -119,6 +119,11 @@ TEST_F(ClickHouseSink, SharesDevicesAmongShardsAndGatewaysAndRefillsARestoredSha
   const std::string devices = "SELECT uniqExact(node) FROM dunlin.stream_air__local";
   const int on_first = std::stoi(sql(devices)), on_second = std::stoi(servers_->sql(devices, 1));
   EXPECT_TRUE(on_first > 0 && on_second > 0 && on_first + on_second == 20);
+  // The claims follow their readings, and the backup needs them.
+  EXPECT_SOON(servers_->sql("SELECT uniqExact(node) FROM dunlin.dunlin_cursors__local WHERE node "
+                            "IN (SELECT node FROM dunlin.stream_air__local)",
+                            1),
+              std::to_string(on_second));
 
   // Restore only the second shard. The gateways talk to the first server, so they must notice the
   // restore without losing a connection.
@@ -136,6 +141,22 @@ TEST_F(ClickHouseSink, SharesDevicesAmongShardsAndGatewaysAndRefillsARestoredSha
   second.configure([&](auto& options) { options.more += "streams = \"air\"\n"; });
   DUNLIN_ASSERT_OK(second.start());
   EXPECT_TRUE(await_log("use the same filter", &second));
+}
+
+TEST_F(ClickHouseSink, NoticesARestoreRightBeforeItsHeartbeat) {
+  DUNLIN_START_CLICKHOUSE(Shape::two_shards);
+  EXPECT_SOON(servers_->sql("SELECT max(serial) > 4 FROM dunlin.dunlin_feeders__local", 1), "1");
+  ASSERT_EQ(gateway_->stop(), 0);
+  ASSERT_EQ(gateway_->log().find("sink_rewound"), std::string::npos);
+  // Such a restore leaves only the newest heartbeat.
+  for (const char* statement :
+       {"CREATE TABLE dunlin.newest ENGINE = Memory AS SELECT * FROM dunlin.dunlin_feeders__local "
+        "ORDER BY serial DESC LIMIT 1",
+        "TRUNCATE TABLE dunlin.dunlin_feeders__local",
+        "INSERT INTO dunlin.dunlin_feeders__local SELECT * FROM dunlin.newest"})
+    ASSERT_EQ(servers_->sql(statement, 1), "");
+  DUNLIN_ASSERT_OK(gateway_->start());
+  EXPECT_TRUE(await_log("sink_rewound"));
 }
 
 TEST_F(ClickHouseSink, GoesOnWithoutOneReplicaAndGivesItTheNewTablesLater) {

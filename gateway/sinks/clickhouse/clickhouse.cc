@@ -16,6 +16,9 @@ namespace {
 
 // The pause before the sink retries a server that has failed doubles within these bounds.
 constexpr std::uint32_t kProbeSecondsMin = 2, kProbeSecondsMax = 120;
+// Each shard keeps this many heartbeats of a gateway. A single one would hide a restore that comes
+// between our reading it and our writing the next.
+constexpr std::uint32_t kBeatsKept = 2;
 
 // Returns whether two values of Clock::started differ by more than their rounding.
 bool is_other_start(std::uint32_t a, std::uint32_t b) {
@@ -76,7 +79,7 @@ class ClickHouse final : public Output {
     if (lost) DUNLIN_TRY(cursors_.distrust());
     heartbeat.rewound |= lost;
     if (heartbeat.rewound) readings_.forget_units();
-    DUNLIN_TRY(write_writer(behind));
+    DUNLIN_TRY(write_writer(behind, lost || first ? kBeatsKept : 1));
     const auto is_before = [&](const Writer& other) { return other.id < user_.writer; };
     if (clock_.now - settled_ >= cursors_.window() &&
         std::ranges::none_of(heartbeat.others, is_before)) {
@@ -239,6 +242,7 @@ class ClickHouse final : public Output {
       slot += weight;
       servers += replicas;
     }
+    total_weight_ = slot;
     if (slots_.empty())
       return {Errc::config, "ClickHouse has no cluster " + cluster_ + "; see system.clusters"};
     if (servers == urls_) return {};
@@ -263,7 +267,7 @@ class ClickHouse final : public Output {
   }
 
   // Lists the other living gateways in `heartbeat`. Returns whether ClickHouse may have lost
-  // writes: a shard lacks our last heartbeat, or the start time has changed, as when another
+  // writes: a shard lacks our last heartbeats, or the start time has changed, as when another
   // replica answers. A file keeps the number and the start time of our last heartbeat, so the check
   // also works on a new connection.
   Result<bool> read_writers(Heartbeat& heartbeat) {
@@ -279,13 +283,13 @@ class ClickHouse final : public Output {
     std::uint32_t started = clock_.started;
     std::ifstream(user_.folder + "/beat") >> last >> started;
     serial_ = last;
-    std::size_t shards_with_last = 0;
+    std::size_t kept = 0;
     for (const Row& row : rows) {
       DUNLIN_ASSIGN(const std::string id, row.unhex(0));
       DUNLIN_ASSIGN(const auto serial, row.number<std::uint64_t>(1));
       DUNLIN_ASSIGN(const auto time, row.number<std::uint32_t>(4));
       if (id == user_.writer) {
-        shards_with_last += serial >= last ? 1 : 0;
+        kept += serial + kBeatsKept > last ? 1 : 0;
         serial_ = std::max(serial_, serial);
       } else if (std::int64_t{clock_.now} - time <= kWriterTimeout.count() &&
                  (heartbeat.others.empty() || heartbeat.others.back().id != id)) {
@@ -294,25 +298,27 @@ class ClickHouse final : public Output {
       }
     }
     return last > 0 &&
-           (shards_with_last < slots_.size() || is_other_start(started, clock_.started));
+           (kept < kBeatsKept * slots_.size() || is_other_start(started, clock_.started));
   }
 
-  Result<void> write_writer(bool behind) {
+  Result<void> write_writer(bool behind, std::uint32_t beats) {
     NativeBlock block;
     auto &feeder = block.add("feeder", "String"), &slots = block.add("slot", "UInt32"),
          &serial = block.add("serial", "UInt64"), &filter = block.add("filter", "String"),
          &flag = block.add("behind", "UInt8"), &time = block.add("time", "DateTime");
-    for (const std::uint32_t slot : slots_) {
-      feeder.add_text(user_.writer);
-      slots.add(slot);
-      serial.add(serial_ + 1);
-      filter.add_text(user_.filter);
-      flag.add(behind);
-      time.add(clock_.now);
+    for (std::uint64_t beat = serial_ + 1; beat <= serial_ + beats; ++beat) {
+      for (const std::uint32_t slot : slots_) {
+        feeder.add_text(user_.writer);
+        slots.add(slot + static_cast<std::uint32_t>(beat % kBeatsKept) * total_weight_);
+        serial.add(beat);
+        filter.add_text(user_.filter);
+        flag.add(behind);
+        time.add(clock_.now);
+      }
     }
-    block.rows = slots_.size();
+    block.rows = beats * slots_.size();
     DUNLIN_TRY(client_.insert(schema_.all(kWritersTable), block));
-    return overwrite_small_file(user_.folder + "/beat", std::to_string(serial_ + 1) + " " +
+    return overwrite_small_file(user_.folder + "/beat", std::to_string(serial_ + beats) + " " +
                                                             std::to_string(clock_.started) + "\n");
   }
 
@@ -324,6 +330,7 @@ class ClickHouse final : public Output {
   Cursors cursors_;
   Readings readings_{client_, schema_};
   std::vector<std::uint32_t> slots_;  // for each shard, a sharding key that selects it
+  std::uint32_t total_weight_ = 1;    // keys that differ by this select the same shard
   Clock clock_;                       // ClickHouse's clock at the last heartbeat()
   std::uint32_t settled_ = 0, probed_ = 0, probe_seconds_ = kProbeSecondsMin;
   std::uint64_t serial_ = 0, followed_serial_ = 0;
