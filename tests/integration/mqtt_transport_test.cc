@@ -48,6 +48,7 @@ class Peer final : public TransportEvents {
     return transport_->publish(topic, as_bytes(text), options);
   }
 
+  void on_handshake() override { shook_hands_ = true; }
   void on_connected() override { ++connected_; }
   void on_disconnected(const Error& reason) override {
     const std::lock_guard lock(mutex_);
@@ -79,8 +80,10 @@ class Peer final : public TransportEvents {
     return reasons_;
   }
   int connected() const { return connected_; }
+  bool shook_hands() const { return shook_hands_; }
 
  private:
+  std::atomic<bool> shook_hands_{false};
   std::atomic<int> connected_{0};
   std::mutex mutex_;
   std::vector<std::string> messages_;
@@ -564,6 +567,17 @@ TEST(MqttTransportTls, TrustsItsAuthorityAndTheRightNameOnly) {
   system_store.start(options, {});
   EXPECT_THAT(system_store.disconnects(), HasSubstr("certificate is not accepted"));
   EXPECT_EQ(system_store.connected(), 0);
+}
+
+TEST(MqttTransportTls, ReportsNoHandshakeWhileTheBrokerIsAway) {
+  TransportOptions options;
+  options.url = "mqtts://127.0.0.1:1";  // another test may take a free port
+  options.client_id = "a";
+  Peer a;
+  a.start(options, {});
+  ASSERT_TRUE(eventually([&] { return a.reasons().size() >= 4; }));
+  EXPECT_THAT(a.disconnects(), HasSubstr("Connection refused"));
+  EXPECT_FALSE(a.shook_hands());
 }
 
 // The port closes after the first connection, so a diagnosis would report "Connection refused".

@@ -174,7 +174,10 @@ Result<void> MqttSession::open(const Will& will, std::chrono::seconds& keep_aliv
       client_->connect(connect_options(will, keep_alive), nullptr, answers_);
   for (int n = 0; url_.tls && n < kHandshakePolls && !settles_within(kHandshakePoll); ++n) {
     find_socket(others);
-    events_.on_handshake();
+    // An agent unmaps its code at each call, which is too costly for all attempts of an outage.
+    const TcpState state = tcp().value_or(TcpState());
+    if (state.ended) break;
+    if (state.packets_received > 0) events_.on_handshake();
   }
   const bool in_time = wait_with_patience([&] {
     const bool settled = settles_within(socket_.get() < 0 ? kProgressPoll : kSilencePoll);
