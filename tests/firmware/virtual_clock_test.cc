@@ -13,7 +13,8 @@ namespace fs = std::filesystem;
 
 constexpr std::int64_t kDay = 86'400;
 constexpr std::int64_t kReadings = kDay / 10;
-constexpr std::chrono::minutes kLong{20};
+// An hour of an outage has about 4 billion instructions, which take QEMU a minute or two.
+constexpr std::chrono::minutes kTimePerHour{8};
 
 // Returns QEMU's options for a virtual clock that starts at `from`.
 std::vector<std::string> quick(std::time_t from) {
@@ -60,7 +61,7 @@ TEST_F(VirtualClock, DayLongBrokerOutageLosesNoReadings) {
       [&] {
         return machine_->console().find("event=input_ended input=model") != std::string::npos;
       },
-      kLong))
+      24 * kTimePerHour))
       << explain();
   EXPECT_GE(machine_->readings_on_disk(folder_).value(), kReadings);
   const auto size = fs::file_size(folder_.file("data") + "/agent/log.db");
@@ -90,7 +91,7 @@ TEST_F(VirtualClock, WatchdogFiresAfterHalfAnHourWithoutAnAgent) {
     for (std::size_t at = 0; (at = text.find(mark, at)) != std::string::npos; ++at) ++count;
     return count;
   };
-  EXPECT_TRUE(eventually([&] { return starts() > 1; }, kLong)) << explain();
+  EXPECT_TRUE(eventually([&] { return starts() > 1; }, kBoot + kTimePerHour)) << explain();
 }
 
 }  // namespace
