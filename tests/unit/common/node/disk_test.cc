@@ -10,6 +10,7 @@
 
 #include "tests/support/eventually.h"
 #include "tests/support/segment_maker.h"
+#include "tests/support/small_disk.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::node {
@@ -290,6 +291,28 @@ TEST_F(DiskTest, RetiresTheEarliestArrivalsOnANearlyFullDisk) {
   ASSERT_FALSE(retire.segments.empty());
   EXPECT_EQ(retire.segments.front().release.interval, segments[1].info.interval());
   EXPECT_LT(retire.segments.size(), 40u);
+}
+
+TEST_F(DiskTest, AFullDiskIsNotWritableUntilItHasRoom) {
+  const std::string folder = path_ + ".small";
+  DUNLIN_SMALL_DISK(small, folder, 32 << 20);
+  path_ = folder + "/log.db";
+  DiskOptions options;
+  options.check_bytes = 0;  // checks the space after each request
+  start(options);
+  const auto writable_after_a_check = [&] {
+    for (int n = 0; n < 2; ++n) {
+      disk_->submit(Read{++last_token_, maker_.log(), {1, 1}, 1});
+      replies_.wait_for<ReadFinished>(last_token_);
+    }
+    return disk_->state().writable;
+  };
+  small.fill();
+  EXPECT_TRUE(eventually([&] { return !finished(write({maker_.samples(100)})).ok(); }));
+  EXPECT_FALSE(writable_after_a_check());
+  small.empty();
+  EXPECT_TRUE(writable_after_a_check());
+  disk_.reset();
 }
 
 TEST_F(DiskTest, OpensTheFileAnewAfterAnIoError) {
