@@ -79,7 +79,7 @@ class ClickHouse final : public Output {
     if (lost) DUNLIN_TRY(cursors_.distrust());
     heartbeat.rewound |= lost;
     if (heartbeat.rewound) readings_.forget_units();
-    DUNLIN_TRY(write_writer(behind, lost || first ? kBeatsKept : 1));
+    DUNLIN_TRY(write_writer(behind, lost || serial_ == 0 ? kBeatsKept : 1));
     const auto is_before = [&](const Writer& other) { return other.id < user_.writer; };
     if (clock_.now - settled_ >= cursors_.window() &&
         std::ranges::none_of(heartbeat.others, is_before)) {
