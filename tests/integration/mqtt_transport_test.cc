@@ -550,6 +550,8 @@ TEST(MqttTransportTls, TrustsItsAuthorityAndTheRightNameOnly) {
   wrong_name.start(options, {});
   EXPECT_THAT(wrong_name.disconnects(), HasSubstr("certificate does not name 127.0.0.1"));
   EXPECT_EQ(wrong_name.connected(), 0);
+  // A quick handshake may fall between two polls, so any of them counts.
+  EXPECT_TRUE(eventually([&] { return right.shook_hands() || wrong_name.shook_hands(); }));
   wrong_name.transport().stop(true);
 
   options.client_id = "c";
