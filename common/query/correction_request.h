@@ -1,6 +1,7 @@
 #pragma once
 
 #include <optional>
+#include <set>
 
 #include "common/query/correction.h"
 #include "common/query/query.h"
