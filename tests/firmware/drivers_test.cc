@@ -35,7 +35,7 @@ stream = "chips"
 
 [[input]]
 type = "modbus"
-port = "/dev/ttyUSB0"
+port = "/dev/serial/by-id/usb-QEMU_QEMU_USB_SERIAL_meter-if00-port0"
 timeout = "5s"
 interval = "1s"
 stream = "meter"
@@ -45,7 +45,7 @@ address = 4
 
 [[input]]
 type = "serial"
-port = "/dev/ttyUSB1"
+port = "/dev/serial/by-id/usb-QEMU_QEMU_USB_SERIAL_.._scale-if00-port0"
 stream = "scale"
 format = "json"
 )";
@@ -70,9 +70,9 @@ TEST_P(Drivers, AgentReadsConnectedDevices) {
   ASSERT_TRUE(build_image({"--bundle", bundle("device")}));
   DUNLIN_ASSERT_OK(machine_->start({"--", "-device", "nvme,serial=1", "-device", "qemu-xhci",
                                     "-chardev", "serial,id=meter,path=" + meter->path(), "-device",
-                                    "usb-serial,chardev=meter,port=1", "-chardev",
+                                    "usb-serial,chardev=meter,serial=meter", "-chardev",
                                     "serial,id=scale,path=" + scale.path(), "-device",
-                                    "usb-serial,chardev=scale,port=2"}));
+                                    "usb-serial,chardev=scale,serial=../scale"}));
   EXPECT_TRUE(reads("meter", "voltage * 10", 1004));
   EXPECT_TRUE(reads("chips", "\"nvme.Composite\" > 0 AND 1", 1));
   EXPECT_TRUE(eventually(
