@@ -3,7 +3,6 @@
 #include <pwd.h>
 #include <unistd.h>
 
-#include <filesystem>
 #include <fstream>
 
 #include "firmware-profiles/base/ready_timeout.h"
@@ -38,8 +37,6 @@ TEST(ReadyTimeout, WaitsForHoursWhileTheAgentReportsProgress) {
   timeout.is_down(start + 99h);
   EXPECT_FALSE(timeout.lasts(start + 99h + 30min));
 }
-
-namespace fs = std::filesystem;
 
 class Supervisor : public ::testing::Test {
  protected:
@@ -103,8 +100,12 @@ TEST_F(Supervisor, TheProgramHasNoPrivileges) {
 
 TEST_F(Supervisor, KillsAndRestartsAHangingProgram) {
   supervise(agent());
-  // The agent reports that it is ready before it listens on this socket.
-  ASSERT_TRUE(eventually([&] { return fs::exists(folder_.path() / "data/health.sock"); })) << log();
+  // The agent reports that it is ready before it answers a health check.
+  ASSERT_TRUE(eventually([&] {
+    return run_program({.program = built_program("dunlin-agent"),
+                        .args = {"healthcheck", "--config", folder_.file("agent.toml")},
+                        .output_file = folder_.file("health")}) == 0;
+  })) << log();
   const pid_t first = child();
   ASSERT_GT(first, 0);
   ::kill(first, SIGSTOP);
