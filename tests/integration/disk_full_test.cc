@@ -70,9 +70,10 @@ TEST_P(GatewayDiskFullTest, RefusesEntriesAndGoesOnWhenThereIsRoom) {
   ASSERT_TRUE(test::eventually([&] {
     said += 1000;
     return a.say(bulky_numbers(said - 999, said)) && b.say(bulky_numbers(said - 999, said)) &&
-           json::parse(gateway.get("/readyz").body)["code"] == "store_not_writable" &&
-           gateway.metric("dunlin_store_writable") == 0;
+           gateway.get("/readyz").status == 503;
   })) << gateway.log();
+  EXPECT_EQ(json::parse(gateway.get("/readyz").body)["code"], "store_not_writable");
+  EXPECT_EQ(gateway.metric("dunlin_store_writable"), 0);
   EXPECT_EQ(gateway.get("/healthz").status, 200);
 
   // The gateway's disk is full, so it must not acknowledge these readings.
@@ -85,8 +86,7 @@ TEST_P(GatewayDiskFullTest, RefusesEntriesAndGoesOnWhenThereIsRoom) {
     EXPECT_LT(agent->status(agent->node(), "acked"), agent->status(agent->node(), "last"));
     EXPECT_LE(agent->status(agent->node(), "acked"), gateway.status(agent->node(), "last"));
   }
-  // A small write may still fit after a large one has failed.
-  EXPECT_TRUE(test::eventually([&] { return gateway.get("/readyz").status == 503; }));
+  EXPECT_EQ(gateway.get("/readyz").status, 503);
   EXPECT_TRUE(gateway.process().running());
 
   disk.empty();
