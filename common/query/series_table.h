@@ -1,5 +1,6 @@
 #pragma once
 
+#include "common/query/query.h"
 #include "common/query/samples_table.h"
 
 namespace dunlin::query {
