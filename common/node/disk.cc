@@ -506,9 +506,9 @@ void Disk::check_space(bool force) {
     if (refused.ok()) state_.quarantined = *refused;
     // Report a full disk now rather than at the next write, which may be a long time away.
     // Without a reserve, only a failed write shows that the disk is full.
-    const bool untried = options_.free_min == 0 && state_.writable;
+    const bool assume_room = options_.free_min == 0 && state_.writable;
     state_.writable =
-        last_write_ok_ && used.ok() && (untried || used->room(options_.free_min) >= kRoomLeast);
+        last_write_ok_ && used.ok() && (assume_room || used->room(options_.free_min) >= kRoomLeast);
     if (used.ok()) {
       state_.database_bytes = used->bytes;
       state_.disk_free = used->disk_free;

@@ -119,7 +119,7 @@ TEST_F(ClickHouseSink, SharesDevicesAmongShardsAndGatewaysAndRefillsARestoredSha
   const std::string devices = "SELECT uniqExact(node) FROM dunlin.stream_air__local";
   const int on_first = std::stoi(sql(devices)), on_second = std::stoi(servers_->sql(devices, 1));
   EXPECT_TRUE(on_first > 0 && on_second > 0 && on_first + on_second == 20);
-  // The claims follow their readings, and the backup needs them.
+  // The sink inserts cursors after their readings. The backup must contain both.
   EXPECT_SOON(servers_->sql("SELECT uniqExact(node) FROM dunlin.dunlin_cursors__local WHERE node "
                             "IN (SELECT node FROM dunlin.stream_air__local)",
                             1),

@@ -16,8 +16,8 @@ namespace {
 
 // The pause before the sink retries a server that has failed doubles within these bounds.
 constexpr std::uint32_t kProbeSecondsMin = 2, kProbeSecondsMax = 120;
-// Each shard keeps this many heartbeats of a gateway. A single one would hide a restore that comes
-// between our reading it and our writing the next.
+// Each shard keeps this many heartbeats of a gateway. With only one, the sink would miss a restore
+// between the read of a heartbeat and the write of the next.
 constexpr std::uint32_t kBeatsKept = 2;
 
 // Returns whether two values of Clock::started differ by more than their rounding.
