@@ -112,10 +112,12 @@ Result<void> MissingReadingsWatch::add_awaited(const NodeStatus& node, bool rela
   const auto has_readings = [](const LogStatus& log) { return !is_kept_whole(log.log.track); };
   if (role_ != Role::gateway && std::ranges::none_of(node.logs, has_readings)) return {};
   bool defined = false, undefined = node.turned_away.has_value();
+  bool held_up = node.turned_away.has_value();  // we cannot store what the node pushes yet
   for (const LogStatus& log : node.logs) {
     if (log.log.track != kControlTrack) continue;
     defined = defined || log.held_entries > 0;
     undefined = undefined || log.missing_entries > 0;
+    held_up = held_up || (log.head > log.proven && !log.sealed);
   }
   const bool any_stream = undefined || !defined;
   for (const LogStatus& log : node.logs) {
@@ -129,7 +131,7 @@ Result<void> MissingReadingsWatch::add_awaited(const NodeStatus& node, bool rela
   const bool heard = node.state == PeerState::up && node.live;
   const bool scheduled = node.silence_max > Duration() && is_in_touch(node) && !node.turned_away &&
                          !(heard && node.link && node.link->free);
-  if (heard && !node.turned_away && !scheduled) return {};
+  if (heard && !held_up && !scheduled) return {};
 
   Gap tail{scheduled ? Gap::Kind::scheduled
            : heard   ? Gap::Kind::behind

@@ -68,7 +68,8 @@ struct PeerRecord {
   Instant last_heard{};
   UtcMicros last_heard_utc = 0;
   UtcMicros last_live_utc = 0;  // the same, without announcements that the broker retained
-  bool live = false;            // such a message has arrived since the peer was last offline
+  bool live = false;            // see NodeStatus::live
+  Instant up_since{};
   // The groups of nodes in which we have heard the peer. Sorted and never empty.
   std::vector<CellIndex> cells = {};
   // True for a gateway that failed to forward a segment in time, so we no longer rely on it.

@@ -7,6 +7,10 @@ namespace dunlin::replication {
 
 namespace {
 
+// A push tells the end of only one log. An agent has pushed all its logs this long after it has met
+// us.
+constexpr Duration kAllLogsPushedAfter = std::chrono::seconds(10);
+
 // Returns whether the protocol allows this type of message on this class of topic.
 bool belongs_on(TopicClass topic, const Message& message) {
   if (std::holds_alternative<UnknownMessage>(message)) return true;
@@ -104,7 +108,11 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
   DUNLIN_TRY(context_.members.check(sender));
   heard(now, received, instance);
   const Peers& peers = context_.peers;
-  if (PeerRecord* const peer = context_.peers.find(sender); peer != nullptr && vector.storage) {
+  const bool names_own_logs = std::ranges::any_of(
+      vector.logs, [&](const Vector::Item& item) { return item.log.node == sender; });
+  PeerRecord* const peer = context_.peers.find(sender);
+  if (peer != nullptr && names_own_logs) peer->live = true;
+  if (peer != nullptr && vector.storage) {
     peer->report = {*vector.storage, vector.inputs.value_or(Vector::Inputs{}), now.mono,
                     vector.link};
     if (vector.link && vector.link->contact_seconds > 0) {
@@ -123,9 +131,7 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
   if (!keeps_others()) return {};
   // A direct report without logs of its sender is an answer, from a gateway whose Hello we missed.
   // If we answered it, the two of us could go on for ever.
-  const auto of_sender = [&](const Vector::Item& item) { return item.log.node == sender; };
-  if (received.topic == TopicClass::inbox && std::ranges::none_of(vector.logs, of_sender))
-    return {};
+  if (received.topic == TopicClass::inbox && !names_own_logs) return {};
   // An agent has reported its newest entries, so reply with the entries that we store. If it sent
   // the report directly to us instead of broadcasting it, it also wants a signed acknowledgement.
   // The Ack alone answers a report that asks for one.
@@ -276,9 +282,13 @@ Result<void> Replica::on_segments(const Moment& now, const Received& received,
     branch_repair_.on_segments(now, segments);
   if (!keeps_others()) return {};
   // Backlog waits in a queue of its own, so the sender's last will may have overtaken it.
-  const PeerRecord* const sender = context_.peers.find(received.topic_node);
+  PeerRecord* const sender = context_.peers.find(received.topic_node);
   if (segments.lane == Lane::live || sender == nullptr || sender->up)
     heard(now, received, instance);
+  // The agent's report may be lost, and one of version 0.1.0 sends none while it pushes.
+  if (sender != nullptr && received.topic == TopicClass::live &&
+      now.mono >= sender->up_since + kAllLogsPushedAfter)
+    sender->live = true;
   Segments fresh = segments;
   if (options_.role == Role::gateway && received.topic != TopicClass::inbox &&
       context_.peers.is_gateway(received.topic_node)) {

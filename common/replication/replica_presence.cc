@@ -166,9 +166,13 @@ bool Replica::update_peer(const Moment& now, const Received& received, const Hel
   Peers& peers = context_.peers;
   const bool fresh = !peer.up || !same_instance || !peer.speaks;
   if (!same_instance) peer.last_ack = 0;
-  peer.live = !received.retained || (peer.live && !fresh);
   if (!received.retained) peer.last_live_utc = now.utc;
   peers.update(peer, hello);
+  // A restarted agent first announces no logs, and a paced one leaves its readings out.
+  const bool names_logs =
+      hello.role == Role::gateway || (!hello.heads.empty() && peer.contact == Duration{});
+  peer.live = (names_logs && !received.retained) || (peer.live && !fresh);
+  if (fresh) peer.up_since = now.mono;
   // An ordinary agent is in one cell (group of nodes) at a time, so forget its former cell. Nodes
   // that store others' logs may be in several.
   if (!peers.keeps_others(hello.node) || !same_instance) peer.cells.clear();
@@ -215,6 +219,7 @@ Result<void> Replica::greet(const Moment& now, const Received& received, const H
   }
   if (!fresh || !context_.link_up) return result;
   if (gateway) {
+    if (!received.retained) uplink_.report_after_next_push();  // it has missed our Hello
     uplink_.push_newest(now);
   } else if (keeps) {
     // We have just learned that this agent stores other nodes' logs, so we ignored its earlier
@@ -254,8 +259,9 @@ void Replica::heard(const Moment& now, const Received& received, Nonce instance)
   }
   peer->last_heard = now.mono;
   peer->last_heard_utc = peer->last_live_utc = now.utc;
-  peer->live = true;
+  peer->live = peer->role == Role::gateway || (peer->live && peer->up);
   if (peer->up) return;
+  peer->up_since = now.mono;
   context_.peers.set_up(node);
   context_.notice(Notice::Kind::peer_up, node, peer->name);
   on_peer_up(now, node, received.cell);

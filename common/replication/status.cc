@@ -19,6 +19,8 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
   const LogState& state = log.state;
   LogStatus status{.log = id, .missing = {}, .behind_since = {}};
   status.head = log.known_head(now.mono - kClaimLifetime);
+  // No report can announce a new log, so only its first write tells how long it is.
+  if (!own && status.head == 0) status.head = log.writing().last().value_or(0);
   status.proven = state.head();
   status.proven_hash = state.head_hash();
   for (const LogState::Run& run : state.runs()) {

@@ -57,7 +57,7 @@ struct NodeStatus {
   UtcMicros last_seen = 0;  // when we last heard from the node; 0: unknown
   // The same since startup, without announcements that the broker retained, which may be outdated.
   UtcMicros last_live = 0;
-  bool live = false;  // such a message has arrived since the node was last offline
+  bool live = false;  // the node has told us where its logs end since it was last offline
   struct Protocol {
     std::uint64_t minor = 0;
     std::vector<std::string> capabilities;

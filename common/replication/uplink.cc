@@ -77,6 +77,7 @@ void Uplink::on_link_up() {
   doubtful_acks_.clear();
   progress_.clear();
   if (std::exchange(linked_, true) && options_.pushes) confirmed_ = false;
+  if (confirmed_ && own_heads().empty()) report_after_next_push();  // our Hello names no log
 }
 
 // Publishes new segments as far as the send window has room. Gateways fetch the others later.
@@ -128,6 +129,7 @@ void Uplink::push(const Moment& now, const std::vector<SegmentRecord>& segments)
   if (!loud) return;
   if (!segments.empty()) say_by_ = std::min(say_by_, reported_at_ + kVectorPeriodMax);
   expect_arrival(now);
+  if (report_follows_push_ && reads_.empty()) publish_vector(now);
 }
 
 // ---- quiet pushes and rounds ----
@@ -399,6 +401,7 @@ bool Uplink::on_read_finished(const Moment& now, const ReadFinished& finished) {
     push_bytes(now, log, *finished.segments);
   }
   if (round) end_round(now);
+  if (report_follows_push_ && reads_.empty()) publish_vector(now);
   return true;
 }
 
@@ -591,6 +594,7 @@ void Uplink::ask_again(const Moment& now, bool known) {
 
 void Uplink::confirm(const Moment& now) {
   confirmed_ = news_.confirmed = true;
+  report_follows_push_ = false;  // a Hello follows
   if (c_.schedule.paced) c_.timers[Timer::probe].reset();
   push_newest(now);
 }
@@ -695,7 +699,7 @@ std::vector<Hello::Head> Uplink::own_heads() const {
 }
 
 void Uplink::publish_vector(const Moment& now, bool wants_ack) {
-  skipped_ = wants_report_ = false;
+  skipped_ = wants_report_ = report_follows_push_ = false;
   asked_in_report_ = wants_ack;
   // Report our logs to the gateways. Until a peer has confirmed that its copy matches ours, the
   // report is empty. It then only prompts the gateways to describe their copies.

@@ -40,6 +40,8 @@ class Uplink {
   void push(const Moment& now, const std::vector<SegmentRecord>& segments);
   // Schedules a report of this node's newest entries, so that a new peer learns of them soon.
   void say_soon(const Moment& now);
+  // Makes a report follow the next push, for a gateway that does not know where our logs end.
+  void report_after_next_push() { report_follows_push_ = !c_.schedule.paced; }
   // Sends what a newly connected gateway needs first: our key, our stream definitions, and the
   // newest segment of each log.
   void push_newest(const Moment& now);
@@ -207,9 +209,10 @@ class Uplink {
   std::uint64_t pushed_bytes_ = 0;
   std::map<Token, Reading> reads_;
   std::map<LogId, Progress> progress_;
-  std::uint64_t quiet_bytes_ = 0;     // pushed quietly since we last asked for an Ack
-  Duration rhythm_{};                 // about the longest recent pause between two quiet pushes
-  bool asked_in_report_ = false;      // gateways answer our last report with an Ack and no Vector
+  std::uint64_t quiet_bytes_ = 0;  // pushed quietly since we last asked for an Ack
+  Duration rhythm_{};              // about the longest recent pause between two quiet pushes
+  bool asked_in_report_ = false;   // gateways answer our last report with an Ack and no Vector
+  bool report_follows_push_ = false;
   bool wants_report_ = false;         // with a schedule: the next round must report
   std::optional<bool> round_pushed_;  // set during a round: whether it has pushed anything
   Instant reported_at_{};

@@ -585,5 +585,35 @@ TEST_F(PaidLink, ALinkThatBreaksAllTheTimeLeavesTheReserveForAlarms) {
   EXPECT_EQ(StoredAir(gateway()).totals(), taken_);
 }
 
+// A query counts as complete for a device that is `live` and has no lag.
+TEST_F(PaidLink, AReturningAgentSeemsCompleteOnlyWithAllItsReadings) {
+  const auto entries_at = [&](SimNode& node) {
+    std::uint64_t entries = 0;
+    for (const auto& log : status_at(node).logs)
+      entries += is_kept_whole(log.log.track) ? 0 : log.held_entries;
+    return entries;
+  };
+  const auto seems_complete = [&] {
+    const auto all = gateway().replica().status(gateway().moment());
+    const auto its = std::ranges::find(all, agent().id(), &replication::NodeStatus::node);
+    return its != all.end() && its->state == PeerState::up && its->live && lag() == 0;
+  };
+  const std::int64_t on[] = {1};
+  start();
+  for (const bool agent_restarts : {false, true, false}) {
+    cluster_->crash(Cluster::kGateway);
+    agent().sample({"alarm", {{"on", FieldType::int64, ""}}}, on);
+    measure(1min, 3min);
+    const std::uint64_t written = entries_at(agent());
+    if (agent_restarts) cluster_->crash_for(cluster_->first_agent(), 2s);
+    cluster_->start(Cluster::kGateway);
+    for (Duration waited{}; !seems_complete() && waited < 8s; waited += 500us)
+      cluster_->run_for(500us);
+    EXPECT_TRUE(seems_complete()) << agent_restarts;
+    EXPECT_EQ(entries_at(gateway()), written) << agent_restarts;
+    cluster_->run_for(1min);
+  }
+}
+
 }  // namespace
 }  // namespace dunlin::simulation

@@ -59,6 +59,13 @@ TEST_F(AnswerCompleteness, MissingEntriesLieBetweenTheirNeighbours) {
   EXPECT_EQ(between(5, 6)["complete"], true);
 }
 
+TEST_F(AnswerCompleteness, ReadingsMayWaitForTheirDefinitions) {
+  device().logs[0].proven = 2;
+  device().logs[0].head = 3;
+  EXPECT_EQ(between(0, 60)["behind"], 1);
+  EXPECT_EQ(between(0, 20)["complete"], true);
+}
+
 TEST_F(AnswerCompleteness, ARetainedAnnouncementProvesNothing) {
   device().live = false;
   EXPECT_EQ(between(0, 60)["silent"], 1);
