@@ -22,6 +22,8 @@ class CompletenessCheck {
   // Asks the node about a question. While waits(), asks again until no more readings can arrive or
   // the time is up.
   Result<void> ask(const query::Touched& question);
+  // Runs a query on the files, which returns what it has read, and asks the node about that.
+  Result<void> ask_around(const std::function<Result<query::Touched>()>& run);
   // Takes the member `completeness` of a node's answer, which may be null.
   void take(const nlohmann::json& completeness);
   // Returns the question that such a member is about.
@@ -33,6 +35,7 @@ class CompletenessCheck {
  private:
   // Returns whether the node may store readings of other nodes, as far as its files tell.
   Result<bool> has_peers() const;
+  Result<nlohmann::json> ask_once(const query::Touched& question) const;
 
   const NodeArguments& args_;
   std::string note_;

@@ -20,6 +20,29 @@ bool becomes_complete(const Member& gateway) {
   return eventually([&] { return gateway.get_json("/v1/completeness")["complete"] == true; });
 }
 
+TEST(Completeness, NamesAnAgentThatCatchesUpDuringAQuery) {
+  DUNLIN_FLEET(fleet);
+  Member &gateway = fleet.add_gateway(), &pond = fleet.add_agent("pond");
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(pond.say("air t=1i\n") && eventually([&] { return gateway.readings() == 1; }));
+  pond.stop();
+  ASSERT_TRUE(eventually([&] { return gateway.get_json("/v1/completeness")["silent"] == 1; }));
+
+  // The output is larger than the pipe, so the query lasts until we read on.
+  const std::string command = test::built_program("dunlin") + " sql -o csv --data-dir " +
+                              gateway.data_dir() +
+                              " 'SELECT t, hex(zeroblob(200000)) FROM air' 2>&1";
+  std::FILE* const pipe = ::popen(command.c_str(), "r");
+  ASSERT_TRUE(pipe != nullptr && std::fgetc(pipe) == 't');
+  EXPECT_TRUE(pond.start().ok() && becomes_complete(gateway));
+  std::string rest;
+  for (int c = 0; (c = std::fgetc(pipe)) != EOF;) {
+    if (c != '0') rest += static_cast<char>(c);
+  }
+  EXPECT_EQ(::pclose(pipe), 0);
+  EXPECT_THAT(rest, HasSubstr("Note: pond caught up while the query ran"));
+}
+
 TEST(Completeness, NamesAStoppedAgentAndWaitsForIt) {
   DUNLIN_FLEET(fleet);
   const test::Desk desk(fleet);
