@@ -206,7 +206,8 @@ TEST(Inputs, HostAndThermalReadTheMachine) {
   EXPECT_GT(errors(a, "thermal"), 0);
   ASSERT_EQ(a.stop(), 0);
   DUNLIN_ASSERT_OK(a.start());
-  EXPECT_GT(fleet.gateway().get_json("/v1/nodes")["nodes"].size(), 1u);
+  EXPECT_TRUE(
+      test::eventually([&] { return fleet.gateway().get_json("/v1/nodes")["nodes"].size() > 1; }));
 }
 
 }  // namespace
