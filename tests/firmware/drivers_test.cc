@@ -86,6 +86,31 @@ TEST_P(Drivers, AgentReadsConnectedDevices) {
   EXPECT_EQ(gateway_->sql_integer("SELECT count(*) FROM stream_ports WHERE open <> 0"), 0);
 }
 
+// The names of sockets differ between machines, so the device itself lists where its names lead.
+TEST_P(Drivers, EqualAdaptersHaveOnlyTheNamesOfTheirSockets) {
+  settings_ = R"toml(
+[[input]]
+type = "exec"
+command = ["/bin/sh", "-c", '''
+count() { n=0; for each; do [ ! -c "$each" ] || n=$((n + 1)); done; echo $n; }
+cd /dev/serial
+echo "{\"ids\": $(count by-id/*), \"paths\": $(count by-path/*pci-0000:00:09.0-usb-0:[12]:1.0-port0)}"
+''']
+interval = "1s"
+stream = "names"
+format = "json"
+)toml";
+  const Pty left, right;
+  ASSERT_TRUE(build_image({"--bundle", bundle("device")}));
+  DUNLIN_ASSERT_OK(machine_->start({"--", "-device", "qemu-xhci,addr=9", "-chardev",
+                                    "serial,id=left,path=" + left.path(), "-device",
+                                    "usb-serial,chardev=left,serial=0,port=1", "-chardev",
+                                    "serial,id=right,path=" + right.path(), "-device",
+                                    "usb-serial,chardev=right,serial=0,port=2"}));
+  EXPECT_TRUE(reads("names", "paths = 2 AND ids", 0));
+  EXPECT_TRUE(machine_->console().find("several adapters are") != std::string::npos) << explain();
+}
+
 INSTANTIATE_TEST_SUITE_P(Profiles, Drivers,
                          ::testing::Values("qemu-arm64", "qemu-armhf", "x86_64-pc"),
                          [](const auto& each) {
