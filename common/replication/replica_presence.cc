@@ -218,8 +218,8 @@ Result<void> Replica::greet(const Moment& now, const Received& received, const H
     }
   }
   if (!fresh || !context_.link_up) return result;
+  if (keeps && !received.retained) uplink_.report_after_next_push();  // it has missed our Hello
   if (gateway) {
-    if (!received.retained) uplink_.report_after_next_push();  // it has missed our Hello
     uplink_.push_newest(now);
   } else if (keeps) {
     // We have just learned that this agent stores other nodes' logs, so we ignored its earlier
@@ -259,7 +259,7 @@ void Replica::heard(const Moment& now, const Received& received, Nonce instance)
   }
   peer->last_heard = now.mono;
   peer->last_heard_utc = peer->last_live_utc = now.utc;
-  peer->live = peer->role == Role::gateway || (peer->live && peer->up);
+  peer->live = peer->role == Role::gateway || (peer->live && peer->up && peer->nonce == instance);
   if (peer->up) return;
   peer->up_since = now.mono;
   context_.peers.set_up(node);
