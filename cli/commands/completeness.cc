@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <cstdio>
+#include <future>
 
 #include "common/base/data_files.h"
 #include "common/base/units.h"
@@ -17,25 +18,8 @@ namespace {
 
 // By default, an agent sends a reading within five seconds.
 constexpr Duration kInTransit = std::chrono::seconds(10);
-
-// Returns the name of a device whose readings the question wants, and that only the first of two
-// answers about the whole fleet awaits.
-std::optional<std::string> caught_up(const nlohmann::json& before, const nlohmann::json& after,
-                                     const query::Touched& question) {
-  const auto is_awaited = [](const nlohmann::json& gap) {
-    return gap.at("kind") == "behind" || gap.at("kind") == "silent";
-  };
-  for (const nlohmann::json& gap : before.at("gaps")) {
-    const std::string node = gap.at("node"), name = gap.at("name");
-    const bool wanted = (question.devices.has(node) || question.devices.has(name)) &&
-                        (gap.at("after_us").is_null() || gap.at("after_us") < question.time_max);
-    const auto remains = [&](const nlohmann::json& later) {
-      return is_awaited(later) && later.at("node") == node;
-    };
-    if (is_awaited(gap) && wanted && std::ranges::none_of(after.at("gaps"), remains)) return name;
-  }
-  return std::nullopt;
-}
+// The files can answer a query even while the node hangs.
+constexpr Duration kSnapshotTimeout = std::chrono::seconds(5);
 
 }  // namespace
 
@@ -70,9 +54,21 @@ Result<bool> CompletenessCheck::has_peers() const {
   return nodes > 1 || (gateway && ::access(args_.node.socket().c_str(), W_OK) == 0);
 }
 
-Result<nlohmann::json> CompletenessCheck::ask_once(const query::Touched& question) const {
-  DUNLIN_ASSIGN(const auto node, open_node(args_.node));
-  return node->ask(completeness_target(question));
+Result<void> CompletenessCheck::take_snapshot() {
+  DUNLIN_ASSIGN(const bool peers, has_peers());
+  const Result<std::shared_ptr<NodeClient>> node = open_node(args_.node);
+  snapshot_ = "&snapshot=none";  // if the node answers only later, it says that it cannot tell
+  if (!peers || !node.ok()) return {};
+  std::stop_source stop;
+  auto asked = std::async(std::launch::async, [&] {
+    return (*node)->send(
+        {.method = "GET", .target = "/v1/completeness/snapshot", .stop = stop.get_token()});
+  });
+  if (asked.wait_for(kSnapshotTimeout) == std::future_status::timeout) stop.request_stop();
+  const Result<client::Answer> answer = asked.get();
+  const auto body = nlohmann::json::parse(answer.ok() ? answer->body : "", nullptr, false);
+  if (body.is_object()) snapshot_ = "&snapshot=" + client::escaped(body.value("snapshot", "none"));
+  return {};
 }
 
 Result<void> CompletenessCheck::ask(const query::Touched& question) {
@@ -84,7 +80,9 @@ Result<void> CompletenessCheck::ask(const query::Touched& question) {
       question.time_max <= utc_now() ? question.time_max + kInTransit.count() : 0;
   for (Duration pause = std::chrono::milliseconds(100);; pause += pause / 2) {
     const bool early = utc_now() < settled;
-    const Result<nlohmann::json> answer = ask_once(question);
+    const Result<std::shared_ptr<NodeClient>> node = open_node(args_.node);
+    const Result<nlohmann::json> answer =
+        node.ok() ? (*node)->ask(completeness_target(question) + snapshot_) : node.error();
     if (answer.ok()) {
       take(*answer);
     } else if (waits() && answer.error().reason != client::kNotRunning &&
@@ -104,23 +102,6 @@ Result<void> CompletenessCheck::ask(const query::Touched& question) {
     pause = std::min<Duration>(pause, std::chrono::seconds(5));
     std::this_thread::sleep_for(std::min(pause, left));
   }
-}
-
-// The question is known only afterwards, when the node may have readings that the query has not
-// seen.
-Result<void> CompletenessCheck::ask_around(const std::function<Result<query::Touched>()>& run) {
-  DUNLIN_ASSIGN(const bool peers, has_peers());
-  query::Touched all;
-  all.add({{}, {}, std::numeric_limits<UtcMicros>::min(), std::numeric_limits<UtcMicros>::max()});
-  const Result<nlohmann::json> before = peers ? ask_once(all) : Error{Errc::not_found, "no peers"};
-  DUNLIN_ASSIGN(const query::Touched question, run());
-  DUNLIN_TRY(ask(question));
-  if (question.empty() || !before.ok() || before->at("gaps").empty()) return {};
-  const Result<nlohmann::json> after = ask_once(all);
-  if (const auto name = after.ok() ? caught_up(*before, *after, question) : std::nullopt)
-    note_ += (note_.empty() ? "" : " ") + *name +
-             " caught up while the query ran, so the answer may lack its readings.";
-  return {};
 }
 
 void CompletenessCheck::take(const nlohmann::json& completeness) {

@@ -19,11 +19,12 @@ class CompletenessCheck {
   explicit CompletenessCheck(const NodeArguments& args) : args_(args) {}
 
   bool waits() const { return !args_.wait_complete.empty(); }
+  // Makes ask() describe this moment. Call it before a query whose question is known only
+  // afterwards.
+  Result<void> take_snapshot();
   // Asks the node about a question. While waits(), asks again until no more readings can arrive or
   // the time is up.
   Result<void> ask(const query::Touched& question);
-  // Runs a query on the files, which returns what it has read, and asks the node about that.
-  Result<void> ask_around(const std::function<Result<query::Touched>()>& run);
   // Takes the member `completeness` of a node's answer, which may be null.
   void take(const nlohmann::json& completeness);
   // Returns the question that such a member is about.
@@ -35,9 +36,9 @@ class CompletenessCheck {
  private:
   // Returns whether the node may store readings of other nodes, as far as its files tell.
   Result<bool> has_peers() const;
-  Result<nlohmann::json> ask_once(const query::Touched& question) const;
 
   const NodeArguments& args_;
+  std::string snapshot_;  // a parameter for the request, or ""
   std::string note_;
   bool gave_up_ = false;
 };

@@ -62,13 +62,11 @@ Result<int> query_files(const NodeArguments& args, const std::string& sql) {
     NoRows ignored;
     DUNLIN_TRY(reader.stream_rows(sql, {}, ignored, std::chrono::minutes(10)));
     DUNLIN_TRY(check.ask(reader.touched()));
-    DUNLIN_TRY(daemon::print_query(reader, database, sql, args.format));
-    return check.finish();
+  } else {
+    DUNLIN_TRY(check.take_snapshot());
   }
-  DUNLIN_TRY(check.ask_around([&]() -> Result<query::Touched> {
-    DUNLIN_TRY(daemon::print_query(reader, database, sql, args.format));
-    return reader.touched();
-  }));
+  DUNLIN_TRY(daemon::print_query(reader, database, sql, args.format));
+  if (!check.waits()) DUNLIN_TRY(check.ask(reader.touched()));
   return check.finish();
 }
 

@@ -254,6 +254,7 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
                     }});
   get("/v1/series", std::bind_front(&Queries::series, queries));
   get("/v1/completeness", std::bind_front(&Queries::completeness, queries));
+  get("/v1/completeness/snapshot", std::bind_front(&Queries::completeness_snapshot, queries));
   get("/v1/fields", std::bind_front(&Queries::fields, queries));
   routes.push_back(
       {"POST", "/v1/quarantine", Permission::write, [queries, &log_path](const Request& request) {

@@ -84,6 +84,30 @@ std::shared_ptr<const MissingReadings> MissingReadingsWatch::get() {
   return state_;
 }
 
+std::string MissingReadingsWatch::take_snapshot() {
+  constexpr std::size_t kSnapshotsMax = 8;
+  std::shared_ptr<const MissingReadings> state = get();
+  const std::lock_guard lock(mutex_);
+  if (snapshots_.empty() || *snapshots_.back().second != *state)
+    snapshots_.emplace_back(
+        std::to_string(std::chrono::steady_clock::now().time_since_epoch().count()),
+        std::move(state));
+  if (snapshots_.size() > kSnapshotsMax) snapshots_.pop_front();
+  return snapshots_.back().first;
+}
+
+std::shared_ptr<const MissingReadings> MissingReadingsWatch::snapshot(const std::string& id) {
+  {
+    const std::lock_guard lock(mutex_);
+    for (const auto& [its_id, state] : snapshots_) {
+      if (its_id == id) return state;
+    }
+  }
+  const auto state = std::make_shared<MissingReadings>(*get());
+  state->doubt = "The node does not know which readings it lacked when the query began.";
+  return state;
+}
+
 Result<void> MissingReadingsWatch::add_gaps(const node::NodeReport& report,
                                             std::vector<Gap>& gaps) {
   const bool relayed = hears_other_gateway(report);

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <deque>
 #include <limits>
 #include <map>
 #include <memory>
@@ -30,9 +31,11 @@ struct MissingReadings {
     UtcMicros after = kEver, before = kOpen;
     std::uint64_t readings = 0;  // only if they are `lost`
     bool any_stream = false;     // we do not know all the streams of the device yet
+    bool operator==(const Gap&) const = default;
   };
   std::vector<Gap> gaps;  // sorted by kind, and then by `after`
   std::string doubt;      // a sentence on why there may be further gaps; "" if there is no reason
+  bool operator==(const MissingReadings&) const = default;
 };
 
 // Finds the missing readings from the version vectors, the presence of peers, and the Lost records.
@@ -47,6 +50,10 @@ class MissingReadingsWatch {
   // that the state does not list. This may wait for the node's loop. It reuses a state for twenty
   // times as long as it took to compute, so that a large fleet does not slow each query down.
   std::shared_ptr<const MissingReadings> get();
+  // Keeps the state of get(), and returns its id. Only the last eight different states stay.
+  std::string take_snapshot();
+  // Returns that state. If it is gone, returns the present one with a doubt.
+  std::shared_ptr<const MissingReadings> snapshot(const std::string& id);
 
  private:
   using Gap = MissingReadings::Gap;
@@ -69,6 +76,7 @@ class MissingReadingsWatch {
   const Role role_;
   std::mutex mutex_;
   std::shared_ptr<const MissingReadings> state_;
+  std::deque<std::pair<std::string, std::shared_ptr<const MissingReadings>>> snapshots_;
   Instant expires_{};
   const Instant started_ = steady_now();
   std::optional<storage::Connection> db_;  // open only while get() runs

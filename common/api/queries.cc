@@ -36,9 +36,11 @@ http::Response Queries::completeness(const http::Request& request) {
   const Result<query::Touched> question = touched_of(request);
   if (!question.ok()) return http::problem(question.error());
   return pool_.submit(
-      QueryPool::Kind::chart, [this, asked = *question](query::Reader& reader, http::Deferred& out,
-                                                        const std::stop_token&) {
-        const AssessAnswer assess = begin_assessment(reader, true);
+      QueryPool::Kind::chart,
+      [this, asked = *question, id = request.parameter("snapshot")](
+          query::Reader& reader, http::Deferred& out, const std::stop_token&) {
+        auto missing = std::make_shared<const MissingReadings>();
+        if (missing_) missing = id ? missing_->snapshot(*id) : missing_->get();
         const Result<void> current =
             reader.scan(query::QueryLimits().time_max, [&](query::SamplesContext& context) {
               context.touched = asked;
@@ -46,8 +48,12 @@ http::Response Queries::completeness(const http::Request& request) {
             });
         if (!current.ok()) return out.fail(http::problem(current.error()));
         out.begin({});
-        out.end(assess()->to_json() + "\n");
+        out.end(Completeness(*missing, reader.catalog(), reader.touched()).to_json() + "\n");
       });
+}
+
+http::Response Queries::completeness_snapshot(const http::Request&) {
+  return {.body = R"({"snapshot":")" + (missing_ ? missing_->take_snapshot() : "") + "\"}\n"};
 }
 
 http::Response Queries::answer(Ask ask, QueryPool::Kind kind) {

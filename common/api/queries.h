@@ -34,6 +34,7 @@ class Queries {
   http::Response series(const http::Request& request);
   http::Response fields(const http::Request& request);
   http::Response completeness(const http::Request& request);
+  http::Response completeness_snapshot(const http::Request& request);
   // Makes answers say how complete they are. Call it before the first request.
   void watch_completeness(node::NodeView& node, Role role) { missing_.emplace(node, path_, role); }
   // Call it right before a query, on the query's thread. With `always`, the function also assesses

@@ -128,10 +128,23 @@ paths:
         - {name: device, in: query, description: Names or ids., schema: {$ref: "#/components/schemas/Texts"}}
         - $ref: "#/components/parameters/from"
         - {name: to, in: query, schema: {$ref: "#/components/schemas/Time"}}
+        - {name: snapshot, in: query, description: Asks about an earlier moment., schema: {type: string}}
       responses:
         "200":
           description: The state of the selected readings.
           content: {application/json: {schema: {$ref: "#/components/schemas/Completeness"}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/completeness/snapshot:
+    get:
+      operationId: getCompletenessSnapshot
+      tags: [readings]
+      summary: Names the present moment for a later question about completeness.
+      responses:
+        "200":
+          description: The id of the snapshot.
+          content:
+            application/json:
+              schema: {type: object, required: [snapshot], properties: {snapshot: {type: string}}}
         default: {$ref: "#/components/responses/Problem"}
   /v1/corrections:
     get:

@@ -31,7 +31,8 @@ TEST(Completeness, NamesAnAgentThatCatchesUpDuringAQuery) {
   // The output is larger than the pipe, so the query lasts until we read on.
   const std::string command = test::built_program("dunlin") + " sql -o csv --data-dir " +
                               gateway.data_dir() +
-                              " 'SELECT t, hex(zeroblob(200000)) FROM air' 2>&1";
+                              " 'WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 4000)"
+                              " SELECT t, hex(zeroblob(50)) FROM air, n' 2>&1";
   std::FILE* const pipe = ::popen(command.c_str(), "r");
   ASSERT_TRUE(pipe != nullptr && std::fgetc(pipe) == 't');
   EXPECT_TRUE(pond.start().ok() && becomes_complete(gateway));
@@ -40,7 +41,13 @@ TEST(Completeness, NamesAnAgentThatCatchesUpDuringAQuery) {
     if (c != '0') rest += static_cast<char>(c);
   }
   EXPECT_EQ(::pclose(pipe), 0);
-  EXPECT_THAT(rest, HasSubstr("Note: pond caught up while the query ran"));
+  EXPECT_THAT(rest, HasSubstr("pond is silent"));
+  EXPECT_EQ(gateway.get_json("/v1/completeness?snapshot=none")["complete"], false);
+
+  // A node that hangs does not keep its files from answering.
+  gateway.process().kill(SIGSTOP);
+  EXPECT_EQ(gateway.dunlin({"sql", "-o", "csv", "SELECT 1 AS n"}).text, "n\r\n1\r\n");
+  gateway.process().kill(SIGCONT);
 }
 
 TEST(Completeness, NamesAStoppedAgentAndWaitsForIt) {
