@@ -152,7 +152,7 @@ TEST_F(ClickHouseSink, NoticesARestoreRightBeforeItsHeartbeat) {
   for (const char* statement :
        {"CREATE TABLE dunlin.newest ENGINE = Memory AS SELECT * FROM dunlin.dunlin_feeders__local "
         "ORDER BY serial DESC LIMIT 1",
-        "TRUNCATE TABLE dunlin.dunlin_feeders__local",
+        "ALTER TABLE dunlin.dunlin_feeders__local DROP PARTITION ID 'all'",
         "INSERT INTO dunlin.dunlin_feeders__local SELECT * FROM dunlin.newest"})
     ASSERT_EQ(servers_->sql(statement, 1), "");
   DUNLIN_ASSERT_OK(gateway_->start());

@@ -163,7 +163,12 @@ Result<void> ClickHouseServers::backup_shard(std::size_t server) {
 
 Result<void> ClickHouseServers::restore_shard(std::size_t server) {
   for (const std::string table : kShardTables) {
-    DUNLIN_TRY(run("TRUNCATE TABLE dunlin." + table, server));
+    // In ClickHouse 18.16, TRUNCATE of a busy replicated table can hang.
+    std::istringstream partitions(sql(
+        "SELECT DISTINCT partition_id FROM system.parts WHERE active AND table = '" + table + "'",
+        server));
+    for (std::string id; partitions >> id;)
+      DUNLIN_TRY(run("ALTER TABLE dunlin." + table + " DROP PARTITION ID '" + id + "'", server));
     const std::string place = "data/dunlin/" + table + "/";
     for (const auto& part :
          std::filesystem::directory_iterator(data(server) + "shadow/backup/" + place)) {
