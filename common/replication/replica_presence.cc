@@ -218,7 +218,7 @@ Result<void> Replica::greet(const Moment& now, const Received& received, const H
     }
   }
   if (!fresh || !context_.link_up) return result;
-  if (keeps && !received.retained) uplink_.report_after_next_push();  // it has missed our Hello
+  if (gateway && !received.retained) uplink_.report_after_next_push();  // it has missed our Hello
   if (gateway) {
     uplink_.push_newest(now);
   } else if (keeps) {

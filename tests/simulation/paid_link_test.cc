@@ -585,7 +585,21 @@ TEST_F(PaidLink, ALinkThatBreaksAllTheTimeLeavesTheReserveForAlarms) {
   EXPECT_EQ(StoredAir(gateway()).totals(), taken_);
 }
 
-// A query counts as complete for a device that is `live` and has no lag.
+// The agent also repeats its Hello, but only after a random delay of up to two seconds.
+TEST_F(PaidLink, ABusyAgentReportsItsHeadsToARestartedGateway) {
+  options_.origin.tracks.front().flush_readings = 1;
+  start();
+  for (int restart = 0; restart < 8; ++restart) {
+    cluster_->run_for(5s);
+    cluster_->crash(Cluster::kGateway);
+    cluster_->run_for(5s);
+    cluster_->start(Cluster::kGateway);
+    measure(50ms, 600ms);
+    EXPECT_TRUE(status_at(gateway()).live) << restart;
+  }
+}
+
+// A gateway calls an answer complete if the agent has reported its heads and no entry is missing.
 TEST_F(PaidLink, AReturningAgentSeemsCompleteOnlyWithAllItsReadings) {
   const auto entries_at = [&](SimNode& node) {
     std::uint64_t entries = 0;

@@ -38,8 +38,7 @@ TEST(Gossip, EntryReachesAllMirrorsAfterALostPush) {
   EXPECT_GT(run.idle.bytes_down, run.idle.bytes_up);
   ASSERT_TRUE(run.meeting.has_value());
   EXPECT_GE(run.meeting->seconds, 1.0);
-  // The mirrors may agree before each of them has sent a Digest.
-  EXPECT_THAT(run.meeting->digests, AllOf(testing::Gt(0.0), Le(8 * 8.0)));
+  EXPECT_THAT(run.meeting->digests, AllOf(Ge(1.0), Le(8 * 8.0)));
   EXPECT_GT(run.meeting->messages, run.meeting->digests);
 }
 
