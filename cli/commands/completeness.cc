@@ -18,7 +18,7 @@ namespace {
 
 // By default, an agent sends a reading within five seconds.
 constexpr Duration kInTransit = std::chrono::seconds(10);
-// The files can answer a query even while the node hangs.
+// A local query reads the database files, so a hanging node must not block it.
 constexpr Duration kSnapshotTimeout = std::chrono::seconds(5);
 
 }  // namespace
@@ -57,7 +57,7 @@ Result<bool> CompletenessCheck::has_peers() const {
 Result<void> CompletenessCheck::take_snapshot() {
   DUNLIN_ASSIGN(const bool peers, has_peers());
   const Result<std::shared_ptr<NodeClient>> node = open_node(args_.node);
-  snapshot_ = "&snapshot=none";  // if the node answers only later, it says that it cannot tell
+  snapshot_ = "&snapshot=none";  // the node treats an unknown snapshot as incomplete
   if (!peers || !node.ok()) return {};
   std::stop_source stop;
   auto asked = std::async(std::launch::async, [&] {

@@ -50,9 +50,9 @@ class MissingReadingsWatch {
   // that the state does not list. This may wait for the node's loop. It reuses a state for twenty
   // times as long as it took to compute, so that a large fleet does not slow each query down.
   std::shared_ptr<const MissingReadings> get();
-  // Keeps the state of get(), and returns its id. Only the last eight different states stay.
+  // Saves the result of get() as a snapshot, and returns its id. Keeps eight distinct snapshots.
   std::string take_snapshot();
-  // Returns that state. If it is gone, returns the present one with a doubt.
+  // Returns a snapshot. For an unknown id, returns the current state with `doubt` set.
   std::shared_ptr<const MissingReadings> snapshot(const std::string& id);
 
  private:

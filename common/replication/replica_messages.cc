@@ -7,8 +7,8 @@ namespace dunlin::replication {
 
 namespace {
 
-// A push tells the end of only one log. An agent has pushed all its logs this long after it has met
-// us.
+// A push carries the head of only one log. We assume that an agent has pushed all its logs once it
+// has been online for this long.
 constexpr Duration kAllLogsPushedAfter = std::chrono::seconds(10);
 
 // Returns whether the protocol allows this type of message on this class of topic.
@@ -285,7 +285,7 @@ Result<void> Replica::on_segments(const Moment& now, const Received& received,
   PeerRecord* const sender = context_.peers.find(received.topic_node);
   if (segments.lane == Lane::live || sender == nullptr || sender->up)
     heard(now, received, instance);
-  // The agent's report may be lost, and one of version 0.1.0 sends none while it pushes.
+  // The broker may have dropped the Hello and the Vector with the agent's heads.
   if (sender != nullptr && received.topic == TopicClass::live &&
       now.mono >= sender->up_since + kAllLogsPushedAfter)
     sender->live = true;

@@ -19,7 +19,7 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
   const LogState& state = log.state;
   LogStatus status{.log = id, .missing = {}, .behind_since = {}};
   status.head = log.known_head(now.mono - kClaimLifetime);
-  // No report can announce a new log, so only its first write tells how long it is.
+  // We ignore unknown logs in a Vector, so take the head of a new log from its pending write.
   if (!own && status.head == 0) status.head = log.writing().last().value_or(0);
   status.proven = state.head();
   status.proven_hash = state.head_hash();

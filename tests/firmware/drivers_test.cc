@@ -86,7 +86,7 @@ TEST_P(Drivers, AgentReadsConnectedDevices) {
   EXPECT_EQ(gateway_->sql_integer("SELECT count(*) FROM stream_ports WHERE open <> 0"), 0);
 }
 
-// The names of sockets differ between machines, so the device itself lists where its names lead.
+// The prefix in by-path differs between machines, so a script on the device counts the symlinks.
 TEST_P(Drivers, EqualAdaptersHaveOnlyTheNamesOfTheirSockets) {
   settings_ = R"toml(
 [[input]]
