@@ -47,15 +47,28 @@ httplib::Client client_of(const std::string& gateway, const std::string& member 
                          member.empty() ? member : security::key_file(member));
   client.set_connection_timeout(10);
   client.set_read_timeout(20);
+  // Nagle's algorithm would delay the body by a round trip, and the gateway waits only 2 s for it.
+  client.set_tcp_nodelay(true);
   if (SSL_CTX* const tls = client.ssl_context(); tls != nullptr)
     DUNLIN_CHECK(SSL_CTX_set_min_proto_version(tls, TLS1_2_VERSION) == 1);
   return client;
 }
 
 Error unreached(const std::string& gateway, const httplib::Result& answer) {
-  if (answer.error() == httplib::Error::SSLServerVerification)
-    return {Errc::untrusted, gateway + " is no gateway of this fleet with that host name"};
-  return {Errc::io, gateway + ": " + httplib::to_string(answer.error())};
+  switch (answer.error()) {
+    case httplib::Error::SSLServerVerification:
+      return {Errc::untrusted, gateway + " is no gateway of this fleet with that host name"};
+    case httplib::Error::Connection:
+    case httplib::Error::ConnectionTimeout:
+      return {Errc::io, "cannot connect to " + gateway};
+    case httplib::Error::SSLConnection:
+      return {Errc::io, "the TLS handshake with " + gateway + " failed"};
+    case httplib::Error::Read:
+    case httplib::Error::Write:
+      return {Errc::io, gateway + " closed the connection, or did not answer in time"};
+    default:
+      return {Errc::io, gateway + ": " + httplib::to_string(answer.error())};
+  }
 }
 
 // Fetches the authority's certificate and checks that it is self-signed with the expected key.

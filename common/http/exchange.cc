@@ -69,7 +69,7 @@ Exchange::Exchange(FileDescriptor fd, std::string address, const ServerOptions& 
       wake_(std::move(wake)),
       connection_(std::move(fd)),
       address_(std::move(address)) {
-  enter(Phase::handshake, std::min(options_.head_timeout, kStrangerTimeout));
+  enter(Phase::handshake, options_.handshake_timeout);
   if (options_.tls == nullptr) await_request();
 }
 

@@ -19,6 +19,8 @@ namespace dunlin::http {
 struct ServerOptions {
   std::size_t threads = 4;  // number of threads that run handlers, 1 to 8
   std::size_t body_bytes_max = 1 << 20;
+  // A TLS handshake takes up to two round trips, and one takes seconds on NB-IoT or a satellite.
+  std::chrono::milliseconds handshake_timeout{20'000};
   // Time limit for the request line and the headers, counted from their first byte.
   std::chrono::milliseconds head_timeout{5'000};
   std::chrono::milliseconds body_timeout{10'000};   // time limit for the whole body
@@ -44,9 +46,9 @@ struct ServerOptions {
 // are shared fairly among client addresses. Each phase of a connection has a deadline.
 //
 // Accepts 128 connections. Beyond that, the address with the most connections loses its oldest one.
-// Over TLS, a client without a certificate may send 16 KiB and has 2 s each for handshake, head and
-// body, except in an upload that the guard has admitted. Every error is a problem+json. No ranges
-// or multipart.
+// Over TLS, a client without a certificate may send 16 KiB and has 2 s each for head and body,
+// except in an upload that the guard has admitted. Every error is a problem+json. No ranges or
+// multipart.
 //
 //   Server server;
 //   server.route("GET", "/healthz", [](const Request&) { return Response{.body = "{}"}; });

@@ -133,6 +133,8 @@ TEST_F(Enrolment, DeviceTrustsOnlyTheAuthorityOfItsToken) {
     EXPECT_EQ(enrol(folder_.write("bad.token", text), data("late")), 1) << text;
     EXPECT_FALSE(std::filesystem::exists(data("late") + "/node.crt"));
   }
+  EXPECT_NE(read_file(said()).find("cannot connect to https://"), std::string::npos)
+      << read_file(said());
   EXPECT_EQ(enrol(folder_.write("good.token", token), data("late")), 0) << read_file(said());
 }
 

@@ -165,7 +165,7 @@ TEST_F(TlsTest, ShowsANewCertificateWithoutARestart) {
 
 TEST_F(TlsTest, AClientWithoutAHandshakeBlocksNobody) {
   server_->stop();
-  start({.threads = 1, .head_timeout = milliseconds(300)});
+  start({.threads = 1, .handshake_timeout = milliseconds(300)});
   httplib::Client plain("localhost", port_);
   EXPECT_FALSE(plain.Get("/who"));
   // These clients connect and send nothing.
@@ -181,9 +181,16 @@ TEST_F(TlsTest, AClientWithoutAHandshakeBlocksNobody) {
   }
 }
 
+TEST_F(TlsTest, WaitsForTheHandshakeOfASlowLink) {
+  constexpr int kRoundTripMs = 2500;
+  pollfd slow{connected(), POLLIN, 0};
+  EXPECT_EQ(::poll(&slow, 1, kRoundTripMs), 0) << "the server has closed the connection";
+  ::close(slow.fd);
+}
+
 TEST_F(TlsTest, AByteOfAHandshakeNowAndThenHoldsNobodyUp) {
   server_->stop();
-  start({.threads = 2, .head_timeout = milliseconds(100)});
+  start({.threads = 2, .handshake_timeout = milliseconds(100)});
   std::vector<int> sockets;
   for (int i = 0; i < 6; ++i) sockets.push_back(connected());
   std::atomic<bool> done{false};
