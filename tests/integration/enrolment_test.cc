@@ -1,6 +1,9 @@
 // A device generates a key and exchanges a token for a certificate, through a gateway that need not
 // be trusted. Later it renews the certificate. Uses real programs and a real mosquitto.
+#include <gmock/gmock.h>
+
 #include <nlohmann/json.hpp>
+#include <sstream>
 
 #include "common/security/bundle.h"
 #include "common/security/token.h"
@@ -104,6 +107,23 @@ TEST_F(Enrolment, ATokenIsAllThatADeviceNeeds) {
   const std::size_t told = issuers.find("event=security");
   ASSERT_NE(told, std::string::npos);
   EXPECT_EQ(issuers.find("event=security", told + 1), std::string::npos) << issuers;
+}
+
+TEST_F(Enrolment, AListGivesEachDeviceItsOwnToken) {
+  const std::string tokens = folder_.file("tokens.csv");
+  ASSERT_EQ(run({"fleet", "token", "--list", folder_.write("list.csv", "pond\nshed,south\n"),
+                 "--cell", "north", "--gateway", gateway_, "--dir", fleet_},
+                tokens),
+            0);
+  std::istringstream lines(read_file(tokens));
+  for (const auto& [name, cell] : {std::pair{"pond", "north"}, {"shed", "south"}}) {
+    std::string named, token;
+    std::getline(std::getline(lines, named, ','), token);
+    EXPECT_EQ(named, name);
+    ASSERT_EQ(enrol(folder_.write("token", token), data(name)), 0) << read_file(said());
+    ASSERT_EQ(run({"device", "list", "--dir", fleet_}, said()), 0);
+    EXPECT_THAT(read_file(said()), testing::ContainsRegex(name + std::string("[^\n]*") + cell));
+  }
 }
 
 // The device's clock shows 1970, so its certificates must be valid from 1970.
