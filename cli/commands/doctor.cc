@@ -160,8 +160,9 @@ class Examination {
       return say("broker", "warning", "The node is still connecting.", "Check again in a minute.");
     // Do not test the broker while the node runs: a second connection with the node's certificate
     // would disconnect it.
-    if (!config_ || !stopped_)
-      return say("broker", "skipped", "This check needs a valid configuration.");
+    if (config_ && !stopped_)
+      return say("broker", "skipped", "This check needs a node that answers or is stopped.");
+    if (!config_) return say("broker", "skipped", "This check needs a valid configuration.");
     TransportOptions how = config_->database.transport;
     how.url = config_->database.broker_url;
     if (config_->bundle) how.ca_file = how.cert_file = how.key_file = config_->bundle_file;

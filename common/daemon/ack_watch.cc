@@ -43,7 +43,8 @@ std::vector<Problem> AckWatch::problems() const {
   if (warning_.empty()) return {};
   return {{Problem::Severity::warning, "not_acknowledged",
            "No gateway has acknowledged readings for more than five minutes.",
-           "Check that a gateway serves this cell, and the rights and size limits of the broker."}};
+           "Check that a gateway serves this cell and that this node is not revoked. Then check "
+           "the rights and size limits of the broker."}};
 }
 
 }  // namespace dunlin::daemon
