@@ -121,8 +121,8 @@ TEST_F(Enrolment, AListGivesEachDeviceItsOwnToken) {
     std::getline(std::getline(lines, named, ','), token);
     EXPECT_EQ(named, name);
     ASSERT_EQ(enrol(folder_.write("token", token), data(name)), 0) << read_file(said());
-    ASSERT_EQ(run({"device", "list", "--dir", fleet_}, said()), 0);
-    EXPECT_THAT(read_file(said()), testing::ContainsRegex(name + std::string("[^\n]*") + cell));
+    ASSERT_EQ(run({"fleet", "show", "--dir", fleet_}, said()), 0);
+    EXPECT_THAT(read_file(said()), testing::ContainsRegex(cell + std::string("[^\n]*") + name));
   }
 }
 
