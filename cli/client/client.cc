@@ -25,21 +25,14 @@ constexpr auto kSocketTimeout = std::chrono::seconds(30);
 constexpr auto kLocalQueryMax = std::chrono::minutes(1);
 constexpr auto kReopensWithin = std::chrono::seconds(3);
 
-// Returns whether a node's socket exists. A node removes its socket for a moment when it applies a
-// new configuration. That changes the socket's folder, so we wait only if the change is recent.
-bool await_socket(const std::filesystem::path& path) {
+// Returns whether a node that does not answer may do so soon. A node removes its socket for a
+// moment when it applies a new configuration, and that changes the socket's folder.
+bool may_be_reopening(const std::filesystem::path& socket) {
   std::error_code failed;
-  const std::filesystem::path linked = std::filesystem::read_symlink(path, failed);
-  const std::filesystem::path folder = (failed ? path : linked).parent_path();
-  const auto deadline = std::chrono::steady_clock::now() + kSocketTimeout;
-  while (::access(path.c_str(), F_OK) != 0) {
-    const auto changed = std::filesystem::last_write_time(folder, failed);
-    if (failed || std::chrono::steady_clock::now() > deadline ||
-        std::chrono::abs(std::chrono::file_clock::now() - changed) > kReopensWithin)
-      return false;
-    std::this_thread::sleep_for(std::chrono::milliseconds(20));
-  }
-  return true;
+  const std::filesystem::path linked = std::filesystem::read_symlink(socket, failed);
+  const std::filesystem::path folder = (failed ? socket : linked).parent_path();
+  const auto changed = std::filesystem::last_write_time(folder, failed);
+  return !failed && std::chrono::abs(std::chrono::file_clock::now() - changed) <= kReopensWithin;
 }
 
 Result<client::Transport> local_transport(const Target& target) {
@@ -51,10 +44,13 @@ Result<client::Transport> local_transport(const Target& target) {
   return client::Transport(
       [path, once = client::socket_transport(path, target.describe())](
           const client::Request& request, client::Answer& answer, const auto& on_body) {
-        const Result<void> done = once(request, answer, on_body);
-        const bool again =
-            !done.ok() && done.error().reason == client::kNotRunning && await_socket(path);
-        return again ? once(request, answer, on_body) : done;
+        const auto deadline = std::chrono::steady_clock::now() + kSocketTimeout;
+        for (;; std::this_thread::sleep_for(std::chrono::milliseconds(20))) {
+          Result<void> done = once(request, answer, on_body);
+          if (done.ok() || done.error().reason != client::kNotRunning || !may_be_reopening(path) ||
+              std::chrono::steady_clock::now() > deadline)
+            return done;
+        }
       });
 }
 

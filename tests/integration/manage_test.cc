@@ -177,6 +177,22 @@ TEST(Settings, TheCommandLineWaitsWhileTheDatabaseReopens) {
   while (!done) EXPECT_THAT(pump.dunlin({"nodes"}).text, testing::Not(HasSubstr("not running")));
 }
 
+// The socket refuses connections, as it does for a moment after a node has created it.
+TEST(Settings, TheCommandLineWaitsUntilTheSocketListens) {
+  DUNLIN_OPEN_FLEET(fleet);
+  Member& pump = fleet.add_agent("pump");
+  DUNLIN_ASSERT_OK(fleet.start());
+  pump.kill();
+  const auto folder = std::filesystem::path(pump.database()).parent_path();
+  const auto touch = [&] {
+    std::filesystem::last_write_time(folder, std::chrono::file_clock::now());
+  };
+  touch();
+  const std::jthread asks([&] { EXPECT_EQ(pump.dunlin({"nodes"}).code, 0); });
+  for (int i = 0; i < 10; ++i, touch()) EXPECT_NE(pump.command({"healthcheck"}).code, 0);
+  DUNLIN_ASSERT_OK(pump.start());
+}
+
 TEST(Settings, LoseNoReadingWhileTheDatabaseReopens) {
   DUNLIN_OPEN_FLEET(fleet);
   const Desk desk(fleet);
