@@ -324,11 +324,19 @@ void Disk::write(std::vector<Write> batch) {
     for (Write& item : batch) write({std::move(item)});
     return;
   }
+  // A small write may still fit into the last page, so its success alone says nothing about room.
+  const auto deletes = [](const Write& item) { return !item.releases.empty(); };
+  if (!outcomes.ok()) {
+    full_ = outcomes.error().code == Errc::storage_full;
+  } else if (full_) {
+    const Result<bool> room = has_room();
+    full_ = !(room.ok() && *room) && std::ranges::none_of(batch, deletes);
+  }
   if (!outcomes.ok() || storing > 0) {
     const std::lock_guard lock(mutex_);
-    state_.writable = outcomes.ok();
+    state_.writable = outcomes.ok() && !full_;
     // A full disk is a transient failure: the periodic space check sets `writable` again.
-    last_write_ok_ = outcomes.ok() || outcomes.error().code == Errc::storage_full;
+    last_write_ok_ = outcomes.ok() || full_;
   }
   std::size_t next = 0;
   for (const Write& item : batch) {

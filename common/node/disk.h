@@ -93,6 +93,7 @@ class Disk {
   // because a commit that reported failure may still have reached the disk.
   std::optional<Epoch> next_epoch_;
   bool last_write_ok_ = true;
+  bool full_ = false;  // a write did not fit, and no room has been made since
   RateLimit warnings_;
   std::size_t logs_ = 0;  // as of the last check of the space
   std::uint64_t written_since_check_ = 0;

@@ -315,6 +315,24 @@ TEST_F(DiskTest, AFullDiskIsNotWritableUntilItHasRoom) {
   disk_.reset();
 }
 
+TEST_F(DiskTest, ASmallWriteDoesNotHideAFullDisk) {
+  const std::string folder = path_ + ".small";
+  DUNLIN_SMALL_DISK(small, folder, 32 << 20);
+  path_ = folder + "/log.db";
+  start();
+  EXPECT_TRUE(finished(write({maker_.samples(1)})).ok());
+  const SegmentRecord second = maker_.samples(1), third = maker_.samples(1);
+  small.fill();
+  EXPECT_TRUE(eventually([&] { return !finished(write({maker_.samples(30, 1000)})).ok(); }));
+  EXPECT_TRUE(finished(write({second})).ok());
+  EXPECT_FALSE(disk_->state().writable);
+  // An agent makes room by deleting old entries, and goes on although the disk stays full.
+  EXPECT_TRUE(finished(write({}, {{maker_.log(), {1, 1}}})).ok());
+  EXPECT_TRUE(finished(write({third})).ok());
+  EXPECT_TRUE(disk_->state().writable);
+  disk_.reset();
+}
+
 TEST_F(DiskTest, OpensTheFileAnewAfterAnIoError) {
   start();
   const SegmentRecord first = maker_.samples(2);
