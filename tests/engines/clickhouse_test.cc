@@ -1,5 +1,8 @@
 #include "tests/support/clickhouse.h"
 
+#include <sys/inotify.h>
+
+#include "common/base/file_descriptor.h"
 #include "tests/engines/fed_by_gateway.h"
 
 namespace dunlin::test {
@@ -233,6 +236,49 @@ TEST_F(ClickHouseSink, SendsRecentReadingsAgainAfterACrashThatKeptTheirCursors) 
   DUNLIN_ASSERT_OK(servers_->start());
   DUNLIN_ASSERT_OK(gateway_->start());
   EXPECT_EQ(await_numbers(*servers_, 10), "");
+}
+
+// A server that dies in a DROP or a RENAME keeps the folder of a table that it no longer knows.
+TEST_F(ClickHouseSink, CopiesTablesBesideWhatACrashHasLeft) {
+  DUNLIN_START_CLICKHOUSE(Shape::single);
+  const auto change = [&](const char* text) { return gateway_->dunlin({"sql", text}).code == 0; };
+  const std::string items = "SELECT item FROM dunlin.table_stock",
+                    scratch =
+                        "SELECT count() FROM system.tables WHERE match(name, '^dunlin_(new|old)_')",
+                    folder = servers_->data(0) + "data/dunlin/";
+  ASSERT_TRUE(change("CREATE TABLE stock(item TEXT PRIMARY KEY)"));
+  EXPECT_SOON(sql(items), "");
+  const FileDescriptor watch(::inotify_init1(IN_NONBLOCK | IN_CLOEXEC));
+  ASSERT_GE(::inotify_add_watch(watch.get(), folder.c_str(), IN_CREATE | IN_MOVED_TO), 0);
+  ASSERT_TRUE(change("INSERT INTO stock VALUES('fuse')"));
+  EXPECT_SOON(sql(items), "fuse");
+  ASSERT_EQ(gateway_->stop(), 0);
+
+  // Leave a folder with rows under each name that the sink has used, and one whole table.
+  alignas(inotify_event) char events[16 << 10];
+  std::set<std::string> used;
+  for (ssize_t at = 0, size = ::read(watch.get(), events, sizeof events); at < size;) {
+    const auto* event = reinterpret_cast<const inotify_event*>(events + at);
+    if (std::string_view(event->name).starts_with("dunlin_")) used.insert(event->name);
+    at += static_cast<ssize_t>(sizeof *event + event->len);
+  }
+  ASSERT_GE(used.size(), 2U);
+  for (const std::string& name : used) {
+    ASSERT_EQ(sql("DROP TABLE IF EXISTS dunlin." + name), "");
+    std::filesystem::copy(folder + "table_stock", folder + name,
+                          std::filesystem::copy_options::recursive);
+  }
+  ASSERT_EQ(sql("CREATE TABLE dunlin." + *used.begin() + "0 AS dunlin.table_stock"), "");
+  ASSERT_EQ(sql("DETACH TABLE dunlin.table_stock"), "");
+  ASSERT_TRUE(std::filesystem::remove(servers_->data(0) + "metadata/dunlin/table_stock.sql"));
+
+  DUNLIN_ASSERT_OK(gateway_->start());
+  ASSERT_TRUE(change("DELETE FROM stock; INSERT INTO stock VALUES('wire')"));
+  EXPECT_SOON(sql(items), "wire");
+  EXPECT_SOON(sql(scratch), "0");
+  servers_->kill(0);
+  DUNLIN_ASSERT_OK(servers_->start());
+  EXPECT_SOON(sql(items), "wire");
 }
 
 TEST_F(ClickHouseSink, CopiesTablesAndFindsAndFixesMissingRows) {

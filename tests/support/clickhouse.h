@@ -32,13 +32,14 @@ class ClickHouseServers final : public EngineServer {
   // Returns the rows with tabs between their values and without the last newline, or the error.
   std::string sql(const std::string& query, std::size_t server = 0) const;
   std::uint16_t native_port() const { return servers_[0].native; }
+  // Returns the folder of a server's files, with a slash at its end.
+  std::string data(std::size_t server) const;
 
  private:
   struct Server {
     std::uint16_t http = free_port(), native = free_port(), replication = free_port();
     ChildProcess process;
   };
-  std::string data(std::size_t server) const;
   std::string configuration(std::size_t server) const;
   Result<void> start_zookeeper();
   Result<void> run(const std::string& statement, std::size_t server) const;

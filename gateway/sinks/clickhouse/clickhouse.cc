@@ -3,6 +3,7 @@
 #include <fstream>
 
 #include "common/base/files.h"
+#include "common/base/wall_clock.h"
 #include "common/formats/format_table.h"
 #include "gateway/remote_server.h"
 #include "gateway/sinks/clickhouse/cursors.h"
@@ -181,16 +182,20 @@ class ClickHouse final : public Output {
     for (const auto& column : block.columns)
       columns.push_back(sql_name(column.name) + " " + column.type);
     const std::string layout = " (" + joined(columns) + ") ENGINE = MergeTree ORDER BY tuple()";
+    // A server that dies in a DROP or a RENAME may keep the folder of a table that it no longer
+    // knows, and then refuses that name. So temporary tables always get new names.
     const std::string name = "table_" + identifier(table.name),
-                      draft = "dunlin_new_" + identifier(user_.writer);
+                      suffix = identifier(user_.writer) + "__" + std::to_string(utc_now()),
+                      draft = "dunlin_new_" + suffix;
     return change_copies([&](Client& server) -> Result<void> {
       const std::string present = server.table(name), next = server.table(draft),
-                        old = server.table("dunlin_old_" + identifier(user_.writer));
-      for (const std::string& sql : {"DROP TABLE IF EXISTS " + next, "DROP TABLE IF EXISTS " + old,
-                                     "CREATE TABLE " + next + layout})
-        DUNLIN_TRY(server.run(sql));
+                        old = server.table("dunlin_old_" + suffix);
+      DUNLIN_TRY(drop_temporary_tables(server));
+      DUNLIN_TRY(server.run("CREATE TABLE " + next + layout));
       DUNLIN_TRY(server.insert(draft, block));
-      DUNLIN_TRY(server.run("CREATE TABLE IF NOT EXISTS " + present + layout));
+      // If such a folder has the name of the copy itself, ATTACH makes a table of it again.
+      Result<void> created = server.run("CREATE TABLE IF NOT EXISTS " + present + layout);
+      if (!created.ok() && !server.run("ATTACH TABLE " + present + layout).ok()) return created;
       DUNLIN_TRY(
           server.run("RENAME TABLE " + present + " TO " + old + ", " + next + " TO " + present));
       return server.run("DROP TABLE " + old);
@@ -213,6 +218,19 @@ class ClickHouse final : public Output {
   }
 
  private:
+  // Drops the tables that an interrupted write_table() of this gateway has left.
+  Result<void> drop_temporary_tables(Client& server) const {
+    const std::string pattern = "^dunlin_(new|old)_" + identifier(user_.writer) + "(__[0-9]+)?$";
+    DUNLIN_ASSIGN(
+        const std::vector<Row> left,
+        server.select("SELECT name FROM system.tables WHERE database = " +
+                          literal(server.database()) + " AND match(name, " + literal(pattern) + ")",
+                      1));
+    for (const Row& row : left)
+      DUNLIN_TRY(server.run("DROP TABLE IF EXISTS " + server.table(row.cells[0])));
+    return {};
+  }
+
   // Changes the copy of a table on each server. Fails with `invalid_argument`, so that the sink
   // goes on sending readings. If the connection is at fault, the next heartbeat() fails anyway.
   Result<void> change_copies(const std::function<Result<void>(Client&)>& change) {
