@@ -173,7 +173,14 @@ RunResult tables_bounded(const RunOptions& options) {
   const Revoke first = revocation_of(cluster, id);
   revoke(cluster, {first});
   for (const std::size_t node : {gateway, reflashed}) fleet.tables(node).compacts = true;
-  for (int round = 0; round < 5; ++round) fleet.check("after the revocation");
+  for (int round = 0; round < 5; ++round) {
+    fleet.check("after the revocation");
+    // A simulated node pauses its snapshot at random, and goes on only when it gets work.
+    for (int turn = 0; turn < 20; ++turn, cluster.run_for(1s)) {
+      for (const std::size_t node : {Cluster::kGateway, gateway, reflashed})
+        fleet.tables(node).work();
+    }
+  }
   for (const std::size_t newcomer : {cluster.size() - 1, Cluster::kGateway}) {
     cluster.reflash(newcomer);
     fleet.check("with a newcomer");
@@ -198,8 +205,10 @@ RunResult tables_bounded(const RunOptions& options) {
   cluster.run_for(15min);
   for (const std::size_t at : {Cluster::kGateway, gateway, reflashed}) {
     // work() may begin a snapshot, and then waits for the disk.
-    for (int tries = 0; tries < 100 && !fleet.tables(at).work(); ++tries) cluster.run_for(1s);
-    if (!fleet.tables(at).work() || fleet.tables(at).query(row) != "0")
+    bool idle = false;
+    for (int tries = 0; tries < 100 && !(idle = fleet.tables(at).work()); ++tries)
+      cluster.run_for(1s);
+    if (!idle || fleet.tables(at).query(row) != "0")
       cluster.on_problem("an invalid row stays on " + cluster.node(at).client_id());
   }
   return finish(cluster, cluster.problems());
