@@ -12,6 +12,7 @@
 #include <mutex>
 #include <optional>
 #include <system_error>
+#include <thread>
 #include <vector>
 
 #include "common/base/host_port.h"
@@ -22,6 +23,20 @@
 namespace dunlin::cli {
 
 namespace {
+
+// Returns whether a mosquitto catches SIGHUP, or nothing if the process is no running mosquitto.
+std::optional<bool> catches_sighup(pid_t pid) {
+  std::ifstream status("/proc/" + std::to_string(pid) + "/status");
+  std::string name, state;
+  std::uint64_t caught = 0;
+  for (std::string word; status >> word;) {
+    if (word == "Name:") status >> name;
+    if (word == "State:") status >> state;
+    if (word == "SigCgt:") status >> std::hex >> caught;
+  }
+  if (name != "mosquitto" || state == "Z") return std::nullopt;
+  return (caught >> (SIGHUP - 1) & 1) != 0;
+}
 
 // Returns the lines that let a member use the topics for managing the devices of one cell.
 std::string management_rights(const std::string& fleet, const std::string& cell,
@@ -245,9 +260,15 @@ Result<void> reload_broker(const std::string& pid_file) {
   pid_t pid = 0;
   if (!(std::ifstream(pid_file) >> pid) || pid <= 1)
     return {Errc::io, "cannot read the broker's process id from " + pid_file};
-  std::string name;
-  std::getline(std::ifstream("/proc/" + std::to_string(pid) + "/comm"), name);
-  if (name != "mosquitto" || ::kill(pid, SIGHUP) == 0) return {};
+  // Mosquitto writes its process id, reads its access list and listens before it catches signals.
+  // Until then, SIGHUP would kill it.
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(5);
+  while (catches_sighup(pid) == false) {
+    if (std::chrono::steady_clock::now() > deadline)
+      return {Errc::io, "mosquitto is still starting; send it SIGHUP when it runs"};
+    std::this_thread::sleep_for(std::chrono::milliseconds(10));
+  }
+  if (!catches_sighup(pid).has_value() || ::kill(pid, SIGHUP) == 0) return {};
   return {Errc::io, "cannot send SIGHUP to mosquitto, process " + std::to_string(pid) + ": " +
                         std::generic_category().message(errno)};
 }

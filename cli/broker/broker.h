@@ -46,7 +46,7 @@ Result<void> publish(TransportOptions how, const std::string& fleet, const NodeI
 Result<void> try_broker(TransportOptions how);
 
 // Makes a mosquitto on this machine reload its ACL, if the process in `pid_file` runs. Returns `io`
-// when the signal fails.
+// when the signal fails, or when the broker is still starting after five seconds.
 Result<void> reload_broker(const std::string& pid_file);
 
 }  // namespace dunlin::cli

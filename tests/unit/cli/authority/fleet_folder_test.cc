@@ -17,6 +17,8 @@
 #include "common/replication/envelope.h"
 #include "common/security/passphrase.h"
 #include "tests/support/as_root.h"
+#include "tests/support/eventually.h"
+#include "tests/support/process.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::cli {
@@ -497,6 +499,20 @@ TEST_F(FleetTest, ABrokerThatCannotBeToldOfItsRightsIsLogged) {
   EXPECT_EQ(said(""), "");
   EXPECT_NE(said("broken").find("broker_not_reloaded"), std::string::npos);
   EXPECT_EQ(said(std::to_string(::getpid())), "") << "another process by now";
+}
+
+TEST_F(FleetTest, ABrokerThatIsStillStartingIsNotKilled) {
+  // Like a mosquitto that starts, this program does not catch SIGHUP.
+  const std::string program = folder_.file("mosquitto");
+  std::filesystem::create_symlink("/bin/sleep", program);
+  auto broker = test::ChildProcess::start(
+      {.program = program, .args = {"600"}, .env = {}, .output_file = folder_.file("log")});
+  ASSERT_TRUE(broker.ok());
+  const std::string pid = std::to_string(broker->pid());
+  ASSERT_TRUE(test::eventually([&] { return read("/proc/" + pid + "/comm") == "mosquitto\n"; }));
+  std::ofstream(folder_.file("pid")) << pid;
+  EXPECT_FALSE(reload_broker(folder_.file("pid")).ok());
+  EXPECT_TRUE(broker->running());
 }
 
 TEST_F(FleetTest, RotationCertifiesNoHostsThatTheBrokersUserChose) {
