@@ -24,7 +24,7 @@ namespace dunlin::cli {
 
 namespace {
 
-// Returns whether a mosquitto catches SIGHUP, or nothing if the process is no running mosquitto.
+// Returns whether the process has a SIGHUP handler, or nullopt if it is not a running mosquitto.
 std::optional<bool> catches_sighup(pid_t pid) {
   std::ifstream status("/proc/" + std::to_string(pid) + "/status");
   std::string name, state;
@@ -260,7 +260,7 @@ Result<void> reload_broker(const std::string& pid_file) {
   pid_t pid = 0;
   if (!(std::ifstream(pid_file) >> pid) || pid <= 1)
     return {Errc::io, "cannot read the broker's process id from " + pid_file};
-  // Mosquitto writes its process id, reads its access list and listens before it catches signals.
+  // Mosquitto writes its PID file and loads its ACL before it installs its signal handlers.
   // Until then, SIGHUP would kill it.
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(5);
   while (catches_sighup(pid) == false) {
