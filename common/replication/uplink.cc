@@ -67,7 +67,7 @@ void Uplink::start(const Moment& now) {
     arrived_[it->first] = it->second.state.acked();
     if (it->first.epoch == c_.epoch && it->second.state.head() > 0) confirmed_ = !options_.pushes;
   }
-  opened_ = confirmed_;
+  opened_ = matched_ = confirmed_;
 }
 
 // After a reconnect, we send no entries until a peer confirms that its copy of our logs matches. A
@@ -76,7 +76,7 @@ void Uplink::on_link_up() {
   doubtful_.clear();
   doubtful_acks_.clear();
   progress_.clear();
-  if (std::exchange(linked_, true) && options_.pushes) confirmed_ = false;
+  if (std::exchange(linked_, true) && options_.pushes) confirmed_ = matched_ = false;
   if (confirmed_ && own_heads().empty()) report_after_next_push();  // our Hello names no log
 }
 
@@ -470,7 +470,7 @@ void Uplink::on_vector(const Moment& now, const NodeId& gateway, const Vector& v
     doubtful = doubtful || branch == BranchCheck::Branch::unknown;
   }
   if (doubtful) doubtful_[gateway] = vector;
-  opened_ = opened_ || ours;
+  if (ours) opened_ = matched_ = true;
   if (ours && !confirmed_) confirm(now);
   if (vector.whole) show_missing(now, vector);
 }

@@ -94,9 +94,10 @@ class Uplink {
   // Caches the last hash of a segment submitted to storage, for comparison with gateways' copies.
   void written(const SegmentInfo& segment) { branch_check_.written(segment); }
   void rolled_back(const LogId& log, Seq last);
-  // Returns whether another node may have received entries of our `log` after `last`.
+  // Returns whether another node may have received entries of our `log` after `last`. Pushes on
+  // an earlier connection count only if a gateway has reported them.
   bool public_beyond(const LogId& log, Seq last) const {
-    return opened_ || arrived_beyond(log, last);
+    return matched_ || arrived_beyond(log, last);
   }
   // Returns whether a gateway has reported entries of `log` after `last`.
   bool arrived_beyond(const LogId& log, Seq last) const;
@@ -195,8 +196,9 @@ class Uplink {
   UplinkOptions options_;
   BranchCheck branch_check_;
   bool confirmed_ = true;
-  bool linked_ = false;  // we have connected to the broker at least once since startup
-  bool opened_ = false;  // our logs were new at startup, or have since matched a peer's copy
+  bool linked_ = false;   // we have connected to the broker at least once since startup
+  bool opened_ = false;   // our logs were new at startup, or have since matched a peer's copy
+  bool matched_ = false;  // like opened_, but a reconnect resets it
   News news_;
   std::set<LogId> winning_;  // forked logs in which our version wins over the gateway's
   std::set<LogId> held_back_;

@@ -25,11 +25,12 @@ INSTANTIATE_TEST_SUITE_P(Of, Scenarios, testing::ValuesIn(scenarios().begin(), s
                          [](const auto& of) { return std::string(of.param.name); });
 
 // Two clones of an agent write conflicting versions of two logs: stream definitions and readings.
-// The same clone must win in both logs. With this seed, the usual rule (the smaller hash wins)
+// The same clone must win in both logs. With these seeds, the usual rule (the smaller hash wins)
 // would pick a different clone in each.
 TEST(Clones, KeepReadingsTogetherWithTheirDefinitions) {
   const auto copied = std::ranges::find(scenarios(), "copied_database", &Scenario::name);
-  EXPECT_THAT(copied->run({.seed = 5}).problems, testing::IsEmpty());
+  for (const std::uint64_t seed : {5U, 12U, 87U})
+    EXPECT_THAT(copied->run({.seed = seed}).problems, testing::IsEmpty()) << seed;
 }
 
 TEST(RandomScenarios, PassAllChecks) {

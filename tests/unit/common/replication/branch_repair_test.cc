@@ -535,6 +535,30 @@ TEST_F(BranchRepairTest, TheSmallerHashDecidesBetweenPublicBranches) {
   }
 }
 
+TEST_F(BranchRepairTest, APushThatNoGatewayReportsCanWinOnlyUntilAReconnect) {
+  for (const bool reconnects : {false, true}) {
+    do {  // until the agent's branch has the smaller hash
+      forget_everything();
+      live_first_life(1);
+      store_entry();
+      go_back(2, 2);
+      link();
+      say({item(own(kControlTrack), 2), item(own(), 1)});
+      store_entry();
+    } while (there_[1].hash < item(own(), 2).hash);
+    const LogId log = own();
+    if (reconnects) {
+      ASSERT_TRUE(step(LinkDown{}).ok());
+      link();
+    }
+    outputs_.clear();
+    say(there_);
+    be_the_gateway();
+    EXPECT_EQ(stored(log).head(), reconnects ? 1u : 2u);
+    EXPECT_EQ(stored(own()).head(), reconnects ? 1u : 0u);
+  }
+}
+
 TEST_F(BranchRepairTest, FormerEpochsAreSealedOnce) {
   start(agent_options());
   serve();
