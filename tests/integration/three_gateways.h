@@ -38,7 +38,7 @@ class ThreeGateways {
     const Result<void> started = fleet_.start();
     if (!started.ok()) return testing::AssertionFailure() << started.error().message();
     talk();
-    return testing::AssertionResult(says_more(readings));
+    return says_more(readings);
   }
   // Makes every agent send some hundred readings a second from now on.
   void talk() {
@@ -46,15 +46,22 @@ class ThreeGateways {
       talkers_.push_back(std::make_unique<Talker>(*agent, std::chrono::milliseconds(50)));
   }
   void hush() { talkers_.clear(); }
-  // Waits until each agent has sent this many more readings.
-  bool says_more(std::int64_t readings) const {
+  // Waits until each agent has sent this many more readings. Fails if an agent stalls, but demands
+  // no rate, because agents in an emulator are slow.
+  testing::AssertionResult says_more(std::int64_t readings) const {
     std::vector<std::int64_t> wanted;
     for (const auto& agent : fleet_.agents()) wanted.push_back(agent->readings() + readings);
     for (std::size_t i = 0; i < wanted.size(); ++i) {
       const Member& agent = *fleet_.agents()[i];
-      if (!eventually([&] { return agent.readings() >= wanted[i]; })) return false;
+      for (std::int64_t stored = 0; (stored = agent.readings()) < wanted[i];) {
+        if (!eventually([&] { return agent.readings() > stored; })) {
+          return testing::AssertionFailure()
+                 << agent.name() << " stalled at " << stored << " readings\n"
+                 << agent.log();
+        }
+      }
     }
-    return true;
+    return testing::AssertionSuccess();
   }
 
   // Makes each agent in `cell` append one marker reading to the new stream `name`.

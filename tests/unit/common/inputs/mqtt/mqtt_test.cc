@@ -128,8 +128,11 @@ TEST_F(MqttInputTest, TheQueueIsBoundedAndLossIsReported) {
   for (int i = 0; i < 500; ++i) bus_.publish("zigbee2mqtt/big", ten_kilobytes);
   lock.unlock();
   // Expect the first message plus the 419 large ones that fit into the driver's 4 MiB queue.
-  ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 420; }));
+  // Wait for each in turn, because an emulator parses them slowly.
+  for (std::size_t rows = 1; rows <= 420; ++rows)
+    ASSERT_TRUE(test::eventually([&] { return sink_.rows() >= rows; })) << rows;
   EXPECT_TRUE(run.stop().ok());
+  EXPECT_EQ(sink_.rows(), 420u);
   ASSERT_EQ(sink_.reports().size(), 1u);
   EXPECT_EQ(sink_.reports()[0].error.code, Errc::backpressure);
   EXPECT_EQ(sink_.reports()[0].error.context.substr(0, 3), "81 ");
