@@ -176,9 +176,9 @@ Message message_of(const Subject& subject, const manage::Alert& alert,
                                    meaning_of(alert.state, repeat) + details_of(alert, unnotified)),
                   {},
                   query::printable(title)};
-  // One episode can repeat, or be withdrawn and fire again. Append the time of the previous
-  // message, so that each of these messages has a different id.
-  if (same_episode && alert.state != "ok") message.id += "-" + std::to_string(notified->recorded);
+  // An episode can have one state in several messages: in a repeat, after a withdrawal, or after an
+  // outdated message of another gateway. The time of the previous message tells them apart.
+  if (notified != nullptr) message.id += "-" + std::to_string(notified->recorded);
   const auto time = [](UtcMicros utc) { return utc == 0 ? json() : json(utc_text(utc)); };
   json tags = json::object(), stream;
   for (const auto& [key, value] : manage::tags_of_series(subject.series))

@@ -175,6 +175,47 @@ TEST(Rules, TwoGatewaysNotifyOnceAndOneTakesOver) {
   EXPECT_EQ(webhook.heard(), "warm firing on pond; warm ok on pond; warm firing on pond; ");
 }
 
+TEST(Rules, AMessageWithANewIdCorrectsAGatewayThatWasCutOff) {
+  DUNLIN_FLEET(fleet);
+  const Webhook webhook;
+  Webhook late;  // stands for the same receiver
+  late.status = 503;
+  const Desk desk(fleet);
+  Member& stale = fleet.add_gateway({.name = "stale", .more = late.channel("ops")});
+  add_sections(desk.gateway, webhook.channel("ops"));
+  Member& agent = fleet.add_agent("pond");
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.temperature > -15", "--notify", "ops"}));
+  ASSERT_TRUE(has_reported(agent, "waiting"));
+  const auto has_row = [](const Member& gateway, const std::string& rows) {
+    return test::after_replication(
+        [&] { return gateway.sql_integer("SELECT count(*) FROM " + rows) == 1; });
+  };
+  ASSERT_TRUE(has_row(stale, "fleet_rules"));
+  ASSERT_EQ(desk.gateway.stop(), 0);
+  ASSERT_TRUE(agent.say(freezer_line(0)));
+  ASSERT_TRUE(test::after_replication([&] { return !stale.events("alert_not_notified").empty(); }));
+
+  // One gateway misses both messages of the other, whose row thus has more versions.
+  stale.process().kill(SIGSTOP);
+  fleet.broker().stop();
+  DUNLIN_ASSERT_OK(fleet.broker().restart());
+  DUNLIN_ASSERT_OK(desk.gateway.start());
+  DUNLIN_HEARS(webhook, "warm firing on pond; ");
+  ASSERT_TRUE(agent.say(freezer_line(-20)));
+  ASSERT_TRUE(has_row(desk.gateway, "fleet_alerts WHERE state = 'ok'"));
+  fleet.broker().stop();
+  late.status = 200;
+  stale.process().kill(SIGCONT);
+  ASSERT_TRUE(has_row(stale, "fleet_alerts WHERE state = 'firing'"));
+  late.status = 503;
+  EXPECT_EQ(late.alerts().at(0)["id"], webhook.alerts()[0]["id"]);
+
+  DUNLIN_ASSERT_OK(fleet.broker().restart());
+  DUNLIN_HEARS(webhook, "warm firing on pond; warm ok on pond; warm ok on pond; ");
+  EXPECT_NE(webhook.alerts()[2]["id"], webhook.alerts()[1]["id"]) << "receivers ignore known ids";
+}
+
 TEST(Rules, ADeviceWithoutLinkOrClockSwitchesAndIsHeardLater) {
   if (std::getenv("DUNLIN_TEST_PROGRAMS") != nullptr) GTEST_SKIP() << "preloads native libraries";
   DUNLIN_FLEET(fleet);
