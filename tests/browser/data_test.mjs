@@ -47,6 +47,24 @@ scenario('SQL shows rows, charts and errors, and a link runs nothing', async (fl
   await shows(page, 'main td', ['a', 'b']);
 });
 
+scenario('SQL offers an example, unless the user is already in the editor', async (fleet, browser) => {
+  const page = await browser.open(`${(await fleet.gateway()).url}#/sql`);
+  const editor = page.getByLabel('SQL statement');
+  await shows(page, '.names', /Functions/);
+  assert.match(await editor.inputValue(), /^SELECT/);
+
+  // The example depends on this answer, which now arrives between the click and the first key.
+  let answer;
+  const clicked = new Promise((resolve) => (answer = resolve));
+  await page.route(/v1\/fields/, (route) => clicked.then(() => route.continue()));
+  await page.reload();
+  await editor.click();
+  answer();
+  await shows(page, '.names', /Functions/);
+  await page.keyboard.type('SELECT 1');
+  assert.equal(await editor.inputValue(), 'SELECT 1');
+});
+
 scenario('Tables edits rows and shows the changes of others', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   const page = await browser.open(`${gateway.url}#/tables`);

@@ -125,7 +125,8 @@ export function query(page: Page) {
   const catalog = page.task(async () => {
     const allStreams = [...await streams()], allTables = [...await tables()];
     const first = allStreams[0]?.[0].replaceAll("'", "''");
-    if (!listed) {
+    // A user who is in the editor may be about to type, and would append to the example.
+    if (!listed && document.activeElement !== editor) {
       editor.value ||= first ? `SELECT time, name, tags, field, value\nFROM latest('${first}')`
         : "SELECT node, name FROM nodes";
     }
