@@ -236,7 +236,8 @@ TEST_F(SamplerTest, TheStatusSaysWhatTheCleaningNeeds) {
     const auto table = query::Reader::open(database_->path()).value().query(sql, {}, {});
     return table.ok() && table->rows.size() == 1;
   };
-  ASSERT_TRUE(test::eventually([&] { return stored("SELECT t FROM cellar"); }));
+  // An emulator needs up to a minute for these 22,000 fields.
+  ASSERT_TRUE(test::eventually([&] { return stored("SELECT t FROM cellar"); }, 3min));
   EXPECT_TRUE(stored("SELECT 1 FROM air WHERE wind = 3"));
   sampler.supervise();
   std::vector<std::string> codes;
