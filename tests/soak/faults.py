@@ -102,6 +102,10 @@ class Faults:
                 eventually(self.checks.wake_metered)
             elif not node.old:
                 self.workload.sensors[node].post("air", 3)  # confirmed just before the kill
+                if node.role == "gateway":
+                    # A later correction may hide the loss of those readings, but not of points.
+                    with node.sensors:
+                        self.workload.sensors[node].write_points()
             node.stop()
         self.named("offline", node)
         yield

@@ -39,7 +39,7 @@ class Sensors:
         elif self.node is self.node.fleet.metered:
             self.post("flow", 3)
         elif self.node.role == "gateway" or self.points_wait or self.random.random() < 0.1:
-            self._write_points()
+            self.write_points()
         else:
             self.post(self.random.choice(["air", "climate"]), self.random.randint(1, 30))
 
@@ -79,7 +79,7 @@ class Sensors:
         eventually(lambda: expect(self.node.sql(query), f"{self.node.name} stores nothing"))
         self.model.logged(readings, confirmed=True)
 
-    def _write_points(self):
+    def write_points(self):
         """Writes new points, and gives one of the last batch another value."""
         if not self.points_wait:
             self.points = self.points[-1:] + self._take("power", 4)
