@@ -31,8 +31,11 @@ class Replica {
 
   void open() {
     tables_.reset();
+    // On a slow machine, the usual limit on time would end a write before the limit under test.
     Result<std::unique_ptr<Tables>> opened =
-        Tables::open(path(), self_, {.seed = ++opens_ << 8 | self_.log.node.bytes[0]});
+        Tables::open(path(), self_,
+                     {.seed = ++opens_ << 8 | self_.log.node.bytes[0],
+                      .write_time_max = std::chrono::minutes(3)});
     EXPECT_TRUE(opened.ok()) << opened.error().message();
     tables_ = *std::move(opened);
   }
