@@ -117,6 +117,12 @@ std::int64_t gap_entries(const Member& gateway, const std::string& node) {
   return sum;
 }
 
+// Entries of other tracks may arrive after the last reading, and are gaps until then.
+void expect_gaps_to_close(const Member& gateway, const std::string& node) {
+  EXPECT_TRUE(test::eventually([&] { return gap_entries(gateway, node) == 0; }))
+      << gateway.get_json("/v1/gaps");
+}
+
 constexpr const char* kSmallEntries = "flush_interval = \"20ms\"\nflush_readings = 10\n";
 
 class DamageTest : public testing::TestWithParam<Damage> {
@@ -158,7 +164,7 @@ TEST_P(DamageTest, AgentGoesOnInANewEpoch) {
   ASSERT_TRUE(test::eventually([&] { return held(gateway, a.node()).size() == 3100; }))
       << gateway.log();
   EXPECT_EQ(epochs(gateway, a.node()).size(), 2u);
-  EXPECT_EQ(gap_entries(gateway, a.node()), 0);
+  expect_gaps_to_close(gateway, a.node());
   const std::string first_epoch = std::get<std::string>(before[0][2]);
   auto after = gateway.samples(a.node());
   std::erase_if(after,
@@ -210,7 +216,7 @@ TEST_P(DamageTest, UnrecoverableEntriesShowAsGaps) {
   if (GetParam() == Damage::header) {
     // Salvage can rebuild a destroyed file header, so no entry is lost.
     EXPECT_EQ(expected.size(), 3100u);
-    EXPECT_EQ(gap_entries(gateway, a.node()), 0);
+    expect_gaps_to_close(gateway, a.node());
   } else if (GetParam() == Damage::pages) {
     // The agent still reports how long its old log was, so the gateway sees the destroyed entries
     // as a gap.
@@ -247,7 +253,7 @@ TEST_P(DamageTest, GatewayFetchesLostEntriesAgain) {
   EXPECT_EQ(fleet.converge(), "");
   EXPECT_EQ(held(gateway, a.node()).size(), 2000u);
   EXPECT_EQ(held(gateway, b.node()).size(), 1100u);
-  EXPECT_EQ(gap_entries(gateway, a.node()), 0);
+  expect_gaps_to_close(gateway, a.node());
 }
 
 std::string name_of(const testing::TestParamInfo<Damage>& damage) {
