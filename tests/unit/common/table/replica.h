@@ -31,7 +31,7 @@ class Replica {
 
   void open() {
     tables_.reset();
-    // On a slow machine, the usual limit on time would end a write before the limit under test.
+    // On a slow machine, a write would hit the default timeout before the limit that a test checks.
     Result<std::unique_ptr<Tables>> opened =
         Tables::open(path(), self_,
                      {.seed = ++opens_ << 8 | self_.log.node.bytes[0],
