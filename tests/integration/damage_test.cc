@@ -253,7 +253,7 @@ TEST_P(DamageTest, GatewayFetchesLostEntriesAgain) {
   EXPECT_EQ(fleet.converge(), "");
   EXPECT_EQ(held(gateway, a.node()).size(), 2000u);
   EXPECT_EQ(held(gateway, b.node()).size(), 1100u);
-  expect_gaps_to_close(gateway, a.node());
+  EXPECT_EQ(gap_entries(gateway, a.node()), 0);
 }
 
 std::string name_of(const testing::TestParamInfo<Damage>& damage) {
