@@ -19,7 +19,6 @@ target_link_libraries(dunlin-agent-tables PRIVATE dunlin::shared_tables)
 foreach(module dunlin-agent-http dunlin-agent-tables)
   target_sources(${module} PRIVATE module_entry.cc)
   target_link_libraries(${module} PRIVATE dunlin_options dunlin::telemetry)
-  target_include_directories(${module} PRIVATE ${PROJECT_BINARY_DIR}/generated)
   target_link_options(${module} PRIVATE -Wl,--exclude-libs,ALL)
   set_target_properties(${module} PROPERTIES PREFIX "" CXX_VISIBILITY_PRESET hidden
     LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/lib/dunlin)

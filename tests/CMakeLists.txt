@@ -10,6 +10,11 @@ if(CMAKE_SIZEOF_VOID_P EQUAL 4)
   target_compile_options(dunlin_test_numbers INTERFACE -Wno-conversion)
 endif()
 
+dunlin_precompile(tests ${CMAKE_CURRENT_SOURCE_DIR}/support/precompiled.h)
+if(DUNLIN_PRECOMPILE)
+  target_link_libraries(precompiled_tests PRIVATE GTest::gmock)
+endif()
+
 # dunlin_tests(NAME DEPS ...): builds one test program from all *_test.cc below this folder. CTest
 # starts a process for each test. PROCESSES sets a fixed number of processes instead, because
 # thousands of starts take longer than the tests.
@@ -25,6 +30,7 @@ function(dunlin_tests name)
   dunlin_program(${name} SOURCES ${sources} DEPS ${arg_DEPS} dunlin_test_support GTest::gmock GTest::gtest_main dunlin_test_numbers)
   # Optimising the tests themselves takes half of the build's time and gains nothing.
   target_compile_options(${name} PRIVATE -O0)
+  dunlin_use_precompiled(tests ${name})
   target_compile_definitions(${name} PRIVATE DUNLIN_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
   if(NOT arg_PROCESSES)
     gtest_discover_tests(${name} DISCOVERY_MODE PRE_TEST PROPERTIES LABELS ${arg_LABELS} TIMEOUT 300)
@@ -54,6 +60,7 @@ if(DUNLIN_TEST_FILES)
   dunlin_program(file_tests SOURCES ${sources} DEPS ${libraries})
   target_compile_definitions(file_tests PRIVATE ${definitions})
   set_target_properties(file_tests PROPERTIES UNITY_BUILD OFF)
+  dunlin_use_precompiled(tests file_tests)
 endif()
 if(DUNLIN_FUZZ)
   add_subdirectory(fuzz)

@@ -10,6 +10,5 @@ dunlin_library(api COLD
     dunlin::gunzip dunlin::influxql dunlin_console dunlin_mbedcrypto nlohmann_json::nlohmann_json
     prometheus-cpp::core)
 dunlin_hot_sources(posted_body.cc)
-target_include_directories(dunlin_api PRIVATE ${PROJECT_BINARY_DIR}/generated)
 # Compiled alone, so that a change of the console takes seconds to build.
 set_source_files_properties(console.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

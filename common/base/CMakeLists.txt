@@ -1,8 +1,8 @@
-dunlin_library(base
+dunlin_library(base CORE
   SOURCES background_thread.cc bytes.cc child_program.cc file_descriptor.cc files.cc host_port.cc ids.cc local_user.cc problem.cc result.cc rows.cc sha256.cc stop_event.cc text.cc time_parser.cc time_zone.cc units.cc utf8.cc wall_clock.cc
   PRIVATE_DEPS dunlin_cctz dunlin_mbedcrypto OpenSSL::Crypto)
 # Compiled alone, because it must set _TIME_BITS before the first system header.
-set_source_files_properties(wall_clock.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+set_source_files_properties(wall_clock.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
 
 if(NOT DUNLIN_REVISION)
   execute_process(COMMAND git -C ${PROJECT_SOURCE_DIR} rev-parse --short=12 HEAD
@@ -11,6 +11,8 @@ endif()
 if(NOT DUNLIN_REVISION)
   set(DUNLIN_REVISION "unknown")
 endif()
-configure_file(version.h.in ${CMAKE_BINARY_DIR}/generated/common/base/version.h)
+configure_file(version.cc.in version.cc)
+target_sources(dunlin_base PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/version.cc)
+set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/version.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 # Compiled alone, so that only the programs that read times load cctz.
 set_source_files_properties(time_parser.cc time_zone.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

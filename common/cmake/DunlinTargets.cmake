@@ -14,8 +14,17 @@ include(GNUInstallDirs)
 option(CMAKE_UNITY_BUILD "Compile several sources as one" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 0 CACHE STRING "How many sources to compile as one; 0 is all")
 
+# Precompiled headers halve the time of a build without optimisation. They hide missing includes,
+# which the other builds find, and ccache cannot cache their users.
+option(DUNLIN_PRECOMPILE "Use precompiled headers; needs clang and the build type None" OFF)
+set(DUNLIN_CORE_FLAGS "" CACHE STRING "Further compiler options for the CORE libraries")
+
 find_program(DUNLIN_CCACHE ccache)
-if(DUNLIN_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
+if(DUNLIN_PRECOMPILE)
+  set(CMAKE_CXX_COMPILE_OPTIONS_PIE -fPIC)  # programs and libraries share the headers
+  # Huge pages make the compiler a tenth faster.
+  set(CMAKE_CXX_COMPILER_LAUNCHER env GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864)
+elseif(DUNLIN_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
   set(CMAKE_CXX_COMPILER_LAUNCHER ${DUNLIN_CCACHE})
 endif()
 
@@ -50,14 +59,44 @@ if(DUNLIN_FUZZ)
     -fsanitize-coverage=inline-8bit-counters,pc-table)
 endif()
 
-# dunlin_library(NAME [COLD] SOURCES ... [DEPS ...]) makes the static library dunlin::NAME of a folder.
+# dunlin_precompile(NAME HEADER [OPTION...]) precompiles a header. dunlin_use_precompiled(NAME TARGET...)
+# compiles targets with it. The users of `core` also get DUNLIN_CORE_FLAGS.
+function(dunlin_precompile name header)
+  if(DUNLIN_PRECOMPILE)
+    file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/generated/empty.cc CONTENT "")
+    add_library(precompiled_${name} OBJECT ${PROJECT_BINARY_DIR}/generated/empty.cc)
+    target_link_libraries(precompiled_${name} PRIVATE dunlin_options)
+    target_compile_options(precompiled_${name} PRIVATE ${ARGN})
+    target_precompile_headers(precompiled_${name} PRIVATE ${header})
+  endif()
+endfunction()
+function(dunlin_use_precompiled name)
+  foreach(target ${ARGN})
+    if(name STREQUAL "core")
+      target_compile_options(${target} PRIVATE ${DUNLIN_CORE_FLAGS})
+    endif()
+    if(DUNLIN_PRECOMPILE)
+      target_precompile_headers(${target} REUSE_FROM precompiled_${name})
+    endif()
+  endforeach()
+endfunction()
+dunlin_precompile(core ${CMAKE_CURRENT_LIST_DIR}/precompiled/core.h ${DUNLIN_CORE_FLAGS})
+dunlin_precompile(features ${CMAKE_CURRENT_LIST_DIR}/precompiled/features.h)
+
+# dunlin_library(NAME [COLD | CORE] SOURCES ... [DEPS ...]) makes the static library dunlin::NAME of a folder.
 # Release builds compile COLD libraries for size, because most of an agent's memory is code. Use it for
-# code that does not run for each reading.
+# code that does not run for each reading. Tests spend most of their time in the CORE libraries, so the
+# preset `check` optimises these alone.
 function(dunlin_library name)
-  cmake_parse_arguments(arg "COLD" "" "SOURCES;DEPS;PRIVATE_DEPS" ${ARGN})
+  cmake_parse_arguments(arg "COLD;CORE" "" "SOURCES;DEPS;PRIVATE_DEPS" ${ARGN})
   add_library(dunlin_${name} STATIC ${arg_SOURCES})
   if(arg_COLD)
     target_compile_options(dunlin_${name} PRIVATE $<$<CONFIG:Release>:-Os>)
+  endif()
+  if(arg_CORE)
+    dunlin_use_precompiled(core dunlin_${name})
+  else()
+    dunlin_use_precompiled(features dunlin_${name})
   endif()
   add_library(dunlin::${name} ALIAS dunlin_${name})
   target_link_libraries(dunlin_${name} PUBLIC dunlin_options ${arg_DEPS} PRIVATE ${arg_PRIVATE_DEPS})
@@ -95,4 +134,5 @@ function(dunlin_program name)
   cmake_parse_arguments(arg "" "" "SOURCES;DEPS" ${ARGN})
   add_executable(${name} ${arg_SOURCES})
   target_link_libraries(${name} PRIVATE dunlin_options ${arg_DEPS})
+  dunlin_use_precompiled(features ${name})
 endfunction()

@@ -4,4 +4,3 @@ dunlin_library(node COLD
     local_socket.cc mailbox.cc muted.cc new_rows.cc node.cc read_ahead.cc topics.cc
   DEPS dunlin::replication dunlin::query dunlin::transport dunlin::security dunlin::telemetry
        Threads::Threads)
-target_include_directories(dunlin_node PUBLIC ${CMAKE_BINARY_DIR}/generated)

@@ -1,4 +1,4 @@
-dunlin_library(query
+dunlin_library(query CORE
   SOURCES
     aggregate.cc bucket_scan.cc catalog.cc chunk_index.cc constraints.cc correction.cc
     correction_request.cc correction_sql.cc corrector.cc course.cc follower.cc history.cc inspect.cc

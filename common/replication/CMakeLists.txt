@@ -1,4 +1,4 @@
-dunlin_library(replication
+dunlin_library(replication CORE
   SOURCES
     ack_ledger.cc ack_schedule.cc answer_timer.cc anti_entropy.cc authority_relay.cc branch_check.cc branch_repair.cc
     budget.cc link_memory.cc pacer.cc repack.cc summariser.cc summary_table.cc

@@ -1,4 +1,4 @@
-dunlin_library(storage
+dunlin_library(storage CORE
   SOURCES
     arrivals.cc blocks.cc branch.cc compaction.cc compactor.cc forget.cc forks.cc load.cc log_file.cc log_store.cc meta.cc
     open.cc purged.cc quarantine.cc table_snapshots.cc rollbacks.cc row_values.cc salvage.cc schema.cc scrub.cc set_aside.cc shards.cc

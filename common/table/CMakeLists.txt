@@ -1,4 +1,4 @@
-dunlin_library(table
+dunlin_library(table CORE
   SOURCES
     access.cc change.cc change_list.cc definition.cc describe.cc change_applier.cc guard.cc local_change.cc
     expression.cc layout.cc script.cc sql_text.cc store_schema.cc

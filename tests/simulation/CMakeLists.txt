@@ -26,6 +26,9 @@ add_library(dunlin_scale STATIC
   scale/scale_figures.cc ${PROJECT_SOURCE_DIR}/tests/bench/figures.cc)
 target_link_libraries(dunlin_scale PUBLIC dunlin_simulation dunlin::page nlohmann_json::nlohmann_json)
 
+dunlin_use_precompiled(core dunlin_simulation)
+dunlin_use_precompiled(features dunlin_scenarios dunlin_scale)
+
 dunlin_program(dunlin-sim
   SOURCES main.cc
   DEPS dunlin_scenarios dunlin_scale dunlin_simulation)

@@ -13,3 +13,5 @@ target_link_libraries(dunlin_test_etcd PUBLIC dunlin_test_support nlohmann_json:
 add_library(dunlin_test_engines STATIC clickhouse.cc sample_server.cc)
 target_link_libraries(dunlin_test_engines PUBLIC dunlin_test_support nlohmann_json::nlohmann_json)
 target_compile_options(dunlin_test_engines PRIVATE -O0)
+
+dunlin_use_precompiled(features dunlin_test_support dunlin_test_fleet dunlin_test_etcd dunlin_test_engines)

@@ -26,11 +26,11 @@ Result<SqlValue> value_in(const nlohmann::json& value) {
   if (value.is_number()) return SqlValue{value.get<double>()};
   if (value.is_string()) return SqlValue{value.get<std::string>()};
   if (value.size() == 1 && value.contains("blob") && value["blob"].is_string()) {
-    DUNLIN_ASSIGN(Bytes bytes, from_hex(text_of(value, "blob")));
+    DUNLIN_ASSIGN(Bytes bytes, from_hex(dunlin::text_of(value, "blob")));
     return SqlValue{std::move(bytes)};
   }
-  if (text_of(value, "real") == "inf") return SqlValue{HUGE_VAL};
-  if (text_of(value, "real") == "-inf") return SqlValue{-HUGE_VAL};
+  if (dunlin::text_of(value, "real") == "inf") return SqlValue{HUGE_VAL};
+  if (dunlin::text_of(value, "real") == "-inf") return SqlValue{-HUGE_VAL};
   return {Errc::invalid_argument,
           R"(a parameter is null, a bool, a number, a text or {"blob": HEX})"};
 }

@@ -1,0 +1,10 @@
+// The precompiled header of the test programs (tests/CMakeLists.txt). No source includes it.
+#pragma once
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <random>
+#include <regex>
+
+#include "common/cmake/precompiled/features.h"
