@@ -158,8 +158,9 @@ void check_inputs(const NodeStatus& node, const node::NodeReport& report, Proble
 Problems own_problems(const node::NodeReport& report) {
   Problems out;
   if (!report.disk.writable)
-    out.push_back({critical, "store_not_writable", "The disk is full, read-only or broken.",
-                   "Make room, or replace the disk."});
+    out.push_back({critical, "store_not_writable",
+                   "New readings are refused, because the disk is full, read-only or broken.",
+                   "Make room, lower `min_free_bytes` in [storage], or replace the disk."});
   if (!report.broker.connected && !report.broker.reason.empty())
     out.push_back(
         {critical, "broker_not_connected", "The broker is unreachable: " + report.broker.reason,

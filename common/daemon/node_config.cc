@@ -301,7 +301,10 @@ void read_readings(config::Table& http, NodeConfig& out) {
   }
 }
 
-Overflow read_overflow(config::Table& table, Overflow standard) {
+Overflow read_overflow(config::Table& table, Role role, Overflow standard) {
+  if (role == Role::gateway && table.has("overflow"))
+    table.add_error("overflow",
+                    "is only for agents; a gateway with a full disk refuses new readings");
   std::vector<std::string> names;
   for (const Overflow each : kOverflows) names.emplace_back(to_string(each));
   const std::string name = table.choice("overflow", std::string(to_string(standard)), names);
@@ -309,7 +312,7 @@ Overflow read_overflow(config::Table& table, Overflow standard) {
                        [&](Overflow each) { return to_string(each) == name; });
 }
 
-TrackOptions read_track(config::Table& track, Overflow overflow) {
+TrackOptions read_track(config::Table& track, Role role, Overflow overflow) {
   TrackOptions out;
   out.name = track.required_text("name");
   out.flush_readings = static_cast<std::uint32_t>(track.integer("flush_readings", 1000, 1, 1000));
@@ -319,7 +322,7 @@ TrackOptions read_track(config::Table& track, Overflow overflow) {
   out.flush_interval = track.duration("flush_interval", out.flush_interval);
   out.bytes_max = track.size("max_bytes", 0);
   out.age_max = track.duration("max_age", std::chrono::microseconds{0});
-  out.overflow = read_overflow(track, overflow);
+  out.overflow = read_overflow(track, role, overflow);
   out.urgent = track.boolean("urgent", false);
   return out;
 }
@@ -400,8 +403,8 @@ NodeConfig read_node_config(config::Table& root, Role role) {
     read_broker(root.table("broker"), out);
 
   config::Table storage = root.table("storage");
-  options.bytes_max = storage.size("max_bytes", role == Role::gateway ? 0 : options.bytes_max);
-  if (options.bytes_max != 0 && options.bytes_max < 1024 * 1024)
+  options.bytes_max = storage.size("max_bytes", options.size_limit());
+  if (options.size_limit() != 0 && options.size_limit() < 1024 * 1024)
     storage.add_error("max_bytes", "should be at least 1MiB, or 0");
   options.disk_free_min = storage.size(
       "min_free_bytes", role == Role::gateway ? kGatewayDiskFreeMin : options.disk_free_min);
@@ -412,12 +415,12 @@ NodeConfig read_node_config(config::Table& root, Role role) {
   if (role == Role::gateway && storage.integer("shards", 1, 1, 8) > 1)
     log::warn("key_ignored",
               {{"key", "storage.shards"}, {"next", "remove it; there is one file now"}});
-  const Overflow overflow = read_overflow(storage, Overflow::drop_oldest);
+  const Overflow overflow = read_overflow(storage, role, Overflow::drop_oldest);
 
   options.tracks.clear();
   bool samples = false;
   for (config::Table& track : root.tables("track")) {
-    options.tracks.push_back(read_track(track, overflow));
+    options.tracks.push_back(read_track(track, role, overflow));
     samples = samples || options.tracks.back().name == "samples";
   }
   if (!samples) {

@@ -44,7 +44,7 @@ class OwnLog final : public Appender {
     const node::NodeReport report = database_.node().report();
     const std::uint64_t used = report.disk.database_bytes, free = report.disk.disk_free;
     std::uint64_t room = used + free - std::min(free, options_.disk_free_min);
-    if (options_.bytes_max > 0) room = std::min(room, options_.bytes_max);
+    if (options_.size_limit() > 0) room = std::min(room, options_.size_limit());
     for (const TrackOptions& track : options_.tracks) {
       if (track.bytes_max > 0) room = std::min(room, track.bytes_max);
     }

@@ -196,7 +196,8 @@ storage::LogStore::Options file_options(const DatabaseOptions& options, const st
   file.fresh_epoch = Epoch{security::random_u64()};
   file.cache_bytes = gateway ? 8 * 1024 * 1024 : 128 * 1024;
   const std::uint64_t wal = gateway ? kWalBytesMax : kAgentWalBytesMax;
-  file.wal_bytes_max = options.bytes_max == 0 ? wal : std::min(wal, options.bytes_max / kWalShare);
+  file.wal_bytes_max =
+      options.size_limit() == 0 ? wal : std::min(wal, options.size_limit() / kWalShare);
   file.blocks = gateway;
   if (!gateway) {
     file.page_bytes = kAgentPageBytes;
@@ -237,9 +238,9 @@ Result<node::NodeOptions> node_options(const DatabaseOptions& options) {
 void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& file,
                    node::NodeOptions& node) {
   const bool gateway = options.role == Role::gateway;
-  const std::uint64_t share = options.bytes_max / kWalShare;
+  const std::uint64_t share = options.size_limit() / kWalShare;
   const std::uint64_t reserve = file.wal_bytes_max + std::min(kUnseenBytes, share);
-  const std::uint64_t bound = options.bytes_max - (options.bytes_max == 0 ? 0 : reserve);
+  const std::uint64_t bound = options.size_limit() - (options.size_limit() == 0 ? 0 : reserve);
   if (bound > 0)
     node.disk.check_bytes = std::clamp<std::uint64_t>(bound / 64, 16 * 1024, node.disk.check_bytes);
 
@@ -262,9 +263,6 @@ void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& f
   if (gateway) {
     node.disk.free_min = options.disk_free_min;
     node.disk.may_expire = options.may_expire;
-    node.disk.retires_for_room = std::none_of(
-        options.tracks.begin(), options.tracks.end(),
-        [](const TrackOptions& track) { return track.overflow == Overflow::refuse_new; });
     node.disk.retain_bytes = bound;
     return;
   }

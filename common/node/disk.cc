@@ -30,14 +30,6 @@ constexpr auto kCheckEvery = std::chrono::seconds(1);
 constexpr auto kCheckIdle = std::chrono::seconds(10);  // interval between disk checks while idle
 constexpr std::uint64_t kRetireShare = 32;       // delete at least 1/32 of a size limit at a time
 constexpr std::uint64_t kRoomLeast = 64 * 1024;  // with fewer free bytes, the disk counts as full
-// A node that may delete old segments to free the disk starts to do so below this much free space.
-// New segments then still fit while the deletion runs.
-constexpr std::uint64_t kRoomWanted = 4 * 1024 * 1024;
-// A small database keeps only 1/8 of its own size free on the disk, instead of the fixed amount.
-constexpr std::uint64_t kRoomShare = 8;
-// Segments younger than this are never deleted to free a full disk. The node rejects new segments
-// instead, and agents resend them later.
-constexpr Duration kYoung = std::chrono::hours(1);
 constexpr auto kArrivalSpacing = std::chrono::hours(1);
 constexpr int kAgeParts = 16;
 constexpr auto kReconsiderAgain = std::chrono::minutes(10);
@@ -411,7 +403,7 @@ void Disk::compact() {
 
 // Applies retention: asks the replica to delete expired segments. If none have expired and a size
 // limit is exceeded, selects the segments that arrived first instead.
-void Disk::retire(std::uint64_t used, std::uint64_t room) {
+void Disk::retire(std::uint64_t used) {
   std::vector<OldSegment> due;
   const auto add = [&](Result<std::vector<OldSegment>> found) {
     if (found.ok()) std::move(found->begin(), found->end(), std::back_inserter(due));
@@ -455,11 +447,7 @@ void Disk::retire(std::uint64_t used, std::uint64_t room) {
     const std::uint64_t excess = excess_of(used, options_.retain_bytes);
     if (!aged && excess > 0) add(store_->first_arrived(excess));
   }
-  const bool bounded = ask(Retire::Reason::bytes);
-  const std::uint64_t wanted = std::max(kRoomLeast, std::min(kRoomWanted, used / kRoomShare));
-  if (options_.retires_for_room && !aged && !bounded && room < wanted)
-    add(store_->first_arrived(2 * wanted - room, std::nullopt, kYoung));
-  ask(Retire::Reason::disk);
+  ask(Retire::Reason::bytes);
 }
 
 // An operator can release rejected segments from the quarantine. This function submits them for
@@ -532,7 +520,7 @@ void Disk::check_space(bool force) {
     if (id.node == options_.node && !is_kept_whole(id.track)) used->own[id] = store_->log_bytes(id);
   }
   reply_(*used);
-  retire(used->bytes, used->room(options_.free_min));
+  retire(used->bytes);
   reconsider();
 }
 

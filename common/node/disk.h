@@ -26,8 +26,6 @@ struct DiskOptions {
   Role role = Role::agent;
   // For gateways: the database stops growing when the free disk space falls to this many bytes.
   std::uint64_t free_min = 0;
-  // When the disk is full: if true, delete the earliest segments; if false, reject new ones.
-  bool retires_for_room = false;
   std::uint64_t retain_bytes = 0;  // size limit of the database; 0 = none
   // Size limit for each kind of log (track). A track that is not listed has no size limit.
   std::map<Track, std::uint64_t> retain_track_bytes;
@@ -78,7 +76,7 @@ class Disk {
   void check_space(bool force);
   void compact();
   void run_task();
-  void retire(std::uint64_t used, std::uint64_t room);
+  void retire(std::uint64_t used);
   void reconsider();
 
   DiskOptions options_;

@@ -61,8 +61,6 @@ std::string_view notice_name(Notice::Kind kind) {
       return "entries_lost";
     case Notice::Kind::reduced:
       return "readings_reduced_to_summaries";
-    case Notice::Kind::retired:
-      return "readings_retired";
     case Notice::Kind::peer_up:
       return "peer_up";
     case Notice::Kind::peer_down:

@@ -101,7 +101,7 @@ struct StorageUsed {
 // Node metadata and table changes are exempt from age and size limits. Table changes are deleted
 // with the reason `compacted` once a later snapshot has replaced them.
 struct Retire {
-  enum class Reason { age, bytes, disk, purge, compacted };
+  enum class Reason { age, bytes, purge, compacted };
   std::vector<OldSegment> segments;
   Reason reason = Reason::age;
 };
@@ -189,7 +189,6 @@ struct Notice {
     flush_late,
     lost,
     reduced,
-    retired,
     peer_up,
     peer_down,
     caught_up,

@@ -638,13 +638,8 @@ void Receiver::retired(const Retire& retire) {
     state.release(release.interval, release.before, release.after);
   }
   if (retire.reason == Retire::Reason::compacted) return;
-  constexpr std::string_view kReasons[] = {"age", "bytes", "disk", "purge"};
+  constexpr std::string_view kReasons[] = {"age", "bytes", "purge"};
   c_.stats.retired_readings[kReasons[static_cast<std::size_t>(retire.reason)]] += readings;
-  if (retire.reason == Retire::Reason::disk && readings > 0) {
-    c_.notice(Notice::Kind::retired, c_.self(),
-              "the disk is nearly full: deleted the " + count_of(readings, "reading") +
-                  " that arrived first");
-  }
 }
 
 // ---- quarantine ----

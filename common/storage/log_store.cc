@@ -711,17 +711,15 @@ Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, cons
 }
 
 Result<std::vector<OldSegment>> LogStore::first_arrived(std::uint64_t bytes_min,
-                                                        std::optional<Track> track, Duration age) {
+                                                        std::optional<Track> track) {
   // First work out how many bytes to delete from each log, by counting the segments that arrived
   // earliest. Then take that many bytes from the start of each log, where its oldest entries are.
   std::map<std::int64_t, std::uint64_t> shares;
   select_first_arrived_.with(track ? stored(track->value) : -1);
   std::uint64_t total = 0;
-  std::optional<std::int64_t> newest;
-  if (age.count() > 0) newest = arrivals_.held_for(age);
   while (total < bytes_min) {
     DUNLIN_ASSIGN(const bool more, select_first_arrived_.step());
-    if (!more || (newest && select_first_arrived_.integer(2) > *newest)) break;
+    if (!more) break;
     shares[select_first_arrived_.integer(0)] += loaded(select_first_arrived_.integer(1));
     total += loaded(select_first_arrived_.integer(1));
   }
@@ -730,8 +728,7 @@ Result<std::vector<OldSegment>> LogStore::first_arrived(std::uint64_t bytes_min,
   for (const auto& [log, row] : rows_) {
     const auto share = shares.find(row.id);
     if (share == shares.end()) continue;
-    DUNLIN_ASSIGN(std::vector<OldSegment> old,
-                  collect_oldest(row, {.bytes_min = share->second, .arrived_by = newest}));
+    DUNLIN_ASSIGN(std::vector<OldSegment> old, collect_oldest(row, {.bytes_min = share->second}));
     std::move(old.begin(), old.end(), std::back_inserter(found));
   }
   return found;

@@ -84,11 +84,10 @@ class LogStore {
   // The store records the arrival times of segments with a resolution of `spacing`.
   Result<void> pass(Duration running, Duration spacing);
 
-  // Returns the earliest-arrived segments that are at least `age` old, until they add up to
-  // `bytes_min` bytes. Searches one kind of log (`track`), or by default all logs with readings.
+  // Returns the earliest-arrived segments, until they add up to `bytes_min` bytes. Searches one
+  // kind of log (`track`), or by default all logs with readings.
   Result<std::vector<OldSegment>> first_arrived(std::uint64_t bytes_min,
-                                                std::optional<Track> track = std::nullopt,
-                                                Duration age = Duration(0));
+                                                std::optional<Track> track = std::nullopt);
   // Returns some segments of other nodes that arrived after newer entries of their log had already
   // been deleted. Searches one kind of log (`track`), or by default all logs with readings.
   Result<std::vector<OldSegment>> overtaken(std::optional<Track> track = std::nullopt);

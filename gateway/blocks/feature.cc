@@ -15,7 +15,7 @@ namespace {
 blocks::Limits limits_of(const DatabaseOptions& options) {
   constexpr int kAgeShare = 8;
   blocks::Limits limits;
-  limits.bound_to(options.bytes_max);
+  limits.bound_to(options.size_limit());
   for (const TrackOptions& track : options.tracks) {
     limits.bound_to(track.bytes_max);
     if (track.age_max.count() > 0)

@@ -101,7 +101,7 @@ TEST_P(GatewayDiskFullTest, RefusesEntriesAndGoesOnWhenThereIsRoom) {
 INSTANTIATE_TEST_SUITE_P(Bounds, GatewayDiskFullTest,
                          testing::Values("min_free_bytes = 0\n", "min_free_bytes = \"2MiB\"\n"));
 
-TEST(GatewayDiskFull, TheReadingsThatArrivedFirstMakeRoom) {
+TEST(GatewayDiskFull, KeepsItsHistoryAndRefusesNewReadings) {
   DUNLIN_FLEET(fleet);
   const std::string mount = fleet.folder().file("small");
   DUNLIN_SMALL_DISK(disk, mount, 24 << 20);
@@ -116,7 +116,7 @@ TEST(GatewayDiskFull, TheReadingsThatArrivedFirstMakeRoom) {
              return gateway.sql_integer("SELECT max(n) FROM stream_numbers") == said;
            });
   };
-  for (int n = 0; n < 10; ++n) ASSERT_TRUE(say(10'000)) << gateway.log();
+  for (int n = 0; n < 2; ++n) ASSERT_TRUE(say(10'000)) << gateway.log();
   // Edit the stored arrival times, so that the gateway's segments seem to be two hours old.
   ASSERT_EQ(gateway.stop(), 0);
   {
@@ -128,19 +128,15 @@ TEST(GatewayDiskFull, TheReadingsThatArrivedFirstMakeRoom) {
   }
   DUNLIN_ASSERT_OK(gateway.start());
   disk.fill_up_to(4 << 20);
-  const auto retired = [&] {
-    return gateway.metric("dunlin_retired_readings_total{reason=\"disk\"}");
-  };
-  ASSERT_TRUE(test::eventually([&] { return say(1'000) && retired() > 0; })) << gateway.log();
-  EXPECT_FALSE(gateway.events("readings_retired").empty());
-  ASSERT_TRUE(say(20'000)) << gateway.log();
-  EXPECT_EQ(gateway.get("/readyz").status, 200);
-  // The gateway has kept only as many readings as fit into its database file.
-  EXPECT_GT(gateway.readings(), 50'000);
-  EXPECT_LT(gateway.readings(), said);
-  EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM stream_numbers WHERE n > " +
-                                std::to_string(said - 20'000)),
-            20'000);
+  // The first readings may still fit into free pages of the file.
+  ASSERT_TRUE(test::eventually([&] {
+    said += 1'000;
+    return a.say(bulky_numbers(said - 999, said)) && gateway.get("/readyz").status == 503;
+  })) << gateway.log();
+  EXPECT_NE(gateway.get("/v1/status").body.find("store_not_writable"), std::string::npos);
+  disk.empty();
+  ASSERT_TRUE(say(1)) << gateway.log();
+  EXPECT_TRUE(test::eventually([&] { return gateway.readings() == said; })) << gateway.readings();
 }
 
 // Another program fills the disk while the agent is online. The agent makes room by deleting

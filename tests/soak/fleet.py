@@ -77,7 +77,7 @@ class Node:
             {"" if self.old else "anonymous_writes = true"}
             [storage]
             min_free_bytes = "8MiB"
-            overflow = "refuse_new"
+            {'overflow = "refuse_new"' if self.role == "agent" else ""}
             [[track]]
             name = "samples"
             flush_interval = "500ms"

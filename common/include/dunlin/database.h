@@ -61,7 +61,12 @@ struct DatabaseOptions {
   // Settings for the broker connection. open() sets the fields `url`, `client_id`, `seed` and
   // `keep_alive` itself.
   TransportOptions transport{};
-  std::uint64_t bytes_max = 64 * 1024 * 1024;  // size limit of the database; 0 = none
+  // The size limit of the database; 0 = none. By default an agent has 64 MiB, and a gateway none.
+  std::optional<std::uint64_t> bytes_max{};
+  std::uint64_t size_limit() const {
+    return bytes_max.value_or(role == Role::gateway ? 0 : 64 << 20);
+  }
+  // With less free space on the disk, an agent deletes readings, and a gateway refuses new ones.
   std::uint64_t disk_free_min = 16 * 1024 * 1024;
   // How many bytes of the shared tables one device may fill. Gateways, the operator, and the nodes
   // of a fleet without certificates may fill 128 times as much. Use one value on all nodes.

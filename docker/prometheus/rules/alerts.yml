@@ -81,15 +81,7 @@ groups:
           description: >-
             Less than 1 GiB is free, or the disk will be full within three days. Install a larger disk, or
             delete old readings with [storage] max_bytes or with max_age of a track. Below
-            min_free_bytes (256 MiB) a gateway deletes the readings that arrived first.
-      - alert: DunlinRetiringForRoom
-        expr: increase(dunlin_retired_readings_total{reason="disk"}[1h]) > 0
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.instance }} deletes its oldest readings, because its disk is nearly full"
-          description: >-
-            Make room on the disk, install a larger one, or limit the history with [storage] max_bytes.
-            Check whether another program fills the disk.
+            min_free_bytes (256 MiB) a gateway refuses new readings.
       - alert: DunlinGatewayWearsFlash
         expr: increase(dunlin_bytes_written_total{program!="agent"}[1d]) > 80e9
         for: 1h

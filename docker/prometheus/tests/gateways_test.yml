@@ -92,20 +92,6 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="DunlinConsensusHalted", alertstate="firing", severity="critical", instance="gateway-1:7380", job="dunlin"}', value: 1}
 
-  - name: a gateway makes room on a full disk
-    interval: 1m
-    input_series:
-      - {series: 'dunlin_retired_readings_total{instance="gateway-1:7380", job="dunlin", reason="disk"}', values: '0x5 4000x10'}
-      - {series: 'dunlin_retired_readings_total{instance="gateway-1:7380", job="dunlin", reason="age"}', values: '0+100x15'}
-    promql_expr_test:
-      - expr: ALERTS{alertname="DunlinRetiringForRoom", alertstate="firing"}
-        eval_time: 5m
-        exp_samples: []
-      - expr: ALERTS{alertname="DunlinRetiringForRoom", alertstate="firing"}
-        eval_time: 8m
-        exp_samples:
-          - {labels: 'ALERTS{alertname="DunlinRetiringForRoom", alertstate="firing", severity="warning", instance="gateway-1:7380", job="dunlin", reason="disk"}', value: 1}
-
   - name: the disk shrinks by 180 MB an hour
     interval: 1m
     input_series:

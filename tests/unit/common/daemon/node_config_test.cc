@@ -360,6 +360,8 @@ TEST(NodeConfig, ATrackInheritsTheOverflowPolicyByDefault) {
   ASSERT_EQ(mixed.options.tracks.size(), 2u);
   EXPECT_EQ(mixed.options.tracks[0].overflow, Overflow::drop_alternate);
   EXPECT_EQ(mixed.options.tracks[1].overflow, Overflow::refuse_new);
+  EXPECT_FALSE(ReadConfig("[storage]\noverflow = 'drop_oldest'\n", Role::gateway).errors.empty());
+  EXPECT_EQ(DatabaseOptions{.role = Role::gateway}.size_limit(), 0u);
   EXPECT_THAT(ReadConfig("[storage]\noverflow = \"drop_all\"\n").errors,
               ElementsAre(HasSubstr("drop_oldest, refuse_new, drop_alternate")));
 }

@@ -269,28 +269,19 @@ TEST_F(DiskTest, OnlyDeletesWhenFreeSpaceIsLow) {
   EXPECT_EQ(stored_entries(), 0u);
 }
 
-// Other programs have filled the disk, so the node deletes its oldest entries to free space.
-TEST_F(DiskTest, RetiresTheEarliestArrivalsOnANearlyFullDisk) {
+TEST_F(DiskTest, DeletesNothingWhenOtherProgramsFillTheDisk) {
   start();
   test::SegmentMaker other(Epoch{9});
   std::vector<SegmentRecord> segments{other.open()};
   for (int i = 0; i < 60; ++i) segments.push_back(other.samples(4, 1000));
   ASSERT_TRUE(finished(write(segments)).ok());
   disk_.reset();
-  const DiskOptions options{.free_min = kNeverEnough, .retires_for_room = true, .check_bytes = 1};
-  start(options);
-  ASSERT_TRUE(eventually([&] { return !replies_.of<StorageUsed>().empty(); }));
-  disk_.reset();
-  EXPECT_TRUE(replies_.of<Retire>().empty());  // all segments are younger than an hour
   // Make the stored segments two hours old.
   tamper("INSERT OR REPLACE INTO meta VALUES('arrivals', '1 1000 7200000000 1000')");
-  start(options);
-  ASSERT_TRUE(eventually([&] { return !replies_.of<Retire>().empty(); }));
-  const Retire retire = replies_.of<Retire>().front();
-  EXPECT_EQ(retire.reason, Retire::Reason::disk);
-  ASSERT_FALSE(retire.segments.empty());
-  EXPECT_EQ(retire.segments.front().release.interval, segments[1].info.interval());
-  EXPECT_LT(retire.segments.size(), 40u);
+  start({.free_min = kNeverEnough, .check_bytes = 1});
+  ASSERT_TRUE(eventually([&] { return !disk_->state().writable; }));
+  disk_.reset();
+  EXPECT_TRUE(replies_.of<Retire>().empty());
 }
 
 TEST_F(DiskTest, AFullDiskIsNotWritableUntilItHasRoom) {
