@@ -4,6 +4,7 @@
 #include <mutex>
 
 #include "common/base/owned.h"
+#include "common/storage/sql_words.h"
 
 namespace dunlin::storage {
 
@@ -153,11 +154,14 @@ Result<void> Connection::execute(const char* sql) {
 Result<Statement> Connection::prepare(std::string_view sql) {
   Statement statement;
   sqlite3_stmt* stmt = nullptr;
+  const char* tail = nullptr;
   if (sqlite3_prepare_v3(db_.get(), sql.data(), static_cast<int>(sql.size()),
-                         SQLITE_PREPARE_PERSISTENT, &stmt, nullptr) != SQLITE_OK) {
+                         SQLITE_PREPARE_PERSISTENT, &stmt, &tail) != SQLITE_OK) {
     return sqlite_error(db_.get(), sql);
   }
   statement.stmt_.reset(stmt);
+  if (!words_of({tail, sql.data() + sql.size()}).empty())
+    return {Errc::invalid_argument, "the SQL has more than one statement"};
   return statement;
 }
 

@@ -96,7 +96,9 @@ class Connection {
   // Sets a function that SQLite calls during statements, once every few thousand operations.
   void on_progress(std::function<void()> callback);
 
+  // Runs any number of statements. Never pass SQL that contains an expression from outside.
   Result<void> execute(const char* sql);
+  // Compiles one statement. Returns `invalid_argument` if SQLite finds its end before other text.
   Result<Statement> prepare(std::string_view sql);
   // Like prepare(), but keeps the statement for the next call when it is destroyed. Use it only for
   // a bounded set of texts.

@@ -152,7 +152,7 @@ struct Checker {
     if (change.number >= std::uint64_t{1} << 62 || (kind == foreign_key && change.number >= 25))
       return invalid("a number is out of range");
     if (expression && !is_plain_expression(change.text))
-      return invalid("a DEFAULT or a CHECK is one expression, without a query");
+      return invalid("a DEFAULT or a CHECK is one expression, without a query or a parameter");
     if (kind == view && split_statements(change.text).size() != 1)
       return invalid("a view has one query");
     if (kind == collate && change.name != "nocase" && change.name != "rtrim")

@@ -82,9 +82,10 @@ Result<void> bind_columns(std::string_view expression, const std::string& table,
     renames += "ALTER TABLE dunlin_t RENAME \"" + name + "\" TO dunlin_" + hex_id(id) + ";";
   }
   const std::string create = "CREATE TABLE \"" + table + "\"(dunlin_row, " + declared + "CHECK(" +
-                             std::string(expression) + ")); ALTER TABLE \"" + table +
-                             "\" RENAME TO dunlin_t;" + renames;
-  if (!db.execute(create.c_str()).ok()) return {Errc::invalid_argument, sqlite3_errmsg(db.raw())};
+                             std::string(expression) + "))";
+  renames.insert(0, "ALTER TABLE \"" + table + "\" RENAME TO dunlin_t;");
+  if (!db.run(create).ok() || !db.execute(renames.c_str()).ok())
+    return {Errc::invalid_argument, sqlite3_errmsg(db.raw())};
   DUNLIN_ASSIGN(const std::string renamed, db.query_text("SELECT sql FROM sqlite_schema"));
   const std::string text = checks_in(renamed).front();
   const std::vector<storage::Word> words = storage::words_of(text);

@@ -96,9 +96,11 @@ std::string create_table(const std::string& name, const Table& table, Form form)
          kMerges[static_cast<int>(definition.rule)];
 }
 
+// Table definitions contain expressions of other nodes, so each statement is compiled alone.
+using Statements = std::vector<std::string>;
+
 // INSERT OR IGNORE would silently skip a row whose id is NULL, so a trigger reports such ids.
 std::string create_trigger(const Table& table) {
-  if (!table.definition.has_id()) return {};
   return "CREATE TRIGGER dunlin_id_" + hex_id(table.id) + " BEFORE INSERT ON " +
          in_quotes(table.name) + " WHEN NEW." + in_quotes(table.definition.key[0].name) +
          " IS NULL BEGIN SELECT dunlin_null_id(); END;";
@@ -116,7 +118,7 @@ std::map<std::string, std::string> stored_indexes(const Table& table) {
 }
 
 // Returns the statements that append the new columns. Returns nothing if the table must be copied.
-std::optional<std::string> append_columns(const Table& former, const Table& table) {
+std::optional<Statements> append_columns(const Table& former, const Table& table) {
   const NamedIds before = former.named_ids(), after = table.named_ids();
   const std::vector<std::string> was = declare_columns(former, Form::stored);
   const std::vector<std::string> is = declare_columns(table, Form::stored);
@@ -124,15 +126,15 @@ std::optional<std::string> append_columns(const Table& former, const Table& tabl
       !std::equal(before.begin(), before.end(), after.begin()) ||
       declare_constraints(former, Form::stored) != declare_constraints(table, Form::stored))
     return std::nullopt;
-  std::string sql;
+  Statements sql;
   for (std::size_t i = was.size(); i < is.size(); ++i) {
     if (!table.sql_columns[i - table.definition.key.size()].default_sql.empty()) return {};
-    sql += "ALTER TABLE " + in_quotes(table.name) + " ADD COLUMN " + is[i] + ";";
+    sql.push_back("ALTER TABLE " + in_quotes(table.name) + " ADD COLUMN " + is[i]);
   }
   return sql;
 }
 
-std::string copy_table(const Table& former, const Table& table) {
+Statements copy_table(const Table& former, const Table& table) {
   const NamedIds before = former.named_ids();
   std::string values;
   for (const auto& [name, id] : table.named_ids()) {
@@ -143,25 +145,25 @@ std::string copy_table(const Table& former, const Table& table) {
                   : literal_of(table.columns[*table.column(id)].definition.fallback);
   }
   const std::string name = in_quotes(table.name);
-  return create_table("dunlin_copy", table, Form::stored) + "INSERT INTO dunlin_copy SELECT " +
-         values + " FROM main." + name + "; DROP TABLE main." + name +
-         "; ALTER TABLE dunlin_copy RENAME TO " + name + ";" + create_trigger(table);
+  return {create_table("dunlin_copy", table, Form::stored),
+          "INSERT INTO dunlin_copy SELECT " + values + " FROM main." + name,
+          "DROP TABLE main." + name, "ALTER TABLE dunlin_copy RENAME TO " + name};
 }
 
 // `former` is null for a new table. Otherwise the SQLite table has its new name already.
-std::string change_table(const Table* former, const Table& table) {
-  const std::optional<std::string> appended =
+Statements change_table(const Table* former, const Table& table) {
+  const std::optional<Statements> appended =
       former != nullptr ? append_columns(*former, table) : std::nullopt;
-  std::string sql = former == nullptr
-                        ? create_table(table.name, table, Form::stored) + create_trigger(table)
-                    : appended ? *appended
-                               : copy_table(*former, table);
+  Statements sql = former == nullptr ? Statements{create_table(table.name, table, Form::stored)}
+                   : appended        ? *appended
+                                     : copy_table(*former, table);
+  if (!appended && table.definition.has_id()) sql.push_back(create_trigger(table));
   auto existing = appended ? stored_indexes(*former) : std::map<std::string, std::string>();
   for (const auto& [name, columns] : stored_indexes(table)) {
     if (existing.erase(name) == 0)
-      sql += "CREATE INDEX " + name + " ON " + in_quotes(table.name) + "(" + columns + ");";
+      sql.push_back("CREATE INDEX " + name + " ON " + in_quotes(table.name) + "(" + columns + ")");
   }
-  for (const auto& [name, columns] : existing) sql += "DROP INDEX " + name + ";";
+  for (const auto& [name, columns] : existing) sql.push_back("DROP INDEX " + name);
   return sql;
 }
 
@@ -254,8 +256,9 @@ Result<void> lay_out(storage::Connection& db, const TableList& former, const Sch
     }
   }
   DUNLIN_TRY(db.execute((leave + arrive).c_str()));
-  for (const auto& table : schema.tables())
-    DUNLIN_TRY(db.execute(change_table(kept[table->id], *table).c_str()));
+  for (const auto& table : schema.tables()) {
+    for (const std::string& sql : change_table(kept[table->id], *table)) DUNLIN_TRY(db.run(sql));
+  }
   DUNLIN_TRY(show_schema(db, schema));
   DUNLIN_TRY(storage::create_views(db, "main"));
   return {};

@@ -114,9 +114,8 @@ Result<std::optional<Value>> read_default(const std::string& text, const ColumnD
   // Let SQLite apply the column's affinity. A CAST to a number would turn 'none' or 0.5 into 0.
   const std::string type(column.type == Type::any ? "" : to_string(column.type));
   DUNLIN_ASSIGN(Connection db, open_scratch());
-  const std::string fill =
-      "CREATE TABLE t(v " + type + " DEFAULT " + text + "); INSERT INTO t DEFAULT VALUES";
-  DUNLIN_TRY(db.execute(fill.c_str()));
+  DUNLIN_TRY(db.run("CREATE TABLE t(v " + type + " DEFAULT " + text + ")"));
+  DUNLIN_TRY(db.run("INSERT INTO t DEFAULT VALUES"));
   const bool bytes = column.type == Type::text || column.type == Type::blob;
   DUNLIN_ASSIGN(Statement select,
                 db.prepare(bytes ? "SELECT CAST(v AS " + type + ") FROM t" : "SELECT v FROM t"));

@@ -527,7 +527,8 @@ Result<void> Schema::check(const Alteration& change) const {
   const std::string sql = change.kind == Kind::view
                               ? "CREATE VIEW v " + change.text
                               : "CREATE TABLE t(c DEFAULT (" + change.text + "))";
-  if (db.run(sql).ok()) return {};
+  const Result<void> created = db.run(sql);
+  if (created.ok() || sqlite3_errcode(db.raw()) == SQLITE_OK) return created;
   return {Errc::invalid_argument, sqlite3_errmsg(db.raw())};
 }
 

@@ -51,8 +51,11 @@ bool is_plain_expression(std::string_view sql) {
       sql.find('\0') != sql.npos)
     return false;
   for (std::size_t i = 1; i + 1 < words.size(); ++i) {
-    if (words[i].depth < 1 || is(words, i, "select") || is(words, i, "values") || is(words, i, ";"))
-      return false;
+    if (words[i].depth < 1) return false;
+    // SQLite reads a parameter such as $a(') as one token, whose quote starts no string.
+    for (const char* refused : {"select", "values", ";", "$", "@", ":", "#", "?"}) {
+      if (is(words, i, refused)) return false;
+    }
   }
   return true;
 }

@@ -15,6 +15,14 @@ Connection create_with_wal(const std::string& path) {
   return db;
 }
 
+TEST(Sqlite, RunRefusesASecondStatementAndRunsNeither) {
+  const test::TempDir folder;
+  Connection db = create_with_wal(folder.file("db"));
+  EXPECT_TRUE(db.run("INSERT INTO t VALUES(';'); -- a comment").ok());
+  EXPECT_FALSE(db.run("INSERT INTO t VALUES($p(')); DROP TABLE t; --'))").ok());
+  EXPECT_EQ(db.query_integer("SELECT count(*) FROM t").value(), 1);
+}
+
 // If the writer loses its lock on the -shm file, another process truncates that file, and the
 // writer gets SIGBUS.
 TEST(Sqlite, AReaderOfADeletedDatabaseLeavesTheLockOfTheNewOne) {

@@ -46,6 +46,22 @@ TEST(Change, AlterationsComeBackFromTheirBytes) {
   EXPECT_EQ(decode_change(bytes).value(), change);
 }
 
+TEST(Change, RefusesAnExpressionThatHidesSqlBehindAParameter) {
+  using enum Alteration::Kind;
+  for (const Alteration::Kind kind : {default_value, check, fill}) {
+    const auto accepts = [&](const std::string& text) {
+      const Change change{.time = kTime,
+                          .definitions = {{Alteration{kind, 1, {2}, "", text}, kTime}}};
+      return decode_change(encode_change(change).cbor).ok();
+    };
+    EXPECT_TRUE(accepts("json_extract('{\"a\": 1}', '$.a') || '; @#?'"));
+    for (const std::string sign : {"$", "@", ":", "#"}) {
+      EXPECT_FALSE(accepts(sign + "p(') IN ())); DELETE FROM kv; SELECT ((1/*'*/)")) << sign;
+      EXPECT_FALSE(accepts(sign + "p(') IN ()), extra INT DEFAULT ((1/*'*/)")) << sign;
+    }
+  }
+}
+
 TEST(Change, ComesBackFromItsBytes) {
   const Examples all;
   test::expect_golden(
