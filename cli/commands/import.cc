@@ -424,8 +424,10 @@ void print_report(const std::string& file, const LineReport& report, bool dry_ru
                     (name.empty() ? ", without a database" : " for the database " + name));
     const std::string base = name.substr(0, name.find('/'));
     if (!report.databases.contains(base))
-      say(stdout, "  If this is the default retention policy, import with --database " + base +
-                      "/autogen. Queries for " + base + " find the points only then.");
+      say(stdout, "  If InfluxDB lists this retention policy as the default, import with " +
+                      (report.names_policies ? "--default-policy " + name.substr(base.size() + 1)
+                                             : "--database " + base) +
+                      ". Queries for " + base + " find the points only then.");
     if (name.empty())
       say(stdout, "  Data of InfluxDB needs --database, or it becomes plain readings.");
   }
@@ -442,7 +444,7 @@ void print_report(const std::string& file, const LineReport& report, bool dry_ru
 
 // The options beside those of CSV.
 struct LineArguments {
-  std::string precision;
+  std::string precision, default_policy;
   bool again = false, force = false;
 };
 
@@ -460,8 +462,9 @@ Result<void> import_line_file(const NodeArguments& args, InputFile& file, FileFo
   const auto draw = [&](std::optional<double> fraction, std::uint64_t values) {
     bar->draw(fraction, count_of(values, "value"));
   };
-  const Result<void> done = import_lines(file, {format, options.database, given.precision, draw},
-                                         std::move(destination), report);
+  const Result<void> done =
+      import_lines(file, {format, options.database, given.default_policy, given.precision, draw},
+                   std::move(destination), report);
   bar.reset();
   if (!done.ok() && done.error().code == Errc::invalid_argument && report.databases.empty())
     return done;
@@ -485,6 +488,7 @@ std::string fingerprint_of(const NodeArguments& args, const ImportOptions& optio
                                 options.tags,
                                 options.database,
                                 given.precision,
+                                given.default_policy,
                                 path.filename().string(),
                                 std::filesystem::file_size(path, no_size)};
   return settings.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) +
@@ -502,8 +506,9 @@ Result<int> import_file(const NodeArguments& args, const ImportOptions& options,
   if (start.empty() && !options.database.empty())
     return {Errc::invalid_argument, args.file + " is empty; check whether the export has failed"};
   const FileFormat format = format_of_file(start);
-  if (format == FileFormat::csv && (given.again || !given.precision.empty()))
-    return {Errc::invalid_argument, "--precision and --again are not for CSV"};
+  if (format == FileFormat::csv &&
+      (given.again || !given.precision.empty() || !given.default_policy.empty()))
+    return {Errc::invalid_argument, "--default-policy, --precision and --again are not for CSV"};
   if (format != FileFormat::csv &&
       !(options.keys.empty() && options.columns.empty() && options.tags.empty()))
     return {Errc::invalid_argument, args.file +
@@ -569,6 +574,11 @@ void add_import_command(CLI::App& app, Command& chosen) {
   command.app
       ->add_option("--database", options->database,
                    "Store points of this database or bucket, whichever the file names")
+      ->excludes(table)
+      ->group("Readings");
+  command.app
+      ->add_option("--default-policy", lines->default_policy,
+                   "Make this retention policy of the file the default one")
       ->excludes(table)
       ->group("Readings");
   command.app

@@ -106,7 +106,10 @@ class LineImport {
       file_.skip(*size);
     }
     DUNLIN_TRY(joiner_.finish());
-    return uploader_.finish();
+    DUNLIN_TRY(uploader_.finish());
+    if (options_.default_policy.empty() || has_default_policy_) return {};
+    return {Errc::invalid_argument, "the file has no retention policy " + options_.default_policy +
+                                        ", so none became the default one"};
   }
 
   // The next two functions put the values of the first record of `text` into `line_`, and return
@@ -117,7 +120,10 @@ class LineImport {
     const std::string_view first = text.substr(0, end);
     const std::size_t start = first.find_first_not_of(" \t\r");
     if (start == first.npos || first[start] == '#' || (in_ddl_ && first.starts_with("CREATE "))) {
-      read_comment(first.substr(0, first.find_last_not_of('\r') + 1));
+      const std::string_view trimmed = first.substr(0, first.find_last_not_of('\r') + 1);
+      read_comment(trimmed);
+      if (const Result<void> listed = read_ddl(trimmed); !listed.ok())
+        return {Errc::unsupported, listed.error().context};
       return end == text.npos ? text.size() : end + 1;
     }
     DUNLIN_ASSIGN(const std::size_t size, split_point_line(text, line_));
@@ -150,20 +156,54 @@ class LineImport {
     series_.clear();
   }
 
+  // An export lists its retention policies first, so a conflict shows before any point is stored.
+  Result<void> read_ddl(std::string_view line) {
+    constexpr std::string_view kCreate = "CREATE DATABASE ", kName = " WITH NAME ";
+    if (!line.starts_with(kCreate) || line.find('\\') != line.npos) return {};
+    std::string names(line.substr(kCreate.size()));
+    std::erase(names, '"');
+    const std::size_t cut = names.find(kName);
+    if (cut == names.npos || names.substr(0, cut) == "_internal") return {};
+    DUNLIN_TRY(target_of(names.substr(0, cut), names.substr(cut + kName.size())));
+    return {};
+  }
+
+  // Returns the tag `_db` for the points of a retention policy. Fails if another policy has that
+  // tag.
+  Result<std::string> target_of(const std::string& database, std::string policy) {
+    if (database.empty()) return database_name(options_.database);
+    if (policy.empty()) policy = "autogen";
+    const bool is_default = policy == options_.default_policy;
+    report_.names_policies |= policy != "autogen";
+    has_default_policy_ |= is_default;
+    const std::string& wanted = options_.database.empty() ? database : options_.database;
+    const bool names_policy = options_.database.find('/') != std::string::npos;
+    if (names_policy && database_name(database, policy) != database &&
+        !wanted.ends_with("/" + policy))
+      return {Errc::invalid_argument, "the file has the retention policy " + policy +
+                                          ", which --database " + wanted +
+                                          " would merge with another one. Name only the database, "
+                                          "and choose its default with --default-policy"};
+    const std::string target = database_name(wanted, names_policy || is_default ? "" : policy);
+    const std::string source = database + "/" + policy;
+    const std::string& first = sources_.try_emplace(target, source).first->second;
+    if (sources_.size() > kDatabasesMax)
+      return {Errc::too_large, "the file names more than 1000 databases"};
+    if (first == source) return target;
+    return {Errc::invalid_argument,
+            first + " and " + source + " would be merged into " + target +
+                ". Export them one by one, and give one another name with --database"};
+  }
+
   // Sets `database_` and `key_` for the series of `line_`.
-  Result<void> find_series() {
-    if (line_.series == series_ && !series_.empty()) return {};
-    DUNLIN_ASSIGN(const SortedSeries sorted, sort_series(line_.series));
+  Result<void> set_series(const SortedSeries& sorted) {
+    const std::string& tag = sorted.database;
+    const std::size_t slash = tag.find('/');
+    DUNLIN_ASSIGN(database_, tag.empty()
+                                 ? target_of(file_database_, file_policy_)
+                                 : target_of(tag.substr(0, slash),
+                                             slash == tag.npos ? "" : tag.substr(slash + 1)));
     series_ = line_.series;
-    database_ = sorted.database;
-    if (database_.empty() && !file_database_.empty())
-      database_ = database_name(file_database_, file_policy_);
-    if (!options_.database.empty()) {
-      const std::size_t slash = database_.find('/');
-      const bool keeps_policy =
-          slash != std::string::npos && options_.database.find('/') == std::string::npos;
-      database_ = database_name(options_.database, keeps_policy ? database_.substr(slash + 1) : "");
-    }
     key_ = database_ + "\n" + sorted.text;
     return {};
   }
@@ -173,9 +213,13 @@ class LineImport {
       ++report_.internal_lines;
       return {};
     }
-    if (const Result<void> found = find_series(); !found.ok()) {
-      refuse(found.error().context);
-      return {};
+    if (line_.series != series_ || series_.empty()) {
+      const Result<SortedSeries> sorted = sort_series(line_.series);
+      if (!sorted.ok()) {
+        refuse(sorted.error().context);
+        return {};
+      }
+      DUNLIN_TRY(set_series(*sorted));
     }
     // An import that made times up would store other readings each time it runs.
     std::int64_t time = 0;
@@ -213,8 +257,6 @@ class LineImport {
   Result<void> send(const Uploader::Line& line, std::size_t values) {
     if (found_ == nullptr || found_->first != line.database)
       found_ = &*report_.databases.try_emplace(std::string(line.database)).first;
-    if (report_.databases.size() > kDatabasesMax)
-      return {Errc::too_large, "the file names more than 1000 databases"};
     found_->second.readings += 1;
     found_->second.values += values;
     return uploader_.add(line);
@@ -244,7 +286,8 @@ class LineImport {
   FieldJoiner joiner_;
   AnnotatedCsv csv_;
   std::string file_database_, file_policy_;
-  bool in_ddl_ = false;
+  bool in_ddl_ = false, has_default_policy_ = false;
+  std::map<std::string, std::string> sources_;  // the file's DATABASE/POLICY for each tag `_db`
 
   // The present record, and its line in the file.
   std::string converted_;

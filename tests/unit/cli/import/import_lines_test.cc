@@ -84,9 +84,33 @@ m v=1e+30 -5
   EXPECT_EQ(report_.internal_lines, 1U);
   EXPECT_EQ(report_.databases.at("my home").values, 3U);
   EXPECT_THAT(sent(kInspected, {.database = "new"}), testing::ContainsRegex("new\\].*new/year\\]"));
-  EXPECT_THAT(sent(kInspected, {.database = "new/autogen"}), testing::Not(HasSubstr("year")));
   sent(kInspected + "m v=1 17000");
   EXPECT_THAT(report_.counts.errors, ElementsAre(Pair(20, HasSubstr("incomplete"))));
+}
+
+TEST_F(ImportLines, NeverMergesTwoRetentionPolicies) {
+  const auto exported = [](const std::string& one, const std::string& two, bool listed) {
+    std::string ddl = "# DDL\n", dml = "# DML\n# CONTEXT-DATABASE:d\n";
+    for (const std::string& policy : {one, two}) {
+      if (listed) ddl += "CREATE DATABASE d WITH NAME \"" + policy + "\"\n";
+      dml +=
+          "# CONTEXT-RETENTION-POLICY:" + policy + (policy == one ? "\nm v=1 5\n" : "\nm v=2 5\n");
+    }
+    return ddl + dml;
+  };
+  const auto refused = testing::AllOf(HasSubstr("merge"), testing::Not(HasSubstr("v=2")));
+  for (const bool listed : {false, true}) {
+    const std::string file = exported("raw", "sums", listed);
+    EXPECT_EQ(sent(file), "[d/raw]\nm v=1 5\n[d/sums]\nm v=2 5\n");
+    EXPECT_EQ(sent(file, {.default_policy = "raw"}), "[d]\nm v=1 5\n[d/sums]\nm v=2 5\n");
+    EXPECT_THAT(sent(file, {.default_policy = "typo"}), HasSubstr("no retention policy typo"));
+    EXPECT_THAT(sent(file, {.database = "d/autogen"}), refused);
+    EXPECT_THAT(sent(file, {.database = "d/raw"}), refused);
+    EXPECT_THAT(sent(exported("autogen", "raw", listed), {.default_policy = "raw"}), refused);
+    EXPECT_THAT(sent(exported("autogen", "default", listed)), refused);
+  }
+  EXPECT_THAT(sent("m,_db=a v=1 5\nm,_db=b v=2 5\n", {.database = "d", .precision = "ns"}),
+              refused);
 }
 
 TEST_F(ImportLines, PassesPlainReadingsOnAndNamesBadLines) {
