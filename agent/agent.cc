@@ -146,8 +146,7 @@ Result<bool> test_inputs(const daemon::NodeConfig& node, const daemon::TestOptio
 }  // namespace
 
 daemon::Program program() {
-  return {"dunlin-agent",
-          Role::agent,
+  return {"dunlin-agent", Role::agent,
           [inputs = std::make_shared<inputs::RunningInputs>()](
               config::Table& root) -> daemon::Program::Run {
             const auto own = std::make_shared<AgentConfig>(read_agent_config(root));
@@ -156,7 +155,6 @@ daemon::Program program() {
               return run(std::move(*own), *inputs, stop);
             };
           },
-          {{"import", "dunlin import"}, {"stream", "dunlin streams` or `dunlin widen"}},
           test_inputs};
 }
 

@@ -118,9 +118,6 @@ Result<bool> JsonRows::take_end(std::string_view& text) {
   if (end == text.npos) return false;
   if (text[0] == '\n')
     return http::error_in(500, std::string(text.substr(1, end))).value_or(no_table());
-  if (text.starts_with("],\"truncated\":true"))
-    return {Errc::too_large,
-            "the node sent only the first rows, because its version is older; update it"};
   if (!text.starts_with("],\"truncated\":false")) return no_table();
   const auto members =
       nlohmann::json::parse("{" + std::string(text.substr(2, end - 2)), nullptr, false);

@@ -232,10 +232,6 @@ Result<StreamReader> StreamReader::open(const RowSource& node, const std::string
                                              {stream}));
   StreamReader reader(node, stream);
   reader.has_one_device_ = devices.size() == 1;
-  DUNLIN_ASSIGN(const auto forms,
-                all_rows(node, "SELECT 1 FROM pragma_table_xinfo('samples') WHERE name = ?",
-                         {std::string("$form")}));
-  if (!forms.empty()) reader.as_stored_ = "('stored')";
   std::set<std::string> columns{"node", "name", "epoch",   "seq",
                                 "row",  "time", "$bucket", "$aggregate"};
   bool found = false;
@@ -299,8 +295,6 @@ Result<StreamReader::Buckets> StreamReader::buckets_of(const Selection& selectio
   if (!periods.zone.empty()) buckets.arguments.push_back(periods.zone);
   query::SeriesRequest request;
   DUNLIN_TRY(query::read_arguments(periods.every, buckets.arguments, request));
-  // Nodes of version 0.1 take no zone, so name it only if it matters.
-  if (!periods.zone.empty() && !request.has_calendar()) buckets.arguments.pop_back();
   buckets.arguments.insert(buckets.arguments.begin(), periods.every);
   buckets.length = request.bucket;
   buckets.from = request.start_of(selection.from);
@@ -331,21 +325,18 @@ StreamReader::Source StreamReader::source_of(const Buckets* buckets,
                                              const std::vector<query::TagCondition>& where) const {
   Source source;
   source.wide = has_plain_table_ && buckets == nullptr;
-  // Nodes of version 0.1 have no column `tags`.
-  const bool tagged = !fields_.empty() && fields_.front().type == FieldType::tag;
   if (source.wide) {
     for (const Field& field : fields_) source.columns += ", " + double_quoted(field.name);
-    source.from = double_quoted("stream_" + stream_) + as_stored_ + " WHERE true";
+    source.from = double_quoted("stream_" + stream_) + "('stored') WHERE true";
   } else if (buckets == nullptr) {
-    source.columns += std::string(tagged ? ", tags" : ", '{}'") + ", epoch || seq, field, value";
+    source.columns += ", tags, epoch || seq, field, value";
     source.columns += has_tag(std::string(kDatabaseTag)) ? ", _ns" : ", NULL";
-    source.from = "samples" + as_stored_ + " WHERE stream = " + source.bind(stream_);
+    source.from = "samples('stored') WHERE stream = " + source.bind(stream_);
   } else {
     // Round the means to 13 digits, so that a mean prints as 54.075 and not as 54.074999999999996.
     const std::string& value = buckets->column;
-    source.columns += std::string(tagged ? ", tags" : ", '{}'") + ", '', field, iif(typeof(" +
-                      value + ") = 'real' AND abs(" + value + ") < 1e9, CAST(printf('%.13g', " +
-                      value + ") AS REAL), " + value + "), NULL";
+    source.columns += ", tags, '', field, iif(typeof(" + value + ") = 'real' AND abs(" + value +
+                      ") < 1e9, CAST(printf('%.13g', " + value + ") AS REAL), " + value + "), NULL";
     source.from = "series(" + source.bind(stream_) + ", '*'";
     for (const std::string& argument : buckets->arguments)
       source.from += ", " + source.bind(argument);

@@ -61,8 +61,6 @@ class StreamReader {
   // Whether the table stream_NAME has exactly this stream, and a column of the same name for each
   // tag and field. Otherwise we read `samples`, which is several times slower.
   bool has_plain_table_ = true;
-  // The argument with which tables show words among numbers. Nodes of version 0.1 need none.
-  std::string as_stored_;
   bool has_one_device_ = false;
 };
 

@@ -62,7 +62,7 @@ Result<std::vector<fs::path>> files_of_sinks(const fs::path& data_dir) {
   std::error_code error, absent;
   if (!fs::exists(data_dir / "sinks", absent)) return names;
   for (const fs::directory_entry& sink : fs::directory_iterator(data_dir / "sinks", error)) {
-    for (const char* const name : {kSinkProgressFile, "journal", "beat"}) {
+    for (const char* const name : {kSinkProgressFile, "beat"}) {
       if (fs::is_regular_file(sink.path() / name, absent))
         names.push_back("sinks" / sink.path().filename() / name);
     }

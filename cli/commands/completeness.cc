@@ -90,7 +90,7 @@ Result<void> CompletenessCheck::ask(const query::Touched& question) {
       return {answer.error().code, "cannot wait for readings: " + answer.error().context};
     } else if (answer.error().reason == client::kNotRunning) {
       note_ = "The node is not running, so newer readings of other devices are missing.";
-    } else if (answer.error().code != Errc::not_found) {  // version 0.1 lacks the endpoint
+    } else {
       note_ = "The node did not say how complete the answer is: " + answer.error().context + ".";
     }
     if (!waits()) return {};

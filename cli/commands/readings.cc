@@ -104,12 +104,7 @@ Result<int> tail_readings(TailOptions options, const NodeArguments& args) {
       if (lines.empty()) std::fputs("Waiting for readings; Ctrl-C stops.\n", stderr);
       pause_progress();
     }
-    if (!line.empty()) {
-      const json reading = json::parse(line);
-      // Nodes of version 0.1 know no tags, and ignore the conditions.
-      const bool selected = reading.contains("tags") || query::has_tags({}, where);
-      if (shown->extract(reading).empty() && selected) print(line);
-    }
+    if (!line.empty() && shown->extract(json::parse(line)).empty()) print(line);
     return !output_ended(0) && options.count > 0;
   };
   DUNLIN_ASSIGN(const auto node, open_node(args.node));

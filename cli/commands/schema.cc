@@ -166,7 +166,7 @@ Result<nlohmann::json> devices_behind(const Target& target, SharedTables& tables
     const std::string id = node.at("node");
     if (node.at("role") != "agent") continue;
     if (status.at("self") == id) return {Errc::unsupported, "only a gateway knows that"};
-    // An older agent does not announce its tables, but has a log for them once it has written.
+    // The gateway may lack the capabilities of an agent. Its reports and logs then tell.
     bool has_tables = node.at("capabilities").is_null() && reported.contains(id);
     for (const nlohmann::json& each : node.at("capabilities"))
       has_tables |= each == manage::kTablesCapability;

@@ -82,7 +82,7 @@ std::string version_of(const json& node) {
   return "";
 }
 
-// Returns a number of the node's link, in megabytes. Nodes before protocol 1.5 report none.
+// Returns a number of the node's link, in megabytes.
 SqlValue link_megabytes(const json& node, const char* key) {
   const json link = node.value("link", json());
   const json bytes = link.is_object() ? link.value(key, json()) : json();

@@ -134,7 +134,7 @@ void check_inputs(const NodeStatus& node, const node::NodeReport& report, Proble
     if (node.node == report.self && std::ranges::any_of(report.problems, listed)) return true;
     return std::ranges::count(node.inputs.problems, code, &replication::Vector::Problem::code) > 0;
   };
-  // Agents before protocol 1.3 report only the type of a failing input.
+  // An agent reports only its most urgent problems, but the types of all failing inputs.
   for (const std::string& type : node.inputs.failing) {
     if (has_details("input_failing")) break;
     out.push_back({warning, "input_failing",
@@ -167,7 +167,6 @@ Problems own_problems(const node::NodeReport& report) {
          report.broker.reason.find(" refused: ") != std::string::npos
              ? "Check the login in [broker], the node's certificate, and the broker's log."
              : "Check that the broker runs. Devices keep their readings meanwhile."});
-  // Before version 0.2, a gateway without [broker] used the broker on its machine.
   const auto awaited = [&](const NodeStatus& node) { return is_awaited(node, report); };
   if (!report.broker.configured && std::ranges::any_of(report.nodes, awaited))
     out.push_back({warning, "no_broker",

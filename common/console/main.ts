@@ -16,8 +16,7 @@ let shown = "/";  // the path of the present page
 
 function showPage() {
   const [named, ...params] = (location.hash.slice(1) || "/").split("?");
-  // Version 0.1 called Explore "readings", and people have kept such links.
-  shown = named === "/readings" ? "/explore" : PAGES.has(named) ? named : "/";
+  shown = PAGES.has(named) ? named : "/";
   const { title, show } = PAGES.get(shown)!;
   page?.leave();
   page = new Page(shown, new URLSearchParams(params.join("?")));

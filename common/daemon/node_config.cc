@@ -117,24 +117,13 @@ void read_interest(config::Table& root, config::Table& node, const security::Mem
                                    member->cell + "\"");
 }
 
-// Version 0.1 resolved a relative data_dir against the working directory, not the configuration
-// file. Check the old place, so that an upgraded node does not abandon its data and key.
 std::string read_data_dir(config::Table& node, Role role) {
   if (role == Role::gateway && !node.has("data_dir")) {
     const std::string usual = default_gateway_data_dir();
     if (usual.empty()) node.add_error("data_dir", "is missing, and HOME is not set");
     return usual;
   }
-  const std::string written = node.required_text("data_dir");
-  if (written.empty()) return written;
-  const std::string data_dir = node.path("data_dir");
-  const auto has_log = [](const std::string& at) {
-    return ::access(log_file_in(at).c_str(), F_OK) == 0;
-  };
-  if (has_log(written) && !has_log(data_dir))
-    node.add_error("data_dir", "counts from the configuration file and means " + data_dir +
-                                   ", but a database is in ./" + written + "; write the full path");
-  return data_dir;
+  return node.required_text("data_dir").empty() ? "" : node.path("data_dir");
 }
 
 void read_node(config::Table& root, Role role, NodeConfig& out) {
@@ -411,10 +400,6 @@ NodeConfig read_node_config(config::Table& root, Role role) {
   options.table_quota = storage.size("table_quota", options.table_quota);
   if (options.table_quota < (64 << 10) || options.table_quota > (std::uint64_t{1} << 40))
     storage.add_error("table_quota", "must be between 64KiB and 1024GiB");
-  // Version 0.1 had this key. A gateway that used it must still start, to merge its files.
-  if (role == Role::gateway && storage.integer("shards", 1, 1, 8) > 1)
-    log::warn("key_ignored",
-              {{"key", "storage.shards"}, {"next", "remove it; there is one file now"}});
   const Overflow overflow = read_overflow(storage, role, Overflow::drop_oldest);
 
   options.tracks.clear();

@@ -344,11 +344,6 @@ int fail_to_start(const Error& error) {
 }
 
 int run_program(const Program& program, int argc, char** argv) {
-  if (argc > 1 && program.replaced_commands.contains(argv[1]))
-    return fail({Errc::invalid_argument, "this command has moved; use `" +
-                                             program.replaced_commands.at(argv[1]) +
-                                             "` while the agent runs"},
-                kUsage);
   CLI::App app(program.name);
   app.require_subcommand(program.role == Role::gateway ? 0 : 1, 1);  // a gateway runs by default
   const std::string version = program.name + " " + kVersion + " (" + kRevision + ")";
@@ -373,7 +368,6 @@ int run_program(const Program& program, int argc, char** argv) {
   CLI::App* health_command =
       with_config("healthcheck", "Check that the running program answers and can store readings");
   CLI::App* inspect_command = with_config("inspect", "Show the logs in the database");
-  inspect_command->alias("status");  // its name in release 0.1.0
   CLI::App* sql_command = with_config(
       "sql", "Run an SQL statement: read the database, or let the running program change tables");
   std::string sql;

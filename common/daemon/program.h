@@ -1,7 +1,6 @@
 #pragma once
 
 #include <functional>
-#include <map>
 #include <optional>
 #include <stop_token>
 #include <string>
@@ -33,8 +32,6 @@ struct Program {
   // With this code, the main function asks to replace the process with a new one of this program.
   static constexpr int kRestart = -1;
   std::function<Run(config::Table& root)> configure;
-  // Commands of earlier releases, each with the command that has replaced it.
-  std::map<std::string, std::string> replaced_commands = {};
   // Tries the inputs of a valid configuration, and returns whether they work.
   using Print = std::function<void(const std::string& line)>;
   std::function<Result<bool>(const NodeConfig&, const TestOptions&, const Print&)> test = {};

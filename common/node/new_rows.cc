@@ -61,7 +61,7 @@ std::string text_of(const query::Value& value) {
   return "";
 }
 
-// A tag equals a text field of the same name, as which an older version may have stored it.
+// A tag equals a text field of the same name, because an input may turn a field into a tag.
 Result<void> add_tags(const query::Value& json, Values& values) {
   const auto* text = std::get_if<std::string>(&json);
   if (text == nullptr) return {};

@@ -528,7 +528,7 @@ Result<void> show_bucket(BucketRows& rows, int key, const ShowValue& out) {
   const auto found = std::ranges::lower_bound(chosen, index);
   if (found == chosen.end() || *found != index) return {};
   const std::size_t at = rows.bucket->second + static_cast<std::size_t>(found - chosen.begin());
-  // An older agent stored this tag as a text field. One of its texts would mislabel the series.
+  // A device may store this tag as a text field. One of its texts would mislabel the series.
   const Value value = rows.scan.value(rows.aggregate, at);
   const bool is_text = !rows.fields.stream->columns[index].has_numbers ||
                        (at < series.totals.size() ? series.totals[at].numbers == 0

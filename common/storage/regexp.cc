@@ -63,7 +63,6 @@ char32_t take_character(std::string_view& text) {
 
 class PatternParser {
  public:
-  // SQL must not accept (?i): a replicated table could use it, and older nodes would refuse that.
   PatternParser(std::string_view pattern, bool for_sql) : rest_(pattern), for_sql_(for_sql) {}
 
   Result<Steps> parse() {
@@ -141,8 +140,6 @@ class PatternParser {
   }
 
   Result<Steps> atom(int depth) {
-    if (for_sql_ && eat("(?i"))
-      return syntax_error("cannot ignore case; use lower(text) REGEXP ...");
     if (eat("(?i)")) {
       any_case_ = true;
       return Steps();

@@ -13,7 +13,8 @@ using Answer = Result<SqlResult>;
 std::string why_waiting(const FleetView& view, const Device& device) {
   const Device::Heard* const received = device.heard("received");
   if (device.cell.empty()) return "this gateway does not hear the device; ask one of its cell";
-  if (!device.managed) return "the agent is too old, or its configuration disables [manage]";
+  if (!device.managed)
+    return "the device runs no dunlin-agent, or its configuration disables [manage]";
   if (view.unsent.contains(device.node)) return view.unsent.at(device.node);
   if (!device.up && device.sleeps) return "the device sleeps until its next send";
   if (!device.up) return "the device is not connected";

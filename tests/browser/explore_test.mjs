@@ -46,7 +46,7 @@ const drawnInMiddle = (page) => page.locator('canvas').first().evaluate((canvas)
 
 scenario('a chart moves live, fills a gap, and shades silent time', async (fleet, browser) => {
   const gateway = await fleet.gateway();
-  const page = await browser.open(`${gateway.url}#/readings?span=${HOUR}`);
+  const page = await browser.open(`${gateway.url}#/explore?span=${HOUR}`);
   await shows(page, '.placeholder', /No readings yet/);
   const pond = await fleet.agent('pond');
   const start = Date.now() - 50 * MINUTE;
@@ -120,7 +120,7 @@ scenario('typing finds fields, cursors agree, and Back undoes a zoom', async (fl
   await page.reload();
   await shows(page, '.legend li', ['All series 100', 'All series 120']);
 
-  await page.goto(`${gateway.url}#/readings?stream=climate&field=warmth&field=x,y&with=shed`);
+  await page.goto(`${gateway.url}#/explore?stream=climate&field=warmth&field=x,y&with=shed`);
   await shows(page, '.legend li',
     ['climate: room=attic 100', 'climate: room=hall 60', 'shed 7', 'climate: room=hall 1']);
   await shows(page, '.error', []);
@@ -242,7 +242,7 @@ scenario('a chart shows summaries, and fetches their raw readings', async (fleet
   }
   const counted = "SELECT sum(count) FROM series('water', 'level', '1d')";
   await eventually(async () => (await gateway.sql(counted))[0][0] === 3000);
-  const page = await browser.open(`${gateway.url}#/readings?span=${HOUR}`);
+  const page = await browser.open(`${gateway.url}#/explore?span=${HOUR}`);
   await shows(page, '.chart-note', /uses summaries of pump/);
   await click(page, 'Fetch raw readings');
   await shows(page, 'dialog p', /cost about .* kB. The budget can spare/);

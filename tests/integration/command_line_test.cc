@@ -407,13 +407,6 @@ TEST_F(CommandLine, WidensTheTypeOfAFieldWhileTheAgentRuns) {
   EXPECT_EQ(sh("dunlin widen air n double"), "n is double\n");
 }
 
-TEST_F(CommandLine, CommandsOfTheFirstReleaseNameTheirSuccessors) {
-  EXPECT_THAT(sh("dunlin-agent import old.csv"), HasSubstr("`dunlin import`"));
-  EXPECT_THAT(sh("dunlin-agent stream"), HasSubstr("`dunlin widen`"));
-  EXPECT_THAT(sh("dunlin-agent status"), HasSubstr("epoch"));
-  EXPECT_THAT(sh("dunlin dashboards --out ."), HasSubstr("/usr/share/dunlin/grafana"));
-}
-
 TEST_F(CommandLine, ExplainsCommonErrorsInSql) {
   sh("dunlin append air t=1");
   const auto sql = [&](const std::string& text) {

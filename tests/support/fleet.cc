@@ -157,7 +157,7 @@ bool Member::say(const std::string& lines, std::chrono::milliseconds timeout) co
 }
 
 std::int64_t Member::status(const std::string& node, const std::string& column) const {
-  const json table = json::parse(command({"status", "--json"}).text, nullptr, false);
+  const json table = json::parse(command({"inspect", "--json"}).text, nullptr, false);
   if (!table.is_object()) return -1;
   for (const json& row : table["rows"]) {
     std::map<std::string, json> named;

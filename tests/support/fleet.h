@@ -67,7 +67,7 @@ class Member {
   bool say(const std::string& lines,
            std::chrono::milliseconds timeout = std::chrono::seconds(20)) const;
 
-  // Runs the command `status`, and returns one column of its row about this node's readings.
+  // Runs the command `inspect`, and returns one column of its row about this node's readings.
   // Returns -1 if the node is unknown.
   std::int64_t status(const std::string& node, const std::string& column) const;
 

@@ -73,7 +73,7 @@ function tabsOf(id: string, known: () => Device) {
   const obeys = () => mayOrder() && takesOrders(members.get(id)!) && known().managed !== 0;
   const deaf = () => known().managed === 0 && placeholder(
     "This device ignores settings and commands",
-    "Its agent is older than version 0.2, or its configuration disables `[manage]`.");
+    "It runs no `dunlin-agent`, or its configuration disables `[manage]`.");
   const restarted = () => notify("The restart is on its way. The tab Commands has its result.");
   const tabs = new Map<string, (visit: Page) => Child>([
     ["sensors", visit => sensorCards(visit, { node: id, empty: () => placeholder("No readings yet",

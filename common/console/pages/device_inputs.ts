@@ -22,7 +22,7 @@ export async function loadInputs(id: string) {
   }
 }
 
-// Older agents, and those that disable [manage], report only the types of their failing inputs.
+// Agents that disable [manage] report only the types of their failing inputs.
 async function failingTypes(id: string) {
   const { nodes } = await request<{ nodes: { failing_inputs: string[] }[] }>(
     "GET", `v1/nodes?node=${id}`);
@@ -56,8 +56,8 @@ export function inputsTab(
       described?.length === 0 && placeholder("No inputs",
         "An `[[input]]` in the configuration reads a sensor. Programs can also post readings."),
       !described && placeholder("This device has not listed its inputs",
-        "Only an agent with `[manage]` enabled lists them, from version 0.2 on and while it is " +
-        "connected here. A failing input still shows among the device's problems."),
+        "Only an agent with `[manage]` enabled lists them, while it is connected here. " +
+        "A failing input still shows among the device's problems."),
       inputs.length > 0 && members.get(id)?.condition === "offline" &&
         muted("The device is offline, so this is its last known state."));
   }, SECOND);

@@ -1,7 +1,6 @@
 #include "gateway/sinks/prometheus/markers.h"
 
 #include <bit>
-#include <cstdio>
 
 #include "common/base/data_files.h"
 #include "common/telemetry/log.h"
@@ -14,15 +13,12 @@ Markers::Markers(const RemoteServer& query, const OutputUser& user, Duration set
 
 Result<std::set<std::int64_t>> Markers::ask(const std::string& function, std::int64_t seconds,
                                             std::int64_t until) {
-  // Also select the markers without a label `writer`, because earlier builds called it `feeder`.
   const std::string range =
-      kMarkerName + ("{writer=~\"|" + user_.writer) + "\"}[" + std::to_string(seconds) + "s]";
+      kMarkerName + ("{writer=\"" + user_.writer) + "\"}[" + std::to_string(seconds) + "s]";
   DUNLIN_ASSIGN(auto all, run_query(query_, function.empty() ? range : function + "(" + range + ")",
                                     until, user_.stop));
   std::set<std::int64_t> markers;
-  for (NotedSeries& series : all) {
-    if (series.labels["writer"] != user_.writer && series.labels["feeder"] != user_.writer)
-      continue;
+  for (const NotedSeries& series : all) {
     for (const auto& [time, value] : series.values) markers.insert(value);
   }
   return markers;
@@ -45,17 +41,10 @@ Result<void> Markers::rewind() {
 
 Result<void> Markers::load() {
   DUNLIN_ASSIGN(const std::string state, user_.load_state());
-  if (!state.empty()) {
-    Result<Journal> saved = Journal::parse(state);
-    if (!saved.ok())
-      return {Errc::corrupt, user_.folder + "/" + kSinkProgressFile + " " + saved.error().context};
-    journal_ = *std::move(saved);
-    return {};
-  }
-  // Earlier builds kept the journal in a file of its own.
-  const std::string file = user_.folder + "/journal";
-  DUNLIN_ASSIGN(journal_, Journal::read(file));
-  if (user_.save_state(journal_->text()).ok()) std::remove(file.c_str());
+  Result<Journal> saved = state.empty() ? Result<Journal>(Journal()) : Journal::parse(state);
+  if (!saved.ok())
+    return {Errc::corrupt, user_.folder + "/" + kSinkProgressFile + " " + saved.error().context};
+  journal_ = *std::move(saved);
   return {};
 }
 

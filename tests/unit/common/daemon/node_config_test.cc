@@ -76,11 +76,6 @@ TEST(NodeConfig, ALinkTakesRatesAndRefusesSettingsWithoutEffect) {
   EXPECT_EQ(ReadConfig("[link]\nsend_interval = \"1h\"\n", Role::gateway).errors.size(), 1u);
 }
 
-TEST(NodeConfig, AGatewayThatHadShardsStillStarts) {
-  EXPECT_THAT(ReadConfig("[storage]\nshards = 2\n", Role::gateway).errors, IsEmpty());
-  EXPECT_EQ(ReadConfig("[storage]\nshards = 2\n").errors.size(), 1u);
-}
-
 TEST(NodeConfig, TheArchiveListsTheGatewaysWhoseAcksCount) {
   const ReadConfig absent("");
   EXPECT_THAT(absent.errors, IsEmpty());

@@ -386,7 +386,7 @@ TEST_F(PackerTest, TagsMayHaveTheNamesOfColumns) {
   EXPECT_EQ(answer("SELECT name || ', ' || name_2 FROM stream_disk"), "node, my name");
 }
 
-// An older agent stored the room as a text field.
+// An agent stored the room as a text field.
 TEST_F(PackerTest, AConditionFindsANameAsTagAndAsField) {
   origin_.define(2, 2,
                  {"air", {{"t", FieldType::decimal, "Cel", 1}, {"room", FieldType::text, "", 0}}});

@@ -187,7 +187,7 @@ TEST_F(RuleEvaluatorTest, ARuleAboutAFieldOfAnyStreamMissesNoDeviceWithoutIt) {
   EXPECT_EQ(state(30), "waiting");
 }
 
-TEST_F(RuleEvaluatorTest, SaysSoIfAnOldAgentSendsATagAsAField) {
+TEST_F(RuleEvaluatorTest, SaysSoIfAnAgentSendsATagAsAField) {
   follow("air.x{t!=1} > 5");
   arrives(1, 1, 9);
   EXPECT_EQ(state(1), "waiting");
