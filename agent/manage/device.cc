@@ -51,7 +51,7 @@ Result<void> Device::open() {
                               .overflow = keeps ? Overflow::refuse_new : Overflow::drop_oldest,
                               .urgent = true});
     options.stream_tracks[manage::kReports] = manage::kReports;
-    options.capabilities = {manage::kManagedCapability, manage::kConditionsCapability};
+    options.capabilities = {manage::kManagedCapability};
     if (!config_.device_class.empty())
       options.capabilities.push_back(manage::kClassCapability + config_.device_class);
     announced_inputs_.clear();

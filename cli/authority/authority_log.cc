@@ -51,18 +51,7 @@ Result<void> AuthorityLog::append(UtcMicros now, Op op, security::NodeKey& key) 
       std::max(Hlc::of(static_cast<std::uint64_t>(now / 1000), 0), Hlc{contents.own_hlc.value + 1});
   Chain chain;
   Entry entry{state == nullptr ? 1 : state->head() + 1, hlc, {std::move(op)}};
-  Hash previous = before;
-  const auto* const revoke = std::get_if<Revoke>(&entry.ops[0]);
-  if (revoke != nullptr && revoke->ends.size() > kRevokedLogsShort) {
-    // Older nodes skip a long revocation, so write one that they understand before it.
-    Revoke first = *revoke;
-    first.ends.resize(kRevokedLogsShort);
-    DUNLIN_ASSIGN(const ChainLink link, chain.add({entry.seq, hlc, {std::move(first)}}, before));
-    previous = link.after;
-    entry.seq += 1;
-    entry.hlc.value += 1;
-  }
-  DUNLIN_TRY(chain.add(std::move(entry), previous));
+  DUNLIN_TRY(chain.add(std::move(entry), before));
   DUNLIN_ASSIGN(std::vector<SegmentRecord> segments, build_segments(id, before, 0, chain, key));
   // Check that other nodes can read the entry, because an appended entry cannot be removed.
   for (const SegmentRecord& segment : segments) {

@@ -24,6 +24,7 @@
 #include "common/security/passphrase.h"
 #include "common/security/private_file.h"
 #include "common/security/token.h"
+#include "common/storage/file_version.h"
 #include "common/telemetry/log.h"
 #include "common/transport/mqtt/broker_url.h"
 
@@ -100,6 +101,16 @@ bool append_whole(const std::string& path, std::string_view text) {
   return false;
 }
 
+Result<void> refuse_older_fleet(const std::string& folder) {
+  if (storage::refuse_older_file(log_path(folder), storage::kLogFormat).ok()) return {};
+  return {Errc::unsupported,
+          folder +
+              " was written by an older version of Dunlin, which this program neither reads"
+              " nor changes. Run `dunlin fleet init` in another folder. To carry the readings"
+              " over, run `dunlin export` with the old program and `dunlin import` with this one"
+              " (docs/guides/operate.md)"};
+}
+
 Result<void> check_cells(const Member& member) {
   for (const std::string& each : security::cells_of(member.cell)) {
     // Readers and mirrors may have the backbone, which grants read access to all cells.
@@ -133,6 +144,7 @@ Result<Fleet> Fleet::create(const std::string& folder, const Plan& plan, UtcMicr
       "mqtts://" + plan.broker_hosts.front() + ":" + std::to_string(plan.broker_port),
       plan.gateway};
   DUNLIN_TRY(BrokerUrl::parse(addresses.broker));
+  DUNLIN_TRY(refuse_older_fleet(folder));
   const Error exists{Errc::exists, folder + " already has a fleet"};
   if (fs::exists(key_path(folder))) return exists;
   std::error_code failed;
@@ -144,7 +156,7 @@ Result<Fleet> Fleet::create(const std::string& folder, const Plan& plan, UtcMicr
   DUNLIN_ASSIGN(FileDescriptor lock, lock_folder(root));
   // Refuse if the folder has a key or members. Another process may have just created the fleet, or
   // an existing fleet may keep its key elsewhere.
-  if (fs::exists(key_path(root)) || fs::exists(root + "/members")) return exists;
+  if (fs::exists(key_path(root))) return exists;
   DUNLIN_ASSIGN(MemberStore members, MemberStore::create(root));
   DUNLIN_ASSIGN(const std::set<std::string> cells, members.cells());
   if (!cells.empty()) return exists;
@@ -176,10 +188,11 @@ Result<Fleet> Fleet::create(const std::string& folder, const Plan& plan, UtcMicr
 }
 
 Result<Fleet> Fleet::open(const std::string& folder, Passphrase passphrase) {
+  DUNLIN_TRY(refuse_older_fleet(folder));
   DUNLIN_ASSIGN(FileDescriptor lock, lock_folder(folder));
   DUNLIN_ASSIGN(const std::string text, read_file(certificate_path(folder)));
   DUNLIN_ASSIGN(Certificate authority, Certificate::from_pem(text));
-  DUNLIN_ASSIGN(MemberStore members, MemberStore::open(folder, authority));
+  DUNLIN_ASSIGN(MemberStore members, MemberStore::open(folder));
   return Fleet(std::move(lock), fs::absolute(folder).lexically_normal().string(),
                std::move(authority), security::read_addresses(text), std::move(passphrase),
                std::move(members));

@@ -1,12 +1,5 @@
 #include "cli/authority/member_store.h"
 
-#include <sys/stat.h>
-#include <unistd.h>
-
-#include <filesystem>
-
-#include "common/base/files.h"
-
 namespace dunlin::cli {
 
 Result<MemberStore> MemberStore::create(const std::string& folder) {
@@ -22,35 +15,9 @@ Result<MemberStore> MemberStore::create(const std::string& folder) {
   return MemberStore(std::move(db));
 }
 
-Result<MemberStore> MemberStore::open(const std::string& folder,
-                                      const security::Certificate& authority) {
-  const std::string files = folder + "/members";
-  std::error_code failed;
-  if (!std::filesystem::exists(files, failed)) {
-    if (storage::database_exists(files + ".db")) return create(folder);
-    return {Errc::not_found, files + ".db is missing; restore it from a backup"};
-  }
-  Certificates found;
-  for (const auto& entry : std::filesystem::directory_iterator(files, failed)) {
-    if (entry.path().extension() != ".crt") continue;
-    DUNLIN_ASSIGN(const std::string pem, read_small_file(entry.path()));
-    auto certificate = security::Certificate::from_pem(pem);
-    const Result<void> ours = certificate.ok() ? verify(*certificate, authority, std::nullopt)
-                                               : Result<void>(certificate.error());
-    if (!ours.ok()) return {ours.error().code, entry.path().string() + ": " + ours.error().context};
-    found.push_back(*std::move(certificate));
-  }
-  DUNLIN_ASSIGN(MemberStore store, create(folder));
-  DUNLIN_TRY(store.put(found, ""));
-  // `sudo dunlin fleet show` must not take the members away from their owner.
-  struct stat owner = {};
-  if (::geteuid() == 0 && ::stat(files.c_str(), &owner) == 0 &&
-      ::lchown((files + ".db").c_str(), owner.st_uid, owner.st_gid) != 0)
-    return {Errc::io, "cannot give " + files + ".db to the owner of " + files};
-  // Without the folder, an older `dunlin` fails instead of writing an incomplete access list.
-  if (!failed) std::filesystem::remove_all(files, failed);
-  if (failed) return {Errc::io, files + ": " + failed.message()};
-  return store;
+Result<MemberStore> MemberStore::open(const std::string& folder) {
+  if (storage::database_exists(folder + "/members.db")) return create(folder);
+  return {Errc::not_found, folder + "/members.db is missing; restore it from a backup"};
 }
 
 Result<void> MemberStore::put(std::span<const security::Certificate> certificates,

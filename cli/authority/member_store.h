@@ -15,10 +15,8 @@ class MemberStore {
   using Certificates = std::vector<security::Certificate>;
 
   static Result<MemberStore> create(const std::string& folder);
-  // Returns `not_found` without the file. Moves in the folder `members` of release 0.1.0, and
-  // returns `untrusted` if that has a certificate of another authority.
-  static Result<MemberStore> open(const std::string& folder,
-                                  const security::Certificate& authority);
+  // Returns `not_found` without the file.
+  static Result<MemberStore> open(const std::string& folder);
 
   // Adds or replaces certificates, all or none, and sets the stamp. They are durable on return.
   Result<void> put(std::span<const security::Certificate> certificates, const std::string& stamp);

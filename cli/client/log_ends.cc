@@ -83,7 +83,7 @@ Result<std::vector<Revoke::End>> ends_of(const Target& gateway, const NodeId& no
   // A caller that must cut the list keeps the longest logs, so that an attacker with the node's key
   // cannot crowd out the real logs by creating many short ones.
   std::ranges::stable_sort(ends, std::ranges::greater(), &Revoke::End::last);
-  if (ends.size() > kRevokedLogsShort) drop_needless_metadata(ends);
+  if (ends.size() > kRevokedLogsUsual) drop_needless_metadata(ends);
   return ends;
 }
 

@@ -16,6 +16,7 @@
 #include "common/node/local_socket.h"
 #include "common/security/bundle.h"
 #include "common/storage/blocks.h"
+#include "common/storage/file_version.h"
 #include "common/storage/log_file.h"
 
 namespace dunlin::cli {
@@ -77,6 +78,7 @@ Result<void> copy_node(const fs::path& from, const fs::path& to) {
   if (!storage::database_exists(from / kLogFile))
     return {Errc::not_found,
             from.string() + " is neither a data directory nor a complete snapshot"};
+  DUNLIN_TRY(storage::refuse_older_data(from));
   struct stat owner {};
   if ((::mkdir(to.c_str(), 0700) != 0 && errno != EEXIST) || ::stat(to.c_str(), &owner) != 0)
     return cannot_make(to);
@@ -98,9 +100,10 @@ Result<void> copy_node(const fs::path& from, const fs::path& to) {
     if (std::error_code gone; wanted && entry.is_regular_file(gone)) names.emplace_back(name);
   }
   if (error) return {Errc::io, "cannot read " + from.string() + ": " + error.message()};
-  // Copy a former summaries.db first, so that it never covers entries that the copied logs lack.
+  // Copy log.db after timeline.db, which notes how far it has read the logs.
   std::ranges::sort(names, std::greater<>());
-  // The same holds for the progress of sinks. Without it, a sink would skip all stored readings.
+  // Copy the progress of sinks first, so that it never covers entries that the copied logs lack.
+  // Without it, a sink would skip all stored readings.
   DUNLIN_ASSIGN(const std::vector<fs::path> of_sinks, files_of_sinks(from));
   names.insert(names.begin(), of_sinks.begin(), of_sinks.end());
   for (const fs::path& name : names) {
@@ -143,18 +146,17 @@ Result<int> restore_snapshot(const NodeArguments& args) {
 
 // ---- segments (docs/reference/log_format.md, "Exported segments") ----
 
-constexpr std::int64_t kExportId = 0x444e4c58;  // "DNLX" in ASCII
+using storage::kSegmentsFormat;
 
 Result<std::size_t> write_segments(const std::string& data_dir, const std::string& path) {
   DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(log_file_in(data_dir)));
   DUNLIN_ASSIGN(const auto membership, security::load_membership(data_dir));
   DUNLIN_ASSIGN(auto out,
                 storage::Connection::open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE));
-  DUNLIN_TRY(out.execute(
-      ("PRAGMA journal_mode = OFF; PRAGMA user_version = 1; PRAGMA application_id = " +
-       std::to_string(kExportId) +
-       "; BEGIN; CREATE TABLE segments(id INTEGER PRIMARY KEY, body BLOB, certificate BLOB)")
-          .c_str()));
+  DUNLIN_TRY(
+      out.execute("PRAGMA journal_mode = OFF; BEGIN;"
+                  " CREATE TABLE segments(id INTEGER PRIMARY KEY, body BLOB, certificate BLOB)"));
+  DUNLIN_TRY(storage::write_version(out, kSegmentsFormat, kSegmentsFormat.newest));
   DUNLIN_ASSIGN(auto insert, out.prepare("INSERT INTO segments(body, certificate) VALUES(?1, ?2)"));
   // Export the logs with keys and stream definitions (track 0) first, because the importing gateway
   // needs them to read the other logs. Export the authority's log of revocations last, because the
@@ -210,10 +212,9 @@ Result<storage::Connection> open_export(const std::string& path) {
   sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_ENABLE_VIEW, 0, nullptr);
   sqlite3_limit(db.raw(), SQLITE_LIMIT_LENGTH, 128 << 10);
   const Result<std::int64_t> id = db.query_integer("PRAGMA application_id");
-  if (!id.ok() || *id != kExportId)
+  if (!id.ok() || *id != kSegmentsFormat.application_id)
     return {Errc::malformed, path + " is damaged, or `dunlin log export` did not make it"};
-  DUNLIN_ASSIGN(const std::int64_t version, db.query_integer("PRAGMA user_version"));
-  if (version != 1) return {Errc::unsupported, "a later version of Dunlin made " + path};
+  DUNLIN_TRY(storage::read_version(db, path, kSegmentsFormat));
   return db;
 }
 

@@ -86,7 +86,7 @@ Result<Target> gateway_for(const DeviceOptions& args) {
 // Cuts the list of logs that stay valid to `keep`, unless that is 0. Refuses a list that is too
 // long. All revocations share one message, so only a gateway gets a long list without being asked.
 Result<void> fit_into_revocation(std::vector<Revoke::End>& ends, std::size_t keep, bool gateway) {
-  if (keep == 0 && ends.size() > (gateway ? kRevokedLogsMax : kRevokedLogsShort)) {
+  if (keep == 0 && ends.size() > (gateway ? kRevokedLogsMax : kRevokedLogsUsual)) {
     return {Errc::too_large,
             "the node is not revoked, because it has " + std::to_string(ends.size()) +
                 " logs. Add --keep-logs N, where N is at most " + std::to_string(kRevokedLogsMax) +
@@ -216,8 +216,8 @@ Result<int> add(const DeviceOptions& args) {
   DUNLIN_ASSIGN(const auto certificates, write_bundles(fleet, args, members, out));
   DUNLIN_TRY(fleet.record(certificates));
   const std::string added =
-      args.list.empty() ? member.role_name() + " " + certificates[0].node().to_string() + "\nbundle"
-                        : count_of(members.size(), member.role_name()) + "\nbundles";
+      args.list.empty() ? member.role + " " + certificates[0].node().to_string() + "\nbundle"
+                        : count_of(members.size(), member.role) + "\nbundles";
   std::printf(
       "%s: %s\nIf the broker runs on another machine, copy broker/acl there and reload it.\n%s",
       added.c_str(), out.c_str(), fleet.broker_advice().c_str());

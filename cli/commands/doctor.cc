@@ -14,6 +14,7 @@
 #include "common/daemon/node_config.h"
 #include "common/daemon/print_sql.h"
 #include "common/formats/format_table.h"
+#include "common/storage/file_version.h"
 
 namespace dunlin::cli {
 
@@ -125,6 +126,10 @@ class Examination {
   }
 
   void check_program() {
+    if (node_.has_files()) {
+      const Result<void> readable = storage::refuse_older_data(node_.data_dir);
+      if (!readable.ok()) say("data", "failed", readable.error().context + ".");
+    }
     const Result<void> args = ask_node();
     if (args.ok())
       return say("program", "ok",

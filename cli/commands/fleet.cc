@@ -82,11 +82,8 @@ Result<int> show(const FleetOptions& args) {
   std::printf("%-32s  %-8s %-12s %-10s %s\n", "node", "role", "cell", "until", "name");
   for (const security::Certificate& each : members) {
     const security::Member& member = *each.member();
-    std::string cells;
-    for (const std::string& cell : security::cells_of(member.cell))
-      cells += (cells.empty() ? "" : ",") + (cell == kBackboneName ? "(backbone)" : cell);
     std::printf("%-32s  %-8s %-12s %-10s %s\n", each.node().to_string().c_str(),
-                member.role_name().c_str(), cells.c_str(),
+                member.role.c_str(), member.cell.c_str(),
                 revoked.contains(each.node()) ? "revoked" : day_of(each.validity().until).c_str(),
                 (member.name + (member.manages ? " (manages devices)" : "")).c_str());
   }

@@ -10,10 +10,6 @@ namespace dunlin {
 
 namespace {
 
-// A tag is defined as text with this many decimals. So nodes before wire format 1.4 accept the
-// definition, and show the tag as a text field.
-constexpr std::uint8_t kTagDecimals = 18;
-
 struct OpEncoder {
   CborWriter& w;
 
@@ -41,10 +37,9 @@ struct OpEncoder {
     for (const Field& field : op.schema.fields) {
       w.array(4);
       w.text(field.name);
-      const bool tag = field.type == FieldType::tag;
-      w.uint(static_cast<std::uint64_t>(tag ? FieldType::text : field.type));
+      w.uint(static_cast<std::uint64_t>(field.type));
       w.text(field.unit);
-      w.uint(tag ? kTagDecimals : field.decimals);
+      w.uint(field.decimals);
     }
   }
   void operator()(const Samples& op) {
@@ -85,7 +80,7 @@ struct OpEncoder {
   }
   void operator()(const Revoke& op) {
     w.array(3);
-    w.uint(op.ends.size() > kRevokedLogsShort ? Revoke::kLongCode : Revoke::kCode);
+    w.uint(Revoke::kCode);
     w.bytes(op.node.bytes);
     w.array(op.ends.size());
     for (const Revoke::End& end : op.ends) {
@@ -135,17 +130,13 @@ Result<Op> decode_define(CborReader& r) {
     DUNLIN_TRY(r.array_of(4));
     DUNLIN_ASSIGN(field.name, read_name(r, "field name"));
     DUNLIN_ASSIGN(const std::uint64_t type, r.uint());
-    if (type > static_cast<std::uint64_t>(FieldType::text))
+    if (type > static_cast<std::uint64_t>(FieldType::tag))
       return r.error(Errc::malformed, "field type");
     field.type = static_cast<FieldType>(type);
     DUNLIN_ASSIGN(field.unit, read_name(r, "unit"));
     DUNLIN_ASSIGN(const std::uint64_t decimals, r.uint());
     if (decimals > 18) return r.error(Errc::malformed, "more than 18 decimals");
-    if (field.type == FieldType::text && decimals == kTagDecimals) {
-      field.type = FieldType::tag;
-    } else {
-      field.decimals = static_cast<std::uint8_t>(decimals);
-    }
+    field.decimals = static_cast<std::uint8_t>(decimals);
     op.schema.fields.push_back(std::move(field));
   }
   return Op(std::move(op));
@@ -239,12 +230,11 @@ Result<Op> decode_time_anchor(CborReader& r) {
   return Op(std::move(op));
 }
 
-template <std::size_t kLeast, std::size_t kMost>
 Result<Op> decode_revoke(CborReader& r) {
   Revoke op;
   DUNLIN_TRY(r.bytes_into(op.node.bytes));
   DUNLIN_ASSIGN(const std::uint64_t count, r.array());
-  if (count > kMost || count + 1 <= kLeast)
+  if (count > kRevokedLogsMax)
     return r.error(Errc::malformed, "a revocation with " + std::to_string(count) + " logs");
   for (std::uint64_t i = 0; i < count; ++i) {
     Revoke::End end;
@@ -265,14 +255,10 @@ struct Layout {
   Result<Op> (*decode)(CborReader&);
 };
 constexpr Layout kLayouts[] = {
-    {Open::kCode, 3, decode_open},
-    {Seal::kCode, 5, decode_seal},
-    {Define::kCode, 5, decode_define},
-    {Samples::kCode, 4, decode_samples},
-    {Lost::kCode, 4, decode_lost},
-    {TimeAnchor::kCode, 6, decode_time_anchor},
-    {Revoke::kCode, 3, decode_revoke<0, kRevokedLogsShort>},
-    {Revoke::kLongCode, 3, decode_revoke<kRevokedLogsShort + 1, kRevokedLogsMax>}};
+    {Open::kCode, 3, decode_open},     {Seal::kCode, 5, decode_seal},
+    {Define::kCode, 5, decode_define}, {Samples::kCode, 4, decode_samples},
+    {Lost::kCode, 4, decode_lost},     {TimeAnchor::kCode, 6, decode_time_anchor},
+    {Revoke::kCode, 3, decode_revoke}};
 
 }  // namespace
 

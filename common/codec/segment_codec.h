@@ -9,7 +9,7 @@ namespace dunlin {
 
 // The version of the segment format. A segment is a signed run of consecutive log entries; see
 // docs/reference/wire_format.md, "Segments".
-inline constexpr std::uint64_t kSegmentFormat = 1;
+inline constexpr std::uint64_t kSegmentFormat = 2;
 
 // The target size of a segment's entries, measured in canonical CBOR. Typical sensor data then
 // compresses to about 20 KB: enough to amortise the signature, yet small enough for a device.

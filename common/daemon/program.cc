@@ -28,6 +28,7 @@
 #include "common/node/node.h"
 #include "common/query/inspect.h"
 #include "common/query/statement.h"
+#include "common/storage/file_version.h"
 #include "common/telemetry/log.h"
 #include "dunlin/tables.h"
 
@@ -116,6 +117,8 @@ int run_once(const Program& program, const std::string& path, const Loaded& load
   NodeConfig config = loaded.config;
   config.reloading = reloading.get_token();
   config.reload_refused = reload_refused.get_token();
+  const Result<void> readable = storage::refuse_older_data(config.database.data_dir);
+  if (!readable.ok()) return fail_to_start(readable.error());
   if (config.bundle) {
     const Result<void> installed = security::install(*config.bundle, config.database.data_dir);
     if (!installed.ok()) return fail_to_start(installed.error());
@@ -178,6 +181,14 @@ int restart(char** argv) {
 int fail(const Error& error, int code = kFailure) {
   std::fprintf(stderr, "%s\n", query::for_terminal(error.context).c_str());
   return code;
+}
+
+// The command `check`.
+int check_start(const Program& program, const std::string& path) {
+  const std::optional<Loaded> loaded = load(program, path);
+  if (!loaded) return kUsage;
+  const Result<void> readable = storage::refuse_older_data(loaded->config.database.data_dir);
+  return readable.ok() ? kOk : fail(readable.error());
 }
 
 // The command `test` with its arguments.
@@ -395,7 +406,7 @@ int run_program(const Program& program, int argc, char** argv) {
   if (!found.ok()) return fail(found.error(), unusable);
   // A gateway without a file looks for one again at each reload.
   path = *found;
-  if (check_command->parsed()) return load(program, path) ? kOk : kUsage;
+  if (check_command->parsed()) return check_start(program, path);
   if (test_command->parsed()) return test.run(program, path);
   if (run_command->parsed() || app.get_subcommands().empty()) {
     const int code = run(program, path);
@@ -403,6 +414,8 @@ int run_program(const Program& program, int argc, char** argv) {
   }
   const Result<std::string> data_dir = data_dir_of(path);
   if (!data_dir.ok()) return fail(data_dir.error(), unusable);
+  if (const auto readable = storage::refuse_older_data(*data_dir); !readable.ok())
+    return fail(readable.error());
   if (health_command->parsed()) return healthcheck(*data_dir);
   if (json) format = "json";
   if (inspect_command->parsed()) return print_logs(*data_dir, format);

@@ -11,7 +11,7 @@ namespace dunlin {
 
 // The name of the cell (group of nodes) that connects the gateways, called the backbone. A node
 // whose certificate names this cell may read the logs of all cells.
-inline constexpr std::string_view kBackboneName = "_core";
+inline constexpr std::string_view kBackboneName = "_backbone";
 
 // A node's identity and permissions, from the certificate that the fleet's authority issued.
 struct Admitted {

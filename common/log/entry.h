@@ -100,7 +100,7 @@ struct TimeAnchor {
 // become invalid. Further items for a log name lower entries, which prove the part before a gap.
 // A later Revoke for the same node replaces this one.
 struct Revoke {
-  static constexpr std::uint64_t kCode = 9, kLongCode = 10;  // the latter lists over 256 logs
+  static constexpr std::uint64_t kCode = 9;
   struct End {
     Epoch epoch;
     Track track;

@@ -26,7 +26,6 @@ inline constexpr std::uint64_t kSeqMax = 1ULL << 62;
 inline constexpr std::size_t kFieldsMax = 256;     // maximum number of fields in a stream
 inline constexpr std::size_t kNameBytesMax = 128;  // longest name of a node, stream, field or unit
 inline constexpr std::size_t kEntryReadingsMax = 1000;
-// How many logs a revocation can list. Nodes before wire format 1.3 read only the short form.
-inline constexpr std::size_t kRevokedLogsShort = 256, kRevokedLogsMax = 800;
+inline constexpr std::size_t kRevokedLogsMax = 800;  // how many logs a revocation can list
 
 }  // namespace dunlin

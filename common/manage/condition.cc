@@ -177,7 +177,7 @@ Verdict Condition::verdict(const FieldValues& values, const Tags& tags,
   for (std::size_t i = 0; i < comparisons.size(); ++i) {
     const Comparison& each = comparisons[i];
     if (each.subject >= values.size() || !values[each.subject]) continue;
-    if (extended && !passes(each.selector, tags)) continue;
+    if (needs_tags() && !passes(each.selector, tags)) continue;
     const FieldValue& reading = values[each.subject]->value;
     const FieldValue* wanted = &each.value;
     FieldValue moved;

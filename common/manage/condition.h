@@ -70,15 +70,14 @@ struct Condition {
   std::vector<Comparison> comparisons;
   Formula fires, until;  // `until` is empty without hysteresis
   Duration hold{};       // the rule fires when the condition has been met for this long
-  // The text has more than one plain comparison, so only agents with kConditionsCapability can read
-  // it. Others might take a part of it for a name.
-  bool extended = false;
 
   // Returns `invalid_argument` with advice if the text is not a condition.
   static Result<Condition> parse(std::string_view text);
 
   bool is_missing() const { return comparisons.empty() || comparisons[0].test == Test::missing; }
   bool has_limits() const;
+  // Returns whether verdict() reads the tags. For one plain comparison, selects() has tested them.
+  bool needs_tags() const { return any_stream || comparisons.size() > 1 || has_limits(); }
   bool has_selector() const;
   // Returns whether a subject can be this stream or one of its fields.
   bool concerns(std::string_view stream) const;

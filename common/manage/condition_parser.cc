@@ -121,8 +121,6 @@ class ConditionParser {
     if (missing && out_.hold < std::chrono::seconds(1))
       return bad_condition("say how long readings may be missing, such as \"missing for 10m\"");
     DUNLIN_TRY(check_hysteresis());
-    out_.extended = out_.extended || had_parentheses_ || out_.any_stream ||
-                    out_.comparisons.size() > 1 || out_.has_limits();
     return std::move(out_);
   }
 
@@ -194,7 +192,6 @@ class ConditionParser {
       if (starts_with_quote(rest_) && (name.empty() || name.ends_with('.'))) {
         DUNLIN_ASSIGN(const std::string quoted, parse_quoted(rest_));
         name += quoted;
-        out_.extended = true;
         continue;
       }
       if (rest_.starts_with(" and ") || rest_.starts_with(" or "))

@@ -27,8 +27,6 @@ constexpr std::int64_t highest_revision_after(std::int64_t present) {
 // An agent announces these capabilities: that it accepts a desired state, and its device class.
 inline constexpr char kManagedCapability[] = "managed";
 inline constexpr char kClassCapability[] = "class/";
-// An agent with this capability can read conditions that are Condition::extended.
-inline constexpr char kConditionsCapability[] = "conditions/2";
 
 // Maps keys of the agent's configuration, such as "input.host.interval", to their values.
 using Settings = std::map<std::string, std::string>;

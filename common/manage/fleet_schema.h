@@ -1,7 +1,6 @@
 #pragma once
 
 #include <string_view>
-#include <utility>
 
 // The built-in tables that hold the management of a fleet (management.md, "The plan"). This header
 // has only constants, because every node with tables creates them. fleet_tables.h reads and writes
@@ -20,52 +19,45 @@ struct FleetTable {
 
 inline constexpr FleetTable kFleetTables[] = {
     {"fleet_settings",
-     "CREATE TABLE fleet_settings(scope TEXT, key TEXT, value TEXT, asked_by TEXT, time INTEGER,"
-     " PRIMARY KEY(scope, key)) WRITERS operator"},
+     "CREATE TABLE fleet_settings(scope TEXT, key TEXT, value TEXT, requested_by TEXT,"
+     " time INTEGER, PRIMARY KEY(scope, key)) WRITERS operator"},
     {.name = "fleet_rules",
      .definition =
          "CREATE TABLE fleet_rules(name TEXT PRIMARY KEY, condition TEXT, scope TEXT DEFAULT"
-         " 'fleet', tell TEXT, switch TEXT, asked_by TEXT, time INTEGER) WRITERS operator",
+         " 'fleet', notify TEXT, switch TEXT, requested_by TEXT, time INTEGER) WRITERS operator",
      .replaces_rows = true},
     {"fleet_alerts",
      "CREATE TABLE fleet_alerts(rule TEXT, node TEXT, channel TEXT, state TEXT, condition TEXT,"
-     " judge TEXT, episode INTEGER, count INTEGER, began INTEGER, ended INTEGER, value TEXT,"
+     " evaluator TEXT, episode INTEGER, count INTEGER, began INTEGER, ended INTEGER, value TEXT,"
      " gateway TEXT, time INTEGER, PRIMARY KEY(rule, node, channel))"
      " WRITERS gateways MERGE versions"},
     {.name = "fleet_silences",
      .definition = "CREATE TABLE fleet_silences(rule TEXT, device TEXT, tags TEXT, kind TEXT,"
-                   " expires INTEGER, reason TEXT, asked_by TEXT, time INTEGER,"
+                   " expires INTEGER, reason TEXT, requested_by TEXT, time INTEGER,"
                    " PRIMARY KEY(rule, device, tags, kind)) WRITERS operator",
      .replaces_rows = true},
     {.name = "fleet_replacements",
      .definition = "CREATE TABLE fleet_replacements(old_node TEXT PRIMARY KEY, new_node TEXT,"
-                   " name TEXT, asked_by TEXT, time INTEGER) WRITERS operator",
+                   " name TEXT, requested_by TEXT, time INTEGER) WRITERS operator",
      .reaches_devices = true},
     {.name = "fleet_corrections",
      .definition = "CREATE TABLE fleet_corrections(id TEXT PRIMARY KEY, time INTEGER, action TEXT,"
-                   " streams TEXT, details TEXT, reason TEXT, readings INTEGER, asked_by TEXT)"
+                   " streams TEXT, details TEXT, reason TEXT, readings INTEGER, requested_by TEXT)"
                    " WRITERS operator",
      .reaches_devices = true},
     {"fleet_dashboards",
      "CREATE TABLE fleet_dashboards(id TEXT PRIMARY KEY, dashboard TEXT, position INTEGER,"
-     " kind TEXT, title TEXT, query TEXT, wide INTEGER, asked_by TEXT, time INTEGER)"
+     " kind TEXT, title TEXT, query TEXT, wide INTEGER, requested_by TEXT, time INTEGER)"
      " WRITERS gateways"},
     {"fleet_commands",
      "CREATE TABLE fleet_commands(id TEXT, scope TEXT, name TEXT, argument TEXT, expires INTEGER,"
-     " asked_by TEXT, time INTEGER, PRIMARY KEY(id, scope)) WRITERS operator"},
+     " requested_by TEXT, time INTEGER, PRIMARY KEY(id, scope)) WRITERS operator"},
     {"fleet_rollouts",
      "CREATE TABLE fleet_rollouts(id TEXT PRIMARY KEY, scope TEXT, class TEXT, version TEXT,"
      " manifest TEXT, first_percent REAL, failures_percent REAL, healthy_for INTEGER,"
-     " return_after INTEGER, stopped TEXT, asked_by TEXT, time INTEGER) WRITERS operator"}};
+     " rollback_after INTEGER, stopped TEXT, requested_by TEXT, time INTEGER) WRITERS operator"}};
 
 // The node that takes a write fills this column with the user's name, whatever the statement says.
 inline constexpr std::string_view kRequestedByColumn = "requested_by";
-
-// These columns have one name in their definition, and another one in SQL.
-inline constexpr std::pair<std::string_view, std::string_view> kRenamedColumns[] = {
-    {"asked_by", kRequestedByColumn},
-    {"judge", "evaluator"},
-    {"return_after", "rollback_after"},
-    {"tell", "notify"}};
 
 }  // namespace dunlin::manage

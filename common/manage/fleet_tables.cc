@@ -92,7 +92,6 @@ Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before) {
         plan.rules.push_back(
             {{row.text(0), row.text(1), row.text(2)}, row.text(3), row.text(4), row.time(5)});
         const Result<Condition> condition = Condition::parse(row.text(1));
-        plan.rules.back().extended = condition.ok() && condition->extended;
         plan.rules.back().has_limits = condition.ok() && condition->has_limits();
       }));
   DUNLIN_TRY(for_each_row(

@@ -142,10 +142,9 @@ bool Device::is_in(const std::string& scope) const {
   return std::ranges::count(scopes(), scope) > 0;
 }
 
-std::string Plan::ScopedRule::obstacle_for(const Device& device) const {
+std::string Plan::ScopedRule::obstacle() const {
   if (has_limits) return "only gateways take limits from tables";
   if (renamed) return "a correction renames what the condition names, and devices do not know it";
-  if (extended && !device.reads_extended) return "the agent is too old for this condition";
   return "";
 }
 
@@ -177,8 +176,7 @@ DesiredState Plan::desired_for(const Device& device, UtcMicros now) const {
     state.settings_time = std::max(state.settings_time, setting.time);
   });
   for (const ScopedRule& each : rules) {
-    if (device.is_in(each.scope) && each.obstacle_for(device).empty())
-      state.rules.push_back(each.rule);
+    if (device.is_in(each.scope) && each.obstacle().empty()) state.rules.push_back(each.rule);
   }
   std::map<std::string, Command> waiting;  // by id, which sorts by the time of the request
   for_rows_of(commands, device, [&](const std::string& scope, const Command& command) {

@@ -16,11 +16,10 @@ struct Device {
   std::string name = {};
   // The next three members are empty unless the gateway has heard the agent since its own start.
   std::string cell = {}, device_class = {}, version = {};
-  bool managed = false;         // the agent accepts a desired state
-  bool up = false;              // the agent is connected to this gateway's broker
-  bool reads_extended = false;  // the agent has kConditionsCapability
-  bool sleeps = false;          // the agent disconnects between its sends, and keeps its schedule
-  Duration silence_max{};       // how long it may be silent by its schedule
+  bool managed = false;    // the agent accepts a desired state
+  bool up = false;         // the agent is connected to this gateway's broker
+  bool sleeps = false;     // the agent disconnects between its sends, and keeps its schedule
+  Duration silence_max{};  // how long it may be silent by its schedule
 
   bool replaced = false;  // other hardware has replaced this one, so no scope includes it
   // The scopes "device:ID" of the earlier hardware (boards) that this device replaces.
@@ -70,15 +69,14 @@ struct Plan {
   struct ScopedRule {
     Rule rule;
     std::string scope;
-    std::string notify;  // names of the gateways' channels, separated by commas
-    UtcMicros time = 0;  // when the operator wrote the rule; 0 if unknown
-    // Condition::extended, and Condition::has_limits(). read_plan() sets them.
-    bool extended = false, has_limits = false;
+    std::string notify;           // names of the gateways' channels, separated by commas
+    UtcMicros time = 0;           // when the operator wrote the rule; 0 if unknown
+    bool has_limits = false;      // Condition::has_limits(); read_plan() sets it
     bool renamed = false;         // the condition has a name that a correction gives or takes away
     bool series_renamed = false;  // a correction renames its series, so gateways raise the alerts
 
     // Returns why a device cannot run the rule, or "" if it can.
-    std::string obstacle_for(const Device& device) const;
+    std::string obstacle() const;
   };
   struct Rollout {
     Update update;

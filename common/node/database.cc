@@ -24,8 +24,8 @@
 #include "common/query/query.h"
 #include "common/security/bundle.h"
 #include "common/security/keys.h"
+#include "common/storage/file_version.h"
 #include "common/storage/forget.h"
-#include "common/storage/shards.h"
 #include "common/storage/sources.h"
 #include "common/telemetry/log.h"
 #include "common/transport/mqtt/broker_url.h"
@@ -182,10 +182,10 @@ void report_salvage(const storage::LogStore::Salvage& salvage) {
                                   {"refused_segments", salvage.refused}});
 }
 
-std::vector<Problem> problems_of(const std::vector<storage::LogStore::Salvage>& salvages) {
-  if (salvages.empty()) return {};
+std::vector<Problem> problems_of(const std::optional<storage::LogStore::Salvage>& salvage) {
+  if (!salvage) return {};
   return {{Problem::Severity::warning, "database_damaged",
-           "The database was damaged, and the node has salvaged it: " + salvages.front().reason,
+           "The database was damaged, and the node has salvaged it: " + salvage->reason,
            "Check the disk, and run `dunlin gaps`. This warning ends at the next start."}};
 }
 
@@ -352,6 +352,7 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   DUNLIN_TRY(check_link(options));
   if (!options.on_progress) options.on_progress = [] {};
   options.on_progress();
+  DUNLIN_TRY(storage::refuse_older_data(options.data_dir));
   DUNLIN_TRY(make_data_dir(options.data_dir));
   const bool gateway = options.role == Role::gateway;
   auto impl = std::make_unique<Impl>();
@@ -375,12 +376,11 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   DUNLIN_TRY(join_fleet(options.data_dir, self, *impl->verifier, file, node));
   storage::LogStore::free_room(impl->path);
   const std::string interest = gateway ? std::string() : apply_interest(options, self, file, node);
-  std::vector<storage::LogStore::Salvage> salvages;
-  for (const std::string& shard : storage::shards_beside(impl->path))
-    log::info("merging_shard", {{"path", shard}});
+  std::optional<storage::LogStore::Salvage> salvage;
+  options.on_progress();
   DUNLIN_ASSIGN(storage::LogStore store,
-                storage::open_merged(file, self, *impl->verifier, salvages, options.on_progress));
-  for (const auto& salvage : salvages) report_salvage(salvage);
+                storage::LogStore::open(file, self, *impl->verifier, &salvage));
+  if (salvage) report_salvage(*salvage);
   const replication::Interest& kept = node.replica.interest;
   if (!gateway) {
     DUNLIN_ASSIGN(const storage::Contents contents, store.load());
@@ -399,7 +399,7 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   DUNLIN_ASSIGN(impl->node,
                 node::Node::start(std::move(node), std::move(store), std::move(transport),
                                   *impl->key, *impl->verifier, std::move(ahead)));
-  impl->node->problems().set("salvage", problems_of(salvages));
+  impl->node->problems().set("salvage", problems_of(salvage));
   return std::unique_ptr<Database>(new Database(std::move(impl)));
 }
 

@@ -23,9 +23,6 @@ std::vector<Problem> link_problems(const replication::LinkTrouble& trouble) {
   if (trouble.withholds)
     add(Severity::notice, "sending_summaries",
         "The readings do not fit the budget, so the agent keeps them and sends summaries.");
-  if (trouble.old_gateway)
-    add(Severity::warning, "gateway_too_old",
-        "A gateway or mirror is too old for a paid link. It wastes bytes, and knows no summaries.");
   return out;
 }
 

@@ -18,7 +18,7 @@ inline std::string link_advice(std::string_view code) {
   if (code == "reserve_empty")
     return "Raise `budget` in [link] on the device, or wait for next month.";
   if (code == "sending_summaries") return "`dunlin fetch` gets the raw readings of a time range.";
-  return code == "gateway_too_old" ? "Upgrade the gateways and mirrors of this cell." : "";
+  return "";
 }
 
 }  // namespace dunlin::node

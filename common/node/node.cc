@@ -7,6 +7,7 @@
 #include "common/node/link_problems.h"
 #include "common/node/replica_start.h"
 #include "common/node/topics.h"
+#include "common/replication/envelope.h"
 #include "common/security/keys.h"
 #include "common/telemetry/log.h"
 
@@ -477,6 +478,9 @@ void Node::on_disconnected(const Error& reason) {
     if (on_event_ && reason.code != Errc::closed)
       on_event_({Event::Kind::error, "", "no broker: " + reason.context});
     link_.down(reason, now.mono);
+    // A restarted broker may have forgotten these peers. Otherwise it sends their Hellos again.
+    if (reason.code != Errc::closed && !std::exchange(other_protocols_, {}).empty())
+      problems_.clear("protocols");
     count_link();  // the pause before the next attempt depends on the cost of this one
     step(now, LinkDown{});
   });
@@ -534,7 +538,32 @@ void Node::read_ahead(Lane lane, Received message) {
   ahead_.add(lane, std::move(message), key);
 }
 
+// Lists online peers of another major version in the status. The replica refuses their messages.
+void Node::note_protocol(const Received& message) {
+  constexpr std::size_t kListedMax = 20;
+  const NodeId& peer = message.topic_node;
+  const Result<HelloStart> hello = peek_hello(message.payload);
+  const bool refused =
+      hello.ok() && hello->up && hello->version != kProtocolVersion && peer != replica_.self();
+  if (other_protocols_.erase(peer) == 0 && !refused) return;
+  if (refused && other_protocols_.size() < kListedMax) {
+    other_protocols_.emplace(
+        peer,
+        Problem{Problem::Severity::warning, "other_protocol",
+                "The node " + foreign_text(hello->name) + " (" + peer.to_string() +
+                    ") speaks protocol " + std::to_string(hello->version) + " instead of " +
+                    std::to_string(kProtocolVersion) + ", so no data is exchanged with it.",
+                "Run the same version on both nodes. `dunlin export` with the old program and "
+                "`dunlin import` with the new one carry readings over (docs/guides/operate.md)."});
+  }
+  std::vector<Problem> listed;
+  for (const auto& each : other_protocols_) listed.push_back(each.second);
+  problems_.set("protocols", std::move(listed));
+}
+
 void Node::read_message(const Moment& now, Received message) {
+  if (message.topic == TopicClass::hello || message.topic == TopicClass::gate)
+    note_protocol(message);
   const NodeId sender = message.topic_node;
   // The cost of decoding counts against the sender's rate limit only if the sender pushed new
   // readings. It does not count for older data that we asked for.

@@ -141,6 +141,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   void read_ahead(replication::Lane lane, replication::Received message);
   void read_message(const Moment& now, replication::Received message);
   void read_messages();
+  void note_protocol(const replication::Received& message);
   void read_bulk();
   void send(const replication::Send& send);
   void send_retained();
@@ -218,6 +219,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   // The earliest timestamp among this node's readings that are on their way to the disk.
   std::optional<UtcMicros> own_earliest_;
   RateLimit notices_;
+  std::map<NodeId, Problem> other_protocols_;  // online peers of another major version
   replication::LinkMode link_mode_ = replication::LinkMode::open;  // as the transport knows it
   replication::LinkTrouble link_trouble_;
   replication::LinkUsed link_used_;

@@ -285,16 +285,6 @@ Bytes encode_hours(const SegmentRows& chunk, Stretched stretched) {
   return out;
 }
 
-Bytes encode_hours(std::size_t field, std::int64_t day, ByteView totals) {
-  Bytes out, of_field;
-  append_varint(of_field, zigzag(day));
-  append_sized(of_field, totals);
-  append_varint(out, field);
-  append_sized(out, of_field);
-  storage::append_short_checksum(out);
-  return out;
-}
-
 Result<void> read_hours(ByteView hours, std::size_t field, const TakeHour& take) {
   const Result<ByteView> days = days_of_field(hours, field);
   if (!days.ok()) return storage::as_corrupt(days.error());

@@ -30,8 +30,6 @@ Result<DayTotals> decode_day(ByteView bytes);
 enum class Stretched { counters, all };
 // Returns the column `hours` of a chunk whose fields are all decoded and whose UTC is known.
 Bytes encode_hours(const SegmentRows& chunk, Stretched stretched = Stretched::all);
-// Returns that column for one day of one field, from the output of encode_day().
-Bytes encode_hours(std::size_t field, std::int64_t day, ByteView totals);
 // Calls `take` for each hour in which a field has values. `hours` is the column without its
 // checksum. Returns `corrupt` for invalid input.
 using TakeHour = std::function<Result<void>(UtcMicros hour, const Totals& totals)>;

@@ -747,6 +747,21 @@ bool is_continuation(ByteView envelope) {
   return peek_code(r) == Continuation::kCode;
 }
 
+Result<HelloStart> peek_hello(ByteView envelope) {
+  CborReader front(envelope), r(envelope);
+  if (peek_code(r) != Hello::kCode) return r.error(Errc::malformed, "the message is no Hello");
+  HelloStart hello;
+  DUNLIN_TRY(front.array());
+  DUNLIN_ASSIGN(hello.version, front.uint());
+  DUNLIN_TRY(r.bytes());  // node
+  DUNLIN_TRY(r.bytes());  // public key
+  DUNLIN_ASSIGN(hello.name, read_name(r));
+  DUNLIN_TRY(r.uint());  // role
+  DUNLIN_ASSIGN(const std::uint64_t state, r.uint());
+  hello.up = state == static_cast<std::uint64_t>(NodeState::up);
+  return hello;
+}
+
 Lane peek_lane(ByteView envelope) {
   CborReader r(envelope);
   if (peek_code(r) != Segments::kCode) return Lane::live;

@@ -45,6 +45,14 @@ Lane peek_lane(ByteView envelope);
 // Returns in the same way whether the message is a Continuation.
 bool is_continuation(ByteView envelope);
 
+// The items of a Hello that all major versions have in common. No signature proves them.
+struct HelloStart {
+  std::uint64_t version = 0;
+  std::string name;
+  bool up = false;
+};
+Result<HelloStart> peek_hello(ByteView envelope);
+
 // Returns the name of the message's type in lower case, such as "hello".
 std::string_view message_name(const Message& message);
 

@@ -19,11 +19,11 @@
 
 namespace dunlin::replication {
 
-// The messages of protocol 1 (docs/reference/wire_format.md), which envelope.h encodes. kCode is a
-// message's number on the wire. The MQTT topic identifies the sender.
+// The messages of the protocol (docs/reference/wire_format.md), which envelope.h encodes. kCode is
+// a message's number on the wire. The MQTT topic identifies the sender.
 
-inline constexpr std::uint64_t kProtocolVersion = 1;  // major version; peers must match it
-inline constexpr std::uint64_t kProtocolMinor = 5;    // minor version; announced, but never checked
+inline constexpr std::uint64_t kProtocolVersion = 2;  // major version; peers must match it
+inline constexpr std::uint64_t kProtocolMinor = 0;    // minor version; announced, but never checked
 
 enum class NodeState : std::uint64_t { down = 0, up = 1 };
 enum class Lane : std::uint64_t { live = 0, bulk = 1 };
@@ -38,8 +38,6 @@ inline constexpr std::size_t kSegmentCertificatesMax = 64, kFollowsMax = 16;
 inline constexpr std::size_t kInputStreamsMax = 32;
 inline constexpr std::size_t kVectorProblemsMax = 8, kProblemCauseBytesMax = 300;
 
-// A gateway or mirror with this capability knows Continuation, schedules and withheld readings.
-inline constexpr std::string_view kContinues = "continues";
 // An agent with a schedule announces one of these, followed by its longest silence in seconds. The
 // second one says that it disconnects between its sends.
 inline constexpr std::string_view kPaced = "paced/", kSleeps = "sleeps/";
@@ -95,19 +93,19 @@ struct Vector {
     bool warning = false;  // false for a notice
     bool operator==(const Problem&) const = default;
   };
-  // The health of the sender and its sensor inputs. Added in protocol 1.1.
+  // The health of the sender and its sensor inputs.
   struct Inputs {
     std::uint64_t refused = 0;                    // readings refused since the program started
     std::map<std::string, std::uint64_t> silent;  // seconds since the last reading, by stream
-    std::vector<std::string> failing = {};  // failed or hanging sensor inputs; since protocol 1.2
-    std::vector<Problem> problems = {};     // since protocol 1.3
+    std::vector<std::string> failing = {};        // failed or hanging sensor inputs
+    std::vector<Problem> problems = {};
     bool operator==(const Inputs&) const = default;
   };
   std::vector<Item> logs;
   bool whole = true;  // if true, the report omits none of the node's current logs
   std::optional<Storage> storage = {};
   std::optional<Inputs> inputs = {};
-  std::optional<LinkReport> link = {};  // only together with `inputs`; since protocol 1.5
+  std::optional<LinkReport> link = {};  // only together with `inputs`
   bool operator==(const Vector&) const = default;
 };
 
@@ -123,7 +121,7 @@ struct Digest {
   struct Log {
     Vector::Item item;
     Seq floor = 1;             // the sender has deleted or lost all entries before this one
-    IntervalSet deleted = {};  // later entries that the sender has deleted; since protocol 1.4
+    IntervalSet deleted = {};  // later entries that the sender has deleted
     bool operator==(const Log&) const = default;
   };
   struct Leaf {
@@ -202,7 +200,7 @@ struct Follow {
 };
 
 // A pushed segment without the parts of its header that the receiver knows, because it has the
-// entry before. The receiver does not answer unless it lacks that entry. Since protocol 1.5.
+// entry before. The receiver does not answer unless it lacks that entry.
 struct Continuation {
   static constexpr std::uint64_t kCode = 10;
   std::array<std::uint8_t, 4>

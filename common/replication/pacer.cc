@@ -197,7 +197,7 @@ LinkTrouble Pacer::trouble() const {
           : in_reserve()         ? Funds::reserve
           : c_.budget.runs_low() ? Funds::low
                                  : Funds::enough,
-          c_.budget.memory().withholds, uplink_.has_old_reader()};
+          c_.budget.memory().withholds};
 }
 
 // ---- rounds ----

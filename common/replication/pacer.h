@@ -17,7 +17,6 @@ enum class LinkMode : std::uint8_t { closed, open, kept_open };
 struct LinkTrouble {
   enum class Funds : std::uint8_t { enough, low, reserve, empty } funds = Funds::enough;
   bool withholds = false;
-  bool old_gateway = false;  // a gateway or mirror knows nothing of schedules
   bool operator==(const LinkTrouble&) const = default;
 };
 

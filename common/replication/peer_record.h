@@ -58,7 +58,6 @@ struct PeerRecord {
   // its request to compare logs, which other agents never send.
   bool mirror = false;
   bool keeps_cell = false, keeps_fleet = false;
-  bool continues = false;  // it has the capability kContinues
   // The longest silence of an agent with a schedule; zero for others. Its reports renew both
   // members.
   Duration contact{};

@@ -75,7 +75,6 @@ void Peers::update(PeerRecord& peer, const Hello& hello) {
   peer.mirror = says_mirror(hello.capabilities);
   peer.keeps_cell = says(hello.capabilities, kKeepsCell);
   peer.keeps_fleet = says(hello.capabilities, kKeepsFleet);
-  peer.continues = says(hello.capabilities, kContinues);
   const bool same_run = peer.nonce == hello.nonce && peer.contact > Duration{};
   if (!same_run) {
     peer.contact = {};

@@ -13,7 +13,6 @@ std::vector<std::string> Replica::capabilities() const {
   if (interest.keeps_cell()) capabilities.emplace_back(kKeepsCell);
   if (interest.scope == Interest::Scope::fleet) capabilities.emplace_back(kKeepsFleet);
   if (!interest.follows.empty()) capabilities.emplace_back(kFollows);
-  if (options_.role == Role::gateway || interest.any()) capabilities.emplace_back(kContinues);
   if (context_.schedule.paced) capabilities.push_back(pacer_.capability());
   if (!options_.version.empty()) capabilities.push_back("dunlin/" + options_.version);
   capabilities.insert(capabilities.end(), options_.capabilities.begin(),

@@ -155,18 +155,11 @@ bool Uplink::wants_ack_soon() const {
   return quiet_bytes_ >= (c_.running_out.empty() ? kQuietBytesMax : kQuietBytesNearBound);
 }
 
-bool Uplink::has_old_reader() const {
-  return std::ranges::any_of(c_.peers.all(), [&](const auto& each) {
-    const PeerRecord& peer = each.second;
-    return peer.up && !peer.continues && c_.peers.keeps_others(each.first);
-  });
-}
-
 // Returns whether a segment that begins at `first` may go out as a Continuation. Nobody waits for
 // an Ack of ordinary readings without saying so.
 bool Uplink::continues(const LogId& log, Seq first) const {
   return !is_kept_whole(log.track) && !c_.schedule.urgent.contains(log.track) && first > 1 &&
-         sent_up_to(log) == first - 1 && !c_.peers.gateways().empty() && !has_old_reader();
+         sent_up_to(log) == first - 1 && !c_.peers.gateways().empty();
 }
 
 Seq Uplink::sent_up_to(const LogId& log) const {
@@ -290,8 +283,7 @@ IntervalSet Uplink::undelivered(const LogId& withheld) const {
 // Offers the released entries to one gateway, which fetches them. The others get them from it.
 void Uplink::offer_released() {
   const std::set<NodeId>& gateways = c_.peers.gateways();
-  const auto gateway = std::ranges::find_if(
-      gateways, [&](const NodeId& each) { return c_.peers.find(each)->continues; });
+  const auto gateway = gateways.begin();
   if (gateway == gateways.end()) return;
   Digest::Leaf leaf{{}, true, {}};
   const auto [begin, end] = c_.table.of(c_.self());
@@ -741,7 +733,7 @@ void Uplink::on_probe(const Moment& now) {
 // Publishes our Vector, and asks for the Acks that are missing. After quiet pushes, the Vector
 // itself asks for them, and an Ack is the only answer.
 void Uplink::report(const Moment& now) {
-  const bool quiet = std::exchange(quiet_bytes_, 0) > 0 && confirmed_ && !has_old_reader();
+  const bool quiet = std::exchange(quiet_bytes_, 0) > 0 && confirmed_;
   for (auto& [log, progress] : progress_) {
     if (progress.unasked) progress.unasked = std::max(*progress.unasked, progress.pushed + 1);
   }

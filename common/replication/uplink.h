@@ -133,7 +133,6 @@ class Uplink {
   // Returns whether this node still expects to send or to hear something.
   bool busy() const { return !reads_.empty() || behind(); }
   bool has_former_unsent() const;  // entries of a former epoch have not arrived
-  bool has_old_reader() const;     // a gateway or mirror in reach does not know Continuations
 
   void on_push_timeout(const Moment& now);
   void on_probe(const Moment& now);

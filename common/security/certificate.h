@@ -13,8 +13,8 @@
 
 namespace dunlin::security {
 
-// The role of a mirror, an agent that may keep the logs of others, as certificates spell it.
-inline constexpr const char* kMirrorRole = "keeper";
+// The role of a mirror, an agent that may keep the logs of others.
+inline constexpr const char* kMirrorRole = "mirror";
 
 // The identity that a fleet's authority certifies for the holder of a key. A certificate contains
 // it as CN = node id and as the URI name dunlin://FLEET/CELL/ROLE/NAME.
@@ -25,12 +25,9 @@ struct Member {
   std::string role;
   std::string name;
   // Whether a gateway has the right to manage devices. The certificate then has a second URI name,
-  // dunlin:manage, which older versions ignore.
+  // dunlin:manage.
   bool manages = false;
   bool operator==(const Member&) const = default;
-
-  // Returns the role as users know it.
-  std::string role_name() const { return role == kMirrorRole ? "mirror" : role; }
 
   // Returns whether the member may give settings, rules, commands and updates to devices.
   bool may_manage() const { return role == "operator" || (role == "gateway" && manages); }

@@ -33,7 +33,7 @@ std::int64_t key_of_texts(std::initializer_list<std::string_view> texts) {
 
 Result<bool> has_blocks(Connection& db) {
   DUNLIN_ASSIGN(const std::int64_t version, db.query_integer("PRAGMA main.user_version"));
-  return version > kAgentSchema;
+  return version > kLogFormat.oldest;
 }
 
 void append_checksum(Bytes& bytes) {

@@ -35,7 +35,7 @@ Result<LogStore::Contents> LogStore::load() {
 
   DUNLIN_ASSIGN(Statement nodes,
                 db_.prepare("SELECT node, public_key, name, certificate, ifnull(at, 0)"
-                            " FROM nodes LEFT JOIN sightings USING(node)"));
+                            " FROM nodes LEFT JOIN last_seen USING(node)"));
   DUNLIN_FOR_EACH_ROW(nodes) {
     KnownNode known;
     const ByteView id = nodes.blob(0);

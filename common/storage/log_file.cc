@@ -3,7 +3,6 @@
 #include <sys/statvfs.h>
 
 #include "common/storage/schema.h"
-#include "common/storage/shards.h"
 
 namespace dunlin::storage {
 
@@ -66,12 +65,9 @@ Result<void> attach(Connection& db, const std::string& path, const std::string& 
 }
 
 Result<Connection> open_log_file(const std::string& path) {
+  DUNLIN_TRY(refuse_older_file(path, kLogFormat));
   DUNLIN_ASSIGN(Connection db, open_connection(path));
   DUNLIN_TRY(check_schema(db, path));
-  if (const std::vector<std::string> shards = shards_beside(path); !shards.empty()) {
-    return {Errc::unsupported, "some logs are still in " + shards.front() +
-                                   "; start the gateway once, which merges its files"};
-  }
   // The view `nodes` shows ids as hex text, to allow joins with the tables of readings.
   DUNLIN_TRY(
       db.execute("CREATE TEMP VIEW nodes AS SELECT lower(hex(node)) AS node, name,"

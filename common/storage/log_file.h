@@ -7,7 +7,7 @@
 namespace dunlin::storage {
 
 // Opens a node's log for reading, while the daemon may write it. Errors and read-only media: see
-// Reader (query.h). Returns `unsupported` while shards wait to be merged (shards.h).
+// Reader (query.h).
 Result<Connection> open_log_file(const std::string& path);
 
 // Attaches another SQLite file to the connection, read-only, under the name `schema`.

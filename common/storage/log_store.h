@@ -108,8 +108,7 @@ class LogStore {
   // the log's segments and live blocks have grown. An error changes nothing.
   using BlockChange = std::function<Result<std::int64_t>(Connection&)>;
   Result<void> change_blocks(const LogId& log, const BlockChange& change);
-  // Returns up to 2 MB of free pages to the file system, and whether it was worth it. Files from
-  // before version 0.2 keep their free pages for later use.
+  // Returns up to 2 MB of free pages to the file system, and whether it was worth it.
   Result<bool> shrink();
   // Returns the number of logs that wait for compaction.
   std::size_t compactions_due() const { return compactor_.logs_due(); }

@@ -74,26 +74,15 @@ Result<void> configure(Connection& db, const LogStore::Options& options) {
   return db.execute(settings.c_str());
 }
 
-// Upgrades the schema to the version `wanted`. Returns an error if the file is incompatible.
-Result<void> migrate(Connection& db, const std::string& path, std::size_t wanted) {
-  DUNLIN_ASSIGN(const std::int64_t version, db.query_integer("PRAGMA user_version"));
-  DUNLIN_ASSIGN(const std::int64_t application, db.query_integer("PRAGMA application_id"));
-  const auto steps = schema_steps();
-  if (version > static_cast<std::int64_t>(steps.size())) {
-    return {Errc::unsupported, path + " was written by a newer version of this program (schema " +
-                                   std::to_string(version) + ")"};
-  }
-  if (version > 0 && application != kApplicationId) {
-    return {Errc::invalid_argument, path + " is a database of another program"};
-  }
-  if (version >= static_cast<std::int64_t>(wanted)) return {};
+// Runs the steps of the schema that the file lacks. Returns an error if the file is incompatible.
+Result<void> migrate(Connection& db, const LogStore::Options& options) {
+  DUNLIN_ASSIGN(const std::int64_t version, read_version(db, options.path, kLogFormat));
+  const auto steps = schema_steps(options.blocks);
+  const auto done = static_cast<std::size_t>(version == 0 ? 0 : version - kLogFormat.oldest + 1);
+  if (done >= steps.size()) return {};
   DUNLIN_ASSIGN(Transaction transaction, Transaction::begin(db));
-  for (std::size_t step = static_cast<std::size_t>(version); step < wanted; ++step) {
-    DUNLIN_TRY(db.execute(steps[step]));
-  }
-  const std::string stamp = "PRAGMA application_id = " + std::to_string(kApplicationId) +
-                            "; PRAGMA user_version = " + std::to_string(wanted);
-  DUNLIN_TRY(db.execute(stamp.c_str()));
+  for (const char* step : steps.subspan(done)) DUNLIN_TRY(db.execute(step));
+  DUNLIN_TRY(write_version(db, kLogFormat, kLogFormat.oldest + std::ssize(steps) - 1));
   return transaction.commit();
 }
 
@@ -204,15 +193,10 @@ Result<LogStore> LogStore::open_file(const Options& options, const NodeId& node)
   // Disable the checkpoint on close, which would modify a file that may be damaged.
   sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
   DUNLIN_TRY(configure(db, options));
-  DUNLIN_TRY(migrate(db, options.path, kAgentSchema));
+  DUNLIN_TRY(migrate(db, options));
   std::error_code ignored;
   const bool suspected = std::filesystem::exists(options.path + kSuspect, ignored);
   DUNLIN_TRY(check(db, suspected));
-  // A gateway also starts on a full disk. It then packs nothing, and its status says so.
-  if (options.blocks) {
-    const Result<void> extended = migrate(db, options.path, schema_steps().size());
-    if (!extended.ok() && extended.error().code != Errc::storage_full) return extended.error();
-  }
   LogStore store(std::move(db), options);
   DUNLIN_ASSIGN(store.has_blocks_, has_blocks(store.db_));
   DUNLIN_TRY(store.prepare());
@@ -237,6 +221,7 @@ void LogStore::suspect(const std::string& path) {
 // between, the next start tries again and no reading is lost.
 Result<LogStore> LogStore::open(const Options& options, const NodeId& node, Verifier& verifier,
                                 std::optional<Salvage>* salvage) {
+  DUNLIN_TRY(refuse_older_file(options.path, kLogFormat));
   const std::string salvaged = options.path + ".salvaged";
   Salvage report;
   std::error_code ignored;

@@ -16,7 +16,7 @@ namespace dunlin::storage {
 
 namespace {
 
-constexpr std::size_t kPageSizes[] = {1024, 4096};  // page sizes that this program has used
+constexpr std::size_t kPageSizes[] = {1024, 4096};  // of agents, and of gateways
 constexpr std::size_t kBatch = 64;
 
 // Opens a database and reads what it can, even if the file is shorter than its header says.
@@ -35,8 +35,7 @@ Result<std::string> fresh_first_page(const std::string& path, std::size_t page_b
   const std::string size = "PRAGMA page_size = " + std::to_string(page_bytes);
   DUNLIN_TRY(db.execute(size.c_str()));
   if (shrinks) DUNLIN_TRY(db.execute("PRAGMA auto_vacuum = INCREMENTAL"));
-  for (const char* step : shrinks ? schema_steps() : schema_steps().first(kAgentSchema))
-    DUNLIN_TRY(db.execute(step));
+  for (const char* step : schema_steps(shrinks)) DUNLIN_TRY(db.execute(step));
   std::string page(page_bytes, '\0');
   std::ifstream(path, std::ios::binary).read(page.data(), static_cast<std::streamsize>(page_bytes));
   // Make the header's two change counters differ, so that SQLite ignores the database size stored

@@ -7,11 +7,15 @@ namespace {
 // Column formats: `epoch` is bit-cast to a signed integer. `state` comes from encode_log_state().
 // `streams` is a CBOR array of the segment's stream ids. `definition` is an encoded Define. Times
 // are UTC in microseconds; time_max < time_min if no reading of the segment has a UTC time.
+//
+// `boot_spans` and `anchors` give a UTC time to readings that are timed since boot. The times in
+// `last_seen` change every few minutes, so they are stored apart from the large rows of `nodes`.
 constexpr const char* kSteps[] = {
     R"sql(
 CREATE TABLE meta(key TEXT PRIMARY KEY, value NOT NULL) WITHOUT ROWID;
 CREATE TABLE nodes(
-  node BLOB PRIMARY KEY, public_key BLOB NOT NULL, name TEXT NOT NULL) WITHOUT ROWID;
+  node BLOB PRIMARY KEY, public_key BLOB NOT NULL, name TEXT NOT NULL,
+  certificate BLOB) WITHOUT ROWID;
 CREATE TABLE logs(
   id INTEGER PRIMARY KEY, node BLOB NOT NULL, epoch INTEGER NOT NULL, track INTEGER NOT NULL,
   bytes INTEGER NOT NULL, segments INTEGER NOT NULL, state BLOB NOT NULL,
@@ -29,11 +33,6 @@ CREATE TABLE streams(
 CREATE TABLE forks(
   log INTEGER NOT NULL REFERENCES logs(id), seq INTEGER NOT NULL, hash BLOB NOT NULL,
   body BLOB NOT NULL, PRIMARY KEY(log, seq, hash)) WITHOUT ROWID;
-)sql",
-    // These tables give a UTC time to readings that are timed since boot. `boot_spans` holds each
-    // segment's time range for each boot, and `anchors` holds the UTC time of each boot. If a
-    // boot's time was logged several times, the first record counts.
-    R"sql(
 CREATE TABLE boot_spans(
   segment INTEGER NOT NULL REFERENCES segments(id), boot INTEGER NOT NULL,
   low INTEGER NOT NULL, high INTEGER NOT NULL, PRIMARY KEY(segment, boot)) WITHOUT ROWID;
@@ -48,11 +47,6 @@ CREATE VIEW anchored_spans(segment, time_min, time_max) AS
   SELECT b.segment, b.low - a.monotonic + a.utc, b.high - a.monotonic + a.utc
   FROM boot_spans b JOIN segments s ON s.id = b.segment JOIN logs l ON l.id = s.log
   JOIN anchors a ON a.node = l.node AND a.epoch = l.epoch AND a.boot = b.boot;
-)sql",
-    // Stores each node's certificate and latest revocation, for fleets that use certificates. Also
-    // stores rejected segments, keyed by their SHA-256.
-    R"sql(
-ALTER TABLE nodes ADD COLUMN certificate BLOB;
 CREATE TABLE revocations(
   node BLOB PRIMARY KEY, hlc INTEGER NOT NULL, operation BLOB NOT NULL) WITHOUT ROWID;
 CREATE TABLE quarantine(
@@ -60,11 +54,7 @@ CREATE TABLE quarantine(
   at INTEGER NOT NULL, times INTEGER NOT NULL DEFAULT 1, released INTEGER NOT NULL DEFAULT 0,
   hash BLOB NOT NULL UNIQUE, body BLOB NOT NULL);
 CREATE INDEX quarantine_released ON quarantine(id) WHERE released = 1;
-)sql",
-    // Persists each node's last-seen time across restarts. These times change every few minutes, so
-    // they are stored apart from the large rows of `nodes`.
-    R"sql(
-CREATE TABLE sightings(node BLOB PRIMARY KEY, at INTEGER NOT NULL) WITHOUT ROWID;
+CREATE TABLE last_seen(node BLOB PRIMARY KEY, at INTEGER NOT NULL) WITHOUT ROWID;
 )sql",
     // Only gateways take this step. It adds the blocks (blocks.h) and the index of their series.
     R"sql(
@@ -89,32 +79,23 @@ CREATE TABLE series_index(
   checksum INTEGER, tags TEXT, newest BLOB);
 CREATE INDEX series_by_log ON series_index(log, stream);
 CREATE TABLE series_tags(key INTEGER, series INTEGER, PRIMARY KEY(key, series)) WITHOUT ROWID;
-DROP INDEX IF EXISTS segments_by_time;
 CREATE INDEX segments_by_time ON segments(time_max) WHERE streams <> x'';
 CREATE INDEX segments_by_arrival ON segments(id) WHERE streams <> x'';
 CREATE INDEX segments_newest ON segments(log, time_max) WHERE streams <> x'';
 CREATE INDEX segments_loose ON segments(log, first, last) WHERE streams <> x'';
 )sql",
 };
+static_assert(std::ssize(kSteps) == kLogFormat.newest - kLogFormat.oldest + 1);
 
 }  // namespace
 
-std::span<const char* const> schema_steps() {
-  return kSteps;
+std::span<const char* const> schema_steps(bool blocks) {
+  return {kSteps, blocks ? std::size(kSteps) : 1};
 }
 
 Result<void> check_schema(Connection& db, const std::string& path) {
-  DUNLIN_ASSIGN(const std::int64_t version, db.query_integer("PRAGMA user_version"));
-  DUNLIN_ASSIGN(const std::int64_t application, db.query_integer("PRAGMA application_id"));
-  if (version == 0 && application == 0) return {Errc::not_found, path + " has no log yet"};
-  if (application != kApplicationId) {
-    return {Errc::invalid_argument, path + " is a database of another program"};
-  }
-  if (version < kAgentSchema || version > std::ssize(schema_steps())) {
-    return {Errc::unsupported, path + " has schema " + std::to_string(version) +
-                                   ", but this program reads " +
-                                   std::to_string(schema_steps().size())};
-  }
+  DUNLIN_ASSIGN(const std::int64_t version, read_version(db, path, kLogFormat));
+  if (version == 0) return {Errc::not_found, path + " has no log yet"};
   return {};
 }
 

@@ -3,18 +3,13 @@
 #include <span>
 #include <string>
 
-#include "common/storage/sqlite.h"
+#include "common/storage/file_version.h"
 
 namespace dunlin::storage {
 
-inline constexpr int kApplicationId = 0x444e4c4e;  // "DNLN" in ASCII
-
-// SQL scripts; step n upgrades a database from user_version n to n + 1. Released steps never
-// change. To change the schema, add a step.
-std::span<const char* const> schema_steps();
-
-// An agent's file stays at this version, so that the agent can return to an earlier release.
-inline constexpr int kAgentSchema = 4;
+// Returns the SQL scripts that make a log.db, with or without the tables of blocks. The first
+// script gives the version kLogFormat.oldest, and each further one the next version.
+std::span<const char* const> schema_steps(bool blocks);
 
 // Checks that a file is a Dunlin database with a current schema version. Safe while another
 // process writes the file. Errors: `not_found` for an empty file, `invalid_argument` for another

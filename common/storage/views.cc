@@ -6,7 +6,7 @@ namespace dunlin::storage {
 
 Result<std::vector<std::string>> create_views(Connection& db, const std::string& schema) {
   std::vector<std::string> names, texts;
-  // A file of an earlier version has no views.
+  // The node may still be creating the file.
   if (sqlite3_table_column_metadata(db.raw(), schema.c_str(), "dunlin_views", nullptr, nullptr,
                                     nullptr, nullptr, nullptr, nullptr) != SQLITE_OK)
     return names;

@@ -89,16 +89,10 @@ Result<ChangeApplier::Outcome> ChangeApplier::define(const Change& change) {
 }
 
 Result<ChangeApplier::Outcome> ChangeApplier::add_definitions(const Change& change) {
-  UtcMicros previous = 0, offset = 0;
   Author author = author_;
   if (change.snapshot_of && !moved_from_) author.log = *change.snapshot_of;
   for (const Change::Defined& defined : change.definitions) {
-    // Times decide the order of columns. Earlier versions gave one time to all definitions of a
-    // change, so count on from there.
-    offset = defined.time == std::exchange(previous, defined.time) ? offset + 1 : 0;
-    const bool column = std::holds_alternative<ColumnDefinition>(defined.definition);
-    const UtcMicros time = std::min(defined.time + (column ? offset : 0), kGatewayStamps - 1);
-    const Result<bool> added = store_.define(defined.definition, time, author);
+    const Result<bool> added = store_.define(defined.definition, defined.time, author);
     if (added.ok()) {
       defined_ = defined_ || *added;
       if (*added) store_.note(Event::Kind::schema, author_.log.node.to_string());
@@ -148,7 +142,7 @@ Result<ChangeApplier::Outcome> ChangeApplier::resolve(const Change& change,
 bool ChangeApplier::is_valid(const Change& change, const Change::Row& row,
                              const Target& target) const {
   const TableDefinition& table = target.table->definition;
-  // Devices would never get this row. Older logs have the rows of all tables on the other track.
+  // Devices would never get this row.
   if (author_.log.track == kManagementTrack && target.table->track() != kManagementTrack)
     return false;
   if (row.key.size() != table.key.size()) return false;

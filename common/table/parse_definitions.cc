@@ -412,7 +412,7 @@ class TableReader {
           return {Errc::exists, "the index '" + name + "' exists with other columns"};
       }
     }
-    // Earlier versions can read an IndexDefinition, so prefer it where it says the same.
+    // An unnamed index of a new table needs no alteration, and some tables take none.
     if (plain_ || (!named && existing_ == nullptr)) {
       out_.emplace_back(std::move(plain));
       return {};

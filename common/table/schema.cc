@@ -26,14 +26,6 @@ const manage::FleetTable* as_fleet_table(const Table& table) {
   return nullptr;
 }
 
-// Returns the name that a column has until somebody renames it.
-std::string_view first_name(const Table& table, const ColumnDefinition& column) {
-  for (const auto& [defined, renamed] : manage::kRenamedColumns) {
-    if (column.name == defined && as_fleet_table(table) != nullptr) return renamed;
-  }
-  return column.name;
-}
-
 // Something that wants a name.
 struct Claim {
   std::string wanted;
@@ -208,7 +200,7 @@ class Schema::Builder {
   void add_column(const Stored& stored, const ColumnDefinition& definition) {
     Table& table = *tables_.at(definition.table);
     const Fate& fate = fates_[stored.id];
-    const std::string_view first = first_name(table, definition);
+    const std::string_view first = definition.name;
     if (definition.incarnation == 0) first_names_.try_emplace({table.id, first}, stored.id);
     const std::string name = claim_of(stored.id, first, 0, nullptr).wanted;
     const Table::Column column{name, name, stored.id, stored.time, fate.dropped.value_or(0)};

@@ -20,10 +20,7 @@ class SnapshotWriter::Builder {
     Bytes size;
     CborWriter writer(size);
     encode_definition(writer, definition);
-    // Readers change equal times within one operation (ChangeApplier::define()), so keep them
-    // apart.
-    const bool tie = !change_.definitions.empty() && change_.definitions.back().time == time;
-    if (tie || !fits_in(size.size() + kNumberBytes)) finish();
+    if (!fits_in(size.size() + kNumberBytes)) finish();
     bytes_ += size.size() + kNumberBytes;
     change_.definitions.push_back({std::move(definition), time});
   }
@@ -116,11 +113,7 @@ SnapshotWriter::Builder& SnapshotWriter::builder_of(const LogId& log) {
 
 Result<std::optional<TableOp>> SnapshotWriter::step() {
   if (!std::exchange(begun_, true) && may_define_) {
-    // An older node cannot read an operation that defines an agreed table. So these definitions get
-    // operations of their own.
-    for (const LogId& log : logs_) {
-      for (const bool agreed : {false, true}) DUNLIN_TRY(add_definitions(log, agreed));
-    }
+    for (const LogId& log : logs_) DUNLIN_TRY(add_definitions(log));
   }
   if (!read_all_) DUNLIN_TRY(read_rows());
   if (ready_.empty()) return std::optional<TableOp>();
@@ -131,7 +124,7 @@ Result<std::optional<TableOp>> SnapshotWriter::step() {
 
 // Adds the definitions that a log has made. They stay with that log, so that a revocation can take
 // them back.
-Result<void> SnapshotWriter::add_definitions(const LogId& id, bool agreed) {
+Result<void> SnapshotWriter::add_definitions(const LogId& id) {
   DUNLIN_ASSIGN(const std::uint32_t log, store_.number_of(id));
   DUNLIN_ASSIGN(storage::Statement select,
                 store_.db().prepare("SELECT d.definition, time FROM dunlin_definitions d"
@@ -142,7 +135,6 @@ Result<void> SnapshotWriter::add_definitions(const LogId& id, bool agreed) {
     CborReader reader(select.blob(0));
     Result<Definition> definition = decode_definition(reader);
     if (!definition.ok()) return storage::as_corrupt(definition.error());
-    if (store_.schema().is_agreed(*definition) != agreed) continue;
     builder_of(id).add(*std::move(definition), select.integer(1));
   }
   builder_of(id).finish();

@@ -28,7 +28,7 @@ class SnapshotWriter {
  private:
   class Builder;
   Builder& builder_of(const LogId& log);
-  Result<void> add_definitions(const LogId& id, bool agreed);
+  Result<void> add_definitions(const LogId& id);
   Result<void> read_rows();
   Result<void> add_row(RowState& state, std::uint32_t log);
 

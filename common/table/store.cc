@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "common/base/data_files.h"
 #include "common/codec/log_state_codec.h"
+#include "common/storage/file_version.h"
 #include "common/storage/row_values.h"
 #include "common/storage/sandbox.h"
 #include "common/storage/views.h"
@@ -33,8 +35,7 @@ constexpr const char* kCreate =
     " \"table\" TEXT, before BLOB, after BLOB, log INTEGER, time INTEGER);"
     "CREATE TABLE IF NOT EXISTS dunlin_hidden(\"table\" INTEGER, key BLOB, \"column\" INTEGER,"
     " value, PRIMARY KEY(\"table\", key, \"column\")) WITHOUT ROWID;"
-    "CREATE TABLE dunlin_building AS SELECT 1;"
-    "PRAGMA user_version = 7";
+    "CREATE TABLE dunlin_building AS SELECT 1";
 
 // What each thing counts against its author's quota, besides keys, texts and blobs. Definitions
 // count more than their size, because every connection keeps the whole schema in memory.
@@ -85,12 +86,12 @@ Result<void> Store::create() {
                   // Writes modify the same pages repeatedly. With a longer WAL, checkpoints copy
                   // those pages into the database less often.
                   " PRAGMA wal_autocheckpoint = 2048; PRAGMA journal_size_limit = 8388608"));
-  DUNLIN_ASSIGN(const std::int64_t version, db_.query_integer("PRAGMA user_version"));
-  if (version > 7) return {Errc::unsupported, "tables.db is of a later version"};
-  if (version > 0 && version < 7) return {Errc::stale, "tables.db is of an earlier version"};
+  DUNLIN_ASSIGN(const std::int64_t version,
+                storage::read_version(db_, kTablesFile, storage::kTablesFormat));
   if (version == 0) {
     DUNLIN_ASSIGN(storage::Transaction transaction, storage::Transaction::begin(db_));
     DUNLIN_TRY(db_.execute(kCreate));
+    DUNLIN_TRY(storage::write_version(db_, storage::kTablesFormat, storage::kTablesFormat.newest));
     DUNLIN_TRY(transaction.commit());
   }
   return prepare();

@@ -30,8 +30,8 @@ struct LogCursor : storage::Cursor {
 // merge state, applied log positions, conflicts and recent changes. Not thread-safe.
 class Store {
  public:
-  // Creates the file when it is absent. Returns `corrupt` for a damaged one, and `stale` for one
-  // that an earlier version wrote.
+  // Creates the file when it is absent. Returns `corrupt` for a damaged one, and `unsupported` for
+  // one of another version.
   static Result<std::unique_ptr<Store>> open(const std::string& path);
 
   storage::Connection& db() { return db_; }

@@ -40,9 +40,6 @@ Result<std::unique_ptr<Tables>> Tables::open(const std::string& path, const Auth
   if (!store.ok() && store.error().code == Errc::corrupt) {
     DUNLIN_TRY(storage::set_aside(path, storage::Keep::first_and_last));
     store = Store::open(path);
-  } else if (!store.ok() && store.error().code == Errc::stale) {
-    DUNLIN_TRY(storage::delete_database(path));
-    store = Store::open(path);
   }
   if (!store.ok()) return store.error();
   std::unique_ptr<Tables> tables(new Tables(*std::move(store), self, options));

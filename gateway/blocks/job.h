@@ -107,11 +107,4 @@ Result<void> delete_block(Job& job, std::int64_t block);
 // Gives up an expiring block without summaries, if a purge has released it. Returns whether so.
 Result<bool> discard_if_purged(Job& job, std::int64_t block);
 
-// ---- old_summaries.cc ----
-
-// Copies from the summaries.db of earlier versions what it knows about deleted readings of the log.
-// May be repeated. Returns `corrupt` if that file is damaged.
-Result<void> import_summaries(Job& job, storage::Connection& old, query::Follower& follower,
-                              const query::FollowedLog& followed);
-
 }  // namespace dunlin::gateway::blocks

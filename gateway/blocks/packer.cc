@@ -3,12 +3,10 @@
 #include <malloc.h>
 
 #include <algorithm>
-#include <filesystem>
 #include <thread>
 
 #include "common/base/wall_clock.h"
 #include "common/storage/row_values.h"
-#include "common/storage/set_aside.h"
 #include "common/telemetry/log.h"
 
 namespace dunlin::gateway::blocks {
@@ -94,18 +92,14 @@ bool Packer::Log::wants_tidying(Instant now) const {
 }
 
 Packer::Packer(std::string path, query::Follower follower, Limits limits, UseStore use_store)
-    : path_(std::move(path)),
-      follower_(std::move(follower)),
-      watch_(path_),
+    : follower_(std::move(follower)),
+      watch_(std::move(path)),
       limits_(std::move(limits)),
       use_store_(std::move(use_store)) {}
 
 Result<Packer> Packer::open(const std::string& path, Limits limits, UseStore use_store,
                             Retire retire) {
   DUNLIN_ASSIGN(query::Follower follower, query::Follower::open(path));
-  DUNLIN_ASSIGN(const bool has_blocks, storage::has_blocks(follower.db()));
-  if (!has_blocks)
-    return {Errc::storage_full, "the disk had no room for new tables when the gateway started"};
   Packer packer(path, std::move(follower), std::move(limits), use_store);
   if (retire) {
     packer.purger_ = std::make_unique<Purger>(
@@ -156,7 +150,7 @@ WHERE (SELECT sum(bytes) FROM logs) > ?2 / 2)sql",
     DUNLIN_ASSIGN(const bool near, older.step());
     pressed_ = near ? older.integer(0) : 0;
   }
-  return import_old_summaries();
+  return {};
 }
 
 // A segment that has taken in earlier ones counts their readings again. That only brings the next
@@ -424,35 +418,6 @@ Result<void> Packer::shrink() {
   return {};
 }
 
-Result<void> Packer::import_old_summaries() {
-  const std::string file = std::filesystem::path(path_).replace_filename("summaries.db");
-  if (imported_ || !storage::database_exists(file)) return {};
-  const auto import_all = [&]() -> Result<void> {
-    DUNLIN_ASSIGN(Connection old, Connection::open(file, SQLITE_OPEN_READWRITE));
-    follower_.rescan();
-    DUNLIN_ASSIGN(const std::vector<query::FollowedLog> logs, follower_.poll());
-    for (const query::FollowedLog& log : logs) {
-      const Catalog::Log* const known = catalog_->find(log.log);
-      if (known == nullptr) continue;
-      DUNLIN_TRY(
-          with_job(*known, [&](Job& job) { return import_summaries(job, old, follower_, log); }));
-    }
-    return {};
-  };
-  const Result<void> done = import_all();
-  imported_ = done.ok() || done.error().code == Errc::corrupt ||
-              done.error().code == Errc::invalid_argument;
-  if (done.ok()) return storage::delete_database(file);
-  if (!imported_) return done;
-  DUNLIN_ASSIGN(const std::string renamed, storage::set_aside(file));
-  log::error("summaries_damaged", {{"set_aside", renamed}, {"error", done.error().message()}});
-  import_failure_ = {Problem::Severity::warning, "summaries_damaged",
-                     "The summaries of the earlier version are damaged, so charts may lack times"
-                     " whose readings were deleted.",
-                     "The file is now " + renamed + ". This warning ends at the next start."};
-  return {};
-}
-
 std::size_t Packer::pending() const {
   const bool unsettled = !newest_.empty() && newest_.back().second > counted_;
   const auto waiting = std::ranges::count_if(logs_, [this](const auto& each) {
@@ -465,7 +430,6 @@ std::size_t Packer::pending() const {
 std::vector<Problem> Packer::problems() const {
   constexpr std::size_t kProblemsMax = 100;
   std::vector<Problem> all;
-  if (import_failure_) all.push_back(*import_failure_);
   if (purge_failure_) all.push_back(*purge_failure_);
   if (const auto purged = purger_ ? purger_->notice() : std::nullopt) all.push_back(*purged);
   for (const auto& [id, log] : logs_) {

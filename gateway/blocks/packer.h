@@ -60,12 +60,10 @@ class Packer {
   bool is_overdue(const query::Catalog::Log& known, const Log& log) const;
   Result<void> work_on(const query::Catalog::Log& known, Log& log, bool all, bool eagerly);
   void note_failure(const query::Catalog::Log& known, Log& log, const Error& error);
-  Result<void> import_old_summaries();
   Result<void> purge();
   Result<void> clean_up();
   Result<void> shrink();
 
-  std::string path_;
   query::Follower follower_;
   query::CorrectionWatch watch_;
   std::shared_ptr<const query::Corrections> corrections_;
@@ -83,8 +81,8 @@ class Packer {
   std::int64_t counted_ = 0;                             // segments up to this id are in `logs_`
   std::int64_t pressed_ = 0;          // a size limit will soon take the segments up to this id
   std::map<std::int64_t, Log> logs_;  // by row id
-  bool imported_ = false, freed_ = false, expired_ = true;
-  std::optional<Problem> import_failure_, purge_failure_;
+  bool freed_ = false, expired_ = true;
+  std::optional<Problem> purge_failure_;
   std::unique_ptr<Purger> purger_;
   Instant next_purge_{};
 };

@@ -39,12 +39,10 @@ void describe(const replication::NodeStatus& status, manage::Device& device) {
   device.silence_max = status.silence_max;
   if (status.speaks == nullptr) return;
   device.managed = false;
-  device.reads_extended = false;
   device.device_class.clear();
   for (const std::string& capability : status.speaks->capabilities) {
     const std::string value = capability.substr(capability.find('/') + 1);
     if (capability == manage::kManagedCapability) device.managed = true;
-    if (capability == manage::kConditionsCapability) device.reads_extended = true;
     if (capability.starts_with(manage::kClassCapability)) device.device_class = value;
     if (capability.starts_with("dunlin/")) device.version = value;
   }

@@ -367,20 +367,17 @@ std::vector<std::string> Alerts::problems_of(const ManagedRule& rule) const {
   if (rule.instances.empty() && !rule.may_run_elsewhere)
     problems.push_back("no device is in the scope " + rule.rule.scope);
   std::vector<std::string> without_limit;
-  bool matches = rule.instances.empty(), old_agents = false;
+  bool matches = rule.instances.empty();
   for (const auto& [node, each] : rule.instances) {
-    old_agents = old_agents || each.is_old_agent;
     for (const auto& [series, state] : each.series) {
       matches = matches || state.state != "waiting";
       if (state.state == "withdrawn" && rule.condition->has_limits())
         without_limit.push_back(sensor_name(each.device, series));
     }
   }
-  if (!matches) {
+  if (!matches)
     problems.push_back(
-        std::string("the rule matches no series; check the names of its streams, fields and tags") +
-        (old_agents ? ", or wait for new readings of older agents" : ""));
-  }
+        "the rule matches no series; check the names of its streams, fields and tags");
   problems.insert(problems.end(), rule.problems.begin(), rule.problems.end());
   if (!without_limit.empty())
     problems.push_back("the table has no limit for " + some_of(std::move(without_limit)));

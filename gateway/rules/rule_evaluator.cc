@@ -329,7 +329,7 @@ void RuleEvaluator::decide_comparison(const Followed& followed, const std::strin
   std::ranges::stable_sort(series.waiting, {}, &Sample::time);
   const std::vector<Sample> samples = std::exchange(series.waiting, {});
   const bool tests = !samples.empty() || followed.limits_changed;
-  const Tags tags = tests && condition.extended ? manage::tags_of_series(key) : Tags();
+  const Tags tags = tests && condition.needs_tags() ? manage::tags_of_series(key) : Tags();
   bool merged = false;
   for (std::size_t i = 0; i < samples.size(); ++i) {
     const Sample& sample = samples[i];

@@ -41,10 +41,8 @@ std::optional<AlertInstance> instance_of(const ManagedRule& managed, const manag
       report ? manage::alert_state_from(report->report) : manage::AlertState();
   const bool runs = said.condition == rule.condition;
   if (!runs) said = {.condition = rule.condition};
-  std::string obstacle = managed.rule.obstacle_for(device);
-  // Of a device that the gateway does not hear, it knows no capabilities but only the reports.
-  if (device.version.empty() && !managed.rule.has_limits && !managed.rule.renamed) obstacle.clear();
-  if (said.state == "broken") obstacle = "the agent is too old for this condition";
+  std::string obstacle = managed.rule.obstacle();
+  if (said.state == "broken") obstacle = "the agent cannot read this condition";
   if (!device.version.empty() && !device.managed) obstacle = "the device accepts no rules";
   AlertInstance out{
       .device = device.name, .evaluator = "gateway", .heard = !device.version.empty()};
@@ -58,7 +56,6 @@ std::optional<AlertInstance> instance_of(const ManagedRule& managed, const manag
   if (!managed.condition->is_missing() && !managed.rule.series_renamed && obstacle.empty() &&
       (out.heard || runs))
     out.evaluator = "device";
-  out.is_old_agent = out.evaluator == "device" && out.heard && !device.reads_extended;
   // A gateway knows neither cell nor class of a device that it does not hear, but gets its reports.
   const bool by_report = out.evaluator == "device" && !out.heard && !device.replaced;
   if (!by_report && !device.is_in(managed.rule.scope)) return std::nullopt;

@@ -15,7 +15,6 @@ struct AlertInstance {
   manage::SeriesStates series = {};
   std::int64_t first_episode = 0;  // the device has forgotten all episodes with lower ids
   bool heard = false;  // this gateway hears the device itself, so it knows who has to evaluate
-  bool is_old_agent = false;  // the device evaluates, and tests no stored values
   bool knows_stored = false;  // the gateway evaluates, and has tested all stored series
 
   std::string& problem() { return series[""].problem; }

@@ -2,6 +2,7 @@
 
 #include "common/base/wall_clock.h"
 #include "common/codec/log_state_codec.h"
+#include "common/storage/file_version.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"
 #include "common/storage/set_aside.h"
@@ -16,8 +17,11 @@ constexpr IntervalSet Progress::*kSavedSets[] = {&Progress::taken, &Progress::sk
                                                  &Progress::replayed, &Progress::to_erase,
                                                  &Progress::replaced};
 
-constexpr char kChargesTable[] =
-    "CREATE TABLE IF NOT EXISTS charges(stream TEXT, kind INTEGER, name TEXT, node BLOB,"
+constexpr char kProgressSchema[] =
+    "CREATE TABLE logs(node BLOB, epoch INTEGER, track INTEGER, rollbacks INTEGER, entries BLOB,"
+    " PRIMARY KEY(node, epoch, track)) WITHOUT ROWID;"
+    "CREATE TABLE meta(key TEXT PRIMARY KEY, value NOT NULL) WITHOUT ROWID;"
+    "CREATE TABLE charges(stream TEXT, kind INTEGER, name TEXT, node BLOB,"
     " PRIMARY KEY(stream, kind, name)) WITHOUT ROWID";
 
 }  // namespace
@@ -45,20 +49,17 @@ Result<ProgressFile> ProgressFile::open_once(const std::string& path, ProgressBy
   DUNLIN_ASSIGN(auto db,
                 storage::Connection::open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE));
   DUNLIN_TRY(db.execute("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL"));
-  DUNLIN_ASSIGN(const std::int64_t version, db.query_integer("PRAGMA user_version"));
-  if (version > 1) return {Errc::unsupported, "a newer version of Dunlin wrote " + path};
-  DUNLIN_TRY(db.execute(kChargesTable));
+  DUNLIN_ASSIGN(const std::int64_t version,
+                storage::read_version(db, path, storage::kProgressFormat));
   ProgressFile file(std::move(db));
-  if (version == 1) {
+  if (version != 0) {
     DUNLIN_ASSIGN(progress, file.read_rows());
     return file;
   }
   DUNLIN_ASSIGN(auto transaction, storage::Transaction::begin(file.db_));
+  DUNLIN_TRY(file.db_.execute(kProgressSchema));
   DUNLIN_TRY(
-      file.db_.execute("CREATE TABLE logs(node BLOB, epoch INTEGER, track INTEGER, rollbacks"
-                       " INTEGER, entries BLOB, PRIMARY KEY(node, epoch, track)) WITHOUT ROWID;"
-                       " CREATE TABLE meta(key TEXT PRIMARY KEY, value NOT NULL) WITHOUT ROWID; "
-                       "PRAGMA user_version = 1"));
+      storage::write_version(file.db_, storage::kProgressFormat, storage::kProgressFormat.newest));
   DUNLIN_TRY(file.set_time("added", utc_now()));
   DUNLIN_TRY(file.write_rows(progress));
   DUNLIN_TRY(transaction.commit());

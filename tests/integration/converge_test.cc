@@ -181,12 +181,10 @@ TEST_F(ConvergeTest, ReportsItsStatusOverHttp) {
     names.insert(node["name"].get<std::string>() + "/" + node["role"].get<std::string>());
     EXPECT_EQ(node["lag_entries"], 0);
     EXPECT_EQ(node["lag_seconds"], 0.0);
-    EXPECT_EQ(node["protocol"], "1.5");
+    EXPECT_EQ(node["protocol"], "2.0");
     json capabilities = json::array({"columns", "zstd", std::string("dunlin/") + kVersion});
-    if (node["role"] == "gateway") capabilities.insert(capabilities.begin() + 2, "continues");
     if (node["role"] == "agent") {
       capabilities.push_back("managed");
-      capabilities.push_back("conditions/2");
       capabilities.push_back("inputs/line_protocol");
     }
     EXPECT_EQ(node["capabilities"], capabilities);

@@ -1,9 +1,6 @@
 // Tests gateways that serve different cells (groups of agents) and replicate with each other. Each
 // must store the readings of all cells, even as gateways join, leave or go offline. Uses real
 // programs and a mosquitto with ACLs.
-#include <map>
-
-#include "common/storage/blocks.h"
 #include "tests/integration/three_gateways.h"
 
 namespace dunlin {
@@ -32,43 +29,6 @@ TEST(Gateways, EachGatewayStoresTheReadingsOfAllCells) {
     crashes->kill();
     ASSERT_TRUE(three.says_more(200));
     DUNLIN_ASSERT_OK(crashes->start());
-    ASSERT_TRUE(three.says_more(200));
-  }
-  three.hush();
-  expect_whole(fleet, three);
-}
-
-// Converts a database to schema version 3, as an older release wrote it.
-void make_older(const std::string& database) {
-  auto db = storage::Connection::open(database, SQLITE_OPEN_READWRITE);
-  ASSERT_TRUE(db.ok()) << db.error().message();
-  std::map<std::int64_t, Bytes> rebuilt;
-  storage::Unpacker unpacker;
-  auto packed = *db->prepare("SELECT id, body, streams, log FROM segments WHERE streams = x''");
-  while (*packed.step()) {
-    const ByteView body = *unpacker.body(*db, packed, 1);
-    rebuilt[packed.integer(0)].assign(body.begin(), body.end());
-  }
-  // Each agent of this test has defined one stream, so the list of streams is [1].
-  for (const auto& [id, body] : rebuilt)
-    DUNLIN_ASSERT_OK(
-        db->run("UPDATE segments SET body = ?2, streams = x'8101' WHERE id = ?1", id, body));
-  DUNLIN_ASSERT_OK(db->execute(
-      "DROP TABLE sightings; DROP TABLE log_blocks; DROP TABLE log_parts;"
-      "DROP TABLE log_chunks; DROP TABLE series_index; DROP TABLE series_tags; DROP "
-      "INDEX segments_loose;"
-      "DROP INDEX segments_by_arrival; DROP INDEX segments_newest; PRAGMA user_version = 3"));
-}
-
-TEST(Gateways, ARollingUpgradeLosesAndDoublesNothing) {
-  DUNLIN_FLEET(fleet);
-  ThreeGateways three(fleet);
-  ASSERT_TRUE(three.begin(200));
-  for (Member* upgraded : {&three.south, &three.both, &three.north}) {
-    ASSERT_EQ(upgraded->stop(), 0);
-    make_older(upgraded->database());
-    ASSERT_TRUE(three.says_more(200));
-    DUNLIN_ASSERT_OK(upgraded->start());
     ASSERT_TRUE(three.says_more(200));
   }
   three.hush();

@@ -28,7 +28,7 @@ class TwoCells {
         pump(fleet.add_agent("pump", {.cells = {"south"}})),
         pond(fleet.add_agent("pond", {.cells = {"south"}})),
         display(fleet.add_agent("display", {.mirror = true,
-                                            .cells = {"north", "_core"},
+                                            .cells = {"north", "_backbone"},
                                             .node_keys = "interest = \"" + interest + "\"\n",
                                             .more = follows})) {}
 
@@ -122,7 +122,7 @@ TEST(Interests, LeaveNothingInTheBackbone) {
                 .args = {"-h", "127.0.0.1", "-p", std::to_string(fleet.broker().port()), "-V", "5",
                          "--cafile", files + "fleet.crt", "--cert", files + "node.crt", "--key",
                          files + "node.key", "-C", "1", "-W", "1", "-t",
-                         "dunlin/v1/+/_core/gate/" + cells.display.node()}}) == 0;
+                         "dunlin/v1/+/_backbone/gate/" + cells.display.node()}}) == 0;
   };
   EXPECT_TRUE(eventually(stands));
   DUNLIN_ASSERT_OK(cells.change("cell", ""));

@@ -197,7 +197,7 @@ TEST_P(AccessList, BrokerEnforcesTheRightsOfEachMember) {
   for (const auto& [who, cell] : {std::pair("gateway", north), std::pair("far", south)}) {
     EXPECT_EQ(read_file(heard(who)).find("forbidden"), std::string::npos) << read_file(heard(who));
     for (const std::string& topic : topics(who))
-      EXPECT_TRUE(topic.starts_with(cell) || topic.starts_with(root_ + "_core/")) << topic;
+      EXPECT_TRUE(topic.starts_with(cell) || topic.starts_with(root_ + "_backbone/")) << topic;
   }
   ChildProcess at_b = subscribe(b, "b");
   ASSERT_TRUE(test::eventually([&] {
@@ -223,7 +223,7 @@ TEST_F(Membership, GatewaysAloneMeetInTheBackbone) {
   ASSERT_TRUE(gateway.start().ok());
   const Member b = stolen("b"), watch = stolen("watch", true), rogue = stolen("rogue", true);
   ChildProcess at_gateway = subscribe(watch, "gateway");
-  const std::string core = root_ + "_core/";
+  const std::string core = root_ + "_backbone/";
   const auto inbox = [&](const Member& to, const Member& from) {
     return core + "inbox/" + to.node() + "/" + from.node();
   };

@@ -25,8 +25,8 @@ ClusterOptions fleet(std::size_t gateways, std::size_t gateways_per_cell) {
 TEST(Cells, AgentsFillCellsInOrder) {
   Cluster cluster(fleet(2, 0));
   const auto cells = [&](std::size_t node) { return cluster.node(node).options().replica.cells; };
-  EXPECT_THAT(cells(0), ElementsAre("cell-1", "cell-2", "cell-3", "_core"));
-  EXPECT_THAT(cells(1), ElementsAre("cell-1", "cell-2", "cell-3", "_core"));
+  EXPECT_THAT(cells(0), ElementsAre("cell-1", "cell-2", "cell-3", "_backbone"));
+  EXPECT_THAT(cells(1), ElementsAre("cell-1", "cell-2", "cell-3", "_backbone"));
   EXPECT_THAT(cells(2), ElementsAre("cell-1"));
   EXPECT_THAT(cells(5), ElementsAre("cell-2"));
   EXPECT_THAT(cells(8), ElementsAre("cell-3"));
@@ -35,9 +35,9 @@ TEST(Cells, AgentsFillCellsInOrder) {
 TEST(Cells, GatewaysGetCellsInTurn) {
   Cluster cluster(fleet(3, 2));
   const auto cells = [&](std::size_t node) { return cluster.node(node).options().replica.cells; };
-  EXPECT_THAT(cells(0), ElementsAre("cell-1", "cell-2", "_core"));
-  EXPECT_THAT(cells(1), ElementsAre("cell-1", "cell-3", "_core"));
-  EXPECT_THAT(cells(2), ElementsAre("cell-2", "cell-3", "_core"));
+  EXPECT_THAT(cells(0), ElementsAre("cell-1", "cell-2", "_backbone"));
+  EXPECT_THAT(cells(1), ElementsAre("cell-1", "cell-3", "_backbone"));
+  EXPECT_THAT(cells(2), ElementsAre("cell-2", "cell-3", "_backbone"));
   EXPECT_TRUE(cluster.serves(0, 3));
   EXPECT_FALSE(cluster.serves(2, 3));
 }

@@ -104,12 +104,8 @@ inline Samples any_samples() {
 inline Define any_define() {
   Define define{any_uint(), any_uint(), {any_text(), {}}};
   for (std::uint64_t n = 1 + below(4); n > 0; --n) {
-    define.schema.fields.push_back({any_text(), static_cast<FieldType>(below(5)), any_text(),
+    define.schema.fields.push_back({any_text(), static_cast<FieldType>(below(6)), any_text(),
                                     static_cast<std::uint8_t>(below(19))});
-    // The wire format encodes a tag as a text with 18 decimals.
-    Field& field = define.schema.fields.back();
-    if (field.type == FieldType::text && field.decimals == 18)
-      field = {field.name, FieldType::tag, field.unit, 0};
   }
   return define;
 }

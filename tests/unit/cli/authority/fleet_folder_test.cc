@@ -210,34 +210,10 @@ TEST_F(FleetTest, ReadsAListOfDevices) {
     EXPECT_FALSE(listed(bad).ok()) << bad;
 }
 
-TEST_F(FleetTest, TakesOverTheMembersOfTheFormerRelease) {
-  const auto pond = create().make_bundle({"mountain", "north", "agent", "pond"}, kNow, 10).value();
+TEST_F(FleetTest, DoesNotOpenWithoutItsMembers) {
+  create();
   std::filesystem::remove(path_ + "/members.db");
   EXPECT_EQ(Fleet::open(path_).error().code, Errc::not_found);
-  std::filesystem::create_directory(path_ + "/members");
-  std::ofstream(path_ + "/members/pond.crt") << pond.membership.certificate.to_pem();
-  const security::Authority other =
-      security::Authority::create(security::NodeKey::generate().value(), "mountain", {0, 2 * kNow})
-          .value();
-  std::ofstream(path_ + "/members/x.crt") << other.certificate().to_pem();
-  EXPECT_EQ(Fleet::open(path_).error().code, Errc::untrusted);
-  std::filesystem::remove(path_ + "/members/x.crt");
-  EXPECT_EQ(Fleet::open(path_)->members().named("pond")->size(), 1U);
-  EXPECT_FALSE(std::filesystem::exists(path_ + "/members"));
-}
-
-TEST_F(FleetTest, RootLeavesTheMembersOfTheFormerReleaseToTheirOwner) {
-  DUNLIN_AS_ROOT("can give files away");
-  (void)create();
-  const std::string former = path_ + "/members", file = path_ + "/members.db";
-  std::filesystem::remove(file);
-  std::filesystem::create_directory(former);
-  ASSERT_EQ(::chown(former.c_str(), 1234, 5678), 0);
-  ASSERT_TRUE(Fleet::open(path_).ok());
-  struct stat owner = {};
-  ASSERT_EQ(::stat(file.c_str(), &owner), 0);
-  EXPECT_EQ(owner.st_uid, 1234U);
-  EXPECT_EQ(owner.st_gid, 5678U);
 }
 
 TEST_F(FleetTest, TheBrokerIsTrustedFrom1970On) {
@@ -285,7 +261,7 @@ TEST_F(FleetTest, TheAccessListGivesEachMemberItsTopics) {
 // it read those nodes' topics and send messages to them.
 TEST_F(FleetTest, AMirrorHasTheRightsOfItsCell) {
   Fleet fleet = create();
-  const auto mirror = add(fleet, {"mountain", "north", "keeper", "pump"}, kNow, 10).value();
+  const auto mirror = add(fleet, {"mountain", "north", "mirror", "pump"}, kNow, 10).value();
   const auto pond = add(fleet, {"mountain", "north", "agent", "pond"}, kNow, 10).value();
   const std::string k = mirror.membership.certificate.node().to_string();
   const std::string p = pond.membership.certificate.node().to_string();
@@ -297,12 +273,12 @@ TEST_F(FleetTest, AMirrorHasTheRightsOfItsCell) {
         "write " + at + "inbox/" + k + "/" + p})
     EXPECT_NE(rights.find("topic " + line + "\n"), std::string::npos) << line;
   for (const std::string& more :
-       {"write " + at + "hello/+", "write " + at + "gate/+", std::string("_core"),
+       {"write " + at + "hello/+", "write " + at + "gate/+", std::string("_backbone"),
         std::string("south"), "write " + at + "authority"})
     EXPECT_EQ(rights.find(more), std::string::npos) << more;
-  EXPECT_FALSE(add(fleet, {"mountain", "north,south", "keeper", "both"}, kNow, 10).ok());
-  EXPECT_FALSE(add(fleet, {"mountain", "_core", "keeper", "nowhere"}, kNow, 10).ok());
-  EXPECT_FALSE(add(fleet, {"mountain", "north,_core", "agent", "pond"}, kNow, 10).ok());
+  EXPECT_FALSE(add(fleet, {"mountain", "north,south", "mirror", "both"}, kNow, 10).ok());
+  EXPECT_FALSE(add(fleet, {"mountain", "_backbone", "mirror", "nowhere"}, kNow, 10).ok());
+  EXPECT_FALSE(add(fleet, {"mountain", "north,_backbone", "agent", "pond"}, kNow, 10).ok());
 }
 
 // An agent that replicates the whole fleet may also use the topics that gateways share (the
@@ -310,9 +286,9 @@ TEST_F(FleetTest, AMirrorHasTheRightsOfItsCell) {
 TEST_F(FleetTest, AMirrorOfTheFleetHasTheRightsOfTheBackbone) {
   Fleet fleet = create();
   const auto mirror =
-      add(fleet, {"mountain", "north,_core", "keeper", "display"}, kNow, 10).value();
+      add(fleet, {"mountain", "north,_backbone", "mirror", "display"}, kNow, 10).value();
   const std::string k = mirror.membership.certificate.node().to_string();
-  const std::string rights = read(path_ + "/broker/acl"), at = "dunlin/v1/mountain/_core/";
+  const std::string rights = read(path_ + "/broker/acl"), at = "dunlin/v1/mountain/_backbone/";
   for (const std::string& line :
        {"read " + at + "live/+", "read " + at + "bulk/+", "read " + at + "gossip/+",
         "read " + at + "gate/+", "write " + at + "gate/" + k, "write " + at + "gossip/" + k,
@@ -441,7 +417,7 @@ TEST_F(FleetTest, TheAuthorityRefusesToSignAnUnreadableRevocation) {
   EXPECT_EQ(fleet.revocations()->size(), 1u);
 }
 
-TEST_F(FleetTest, ALongRevocationFollowsOneThatOlderNodesUnderstand) {
+TEST_F(FleetTest, TheLongestRevocationFitsIntoOneEntry) {
   Fleet fleet = create();
   std::vector<Revoke::End> ends(800);
   for (std::uint64_t i = 0; i < ends.size(); ++i)
@@ -459,7 +435,7 @@ TEST_F(FleetTest, ALongRevocationFollowsOneThatOlderNodesUnderstand) {
         sizes.push_back(revoke->ends.size());
     }
   }
-  EXPECT_EQ(sizes, (std::vector<std::size_t>{256, 800}));
+  EXPECT_EQ(sizes, (std::vector<std::size_t>{800}));
 }
 
 TEST_F(FleetTest, TheAuthoritysLogIsLikeAnyOther) {

@@ -83,7 +83,7 @@ TEST_F(GuardTest, AReaderReadsItsCells) {
 TEST_F(GuardTest, OnlyBackboneReadersSeeDataFromOtherGateways) {
   node_.others = true;
   EXPECT_EQ(ask("/v1/nodes", certificate("reader", "north,south").der()), "403 not_allowed");
-  EXPECT_EQ(ask("/v1/nodes", certificate("reader", "_core").der()), "200");
+  EXPECT_EQ(ask("/v1/nodes", certificate("reader", "_backbone").der()), "200");
   EXPECT_EQ(ask("/v1/nodes", certificate("operator").der()), "200");
 }
 

@@ -79,16 +79,6 @@ TEST(EntryCodec, MatchesTheGoldenBytes) {
   }
 }
 
-TEST(EntryCodec, ALongRevocationHasGoldenBytes) {
-  Entry entry{7, Hlc{1}, {Revoke{test::test_key()->node(), {}}}};
-  for (std::uint64_t n = 1; n <= 257; ++n)
-    std::get<Revoke>(entry.ops[0]).ends.push_back({Epoch{n}, kTablesTrack, n, {}});
-  const auto stored = test::expect_golden(
-      "long_revoke.txt", "A revocation with more than 256 logs (docs/reference/wire_format.md).",
-      {{"long_revoke", "257 logs of track 2; log n ends at entry n", encode_entry(entry)}});
-  EXPECT_EQ(decode_entry(stored.at("long_revoke")).value(), entry);
-}
-
 TEST(EntryCodec, RefusesTruncationsAndTrailingBytes) {
   for (const EntryCase& c : entry_cases()) {
     Bytes bytes = encode_entry(c.entry);

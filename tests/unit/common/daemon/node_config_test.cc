@@ -285,18 +285,18 @@ TEST(NodeConfig, AMirrorsInterestIsCertified) {
     return ReadConfig(lines, Role::agent, data_dir);
   };
   EXPECT_EQ(with("north", "agent", "").options.interest, InterestScope::own);
-  EXPECT_EQ(with("north", "keeper", "").options.interest, InterestScope::cell);
-  const ReadConfig fleet = with("north,_core", "keeper", "");
+  EXPECT_EQ(with("north", "mirror", "").options.interest, InterestScope::cell);
+  const ReadConfig fleet = with("north,_backbone", "mirror", "");
   EXPECT_THAT(fleet.errors, IsEmpty());
   EXPECT_EQ(fleet.options.interest, InterestScope::fleet);
   EXPECT_THAT(fleet.options.cells, ElementsAre("north"));
-  EXPECT_EQ(with("north,_core", "keeper", "interest = \"own\"\n").options.interest,
+  EXPECT_EQ(with("north,_backbone", "mirror", "interest = \"own\"\n").options.interest,
             InterestScope::own);
   EXPECT_THAT(with("north", "agent", "interest = \"cell\"\n").errors,
               ElementsAre(HasSubstr("has the role agent")));
   EXPECT_THAT(with("north", "agent", "[[follow]]\nnode = \"pump\"\n").errors,
               ElementsAre(HasSubstr("has the role agent")));
-  EXPECT_THAT(with("north", "keeper", "interest = \"fleet\"\n").errors,
+  EXPECT_THAT(with("north", "mirror", "interest = \"fleet\"\n").errors,
               ElementsAre(HasSubstr("needs a certificate for the backbone")));
 }
 

@@ -102,16 +102,6 @@ TEST(Condition, ExplainsErrors) {
   }
 }
 
-TEST(Condition, MarksAllThatEarlierAgentsWouldMisread) {
-  for (const char* text :
-       {"*.b < 1", "* missing for 1h", "\"°C\".value > 1", "a.'b' > 1", "(a.b == x)",
-        "a.b > 1 or a.c > 1", "a.b > 1 until < 0", "a.b == limit(t.c)"})
-    EXPECT_TRUE(condition_of(text).extended) << text;
-  for (const char* text :
-       {"a.b{c=d} == 'x or y' for 1m", "my air.t (C) > 1", "a.b == c.d", "°C.value > 1"})
-    EXPECT_FALSE(condition_of(text).extended) << text;
-}
-
 TEST(Condition, TakesNamesInQuotesAndAnyStream) {
   EXPECT_TRUE(condition_of("\"°C\".value > 25").subject_of("°C", "value"));
   EXPECT_TRUE(condition_of("'heat and power'.\"a>b\" > 25").subject_of("heat and power", "a>b"));

@@ -186,13 +186,10 @@ TEST_F(RolloutTest, ANewerRolloutTakesTheDevices) {
 TEST(PlanRules, ADeviceGetsNoRuleThatItCannotRun) {
   Plan plan;
   plan.rules = {{.rule = {"plain"}, .scope = "fleet"},
-                {.rule = {"extended"}, .scope = "fleet", .extended = true},
-                {.rule = {"limits"}, .scope = "fleet", .extended = true, .has_limits = true},
+                {.rule = {"limits"}, .scope = "fleet", .has_limits = true},
                 {.rule = {"renamed"}, .scope = "fleet", .renamed = true}};
   Device device{.managed = true};
   EXPECT_EQ(plan.desired_for(device, 0).rules, std::vector<Rule>{{"plain"}});
-  device.reads_extended = true;
-  EXPECT_EQ(plan.desired_for(device, 0).rules, (std::vector<Rule>{{"plain"}, {"extended"}}));
 }
 
 }  // namespace

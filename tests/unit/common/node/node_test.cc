@@ -614,7 +614,7 @@ TEST_F(NodeTest, TakesItsHelloAwayFromTheBackboneThatItLeft) {
   const auto taken_away = [&] {
     std::size_t times = 0;
     for (const Wire::Published& each : wire_->published()) {
-      if (each.topic != "dunlin/v1/fleet/_core/gate/" + key_->node().to_string()) continue;
+      if (each.topic != "dunlin/v1/fleet/_backbone/gate/" + key_->node().to_string()) continue;
       EXPECT_TRUE(each.payload.empty() && each.how.retain);
       times += 1;
     }
@@ -683,6 +683,32 @@ TEST_F(NodeTest, AReplacedCallbackIsNeverCalledAgain) {
   wire_->deliver(live, peer.segments({peer.samples(4)}));
   EXPECT_TRUE(eventually([&] { return readings == 4; }));
   EXPECT_EQ(first, 1);
+}
+
+TEST_F(NodeTest, RefusesAPeerOfAnOlderProtocolAndListsItWhileItIsOnline) {
+  start_gateway();
+  wire_->events().on_connected();
+  test::Peer peer;
+  peer.name = "pond";
+  const std::string topic = "cell/hello/" + peer.node().to_string();
+  const auto older = [](Bytes message) {
+    message.at(1) = replication::kProtocolVersion - 1;
+    return message;
+  };
+  // The problem ends when the peer leaves, is cleared from the broker, or is upgraded.
+  for (const Bytes& end :
+       {older(peer.hello(replication::NodeState::down)), Bytes(), peer.hello()}) {
+    wire_->deliver(topic, older(peer.hello()));
+    ASSERT_TRUE(eventually([&] { return node_->report().problems.size() == 1; }));
+    const NodeReport report = node_->report();
+    EXPECT_EQ(report.problems[0].code, "other_protocol");
+    EXPECT_NE(report.problems[0].cause.find("pond"), std::string::npos);
+    EXPECT_TRUE(report.stats.refused.contains("unsupported"));
+    EXPECT_EQ(report.nodes.size(), 1U);
+    for (const auto& each : wire_->published()) EXPECT_FALSE(each.topic.ends_with(inbox_of(peer)));
+    wire_->deliver(topic, end);
+    ASSERT_TRUE(eventually([&] { return node_->report().problems.empty(); }));
+  }
 }
 
 }  // namespace

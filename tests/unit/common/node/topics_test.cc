@@ -48,8 +48,8 @@ TEST(Topics, NamesReadBack) {
 TEST(Topics, AGatewaysWillIsForTheOtherGateways) {
   EXPECT_EQ(will_topic("farm", {"north"}, TopicClass::hello, kNode),
             topic_name("farm", "north", TopicClass::hello, kNode));
-  EXPECT_EQ(will_topic("farm", {"north", "_core"}, TopicClass::gate, kNode),
-            topic_name("farm", "_core", TopicClass::gate, kNode));
+  EXPECT_EQ(will_topic("farm", {"north", "_backbone"}, TopicClass::gate, kNode),
+            topic_name("farm", "_backbone", TopicClass::gate, kNode));
   EXPECT_EQ(will_topic("farm", {"north", "south"}, TopicClass::gate, kNode),
             topic_name("farm", "north", TopicClass::gate, kNode));
 }

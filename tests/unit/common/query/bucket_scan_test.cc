@@ -445,18 +445,11 @@ TEST_F(KnownAggregates, ACounterGivesTheEnergyOfLocalDaysFromSummaries) {
                    " FROM series('meter', 'v', '1mo', 'Europe/Berlin')"),
             "4381 438 6 ");
 
-  // A summary of an earlier version has no stretches. It gives the count, and no wrong increase.
+  // The increase outlives the readings.
   for (auto old = *store_->first_arrived(1); !old.empty(); old = *store_->first_arrived(1))
     ASSERT_TRUE(store_->commit({.releases = {old.at(0).release}}).ok());
   ASSERT_TRUE(test::pack_everything(*store_).ok());
   EXPECT_EQ(answer(days), "144 150 144 ");
-  DayTotals day;
-  day[5] = {.count = 1, .numbers = 1, .min = 7, .max = 7};
-  tamper("UPDATE log_chunks SET hours = x'" +
-         to_hex(encode_hours(0, day_of(at("2025-10-25")), encode_day(day))) +
-         "' WHERE time_min = (SELECT min(time_min) FROM log_chunks)");
-  EXPECT_THAT(answer("SELECT count, increase FROM series('meter', 'v', '1d', 'Europe/Berlin')"),
-              testing::MatchesRegex("1 - [0-9]+ - 1440 144 1 - "));
 }
 
 TEST_F(KnownAggregates, SummariesLoseOnlyTheRejectedHours) {

@@ -41,8 +41,8 @@ class AntiEntropyWalkTest : public testing::Test {
 
   // Adds two gateways that serve different groups of nodes. They are not connected yet.
   void add_two(std::uint64_t logs = 0) {
-    one_ = &net_.add({"north", "_core"}, numbered_logs(logs));
-    two_ = &net_.add({"south", "_core"}, numbered_logs(logs));
+    one_ = &net_.add({"north", "_backbone"}, numbered_logs(logs));
+    two_ = &net_.add({"south", "_backbone"}, numbered_logs(logs));
   }
   void link() {
     net_.link(*one_);
@@ -162,8 +162,8 @@ TEST_F(AntiEntropyWalkTest, TheIdleDigestIsSmallHoweverManyLogsThereAre) {
   std::vector<std::size_t> sizes;
   for (const std::uint64_t logs : {0u, 100u, 10'000u}) {
     GatewayNet net;
-    Gateway& one = net.add({"north", "_core"}, numbered_logs(logs));
-    Gateway& two = net.add({"south", "_core"}, numbered_logs(logs));
+    Gateway& one = net.add({"north", "_backbone"}, numbered_logs(logs));
+    Gateway& two = net.add({"south", "_backbone"}, numbered_logs(logs));
     net.link(one);
     net.link(two);
     net.pass(5min);  // the gateways exchange their own logs
@@ -230,7 +230,7 @@ TEST_F(AntiEntropyWalkTest, AWalkNeedsOneMessagePerLevel) {
 
 // A gateway skips its periodic broadcast of log hashes if another gateway has just sent equal ones.
 TEST_F(AntiEntropyWalkTest, OneOfManyGatewaysPublishesInAPeriod) {
-  for (int i = 0; i < 8; ++i) net_.link(net_.add({"c" + std::to_string(i), "_core"}));
+  for (int i = 0; i < 8; ++i) net_.link(net_.add({"c" + std::to_string(i), "_backbone"}));
   net_.pass(10min);
   net_.sent.clear();
   net_.pass(1h);
@@ -254,8 +254,8 @@ TEST_F(AntiEntropyWalkTest, EntriesThatNobodyHasCauseLittleTraffic) {
   };
   IntervalSet first_five;
   first_five.insert({1, 5});
-  one_ = &net_.add({"north", "_core"}, {from_six_on(first_five)});
-  two_ = &net_.add({"south", "_core"}, {from_six_on({})});
+  one_ = &net_.add({"north", "_backbone"}, {from_six_on(first_five)});
+  two_ = &net_.add({"south", "_backbone"}, {from_six_on({})});
   link();
   net_.pass(1h);
   net_.sent.clear();
@@ -284,8 +284,8 @@ TEST_F(AntiEntropyWalkTest, LogsWithManyGapsFitIntoMessages) {
     parts.head = parts.runs.back().last;
     logs.push_back(LogState::from_parts({{}, Epoch{n}, kSamplesTrack}, std::move(parts)));
   }
-  one_ = &net_.add({"north", "_core"}, logs);
-  two_ = &net_.add({"south", "_core"});
+  one_ = &net_.add({"north", "_backbone"}, logs);
+  two_ = &net_.add({"south", "_backbone"});
   link();
   net_.pass(10min);
   std::size_t listed = 0;

@@ -314,7 +314,7 @@ TEST(Envelope, SignedTextsNameTheSenderInPlaceOfTheSignature) {
 }
 
 // Returns an envelope around the message that `body` writes.
-Bytes enveloped(const std::function<void(CborWriter&)>& body, std::uint64_t version = 1,
+Bytes enveloped(const std::function<void(CborWriter&)>& body, std::uint64_t version = 2,
                 std::uint64_t key = 0, std::uint64_t items = 5) {
   Bytes out;
   CborWriter w(out);
@@ -342,14 +342,14 @@ TEST(Envelope, OtherMajorVersionsAndKeysAreUnsupported) {
     w.array(0);
   };
   ASSERT_TRUE(decode_envelope(enveloped(credit)).ok());
-  EXPECT_EQ(refusal(enveloped(credit, 2)), Errc::unsupported);
-  EXPECT_EQ(refusal(enveloped(credit, 2, 0, 6)), Errc::unsupported);
-  EXPECT_EQ(refusal(enveloped(credit, 1, 1)), Errc::unsupported);
-  EXPECT_EQ(refusal(enveloped(credit, 1, 0, 6)), Errc::malformed);
-  EXPECT_NE(decode_envelope(enveloped(credit, 2))
+  EXPECT_EQ(refusal(enveloped(credit, 3)), Errc::unsupported);
+  EXPECT_EQ(refusal(enveloped(credit, 3, 0, 6)), Errc::unsupported);
+  EXPECT_EQ(refusal(enveloped(credit, 2, 1)), Errc::unsupported);
+  EXPECT_EQ(refusal(enveloped(credit, 2, 0, 6)), Errc::malformed);
+  EXPECT_NE(decode_envelope(enveloped(credit, 1))
                 .error()
                 .message()
-                .find("the message has protocol version 2, but this program supports 1"),
+                .find("the message has protocol version 1, but this program supports 2"),
             std::string::npos);
   EXPECT_EQ(refusal(enveloped([](CborWriter& w) {
               w.array(3);

@@ -519,8 +519,8 @@ TEST_F(MembersTest, AreDescribedByTheirNewestCertificate) {
   const auto issued = [&](const std::string& cell, const std::string& role, UtcMicros until) {
     return certificate(authority_, peer_.key(), {"fleet", cell, role, "peer"}, until);
   };
-  const Bytes first = issued("default", "keeper", 2'000'000),
-              moved = issued("south", "keeper", 3'000'000),
+  const Bytes first = issued("default", "mirror", 2'000'000),
+              moved = issued("south", "mirror", 3'000'000),
               demoted = issued("south", "agent", 4'000'000);
   start_gateway();
   const auto kept = [&](const Bytes& shown) {

@@ -35,8 +35,8 @@ void add_gateway(Peers& peers, const NodeId& node, const std::set<CellIndex>& ce
 // ---- cells ----
 
 TEST(Peers, FindTheBackboneAmongTheCells) {
-  EXPECT_EQ(peers_of({}, {"north", "_core", "south"}).backbone(), CellIndex{1});
-  EXPECT_EQ(peers_of({}, {"_core"}).backbone(), CellIndex{0});
+  EXPECT_EQ(peers_of({}, {"north", "_backbone", "south"}).backbone(), CellIndex{1});
+  EXPECT_EQ(peers_of({}, {"_backbone"}).backbone(), CellIndex{0});
   EXPECT_EQ(peers_of({}, {"north", "core"}).backbone(), std::nullopt);
 }
 

@@ -396,14 +396,14 @@ TEST_F(PresenceTest, MalformedMessagesAreCountedAndReturnNoError) {
 TEST_F(PresenceTest, TheErrorForAnotherMajorVersionNamesBothVersions) {
   start_linked();
   Bytes other = peer_.hello();
-  other[1] = 2;
+  other[1] = 1;
   hear(TopicClass::hello, peer_.node(), other);
   EXPECT_EQ(replica_->stats().refused.at("unsupported"), 1u);
   const auto told = take<Notice>();
   ASSERT_EQ(told.size(), 1u);
   EXPECT_EQ(told[0].kind, Notice::Kind::refused);
   EXPECT_EQ(told[0].node, peer_.node());
-  EXPECT_NE(told[0].detail.find("the message has protocol version 2, but this program supports 1"),
+  EXPECT_NE(told[0].detail.find("the message has protocol version 1, but this program supports 2"),
             std::string::npos)
       << told[0].detail;
   EXPECT_EQ(state(peer_), std::nullopt);
@@ -414,7 +414,7 @@ TEST_F(PresenceTest, ANodeOfANewerMinorVersionIsUnderstood) {
   const auto own = known(replica_->self())->speaks;
   ASSERT_TRUE(own);
   EXPECT_EQ(own->minor, kProtocolMinor);
-  EXPECT_EQ(own->capabilities, (std::vector<std::string>{"columns", "zstd", "continues"}));
+  EXPECT_EQ(own->capabilities, (std::vector<std::string>{"columns", "zstd"}));
 
   peer_.minor = 3;
   // The peer adds two fields that this version does not know: 42 and [null], in CBOR.

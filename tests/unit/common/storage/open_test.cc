@@ -57,7 +57,7 @@ class OpenTest : public fleet::FleetTest {
 };
 
 TEST_F(OpenTest, AFileOfANewerSchemaStaysAsItIs) {
-  tamper("PRAGMA user_version = " + std::to_string(schema_steps().size() + 1));
+  tamper("PRAGMA user_version = " + std::to_string(kLogFormat.newest + 1));
   close();
   const std::string before = bytes_of(path_);
   std::optional<LogStore::Salvage> salvage;
@@ -66,20 +66,16 @@ TEST_F(OpenTest, AFileOfANewerSchemaStaysAsItIs) {
   EXPECT_TRUE(bytes_of(path_) == before);
 }
 
-TEST_F(OpenTest, AFileOfAnOlderSchemaKeepsItsLogs) {
-  const std::uint64_t held = held_in(*store_);
-  ASSERT_GT(held, 0u);
-  tamper(
-      "DROP TABLE sightings; DROP TABLE quarantine; DROP TABLE revocations; ALTER TABLE nodes DROP "
-      "COLUMN certificate");
-  tamper("PRAGMA user_version = 2");
+TEST_F(OpenTest, AFileOfAnOlderSchemaIsNotEvenSalvaged) {
+  tamper("PRAGMA user_version = " + std::to_string(kLogFormat.oldest - 1));
   close();
-  Result<LogStore> store = open();
-  ASSERT_TRUE(store.ok()) << store.error().message();
-  EXPECT_EQ(held_in(*store), held);
-  const auto contents = store->load();
-  ASSERT_TRUE(contents.ok()) << contents.error().message();
-  for (const KnownNode& node : contents->nodes) EXPECT_TRUE(node.certificate.empty());
+  const std::string damaged = bytes_of(path_).substr(0, 5000);
+  overwrite(damaged);
+  const std::vector<std::string> before = files();
+  std::optional<LogStore::Salvage> salvage;
+  EXPECT_EQ(refusal(&salvage), Errc::unsupported);
+  EXPECT_EQ(files(), before);
+  EXPECT_TRUE(bytes_of(path_) == damaged);
 }
 
 // Reopening a store whose own log is empty starts a new log. The old one may have had entries that

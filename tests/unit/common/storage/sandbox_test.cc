@@ -42,7 +42,7 @@ TEST_F(Sandbox, RefusesAnswersThatDependOnOtherClients) {
 }
 
 TEST_F(Sandbox, KnowsEveryTableOfTheLog) {
-  for (const char* const step : schema_steps()) ASSERT_EQ(error_of(step), "");
+  for (const char* const step : schema_steps(true)) ASSERT_EQ(error_of(step), "");
   Statement names = *db_.prepare("SELECT name FROM sqlite_schema WHERE type IN ('table', 'view')");
   while (*names.step()) EXPECT_TRUE(is_built_in_table(names.text(0))) << names.text(0);
   EXPECT_FALSE(is_built_in_table("log"));

@@ -268,21 +268,16 @@ TEST(AgreedTable, DoesNotTakeTheNameOfABuiltInTable) {
   gateway.write("INSERT INTO kv VALUES('a', 1)");
 }
 
-// An older node lets an operation wait if it defines an agreed table, as if it never had arrived.
-TEST(AgreedTable, IsCompactedApartFromTheTablesThatOlderNodesRead) {
-  Replica gateway(1, Role::gateway), older(2), newer(3);
+TEST(AgreedTable, IsCompactedTogetherWithOrdinaryTables) {
+  Replica gateway(1, Role::gateway), agent(2);
   gateway.keep(gateway.tables().adopt(spares_defined()));
   gateway.keep(gateway.tables().adopt(fuses_at(2, 3)));
   gateway.define("CREATE TABLE notes(text TEXT PRIMARY KEY)");
   gateway.write("INSERT INTO notes VALUES('hello')");
   gateway.compact();
-  newer.pull(gateway);
-  EXPECT_EQ(newer.query("SELECT * FROM spares"), "fuse|3|2\n");
-  std::erase_if(gateway.log(), [](const Entry& entry) {
-    return as_text(change_in(entry.ops[0])->cbor).find("spares") != std::string_view::npos;
-  });
-  EXPECT_EQ(older.pull(gateway).waiting, 1U);
-  EXPECT_EQ(older.query("SELECT * FROM notes"), "hello\n");
+  agent.pull(gateway);
+  EXPECT_EQ(agent.query("SELECT * FROM spares"), "fuse|3|2\n");
+  EXPECT_EQ(agent.query("SELECT * FROM notes"), "hello\n");
 }
 
 }  // namespace

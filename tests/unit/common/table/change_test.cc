@@ -86,7 +86,7 @@ TEST(Change, ComesBackFromItsBytes) {
   }
 }
 
-TEST(Change, TravelsAsAnOperationThatOldNodesPassOn) {
+TEST(Change, TravelsAsAnOperationThatNodesWithoutTablesPassOn) {
   const Entry entry{1, Hlc::of(5, 0), {encode_change(Examples().write)}};
   const Result<Entry> back = decode_entry(encode_entry(entry));
   ASSERT_TRUE(back.ok()) << back.error().message();

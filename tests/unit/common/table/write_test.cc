@@ -74,11 +74,6 @@ TEST_F(WriteTest, ColumnsHaveOneOrderWhateverOrderTheyArriveIn) {
   expect_both("SELECT count(*) FROM sqlite_schema WHERE tbl_name = 't'", "3\n");
 }
 
-TEST_F(WriteTest, ColumnsOfAnOlderLogKeepTheirOrder) {
-  a_.apply(other_, defining("CREATE TABLE t(k PRIMARY KEY, e, d, c, b, a, f)"));
-  EXPECT_EQ(a_.query("SELECT group_concat(name, '') FROM pragma_table_info('t')"), "kedcbaf\n");
-}
-
 TEST_F(WriteTest, ASchemaFileRunsAgainUnlessItMovesAColumn) {
   const std::string file =
       "CREATE TABLE t(k PRIMARY KEY, low); ALTER TABLE t ADD COLUMN high REAL;";
@@ -183,7 +178,7 @@ TEST_F(WriteTest, NoTableGetsABuiltInName) {
   EXPECT_THAT(refused_definition("ALTER TABLE kv ADD COLUMN extra"), HasSubstr("built in"));
 }
 
-TEST_F(WriteTest, OlderLogsKeepTheirColumnsInKvAndTheirTableLogs) {
+TEST_F(WriteTest, WritesWorkAfterAPeerHasExtendedKvOrDefinedLogs) {
   a_.apply(other_, defining("CREATE TABLE kv(key TEXT PRIMARY KEY, value, n INTEGER COUNTER)"));
   Author author = other_;
   author.log.epoch.value += 1;

@@ -495,42 +495,5 @@ TEST_F(PackerTest, SalvageKeepsTheSoundBlocksAndLeavesTheRestToPeers) {
   EXPECT_EQ(store->state(origin_.log())->missing_count(), 24U);
 }
 
-// The file has the tables and bytes that version 0.1 wrote.
-TEST_F(PackerTest, ImportsTheSummariesOfEarlierVersions) {
-  append(kDayMicros, 10, {""});
-  append(2 * kDayMicros, 20, {""});
-  origin_.flush();
-  append(2 * kDayMicros + 1, 60, {""});
-  append(3 * kDayMicros, 30, {""});
-  origin_.flush();
-  release();
-  const std::string file = folder_.file("summaries.db");
-  const auto write_file = [&] {
-    auto old = *storage::Connection::open(file, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE);
-    ASSERT_TRUE(old.execute("CREATE TABLE logs(id, node, epoch, track, taken, rollbacks);"
-                            "CREATE TABLE fields(id, stream, name);"
-                            "CREATE TABLE days(log, field, day, last, hours);"
-                            "INSERT INTO fields VALUES(1, 'air', 't');"
-                            "INSERT INTO days VALUES(1, 1, 1, 1, x'0100010002001400140014'),"
-                            " (1, 1, 2, 3, x'01000100040028007800a001'),"
-                            " (1, 1, 3, 4, x'0100010002003c003c003c')")
-                    .ok());
-    ASSERT_TRUE(
-        old.run("INSERT INTO logs VALUES(1, ?1, ?2, ?3, x'820103', 0)", origin_.log()).ok());
-  };
-  // The second round stands for a crash before the file was deleted.
-  for (int round = 0; round < 2; ++round) {
-    write_file();
-    pack();
-    EXPECT_EQ(days(), "1:1:1 2:2:4 3:1:3");
-    EXPECT_FALSE(std::filesystem::exists(file));
-  }
-  std::ofstream(file) << std::string(8192, 'x');
-  Packer packer = *test::open_packer(*store_);
-  ASSERT_TRUE(packer.pack_everything().ok());
-  ASSERT_EQ(packer.problems().size(), 1U);
-  EXPECT_EQ(packer.problems()[0].code, "summaries_damaged");
-}
-
 }  // namespace
 }  // namespace dunlin::gateway::blocks

@@ -1,0 +1,72 @@
+// Every program refuses the files of an older version, names the way out, and touches nothing.
+#include "common/storage/file_version.h"
+#include "dunlin/database.h"
+#include "tests/integration/shell.h"
+
+namespace dunlin {
+namespace {
+
+class OlderFiles : public testing::Test {
+ protected:
+  OlderFiles() {
+    folder_.write("node.toml", "[node]\ndata_dir = 'old'\n[http]\nlisten = '127.0.0.1:0'\n");
+  }
+
+  // Makes the folder `old` with one file of the previous version. A crash leaves commits in its
+  // WAL.
+  void make(const std::string& name, const storage::FileFormat& format, bool crashed) {
+    run_shell(folder_, "rm -rf old; mkdir -p old/sinks/a");
+    auto db = storage::Connection::open(folder_.file("old/" + name),
+                                        SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE)
+                  .value();
+    ASSERT_TRUE(storage::write_version(db, format, format.oldest - 1).ok());
+    if (&format == &storage::kSegmentsFormat) return;
+    ASSERT_TRUE(db.execute("PRAGMA journal_mode = WAL; CREATE TABLE t AS SELECT 1").ok());
+    sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, crashed ? 1 : 0, nullptr);
+  }
+
+  std::string listing() {
+    return run_shell(folder_, "find old -printf '%p %T@\\n' -type f -exec sha256sum {} + | sort");
+  }
+
+  void expect_refusal(const std::string& command) {
+    const std::string before = listing();
+    EXPECT_THAT(run_shell(folder_, command),
+                testing::ContainsRegex("older.*export.*import.*exit [12]"))
+        << command;
+    EXPECT_EQ(listing(), before) << command;
+  }
+
+  const test::TempDir folder_;
+};
+
+TEST_F(OlderFiles, ALogIsRefusedAlsoAfterACrash) {
+  for (const bool crashed : {false, true}) {
+    make("log.db", storage::kLogFormat, crashed);
+    for (const std::string command :
+         {"dunlin-agent run", "dunlin-gateway run", "dunlin-gateway check", "dunlin-agent inspect",
+          "dunlin sql 'SELECT 1'", "dunlin export air", "dunlin status", "dunlin doctor",
+          "dunlin quarantine list", "dunlin snapshot save copy", "dunlin log export copy"})
+      expect_refusal(command + " --config node.toml");
+    expect_refusal("dunlin snapshot restore old --data-dir .");
+    expect_refusal("dunlin renew --data-dir old");
+    expect_refusal("dunlin device add pond --cell north --dir old");
+    expect_refusal("dunlin fleet init farm --broker localhost --dir old");
+    const std::string before = listing();
+    EXPECT_EQ(Database::open({.name = "pond", .data_dir = folder_.file("old")}).error().code,
+              Errc::unsupported);
+    EXPECT_EQ(listing(), before);
+  }
+}
+
+TEST_F(OlderFiles, OtherDatabasesAreRefusedWithoutTheirLog) {
+  make("tables.db", storage::kTablesFormat, true);
+  expect_refusal("dunlin-gateway run --config node.toml");
+  make("sinks/a/progress.db", storage::kProgressFormat, true);
+  expect_refusal("dunlin-gateway run --config node.toml");
+  make("segments", storage::kSegmentsFormat, false);
+  expect_refusal("dunlin log import old/segments --data-dir .");
+}
+
+}  // namespace
+}  // namespace dunlin
