@@ -37,7 +37,7 @@ RUN apt-get update -q && \
 ENV SQLITE_TMPDIR=/var/lib/dunlin
 USER 7380:7380
 STOPSIGNAL SIGTERM
-ARG VERSION=0.2.0
+ARG VERSION=0.3.0
 ARG REVISION=
 LABEL org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}" \

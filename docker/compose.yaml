@@ -22,7 +22,7 @@ x-service: &service
 
 x-gateway: &gateway
   <<: *service
-  image: ${DUNLIN_GATEWAY_IMAGE:-dunlin-gateway:0.2.0}
+  image: ${DUNLIN_GATEWAY_IMAGE:-dunlin-gateway:0.3.0}
   build: &build
     context: ..
     dockerfile: docker/Dockerfile
@@ -37,7 +37,7 @@ x-gateway: &gateway
 
 x-agent: &agent
   <<: *service
-  image: ${DUNLIN_AGENT_IMAGE:-dunlin-agent:0.2.0}
+  image: ${DUNLIN_AGENT_IMAGE:-dunlin-agent:0.3.0}
   build: {<<: *build, target: agent}
   depends_on: *made
   networks: [devices]  # agents reach only the broker, not the services that ask for no login
@@ -45,7 +45,7 @@ x-agent: &agent
 
 x-tools: &tools
   <<: *confined
-  image: ${DUNLIN_TOOLS_IMAGE:-dunlin-tools:0.2.0}
+  image: ${DUNLIN_TOOLS_IMAGE:-dunlin-tools:0.3.0}
   build: {<<: *build, target: tools}
   mem_limit: 128m
 
@@ -119,7 +119,7 @@ services:
   postgresql:
     <<: *service
     profiles: [engine]
-    image: ${DUNLIN_POSTGRESQL_IMAGE:-dunlin-postgresql:0.2.0}
+    image: ${DUNLIN_POSTGRESQL_IMAGE:-dunlin-postgresql:0.3.0}
     build: {<<: *build, target: postgresql}
     depends_on: *made
     ports: ["127.0.0.1:${DUNLIN_POSTGRESQL_PORT:-15432}:5432"]
