@@ -157,8 +157,7 @@ class Checks:
 
     def has_tables(self, node):
         expect(node.sql("SELECT * FROM totals"), f"{node.name} lacks the tables")
-        if not node.old:
-            node.sql("SELECT * FROM notes")
+        node.sql("SELECT * FROM notes")
 
     def tables(self):
         for table, (columns, rows) in self.model.tables().items():

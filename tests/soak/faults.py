@@ -11,7 +11,7 @@ import shutil
 import signal
 import time
 
-from support import Failure, eventually, request, run, say
+from support import Failure, eventually, run, say
 
 
 class Faults:
@@ -46,12 +46,13 @@ class Faults:
 
     def victims(self, kind):
         fleet = self.fleet
-        special = (fleet.desk, fleet.steady, fleet.metered, fleet.portable)
+        old = [node for node in fleet.nodes if node.old]
+        special = (fleet.desk, fleet.steady, fleet.metered, fleet.portable, *old)
         agents = [node for node in fleet.running("agent") if node not in special]
         return {"agent": agents,
                 "any agent": [*agents, fleet.steady, fleet.portable],
                 "gateway": [node for node in fleet.running("gateway") if node not in special],
-                "old": [node for node in fleet.nodes if node.old],
+                "old": old,
                 "metered": [fleet.metered], "output": fleet.outputs, "broker": [fleet.broker],
                 "fleet": [fleet], **{each.name: [each] for each in fleet.outputs}}[kind]
 
@@ -97,16 +98,15 @@ class Faults:
         self.workload.attach(node)
 
     def kill(self, node):
-        with node.sensors if node.old else contextlib.nullcontext():
-            if node is self.fleet.metered:
-                eventually(self.checks.wake_metered)
-            elif not node.old:
-                self.workload.sensors[node].post("air", 3)  # confirmed just before the kill
-                if node.role == "gateway":
-                    # A later correction may hide the loss of those readings, but not of points.
-                    with node.sensors:
-                        self.workload.sensors[node].write_points()
-            node.stop()
+        if node is self.fleet.metered:
+            eventually(self.checks.wake_metered)
+        else:
+            self.workload.sensors[node].post("air", 3)  # confirmed just before the kill
+            if node.role == "gateway":
+                # A later correction may hide the loss of those readings, but not of points.
+                with node.sensors:
+                    self.workload.sensors[node].write_points()
+        node.stop()
         self.named("offline", node)
         yield
         node.start()
@@ -117,8 +117,7 @@ class Faults:
     def partition(self, node, state="reset"):
         node.link.state = state
         self.named("offline", node)
-        if not node.old:
-            self.named("broker_not_connected", node, asked=node)
+        self.named("broker_not_connected", node, asked=node)
         yield
         node.link.state = "up"
         self.cleared("offline", node)
@@ -245,12 +244,7 @@ class Faults:
         with node.sensors:
             node.stop(signal.SIGTERM)
             node.old = False
-        stopped_us = time.time_ns() // 1000
         self.named("offline", node)
         yield
         node.start()
         self.cleared("offline", node)
-        # 0.1.0 takes relayed segments of a revoked node for forgeries. The operator discards them.
-        for (digest,) in node.sql("SELECT lower(hex(hash)) FROM quarantine"
-                                  f" WHERE reason = 'revoked' AND at < {stopped_us}"):
-            request(node.port, f"/v1/quarantine?hash={digest}&action=discard", "")

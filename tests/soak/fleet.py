@@ -71,10 +71,10 @@ class Node:
             bundle = "{self.disk}.bundle"
             [broker]
             url = "mqtts://127.0.0.1:{self.link.port}"
-            {"" if self.old or self is self.fleet.metered else 'keep_alive = "10s"'}
+            {"" if self is self.fleet.metered else 'keep_alive = "10s"'}
             [http]
             listen = "127.0.0.1:{self.port}"
-            {"" if self.old else "anonymous_writes = true"}
+            anonymous_writes = true
             [storage]
             min_free_bytes = "8MiB"
             {'overflow = "refuse_new"' if self.role == "agent" else ""}
@@ -85,7 +85,6 @@ class Node:
         if self.role == "agent":
             text += "[tables]\n" if self is not self.fleet.metered else ""
             text += '[[input]]\ntype = "host"\ninterval = "10s"\n'
-            text += '[[input]]\ntype = "stdin"\nformat = "line_protocol"\n' if self.old else ""
         elif self.cells != "west":
             text += '[[channel]]\nname = "ops"\ntype = "webhook"\ngroup_wait = 0\n'
             text += f'url = "{self.fleet.webhook.url}"\n'
@@ -149,9 +148,9 @@ class Fleet:
         return node
 
     def running(self, role=None):
-        """Returns the running members that have this release."""
+        """Returns the running members."""
         return [node for node in self.nodes
-                if node.process and not node.retired and not node.old and role in (None, node.role)]
+                if node.process and not node.retired and role in (None, node.role)]
 
     def pack(self, name):
         """Makes an archive like `./package portable`, but for this machine's libraries."""

@@ -54,8 +54,7 @@ class People:
         key, amount = next(self.note_ids), self.random.randrange(1, 100)
         eventually(self._count, node, key, amount)
         self.model.total += amount
-        if not node.old:
-            eventually(self._write_note, node, key, self.random.random(), amount)
+        eventually(self._write_note, node, key, self.random.random(), amount)
 
     def _count(self, node, key, amount):
         if not node.sql(f"SELECT id FROM receipts WHERE id = {key}"):

@@ -98,7 +98,7 @@ class Process:
     def __init__(self, name, command, **options):
         self.name = name
         with open(f"{name}.log", "a") as log:
-            self.child = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=log, stderr=log,
+            self.child = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                                           bufsize=0, start_new_session=True, **options)
         self._running.add(self)
 

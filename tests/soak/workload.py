@@ -33,10 +33,7 @@ class Sensors:
             time.sleep(self.random.uniform(0.5, 5))  # the interval between two writes
 
     def _write(self):
-        if self.node.old:
-            if self.node.role == "agent":
-                self._pipe()
-        elif self.node is self.node.fleet.metered:
+        if self.node is self.node.fleet.metered:
             self.post("flow", 3)
         elif self.node.role == "gateway" or self.points_wait or self.random.random() < 0.1:
             self.write_points()
@@ -68,16 +65,6 @@ class Sensors:
             self.model.logged(readings, confirmed=True)
         except Unavailable:
             self.model.logged(readings, confirmed=False)
-
-    def _pipe(self):
-        """Writes to standard input, because the previous release takes no readings over HTTP."""
-        readings = self._take("air", 3)
-        lines = "".join(f"air n={r.n}i,v={r.v}i {r.time_us}000\n" for r in readings)
-        self.node.process.child.stdin.write(lines.encode())
-        time.sleep(0.6)  # saves polls; the condition follows
-        query = f"SELECT n FROM stream_air WHERE time = {readings[-1].time_us}"
-        eventually(lambda: expect(self.node.sql(query), f"{self.node.name} stores nothing"))
-        self.model.logged(readings, confirmed=True)
 
     def write_points(self):
         """Writes new points, and gives one of the last batch another value."""
