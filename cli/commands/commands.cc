@@ -76,11 +76,6 @@ int run_dunlin(std::vector<std::string> arguments) {
     std::erase(arguments, "help");
     arguments.push_back("--help");
   }
-  if (arguments[0] == "dashboards")
-    return print_error(
-        {Errc::invalid_argument,
-         "this command is gone; the dashboards are in "
-         "/usr/share/dunlin/grafana/dashboards, or docker/grafana/dashboards of the sources"});
   // Also accept `--context NAME` before the command, as kubectl does.
   if (arguments.size() > 2 &&
       app->get_subcommand("status")->get_option_no_throw(arguments[0]) != nullptr &&

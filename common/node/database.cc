@@ -377,9 +377,9 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   storage::LogStore::free_room(impl->path);
   const std::string interest = gateway ? std::string() : apply_interest(options, self, file, node);
   std::optional<storage::LogStore::Salvage> salvage;
-  options.on_progress();
   DUNLIN_ASSIGN(storage::LogStore store,
                 storage::LogStore::open(file, self, *impl->verifier, &salvage));
+  options.on_progress();
   if (salvage) report_salvage(*salvage);
   const replication::Interest& kept = node.replica.interest;
   if (!gateway) {

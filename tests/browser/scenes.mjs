@@ -83,7 +83,7 @@ export async function trouble(fleet) {
   await addRule(gateway, 'battery', 'air.battery < 5');
   await post(gateway.port, '/v1/settings',
     { scopes: [`device:${first.id}`], settings: { 'log.level': 'loud' } });
-  await post(gateway.port, '/v1/rollouts', { scope: 'fleet', version: '0.3.0', manifest: 'ab'.repeat(32) });
+  await post(gateway.port, '/v1/rollouts', { scope: 'fleet', version: '0.4.0', manifest: 'ab'.repeat(32) });
   await pinAll(gateway, 'Greenhouses', [['chart', 'Temperature', 'stream=air&field=temperature'],
     ['value', 'Humidity', 'stream=air&field=humidity'], ['sql', 'Crops', 'SELECT * FROM sensors']]);
   await eventually(async () => {

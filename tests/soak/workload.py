@@ -9,7 +9,7 @@ import time
 import influxdb
 
 from model import TAGGED, Reading
-from support import Failure, Unavailable, eventually, expect, in_background, request
+from support import Failure, Unavailable, eventually, in_background, request
 
 ROOMS = ("hall", "attic", "cellar")
 MISSPELLED_ROOM = "kitchn"
