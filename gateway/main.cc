@@ -143,10 +143,8 @@ int main(int argc, char** argv) {
   mallopt(M_MMAP_THRESHOLD, 256 * 1024);
   mallopt(M_TRIM_THRESHOLD, 256 * 1024);
   inputs::RunningInputs running;
-  const daemon::Program program{"dunlin-gateway",
-                                Role::gateway,
+  const daemon::Program program{"dunlin-gateway", Role::gateway,
                                 std::bind_front(gateway::configure, std::ref(running)),
-                                {},
                                 gateway::test_inputs};
   return daemon::run_program(program, argc, argv);
 }
