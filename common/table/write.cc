@@ -290,7 +290,7 @@ Result<void> Tables::run(const Sql& sql) {
       }
       if (statements_.size() >= kStatementsMax) statements_.clear();
       (void)guard_.take_updated();  // SQLite may have prepared an earlier statement again
-      Result<storage::Statement> statement = db.prepare(rest);
+      Result<storage::Statement> statement = db.prepare(rest.substr(0, length));
       const bool reads = !statement.ok() && needs_readings(db);
       if (reads) {
         DUNLIN_ASSIGN(const std::string rewritten, with_readings(first, sql));
