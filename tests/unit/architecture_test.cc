@@ -40,6 +40,7 @@ std::vector<Source> sources() {
       const std::string extension = entry.path().extension().string();
       if (extension != ".h" && extension != ".cc") continue;
       Source source{fs::relative(entry.path(), root).generic_string(), {}, {}};
+      if (source.path.starts_with("common/cmake/")) continue;  // lists of headers to precompile
       source.folder = folder_of(source.path);
       std::ifstream in(entry.path());
       for (std::string line; std::getline(in, line);) source.lines.push_back(line);
