@@ -36,7 +36,7 @@ TEST(JsonRows, ReportsWhyAnAnswerIsIncomplete) {
   const std::string failed =
       kSomeRows + "\n" + http::problem({Errc::corrupt, "a hole"}).body + "\n";
   EXPECT_EQ(reparsed(failed, 3).error().code, Errc::corrupt);
-  EXPECT_EQ(reparsed(kSomeRows + "],\"truncated\":true}\n", 3).error().code, Errc::too_large);
+  EXPECT_EQ(reparsed(kSomeRows + "],\"truncated\":true}\n", 3).error().code, Errc::malformed);
   for (const std::string& wrong :
        {kSomeRows + ",[1]", kSomeRows + ",[{},1]", std::string("<html>a page</html>")})
     EXPECT_EQ(reparsed(wrong, 3).error().code, Errc::malformed) << wrong;

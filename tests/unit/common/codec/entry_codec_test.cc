@@ -192,7 +192,7 @@ TEST(EntryCodec, RefusesMalformedOperations) {
        "81"
        "84"
        "6161"
-       "05"
+       "06"
        "60"
        "00",
        "a field of an unknown type"},

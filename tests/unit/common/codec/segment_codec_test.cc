@@ -277,7 +277,7 @@ TEST(SegmentCodec, RefusesEntriesAboveTheLimit) {
 
 // The header fields and payload from which a test builds a segment of readings by hand.
 struct Parts {
-  std::uint64_t items = 12, format = 1, track = 1, first = 2, last = 3, needs = 0, codec = 1;
+  std::uint64_t items = 12, format = 2, track = 1, first = 2, last = 3, needs = 0, codec = 1;
   Bytes payload;
   std::uint64_t payload_size = 0;
 };
@@ -319,9 +319,9 @@ TEST(SegmentCodec, RefusesHeadersOutOfBounds) {
     EXPECT_EQ(header.error().code, code) << header.error().message();
   };
   ASSERT_TRUE(parse_segment(assembled(two_empty_entries())).ok());
-  expect_refused(Errc::unsupported, [](Parts& p) { p.format = 2; });
+  expect_refused(Errc::unsupported, [](Parts& p) { p.format = 1; });
   expect_refused(Errc::unsupported, [](Parts& p) {
-    p.format = 2;
+    p.format = 1;
     p.items = 13;
   });
   expect_refused(Errc::malformed, [](Parts& p) { p.items = 13; });

@@ -146,10 +146,10 @@ TEST_F(OriginTest, ABusyAgentReportsItsDisk) {
   start_linked();
   ASSERT_TRUE(step(StorageUsed{.bytes = 4096, .disk_free = 1 << 20, .written = 77}).ok());
   std::size_t said = 0;
-  for (Seq seq = 2; seq < 120; ++seq) {
+  for (Seq seq = 2; seq < 480; ++seq) {
     store_entry();
     acknowledge(gateway_, own(), seq);
-    pass(10s);
+    pass(2500ms);  // a slower trickle reports only once an hour
     for (const Vector& vector : sent<Vector>()) {
       ++said;
       EXPECT_TRUE(vector.storage.has_value());
