@@ -11,6 +11,8 @@ library_packages=(
 build_packages=(
   g++ cmake ninja-build ccache pkg-config git ca-certificates esbuild "${library_packages[@]}"
 )
+# Needed by the presets of ./quickstart and ./check in addition.
+quick_packages=(clang mold)
 # Needed by ./package in addition.
 deb_packages=(dpkg-dev file)
 # Needed to run a fleet on this machine.
