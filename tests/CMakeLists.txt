@@ -15,14 +15,20 @@ if(DUNLIN_PRECOMPILE)
   target_link_libraries(precompiled_tests PRIVATE GTest::gmock)
 endif()
 
+file(STRINGS slow.txt slow_tests REGEX "^[^#]")
+list(JOIN slow_tests ":" slow_tests)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS slow.txt)
+
 # dunlin_tests(NAME DEPS ...): builds one test program from all *_test.cc below this folder. CTest
 # starts a process for each test. PROCESSES sets a fixed number of processes instead, because
-# thousands of starts take longer than the tests.
+# thousands of starts take longer than the tests. The tests of slow.txt get the label `slow` instead.
 function(dunlin_tests name)
   cmake_parse_arguments(arg "" "PROCESSES" "DEPS;LABELS" ${ARGN})
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_test.cc)
   if(DUNLIN_SANITIZE STREQUAL "thread")  # the other folders have no threads
     list(FILTER sources INCLUDE REGEX "/(agent|api|daemon|feature|http|node|service|telemetry|transport)/")
+  elseif(CMAKE_CROSSCOMPILING)  # these folders depend on word size, floating point or system calls
+    list(FILTER sources INCLUDE REGEX "/unit/common/(base|codec|formats|inputs|log|query|security|storage)/|/(change|envelope)_test")
   endif()
   if(NOT sources)
     return()
@@ -32,13 +38,15 @@ function(dunlin_tests name)
   target_compile_options(${name} PRIVATE -O0)
   dunlin_use_precompiled(tests ${name})
   target_compile_definitions(${name} PRIVATE DUNLIN_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
+  set(discover ${name} DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60 NO_PRETTY_VALUES)
+  gtest_discover_tests(${discover} TEST_FILTER ${slow_tests} PROPERTIES LABELS slow TIMEOUT 900)
   if(NOT arg_PROCESSES)
-    gtest_discover_tests(${name} DISCOVERY_MODE PRE_TEST PROPERTIES LABELS ${arg_LABELS} TIMEOUT 300)
+    gtest_discover_tests(${discover} TEST_FILTER -${slow_tests} PROPERTIES LABELS ${arg_LABELS} TIMEOUT 300)
     return()
   endif()
   math(EXPR last "${arg_PROCESSES} - 1")
   foreach(part RANGE ${last})
-    add_test(NAME ${name}.${part} COMMAND ${name})
+    add_test(NAME ${name}.${part} COMMAND ${name} --gtest_filter=-${slow_tests})
     set_tests_properties(${name}.${part} PROPERTIES LABELS "${arg_LABELS}" TIMEOUT 1200
       ENVIRONMENT "GTEST_TOTAL_SHARDS=${arg_PROCESSES};GTEST_SHARD_INDEX=${part}")
   endforeach()

@@ -14,7 +14,7 @@ jobs:
   check:
     name: ${{ matrix.command }} on ${{ matrix.debian }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 80
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
@@ -26,24 +26,16 @@ jobs:
       # Tests mount file systems, make loop devices and namespaces, and boot systemd. Overlays
       # need a /tmp that is no overlay itself.
       options: --privileged --init --volume /dev:/dev --tmpfs /tmp:exec
-    env:
-      CCACHE_DIR: /var/cache/ccache
-      CCACHE_MAXSIZE: 2G
     steps:
       - name: Install what a checkout needs
-        run: apt-get update -q && apt-get install -q -y --no-install-recommends ca-certificates git zstd
+        run: apt-get update -q && apt-get install -q -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
-      - uses: actions/cache@v4
-        with:
-          path: /var/cache/ccache
-          key: ccache-${{ matrix.debian }}-${{ github.sha }}
-          restore-keys: ccache-${{ matrix.debian }}-
       - run: ${{ matrix.command }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
           name: logs-${{ matrix.debian }}
-          path: build/check/*.log
+          path: build/logs/*.log

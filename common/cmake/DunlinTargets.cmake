@@ -9,7 +9,7 @@ set(CMAKE_CXX_FLAGS_RELEASE "-O2 -DNDEBUG")
 include(GNUInstallDirs)
 
 # Compiles all sources of a library as one. Most of the time goes into headers and their templates,
-# so a clean build takes a quarter of the time. The preset `dev` compiles each file alone, which is
+# so a clean build takes a quarter of the time. The preset `edit` compiles smaller groups, which is
 # faster after a small change.
 option(CMAKE_UNITY_BUILD "Compile several sources as one" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 0 CACHE STRING "How many sources to compile as one; 0 is all")

@@ -182,7 +182,6 @@ TEST_P(Update, TheWatchdogEndsABootThatHangs) {
   EXPECT_EQ(on_console("end Kernel panic"), 1U);
 }
 
-// Each of the three classes takes a third of the 50 cuts.
 TEST_P(Update, PowerCutsLoseNeitherTheDeviceNorAReading) {
   const char* chosen = std::getenv("DUNLIN_SEED");
   const std::uint64_t seed = chosen == nullptr ? 20261225 : std::strtoull(chosen, nullptr, 10);

@@ -24,7 +24,7 @@ import requests
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
-BIN = pathlib.Path(os.environ.get("DUNLIN_BIN", ROOT / "build/release/bin")).resolve()
+BIN = pathlib.Path(os.environ.get("DUNLIN_BIN", ROOT / "build/check/bin")).resolve()
 NODE_FOLDER = ROOT / "build/influxdb"
 JUNE = 1_780_272_000  # 2026-06-01T00:00:00Z
 os.environ["NO_PROXY"] = os.environ["no_proxy"] = "127.0.0.1"

@@ -20,7 +20,7 @@ import unittest
 import urllib.parse
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-BIN = pathlib.Path(os.environ.get("DUNLIN_BIN", ROOT / "build/release/bin")).resolve()
+BIN = pathlib.Path(os.environ.get("DUNLIN_BIN", ROOT / "build/check/bin")).resolve()
 SEED = int(os.environ.get("DUNLIN_SEED", 1))
 QUERIES = int(os.environ.get("DUNLIN_QUERIES", 12_000))
 SECOND = 10**9

@@ -34,5 +34,5 @@ dunlin_program(dunlin-sim
   DEPS dunlin_scenarios dunlin_scale dunlin_simulation)
 
 dunlin_tests(simulation_tests
-  LABELS simulation PROCESSES 8
+  LABELS simulation
   DEPS dunlin_scenarios dunlin_scale dunlin_simulation dunlin::gateway_manage dunlin::daemon)

@@ -9,7 +9,7 @@
 namespace dunlin::simulation {
 
 // Runs a scenario for the seeds 1 to `count`, and for seeds that once exposed a bug.
-// DUNLIN_SEED=<n> runs only that seed, and DUNLIN_SEEDS=<count> runs more. Stops at the first
+// DUNLIN_SEED=<n> runs only that seed, and DUNLIN_SEEDS=<count> sets the count. Stops at the first
 // failure and prints how to reproduce it.
 template <typename Scenario>
 void for_seeds(std::uint64_t count, Scenario scenario, std::vector<std::uint64_t> known = {}) {
