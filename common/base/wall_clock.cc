@@ -6,9 +6,14 @@
 
 #include <time.h>
 
+#include <atomic>
 #include <cstdio>
 
 namespace dunlin {
+
+namespace {
+std::atomic<Instant (*)()> replacement = nullptr;
+}  // namespace
 
 static_assert(sizeof(timespec::tv_sec) == 8);
 
@@ -18,7 +23,12 @@ UtcMicros utc_now() {
   return UtcMicros{now.tv_sec} * 1'000'000 + now.tv_nsec / 1000;
 }
 
+void replace_steady_clock(Instant (*clock)()) {
+  replacement = clock;
+}
+
 Instant steady_now() {
+  if (const auto clock = replacement.load()) return clock();
   const auto since = std::chrono::steady_clock::now().time_since_epoch();
   return Instant(std::chrono::duration_cast<Duration>(since));
 }

@@ -12,6 +12,8 @@ UtcMicros utc_now();
 
 // Returns the monotonic time, for Moment::mono. The replication core must not call this function.
 Instant steady_now();
+// For tests: makes steady_now() call `clock` on all threads. Null restores the system's clock.
+void replace_steady_clock(Instant (*clock)());
 
 // Formats a time as "2026-11-22T09:30:00.250Z".
 std::string utc_text(UtcMicros time);

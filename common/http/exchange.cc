@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/local_user.h"
+#include "common/base/wall_clock.h"
 
 namespace dunlin::http {
 
@@ -75,7 +76,7 @@ Exchange::Exchange(FileDescriptor fd, std::string address, const ServerOptions& 
 
 void Exchange::enter(Phase phase, milliseconds timeout) {
   phase_ = phase;
-  since_ = Clock::now();
+  since_ = steady_now();
   deadline_ = since_ + timeout;
 }
 
@@ -101,7 +102,7 @@ std::size_t Exchange::held() const {
 
 Exchange::Next Exchange::advance() {
   while (true) {
-    if (Clock::now() >= deadline_) return on_timeout();
+    if (steady_now() >= deadline_) return on_timeout();
     std::optional<Next> next;
     switch (phase_) {
       case Phase::handshake:
@@ -319,7 +320,7 @@ Exchange::Next Exchange::await_part() {
 }
 
 void Exchange::continue_stream() {
-  const bool idle = Clock::now() >= deadline_;
+  const bool idle = steady_now() >= deadline_;
   awake_ = false;
   if (options_.guard && options_.guard(reader_.request())) return say_farewell();
   std::optional<std::string> part = more_(idle);

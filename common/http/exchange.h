@@ -3,6 +3,7 @@
 #include <chrono>
 #include <string>
 
+#include "common/base/time.h"
 #include "common/http/connection.h"
 #include "common/http/deferred.h"
 #include "common/http/request_reader.h"
@@ -16,8 +17,6 @@ namespace dunlin::http {
 // thread at a time.
 class Exchange {
  public:
-  using Clock = std::chrono::steady_clock;
-
   enum class Next {
     client,   // call advance() when poll() reports events(), or at deadline()
     handler,  // call handle() on a thread that may block, then advance()
@@ -48,8 +47,8 @@ class Exchange {
 
   int fd() const { return connection_.fd(); }
   short events() const { return connection_.events(); }
-  Clock::time_point deadline() const { return deadline_; }
-  Clock::time_point since() const { return since_; }  // start of the current phase
+  Instant deadline() const { return deadline_; }
+  Instant since() const { return since_; }  // start of the current phase
   const std::string& address() const { return address_; }
   // Returns the number of bytes buffered for the current request and response.
   std::size_t held() const;
@@ -86,7 +85,7 @@ class Exchange {
   const std::string address_;  // the client's IP address, from address_of_peer()
   Bytes certificate_;          // the client's certificate as DER; empty if it has none
   Phase phase_ = Phase::request;
-  Clock::time_point since_, deadline_;
+  Instant since_, deadline_;
   std::string input_;  // unparsed input
   RequestReader reader_;
   bool begun_ = false;                 // the first byte of the request has arrived

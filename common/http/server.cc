@@ -31,8 +31,6 @@ namespace dunlin::http {
 
 namespace {
 
-using Clock = Exchange::Clock;
-
 constexpr std::size_t kClientsMax = 128;
 // Limits the total bytes of requests and responses in memory. A single one may exceed the limit.
 constexpr std::size_t kHeldBytesMax = 16 << 20;
@@ -152,27 +150,27 @@ struct Server::Impl {
   void wait() {
     std::vector<pollfd> events{{wake.get(), POLLIN, 0}};
     std::vector<Client*> waited;
-    Clock::time_point until = Clock::time_point::max();
+    Instant until = Instant::max();
     for (Client& each : clients) {
       if (each.next != Exchange::Next::client) continue;
       events.push_back({each.exchange.fd(), each.exchange.events(), 0});
       waited.push_back(&each);
       until = std::min(until, each.exchange.deadline());
     }
-    if (Clock::now() >= accept_again) {
+    if (steady_now() >= accept_again) {
       events.push_back({listener.get(), POLLIN, 0});
     } else {
       until = std::min(until, accept_again);
     }
     int timeout = -1;
-    if (until != Clock::time_point::max()) {
-      const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - Clock::now());
+    if (until != Instant::max()) {
+      const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - steady_now());
       timeout = static_cast<int>(std::clamp<std::int64_t>(left.count(), 0, 3'600'000));
     }
     if (::poll(events.data(), events.size(), timeout) < 0) return;  // interrupted by a signal
     eventfd_t woken = 0;
     (void)::eventfd_read(wake.get(), &woken);
-    const auto now = Clock::now();
+    const auto now = steady_now();
     for (std::size_t n = 0; n < waited.size(); ++n) {
       if (events[n + 1].revents != 0 || waited[n]->exchange.deadline() <= now) advance(*waited[n]);
     }
@@ -192,7 +190,7 @@ struct Server::Impl {
       if (errno == EINTR || errno == ECONNABORTED) continue;
       const std::string why = std::strerror(errno);
       if (failures.pass("accept", steady_now())) log::error("http_accept_failed", {{"error", why}});
-      accept_again = Clock::now() + kPauseOfAccepting;
+      accept_again = steady_now() + kPauseOfAccepting;
       return;
     }
   }
@@ -244,7 +242,7 @@ struct Server::Impl {
   // Only the thread that polls the sockets uses this list. It leaves a client alone while another
   // thread runs that client's handler.
   std::list<Client> clients;
-  Clock::time_point accept_again{};
+  Instant accept_again{};
   RateLimit failures;
   std::mutex mutex;
   std::vector<Client*> handled;

@@ -12,6 +12,7 @@
 
 #include "common/base/data_files.h"
 #include "common/base/text.h"
+#include "common/base/wall_clock.h"
 #include "common/log/summary_stream.h"
 #include "common/query/latest_table.h"
 #include "common/query/samples_table.h"
@@ -223,10 +224,8 @@ std::size_t append_value(std::vector<Value>& row, sqlite3_value* value) {
 }  // namespace
 
 struct Reader::Impl {
-  using Clock = std::chrono::steady_clock;
-
   Access access;
-  Clock::time_point began{};  // when the current statement began
+  Instant began{};  // when the current statement began
   std::chrono::nanoseconds used_before{}, time_max{};
   bool timed_out = false;
   std::stop_token stop;
@@ -285,7 +284,7 @@ struct Reader::Impl {
 
 // Returns whether the query must end. Tests wall time first, since CPU time needs a syscall.
 bool Reader::Impl::expired() {
-  const auto passed = Clock::now() - began;
+  const auto passed = steady_now() - began;
   timed_out = passed >= time_max &&
               (passed >= kWaitShare * time_max || processor_time() - used_before >= time_max);
   return timed_out || stop.stop_requested();
@@ -488,7 +487,7 @@ Result<void> Reader::Impl::collect(sqlite3_stmt* stmt, const QueryLimits& limits
         cells[static_cast<std::size_t>(i)] = view_of_cell(sqlite3_column_value(stmt, i));
       DUNLIN_ASSIGN(const bool delivered, sink->add(cells));
       if (!delivered) continue;
-      began = Clock::now();
+      began = steady_now();
       used_before = processor_time();
     }
   }
@@ -545,7 +544,7 @@ void Reader::Impl::start_clock(const QueryLimits& limits) {
   context.failure.reset();
   context.cut = false;
   timed_out = false;
-  began = Clock::now();
+  began = steady_now();
   used_before = processor_time();
   time_max = limits.time_max;
 }
@@ -692,7 +691,7 @@ Result<void> Reader::scan(std::chrono::milliseconds time_max,
 }
 
 void Reader::restart_clock() {
-  impl_->began = Impl::Clock::now();
+  impl_->began = steady_now();
   impl_->used_before = processor_time();
 }
 

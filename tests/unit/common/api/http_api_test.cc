@@ -14,6 +14,7 @@
 #include "tests/support/eventually.h"
 #include "tests/support/fake_node.h"
 #include "tests/support/http_client.h"
+#include "tests/support/manual_clock.h"
 #include "tests/support/served.h"
 #include "tests/support/temp_dir.h"
 
@@ -297,6 +298,7 @@ TEST_F(HttpApiTest, DeepNestingDoesNoHarm) {
 }
 
 TEST_F(HttpApiTest, AnEndlessQueryHoldsUpNothingAndTimesOut) {
+  test::ManualClock clock;
   auto endless = std::async(std::launch::async, [&] {
     return ask(
         "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n");
@@ -309,6 +311,10 @@ TEST_F(HttpApiTest, AnEndlessQueryHoldsUpNothingAndTimesOut) {
   const std::string page = test::http_get(port(), "/metrics")->body;
   EXPECT_NE(page.find("dunlin_readings_unlisted{reason=\"unknown\"} 1\n"), std::string::npos);
   EXPECT_EQ(ask("SELECT 1"), "200");
+  EXPECT_TRUE(test::eventually([&] {
+    clock.advance(std::chrono::seconds(1));
+    return endless.wait_for(Duration(0)) == std::future_status::ready;
+  }));
   EXPECT_EQ(endless.get(), "503 timeout");
 }
 

@@ -14,6 +14,7 @@
 #include "tests/support/eventually.h"
 #include "tests/support/fake_node.h"
 #include "tests/support/http_client.h"
+#include "tests/support/manual_clock.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::api {
@@ -186,12 +187,12 @@ TEST_F(QueryStreams, AClientMayShutDownItsOutput) {
 }
 
 TEST_F(QueryStreams, EachPartRestartsTheTimeLimitButTheWholeResultHasOneToo) {
+  test::ManualClock clock;
   query::Reader reader = query::Reader::open(path_).value();
   const std::string endless = std::string(kNumbers) + "SELECT hex(zeroblob(40000)) FROM n";
   int parts = 0;
   query::RowWriter slow(query::RowWriter::Format::csv, [&](const std::string&) -> Result<void> {
-    // The length of this wait is what the test is about: it exceeds the query's whole time limit.
-    if (++parts == 1) std::this_thread::sleep_for(milliseconds(1100));
+    if (++parts == 1) clock.advance(milliseconds(1100));  // more than the whole time limit
     return parts < 30 ? Result<void>() : Error{Errc::io, "enough"};
   });
   EXPECT_EQ(reader.stream_rows(endless, {}, slow, milliseconds(500)).error().code, Errc::io);

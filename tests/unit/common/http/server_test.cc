@@ -1,4 +1,5 @@
 #include "common/http/server.h"
+#include "tests/support/manual_clock.h"
 
 #include <arpa/inet.h>
 #include <gtest/gtest.h>
@@ -388,6 +389,7 @@ TEST_F(HttpServer, AnUnexpectedBodyIsNotReadAsTheNextRequest) {
 }
 
 TEST_F(HttpServer, SlowClientsDoNotHoldUpOthers) {
+  test::ManualClock clock;
   start({.threads = 2, .head_timeout = milliseconds(300), .idle_timeout = milliseconds(300)});
   std::vector<std::unique_ptr<Client>> slow;
   for (int i = 0; i < 3; ++i) {
@@ -396,6 +398,7 @@ TEST_F(HttpServer, SlowClientsDoNotHoldUpOthers) {
     slow.push_back(std::make_unique<Client>(port_));  // this client sends nothing at all
   }
   EXPECT_EQ(status_of(get("/hello/x")), 200);
+  clock.advance(seconds(1));
   for (const auto& client : slow) EXPECT_TRUE(client->is_closed());
 }
 
@@ -403,10 +406,11 @@ TEST_F(HttpServer, AByteNowAndThenDoesNotExtendTheDeadline) {
   start({.threads = 1, .head_timeout = milliseconds(200)});
   const auto slow = clients(1, "GET /hello/x HTTP/1.1\r\nX: ");
   const Trickle trickle(slow);
-  EXPECT_EQ(status_of(get("/hello/x")), 200) << "the only thread came free";
+  EXPECT_TRUE(slow.front()->is_closed());
 }
 
 TEST_F(HttpServer, ManyTricklingClientsDoNotBlockOthers) {
+  test::ManualClock clock;
   start({.threads = 2, .head_timeout = milliseconds(100), .idle_timeout = milliseconds(100)});
   const auto slow = clients(12, "GET /hello/x HTTP/1.1\r\nX: ");
   const Trickle trickle(slow);
@@ -414,6 +418,7 @@ TEST_F(HttpServer, ManyTricklingClientsDoNotBlockOthers) {
 }
 
 TEST_F(HttpServer, ASlowBodyHoldsNobodyUp) {
+  test::ManualClock clock;
   start({.threads = 1, .body_timeout = milliseconds(200)});
   const auto slow = clients(3, post("Content-Length: 100000\r\n", "x"));
   const Trickle trickle(slow);
@@ -421,6 +426,7 @@ TEST_F(HttpServer, ASlowBodyHoldsNobodyUp) {
 }
 
 TEST_F(HttpServer, AClientThatDoesNotReadBlocksNobody) {
+  test::ManualClock clock;
   start({.threads = 1, .write_timeout = milliseconds(200)});
   const auto deaf = clients(3, "GET /large HTTP/1.1\r\nHost: h\r\n\r\n");
   EXPECT_EQ(status_of(get("/hello/x")), 200);

@@ -18,6 +18,7 @@
 #include "common/http/server.h"
 #include "common/security/certificate.h"
 #include "tests/support/eventually.h"
+#include "tests/support/manual_clock.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::http {
@@ -164,6 +165,7 @@ TEST_F(TlsTest, ShowsANewCertificateWithoutARestart) {
 }
 
 TEST_F(TlsTest, AClientWithoutAHandshakeBlocksNobody) {
+  test::ManualClock clock;
   server_->stop();
   start({.threads = 1, .handshake_timeout = milliseconds(300)});
   httplib::Client plain("localhost", port_);
@@ -174,6 +176,7 @@ TEST_F(TlsTest, AClientWithoutAHandshakeBlocksNobody) {
   auto patient = client();
   patient->set_connection_timeout(10);
   EXPECT_TRUE(patient->Get("/who"));
+  clock.advance(milliseconds(300));
   for (const int fd : sockets) {
     char byte = 0;
     EXPECT_EQ(::recv(fd, &byte, 1, 0), 0);
@@ -189,6 +192,7 @@ TEST_F(TlsTest, WaitsForTheHandshakeOfASlowLink) {
 }
 
 TEST_F(TlsTest, AByteOfAHandshakeNowAndThenHoldsNobodyUp) {
+  test::ManualClock clock;
   server_->stop();
   start({.threads = 2, .handshake_timeout = milliseconds(100)});
   std::vector<int> sockets;
@@ -209,14 +213,14 @@ TEST_F(TlsTest, AByteOfAHandshakeNowAndThenHoldsNobodyUp) {
   auto patient = client();
   patient->set_connection_timeout(20);
   patient->set_read_timeout(20);
-  // On a busy machine, its own handshake may miss the short deadline, too.
-  EXPECT_TRUE(test::eventually([&] { return static_cast<bool>(patient->Get("/who")); }));
+  EXPECT_TRUE(patient->Get("/who"));
   done = true;
   feeder.join();
   for (const int fd : sockets) ::close(fd);
 }
 
 TEST_F(TlsTest, ASlowBodyHoldsNobodyUp) {
+  test::ManualClock clock;
   server_->stop();
   start({.threads = 1, .body_timeout = milliseconds(200)});
   const Files device = make(authority_, "device", {});

@@ -418,7 +418,10 @@ TEST_F(DiskTest, RetiresSegmentsByTimeSinceArrival) {
   const SegmentRecord old = other.samples(4);
   // Retention does not delete this node's readings until a gateway has acknowledged them.
   ASSERT_TRUE(finished(write({maker_.samples(4), other.open(), old})).ok());
-  EXPECT_TRUE(eventually([&] { return !replies_.of<Retire>().empty(); }));
+  EXPECT_TRUE(eventually([&] {
+    disk_->submit(Read{++last_token_, other.log(), {1, 1}, 1});  // an idle disk checks seldom
+    return !replies_.of<Retire>().empty();
+  }));
   for (const Retire& retire : replies_.of<Retire>()) {
     EXPECT_EQ(retire.reason, Retire::Reason::age);
     ASSERT_EQ(retire.segments.size(), 1u);

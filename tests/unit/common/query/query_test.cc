@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "common/formats/format_table.h"
+#include "tests/support/manual_clock.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::query {
@@ -162,18 +163,19 @@ TEST_F(QueryTest, TimeIsLimited) {
   const std::string endless =
       "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n";
   EXPECT_EQ(code_of(reader.query(endless, {}, limits)), Errc::timeout);
+  const test::ManualClock clock;
   EXPECT_TRUE(reader.query("SELECT 1", {}, limits).ok());
 }
 
 // When a query waits for a slow consumer of its rows, half of the wait counts towards the query's
 // time limit.
 TEST_F(QueryTest, HalfOfAWaitCountsTowardsTheTimeLimit) {
+  test::ManualClock clock;
   constexpr auto kTimeMax = std::chrono::seconds(1);
   Reader reader = open();
   const auto export_with_waits = [&](int waits) {
     const auto take = [&](const Table&) -> Result<void> {
-      // Sleep to imitate a slow consumer; the length of this wait is what the test is about.
-      if (waits-- > 0) std::this_thread::sleep_for(kTimeMax);
+      if (waits-- > 0) clock.advance(kTimeMax);
       return {};
     };
     return reader.export_rows(

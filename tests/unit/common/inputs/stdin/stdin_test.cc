@@ -7,6 +7,7 @@
 #include "common/base/stop_event.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_sink.h"
+#include "tests/support/manual_clock.h"
 
 namespace dunlin::inputs {
 namespace {
@@ -125,10 +126,14 @@ TEST_F(LinesInputTest, ReadsCsvRows) {
 }
 
 TEST_F(LinesInputTest, AQuotedCellMayHaveLineBreaksButAStrayQuoteLosesOneRow) {
+  test::ManualClock clock;
   const InputFormat format = format_with("format = 'csv'");
   test::InputRun run(sink_, make_lines_input(format, out_.get(), "in"));
   send("1,\"a\n2,b\nc\"\n3,\"stray\n4,d\n");
-  ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 2; }));
+  ASSERT_TRUE(test::eventually([&] {
+    clock.advance(std::chrono::seconds(1));
+    return sink_.rows() == 2;
+  }));
   EXPECT_THAT(sink_.lines(), ElementsAre(testing::EndsWith("column_1=1 column_2='a\n2,b\nc'"),
                                          testing::EndsWith("column_1=4 column_2='d'")));
   EXPECT_EQ(sink_.reports().size(), 1u);
