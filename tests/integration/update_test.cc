@@ -52,7 +52,7 @@ class SideBySide : public ::testing::Test {
 mkdir -p "$0/dunlin/bin" && cd "$0/dunlin" && mkdir -p a/bin a/libexec a/lib/dunlin
 cp "$1/dunlin-agent" bin && ln -s a current && cp "$3" a/libexec/dunlin-agent
 cp "$2/dunlin-agent" "$2/dunlin-updater" "$2"/../lib/dunlin/*-http.so a/lib/dunlin
-echo "$0" >>a/lib/dunlin/dunlin-agent
+strip a/lib/dunlin/* && echo "$0" >>a/lib/dunlin/dunlin-agent
 cp "$1/start" a/bin/dunlin-updater && cp "$1/start" a/bin/dunlin-agent
 sed -i "1a $4 #" a/bin/dunlin-agent
 echo archive/test >a/target && "$2/dunlin-agent" version | cut -d' ' -f2 >a/version

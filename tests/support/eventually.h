@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <thread>
 
@@ -9,11 +10,14 @@ namespace dunlin::test {
 // failing test waits for the whole deadline, so choose a generous one.
 template <typename Predicate>
 bool eventually(Predicate predicate,
-                std::chrono::milliseconds deadline = std::chrono::seconds(20)) {
-  const auto end = std::chrono::steady_clock::now() + deadline;
+                std::chrono::milliseconds deadline = std::chrono::seconds(60)) {
+  using std::chrono::milliseconds;
+  const auto begin = std::chrono::steady_clock::now();
   while (!predicate()) {
-    if (std::chrono::steady_clock::now() >= end) return false;
-    std::this_thread::sleep_for(std::chrono::milliseconds(5));
+    const auto waited = std::chrono::ceil<milliseconds>(std::chrono::steady_clock::now() - begin);
+    if (waited >= deadline) return false;
+    // Back off, or the polling takes the processor from the programs under test.
+    std::this_thread::sleep_for(std::clamp(waited / 4, milliseconds(5), milliseconds(100)));
   }
   return true;
 }

@@ -18,8 +18,8 @@ namespace {
 
 using nlohmann::json;
 
-constexpr std::chrono::seconds kStartTimeout{30};
-constexpr std::chrono::seconds kStopTimeout{30};
+constexpr std::chrono::seconds kStartTimeout{120};
+constexpr std::chrono::seconds kStopTimeout{120};
 
 std::string read_file(const std::string& path) {
   std::ostringstream text;

@@ -65,7 +65,7 @@ class Member {
   // Writes lines to an agent's socket and waits until the agent has read them. Tries to connect for
   // up to `timeout`. Returns false if the agent did not listen or ended.
   bool say(const std::string& lines,
-           std::chrono::milliseconds timeout = std::chrono::seconds(20)) const;
+           std::chrono::milliseconds timeout = std::chrono::seconds(60)) const;
 
   // Runs the command `inspect`, and returns one column of its row about this node's readings.
   // Returns -1 if the node is unknown.

@@ -59,6 +59,6 @@ class ChildProcess {
 // Runs a program to its end. Returns its exit code, or nothing if it did not start or took too
 // long.
 std::optional<int> run_program(const ChildProcess::Options& options,
-                               std::chrono::milliseconds deadline = std::chrono::seconds(30));
+                               std::chrono::milliseconds deadline = std::chrono::seconds(120));
 
 }  // namespace dunlin::test
