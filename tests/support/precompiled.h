@@ -1,5 +1,6 @@
-// The precompiled header of the test programs (tests/CMakeLists.txt). No source includes it.
 #pragma once
+
+// The precompiled header of the test programs (tests/CMakeLists.txt). No source includes it.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

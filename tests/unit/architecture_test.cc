@@ -40,8 +40,8 @@ std::vector<Source> sources() {
       const std::string extension = entry.path().extension().string();
       if (extension != ".h" && extension != ".cc") continue;
       Source source{fs::relative(entry.path(), root).generic_string(), {}, {}};
-      if (source.path.starts_with("common/cmake/")) continue;  // lists of headers to precompile
       source.folder = folder_of(source.path);
+      if (source.folder == "common/cmake") continue;  // precompiled headers span the layers
       std::ifstream in(entry.path());
       for (std::string line; std::getline(in, line);) source.lines.push_back(line);
       all.push_back(std::move(source));
@@ -174,7 +174,8 @@ struct Ban {
 };
 
 const Ban kBans[] = {
-    {R"(\b(steady_clock|system_clock|high_resolution_clock|utc_clock|utc_now)\b)", "reads a clock"},
+    {R"(\b(steady_clock|system_clock|high_resolution_clock|utc_clock|utc_now|steady_now)\b)",
+     "reads a clock"},
     {R"(\b(gettimeofday|clock_gettime|localtime(_r)?|gmtime(_r)?)\b|(^|[^\w.>:])(std::)?time\s*\()",
      "reads a clock"},
     {R"(\bstd::j?thread\b|\bpthread_|\bthread_local\b|\bstd::async\b)", "has threads"},

@@ -1,5 +1,6 @@
-// The precompiled header of the CORE libraries (DunlinTargets.cmake). No source includes it.
 #pragma once
+
+// The precompiled header of the CORE libraries (DunlinTargets.cmake). No source includes it.
 
 #include <algorithm>
 #include <array>

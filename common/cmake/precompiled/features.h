@@ -1,5 +1,6 @@
-// The precompiled header of all code above the CORE libraries. No source includes it.
 #pragma once
+
+// The precompiled header of all code above the CORE libraries. No source includes it.
 
 #include <nlohmann/json.hpp>
 
