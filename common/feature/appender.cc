@@ -1,6 +1,7 @@
 #include "common/feature/appender.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <mutex>
 
 #include "common/base/openssl_sha256.h"
@@ -62,7 +63,7 @@ class OwnLog final : public Appender {
     const std::unique_lock turn(append_mutex_, deadline);
     if (!turn.owns_lock())
       return Error{Errc::backpressure, "the disk is behind; try again", "busy"};
-    if (options_.role == Role::gateway && !writable()) return no_room();
+    if (options_.role == Role::gateway && !has_room_now()) return no_room();
     if (on_readings_) on_readings_(posted.schema, posted.rows, posted.since_boot);
     const std::size_t count = posted.rows.size();
     if (posted.since_boot) {
@@ -83,7 +84,11 @@ class OwnLog final : public Appender {
     for (int tries = 1;; ++tries) {
       const Result<void> flushed = database_.flush(std::chrono::seconds(2));
       if (flushed.ok() || flushed.error().code != Errc::timeout) return flushed;
-      if (!writable()) return no_room();
+      if (!writable())
+        return Error{Errc::storage_full,
+                     "the disk is full or cannot be written; the readings wait in memory, and may "
+                     "still be stored",
+                     "outcome_unknown"};
       if (tries == kTries || stop_.stop_requested())
         return {Errc::timeout, "the readings are not on the disk yet, but may get there"};
     }
@@ -108,6 +113,16 @@ class OwnLog final : public Appender {
     return count;
   }
 
+  // An append cannot be taken back, and the disk's last measurement may be ten seconds old.
+  bool has_room_now() const {
+    constexpr std::uint64_t kMarginBytes = 256 << 20;  // more than the WAL may still take
+    if (!writable()) return false;
+    std::error_code unknown;
+    const std::uint64_t free = std::filesystem::space(database_.path(), unknown).available;
+    if (!unknown && free > options_.disk_free_min + kMarginBytes) return true;
+    const auto nothing = [](storage::LogStore&) { return Result<void>(); };
+    return database_.node().disk().use_store(nothing, /*grows=*/true).ok();
+  }
   bool writable() const { return database_.node().disk_state().writable; }
   static Error no_room() {
     return {Errc::storage_full, "the disk is full up to min_free_bytes, or cannot be written"};

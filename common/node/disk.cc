@@ -132,8 +132,11 @@ Result<void> Disk::use_store(const Task& task, bool grows) {
     check_place();
     if (grows && options_.free_min > 0) {
       DUNLIN_ASSIGN(const bool room, has_room());
-      if (!room)
+      if (!room) {
+        const std::lock_guard lock(mutex_);
+        state_.writable = false;
         return {Errc::storage_full, "the disk has less free space than storage.min_free_bytes"};
+      }
     }
     const Result<void> done = task(*store_);
     if (!done.ok() && (done.error().code == Errc::io || done.error().code == Errc::corrupt))

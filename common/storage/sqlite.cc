@@ -42,6 +42,7 @@ Error sqlite_error(sqlite3* db, std::string_view what) {
   context += ": ";
   context += db == nullptr ? "out of memory" : sqlite3_errmsg(db);
   if (errc == Errc::io) context += " (SQLite code " + std::to_string(code) + ")";
+  if (code == SQLITE_IOERR_SHMSIZE) context += "; the disk seems to be full";
   return {errc, std::move(context)};
 }
 

@@ -145,8 +145,9 @@ TEST(Write, AFullDiskIsAServerErrorUntilThereIsRoom) {
   EXPECT_EQ(status, 507);
   EXPECT_EQ(gateway.get("/health").status, 503);
   disk.empty();
+  // These points differ from the refused ones, which must not appear.
   EXPECT_TRUE(
-      eventually([&] { return post(gateway, kSeconds, points(stored, 1000)).status == 204; },
+      eventually([&] { return post(gateway, kSeconds, points(stored + 1000, 1000)).status == 204; },
                  std::chrono::seconds(60)));
   EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM cpu"), stored + 1000);
 }
