@@ -290,8 +290,9 @@ class ImportTarget {
   std::string state() const {
     const Result<nlohmann::json> corrections = node_->ask("/v1/corrections");
     const bool some = corrections.ok() && !corrections->at("rows").empty();
-    return node_id_ + (some ? corrections->at("rows").dump() : "");
+    return some ? corrections->at("rows").dump() : "";
   }
+  const std::string& node_id() const { return node_id_; }
   bool skips_known() const { return !force_; }
 
   Result<nlohmann::json> post(const std::string& parameters, std::string body, const char* type) {
@@ -404,7 +405,8 @@ Result<Destination> destination_of(const NodeArguments& args, ImportTarget& targ
   return Destination{
       .post = [&target](const std::string& database,
                         const std::string& body) { return post_lines(target, database, body); },
-      .node_id = target.state(),
+      .node_id = target.node_id(),
+      .corrections = target.state(),
       .journal = state.starts_with('/') ? state + "/dunlin/imported"
                  : home.empty()         ? ""
                                         : home + "/.local/state/dunlin/imported",
@@ -462,9 +464,9 @@ Result<void> import_line_file(const NodeArguments& args, InputFile& file, FileFo
   const auto draw = [&](std::optional<double> fraction, std::uint64_t values) {
     bar->draw(fraction, count_of(values, "value"));
   };
-  const Result<void> done =
-      import_lines(file, {format, options.database, given.default_policy, given.precision, draw},
-                   std::move(destination), report);
+  const Result<void> done = import_lines(
+      file, {format, options.database, given.default_policy, given.precision, draw, given.force},
+      std::move(destination), report);
   bar.reset();
   if (!done.ok() && done.error().code == Errc::invalid_argument && report.databases.empty())
     return done;

@@ -1,6 +1,7 @@
 #include "cli/import/import_lines.h"
 
 #include <algorithm>
+#include <fstream>
 #include <nlohmann/json.hpp>
 
 #include "cli/import/annotated_csv.h"
@@ -74,6 +75,7 @@ class LineImport {
       : file_(file),
         options_(options),
         report_(report),
+        destination_(destination),
         uploader_(std::move(destination), report.counts),
         joiner_(options.format == FileFormat::annotated_csv ? FieldJoiner::Order::any
                                                             : FieldJoiner::Order::by_series,
@@ -170,7 +172,9 @@ class LineImport {
 
   // Returns the tag `_db` for the points of a retention policy. Fails if another policy has that
   // tag.
-  Result<std::string> target_of(const std::string& database, std::string policy) {
+  Result<std::string> target_of(std::string database, std::string policy) {
+    if (database.empty() && !policy.empty())
+      database = options_.database.substr(0, options_.database.find('/'));
     if (database.empty()) return database_name(options_.database);
     if (policy.empty()) policy = "autogen";
     const bool is_default = policy == options_.default_policy;
@@ -254,9 +258,35 @@ class LineImport {
                 values);
   }
 
+  // Notes beside the journal which retention policy goes into `target`. Fails if an earlier import
+  // has sent another one there.
+  Result<void> record_policy(const std::string& target) const {
+    const auto source = sources_.find(target);
+    if (destination_.journal.empty() || source == sources_.end()) return {};
+    const std::string path = destination_.journal + "-policies";
+    const std::string key = destination_.node_id + "\t" + target + "\t";
+    const std::string policy = source->second.substr(source->second.find('/') + 1);
+    std::string earlier;
+    std::ifstream file(path);
+    for (std::string line; std::getline(file, line);) {
+      if (line.starts_with(key)) earlier = line.substr(key.size());
+    }
+    if (earlier == policy) return {};
+    if (!earlier.empty() && !options_.force)
+      return {Errc::invalid_argument, "an earlier import has stored the retention policy " +
+                                          earlier + " as " + target + ", so " + policy +
+                                          " would be merged with it. Choose another --database, or "
+                                          "delete those points and add --force"};
+    std::ofstream(path, std::ios::app) << key << policy << '\n';
+    return {};
+  }
+
   Result<void> send(const Uploader::Line& line, std::size_t values) {
-    if (found_ == nullptr || found_->first != line.database)
-      found_ = &*report_.databases.try_emplace(std::string(line.database)).first;
+    if (found_ == nullptr || found_->first != line.database) {
+      const std::string target(line.database);
+      if (!report_.databases.contains(target)) DUNLIN_TRY(record_policy(target));
+      found_ = &*report_.databases.try_emplace(target).first;
+    }
     found_->second.readings += 1;
     found_->second.values += values;
     return uploader_.add(line);
@@ -282,6 +312,7 @@ class LineImport {
                                        : options_.precision == "ms" ? 1'000'000
                                        : options_.precision == "us" ? 1000
                                                                     : 1;
+  const Destination destination_;
   Uploader uploader_;
   FieldJoiner joiner_;
   AnnotatedCsv csv_;

@@ -24,7 +24,7 @@ void LineCounts::name_error(std::uint64_t line, const std::string& why) {
 Uploader::Uploader(Destination destination, LineCounts& counts)
     : destination_(std::move(destination)),
       counts_(counts),
-      chain_(sha256(as_bytes(destination_.node_id))) {
+      chain_(sha256(as_bytes(destination_.node_id + destination_.corrections))) {
   use_openssl_sha256();
   if (!destination_.journal.empty()) open_journal();
 }

@@ -32,7 +32,8 @@ struct Destination {
   // `stored`, `refused` and `errors`, where 0 is an unknown line. Calls come from another thread,
   // one at a time.
   std::function<Result<LineCounts>(const std::string& database, const std::string& body)> post;
-  std::string node_id = {};  // the journal lists the batches for each such text
+  // The journal lists the batches for each node and each state of its corrections.
+  std::string node_id = {}, corrections = {};
   // The file that lists the batches which nodes have confirmed; "" for none.
   std::string journal = {};
   bool again = false;  // also send the batches that the journal lists

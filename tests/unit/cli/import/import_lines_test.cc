@@ -113,6 +113,18 @@ TEST_F(ImportLines, NeverMergesTwoRetentionPolicies) {
               refused);
 }
 
+TEST_F(ImportLines, NeverMergesAPolicyWithThatOfAnEarlierImport) {
+  destination_.journal = folder_.file("state/imported");
+  const auto import = [&](const std::string& policy, bool force = false) {
+    return sent("# DML\n# CONTEXT-RETENTION-POLICY:" + policy + "\nm v=\"" + policy + "\" 5\n",
+                {.database = "d", .default_policy = policy, .precision = "ns", .force = force});
+  };
+  EXPECT_EQ(import("raw"), "[d]\nm v=\"raw\" 5\n");
+  EXPECT_THAT(import("sums"), testing::StartsWith("an earlier import has stored"));
+  EXPECT_EQ(import("raw"), "");
+  EXPECT_EQ(import("sums", true), "[d]\nm v=\"sums\" 5\n");
+}
+
 TEST_F(ImportLines, PassesPlainReadingsOnAndNamesBadLines) {
   const std::string text =
       "m a=1 5\r\nm b=2 5\nm a=1\nm a=NaN 6\nm,t a=1 6\nm a=\"open 6\nm a=1 x\nm\n" +
