@@ -99,7 +99,10 @@ SqlResult node_rows(const json& report) {
     const UtcMicros seen = node.at("last_seen_us");
     table.rows.push_back(
         {at("name"), at("role"), at("cell"), node.at("revoked") == true ? "revoked" : at("state"),
-         seen == 0 ? "" : since(seen, utc_now()) + " ago", at("lag_entries"),
+         seen == 0 ? "" : since(seen, utc_now()) + " ago",
+         // Nobody knows how many entries an absent node has.
+         node.at("lag_entries") == 0 && node.at("staleness_seconds") >= 1 ? SqlValue("unknown")
+                                                                          : at("lag_entries"),
          link_megabytes(node, "used_bytes"), link_megabytes(node, "forecast_bytes"),
          link_megabytes(node, "budget_bytes"), version_of(node), at("node")});
   }
@@ -115,11 +118,12 @@ void keep_nodes(const std::string& word, json::array_t& nodes) {
 }
 
 SqlResult lag_rows(const json& report) {
-  SqlResult table{{"cell", "nodes", "most_missing", "longest_wait"}, {}};
+  SqlResult table{{"cell", "nodes", "most_missing", "lag", "staleness"}, {}};
   for (const json& cell : report.at("cells")) {
     const auto at = [&](const char* key) { return value_from(cell.at(key)); };
-    table.rows.push_back(
-        {at("cell"), at("nodes"), at("lag_entries_max"), age_text(cell.at("lag_seconds_max"))});
+    table.rows.push_back({at("cell"), at("nodes"), at("lag_entries_max"),
+                          age_text(cell.at("lag_seconds_max")),
+                          age_text(cell.at("staleness_seconds_max"))});
   }
   return table;
 }

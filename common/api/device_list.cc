@@ -49,7 +49,7 @@ http::Response list_devices(const feature::Context& context, const http::Request
   const node::NodeReport report = in_service(context.node().report(), context.log_path());
   SqlResult out{{"node", "name", "cell", "class", "role", "state", "managed", "version",
                  "last_seen_us", "lag_entries", "lag_seconds", "log_bytes", "free_bytes",
-                 "link_bytes", "link_forecast_bytes", "link_budget_bytes"},
+                 "link_bytes", "link_forecast_bytes", "link_budget_bytes", "staleness_seconds"},
                 {}};
   for (const NodeStatus& node : report.nodes) {
     if (node.authority || node.node != only->value_or(node.node)) continue;
@@ -66,7 +66,8 @@ http::Response list_devices(const feature::Context& context, const http::Request
          std::int64_t{lag.age / std::chrono::seconds(1)},
          node.storage ? sql_count(node.storage->log_bytes) : SqlValue(),
          node.storage ? sql_count(node.storage->free_bytes) : SqlValue(), known(link.used_bytes),
-         known(link.forecast_bytes), known(link.budget_bytes)});
+         known(link.forecast_bytes), known(link.budget_bytes),
+         std::int64_t{lag.staleness / std::chrono::seconds(1)}});
   }
   return {.body = query::format_json(out) + "\n"};
 }

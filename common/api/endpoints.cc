@@ -110,7 +110,8 @@ http::Response nodes(NodeReport report, const OneNode& only, const std::string& 
          {"failing_inputs", node.inputs.failing},
          {"streams", std::move(streams)},
          {"lag_entries", lag.entries},
-         {"lag_seconds", to_seconds(lag.age)}});
+         {"lag_seconds", to_seconds(lag.age)},
+         {"staleness_seconds", to_seconds(lag.staleness)}});
   }
   return answer({{"nodes", std::move(out)}});
 }
@@ -124,17 +125,16 @@ http::Response lag(const NodeReport& report) {
   for (const NodeStatus& node : report.nodes) {
     if (!is_awaited(node, report)) continue;
     Cell& cell = cells[node.cell];
-    const Lag of_node = lag_of(node, report.now);
     cell.nodes += 1;
-    cell.worst.entries = std::max(cell.worst.entries, of_node.entries);
-    cell.worst.age = std::max(cell.worst.age, of_node.age);
+    include_in(cell.worst, node, lag_of(node, report.now));
   }
   json out = json::array();
   for (const auto& [name, cell] : cells) {
     out.push_back({{"cell", name},
                    {"nodes", cell.nodes},
                    {"lag_entries_max", cell.worst.entries},
-                   {"lag_seconds_max", to_seconds(cell.worst.age)}});
+                   {"lag_seconds_max", to_seconds(cell.worst.age)},
+                   {"staleness_seconds_max", to_seconds(cell.worst.staleness)}});
   }
   return answer({{"cells", std::move(out)}});
 }

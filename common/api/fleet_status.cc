@@ -64,18 +64,13 @@ std::map<NodeId, std::vector<Problem>> listed_by_node(const node::NodeReport& re
 FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<NodeId>& only,
                          const feature::Status& features)
     : time_(report.now.utc) {
-  // The readings of some nodes reach this gateway only through another gateway. If no other gateway
-  // is online, count these nodes as offline.
-  const bool relayed = std::ranges::any_of(report.nodes, [&](const NodeStatus& node) {
-    return node.role == Role::gateway && node.state == PeerState::up && node.node != report.self;
-  });
   std::map<NodeId, std::vector<Problem>> listed = listed_by_node(report);
   std::vector<NodeProblem> all;
   std::size_t devices = 0, reporting = 0, attention = 0;
   for (const NodeStatus& node : report.nodes) {
     if (node.authority || node.node != only.value_or(node.node)) continue;
     const bool up = is_in_touch(node);
-    const bool offline = !up && !(node.state == PeerState::remote && relayed);
+    const bool offline = is_away(node);
     bool troubled = false;
     const auto add = [&](std::vector<Problem> problems) {
       for (Problem& problem : problems) {

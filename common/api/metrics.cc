@@ -33,18 +33,19 @@ struct Awaited {
   std::uint64_t lost_entries = 0;
 };
 
-void add_cells(MetricsPage& page, const std::vector<Awaited>& nodes) {
+void add_cells(MetricsPage& page, const std::vector<Awaited>& nodes, Instant now) {
   struct CellLag {
     Lag worst;
     std::array<std::uint64_t, kLagThresholds.size()> lagging{};
   };
   std::map<std::string, CellLag> cells;
-  Duration oldest{0};
+  Instant oldest = now;
   for (const Awaited& node : nodes) {
     CellLag& cell = cells[node.status->cell];
-    cell.worst.entries = std::max(cell.worst.entries, node.lag.entries);
-    cell.worst.age = std::max(cell.worst.age, node.lag.age);
-    oldest = std::max(oldest, node.lag.age);
+    include_in(cell.worst, *node.status, node.lag);
+    oldest = std::min(oldest, node.status->turned_away.value_or(now));
+    for (const replication::LogStatus& log : node.status->logs)
+      oldest = std::min(oldest, log.behind_since.value_or(now));
     for (std::size_t i = 0; i < kLagThresholds.size(); ++i) {
       if (node.lag.age > std::chrono::seconds(kLagThresholds[i])) ++cell.lagging[i];
     }
@@ -54,11 +55,14 @@ void add_cells(MetricsPage& page, const std::vector<Awaited>& nodes) {
                  "Entries that are missing here from the node furthest behind, by cell.");
   auto& age = page.gauge("dunlin_lag_seconds_max",
                          "Age of the oldest entry that is known but missing here, by cell.");
+  auto& stale = page.gauge("dunlin_staleness_seconds_max",
+                           "Age of the oldest entry that is or may be missing here, by cell.");
   auto& lagging = page.gauge("dunlin_nodes_lagging",
                              "Nodes whose log is behind by more than the threshold, by cell.");
   for (const auto& [name, cell] : cells) {
     entries.add(cell.worst.entries, {{"cell", name}});
     age.add(to_seconds(cell.worst.age), {{"cell", name}});
+    stale.add(to_seconds(cell.worst.staleness), {{"cell", name}});
     for (std::size_t i = 0; i < kLagThresholds.size(); ++i) {
       lagging.add(cell.lagging[i],
                   {{"cell", name}, {"threshold", std::to_string(kLagThresholds[i]) + "s"}});
@@ -66,7 +70,7 @@ void add_cells(MetricsPage& page, const std::vector<Awaited>& nodes) {
   }
   page.gauge("dunlin_oldest_gap_age_seconds",
              "Time since the oldest gap in any log was first seen; 0 without gaps.")
-      .add(to_seconds(oldest));
+      .add(to_seconds(now - oldest));
 }
 
 void add_peers(MetricsPage& page, const std::vector<Awaited>& nodes) {
@@ -78,6 +82,25 @@ void add_peers(MetricsPage& page, const std::vector<Awaited>& nodes) {
   auto& family = page.gauge("dunlin_peers", "Other nodes known, by role and state.");
   for (const auto& [key, count] : peers)
     family.add(count, {{"role", std::string(key.first)}, {"state", std::string(key.second)}});
+}
+
+// An agent is in one cell, so Prometheus can add these counts up however the gateways overlap.
+void add_agents(MetricsPage& page, const std::vector<Awaited>& nodes) {
+  struct Count {
+    std::uint64_t reporting = 0, away = 0;
+  };
+  // The zero for an unknown cell overrules a gateway that has yet to learn the cells of its agents.
+  std::map<std::string, Count> cells{{"", Count{0, 0}}};
+  for (const Awaited& node : nodes) {
+    if (node.status->role != Role::agent) continue;
+    Count& count = cells[node.status->cell];
+    ++(is_away(*node.status) ? count.away : count.reporting);
+  }
+  auto& family = page.gauge("dunlin_agents", "Agents of the fleet, by cell and state.");
+  for (const auto& [cell, count] : cells) {
+    family.add(count.reporting, {{"cell", cell}, {"state", "reporting"}});
+    family.add(count.away, {{"cell", cell}, {"state", "away"}});
+  }
 }
 
 // Chooses at most `nodes_max` nodes that get their own series in /metrics, and sorts them by id. If
@@ -98,10 +121,9 @@ std::vector<Awaited> choose_listed(std::vector<Awaited> all, std::size_t nodes_m
     found.resize(std::min(found.size(), nodes_max / 4));
     listed.insert(found.begin(), found.end());
   };
-  using enum replication::PeerState;
   add_worst([](const Awaited& node) { return node.lag.age.count() > 0; },
             [](const Awaited& node) { return node.lag.age; });
-  add_worst([](const Awaited& n) { return n.status->state == stale || n.status->state == down; },
+  add_worst([](const Awaited& node) { return is_away(*node.status); },
             [](const Awaited& node) { return -node.status->last_seen; });
   add_worst([](const Awaited& node) { return node.lost_entries > 0; }, &Awaited::lost_entries);
   add_worst([](const Awaited& node) { return node.status->certified_until > 0; },
@@ -114,6 +136,8 @@ void add_listed(MetricsPage& page, const std::vector<Awaited>& listed) {
   auto& info = page.gauge("dunlin_node_info", "Always 1; the labels describe the node.");
   auto& lag = page.gauge("dunlin_node_lag_seconds",
                          "Age of the oldest entry of the node that is missing here.");
+  auto& stale = page.gauge("dunlin_node_staleness_seconds",
+                           "Age of the oldest entry of the node that is or may be missing here.");
   auto& seen = page.gauge("dunlin_node_last_seen_timestamp_seconds",
                           "When this program last heard of the node, as Unix time.");
   auto& schedule = page.gauge("dunlin_node_silence_max_seconds",
@@ -144,6 +168,7 @@ void add_listed(MetricsPage& page, const std::vector<Awaited>& listed) {
                  {"cell", node.cell},
                  {"role", std::string(name_of(node.role))}});
     lag.add(to_seconds(each.lag.age), id);
+    stale.add(to_seconds(each.lag.staleness), id);
     if (node.last_seen > 0) seen.add(to_seconds(Duration(node.last_seen)), id);
     if (node.silence_max > Duration()) schedule.add(to_seconds(node.silence_max), id);
     if (node.skew) skew.add(to_seconds(*node.skew), id);
@@ -323,7 +348,8 @@ void add_node_metrics(MetricsPage& page, const node::NodeReport& report, std::si
     if (is_awaited(node, report)) nodes.push_back(each);
   }
   add_peers(page, nodes);
-  add_cells(page, nodes);
+  add_agents(page, nodes);
+  add_cells(page, nodes, report.now.mono);
   const std::vector<Awaited> listed = choose_listed(nodes, nodes_max);
   add_listed(page, listed);
   add_links(page, listed, report);

@@ -20,6 +20,8 @@ using replication::PeerState;
 // holds readings back.
 constexpr Duration kQuietMax = std::chrono::minutes(11);
 constexpr Duration kFirstDigestWithin = std::chrono::seconds(10);
+// A reading counts as dated ahead if its time is this much later than its entry.
+constexpr Duration kDatedAhead = std::chrono::seconds(2);
 
 bool hears_other_gateway(const node::NodeReport& report) {
   return std::ranges::any_of(report.nodes, [&](const NodeStatus& node) {
@@ -50,6 +52,11 @@ std::string times_of_segment(const std::string& condition_and_order) {
          " FROM segments s WHERE log ="
          " (SELECT id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3) AND " +
          condition_and_order + " LIMIT 1";
+}
+
+// Returns `time`, unless it is unknown or later than `bound`.
+UtcMicros at_most(UtcMicros time, UtcMicros bound) {
+  return time == 0 ? bound : std::min(time, bound);
 }
 
 // Returns a column of the first row, or `otherwise` if there is no row or the value is NULL.
@@ -110,12 +117,11 @@ std::shared_ptr<const MissingReadings> MissingReadingsWatch::snapshot(const std:
 
 Result<void> MissingReadingsWatch::add_gaps(const node::NodeReport& report,
                                             std::vector<Gap>& gaps) {
-  const bool relayed = hears_other_gateway(report);
   std::optional<query::Replacements> replaced;  // most states have no gap, and do not need them
   for (const NodeStatus& node : report.nodes) {
     if (node.node == report.self || node.authority) continue;
     std::vector<Gap> found;
-    if (!node.revoked) DUNLIN_TRY(add_awaited(node, relayed, report.now.utc, found));
+    if (!node.revoked) DUNLIN_TRY(add_awaited(node, report.now.utc, found));
     DUNLIN_TRY(add_lost(node, report.now.utc, found));
     if (found.empty()) continue;
     if (!replaced) replaced = replacements_of(path_);
@@ -130,7 +136,7 @@ Result<void> MissingReadingsWatch::add_gaps(const node::NodeReport& report,
 }
 
 // Adds the gaps that a node can still fill.
-Result<void> MissingReadingsWatch::add_awaited(const NodeStatus& node, bool relayed, UtcMicros now,
+Result<void> MissingReadingsWatch::add_awaited(const NodeStatus& node, UtcMicros now,
                                                std::vector<Gap>& gaps) {
   // An agent also hears nodes whose readings it does not keep.
   const auto has_readings = [](const LogStatus& log) { return !is_kept_whole(log.log.track); };
@@ -146,14 +152,13 @@ Result<void> MissingReadingsWatch::add_awaited(const NodeStatus& node, bool rela
   const bool any_stream = undefined || !defined;
   for (const LogStatus& log : node.logs) {
     if (!has_readings(log) || log.missing.empty()) continue;
-    DUNLIN_ASSIGN(Gap gap, gap_of(log.log, {*log.missing.first(), *log.missing.last()}));
-    gap.after = std::min(gap.after, now);
+    DUNLIN_ASSIGN(Gap gap, gap_of(log.log, {*log.missing.first(), *log.missing.last()},
+                                  at_most(log.complete_until, now)));
     gap.any_stream = any_stream;
     gaps.push_back(std::move(gap));
   }
-  // The broker retains announcements, so a node may seem up although we have not heard it yet.
-  const bool heard = node.state == PeerState::up && node.live;
-  const bool scheduled = node.silence_max > Duration() && is_in_touch(node) && !node.turned_away &&
+  const bool heard = node.live && !is_away(node);
+  const bool scheduled = node.silence_max > Duration() && !is_away(node) && !node.turned_away &&
                          !(heard && node.link && node.link->free);
   if (heard && !held_up && !scheduled) return {};
 
@@ -168,15 +173,16 @@ Result<void> MissingReadingsWatch::add_awaited(const NodeStatus& node, bool rela
     const bool may_overtake = node.silence_max > Duration() && log.log.track != kSamplesTrack &&
                               log.log.track != kSummariesTrack;
     if (!has_readings(log) || may_overtake) continue;
-    DUNLIN_ASSIGN(const Gap next, gap_of(log.log, {log.proven + 1, log.proven + 1}));
-    tail.after = std::max(tail.after, std::min(next.after, now));
+    const bool dated = log.missing.empty() && log.complete_until != 0;
+    const UtcMicros written = at_most(dated ? log.complete_until : node.last_seen, now);
+    DUNLIN_ASSIGN(const Gap next, gap_of(log.log, {log.proven + 1, log.proven + 1}, written));
+    tail.after = std::max(tail.after, next.after);
   }
+  // A device with few readings has said since then that it had no more.
   if ((scheduled || !heard) && node.last_live != 0)
-    tail.after =
-        std::max(tail.after, node.last_live - std::max(kQuietMax, node.silence_max).count());
-  // Only its readings show that a node in the cell of another gateway is alive.
-  if (node.state != PeerState::remote || !relayed || tail.after < now - kQuietMax.count())
-    gaps.push_back(std::move(tail));
+    tail.after = std::max(tail.after, std::min(node.last_live, now - node.unknown_for.count()) -
+                                          std::max(kQuietMax, node.silence_max).count());
+  gaps.push_back(std::move(tail));
   return {};
 }
 
@@ -190,7 +196,7 @@ Result<void> MissingReadingsWatch::add_lost(const NodeStatus& node, UtcMicros no
       losses = {log.lost_entries, log.lost_readings, std::move(ranges)};
     }
     for (const LostRange& range : losses.ranges) {
-      DUNLIN_ASSIGN(Gap gap, gap_of(log.log, {range.first, range.last}));
+      DUNLIN_ASSIGN(Gap gap, gap_of(log.log, {range.first, range.last}, now));
       gap.kind = Gap::Kind::lost;
       gap.readings = range.readings;
       if (gap.before == MissingReadings::kOpen) gap.before = now;
@@ -248,7 +254,8 @@ WHERE log = (SELECT id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3)
   return absent;
 }
 
-Result<MissingReadings::Gap> MissingReadingsWatch::gap_of(const LogId& log, Interval entries) {
+Result<MissingReadings::Gap> MissingReadingsWatch::gap_of(const LogId& log, Interval entries,
+                                                          UtcMicros written) {
   static const std::string earlier = times_of_segment("first < ?4 ORDER BY first DESC"),
                            later = times_of_segment("first > ?4 ORDER BY first");
   Gap gap;
@@ -257,7 +264,19 @@ Result<MissingReadings::Gap> MissingReadingsWatch::gap_of(const LogId& log, Inte
   DUNLIN_ASSIGN(storage::Statement after, select(later));
   DUNLIN_ASSIGN(gap.before, first_integer(after.with(log, entries.last), 0, gap.before));
   // The entries are not in the order of time, as in an import, so their neighbours tell nothing.
-  return gap.after > gap.before ? Gap() : gap;
+  if (gap.after > gap.before) return Gap();
+  // Nor does a forecast tell when the gap began. The newest time that is no forecast does.
+  if (const UtcMicros latest = written + kDatedAhead.count(); gap.after > latest) {
+    static const std::string past =
+        "SELECT max(iif(time_max <= ?5, time_max, time_min)) FROM (SELECT time_min, time_max FROM "
+        "segments"
+        " WHERE log = (SELECT id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3)"
+        " AND first < ?4 ORDER BY first DESC LIMIT 100) WHERE time_min <= min(time_max, ?5)";
+    DUNLIN_ASSIGN(storage::Statement rows, select(past));
+    DUNLIN_ASSIGN(gap.after,
+                  first_integer(rows.with(log, entries.first, latest), 0, MissingReadings::kEver));
+  }
+  return gap;
 }
 
 Result<storage::Statement> MissingReadingsWatch::select(std::string_view sql) {

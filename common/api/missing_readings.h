@@ -63,12 +63,13 @@ class MissingReadingsWatch {
   };
 
   Result<void> add_gaps(const node::NodeReport& report, std::vector<Gap>& gaps);
-  Result<void> add_awaited(const replication::NodeStatus& node, bool relayed, UtcMicros now,
+  Result<void> add_awaited(const replication::NodeStatus& node, UtcMicros now,
                            std::vector<Gap>& gaps);
   Result<void> add_lost(const replication::NodeStatus& node, UtcMicros now, std::vector<Gap>& gaps);
   Result<std::vector<LostRange>> read_lost(const LogId& log);
   // Returns the times around some entries of a log in a gap of the kind `behind`.
-  Result<Gap> gap_of(const LogId& log, Interval entries);
+  // The entry before them was written by the time `written`.
+  Result<Gap> gap_of(const LogId& log, Interval entries, UtcMicros written);
   Result<storage::Statement> select(std::string_view sql);
 
   node::NodeView& node_;

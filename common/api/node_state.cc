@@ -29,7 +29,10 @@ std::string_view name_of(PeerState state) {
 }
 
 Duration lag_of(const LogStatus& log, const Moment& now) {
-  return log.behind_since ? std::max(Duration{}, now.mono - *log.behind_since) : Duration{};
+  if (!log.behind_since) return {};
+  // An entry is at least as old as our knowledge of it, whatever the clocks say.
+  const Duration age(log.complete_until == 0 ? 0 : now.utc - log.complete_until);
+  return std::max({Duration{}, age, now.mono - *log.behind_since});
 }
 
 bool is_awaited(const NodeStatus& node, const NodeReport& report) {
@@ -54,7 +57,15 @@ Lag lag_of(const NodeStatus& node, const Moment& now) {
     lag.entries = std::max<std::uint64_t>(lag.entries, 1);
     lag.age = std::max(lag.age, now.mono - *node.turned_away);
   }
+  lag.staleness = std::max(lag.age, node.unknown_for);
   return lag;
+}
+
+void include_in(Lag& worst, const NodeStatus& node, const Lag& lag) {
+  const bool scheduled = node.silence_max > Duration() && !is_away(node);
+  worst.entries = std::max(worst.entries, lag.entries);
+  worst.age = std::max(worst.age, lag.age);
+  worst.staleness = std::max(worst.staleness, scheduled ? lag.age : lag.staleness);
 }
 
 }  // namespace dunlin::api

@@ -18,16 +18,25 @@ inline bool is_in_touch(const replication::NodeStatus& node) {
   return node.state == replication::PeerState::up || node.state == replication::PeerState::asleep;
 }
 
+// Returns whether no gateway hears a node, and no schedule explains that.
+inline bool is_away(const replication::NodeStatus& node) {
+  return !is_in_touch(node) && node.state != replication::PeerState::remote;
+}
+
 // Returns how many withheld readings a node has dropped, so that only their summaries remain.
 std::uint64_t reduced_readings_of(const replication::NodeStatus& node);
 
 // The log entries that are known to exist but have not reached this node.
 struct Lag {
   std::uint64_t entries = 0;
-  Duration age{};  // age of the oldest missing entry; 0 = none
+  Duration age{};  // time since the oldest missing entry was written; 0 = none
+  // The age of the oldest entry that is missing or may be, because we do not hear the node.
+  Duration staleness{};
 };
 Duration lag_of(const replication::LogStatus& log, const Moment& now);
 Lag lag_of(const replication::NodeStatus& node, const Moment& now);
+// Raises `worst` to the lag of a node. A silence that its schedule explains does not count.
+void include_in(Lag& worst, const replication::NodeStatus& node, const Lag& lag);
 
 inline double to_seconds(Duration duration) {
   return std::chrono::duration<double>(duration).count();

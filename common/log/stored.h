@@ -20,14 +20,8 @@ struct KnownNode {
   NodeId node;
   Bytes public_key;
   std::string name;
-  Bytes certificate = {};   // signed by the fleet's authority; empty if the fleet has none
-  UtcMicros last_seen = 0;  // when we last heard from the node; 0 = never
-};
-
-// The time at which this node heard from another node, by this node's clock.
-struct LastSeen {
-  NodeId node;
-  UtcMicros at = 0;
+  Bytes certificate = {};  // signed by the fleet's authority; empty if the fleet has none
+  Bytes presence = {};     // as the last write had it in Changes::presence; empty if none did
 };
 
 // Entries to delete from the disk: whole stored segments, with the chain hashes at both ends.
@@ -69,7 +63,7 @@ struct ReadSource {
 };
 
 // All changes of one storage transaction. They are applied in this order: `epoch`, `rollbacks`,
-// `releases`, `segments`, `acks`, `members`, `revocations`, `refused`, `last_seen`.
+// `releases`, `segments`, `acks`, `members`, `revocations`, `refused`, `presence`.
 struct Changes {
   std::vector<SegmentRecord> segments = {};
   std::vector<Release> releases = {};
@@ -81,7 +75,7 @@ struct Changes {
   std::vector<std::pair<Hlc, Revoke>> revocations = {};
   std::vector<Quarantined> refused = {};
   std::vector<std::int64_t> settled = {};  // ids of refused segments to remove from quarantine
-  std::vector<LastSeen> last_seen = {};    // when we last heard from each node
+  std::vector<std::pair<NodeId, Bytes>> presence = {};  // each is an encoded replication::Presence
   std::vector<ReadSource> sources = {};
   std::optional<Epoch> epoch = {};  // set if this node starts a new generation of logs
   std::optional<Bytes> link = {};   // replaces what an agent remembers about its link
@@ -97,7 +91,7 @@ struct Changes {
     revocations.insert(revocations.end(), more.revocations.begin(), more.revocations.end());
     refused.insert(refused.end(), more.refused.begin(), more.refused.end());
     settled.insert(settled.end(), more.settled.begin(), more.settled.end());
-    last_seen.insert(last_seen.end(), more.last_seen.begin(), more.last_seen.end());
+    presence.insert(presence.end(), more.presence.begin(), more.presence.end());
     sources.insert(sources.end(), more.sources.begin(), more.sources.end());
     if (more.link) link = more.link;
   }

@@ -38,9 +38,6 @@ constexpr Duration kReadingTime = std::chrono::milliseconds(2);
 // Many lone readings wait this long for each other, and then share a wake-up and a commit.
 constexpr Duration kGatherTime = std::chrono::milliseconds(250);
 constexpr Duration kRetainedPoll = std::chrono::milliseconds(20);
-// A gateway requests at most this many missed Hellos in each period.
-constexpr std::size_t kHellosMax = 256;
-constexpr Duration kHellosPeriod = std::chrono::seconds(2);
 // The headers of MQTT, TLS, TCP and IP of a message and of its TCP acknowledgement.
 constexpr std::size_t kHeaderBytes = 130;
 
@@ -590,7 +587,7 @@ Instant Node::next_wake(Instant current) const {
   if (!bulk_reads_.empty() && !bulk_reading_) at = std::min(at, current + kUnsentPoll);
   if (const auto end = muted_.deadline()) at = std::min(at, *end);
   if (!unsent_.empty()) at = std::min(at, current + kRetainedPoll);
-  return std::min(at, hellos_at_.value_or(at));
+  return at;
 }
 
 bool Node::work_waits() const {
@@ -642,7 +639,6 @@ void Node::run() {
     for (Task& task : bulk) task(now());
     read_messages();
     send_retained();
-    request_hellos(now().mono);
     if (std::exchange(listens_anew_, false)) listen();
     if (ahead_.size(Lane::bulk) > 0 && now().mono >= bulk_at_) {
       const Moment begin = now();
@@ -842,21 +838,6 @@ void Node::send_retained() {
   }
 }
 
-// Subscribes to missed Hellos by name for one period, which makes the broker deliver them again.
-void Node::request_hellos(Instant current) {
-  std::map<NodeId, CellIndex>& missed = replica_.unannounced();
-  if (hellos_at_ && current >= *hellos_at_) {
-    hellos_at_.reset();
-    const std::set<Muted::Writer> former = std::exchange(hellos_, {});
-    for (; !missed.empty() && hellos_.size() < kHellosMax; missed.erase(missed.begin())) {
-      const Muted::Writer node{missed.begin()->second, missed.begin()->first};
-      if (!former.contains(node)) hellos_.insert(node);
-    }
-    if (hellos_ != former) listens_anew_ = true;
-  }
-  if (!hellos_at_ && !(missed.empty() && hellos_.empty())) hellos_at_ = current + kHellosPeriod;
-}
-
 // Deletes the retained MQTT message by which this agent once told the gateways that it replicates
 // the whole fleet. Runs on every connect, because an old connection's last will may restore that
 // message.
@@ -871,7 +852,8 @@ void Node::leave_backbone() {
 std::vector<Transport::Subscription> Node::all_subscriptions() const {
   const ReplicaOptions& replica = options_.replica;
   return subscriptions(options_.fleet, replica.cells, replica.role, replica_.self(),
-                       replica.interest.any());
+                       replica.interest.any(),
+                       replica.admission ? &replica.admission->authority() : nullptr);
 }
 
 void Node::mute(const Muted::Writer& writer, const std::string& topic) {
@@ -901,13 +883,6 @@ void Node::listen() {
   // Fall back to wildcards if there are too many topic filters, since the broker might reject them.
   listens_narrowly_ = !muted.empty() && all.size() <= kNamedFiltersMax;
   if (!listens_narrowly_) all = all_subscriptions();
-  for (const Muted::Writer& each : hellos_) {
-    for (const TopicClass topic : {TopicClass::hello, TopicClass::gate}) {
-      const Transport::Subscription named{
-          topic_name(options_.fleet, cells[each.cell], topic, each.node), 1};
-      if (!muted.contains(each) && std::ranges::count(all, named) == 0) all.push_back(named);
-    }
-  }
   control_channel_.add_to(all);
   transport_->listen(std::move(all));
 }

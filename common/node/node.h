@@ -145,7 +145,6 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   void read_bulk();
   void send(const replication::Send& send);
   void send_retained();
-  void request_hellos(Instant current);
   void count_link();
   void steer_link();
   void leave_backbone();
@@ -212,8 +211,6 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   bool listens_narrowly_ = false;        // we subscribe to each peer separately, to omit muted ones
   bool listens_anew_ = false;            // the loop must renew its subscriptions
   std::map<std::string, Bytes> unsent_;  // retained messages that wait for the transport, by topic
-  std::set<Muted::Writer> hellos_;       // the nodes whose Hello we have requested again
-  std::optional<Instant> hellos_at_;     // when to request the next ones
   OnReplicated on_replicated_;
   OnReadings on_readings_;
   // The earliest timestamp among this node's readings that are on their way to the disk.

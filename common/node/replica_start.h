@@ -22,7 +22,8 @@ inline replication::ReplicaStart replica_start(storage::LogStore::Contents conte
                                   std::move(contents.revocations)};
   start.link = std::move(contents.link);
   for (KnownNode& known : contents.nodes) {
-    start.nodes[known.node] = {std::move(known.public_key), std::move(known.name), known.last_seen};
+    start.nodes[known.node] = {std::move(known.public_key), std::move(known.name)};
+    if (!known.presence.empty()) start.presence[known.node] = std::move(known.presence);
     if (!known.certificate.empty()) start.certificates[known.node] = std::move(known.certificate);
   }
   return start;

@@ -82,7 +82,8 @@ std::optional<ParsedTopic> parse_topic(std::string_view fleet, std::string_view 
 
 std::vector<Transport::Subscription> subscriptions(std::string_view fleet,
                                                    const std::vector<std::string>& cells, Role role,
-                                                   const NodeId& self, bool keeps_others) {
+                                                   const NodeId& self, bool keeps_others,
+                                                   const NodeId* authority) {
   std::vector<Transport::Subscription> out;
   for (const std::string& cell : cells) {
     const std::string root = topic_root(fleet, cell);
@@ -90,7 +91,11 @@ std::vector<Transport::Subscription> subscriptions(std::string_view fleet,
     // Subscribe to the topic for direct messages first, so that we miss no reply when we announce
     // ourselves to the peers.
     out.push_back({root + "inbox/" + own + "/+", 0});
-    out.push_back({root + kAnyAuthority, 1});
+    // Some brokers send no retained message to a filter with a wildcard.
+    out.push_back({authority == nullptr
+                       ? root + kAnyAuthority
+                       : topic_name(fleet, cell, TopicClass::authority, *authority),
+                   1});
     if (role == Role::gateway || keeps_others) {
       // Subscribe to the peers' announcements before their data, so that we know a peer when its
       // first segment arrives.

@@ -40,7 +40,8 @@ std::optional<ParsedTopic> parse_topic(std::string_view fleet, std::string_view 
 // other nodes' logs.
 std::vector<Transport::Subscription> subscriptions(std::string_view fleet,
                                                    const std::vector<std::string>& cells, Role role,
-                                                   const NodeId& self, bool keeps_others = false);
+                                                   const NodeId& self, bool keeps_others = false,
+                                                   const NodeId* authority = nullptr);
 
 // Replaces each wildcard subscription in `cell` with one subscription per node in `writers`. Leaves
 // the wildcard for the certificate authority's log, because any node may forward that log.

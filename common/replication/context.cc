@@ -77,6 +77,36 @@ LinkReport Context::link_report() const {
   return report;
 }
 
+std::optional<Duration> Context::skew_of(const Moment& now, const PeerRecord& peer) const {
+  const std::optional<UtcMicros> utc = clock.utc(now);
+  if (!utc || !peer.time || !peer.time->synchronised) return std::nullopt;
+  const Duration own = Duration(*utc) - now.mono.time_since_epoch();
+  const Duration least = peer.time->ahead - own;
+  if (least >= -kSkewUnchecked) return least;
+  if (!peer.time->ahead_max) return std::nullopt;
+  return std::min(*peer.time->ahead_max - own, Duration());
+}
+
+std::optional<UtcMicros> Context::time_of(const Moment& now, const NodeId& node, Hlc stamp) const {
+  auto time = static_cast<UtcMicros>(stamp.millis() * 1000);
+  if (!now.synchronised || time < kEarliestPlausibleUtc) return std::nullopt;
+  const PeerRecord* const peer = peers.find(node);
+  const Duration skew = peer == nullptr ? Duration{} : skew_of(now, *peer).value_or(Duration{});
+  if (std::chrono::abs(skew) > kSkewUnchecked) time -= skew.count();
+  return time < kEarliestPlausibleUtc ? std::nullopt : std::optional(std::min(time, now.utc));
+}
+
+void Context::check_complete(const NodeId& node) {
+  const PeerRecord* const peer = peers.find(node);
+  if (peer == nullptr || peer->heads_at < kEarliestPlausibleUtc || table.lacks_entries_of(node))
+    return;
+  PresenceRecord& presence = peers.presence[node];
+  // Another gateway may have heard the node since it left.
+  if (!peer->alive && peer->heads_at <= presence.complete_until) return;
+  presence.complete_until = peer->heads_at;
+  presence.unsaved = true;
+}
+
 Vector Context::vector_of(const NodeId& origin, const std::set<LogId>* only) {
   std::size_t room = 8 * kGapsMax;
   Vector vector{{}, only == nullptr};

@@ -20,6 +20,8 @@ namespace dunlin::replication {
 
 // The longest random delay before sending to a newly seen peer, in microseconds.
 inline constexpr std::uint64_t kGreetingSpread = 2'000'000;
+// A Hello whose time is behind by no more than this gives the peer's skew without a check.
+inline constexpr Duration kSkewUnchecked = std::chrono::seconds(2);
 
 // When an agent sends its readings. The Pacer sets it.
 struct Schedule {
@@ -117,6 +119,12 @@ struct Context {
   // Returns the stored entries of one of our logs of withheld readings that peers may have.
   IntervalSet released(const LogId& log) const;
   LinkReport link_report() const;
+  // Returns the peer's clock minus ours, as far as the messages prove it; nothing if unknown.
+  std::optional<Duration> skew_of(const Moment& now, const PeerRecord& peer) const;
+  // Converts the stamp of a node's entry to our clock. Returns nothing if a clock was not set.
+  std::optional<UtcMicros> time_of(const Moment& now, const NodeId& node, Hlc stamp) const;
+  // Advances the peer's Presence::complete_until, unless we lack some of its entries.
+  void check_complete(const NodeId& node);
   void notice(Notice::Kind kind, const NodeId& node, std::string detail) {
     outputs.push_back(Notice{kind, node, std::move(detail)});
   }

@@ -184,6 +184,49 @@ Result<LinkReport> read_link(CborReader& r) {
   return link;
 }
 
+void write_presence(CborWriter& w, const Presence& presence) {
+  w.array(7);
+  w.text(presence.cell);
+  w.uint(static_cast<std::uint64_t>(presence.role));
+  for (const UtcMicros time : {presence.last_seen, presence.complete_until})
+    w.uint(static_cast<std::uint64_t>(std::clamp<UtcMicros>(time, 0, kLatestUtc)));
+  w.uint(static_cast<std::uint64_t>(presence.contact / std::chrono::seconds(1)));
+  w.boolean(presence.dropped);
+  if (!presence.speaks) return w.null();
+  w.array(2);
+  w.uint(presence.speaks->minor);
+  w.array(presence.speaks->capabilities.size());
+  for (const std::string& capability : presence.speaks->capabilities) w.text(capability);
+}
+
+Result<Presence> read_presence(CborReader& r) {
+  Presence presence;
+  DUNLIN_TRY(r.array_of(7));
+  DUNLIN_ASSIGN(presence.cell, read_name(r));
+  DUNLIN_ASSIGN(const std::uint64_t role, r.uint());
+  DUNLIN_ASSIGN(presence.last_seen, read_utc(r));
+  DUNLIN_ASSIGN(presence.complete_until, read_utc(r));
+  DUNLIN_ASSIGN(const std::uint64_t contact, r.uint());
+  if (role > 1 || contact > kContactSecondsMax)
+    return r.error(Errc::malformed, "unknown role, or too long a schedule");
+  presence.role = static_cast<Role>(role);
+  presence.contact = std::chrono::seconds(contact);
+  DUNLIN_ASSIGN(presence.dropped, r.boolean());
+  if (r.peek() == CborReader::Type::null) {
+    DUNLIN_TRY(r.null());
+    return presence;
+  }
+  Protocol speaks;
+  DUNLIN_TRY(r.array_of(2));
+  DUNLIN_ASSIGN(speaks.minor, r.uint());
+  DUNLIN_ASSIGN(const std::uint64_t capabilities, read_list(r, kCapabilitiesMax));
+  while (speaks.capabilities.size() < capabilities) {
+    DUNLIN_ASSIGN(speaks.capabilities.emplace_back(), read_name(r));
+  }
+  presence.speaks = std::make_shared<const Protocol>(std::move(speaks));
+  return presence;
+}
+
 struct MessageWriter {
   CborWriter& w;
   const LaterFields& later;
@@ -312,6 +355,23 @@ struct MessageWriter {
     w.uint(m.payload_size);
     w.bytes(m.payload);
     w.bytes(m.signature);
+  }
+  void operator()(const HelloQuery&) { begin_message(w, 1, later, HelloQuery::kCode); }
+  void operator()(const Backlog& m) {
+    begin_message(w, 6, later, Backlog::kCode);
+    write_log(w, m.log);
+    w.uint(m.oldest);
+    w.uint(m.written.value);
+  }
+  void operator()(const Roster& m) {
+    begin_message(w, 2, later, Roster::kCode);
+    w.array(m.nodes.size());
+    for (const Roster::Item& item : m.nodes) {
+      w.array(3);
+      w.bytes(item.node.bytes);
+      w.uint(static_cast<std::uint64_t>(item.reach));
+      write_presence(w, item.presence);
+    }
   }
   void operator()(const UnknownMessage& m) { w.raw(m.cbor); }
 };
@@ -611,6 +671,34 @@ Result<Message> read_follow(CborReader& r) {
   return Message(std::move(m));
 }
 
+Result<Message> read_hello_query(CborReader&) {
+  return Message(HelloQuery{});
+}
+
+Result<Message> read_backlog(CborReader& r) {
+  Backlog m;
+  DUNLIN_ASSIGN(m.log, read_log(r));
+  DUNLIN_ASSIGN(m.oldest, r.uint());
+  if (m.oldest == 0 || m.oldest > kSeqMax) return r.error(Errc::malformed, "no such entry");
+  DUNLIN_ASSIGN(m.written.value, r.uint());
+  return Message(m);
+}
+
+Result<Message> read_roster(CborReader& r) {
+  Roster m;
+  DUNLIN_ASSIGN(const std::uint64_t nodes, read_list(r, kRosterNodesMax));
+  while (m.nodes.size() < nodes) {
+    Roster::Item& item = m.nodes.emplace_back();
+    DUNLIN_TRY(r.array_of(3));
+    DUNLIN_TRY(r.bytes_into(item.node.bytes));
+    DUNLIN_ASSIGN(const std::uint64_t reach, r.uint());
+    if (reach > 2) return r.error(Errc::malformed, "unknown reach");
+    item.reach = static_cast<Roster::Reach>(reach);
+    DUNLIN_ASSIGN(item.presence, read_presence(r));
+  }
+  return Message(std::move(m));
+}
+
 Result<LaterFields> read_later(CborReader& r, std::uint64_t items) {
   LaterFields later{items, {}};
   for (std::uint64_t i = 0; i < items; ++i) {
@@ -627,11 +715,13 @@ struct Layout {
   Result<Message> (*read)(CborReader&);
 };
 constexpr Layout kLayouts[] = {
-    {Hello::kCode, 15, read_hello},         {Digest::kCode, 5, read_digest},
-    {Vector::kCode, 4, read_vector},        {Fetch::kCode, 4, read_fetch},
-    {Segments::kCode, 6, read_segments},    {Ack::kCode, 5, read_ack},
-    {TimeQuery::kCode, 2, read_time_query}, {TimeReply::kCode, 5, read_time_reply},
-    {Follow::kCode, 2, read_follow},        {Continuation::kCode, 8, read_continuation}};
+    {Hello::kCode, 15, read_hello},           {Digest::kCode, 5, read_digest},
+    {Vector::kCode, 4, read_vector},          {Fetch::kCode, 4, read_fetch},
+    {Segments::kCode, 6, read_segments},      {Ack::kCode, 5, read_ack},
+    {TimeQuery::kCode, 2, read_time_query},   {TimeReply::kCode, 5, read_time_reply},
+    {Follow::kCode, 2, read_follow},          {Continuation::kCode, 8, read_continuation},
+    {HelloQuery::kCode, 1, read_hello_query}, {Backlog::kCode, 6, read_backlog},
+    {Roster::kCode, 2, read_roster}};
 
 Bytes labelled(std::string_view label) {
   return Bytes(label.begin(), label.end());
@@ -769,10 +859,24 @@ Lane peek_lane(ByteView envelope) {
   return lane.ok() && *lane == static_cast<std::uint64_t>(Lane::bulk) ? Lane::bulk : Lane::live;
 }
 
+Bytes encode_presence(const Presence& presence) {
+  Bytes out;
+  CborWriter w(out);
+  write_presence(w, presence);
+  return out;
+}
+
+Result<Presence> decode_presence(ByteView bytes) {
+  CborReader r(bytes);
+  DUNLIN_ASSIGN(Presence presence, read_presence(r));
+  DUNLIN_TRY(r.finish());
+  return presence;
+}
+
 std::string_view message_name(const Message& message) {
   static constexpr std::string_view kNames[] = {
-      "hello",      "digest",     "vector", "fetch",        "segments", "ack",
-      "time_query", "time_reply", "follow", "continuation", "unknown"};
+      "hello",      "digest", "vector",       "fetch",       "segments", "ack",    "time_query",
+      "time_reply", "follow", "continuation", "hello_query", "backlog",  "roster", "unknown"};
   return kNames[message.index()];
 }
 

@@ -8,7 +8,7 @@
 namespace dunlin::replication {
 
 using Message = std::variant<Hello, Digest, Vector, Fetch, Segments, Ack, TimeQuery, TimeReply,
-                             Follow, Continuation, UnknownMessage>;
+                             Follow, Continuation, HelloQuery, Backlog, Roster, UnknownMessage>;
 
 // Trailing message fields from a newer minor protocol version, preserved as raw CBOR.
 struct LaterFields {
@@ -52,6 +52,10 @@ struct HelloStart {
   bool up = false;
 };
 Result<HelloStart> peek_hello(ByteView envelope);
+
+// These convert a Presence to and from the bytes that a gateway stores.
+Bytes encode_presence(const Presence& presence);
+Result<Presence> decode_presence(ByteView bytes);
 
 // Returns the name of the message's type in lower case, such as "hello".
 std::string_view message_name(const Message& message);

@@ -58,6 +58,35 @@ std::optional<Instant> LogRecord::heard_of(Seq seq) const {
   return pending_ ? pending_->times.of(seq) : std::nullopt;
 }
 
+bool LogRecord::lacks_entries() const {
+  if (!pending_) return false;
+  IntervalSet lacking = wanted();
+  lacking.erase(pending_->let_go);
+  return !lacking.empty();
+}
+
+// Returns the oldest entry that is missing, or else the entry after the head.
+Seq LogRecord::first_absent() const {
+  if (!pending_ || pending_->let_go.empty()) return state.complete() + 1;
+  IntervalSet missing = state.missing();
+  missing.erase(pending_->let_go);
+  return missing.first().value_or(pending_->let_go.first_absent(state.head() + 1));
+}
+
+void LogRecord::date(Seq seq, UtcMicros time) {
+  const Seq absent = first_absent();
+  if (seq <= absent) complete_until_ = std::max(complete_until_, time);
+  if (seq < absent || !pending_ || (absent <= pending_->dated && pending_->dated < seq)) return;
+  pending_->dated = seq;
+  pending_->dated_at = time;
+}
+
+UtcMicros LogRecord::complete_until(UtcMicros of_node) const {
+  const UtcMicros earliest = std::max(complete_until_, of_node);
+  if (!pending_ || pending_->dated < first_absent()) return earliest;
+  return earliest == 0 ? pending_->dated_at : std::min(earliest, pending_->dated_at);
+}
+
 void LogRecord::say_let_go(const IntervalSet& entries) {
   constexpr std::size_t kIntervalsMax = 1024;
   if (!pending_) return;
@@ -124,6 +153,11 @@ std::pair<std::map<LogId, LogRecord>::iterator, std::map<LogId, LogRecord>::iter
   const LogId least{node, Epoch{0}, Track{0}};
   const LogId greatest{node, Epoch{~std::uint64_t{0}}, Track{~std::uint64_t{0}}};
   return {logs.lower_bound(least), logs.upper_bound(greatest)};
+}
+
+bool LogTable::lacks_entries_of(const NodeId& node) {
+  const auto [begin, end] = of(node);
+  return std::any_of(begin, end, [](const auto& log) { return log.second.lacks_entries(); });
 }
 
 Result<void> LogTable::check_room(Instant now, const std::set<LogId>& named, std::size_t logs_max) {

@@ -12,8 +12,8 @@
 
 namespace dunlin::replication {
 
-// Records when this node first learned of each entry of a log, to compute the replication lag. It
-// stores at most kMarks times. Further entries get the last stored time, so their lag looks longer.
+// Records when this node first learned of each entry of a log, for the age of a gap. It stores at
+// most kMarks times. Further entries get the last stored time, so their gaps look older.
 class HeadTimes {
  public:
   void learned(Seq head, Instant now);
@@ -59,6 +59,16 @@ class LogRecord {
   void say_let_go(const IntervalSet& entries);
   // Returns when this node first heard of a missing entry.
   std::optional<Instant> heard_of(Seq seq) const;
+  // Returns whether some wanted entries may still exist on another node.
+  bool lacks_entries() const;
+
+  // Records that an entry was written at `time`. The entry need not be here.
+  void date(Seq seq, UtcMicros time);
+  // Returns when the oldest entry that is not here was written, or 0 if unknown. Until date() has
+  // named that entry, this is the earliest time possible. `of_node` is Presence::complete_until.
+  UtcMicros complete_until(UtcMicros of_node) const;
+
+  Instant pushed_at{};  // when the origin last pushed a segment to us; zero if it has not
 
   // Records a peer's claim that the log's newest entry is `head`, replacing any previous claim.
   void claim(Seq head, Instant now);
@@ -77,17 +87,20 @@ class LogRecord {
     IntervalSet writing;
     IntervalSet let_go;
     HeadTimes times;
+    Seq dated = 0;  // the oldest entry from first_absent() on whose time we know
+    UtcMicros dated_at = 0;
   };
   Seq claimed() const { return pending_ ? pending_->claimed : 0; }
   Pending& pending();
+  Seq first_absent() const;
 
   std::unique_ptr<Pending> pending_;
+  UtcMicros complete_until_ = 0;  // the latest known time of an entry up to first_absent()
 };
 
 struct NodeRecord {
   Bytes public_key;
   std::string name;
-  UtcMicros last_seen = 0;  // when we last heard from the node, as stored on disk; 0: unknown
   // Identifies the set of logs that the node writes now, as opposed to those of former databases.
   std::optional<Epoch> present = {};
   // Since when we have refused new logs of this node, because our table of logs has no room.
@@ -112,6 +125,7 @@ struct LogTable {
   // node with many logs may add more only while the table is at most half full. Otherwise a device
   // that loses its database at every start would fill the table with new logs.
   Result<void> check_room(Instant now, const std::set<LogId>& named, std::size_t logs_max);
+  bool lacks_entries_of(const NodeId& node);
   // Returns the iterator range of a node's logs in `logs`.
   std::pair<std::map<LogId, LogRecord>::iterator, std::map<LogId, LogRecord>::iterator> of(
       const NodeId& node);

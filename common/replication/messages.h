@@ -36,6 +36,8 @@ inline constexpr std::size_t kCertificateBytesMax = 2048;
 inline constexpr std::size_t kDigestPlacesMax = 128;
 inline constexpr std::size_t kSegmentCertificatesMax = 64, kFollowsMax = 16;
 inline constexpr std::size_t kInputStreamsMax = 32;
+inline constexpr std::size_t kRosterNodesMax = 512;
+inline constexpr std::uint64_t kContactSecondsMax = 40 * 86'400;
 inline constexpr std::size_t kVectorProblemsMax = 8, kProblemCauseBytesMax = 300;
 
 // An agent with a schedule announces one of these, followed by its longest silence in seconds. The
@@ -210,6 +212,64 @@ struct Continuation {
   Bytes payload;
   Signature signature{};
   bool operator==(const Continuation&) const = default;
+};
+
+// Asks the recipient for its Hello.
+struct HelloQuery {
+  static constexpr std::uint64_t kCode = 11;
+  bool operator==(const HelloQuery&) const = default;
+};
+
+// Tells the sender of a Fetch when the oldest entry of the answer was written. That entry comes
+// last, and the requester needs its time for the lag.
+struct Backlog {
+  static constexpr std::uint64_t kCode = 12;
+  LogId log;
+  Seq oldest = 0;
+  Hlc written;
+  bool operator==(const Backlog&) const = default;
+};
+
+// The protocol version and the capabilities of a Hello.
+struct Protocol {
+  std::uint64_t minor = 0;
+  std::vector<std::string> capabilities;
+  bool operator==(const Protocol&) const = default;
+};
+
+// What remains known of a node while it is away. Gateways store it, and tell it to each other.
+struct Presence {
+  std::string cell = {};  // empty if unknown
+  Role role = Role::agent;
+  UtcMicros last_seen = 0;       // when a message of the node last arrived; 0: unknown
+  UtcMicros complete_until = 0;  // all entries that it wrote earlier have arrived; 0: unknown
+  Duration contact{};            // the longest silence by its schedule; zero without a schedule
+  bool dropped = false;          // its connection has ended, although it does not sleep
+  std::shared_ptr<const Protocol> speaks = {};  // null if unknown
+  bool same_but_times(const Presence& other) const {
+    return cell == other.cell && role == other.role && contact == other.contact &&
+           dropped == other.dropped &&
+           (speaks == other.speaks || (speaks && other.speaks && *speaks == *other.speaks));
+  }
+  bool operator==(const Presence& other) const {
+    return same_but_times(other) && last_seen == other.last_seen &&
+           complete_until == other.complete_until;
+  }
+};
+
+// Tells the other gateways about some nodes. An empty one shows that its sender is alive.
+struct Roster {
+  static constexpr std::uint64_t kCode = 13;
+  // Whether the sender hears the node. With `current`, it also knows where the node's logs end.
+  enum class Reach : std::uint8_t { none = 0, heard = 1, current = 2 };
+  struct Item {
+    NodeId node;
+    Reach reach = Reach::none;
+    Presence presence;
+    bool operator==(const Item&) const = default;
+  };
+  std::vector<Item> nodes;
+  bool operator==(const Roster&) const = default;
 };
 
 struct UnknownMessage {  // a message type from a newer protocol version

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/base/token_bucket.h"
+#include "common/replication/cadence.h"
 #include "common/replication/clone_detector.h"
 #include "common/replication/interest.h"
 #include "common/replication/io.h"
@@ -45,6 +46,11 @@ struct DigestState {
   std::set<CellIndex> walked = {};
 };
 
+struct PresenceRecord : Presence {
+  bool unsaved = false;                      // it differs from the stored one
+  Roster::Reach told = Roster::Reach::none;  // as in our latest Roster
+};
+
 // In-memory state about another node. It does not survive a restart.
 struct PeerRecord {
   // The following fields come from the peer's last announcement (Hello).
@@ -63,11 +69,15 @@ struct PeerRecord {
   Duration contact{};
   bool sleeps = false;
 
-  bool up = false;
+  bool up = false;  // we address the peer; a retained Hello suffices for that
+  // The peer is up, and a message that the broker had not retained has shown it.
+  bool alive = false;
   Instant last_heard{};
-  UtcMicros last_heard_utc = 0;
   UtcMicros last_live_utc = 0;  // the same, without announcements that the broker retained
-  bool live = false;            // see NodeStatus::live
+  bool live = false;            // the peer has told us where its logs end since it came up
+  UtcMicros heads_at = 0;       // we know of all entries that the peer wrote before this time
+  Cadence cadence = {};
+  Instant hello_sent_at{};  // when we last answered its HelloQuery
   Instant up_since{};
   // The groups of nodes in which we have heard the peer. Sorted and never empty.
   std::vector<CellIndex> cells = {};
@@ -99,8 +109,16 @@ struct PeerRecord {
   std::optional<Report> report = {};
   Instant continued_at{};  // when its last Continuation came
   void set_contact(std::uint64_t seconds) {
-    contact = std::chrono::seconds(std::clamp<std::uint64_t>(seconds, 1, 40 * 86'400));
+    contact = std::chrono::seconds(std::clamp<std::uint64_t>(seconds, 1, kContactSecondsMax));
   }
+
+  // What a gateway's Rosters have said of each node, since that gateway came up.
+  struct Listed {
+    Roster::Reach reach = Roster::Reach::none;
+    std::uint64_t counter = 0;
+    Instant at{};
+  };
+  std::map<NodeId, Listed> roster = {};
 
   // The logs to which the peer has subscribed, and the group of nodes in which it listens for them.
   struct Subscription {

@@ -53,6 +53,7 @@ Result<PeerRecord*> Peers::add(const NodeId& node, CellIndex cell) {
     if (oldest == peers_.end())
       return {Errc::too_large,
               "the table of peers is full: all " + std::to_string(kPeersMax) + " are up"};
+    presence.erase(oldest->first);
     erase(NodeId(oldest->first));
   }
   PeerRecord& peer = peers_[node];
@@ -108,7 +109,8 @@ void Peers::set_up(const NodeId& node) {
 bool Peers::set_down(const NodeId& node) {
   PeerRecord* const peer = find(node);
   if (peer == nullptr) return false;
-  peer->up = peer->overdue = false;
+  peer->up = peer->alive = peer->overdue = false;
+  peer->roster.clear();
   // The caller must have called Fetcher::on_peer_down() first.
   DUNLIN_CHECK(!peer->fetch || !peer->fetch->fetch_at);
   peer->fetch.reset();

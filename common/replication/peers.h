@@ -43,6 +43,9 @@ class Peers {
   // Fetcher::on_peer_down() first. Returns true if the peer was an online gateway.
   bool set_down(const NodeId& node);
 
+  // Has a record for each peer, and for nodes that we know from storage or from other gateways.
+  std::map<NodeId, PresenceRecord> presence;
+
   // Returns whether the node is a gateway, online or offline.
   bool is_gateway(const NodeId& node) const;
   // Returns whether the peer is a gateway, or an authorised agent that replicates others' logs.

@@ -281,6 +281,9 @@ void Receiver::accept(const Moment& now, DecodedSegment decoded, const std::set<
                       !c_.table.forked.contains(id));
   }
   log.begin_write(info.interval(), now.mono);
+  if (const auto time = c_.time_of(now, id.node, info.hlc_last)) log.date(info.last, *time);
+  if (request == 0 && batch.from == id.node && info.last > proven)
+    note_push(now, info, batch.quiet);
   arriving_.insert_or_assign({id, info.first}, info.before);
   batch.bytes += bytes->size();
   if (holds_tables(id.track)) c_.table_logs.add(id.node, bytes->size());
@@ -300,6 +303,22 @@ void Receiver::accept(const Moment& now, DecodedSegment decoded, const std::set<
     // Write keys and stream definitions with priority: they are small, and new readings need them.
     batch.lane = Lane::live;
   }
+}
+
+// Notes what an agent's push says about its next message, and about its other logs.
+void Receiver::note_push(const Moment& now, const SegmentInfo& info, bool quiet) {
+  PeerRecord* const peer = c_.peers.find(info.log.node);
+  if (peer == nullptr || peer->role != Role::agent) return;
+  const Instant before = std::exchange(c_.table.log(info.log).pushed_at, now.mono);
+  if (!quiet) {
+    peer->cadence.pushed();
+  } else if (before != Instant{}) {
+    peer->cadence.pushed_quietly(now.mono - before);
+  }
+  // With a schedule, urgent entries overtake those that wait for a round.
+  if (peer->live && (quiet || peer->contact == Duration{}))
+    peer->heads_at =
+        std::max(peer->heads_at, c_.time_of(now, info.log.node, info.hlc_last).value_or(now.utc));
 }
 
 // ---- keys and certificates ----
@@ -462,6 +481,7 @@ bool Receiver::on_write_finished(const Moment& now, const WriteFinished& finishe
   if (done.imported) c_.outputs.push_back(imported(finished));
   forwarder_.stored(now, news, done.cell, done.lane);
   for (const auto& [origin, durable] : origins) {
+    c_.check_complete(origin);
     if (!done.quiet) acknowledge(now, done.from, origin, durable);
   }
   if (done.request != 0)
@@ -546,6 +566,15 @@ void Receiver::admit(const Moment& now, const SegmentRecord& segment) {
     }
   }
   log.settle(now.mono);
+  if (const auto time = c_.time_of(now, info.log.node, info.hlc_last)) {
+    log.date(info.last, *time);
+    // If nobody has told us of the node, only its entries show when it was alive.
+    PresenceRecord& presence = c_.peers.presence[info.log.node];
+    if (presence.cell.empty() && *time > presence.last_seen) {
+      presence.last_seen = *time;
+      presence.unsaved = true;
+    }
+  }
   const Seq entries = info.last - info.first + 1;
   c_.stats.entries_received += entries;
   c_.stats.readings_received += info.readings;

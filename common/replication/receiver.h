@@ -98,6 +98,7 @@ class Receiver {
                                        const std::vector<WriteOutcome>& outcomes);
   void on_failed(const Moment& now, const Batch& batch, const Error& error);
   void on_branch(const SegmentInfo& info, const WriteOutcome& outcome);
+  void note_push(const Moment& now, const SegmentInfo& info, bool quiet);
   void admit(const Moment& now, const SegmentRecord& segment);
   void acknowledge(const Moment& now, const NodeId& from, const NodeId& origin,
                    const Committed& durable);

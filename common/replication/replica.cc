@@ -6,12 +6,6 @@
 
 namespace dunlin::replication {
 
-namespace {
-
-constexpr Duration kLastSeenPeriod = std::chrono::minutes(5);
-
-}  // namespace
-
 Replica::Replica(ReplicaOptions options, Nonce nonce, Signer& signer, Verifier& verifier)
     : options_(std::move(options)),
       context_{signer,
@@ -47,11 +41,7 @@ Replica::Replica(ReplicaOptions options, Nonce nonce, Signer& signer, Verifier& 
 Result<void> Replica::start(const Moment& now, ReplicaStart start) {
   context_.epoch = start.epoch;
   context_.table.nodes = std::move(start.nodes);
-  // Discard last-seen times that lie in the future: the clock is wrong now, or was wrong then.
-  for (auto& [node, record] : context_.table.nodes)
-    if (record.last_seen > now.utc) record.last_seen = 0;
-  if (options_.role == Role::gateway)
-    context_.timers[Timer::last_seen] = now.mono + kLastSeenPeriod;
+  presence_tracker_.start(now, start.presence);
   for (auto& [node, certificate] : start.certificates)
     context_.members.start(node, std::move(certificate));
   for (const auto& [at, revoke] : start.revocations) context_.members.revoke(at, revoke);
@@ -99,7 +89,7 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
   if (const auto* received = std::get_if<Received>(&input)) return on_received(now, *received);
   if (std::holds_alternative<Flush>(input)) {
     origin_.flush(now);
-    if (context_.timers[Timer::last_seen]) write_last_seen(now);
+    presence_tracker_.save(now);
   } else if (std::holds_alternative<LinkUp>(input)) {
     on_link_up(now);
   } else if (std::holds_alternative<LinkDown>(input)) {
@@ -111,11 +101,8 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
   } else if (std::holds_alternative<SendNow>(input)) {
     pacer_.hurry(now);
   } else if (const auto* write = std::get_if<WriteFinished>(&input)) {
-    if (last_seen_token_ == write->token) {
-      last_seen_token_.reset();
-      return {};
-    }
-    DUNLIN_CHECK(origin_.on_write_finished(now, *write) ||
+    DUNLIN_CHECK(presence_tracker_.on_write_finished(*write) ||
+                 origin_.on_write_finished(now, *write) ||
                  receiver_.on_write_finished(now, *write));
   } else if (const auto* read = std::get_if<ReadFinished>(&input)) {
     // Offer the result to each component in turn. If none still waits for this read, drop the
@@ -211,7 +198,8 @@ void Replica::on_deadline(const Moment& now) {
   if (due(Timer::digest)) anti_entropy_.on_deadline(now);
   if (due(Timer::authority)) authority_relay_.on_deadline();
   if (due(Timer::respond)) responder_.on_deadline();
-  if (due(Timer::last_seen)) write_last_seen(now);
+  if (due(Timer::ask_hello)) hello_requests_.on_deadline(now);
+  presence_tracker_.on_deadline(now);
 }
 
 // Sets the timers of the components that report their next deadline. The other components set their
@@ -238,25 +226,6 @@ void Replica::on_retire(const Moment& now, const Retire& retire) {
   }
   origin_.on_retire(now, own);
   if (!foreign.segments.empty()) receiver_.on_retire(std::move(foreign));
-}
-
-// Persists each peer's last-seen time, so that a gateway can report it after a restart. The write
-// is periodic, so a failure is not retried.
-void Replica::write_last_seen(const Moment& now) {
-  context_.timers[Timer::last_seen] = now.mono + kLastSeenPeriod;
-  if (last_seen_token_) return;
-  Write write;
-  for (const auto& [node, peer] : context_.peers.all()) {
-    const auto record = context_.table.nodes.find(node);
-    if (record == context_.table.nodes.end()) continue;  // skip nodes that storage does not know
-    if (peer.last_heard_utc <= record->second.last_seen) continue;
-    record->second.last_seen = peer.last_heard_utc;
-    write.last_seen.push_back({node, peer.last_heard_utc});
-  }
-  if (write.last_seen.empty()) return;
-  last_seen_token_ = write.token = context_.next_token();
-  write.lane = Lane::bulk;
-  context_.outputs.push_back(std::move(write));
 }
 
 }  // namespace dunlin::replication

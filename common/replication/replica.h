@@ -7,8 +7,10 @@
 #include "common/replication/anti_entropy.h"
 #include "common/replication/authority_relay.h"
 #include "common/replication/branch_repair.h"
+#include "common/replication/hello_requests.h"
 #include "common/replication/origin.h"
 #include "common/replication/pacer.h"
+#include "common/replication/presence_tracker.h"
 #include "common/replication/receiver.h"
 #include "common/replication/responder.h"
 #include "common/replication/seal_schedule.h"
@@ -51,7 +53,8 @@ struct ReplicaStart {
   std::vector<LogId> forked = {};  // logs of which two conflicting versions exist
   std::vector<std::pair<Hlc, Revoke>> revocations = {};
   std::map<NodeId, Bytes> certificates = {};
-  Bytes link = {};  // an encoded LinkMemory; empty if none is stored
+  Bytes link = {};                        // an encoded LinkMemory; empty if none is stored
+  std::map<NodeId, Bytes> presence = {};  // each is an encoded Presence
 };
 
 // One node's part in replication: a state machine without I/O. Agents, gateways and simulations use
@@ -118,9 +121,6 @@ class Replica {
   const Bytes* key_of(const NodeId& node) const;
   // Returns the nodes known to be in `cell` (a group of nodes).
   std::vector<NodeId> met_in(CellIndex cell) const { return context_.peers.nodes_in(cell); }
-  // Returns the nodes that this gateway has heard without a Hello of their present run, each with
-  // its cell. The driver erases those whose retained Hello it requests from the broker again.
-  std::map<NodeId, CellIndex>& unannounced() { return unannounced_; }
   // Returns the class of MQTT topic on which this node announces itself.
   TopicClass presence() const {
     return presence_topic(options_.role == Role::gateway || options_.interest.any());
@@ -139,12 +139,13 @@ class Replica {
   void after_step(const Moment& now);  // passes results between the parts, in a fixed order
   void set_timers();
   void on_retire(const Moment& now, const Retire& retire);
-  void write_last_seen(const Moment& now);
 
   // Defined in replica_presence.cc: announcing this node, and tracking which peers are online.
   std::vector<std::string> capabilities() const;
   Result<Bytes> make_hello(const Moment& now, NodeState state);
   void publish_hello(const Moment& now);
+  void send_hello(const Moment& now, TopicClass topic, const NodeId& target, CellIndex cell);
+  Result<void> on_hello_query(const Moment& now, const Received& received);
   void clear_hello(const NodeId& node, TopicClass topic);
   void on_link_up(const Moment& now);
   void on_link_down(const Moment& now);
@@ -155,7 +156,6 @@ class Replica {
                    PeerRecord& peer, bool same_instance);
   Result<void> greet(const Moment& now, const Received& received, const Hello& hello, bool fresh);
   void heard(const Moment& now, const Received& received, Nonce instance);
-  void check_announced(const Received& received, Nonce instance);
   void on_peer_up(const Moment& now, const NodeId& node, CellIndex cell);
   void on_peer_down(const Moment& now, const NodeId& node);
   void meet(const Moment& now, const NodeId& node, CellIndex cell);
@@ -167,6 +167,8 @@ class Replica {
   Result<void> on_vector(const Moment& now, const Received& received, const Vector& vector,
                          Nonce instance);
   Result<void> on_digest(const Moment& now, const Received& received, const Digest& digest,
+                         const Envelope& envelope);
+  Result<void> on_roster(const Moment& now, const Received& received, const Roster& roster,
                          const Envelope& envelope);
   Result<void> on_ack(const Moment& now, const NodeId& sender, const Ack& ack,
                       const Envelope& envelope);
@@ -210,8 +212,9 @@ class Replica {
   Responder responder_;
   TimeSync time_sync_;
   Pacer pacer_;
-  std::optional<Token> last_seen_token_;  // identifies the pending write of last-seen times
-  std::map<NodeId, CellIndex> unannounced_;
+  PresenceTracker presence_tracker_{context_};
+  HelloRequests hello_requests_{context_};
+  TokenBucket hellos_to_strangers_{100, 100};
   Bytes will_;
 };
 

@@ -19,7 +19,8 @@ bool belongs_on(TopicClass topic, const Message& message) {
     case TopicClass::gate:
       return std::holds_alternative<Hello>(message);
     case TopicClass::gossip:
-      return std::holds_alternative<Vector>(message) || std::holds_alternative<Digest>(message);
+      return std::holds_alternative<Vector>(message) || std::holds_alternative<Digest>(message) ||
+             std::holds_alternative<Roster>(message);
     case TopicClass::live:
       return std::holds_alternative<Segments>(message) ||
              std::holds_alternative<Continuation>(message);
@@ -27,7 +28,7 @@ bool belongs_on(TopicClass topic, const Message& message) {
     case TopicClass::bulk:
       return std::holds_alternative<Segments>(message);
     case TopicClass::inbox:
-      return !std::holds_alternative<Hello>(message) &&
+      return !std::holds_alternative<Roster>(message) &&
              !std::holds_alternative<Continuation>(message);
   }
   return false;
@@ -59,7 +60,8 @@ Result<void> Replica::on_received(const Moment& now, const Received& received) {
     traffic.messages += 1;
     traffic.bytes += received.payload.size();
     result = dispatch(now, received, *envelope);
-    if (options_.role == Role::gateway) check_announced(received, envelope->nonce);
+    if (!std::holds_alternative<UnknownMessage>(envelope->message))
+      hello_requests_.on_message(now, received, envelope->nonce);
     if (result.ok()) context_.stats.unknown.fields += envelope->later.items;
   }
   // Count and log an invalid message, but do not fail step(): the fault is the peer's.
@@ -95,6 +97,15 @@ Result<void> Replica::dispatch(const Moment& now, const Received& received,
   if (const auto* continuation = std::get_if<Continuation>(&message))
     return on_continuation(now, received, *continuation, envelope.nonce);
   if (const auto* follow = std::get_if<Follow>(&message)) return on_follow(now, received, *follow);
+  if (std::holds_alternative<HelloQuery>(message)) return on_hello_query(now, received);
+  if (const auto* roster = std::get_if<Roster>(&message))
+    return on_roster(now, received, *roster, envelope);
+  if (const auto* backlog = std::get_if<Backlog>(&message)) {
+    DUNLIN_TRY(context_.members.check(sender));
+    if (backlog->log.node == sender || context_.peers.keeps_others(sender))
+      presence_tracker_.on_backlog(now, *backlog);
+    return {};
+  }
   context_.stats.unknown.messages += 1;  // this message type is from a newer protocol version
   return {};
 }
@@ -112,12 +123,14 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
       vector.logs, [&](const Vector::Item& item) { return item.log.node == sender; });
   PeerRecord* const peer = context_.peers.find(sender);
   if (peer != nullptr && names_own_logs) peer->live = true;
+  if (peer != nullptr && received.topic == TopicClass::gossip) peer->cadence.reported();
   if (peer != nullptr && vector.storage) {
     peer->report = {*vector.storage, vector.inputs.value_or(Vector::Inputs{}), now.mono,
                     vector.link};
     if (vector.link && vector.link->contact_seconds > 0) {
       peer->set_contact(vector.link->contact_seconds);
       peer->sleeps = vector.link->sleeps;
+      presence_tracker_.on_alive(now, sender, *peer);
     }
   }
   // While no gateway is online, an agent that stores our logs takes its place. Use that agent's
@@ -139,12 +152,31 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
   if (!wants_ack) answer_origin(sender);
   if (options_.role == Role::gateway && (received.topic == TopicClass::inbox || wants_ack))
     receiver_.sign_soon(now, sender);
+  bool all_known = true;
   for (const Vector::Item& item : vector.logs) {
+    if (item.log.node != sender || !wants(item.log)) continue;
     // Ignore logs that we do not know yet, because this report is unsigned and could be forged.
     // Only signed messages may introduce a log.
-    if (item.log.node == sender && context_.table.find(item.log) != nullptr && wants(item.log))
-      DUNLIN_TRY(receiver_.on_claim(now, item.log, item.head));
+    const bool known = context_.table.find(item.log) != nullptr;
+    if (known) DUNLIN_TRY(receiver_.on_claim(now, item.log, item.head));
+    all_known = all_known && known;
   }
+  if (peer != nullptr && names_own_logs && all_known) {
+    peer->heads_at = now.utc;
+    context_.check_complete(sender);
+  }
+  return {};
+}
+
+Result<void> Replica::on_roster(const Moment& now, const Received& received, const Roster& roster,
+                                const Envelope& envelope) {
+  const NodeId& sender = received.topic_node;
+  if (sender == self()) return {};
+  DUNLIN_TRY(context_.members.check(sender));
+  heard(now, received, envelope.nonce);
+  if (options_.role == Role::gateway && context_.peers.is_gateway(sender) &&
+      context_.peers.find(sender)->nonce == envelope.nonce)
+    presence_tracker_.on_roster(now, sender, roster, envelope.counter);
   return {};
 }
 
@@ -313,12 +345,15 @@ Result<void> Replica::on_continuation(const Moment& now, const Received& receive
   if (!keeps_others()) return {};
   DUNLIN_TRY(context_.members.check(sender));
   heard(now, received, instance);
-  if (PeerRecord* const peer = context_.peers.find(sender)) peer->continued_at = now.mono;
+  PeerRecord* const peer = context_.peers.find(sender);
+  if (peer != nullptr) peer->continued_at = now.mono;
   if (auto segment = receiver_.complete(sender, continuation))
     return on_segments(now, received, {.segments = {std::move(segment)}}, instance, true);
   // The Vector makes the sender report its logs, and we then fetch what we lack. A mirror gets it
   // from a gateway instead.
-  if (options_.role == Role::gateway) receiver_.send_vector(sender);
+  if (options_.role != Role::gateway) return {};
+  if (peer != nullptr) peer->live = false;
+  receiver_.send_vector(sender);
   return {};
 }
 

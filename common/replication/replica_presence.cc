@@ -43,14 +43,50 @@ Result<Bytes> Replica::make_hello(const Moment& now, NodeState state) {
 }
 
 void Replica::publish_hello(const Moment& now) {
-  Result<Bytes> hello = make_hello(now, NodeState::up);
   time_sync_.announced(now);
+  send_hello(now, presence(), self(), kEveryCell);
+  presence_tracker_.tell_all(now);  // a gateway that lacked our Hello has ignored our Rosters
+}
+
+void Replica::send_hello(const Moment& now, TopicClass topic, const NodeId& target,
+                         CellIndex cell) {
+  Result<Bytes> hello = make_hello(now, NodeState::up);
   if (!hello.ok())
     return context_.notice(Notice::Kind::storage_failed, self(), hello.error().message());
   Stats::Traffic& sent = context_.stats.traffic[{false, Lane::live, "hello"}];
   sent.messages += 1;
   sent.bytes += hello->size();
-  context_.outputs.push_back(Send{presence(), self(), *std::move(hello), Lane::live, "hello"});
+  context_.outputs.push_back(Send{topic, target, *std::move(hello), Lane::live, "hello", cell});
+}
+
+// Answers strangers too, because two nodes may each lack the other's certificate.
+Result<void> Replica::on_hello_query(const Moment& now, const Received& received) {
+  const NodeId& asker = received.topic_node;
+  if (asker == self() || received.retained || context_.members.revoked(asker)) return {};
+  if (presence() == TopicClass::hello) {
+    time_sync_.announce_soon(now);
+    return {};
+  }
+  // All agents read `gate`, and some pay for that. So only the asker gets the answer.
+  PeerRecord* const peer = context_.peers.find(asker);
+  if (peer == nullptr && !hellos_to_strangers_.take(now.mono))
+    return {Errc::backpressure, "too many unknown nodes ask for the Hello"};
+  if (peer != nullptr) {
+    if (peer->hello_sent_at != Instant{} &&
+        now.mono < peer->hello_sent_at + std::chrono::seconds(1))
+      return {};
+    peer->hello_sent_at = now.mono;
+  }
+  // Another gateway learns our cells from where our Hello arrives.
+  const bool backbone =
+      received.cell == context_.peers.backbone() || context_.peers.is_gateway(asker);
+  send_hello(now, TopicClass::inbox, asker, backbone ? kEveryCell : received.cell);
+  if (backbone) {
+    presence_tracker_.tell_all(now);
+  } else if (peer != nullptr) {
+    answer_origin(asker);  // the asker has refused our earlier Vector
+  }
+  return {};
 }
 
 // Removes a node's retained announcement from the broker.
@@ -62,15 +98,14 @@ void Replica::clear_hello(const NodeId& node, TopicClass topic) {
 
 void Replica::on_link_up(const Moment& now) {
   context_.link_up = true;
-  uplink_.on_link_up();
+  uplink_.on_link_up(now);
   pacer_.on_link_up(now);
   publish_hello(now);
   authority_relay_.on_link_up(now);
   if (!context_.peers.gateways().empty()) uplink_.push_newest(now);
 }
 
-// Marks all peers as offline. After a reconnect, the broker redelivers their retained
-// announcements, which marks them as online again.
+// Marks all peers as offline. They answer the Hello of our next connection.
 void Replica::on_link_down(const Moment& now) {
   pacer_.on_link_down(now, std::exchange(context_.link_up, false));
   forwarder_.on_link_down();
@@ -84,6 +119,7 @@ void Replica::on_link_down(const Moment& now) {
   authority_relay_.on_link_down();
   branch_repair_.on_link_down();
   time_sync_.on_link_down();
+  hello_requests_.on_link_down();
 }
 
 // ---- announcements of peers ----
@@ -92,7 +128,9 @@ Result<void> Replica::on_hello(const Moment& now, const Received& received, cons
                                const LaterFields& later) {
   const TopicClass topic =
       presence_topic(hello.role == Role::gateway || says_mirror(hello.capabilities));
-  if (received.topic != topic || received.topic_node != hello.node ||
+  const bool answer = received.topic == TopicClass::inbox && topic == TopicClass::gate &&
+                      hello.state == NodeState::up;
+  if ((received.topic != topic && !answer) || received.topic_node != hello.node ||
       node_id_of(hello.public_key) != hello.node) {
     return {Errc::bad_signature,
             "the Hello of " + hello.node.to_string() + " is on another node's topic"};
@@ -121,12 +159,16 @@ Result<void> Replica::on_hello(const Moment& now, const Received& received, cons
   DUNLIN_ASSIGN(const bool new_certificate, context_.members.admit(hello));
   if (new_certificate && keeps_others())
     receiver_.keep({hello.node, hello.public_key, hello.name, hello.certificate});
+  // A new member that connected before it had its rights has missed the retained revocations.
+  if (new_certificate && hello_requests_.has_asked(hello.node)) authority_relay_.publish_soon(now);
 
   const PeerRecord* const known = context_.peers.find(hello.node);
   const bool same_instance = known != nullptr && known->nonce == hello.nonce;
   const bool down = hello.state == NodeState::down;
   // Ignore the MQTT last will of an earlier run of the peer.
   if (down && known != nullptr && !same_instance) return {};
+  // The peer may have restarted or moved since the broker retained this Hello.
+  if (received.retained && !down && known != nullptr && known->alive && !same_instance) return {};
   DUNLIN_ASSIGN(PeerRecord* const peer, context_.peers.add(hello.node, received.cell));
   if (down && known == nullptr) context_.peers.update(*peer, hello);
   if (down) {
@@ -149,12 +191,11 @@ Result<void> Replica::on_hello(const Moment& now, const Received& received, cons
 }
 
 void Replica::on_will(const Moment& now, const Hello& will, PeerRecord& peer) {
-  if (peer.up) context_.notice(Notice::Kind::peer_down, will.node, will.name);
+  if (options_.role == Role::gateway ? peer.alive : peer.up)
+    context_.notice(Notice::Kind::peer_down, will.node, will.name);
   if (peer.last_heard == Instant{}) peer.last_heard = now.mono;
-  // If we have never heard from the node, estimate its last-seen time from the timestamp in its
-  // MQTT last will.
-  if (peer.last_heard_utc == 0)
-    peer.last_heard_utc = std::min(now.utc, static_cast<UtcMicros>(will.hlc.millis() * 1000));
+  presence_tracker_.on_old_hello(now, will, peer);
+  presence_tracker_.on_will(now, will.node, peer);
   on_peer_down(now, will.node);
 }
 
@@ -164,8 +205,12 @@ bool Replica::update_peer(const Moment& now, const Received& received, const Hel
                           PeerRecord& peer, bool same_instance) {
   Peers& peers = context_.peers;
   const bool fresh = !peer.up || !same_instance || !peer.speaks;
-  if (!same_instance) peer.last_ack = 0;
-  if (!received.retained) peer.last_live_utc = now.utc;
+  if (!same_instance) {
+    peer.last_ack = 0;
+    peer.alive = false;
+    peer.roster.clear();
+    peer.cadence = {};
+  }
   peers.update(peer, hello);
   // A restarted agent first announces no logs, and a paced one leaves its readings out.
   const bool names_logs =
@@ -177,8 +222,12 @@ bool Replica::update_peer(const Moment& now, const Received& received, const Hel
   if (!peers.keeps_others(hello.node) || !same_instance) peer.cells.clear();
   peers.heard_in(hello.node, received.cell);
   peers.set_up(hello.node);
-  peer.last_heard = now.mono;
-  peer.last_heard_utc = now.utc;
+  if (!received.retained) {
+    presence_tracker_.on_alive(now, hello.node, peer);
+  } else {
+    if (options_.role != Role::gateway || peer.last_live_utc == 0) peer.last_heard = now.mono;
+    presence_tracker_.on_old_hello(now, hello, peer);
+  }
   context_.clock.heard(now, hello.hlc);
   if (!received.retained) {
     time_sync_.on_hello(now, hello, peer);
@@ -193,9 +242,12 @@ Result<void> Replica::greet(const Moment& now, const Received& received, const H
                             bool fresh) {
   const bool gateway = hello.role == Role::gateway;
   const bool keeps = context_.peers.keeps_others(hello.node);
+  const bool has_connected = gateway && !received.retained && received.topic == TopicClass::gate;
+  if (gateway && !received.retained) presence_tracker_.tell_all(now);
   if (fresh) {
-    context_.notice(Notice::Kind::peer_up, hello.node, hello.name);
-    if (gateway) time_sync_.on_gateway_up(now, !received.retained);
+    if (options_.role != Role::gateway)
+      context_.notice(Notice::Kind::peer_up, hello.node, hello.name);
+    if (gateway) time_sync_.on_gateway_up(now, has_connected);
     context_.table.touch(hello.node);  // rehash the node's logs, now that we know its group
   }
   const auto record = context_.table.nodes.find(hello.node);
@@ -215,7 +267,15 @@ Result<void> Replica::greet(const Moment& now, const Received& received, const H
       const Result<void> claimed = receiver_.on_claim(now, log, head.head);
       if (!claimed.ok()) result = claimed;
     }
+    PeerRecord& peer = *context_.peers.find(hello.node);
+    if (result.ok() && !gateway && !received.retained && !hello.heads.empty() &&
+        peer.contact == Duration{}) {
+      peer.heads_at = now.utc;
+      context_.check_complete(hello.node);
+    }
   }
+  // The gateway counts us as down until it hears us on its new connection.
+  if (has_connected && !fresh && !context_.schedule.paced) uplink_.say_soon(now);
   if (!fresh || !context_.link_up) return result;
   if (gateway && !received.retained) uplink_.report_after_next_push();  // it has missed our Hello
   if (gateway) {
@@ -256,29 +316,14 @@ void Replica::heard(const Moment& now, const Received& received, Nonce instance)
     peer->name = record->second.name;
     peer->nonce = instance;
   }
-  peer->last_heard = now.mono;
-  peer->last_heard_utc = peer->last_live_utc = now.utc;
   peer->live = peer->role == Role::gateway || (peer->live && peer->up && peer->nonce == instance);
-  if (peer->up) return;
-  peer->up_since = now.mono;
-  context_.peers.set_up(node);
-  context_.notice(Notice::Kind::peer_up, node, peer->name);
+  const bool returns = !peer->up;
+  if (returns) context_.peers.set_up(node);
+  if (!peer->alive) peer->up_since = now.mono;
+  presence_tracker_.on_alive(now, node, *peer);
+  if (!returns) return;
+  if (options_.role != Role::gateway) context_.notice(Notice::Kind::peer_up, node, peer->name);
   on_peer_up(now, node, received.cell);
-}
-
-// A node sends its Hello once, and a busy broker drops messages. Without the Hello, we would refuse
-// a new node for good, and address the Acks of a restarted one to its former run.
-void Replica::check_announced(const Received& received, Nonce instance) {
-  constexpr std::size_t kUnannouncedMax = 16'384;
-  const NodeId& node = received.topic_node;
-  const PeerRecord* const peer = context_.peers.find(node);
-  if (is_retained(received.topic) || node == self() ||
-      (peer != nullptr && peer->speaks && peer->nonce == instance) ||
-      context_.members.revoked(node) || context_.members.was_turned_down(node)) {
-    unannounced_.erase(node);
-  } else if (unannounced_.size() < kUnannouncedMax) {
-    unannounced_.emplace(node, received.cell);
-  }
 }
 
 void Replica::on_peer_up(const Moment& now, const NodeId& node, CellIndex cell) {

@@ -36,6 +36,8 @@ Result<void> Responder::on_fetch(const Moment& now, const NodeId& requester, con
     request.id = fetch.request;
     request.credit = 0;
     request.wants = fetch.wants;
+    request.backlog = {};
+    request.dating.reset();
     std::stable_sort(request.wants.begin(), request.wants.end(), [](const auto& a, const auto& b) {
       return (a.log.track == kControlTrack) > (b.log.track == kControlTrack);
     });
@@ -124,6 +126,10 @@ IntervalSet& Responder::wanted_of(Request& request) {
 
 bool Responder::on_read_finished(const Moment& now, const ReadFinished& finished) {
   for (auto& [requester, request] : requests_) {
+    if (request.dating == finished.token) {
+      send_backlog(requester, request.backlog, finished);
+      return true;
+    }
     if (request.reading != finished.token) continue;
     request.reading.reset();
     if (finished.segments.ok()) {
@@ -183,6 +189,38 @@ void Responder::answer(const Moment& now, const NodeId& requester, Request& requ
   // This node does not have the entries in those gaps.
   if (lowest <= request.asked.last) wanted.erase({lowest, request.asked.last});
   c_.send(TopicClass::inbox, requester, Lane::bulk, std::move(message));
+  // The answer to a few small gaps is over before their age matters.
+  if (bytes >= kAnswerBytes / 4 || request.credit == 0 || c_.timers[Timer::respond])
+    read_oldest(request);
+}
+
+// Reads the oldest entry that the answer will have of the present log, once for each request.
+void Responder::read_oldest(Request& request) {
+  const LogRecord* const log = c_.table.find(request.log);
+  if (log == nullptr || request.oldest || request.backlog.log == request.log ||
+      request.log.track == kWithheldTrack)
+    return;
+  IntervalSet rest = wanted_of(request);
+  rest.erase(log->state.held().complement({1, kSeqMax}));
+  if (rest.empty()) return;
+  const Seq oldest = *rest.first();
+  request.backlog = {request.log, oldest, {}};
+  request.dating = c_.next_token();
+  c_.outputs.push_back(Read{*request.dating, request.log, {oldest, oldest}, 0, Lane::bulk});
+}
+
+// Ignores a failed read, because the answer reads the same segment later and reports it then.
+void Responder::send_backlog(const NodeId& requester, Backlog backlog,
+                             const ReadFinished& finished) {
+  if (!finished.segments.ok() || finished.segments->empty()) return;
+  const Result<SegmentHeader> header = parse_segment(finished.segments->front().bytes);
+  if (!header.ok()) return;
+  const Result<DecodedSegment> decoded = decode_segment(*header);
+  if (!decoded.ok()) return;
+  const auto entry = std::ranges::find(decoded->entries, backlog.oldest, &Entry::seq);
+  if (entry == decoded->entries.end()) return;
+  backlog.written = entry->hlc;
+  c_.send(TopicClass::inbox, requester, Lane::live, backlog);
 }
 
 }  // namespace dunlin::replication

@@ -42,6 +42,8 @@ class Responder {
     // This is their remaining budget in bytes. It grows as we send new entries.
     std::int64_t owed = 0;
     Instant heard_at;
+    Backlog backlog = {};              // of the latest log whose answer takes several messages
+    std::optional<Token> dating = {};  // the read of its oldest entry
   };
 
   void serve(const NodeId& requester, Request& request);
@@ -50,6 +52,8 @@ class Responder {
   std::optional<Interval> share_of_oldest(Request& request);
   void answer(const Moment& now, const NodeId& requester, Request& request,
               const std::vector<StoredSegment>& stored);
+  void read_oldest(Request& request);
+  void send_backlog(const NodeId& requester, Backlog backlog, const ReadFinished& finished);
   void send_empty(const NodeId& requester, std::uint64_t request, bool done);
 
   Context& c_;

@@ -6,14 +6,7 @@ namespace dunlin::replication {
 
 namespace {
 
-// A peer counts as stale after this much silence. A running node sends at least every five minutes.
-constexpr Duration kStaleAfter = std::chrono::minutes(11);
 constexpr std::uint64_t kLast = std::numeric_limits<std::uint64_t>::max();
-
-// The margin covers a modem's start, and a few failed attempts.
-Duration silence_max(Duration contact) {
-  return contact + contact / 4 + std::chrono::minutes(3);
-}
 
 LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bool own) {
   const LogState& state = log.state;
@@ -134,8 +127,6 @@ std::vector<NodeStatus> Replica::status(const Moment& now, const NodeId* after,
     const NodeId& node = status.node;
     if (record != context_.table.nodes.end() && record->first == node) {
       status.name = record->second.name;
-      status.state = PeerState::remote;
-      status.last_seen = record->second.last_seen;
       status.turned_away = record->second.turned_away;
       ++record;
     }
@@ -143,6 +134,8 @@ std::vector<NodeStatus> Replica::status(const Moment& now, const NodeId* after,
     if (node == self()) {
       describe_self(now, status);
       self_is_due = false;
+    } else {
+      presence_tracker_.describe(now, status);
     }
     const NodeId* const authority = context_.members.authority();
     status.authority = authority != nullptr && node == *authority;
@@ -151,9 +144,13 @@ std::vector<NodeStatus> Replica::status(const Moment& now, const NodeId* after,
         node == self() ? context_.table_logs.full()
                        : !status.revoked && context_.table_logs.exceeded_by(node, context_.members);
     status.certified_until = context_.members.certified_until(node);
+    const auto known = context_.peers.presence.find(node);
+    const UtcMicros complete_until =
+        known == context_.peers.presence.end() ? 0 : known->second.complete_until;
     for (; log != context_.table.logs.end() && log->first.node == node; ++log) {
       const bool awaits_acks = node == self() && options_.role == Role::agent;
       status.logs.push_back(status_of(now, log->first, log->second, awaits_acks));
+      status.logs.back().complete_until = log->second.complete_until(complete_until);
       status.logs.back().forked = context_.table.forked.contains(log->first);
     }
   }
@@ -162,15 +159,10 @@ std::vector<NodeStatus> Replica::status(const Moment& now, const NodeId* after,
 
 void Replica::describe(const Moment& now, const PeerRecord& peer, NodeStatus& status) const {
   status.name = peer.name;
-  status.cell = context_.peers.home(status.node);
-  status.role = peer.role;
   status.speaks = peer.speaks;
-  status.last_seen = std::max(status.last_seen, peer.last_heard_utc);
   status.last_live = peer.last_live_utc;
-  status.live = peer.live;
   status.cloned = peer.clones.cloned();
   const bool paced = peer.contact > Duration{};
-  if (paced) status.silence_max = silence_max(peer.contact);
   if (peer.report) {
     status.storage = peer.report->storage;
     status.inputs = peer.report->inputs;
@@ -188,17 +180,7 @@ void Replica::describe(const Moment& now, const PeerRecord& peer, NodeStatus& st
     }
   }
   if (peer.time) status.synchronised = peer.time->synchronised;
-  status.skew = time_sync_.skew_of(now, peer);
-  if (peer.up) {
-    const bool late = now.mono > peer.last_heard + std::max(kStaleAfter, status.silence_max);
-    status.state = late ? PeerState::stale : PeerState::up;
-  } else {
-    // After a restart, we know only from the disk when we last heard the peer.
-    const bool late = peer.last_live_utc != 0
-                          ? now.mono > peer.last_heard + status.silence_max
-                          : now.utc - status.last_seen > status.silence_max.count();
-    status.state = peer.sleeps && !late ? PeerState::asleep : PeerState::down;
-  }
+  status.skew = context_.skew_of(now, peer);
 }
 
 void Replica::describe_self(const Moment& now, NodeStatus& status) const {

@@ -36,6 +36,8 @@ struct LogStatus {
   std::uint64_t lost_entries = 0;  // entries that their author dropped and that we do not have
   std::uint64_t lost_readings = 0;
   std::optional<Instant> behind_since;  // when we learned of the oldest entry that we lack
+  // All entries that were written before this time are here; 0: unknown. The lag counts from it.
+  UtcMicros complete_until = 0;
   // These members are set only for a log of withheld readings, which has no missing, unacknowledged
   // or lost entries: the stored entries, and the readings of which only summaries are left.
   IntervalSet withheld = {};
@@ -44,25 +46,25 @@ struct LogStatus {
   bool sealed = false;  // the author has closed this log and writes a new one
 };
 
-// `remote` means that this node does not hear the peer directly, but only through other gateways.
+// `remote` means that this node does not hear the peer, but a gateway of its cell does.
 // `asleep` means that the peer has disconnected between its sends, and keeps its schedule.
 enum class PeerState : std::uint8_t { up, stale, down, remote, asleep };
 
 struct NodeStatus {
   NodeId node;
   std::string name;
-  std::string cell = {};  // the node's group; empty if we have not heard it since startup
+  std::string cell = {};  // the node's group; empty if unknown
   Role role = Role::agent;
   PeerState state = PeerState::down;
-  UtcMicros last_seen = 0;  // when we last heard from the node; 0: unknown
-  // The same since startup, without announcements that the broker retained, which may be outdated.
+  UtcMicros last_seen = 0;  // when we or another gateway last heard the node; 0: unknown
+  // When we last heard it ourselves since startup.
   UtcMicros last_live = 0;
-  bool live = false;  // the node has told us where its logs end since it was last offline
-  struct Protocol {
-    std::uint64_t minor = 0;
-    std::vector<std::string> capabilities;
-    bool operator==(const Protocol&) const = default;
-  };
+  // We know where the node's logs end: it has said so since it came up, and nothing is overdue.
+  bool live = false;
+  // For how long the node may have written entries that we do not know of. Zero while it is `live`
+  // and has no schedule.
+  Duration unknown_for{};
+  using Protocol = replication::Protocol;
   std::shared_ptr<const Protocol> speaks = {};  // the node's protocol version; null if unknown
   // Whether the node's clock is synchronised. Empty until the node announces itself while we are
   // connected, because an announcement that the broker retained may be outdated.

@@ -17,8 +17,6 @@ constexpr Duration kAnnounceSpacing = seconds(10);
 // This node answers at most this many time queries a second, and at most one a second from each
 // peer.
 constexpr std::size_t kAnswersPerSecond = 100;
-// A Hello whose time is behind by no more than this gives the peer's skew without a check.
-constexpr Duration kSkewUnchecked = seconds(2);
 constexpr Backoff kCheckAgain{seconds(5), std::chrono::hours(1)};
 constexpr std::size_t kChecksPerSecond = 100;
 
@@ -80,18 +78,8 @@ void TimeSync::on_hello(const Moment& now, const Hello& hello, PeerRecord& peer)
   peer.time = PeerRecord::Time{hello.utc.has_value(),
                                Duration(hello.utc.value_or(0)) - now.mono.time_since_epoch()};
   // Wait a moment, so that one pass over the peers serves many Hellos.
-  if (c_.role == Role::gateway && hello.utc && !skew_of(now, peer))
+  if (c_.role == Role::gateway && hello.utc && !c_.skew_of(now, peer))
     c_.timers.pull_forward(Timer::check_clocks, now.mono + std::chrono::milliseconds(100));
-}
-
-std::optional<Duration> TimeSync::skew_of(const Moment& now, const PeerRecord& peer) const {
-  const std::optional<UtcMicros> utc = c_.clock.utc(now);
-  if (!utc || !peer.time || !peer.time->synchronised) return std::nullopt;
-  const Duration own = Duration(*utc) - now.mono.time_since_epoch();
-  const Duration least = peer.time->ahead - own;
-  if (least >= -kSkewUnchecked) return least;
-  if (!peer.time->ahead_max) return std::nullopt;
-  return std::min(*peer.time->ahead_max - own, Duration());
 }
 
 // Sends a TimeQuery to each peer whose clock may be behind, until an answer is fast enough to tell.
@@ -150,6 +138,11 @@ bool TimeSync::tick(const Moment& now) {
   if (!same && !c_.timers[Timer::announce])
     c_.timers[Timer::announce] = std::max(now.mono, announced_->at + kAnnounceSpacing);
   return c_.timers.due(Timer::announce, now.mono);
+}
+
+void TimeSync::announce_soon(const Moment& now) {
+  if (c_.link_up && announced_)
+    c_.timers.pull_forward(Timer::announce, std::max(now.mono, announced_->at + seconds(2)));
 }
 
 void TimeSync::announced(const Moment& now) {

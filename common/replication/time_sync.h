@@ -31,14 +31,14 @@ class TimeSync {
   // Takes the answer to such a question. `key` is the peer's public key.
   Result<void> on_clock_reply(const Moment& now, const NodeId& peer, const TimeReply& reply,
                               const LaterFields& later, ByteView key);
-  // Returns the peer's clock minus ours, as far as the messages prove it; nothing if unknown.
-  std::optional<Duration> skew_of(const Moment& now, const PeerRecord& peer) const;
 
   // Asks a gateway for the time if that is due. Returns whether the caller should announce this
   // node's time again (in a Hello message). Call it after each step.
   bool tick(const Moment& now);
   // Records that this node has just announced its time to its peers.
   void announced(const Moment& now);
+  // Schedules a Hello for a peer that has asked. Requests in quick succession share one.
+  void announce_soon(const Moment& now);
 
  private:
   struct Asked {

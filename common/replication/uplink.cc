@@ -19,8 +19,8 @@ constexpr Duration kPushTimeout = seconds(2);
 // Initial delay before we ask gateways whether the entries that we sent have arrived.
 constexpr Duration kProbeFirst = seconds(2);
 // Initial interval between this node's periodic reports of its logs. The interval then doubles.
-constexpr Duration kVectorPeriod = seconds(30);
-constexpr Duration kVectorPeriodMax = seconds(300);
+constexpr Duration kVectorPeriod = kIdleReport.first;
+constexpr Duration kVectorPeriodMax = kIdleReport.max;
 // The longest wait before we push a log again that no gateway has stored.
 constexpr Duration kRepeatMax = std::chrono::hours(1);
 constexpr std::size_t kPushMessageBytes = 64 * 1024;
@@ -72,12 +72,19 @@ void Uplink::start(const Moment& now) {
 
 // After a reconnect, we send no entries until a peer confirms that its copy of our logs matches. A
 // clone of this database may have written to those logs meanwhile.
-void Uplink::on_link_up() {
+void Uplink::on_link_up(const Moment& now) {
   doubtful_.clear();
   doubtful_acks_.clear();
   progress_.clear();
   if (std::exchange(linked_, true) && options_.pushes) confirmed_ = matched_ = false;
   if (confirmed_ && own_heads().empty()) report_after_next_push();  // our Hello names no log
+  // Gateways may miss our Hello, and we theirs. The probes go on until one answers.
+  if (c_.schedule.paced) {
+    c_.timers[Timer::probe].reset();
+    expect_arrival(now);
+  } else if (!confirmed_) {
+    probe_soon(now);
+  }
 }
 
 // Publishes new segments as far as the send window has room. Gateways fetch the others later.
@@ -127,8 +134,14 @@ void Uplink::push(const Moment& now, const std::vector<SegmentRecord>& segments)
   }
   send();
   if (!loud) return;
-  if (!segments.empty()) say_by_ = std::min(say_by_, reported_at_ + kVectorPeriodMax);
-  expect_arrival(now);
+  // Gateways predict our next report (Cadence), so only a write that they see may move it.
+  if (!segments.empty()) {
+    say_by_ = std::min(say_by_, reported_at_ + kVectorPeriodMax);
+    expect_arrival(now);
+    if (!c_.schedule.paced) c_.timers.pull_forward(Timer::idle, now.mono + kVectorPeriod);
+  } else if (!c_.timers[Timer::probe]) {
+    probe_soon(now);
+  }
   if (report_follows_push_ && reads_.empty()) publish_vector(now);
 }
 
@@ -143,8 +156,8 @@ bool Uplink::push_trickle(const Moment& now, const SegmentRecord& segment) {
     return false;
   push_quietly(*segment.bytes);
   // The report comes when the trickle pauses, because only that reveals the loss of its last push.
-  rhythm_ = std::max(now.mono - *before, rhythm_ * 3 / 4);
-  idle_after_ = std::min(rhythm_ * 5 / 2, kVectorPeriodMax);
+  rhythm_ = next_rhythm(rhythm_, now.mono - *before);
+  idle_after_ = report_after(rhythm_);
   const Duration period = c_.inputs.has_news(now.mono) ? kVectorPeriodMax : kQuietReportPeriod;
   if (!wants_report_) say_by_ = reported_at_ + period;
   c_.timers[Timer::idle] = std::min(say_by_, now.mono + idle_after_);
@@ -707,6 +720,7 @@ void Uplink::publish_vector(const Moment& now, bool wants_ack) {
   }
   reported_at_ = now.mono;
   if (c_.schedule.paced) return;
+  idle_after_ = std::max(idle_after_, kVectorPeriod);
   c_.timers[Timer::idle] = now.mono + idle_after_;
   say_by_ = now.mono + kVectorPeriodMax;
   idle_after_ = Backoff{kVectorPeriod, kVectorPeriodMax}.after(idle_after_);
@@ -722,8 +736,16 @@ void Uplink::on_push_timeout(const Moment& now) {
 
 void Uplink::on_probe(const Moment& now) {
   c_.timers[Timer::probe].reset();
-  // With a schedule, the agent asks nobody who is not there. A gateway that comes speaks first.
-  if (!behind() || (c_.schedule.paced && (!c_.link_up || c_.peers.gateways().empty()))) return;
+  if (c_.schedule.paced && !c_.link_up) return;
+  if (c_.schedule.paced && c_.peers.gateways().empty()) {
+    // An empty Vector is the cheapest message that makes a gateway answer, or ask for our Hello.
+    c_.send(TopicClass::gossip, c_.self(), Lane::live, Vector{});
+    probe_after_ =
+        Backoff{kVectorPeriod, std::max(kVectorPeriodMax, c_.schedule.contact)}.after(probe_after_);
+    c_.timers[Timer::probe] = now.mono + probe_after_;
+    return;
+  }
+  if (!behind()) return;
   publish_vector(now);
   probe_after_ =
       (c_.schedule.paced ? kPacedProbe : Backoff{kProbeFirst, kVectorPeriod}).after(probe_after_);
@@ -761,16 +783,6 @@ bool Uplink::awaits_ack() const {
 
 void Uplink::ask_for_quiet_acks(const Moment& now) {
   if (quiet_bytes_ > 0 || asked_in_report_) report(now);
-}
-
-void Uplink::on_idle(const Moment& now) {
-  report(now);
-  // A gateway omits its Digest when a peer has sent an equal one, so it must show otherwise that it
-  // is alive. The Vector is not whole, because it says nothing about the logs of agents that hear
-  // it.
-  if (c_.role == Role::gateway && c_.link_up && !c_.peers.gateways().empty())
-    c_.send_in(c_.peers.backbone().value_or(0), TopicClass::gossip, c_.self(), Lane::live,
-               {c_.nonce, ++c_.last_counter, Vector{.logs = {}, .whole = false}});
 }
 
 std::optional<Instant> Uplink::push_timeout() const {

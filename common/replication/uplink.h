@@ -35,7 +35,7 @@ class Uplink {
 
   void start(const Moment& now);
   // Handles a new broker connection. Call it before this node announces itself.
-  void on_link_up();
+  void on_link_up(const Moment& now);
 
   void push(const Moment& now, const std::vector<SegmentRecord>& segments);
   // Schedules a report of this node's newest entries, so that a new peer learns of them soon.
@@ -136,7 +136,7 @@ class Uplink {
 
   void on_push_timeout(const Moment& now);
   void on_probe(const Moment& now);
-  void on_idle(const Moment& now);
+  void on_idle(const Moment& now) { report(now); }
   std::optional<Instant> push_timeout() const;
 
   std::vector<Hello::Head> own_heads() const;

@@ -33,9 +33,8 @@ Result<LogStore::Contents> LogStore::load() {
       .epoch = epoch_, .logs = {}, .nodes = {}, .own_streams = {}, .own_lost = {}, .own_hlc = {}};
   for (const auto& [log, row] : rows_) contents.logs.push_back(row.state);
 
-  DUNLIN_ASSIGN(Statement nodes,
-                db_.prepare("SELECT node, public_key, name, certificate, ifnull(at, 0)"
-                            " FROM nodes LEFT JOIN last_seen USING(node)"));
+  DUNLIN_ASSIGN(Statement nodes, db_.prepare("SELECT node, public_key, name, certificate, state"
+                                             " FROM nodes LEFT JOIN log_presence USING(node)"));
   DUNLIN_FOR_EACH_ROW(nodes) {
     KnownNode known;
     const ByteView id = nodes.blob(0);
@@ -47,7 +46,8 @@ Result<LogStore::Contents> LogStore::load() {
     known.name = nodes.text(2);
     const ByteView certificate = nodes.blob(3);
     known.certificate.assign(certificate.begin(), certificate.end());
-    known.last_seen = nodes.integer(4);
+    const ByteView presence = nodes.blob(4);
+    known.presence.assign(presence.begin(), presence.end());
     contents.nodes.push_back(std::move(known));
   }
 

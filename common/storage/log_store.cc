@@ -11,7 +11,7 @@
 #include "common/codec/log_state_codec.h"
 #include "common/codec/segment_codec.h"
 #include "common/log/limits.h"
-#include "common/storage/last_seen.h"
+#include "common/storage/presence.h"
 #include "common/storage/purged.h"
 #include "common/storage/rollbacks.h"
 #include "common/storage/row_values.h"
@@ -207,7 +207,7 @@ Result<std::vector<WriteOutcome>> LogStore::write(const Changes& changes,
   for (const auto& [hlc, revoke] : changes.revocations) DUNLIN_TRY(keep_revocation(hlc, revoke));
   for (const Quarantined& refused : changes.refused) DUNLIN_TRY(quarantine().keep(refused));
   for (const std::int64_t id : changes.settled) DUNLIN_TRY(quarantine().discard(id));
-  DUNLIN_TRY(store_last_seen(db_, changes.last_seen));
+  DUNLIN_TRY(store_presence(db_, changes));
   DUNLIN_TRY(keep_sources(db_, changes.sources));
   if (changes.link) DUNLIN_TRY(write_meta(db_, "link", to_hex(*changes.link)));
   for (const auto& [log, row] : changed) DUNLIN_TRY(write_row(row));

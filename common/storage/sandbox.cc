@@ -39,7 +39,7 @@ constexpr std::string_view kAllowedFunctions =
 constexpr std::string_view kLogTables =
     " log_blocks log_chunks log_parts series_index series_tags sqlite_sequence"
     " anchored_spans anchors boot_spans forks logs meta nodes quarantine revocations segments"
-    " last_seen streams ";
+    " log_presence streams ";
 constexpr std::string_view kVirtualTables = " samples latest series json_each json_tree ";
 
 bool is_listed(std::string_view list, std::string_view name) {

@@ -9,7 +9,7 @@ namespace {
 // are UTC in microseconds; time_max < time_min if no reading of the segment has a UTC time.
 //
 // `boot_spans` and `anchors` give a UTC time to readings that are timed since boot. The times in
-// `last_seen` change every few minutes, so they are stored apart from the large rows of `nodes`.
+// `log_presence` change every few minutes, so they are stored apart from the large rows of `nodes`.
 constexpr const char* kSteps[] = {
     R"sql(
 CREATE TABLE meta(key TEXT PRIMARY KEY, value NOT NULL) WITHOUT ROWID;
@@ -54,7 +54,7 @@ CREATE TABLE quarantine(
   at INTEGER NOT NULL, times INTEGER NOT NULL DEFAULT 1, released INTEGER NOT NULL DEFAULT 0,
   hash BLOB NOT NULL UNIQUE, body BLOB NOT NULL);
 CREATE INDEX quarantine_released ON quarantine(id) WHERE released = 1;
-CREATE TABLE last_seen(node BLOB PRIMARY KEY, at INTEGER NOT NULL) WITHOUT ROWID;
+CREATE TABLE log_presence(node BLOB PRIMARY KEY, state BLOB NOT NULL) WITHOUT ROWID;
 )sql",
     // Only gateways take this step. It adds the blocks (blocks.h) and the index of their series.
     R"sql(

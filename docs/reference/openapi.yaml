@@ -1074,9 +1074,10 @@ components:
         name: {type: string}
         cell: {type: string}
         role: {type: string, enum: [agent, gateway, authority]}
-        state: {type: string, nullable: true, description: "up, stale, down or remote"}
+        state: {type: string, nullable: true, description: "up, asleep, remote, stale or down"}
         last_seen_us: {type: integer, format: int64}
         revoked: {type: boolean}
         lag_entries: {type: integer}
         lag_seconds: {type: number}
+        staleness_seconds: {type: number}
         logs: {type: array, items: {type: object}}

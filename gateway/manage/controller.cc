@@ -259,7 +259,10 @@ void Controller::read_nodes(const Moment& now) {
     if (status.role == Role::gateway && status.is_device() && !status.revoked)
       describe(status, view_.gateways[status.node]);
     if (status.role == Role::agent && !status.authority && !status.revoked) {
-      describe(status, view_.devices[status.node]);
+      manage::Device& device = view_.devices[status.node];
+      describe(status, device);
+      // The gateways of its own cell manage a device.
+      if (std::ranges::count(options_.cells, device.cell) == 0) device.cell.clear();
     } else {
       view_.devices.erase(status.node);
     }

@@ -72,10 +72,6 @@ Result<Duration> HappeningRecorder::look() {
 }
 
 HappeningRecorder::Problems HappeningRecorder::look_at_nodes(const node::NodeReport& report) {
-  using replication::PeerState;
-  const bool relayed = std::ranges::any_of(report.nodes, [&](const replication::NodeStatus& node) {
-    return node.role == Role::gateway && node.state == PeerState::up && node.node != report.self;
-  });
   Problems problems;
   for (const replication::NodeStatus& node : report.nodes) {
     if (node.authority) continue;
@@ -87,9 +83,8 @@ HappeningRecorder::Problems HappeningRecorder::look_at_nodes(const node::NodeRep
       store_.add({.kind = "device", .action = "appeared", .node = id, .detail = node.cell});
     if (node.revoked) continue;
     if (!self && !report.broker.connected) continue;
-    const bool elsewhere = node.state == PeerState::remote && relayed;
-    const bool offline = !self && !elsewhere && !api::is_in_touch(node);
-    if (!self && !elsewhere) note_presence(node, offline);
+    const bool offline = !self && api::is_away(node);
+    if (!self) note_presence(node, offline);
     if (!offline) problems[node.node] = api::problems_of(node, false, report);
   }
   std::vector<Problem>& own = problems[report.self];

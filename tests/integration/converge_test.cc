@@ -206,7 +206,8 @@ TEST_F(ConvergeTest, ReportsItsStatusOverHttp) {
   EXPECT_EQ(
       lag,
       json::parse(
-          R"({"cells":[{"cell":"default","nodes":2,"lag_entries_max":0,"lag_seconds_max":0.0}]})"));
+          R"({"cells":[{"cell":"default","nodes":2,"lag_entries_max":0,"lag_seconds_max":0.0,)"
+          R"("staleness_seconds_max":0.0}]})"));
   EXPECT_EQ(gateway.get_json("/v1/gaps"), json::parse(R"({"gaps":[],"reduced":[]})"));
 
   const json rows = post_sql(

@@ -313,9 +313,11 @@ TEST(Rules, GatewaysEvaluateMissingReadingsAndDevicesThatRunNoRules) {
     DUNLIN_HEARS(webhook, "warm firing on old; warm ok on old; ");
     DUNLIN_HEARS(silence, "silent firing on old; silent ok on old; ");
   }
-  // A device that dies while the gateway is off is missed, too.
+  // A device that dies while the gateway is off is missed, even if the broker forgets it.
   ASSERT_EQ(desk.gateway.stop(), 0);
   agent.kill();
+  fleet.broker().kill();
+  DUNLIN_ASSERT_OK(fleet.broker().restart());
   DUNLIN_ASSERT_OK(desk.gateway.start());
   DUNLIN_HEARS(silence, "silent firing on old; silent ok on old; silent firing on old; ");
 }

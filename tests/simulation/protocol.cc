@@ -118,7 +118,7 @@ std::string protocol_transcript(std::string_view name) {
   MessageText text;
   cluster.watch([&](std::size_t node, const Output& output) {
     const auto* send = std::get_if<Send>(&output);
-    if (send == nullptr) return;
+    if (send == nullptr || send->message == "roster") return;  // only gateways read those
     const Result<Envelope> envelope = decode_envelope(send->payload);
     DUNLIN_CHECK(envelope.ok());
     std::string way = std::string(kNodes[node]) + " -> ";

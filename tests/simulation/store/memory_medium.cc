@@ -37,6 +37,7 @@ struct Database {
   std::uint64_t arrivals = 0;
   Hlc own_hlc = {};
   std::uint64_t timeless_boot = 0;
+  std::map<NodeId, Bytes> presence = {};
 };
 
 Seq covered(const Lost& lost) {
@@ -126,7 +127,10 @@ Result<SimStore::Contents> MemoryStore::load() {
                     .own_anchors = {},
                     .own_timeless_boot = data_->timeless_boot};
   contents.link = data_->link;
-  for (const auto& [id, known] : data_->nodes) contents.nodes.push_back(known);
+  for (const auto& [id, known] : data_->nodes) {
+    contents.nodes.push_back(known);
+    if (data_->presence.contains(id)) contents.nodes.back().presence = data_->presence.at(id);
+  }
   for (const auto& [id, revoked] : data_->revocations) contents.revocations.push_back(revoked);
   for (const auto& [id, log] : data_->logs) {
     contents.logs.push_back(log.state);
@@ -187,6 +191,7 @@ Result<std::vector<WriteOutcome>> MemoryStore::commit(const Changes& changes) {
     outcomes.push_back(outcome);
   }
   for (const Acked& ack : changes.acks) log(ack.log).state.acknowledge(ack.acked);
+  for (const auto& [node, state] : changes.presence) data_->presence[node] = state;
   for (const KnownNode& member : changes.members) {
     const auto known = data_->nodes.find(member.node);
     const Bytes key = known == data_->nodes.end() ? member.public_key : known->second.public_key;

@@ -73,6 +73,23 @@ TEST_F(AnswerCompleteness, ARetainedAnnouncementProvesNothing) {
   EXPECT_EQ(between(0, 20)["complete"], true);
 }
 
+TEST_F(AnswerCompleteness, AForecastHidesNoOutage) {
+  device().state = State::down;
+  replication::LogStatus& log = device().logs[1];
+  log.complete_until = kStart + 21 * kMinute;
+  // The time of the first forecast has come by now.
+  for (const UtcMicros minute : {50, 1440}) {
+    origin_.append({storage::fleet::integers(1, {{kStart + minute * kMinute, {0}}})});
+    origin_.flush();
+    log.head = log.proven += 1;
+    EXPECT_EQ(between(25, 30)["silent"], 1);
+    EXPECT_EQ(between(0, 20)["complete"], true);
+  }
+  device().state = State::up;
+  log.missing.insert(Interval{6, 9});
+  EXPECT_EQ(between(25, 30)["behind"], 1);
+}
+
 TEST_F(AnswerCompleteness, ADeviceWithAScheduleIsNeitherSilentNorUpToDate) {
   device().silence_max = std::chrono::hours(1);
   for (const State state : {State::up, State::asleep}) {

@@ -97,11 +97,12 @@ TEST_F(FleetStatusTest, BlamesTheBrokerAndNotEveryDevice) {
   EXPECT_THAT(codes(), ElementsAre("broker_not_connected"));
 }
 
-TEST_F(FleetStatusTest, AnUnheardNodeIsOfflineUnlessAnotherGatewayMayServeIt) {
+TEST_F(FleetStatusTest, ANodeIsOfflineUnlessSomeGatewayHearsIt) {
+  add(PeerState::down);
   add(PeerState::remote);
-  EXPECT_EQ(status()["nodes"][1][4], "offline");
   add().role = Role::gateway;
-  EXPECT_EQ(status()["nodes"][1][4], "remote");
+  EXPECT_EQ(status()["nodes"][1][4], "offline");
+  EXPECT_EQ(status()["nodes"][2][4], "remote");
 }
 
 TEST_F(FleetStatusTest, ASleepingDeviceIsWellAndReducedReadingsAreANotice) {

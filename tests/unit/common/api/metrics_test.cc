@@ -147,6 +147,19 @@ TEST(Metrics, RendersTotalsAsTheyAre) {
                   "dunlin_oldest_gap_age_seconds 601"});
 }
 
+TEST(Metrics, ANodeThatIsAwayIsStaleAndOneThatSleepsAlarmsNobody) {
+  node::NodeReport report;
+  add_peer(report, 1, {}).state = PeerState::remote;
+  add_peer(report, 2, {}).state = PeerState::down;
+  report.nodes.back().unknown_for = seconds(70);
+  add_peer(report, 3, {}).state = PeerState::asleep;
+  report.nodes.back().unknown_for = report.nodes.back().silence_max = seconds(900);
+  expect_samples(page_of(report), {R"(dunlin_agents{cell="north",state="reporting"} 2)",
+                                   R"(dunlin_agents{cell="north",state="away"} 1)",
+                                   R"(dunlin_node_staleness_seconds{node="0003"} 900)",
+                                   R"(dunlin_staleness_seconds_max{cell="north"} 70)"});
+}
+
 TEST(Metrics, DerivesPeersAndCellsFromTheNodes) {
   expect_samples(page_of(full_report()),
                  {R"(dunlin_peers{role="agent",state="up"} 2)",
@@ -221,7 +234,7 @@ TEST(Metrics, SeriesOfNodesEndAtABound) {
     return samples(page_of(s)).size();
   };
   EXPECT_EQ(lines_of(5000), lines_of(1000));
-  EXPECT_LE(lines_of(1000) - lines_of(0), 10'010U) << "as metrics.md says";
+  EXPECT_LE(lines_of(1000) - lines_of(0), 11'011U) << "as metrics.md says";
 }
 
 TEST(Metrics, LeavesOutUnknownValues) {

@@ -147,10 +147,7 @@ TEST_F(AntiEntropyTest, AGatewayThatSendsNoDigestStillShowsThatItIsAlive) {
     say(other_, {ours, {}, {}});
     pass(20s);
     silence += 20s;
-    for (const Sent& sent : sent_in<Vector>(kCore)) {
-      silence = 0s;
-      EXPECT_FALSE(std::get<Vector>(sent.envelope.message).whole) << "it would confirm mirrors";
-    }
+    if (!sent_in<Roster>(kCore).empty()) silence = 0s;
     ASSERT_LE(silence, 5min);
   }
 }

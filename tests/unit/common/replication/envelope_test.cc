@@ -161,6 +161,19 @@ std::vector<Case> cases() {
        "Continuation with the entries 301 and 302, which need track 0 up to 2; two bytes stand for "
        "its columns, and zeros for its signature",
        {nonce, 35, Continuation{{0xde, 0xad, 0xbe, 0xef}, 301, 302, 2, 0, {1, 2}, {}}}},
+      {"hello_query", "asks for the Hello", {nonce, 36, HelloQuery{}}},
+      {"backlog",
+       "Backlog whose oldest entry, 41 of track 1, was written at 1750000000 s",
+       {nonce, 37, Backlog{log, 41, Hlc::of(1'750'000'000'000, 0)}}},
+      {"roster",
+       "Roster of an agent of the cell \"north\" with an hourly schedule, whose connection has "
+       "ended",
+       {nonce, 38,
+        Roster{{{log.node,
+                 Roster::Reach::none,
+                 {"north", Role::agent, 1'750'000'060'000'000, 1'750'000'000'000'000,
+                  std::chrono::hours(1), true,
+                  std::make_shared<Protocol>(Protocol{0, {"managed"}})}}}}}},
       {"fetch",
        "Fetch 99 of 51-300 and 41 of track 1, credit 65536",
        {nonce, 19, Fetch{99, 65536, {{log, set_of({{41, 41}, {51, 300}})}}}}},
@@ -241,6 +254,7 @@ TEST(Envelope, HaveNamesForTheMetrics) {
   EXPECT_EQ(message_name(TimeReply{}), "time_reply");
   EXPECT_EQ(message_name(Follow{}), "follow");
   EXPECT_EQ(message_name(Continuation{}), "continuation");
+  EXPECT_EQ(message_name(Roster{}), "roster");
   EXPECT_EQ(message_name(UnknownMessage{}), "unknown");
 }
 
@@ -369,7 +383,7 @@ TEST(Envelope, AFollowNamesALimitedNumberOfNodes) {
 }
 
 TEST(Envelope, UnknownMessagesAreKeptWhole) {
-  for (const std::uint64_t code : {0U, 11U, 12U, 1000U}) {
+  for (const std::uint64_t code : {0U, 14U, 15U, 1000U}) {
     const Bytes bytes = enveloped([&](CborWriter& w) {
       w.array(2);
       w.uint(code);

@@ -140,6 +140,27 @@ TEST_F(PresenceTest, AnswersItsOwnWillWithAHello) {
   EXPECT_TRUE(sent<Hello>().empty());
 }
 
+TEST_F(PresenceTest, AsksAStrangerForItsHelloEverMoreRarelyAndOnlyWhileItSpeaks) {
+  start_linked();
+  for (int second = 0; second < 100; ++second) {
+    hear(TopicClass::gossip, peer_.node(), peer_.wrap(Vector{}));
+    pass(1s);
+  }
+  pass(1h);
+  EXPECT_EQ(sent<HelloQuery>().size(), 8u);
+}
+
+TEST_F(PresenceTest, AGatewaySendsItsHelloOnlyToTheAskerAndOnceASecond) {
+  start_linked();
+  greet(peer_, Role::agent);
+  outputs_.clear();
+  for (int i = 0; i < 10; ++i) hear(TopicClass::inbox, peer_.node(), peer_.wrap(HelloQuery{}));
+  const std::vector<Send> sends = take<Send>();
+  ASSERT_EQ(sends.size(), 2u) << "the Hello and a Vector";
+  EXPECT_EQ(sends[0].message, "hello");
+  EXPECT_EQ(sends[0].topic, TopicClass::inbox);
+}
+
 TEST_F(PresenceTest, ALateHelloChangesNothing) {
   start_linked();
   const Bytes early = peer_.hello(NodeState::up, {{Epoch{5}, kSamplesTrack, 3}});
@@ -187,7 +208,7 @@ TEST_F(PresenceTest, TheLastSeenTimeIsStored) {
   hear(TopicClass::gossip, peer_.node(), peer_.wrap(Vector{}));
   start_linked();
   EXPECT_EQ(known(peer_.node())->last_seen, first);
-  EXPECT_EQ(state(peer_), PeerState::remote);
+  EXPECT_EQ(state(peer_), PeerState::down);
   // An old MQTT last will must not change the time at which the node was last seen.
   hear(TopicClass::hello, peer_.node(), peer_.hello(NodeState::down));
   EXPECT_EQ(known(peer_.node())->last_seen, first);
@@ -357,7 +378,7 @@ TEST_F(PresenceTest, AllPeersAreDownWithoutAConnection) {
   EXPECT_EQ(state(peer_), PeerState::up);
 }
 
-TEST_F(PresenceTest, LagCountsFromTheFirstNewsOfAHead) {
+TEST_F(PresenceTest, AGapCountsFromTheFirstNewsOfAHead) {
   start_linked();
   greet(peer_, Role::agent, {{Epoch{5}, kControlTrack, 1}, {Epoch{5}, kSamplesTrack, 4}});
   const Instant heard = now_.mono;
