@@ -35,7 +35,7 @@ scenario('the table filters, sorts and changes many devices', async (fleet, brow
   const [hostile] = await introduce(gateway, [{ name: '<b>"x', cell: 'valley-1', head: 999 }]);
   await shows(page, NAMES, names([hostile, ...behind]));
   await page.getByRole('link', { name: 'station-10', exact: true }).press('Enter');
-  await shows(page, 'dd:has(progress)', ['9 entries missing']);
+  await shows(page, 'dd:has(progress)', /^9 entries missing, .* old$/);
 
   // The selection needs several writes. The second one fails, and the form continues after it.
   await page.goto(`${gateway.url}#/devices?q=station`);

@@ -20,6 +20,7 @@ interface Log { missing_entries: number; unacked_entries: number; lost_readings:
 interface Report {
   node: string; logs: Log[]; certified_until_us: number; protocol: string | null;
   clock_synchronised: boolean | null; clock_skew_seconds: number | null;
+  lag_seconds: number; staleness_seconds: number;
 }
 
 const PROBLEMS_AT_FIRST = 3;
@@ -39,8 +40,10 @@ function backlog(report: Report, peak: number): Child {
     return role === "agent" && !isAlone() &&
       `${entries(total(report, "unacked_entries"))} not yet confirmed by a gateway`;
   }
+  const age = (seconds: number) => duration(Math.ceil(seconds) * SECOND);
+  if (!missing && report.staleness_seconds) return `up to ${age(report.staleness_seconds)}`;
   if (!missing) return condition === "offline" ? "unknown while offline" : "none";
-  return [`${entries(missing)} missing`,
+  return [`${entries(missing)} missing, ${age(report.lag_seconds)} old`,
     h("progress", { max: peak, value: peak - missing, "aria-label": "Backlog received" })];
 }
 

@@ -8,7 +8,7 @@ import { SECOND, bytes, count, duration } from "../format";
 export interface Device {
   node: string; name: string; cell: string; class: string | null; managed: number | null;
   version: string | null; last_seen_us: number; lag_entries: number; lag_seconds: number;
-  log_bytes: number | null; free_bytes: number | null;
+  staleness_seconds: number; log_bytes: number | null; free_bytes: number | null;
   link_bytes: number | null; link_forecast_bytes: number | null; link_budget_bytes: number | null;
 }
 
@@ -30,8 +30,10 @@ export const lastSeen = (device: Device) =>
   (device.last_seen_us ? ago(device.last_seen_us / 1000) : "unknown");
 
 export function lagText(member: Member, device?: Device) {
+  if (!member.lag && device?.staleness_seconds)
+    return `up to ${duration(device.staleness_seconds * SECOND)}`;
   if (!member.lag) return member.condition === "offline" ? "unknown" : "none";
-  const age = device?.lag_seconds ? ` for ${duration(device.lag_seconds * SECOND)}` : "";
+  const age = device?.lag_seconds ? `, ${duration(device.lag_seconds * SECOND)} old` : "";
   return count(member.lag, "entry", "entries") + age;
 }
 

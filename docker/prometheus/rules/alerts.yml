@@ -127,7 +127,7 @@ groups:
       - alert: DunlinNodeSilent
         expr: >
           dunlin:node:silent_seconds > 1800
-          unless on (node) dunlin:node:silent_seconds <= on (node) max by (node) (dunlin_node_silence_max_seconds)
+          unless on (node) dunlin:node:silent_seconds <= on (node) max by (node) (last_over_time(dunlin_node_silence_max_seconds[10m]))
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -3,13 +3,23 @@ groups:
   - name: dunlin-nodes
     rules:
       # One series with the value 1 for each node. Gateways may report different names for a while.
+      # The ranges of ten minutes keep the alert for a dead node firing while its gateways restart.
       - record: dunlin:node:info
         expr: >
-          topk by (node) (1, max by (node, name, cell, role) (dunlin_node_info))
+          topk by (node) (1, max by (node, name, cell, role) (dunlin_node_info{cell!=""}))
+          or on (node) topk by (node) (1, max by (node, name, cell, role) (last_over_time(dunlin_node_info{cell!=""}[10m])))
+          or on (node) topk by (node) (1, max by (node, name, cell, role) (last_over_time(dunlin_node_info[10m])))
           or on (node) 0 * max by (node) (dunlin_node_lag_seconds) + 1
+      # Each cell counts once, as seen by the gateway that hears most of it.
+      - record: dunlin:fleet:agents
+        expr: >
+          sum by (state) (max by (cell, state) (dunlin_agents{program!="agent", state="reporting"})
+                          or min by (cell, state) (dunlin_agents{program!="agent", state="away"}))
+      # If no gateway knows when it heard a node, the staleness stands in.
       - record: dunlin:node:silent_seconds
         expr: >
-          (time() - max by (node) (dunlin_node_last_seen_timestamp_seconds))
+          (time() - max by (node) (last_over_time(dunlin_node_last_seen_timestamp_seconds[10m]))
+           or min by (node) (dunlin_node_staleness_seconds{program!="agent"}))
           * on (node) group_left (name, cell, role) dunlin:node:info
       - record: dunlin:node:clock_skew_seconds
         expr: >
