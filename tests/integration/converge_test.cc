@@ -204,10 +204,9 @@ TEST_F(ConvergeTest, ReportsItsStatusOverHttp) {
   EXPECT_EQ(names, (std::set<std::string>{"gateway/gateway", "a/agent", "b/agent"}));
   const json lag = gateway.get_json("/v1/lag");
   EXPECT_EQ(
-      lag,
-      json::parse(
-          R"({"cells":[{"cell":"default","nodes":2,"lag_entries_max":0,"lag_seconds_max":0.0,)"
-          R"("staleness_seconds_max":0.0}]})"));
+      lag, json::parse(
+               R"({"cells":[{"cell":"default","nodes":2,"lag_entries_max":0,"lag_seconds_max":0.0,)"
+               R"("staleness_seconds_max":0.0}]})"));
   EXPECT_EQ(gateway.get_json("/v1/gaps"), json::parse(R"({"gaps":[],"reduced":[]})"));
 
   const json rows = post_sql(

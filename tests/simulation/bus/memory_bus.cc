@@ -122,6 +122,16 @@ void MemoryBus::forget_retained() {
   retained_.clear();
 }
 
+void MemoryBus::hide_retained_from_wildcards() {
+  const std::lock_guard lock(mutex_);
+  retains_for_wildcards_ = false;
+}
+
+void MemoryBus::set_rights(const std::string& client_id, bool granted) {
+  const std::lock_guard lock(mutex_);
+  client(client_id).has_rights = granted;
+}
+
 MemoryBus::Counters MemoryBus::counters() const {
   const std::lock_guard lock(mutex_);
   return counters_;
@@ -269,7 +279,7 @@ void MemoryBus::happen(const Event& event) {
   if (!event.message) return;  // the link lost the message
   const bool expired = event.message->expires && *event.message->expires <= now_;
   const bool unreachable = event.kind == Kind::down && !client.connected;
-  if (expired || unreachable || client.partitioned) {
+  if (expired || unreachable || client.partitioned || !client.has_rights) {
     ++counters_.lost;
   } else if (event.kind == Kind::up) {
     route(event.message);
@@ -292,6 +302,7 @@ void MemoryBus::send_retained(Client& client,
   std::map<std::string_view, std::shared_ptr<const Message>> found;
   for (const Transport::Subscription& subscription : subscriptions) {
     const std::string_view begins = beginning(subscription.filter);
+    if (!retains_for_wildcards_ && begins != subscription.filter) continue;
     for (auto it = retained_.lower_bound(begins);
          it != retained_.end() && it->first.starts_with(begins); ++it) {
       if (topic_matches(subscription.filter, it->first)) found.emplace(it->first, it->second);
@@ -323,7 +334,7 @@ void MemoryBus::end_session(Client& client, bool send_will) {
   const bool was_connected = std::exchange(client.connected, false);
   ++client.session;
   client.in_flight_bytes = 0;
-  if (!was_connected || !send_will || client.will.topic.empty()) return;
+  if (!was_connected || !send_will || !client.has_rights || client.will.topic.empty()) return;
   auto message = std::make_shared<Message>();
   message->topic = client.will.topic;
   message->payload = client.will.payload;

@@ -65,6 +65,10 @@ class MemoryBus {
   void stop_broker();
   void start_broker();
   void forget_retained();
+  // From now on, sends no retained messages to filters with a wildcard, like RabbitMQ.
+  void hide_retained_from_wildcards();
+  // A client without rights can connect, but the broker silently drops its messages both ways.
+  void set_rights(const std::string& client_id, bool granted);
 
   struct Counters {
     std::uint64_t published = 0;  // messages that publish() accepted
@@ -95,6 +99,7 @@ class MemoryBus {
     std::uint64_t session = 0;
     bool connected = false;
     bool partitioned = false;
+    bool has_rights = true;
   };
   enum class Kind { connect, up, down };
   struct Event {
@@ -145,6 +150,7 @@ class MemoryBus {
   Instant now_{};
   std::uint64_t next_order_ = 0;
   bool broker_up_ = true;
+  bool retains_for_wildcards_ = true;
   std::map<std::string, Client, std::less<>> clients_;
   FilterTrie<Client> readers_;
   std::map<std::string, std::shared_ptr<const Message>, std::less<>> retained_;
