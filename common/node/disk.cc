@@ -80,6 +80,13 @@ std::uint64_t bytes_written() {
   return 0;
 }
 
+bool has_only_entries_of(const Changes& changes, const NodeId& node) {
+  return changes.refused.empty() &&
+         std::ranges::all_of(changes.segments, [&](const SegmentRecord& segment) {
+           return segment.info.log.node == node;
+         });
+}
+
 }  // namespace
 
 Duration compaction_rest(Duration step, std::size_t logs_due) {
@@ -252,8 +259,14 @@ Result<std::vector<WriteOutcome>> Disk::commit(const std::vector<Write>& batch) 
   for (std::size_t i = 1; i < batch.size(); ++i) changes.append(batch[i]);
   if (options_.free_min > 0 && (!changes.segments.empty() || !changes.refused.empty())) {
     DUNLIN_ASSIGN(const bool room, has_room());
-    if (!room)
-      return {Errc::storage_full, "the disk has less free space than storage.min_free_bytes"};
+    if (!room) {
+      full_ = true;
+      // No other node has our own entries, so they may use three quarters of the reserve.
+      DUNLIN_ASSIGN(const replication::StorageUsed used, measure());
+      if (!has_only_entries_of(changes, options_.node) ||
+          used.room(options_.free_min / 4) < kRoomLeast)
+        return {Errc::storage_full, "the disk has less free space than storage.min_free_bytes"};
+    }
   }
   if (changes.epoch) next_epoch_ = changes.epoch;
   Result<std::vector<WriteOutcome>> outcomes = store_->commit(changes);
@@ -311,9 +324,11 @@ void Disk::write(std::vector<Write> batch) {
   if (damaged) reopen_after(outcomes.error());
   const auto stores = [](const Write& item) { return !item.segments.empty(); };
   const auto storing = std::count_if(batch.begin(), batch.end(), stores);
-  const bool all_store = static_cast<std::size_t>(storing) == batch.size();
+  const auto may_fit = [&](const Write& item) {
+    return !stores(item) || has_only_entries_of(item, options_.node);
+  };
   if (!outcomes.ok() && batch.size() > 1 &&
-      (outcomes.error().code != Errc::storage_full || !all_store)) {
+      (outcomes.error().code != Errc::storage_full || std::ranges::any_of(batch, may_fit))) {
     // Retry the writes individually, so that one failure does not fail the whole batch. In
     // particular, deletions must still succeed on a full disk.
     for (Write& item : batch) write({std::move(item)});

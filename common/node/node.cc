@@ -149,7 +149,10 @@ void Node::stop() {
     const std::lock_guard lock(mutex_);
     closing_ = true;  // refuse new appends, so that the flush below misses none
   }
-  (void)flush(kStopFlush);
+  if (const Result<void> flushed = flush(kStopFlush); !flushed.ok())
+    log::error("readings_not_stored",
+               {{"error", flushed.error().message()},
+                {"next", "the latest readings may be lost; check the disk"}});
   // The broker's last-will message tells the peers that this node has left.
   if (transport_ != nullptr) transport_->stop(false);
   {

@@ -4,6 +4,7 @@
 #include <atomic>
 #include <thread>
 
+#include "common/base/wall_clock.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"
 #include "tests/support/small_disk.h"
@@ -125,6 +126,24 @@ TEST(Write, AKillLosesNothingThatGotA204) {
                                   std::to_string(confirmed[client] - 1)),
               confirmed[client]);
   }
+}
+
+TEST(Write, ANearlyFullDiskRefusesClientsButKeepsTheReadingsOfInputs) {
+  const test::TempDir folder;
+  DUNLIN_SMALL_DISK(disk, folder.file("disk"), 256 << 20);
+  Member gateway(folder, {.name = "home",
+                          .gateway = true,
+                          .storage_keys = "min_free_bytes = '160MiB'\n",
+                          .more = "[[input]]\ntype = 'host'\ninterval = '100ms'\n",
+                          .data_dir = folder.file("disk/data")});
+  DUNLIN_ASSERT_OK(gateway.start());
+  disk.fill_up_to(150 << 20);
+  EXPECT_EQ(post(gateway, kSeconds, points(0, 10)).status, 507);
+  const std::string later =
+      "SELECT count(*) FROM stream_host WHERE time > " + std::to_string(utc_now());
+  EXPECT_TRUE(eventually([&] { return gateway.sql_integer(later) > 0; }));
+  EXPECT_EQ(gateway.get("/health").status, 503);
+  EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM streams WHERE name = 'cpu'"), 0);
 }
 
 TEST(Write, AFullDiskIsAServerErrorUntilThereIsRoom) {
