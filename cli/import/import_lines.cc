@@ -175,6 +175,9 @@ class LineImport {
   Result<std::string> target_of(std::string database, std::string policy) {
     if (database.empty() && !policy.empty())
       database = options_.database.substr(0, options_.database.find('/'));
+    if (database.empty() && !options_.default_policy.empty())
+      return {Errc::invalid_argument,
+              "the file names no retention policy; leave out --default-policy"};
     if (database.empty()) return database_name(options_.database);
     if (policy.empty()) policy = "autogen";
     const bool is_default = policy == options_.default_policy;
@@ -262,16 +265,21 @@ class LineImport {
   // has sent another one there.
   Result<void> record_policy(const std::string& target) const {
     const auto source = sources_.find(target);
-    if (destination_.journal.empty() || source == sources_.end()) return {};
+    if (destination_.journal.empty() || target.empty()) return {};
+    // Lines that name no policy belong to the one that --database names.
+    const bool named = source != sources_.end();
+    const std::string full = named                             ? source->second
+                             : target.find('/') == target.npos ? target + "/autogen"
+                                                               : target;
     const std::string path = destination_.journal + "-policies";
     const std::string key = destination_.node_id + "\t" + target + "\t";
-    const std::string policy = source->second.substr(source->second.find('/') + 1);
+    const std::string policy = full.substr(full.find('/') + 1);
     std::string earlier;
     std::ifstream file(path);
     for (std::string line; std::getline(file, line);) {
       if (line.starts_with(key)) earlier = line.substr(key.size());
     }
-    if (earlier == policy) return {};
+    if (earlier == policy || (!named && !earlier.empty())) return {};
     if (!earlier.empty() && !options_.force)
       return {Errc::invalid_argument, "an earlier import has stored the retention policy " +
                                           earlier + " as " + target + ", so " + policy +

@@ -123,6 +123,12 @@ TEST_F(ImportLines, NeverMergesAPolicyWithThatOfAnEarlierImport) {
   EXPECT_THAT(import("sums"), testing::StartsWith("an earlier import has stored"));
   EXPECT_EQ(import("raw"), "");
   EXPECT_EQ(import("sums", true), "[d]\nm v=\"sums\" 5\n");
+
+  destination_.node_id = "another";
+  EXPECT_THAT(sent("m v=1 5\n", {.database = "d", .default_policy = "raw"}),
+              testing::StartsWith("the file names no"));
+  EXPECT_EQ(sent("m v=1 5\n", {.database = "d", .precision = "ns"}), "[d]\nm v=1 5\n");
+  EXPECT_THAT(import("sums"), testing::StartsWith("an earlier import has stored"));
 }
 
 TEST_F(ImportLines, PassesPlainReadingsOnAndNamesBadLines) {
