@@ -35,7 +35,8 @@ json most_urgent(std::vector<NodeProblem> all) {
     const Problem& problem = each.second;
     const std::string_view code = problem.code;
     return std::tuple(problem.severity, code != "cloned",
-                      code == "offline" || code == "rule_firing", -problem.since);
+                      code == "offline" || code == "overdue" || code == "rule_firing",
+                      -problem.since);
   });
   json out = json::array();
   for (const auto& [node, problem] : all) {
@@ -69,7 +70,6 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
   std::size_t devices = 0, reporting = 0, attention = 0;
   for (const NodeStatus& node : report.nodes) {
     if (node.authority || node.node != only.value_or(node.node)) continue;
-    const bool up = is_in_touch(node);
     const bool offline = is_away(node);
     bool troubled = false;
     const auto add = [&](std::vector<Problem> problems) {
@@ -87,7 +87,7 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
       add(std::move(found->second));
     if (node.is_device() && !node.revoked) {
       devices += 1;
-      reporting += up ? 1U : 0U;
+      reporting += offline ? 0U : 1U;
     }
     attention += troubled ? 1U : 0U;
     const Lag lag = lag_of(node, report.now);

@@ -179,9 +179,12 @@ Result<void> MissingReadingsWatch::add_awaited(const NodeStatus& node, UtcMicros
     tail.after = std::max(tail.after, next.after);
   }
   // A device with few readings has said since then that it had no more.
+  // It dates its readings by its own clock, which may be behind.
+  const Duration margin =
+      std::max(kQuietMax, node.silence_max) - std::min(node.skew.value_or(Duration()), Duration());
   if ((scheduled || !heard) && node.last_live != 0)
-    tail.after = std::max(tail.after, std::min(node.last_live, now - node.unknown_for.count()) -
-                                          std::max(kQuietMax, node.silence_max).count());
+    tail.after = std::max(
+        tail.after, std::min(node.last_live, now - node.unknown_for.count()) - margin.count());
   gaps.push_back(std::move(tail));
   return {};
 }

@@ -57,7 +57,7 @@ Lag lag_of(const NodeStatus& node, const Moment& now) {
     lag.entries = std::max<std::uint64_t>(lag.entries, 1);
     lag.age = std::max(lag.age, now.mono - *node.turned_away);
   }
-  lag.staleness = std::max(lag.age, node.unknown_for);
+  lag.staleness = node.authority ? lag.age : std::max(lag.age, node.unknown_for);
   return lag;
 }
 

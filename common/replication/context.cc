@@ -91,9 +91,20 @@ std::optional<UtcMicros> Context::time_of(const Moment& now, const NodeId& node,
   auto time = static_cast<UtcMicros>(stamp.millis() * 1000);
   if (!now.synchronised || time < kEarliestPlausibleUtc) return std::nullopt;
   const PeerRecord* const peer = peers.find(node);
-  const Duration skew = peer == nullptr ? Duration{} : skew_of(now, *peer).value_or(Duration{});
-  if (std::chrono::abs(skew) > kSkewUnchecked) time -= skew.count();
-  return time < kEarliestPlausibleUtc ? std::nullopt : std::optional(std::min(time, now.utc));
+  const std::optional<Duration> skew = peer == nullptr ? std::nullopt : skew_of(now, *peer);
+  if (skew && std::chrono::abs(*skew) > kSkewUnchecked) {
+    // A retained Hello of unknown age shows that a clock is ahead, but not how far.
+    if (peer->last_live_utc == 0) return std::nullopt;
+    time -= skew->count();
+  }
+  // While a clock is unchecked, trust no stamp from before the node's logs were last complete.
+  constexpr UtcMicros kTolerance = 60'000'000;
+  const auto known = peers.presence.find(node);
+  if (!skew && peer != nullptr && peer->alive && known != peers.presence.end() &&
+      time < known->second.complete_until - kTolerance)
+    return std::nullopt;
+  if (time < kEarliestPlausibleUtc || time > now.utc + kTolerance) return std::nullopt;
+  return std::min(time, now.utc);
 }
 
 void Context::check_complete(const NodeId& node) {

@@ -211,6 +211,10 @@ void PresenceTracker::on_roster(const Moment& now, const NodeId& gateway, const 
 // `compared` says that Digests have had time to show which entries of the sender we lack.
 void PresenceTracker::merge(const Moment& now, const Roster::Item& item, bool compared) {
   PresenceRecord& ours = c_.peers.presence[item.node];
+  // Our clock was ahead when it gave these times, so the sender's times replace them.
+  if (ours.last_seen > now.utc + kSameMessageWithin && item.presence.last_seen != 0 &&
+      item.presence.last_seen <= now.utc)
+    ours.last_seen = ours.complete_until = 0;
   const Presence before = ours;
   const Presence& theirs = item.presence;
   const PeerRecord* const peer = c_.peers.find(item.node);

@@ -22,7 +22,6 @@ function devicesByState() {
 function headline(tally?: Tally) {
   const { devices, reporting, attention, problems, problems_total } = status;
   const { all = 0, firing = 0, silent = 0 } = tally ?? {};
-  const remote = devicesByState().get("remote");
   if (isAlone() || !isGateway() || (!devices && all > 0)) {
     if (!tally) return "Overview";
     const others = problems.filter(({ severity, code }) =>
@@ -32,12 +31,11 @@ function headline(tally?: Tally) {
     if (!all) return troubles ? `No readings yet; ${troubles}` : "No readings yet";
     return `${count(all, "sensor")}; ${troubles || "all is well"}`;
   }
-  const reports = !devices ? "No devices yet" : reporting < devices && !remote
+  const reports = !devices ? "No devices yet" : reporting < devices
     ? `${number(reporting)} of ${count(devices, "device reports", "devices report")}`
     : count(reporting, "device reports", "devices report");
   if (attention) return `${reports}; ${count(attention, "needs", "need")} attention`;
   if (silent) return `${reports}; ${count(silent, "sensor is", "sensors are")} silent`;
-  if (remote) return `${reports} here; ${number(remote)} elsewhere`;
   if (problems_total) return `${reports}; ${count(problems_total, "note")}`;
   return devices && tally ? `${reports}; all is well` : reports;
 }

@@ -73,6 +73,14 @@ TEST_F(AnswerCompleteness, ARetainedAnnouncementProvesNothing) {
   EXPECT_EQ(between(0, 20)["complete"], true);
 }
 
+TEST_F(AnswerCompleteness, AClockThatIsBehindHidesNoOutage) {
+  device().state = State::down;
+  device().last_live = kStart + 55 * kMinute;
+  EXPECT_EQ(between(25, 30)["complete"], true);
+  device().skew = -std::chrono::minutes(35);
+  EXPECT_EQ(between(25, 30)["silent"], 1);
+}
+
 TEST_F(AnswerCompleteness, AForecastHidesNoOutage) {
   device().state = State::down;
   replication::LogStatus& log = device().logs[1];

@@ -64,6 +64,17 @@ TEST_F(FleetStatusTest, ListsTheMostUrgentProblemsFirst) {
   EXPECT_EQ(status()["attention"], 8);
 }
 
+TEST_F(FleetStatusTest, CountsOtherCellsAndNamesAnOverdueDevice) {
+  add(PeerState::remote);
+  NodeStatus& slow = add();
+  slow.last_live = report_.now.utc - Duration(2min).count();
+  slow.live = true;
+  EXPECT_EQ(status()["reporting"], 2);
+  EXPECT_THAT(codes(), ElementsAre());
+  slow.live = false;
+  EXPECT_THAT(codes(), ElementsAre("overdue"));
+}
+
 TEST_F(FleetStatusTest, ListsAProblemUnderTheNodeThatHasIt) {
   ProblemList list;
   list.set("rules", {Problem::Severity::critical, "rule_firing", "", "", 0, add().node});

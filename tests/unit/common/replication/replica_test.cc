@@ -378,6 +378,39 @@ TEST_F(PresenceTest, AllPeersAreDownWithoutAConnection) {
   EXPECT_EQ(state(peer_), PeerState::up);
 }
 
+TEST_F(PresenceTest, AStampOfAnUncheckedClockDoesNotDateTheLag) {
+  for (const Duration skew : {Duration(-1h), Duration(1h)}) {
+    start_linked();
+    Peer device;
+    greet(device, Role::agent, {{Epoch{5}, kControlTrack, 1}});
+    hear_live(device, {device.open()});
+    serve();
+    const UtcMicros complete = now_.utc;
+    pass(100s);
+    greet(device, Role::agent, {{Epoch{5}, kControlTrack, 1}, {Epoch{5}, kSamplesTrack, 9}});
+    const Hlc stamp = Hlc::of(static_cast<std::uint64_t>(complete + skew.count()) / 1000, 0);
+    hear(TopicClass::inbox, device.node(), device.wrap(Backlog{device.log(), 1, stamp}));
+    EXPECT_LT(std::abs(status(device.log()).complete_until - complete), 1'000'000) << skew.count();
+  }
+}
+
+TEST_F(PresenceTest, AnotherGatewayCorrectsTheTimesOfAClockThatWasAhead) {
+  const UtcMicros heard = now_.utc;
+  now_.utc += Duration(1h).count();
+  start_linked();
+  greet(peer_, Role::agent);
+  hear(TopicClass::hello, peer_.node(), peer_.hello(NodeState::down));
+  pass(100s);
+  now_.utc -= Duration(1h).count();
+  Peer other(Role::gateway);
+  greet(other, Role::gateway);
+  const Roster::Item item{
+      peer_.node(), Roster::Reach::none, {"default", Role::agent, heard, heard}};
+  hear(TopicClass::gossip, other.node(), other.wrap(Roster{{item}}));
+  EXPECT_EQ(known(peer_.node())->last_seen, heard);
+  EXPECT_GE(known(peer_.node())->unknown_for, 100s);
+}
+
 TEST_F(PresenceTest, AGapCountsFromTheFirstNewsOfAHead) {
   start_linked();
   greet(peer_, Role::agent, {{Epoch{5}, kControlTrack, 1}, {Epoch{5}, kSamplesTrack, 4}});
