@@ -55,7 +55,7 @@ ReplicaOptions options_of(const security::Membership& membership, Swarm& swarm) 
   options.certificate = membership.certificate.der();
   options.seed = swarm.random.next();
   options.version = kVersion;
-  options.capabilities = {manage::kManagedCapability, manage::kConditionsCapability};
+  options.capabilities = {manage::kManagedCapability};
   return options;
 }
 
