@@ -12,7 +12,11 @@ using test::Fleet;
 using test::Member;
 
 constexpr std::int64_t kReadings = 1'000'000;
+#ifdef NDEBUG
 constexpr std::uint64_t kAgentBytesMax = 20'000'000;
+#else
+constexpr std::uint64_t kAgentBytesMax = 20'000'000 + 4'000'000;  // unoptimised code is larger
+#endif
 
 std::string model(std::int64_t readings) {
   return "[[input]]\ntype = \"model\"\nstream = \"greenhouse_model\"\nseed = 7\nspeed = 0\nbatch = "
