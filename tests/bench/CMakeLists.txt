@@ -7,3 +7,5 @@ dunlin_program(dunlin-bench
        dunlin_httplib dunlin_test_engines dunlin_test_etcd nlohmann_json::nlohmann_json OpenSSL::SSL PostgreSQL::PostgreSQL)
 target_compile_definitions(dunlin-bench PRIVATE SQLITE_ENABLE_SESSION DUNLIN_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
 add_dependencies(dunlin-bench dunlin dunlin-agent dunlin-gateway)
+# The precompiled header has read sqlite3.h without SQLITE_ENABLE_SESSION.
+set_target_properties(dunlin-bench PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)
