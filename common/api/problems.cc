@@ -159,6 +159,16 @@ void check_inputs(const NodeStatus& node, const node::NodeReport& report, Proble
   }
 }
 
+// A gateway subscribes to its own Hello, which it sends 30 s before its first Roster.
+bool hears_nothing(const replication::Stats& stats) {
+  bool sent_roster = false;
+  for (const auto& [kind, traffic] : stats.traffic) {
+    if (kind.received) return false;
+    sent_roster = sent_roster || kind.message == "roster";
+  }
+  return sent_roster;
+}
+
 }  // namespace
 
 Problems own_problems(const node::NodeReport& report) {
@@ -173,6 +183,10 @@ Problems own_problems(const node::NodeReport& report) {
          report.broker.reason.find(" refused: ") != std::string::npos
              ? "Check the login in [broker], the node's certificate, and the broker's log."
              : "Check that the broker runs. Devices keep their readings meanwhile."});
+  if (report.broker.connected && hears_nothing(report.stats))
+    out.push_back({critical, "broker_silent",
+                   "The broker accepts the connection, but delivers no messages.",
+                   "Check this gateway's rights in the access list, and reload the broker."});
   const auto awaited = [&](const NodeStatus& node) { return is_awaited(node, report); };
   if (!report.broker.configured && std::ranges::any_of(report.nodes, awaited))
     out.push_back({warning, "no_broker",

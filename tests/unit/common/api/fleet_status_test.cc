@@ -75,6 +75,15 @@ TEST_F(FleetStatusTest, CountsOtherCellsAndNamesAnOverdueDevice) {
   EXPECT_THAT(codes(), ElementsAre("overdue"));
 }
 
+TEST_F(FleetStatusTest, NamesABrokerThatDeliversNothing) {
+  report_.stats.traffic[{.message = "hello"}].messages = 1;
+  EXPECT_THAT(codes(), ElementsAre());
+  report_.stats.traffic[{.message = "roster"}].messages = 1;
+  EXPECT_THAT(codes(), ElementsAre("broker_silent"));
+  report_.stats.traffic[{.received = true, .message = "hello"}].messages = 1;
+  EXPECT_THAT(codes(), ElementsAre());
+}
+
 TEST_F(FleetStatusTest, ListsAProblemUnderTheNodeThatHasIt) {
   ProblemList list;
   list.set("rules", {Problem::Severity::critical, "rule_firing", "", "", 0, add().node});
