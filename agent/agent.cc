@@ -13,11 +13,11 @@
 #include "agent/manage/settings.h"
 #include "agent/manage/updates.h"
 #include "agent/modules.h"
+#include "common/base/telemetry/log.h"
 #include "common/base/version.h"
-#include "common/inputs/sampler.h"
-#include "common/inputs/trial.h"
+#include "common/ingest/inputs/sampler.h"
+#include "common/ingest/inputs/trial.h"
 #include "common/node/node.h"
-#include "common/telemetry/log.h"
 
 namespace dunlin::agent {
 

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/daemon/program.h"
+#include "common/node/daemon/program.h"
 
 namespace dunlin::agent {
 

@@ -1,6 +1,6 @@
 // The symbols that every module of the agent exports; modules.cc uses them.
+#include "common/base/telemetry/log.h"
 #include "common/base/version.h"
-#include "common/telemetry/log.h"
 
 extern "C" __attribute__((visibility("default")))
 const char* const dunlin_build[] = {dunlin::kVersion, dunlin::kRevision};

@@ -4,8 +4,8 @@
 
 #include <filesystem>
 
+#include "common/base/telemetry/log_modules.h"
 #include "common/base/version.h"
-#include "common/telemetry/log_modules.h"
 
 namespace dunlin::agent {
 

@@ -1,6 +1,6 @@
 // The entry point of dunlin-agent-tables.so; modules.cc calls it.
-#include "common/daemon/node_config.h"
-#include "common/table/service/table_service.h"
+#include "common/node/daemon/node_config.h"
+#include "common/tables/service/table_service.h"
 
 extern "C" __attribute__((visibility("default"))) void dunlin_start_tables(
     dunlin::node::ChangeLog& log, const dunlin::daemon::NodeConfig& config,

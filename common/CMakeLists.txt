@@ -1,24 +1,16 @@
-add_subdirectory(base)
-add_subdirectory(log)
-add_subdirectory(codec)
-add_subdirectory(security)
-add_subdirectory(replication)
-add_subdirectory(storage)
-add_subdirectory(query)
-add_subdirectory(table)
-add_subdirectory(transport)
-add_subdirectory(config)
-add_subdirectory(formats)
-add_subdirectory(influxql)
-add_subdirectory(telemetry)
-add_subdirectory(http)
-add_subdirectory(manage)
-add_subdirectory(update)
-add_subdirectory(node)
-add_subdirectory(client)
-add_subdirectory(daemon)
-add_subdirectory(inputs)
-add_subdirectory(feature)
-add_subdirectory(console)
-add_subdirectory(api)
-add_subdirectory(packaging)
+# Each folder makes a library. ARCHITECTURE.md says which may use which.
+foreach(folder
+    base base/config base/telemetry
+    core/log core/codec core/replication
+    security
+    storage
+    series
+    query query/influxql
+    tables
+    rules
+    fleet fleet/update
+    node node/transport node/daemon node/feature
+    ingest/formats ingest/inputs
+    web/http web/client web/console web/api)
+  add_subdirectory(${folder})
+endforeach()

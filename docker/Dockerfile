@@ -8,9 +8,9 @@ FROM ${BASE} AS binaries
 ARG BINARIES=source
 SHELL ["/bin/bash", "-euo", "pipefail", "-c"]
 WORKDIR /src
-COPY common/cmake/packages.sh common/cmake/
+COPY cmake/packages.sh cmake/
 RUN if [[ $BINARIES == source ]]; then \
-      source common/cmake/packages.sh && apt-get update -q && \
+      source cmake/packages.sh && apt-get update -q && \
       DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends "${build_packages[@]}"; \
     fi
 COPY . .

@@ -1,6 +1,6 @@
 #include "gateway/feature.h"
 
-#include "common/formats/format_table.h"
+#include "common/ingest/formats/format_table.h"
 
 namespace dunlin::gateway {
 

@@ -2,9 +2,9 @@
 
 #include <functional>
 
-#include "common/config/table.h"
-#include "common/feature/context.h"
-#include "common/table/service/agreement.h"
+#include "common/base/config/table.h"
+#include "common/node/feature/context.h"
+#include "common/tables/service/agreement.h"
 
 namespace dunlin::gateway {
 

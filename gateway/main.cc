@@ -4,14 +4,14 @@
 #include <cstdio>
 #include <fstream>
 
-#include "common/api/http_api.h"
 #include "common/base/data_files.h"
 #include "common/base/host_port.h"
-#include "common/daemon/program.h"
-#include "common/inputs/sampler.h"
-#include "common/inputs/trial.h"
+#include "common/ingest/inputs/sampler.h"
+#include "common/ingest/inputs/trial.h"
+#include "common/node/daemon/program.h"
 #include "common/node/node.h"
-#include "common/table/service/table_service.h"
+#include "common/tables/service/table_service.h"
+#include "common/web/api/http_api.h"
 #include "gateway/feature.h"
 #include "gateway/list.h"
 

@@ -2,7 +2,7 @@
 
 #include "common/base/files.h"
 #include "common/base/host_port.h"
-#include "common/formats/format_table.h"
+#include "common/ingest/formats/format_table.h"
 #include "common/security/private_file.h"
 #include "gateway/curl_list.h"
 

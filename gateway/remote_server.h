@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "common/base/config/table.h"
 #include "common/base/time.h"
-#include "common/config/table.h"
 
 namespace dunlin::gateway {
 

@@ -7,10 +7,10 @@
 #include "agent/manage/link_orders.h"
 #include "common/base/child_program.h"
 #include "common/base/files.h"
+#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
-#include "common/daemon/service_manager.h"
+#include "common/node/daemon/service_manager.h"
 #include "common/security/private_file.h"
-#include "common/telemetry/log.h"
 
 namespace dunlin::agent {
 

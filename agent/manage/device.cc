@@ -4,9 +4,9 @@
 
 #include <set>
 
-#include "common/config/nearest.h"
+#include "common/base/config/nearest.h"
+#include "common/base/telemetry/log.h"
 #include "common/node/topics.h"
-#include "common/telemetry/log.h"
 
 namespace dunlin::agent {
 

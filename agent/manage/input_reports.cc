@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "common/base/files.h"
+#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/security/private_file.h"
-#include "common/telemetry/log.h"
 
 namespace dunlin::agent {
 

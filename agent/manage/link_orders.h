@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/manage/link_commands.h"
+#include "common/fleet/link_commands.h"
 #include "common/node/node_view.h"
 
 // Decides what an agent on a paid link may send and download (docs/guides/manage.md).

@@ -3,11 +3,11 @@
 #include <sys/eventfd.h>
 
 #include "common/base/files.h"
+#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
-#include "common/manage/problems.h"
+#include "common/fleet/problems.h"
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
-#include "common/telemetry/log.h"
 
 namespace dunlin::agent {
 

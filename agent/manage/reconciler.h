@@ -4,7 +4,7 @@
 #include <optional>
 
 #include "agent/manage/device.h"
-#include "common/telemetry/rate_limit.h"
+#include "common/base/telemetry/rate_limit.h"
 
 namespace dunlin::agent {
 

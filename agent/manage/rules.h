@@ -4,8 +4,8 @@
 
 #include "agent/manage/device.h"
 #include "agent/manage/outputs.h"
-#include "common/manage/replay.h"
-#include "common/manage/series_table.h"
+#include "common/rules/replay.h"
+#include "common/rules/series_table.h"
 
 namespace dunlin::agent {
 

@@ -8,9 +8,9 @@
 
 #include "agent/manage/link_orders.h"
 #include "common/base/files.h"
+#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
-#include "common/daemon/service_manager.h"
-#include "common/telemetry/log.h"
+#include "common/node/daemon/service_manager.h"
 
 namespace dunlin::agent {
 

@@ -4,9 +4,9 @@
 
 #include "agent/manage/device.h"
 #include "common/base/child_program.h"
-#include "common/manage/rollout.h"
-#include "common/update/handover.h"
-#include "common/update/transfer.h"
+#include "common/fleet/rollout.h"
+#include "common/fleet/update/handover.h"
+#include "common/fleet/update/transfer.h"
 
 namespace dunlin::agent {
 

@@ -1,6 +1,6 @@
 #include "agent/updater/installer.h"
 
-#include "common/update/patch.h"
+#include "common/fleet/update/patch.h"
 
 namespace dunlin::updater {
 

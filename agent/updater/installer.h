@@ -1,7 +1,7 @@
 #pragma once
 
 #include "agent/updater/slots.h"
-#include "common/update/blobs.h"
+#include "common/fleet/update/blobs.h"
 
 namespace dunlin::updater {
 

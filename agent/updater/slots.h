@@ -1,7 +1,7 @@
 #pragma once
 
-#include "common/update/files.h"
-#include "common/update/handover.h"
+#include "common/fleet/update/files.h"
+#include "common/fleet/update/handover.h"
 
 namespace dunlin::updater {
 

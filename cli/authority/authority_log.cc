@@ -4,10 +4,10 @@
 #include <filesystem>
 #include <limits>
 
-#include "common/codec/segment_codec.h"
-#include "common/log/chain.h"
-#include "common/log/limits.h"
-#include "common/replication/envelope.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/chain.h"
+#include "common/core/log/limits.h"
+#include "common/core/replication/envelope.h"
 
 namespace dunlin::cli {
 

@@ -9,10 +9,10 @@
 
 #include "cli/authority/trust.h"
 #include "common/base/check.h"
-#include "common/http/json_text.h"
 #include "common/security/keys.h"
 #include "common/security/private_file.h"
 #include "common/storage/file_version.h"
+#include "common/web/http/json_text.h"
 
 namespace dunlin::cli {
 

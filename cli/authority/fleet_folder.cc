@@ -17,16 +17,16 @@
 #include "cli/broker/broker.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
+#include "common/base/telemetry/log.h"
 #include "common/base/utf8.h"
 #include "common/base/version.h"
-#include "common/log/limits.h"
+#include "common/core/log/limits.h"
 #include "common/node/topics.h"
+#include "common/node/transport/mqtt/broker_url.h"
 #include "common/security/passphrase.h"
 #include "common/security/private_file.h"
 #include "common/security/token.h"
 #include "common/storage/file_version.h"
-#include "common/telemetry/log.h"
-#include "common/transport/mqtt/broker_url.h"
 
 namespace dunlin::cli {
 

@@ -8,13 +8,13 @@
 #include <optional>
 
 #include "cli/authority/fleet_folder.h"
+#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
-#include "common/http/host.h"
-#include "common/http/json_text.h"
-#include "common/http/server.h"
+#include "common/node/transport/mqtt/broker_url.h"
 #include "common/security/private_file.h"
-#include "common/telemetry/log.h"
-#include "common/transport/mqtt/broker_url.h"
+#include "common/web/http/host.h"
+#include "common/web/http/json_text.h"
+#include "common/web/http/server.h"
 
 namespace dunlin::cli {
 

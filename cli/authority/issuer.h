@@ -4,11 +4,11 @@
 #include <string>
 
 #include "cli/authority/fleet_folder.h"
+#include "common/base/telemetry/rate_limit.h"
 #include "common/base/time.h"
-#include "common/http/message.h"
 #include "common/security/certificate.h"
 #include "common/security/token.h"
-#include "common/telemetry/rate_limit.h"
+#include "common/web/http/message.h"
 
 namespace dunlin::cli {
 

@@ -16,9 +16,9 @@
 #include <vector>
 
 #include "common/base/host_port.h"
-#include "common/manage/desired_state.h"
+#include "common/fleet/desired_state.h"
+#include "common/fleet/update/transfer.h"
 #include "common/node/topics.h"
-#include "common/update/transfer.h"
 
 namespace dunlin::cli {
 

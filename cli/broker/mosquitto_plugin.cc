@@ -8,7 +8,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "common/transport/topic_filter.h"
+#include "common/node/transport/topic_filter.h"
 
 // Version 4 of the interface in mosquitto_plugin.h. Debian's package with that header would install
 // and start a broker on every machine that builds Dunlin.

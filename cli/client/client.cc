@@ -11,11 +11,11 @@
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
-#include "common/formats/format_table.h"
+#include "common/ingest/formats/format_table.h"
 #include "common/query/query.h"
-#include "common/query/touched.h"
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
+#include "common/series/touched.h"
 
 namespace dunlin::cli {
 

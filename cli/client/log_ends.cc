@@ -8,8 +8,8 @@
 #include "cli/client/client.h"
 #include "common/base/host_port.h"
 #include "common/base/text.h"
-#include "common/log/limits.h"
-#include "common/update/release.h"
+#include "common/core/log/limits.h"
+#include "common/fleet/update/release.h"
 
 namespace dunlin::cli {
 

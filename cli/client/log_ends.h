@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "cli/client/target.h"
-#include "common/log/entry.h"
+#include "common/core/log/entry.h"
 
 namespace dunlin::cli {
 

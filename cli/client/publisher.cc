@@ -2,8 +2,8 @@
 
 #include "cli/authority/fleet_folder.h"
 #include "common/base/wall_clock.h"
+#include "common/fleet/update/patch.h"
 #include "common/security/private_file.h"
-#include "common/update/patch.h"
 
 namespace dunlin::cli {
 

@@ -2,7 +2,7 @@
 
 #include "cli/client/client.h"
 #include "cli/image/inspect.h"
-#include "common/update/release.h"
+#include "common/fleet/update/release.h"
 
 namespace dunlin::cli {
 

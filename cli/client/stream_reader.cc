@@ -4,13 +4,13 @@
 #include <map>
 #include <set>
 
+#include "common/base/config/nearest.h"
 #include "common/base/text.h"
 #include "common/base/time_parser.h"
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
-#include "common/config/nearest.h"
-#include "common/log/internal_stream.h"
-#include "common/log/points.h"
+#include "common/core/log/internal_stream.h"
+#include "common/core/log/points.h"
 
 namespace dunlin::cli {
 

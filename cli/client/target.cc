@@ -7,14 +7,14 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
+#include "common/base/config/nearest.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/host_port.h"
-#include "common/config/nearest.h"
-#include "common/daemon/node_config.h"
-#include "common/http/json_text.h"
+#include "common/node/daemon/node_config.h"
 #include "common/node/local_socket.h"
 #include "common/security/private_file.h"
+#include "common/web/http/json_text.h"
 
 namespace dunlin::cli {
 

@@ -12,12 +12,12 @@
 #include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
-#include "common/http/message.h"
 #include "common/node/local_socket.h"
 #include "common/security/bundle.h"
 #include "common/storage/blocks.h"
 #include "common/storage/file_version.h"
 #include "common/storage/log_file.h"
+#include "common/web/http/message.h"
 
 namespace dunlin::cli {
 

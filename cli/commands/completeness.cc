@@ -8,7 +8,7 @@
 #include "common/base/data_files.h"
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
-#include "common/formats/format_table.h"
+#include "common/ingest/formats/format_table.h"
 #include "common/storage/blocks.h"
 #include "common/storage/log_file.h"
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "cli/commands/node_command.h"
-#include "common/query/touched.h"
+#include "common/series/touched.h"
 
 namespace dunlin::cli {
 

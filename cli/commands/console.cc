@@ -3,7 +3,7 @@
 
 #include "cli/commands/node_command.h"
 #include "common/base/host_port.h"
-#include "common/http/json_text.h"
+#include "common/web/http/json_text.h"
 
 namespace dunlin::cli {
 

@@ -9,9 +9,9 @@
 #include "cli/commands/completeness.h"
 #include "cli/commands/scope.h"
 #include "common/base/text.h"
-#include "common/daemon/print_sql.h"
-#include "common/log/import_marks.h"
-#include "common/log/interval_set.h"
+#include "common/core/log/import_marks.h"
+#include "common/core/log/interval_set.h"
+#include "common/node/daemon/print_sql.h"
 
 namespace dunlin::cli {
 

@@ -11,9 +11,9 @@
 #include "cli/commands/node_command.h"
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
-#include "common/daemon/node_config.h"
-#include "common/daemon/print_sql.h"
-#include "common/formats/format_table.h"
+#include "common/ingest/formats/format_table.h"
+#include "common/node/daemon/node_config.h"
+#include "common/node/daemon/print_sql.h"
 #include "common/storage/file_version.h"
 
 namespace dunlin::cli {

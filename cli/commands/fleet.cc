@@ -9,7 +9,7 @@
 #include "cli/commands/commands.h"
 #include "cli/commands/terminal.h"
 #include "common/base/wall_clock.h"
-#include "common/log/admission.h"
+#include "common/core/log/admission.h"
 
 namespace dunlin::cli {
 

@@ -6,9 +6,9 @@
 
 #include "cli/client/target.h"
 #include "cli/commands/commands.h"
+#include "common/base/config/nearest.h"
 #include "common/base/files.h"
 #include "common/base/version.h"
-#include "common/config/nearest.h"
 
 namespace dunlin::cli {
 

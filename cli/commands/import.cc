@@ -16,9 +16,9 @@
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
-#include "common/daemon/print_sql.h"
-#include "common/formats/csv_layout.h"
-#include "common/formats/field_spec.h"
+#include "common/ingest/formats/csv_layout.h"
+#include "common/ingest/formats/field_spec.h"
+#include "common/node/daemon/print_sql.h"
 
 namespace dunlin::cli {
 

@@ -4,11 +4,11 @@
 
 #include "cli/client/stream_reader.h"
 #include "cli/commands/scope.h"
+#include "common/base/config/nearest.h"
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
-#include "common/config/nearest.h"
-#include "common/formats/format_table.h"
-#include "common/manage/condition.h"
+#include "common/ingest/formats/format_table.h"
+#include "common/rules/condition.h"
 
 namespace dunlin::cli {
 

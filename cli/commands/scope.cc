@@ -1,10 +1,10 @@
 #include "cli/commands/scope.h"
 
-#include "common/config/nearest.h"
-#include "common/daemon/print_sql.h"
-#include "common/formats/format_table.h"
-#include "common/http/message.h"
-#include "common/manage/desired_state.h"
+#include "common/base/config/nearest.h"
+#include "common/fleet/desired_state.h"
+#include "common/ingest/formats/format_table.h"
+#include "common/node/daemon/print_sql.h"
+#include "common/web/http/message.h"
 
 namespace dunlin::cli {
 

@@ -3,10 +3,10 @@
 
 #include "cli/client/stream_reader.h"
 #include "cli/commands/scope.h"
+#include "common/base/config/nearest.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
-#include "common/config/nearest.h"
-#include "common/formats/format_table.h"
+#include "common/ingest/formats/format_table.h"
 
 namespace dunlin::cli {
 

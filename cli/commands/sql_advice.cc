@@ -6,10 +6,10 @@
 #include <cstdio>
 
 #include "cli/client/stream_reader.h"
+#include "common/base/config/nearest.h"
 #include "common/base/text.h"
-#include "common/config/nearest.h"
-#include "common/http/json_text.h"
 #include "common/query/query.h"
+#include "common/web/http/json_text.h"
 
 namespace dunlin::cli {
 

@@ -11,11 +11,11 @@
 #include "cli/commands/sql_advice.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
-#include "common/daemon/print_sql.h"
+#include "common/node/daemon/print_sql.h"
 #include "common/query/correction_request.h"
-#include "common/query/statement.h"
+#include "common/query/sql/statement.h"
 #include "common/storage/row_values.h"
-#include "common/table/service/history.h"
+#include "common/tables/service/history.h"
 
 namespace dunlin::cli {
 

@@ -4,9 +4,9 @@
 #include <filesystem>
 #include <set>
 
-#include "common/config/nearest.h"
-#include "common/config/table.h"
-#include "common/inputs/input.h"
+#include "common/base/config/nearest.h"
+#include "common/base/config/table.h"
+#include "common/ingest/inputs/input.h"
 
 namespace dunlin::image {
 

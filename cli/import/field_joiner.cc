@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "cli/import/point_line.h"
-#include "common/log/limits.h"
+#include "common/core/log/limits.h"
 
 namespace dunlin::cli {
 

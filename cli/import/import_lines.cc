@@ -7,8 +7,8 @@
 #include "cli/import/annotated_csv.h"
 #include "cli/import/field_joiner.h"
 #include "cli/import/point_line.h"
-#include "common/formats/export_format.h"
-#include "common/log/points.h"
+#include "common/core/log/points.h"
+#include "common/ingest/formats/export_format.h"
 
 namespace dunlin::cli {
 

@@ -13,10 +13,10 @@
 #include "cli/import/time_column.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
-#include "common/formats/csv_layout.h"
-#include "common/formats/text.h"
-#include "common/inputs/input.h"
-#include "common/log/points.h"
+#include "common/core/log/points.h"
+#include "common/ingest/formats/csv_layout.h"
+#include "common/ingest/formats/text.h"
+#include "common/ingest/inputs/input.h"
 #include "common/node/new_rows.h"
 
 namespace dunlin::cli {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/base/backoff.h"
-#include "common/telemetry/log.h"
+#include "common/base/telemetry/log.h"
 
 namespace dunlin::node {
 

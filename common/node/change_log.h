@@ -3,8 +3,8 @@
 #include <stop_token>
 
 #include "common/base/problem.h"
-#include "common/log/entry.h"
-#include "common/replication/table_log_quota.h"
+#include "common/core/log/entry.h"
+#include "common/core/replication/table_log_quota.h"
 #include "dunlin/tables.h"
 
 namespace dunlin::node {

@@ -1,8 +1,8 @@
 #include "common/node/control_channel.h"
 
-#include "common/telemetry/log.h"
-#include "common/transport/reasons.h"
-#include "common/transport/topic_filter.h"
+#include "common/base/telemetry/log.h"
+#include "common/node/transport/reasons.h"
+#include "common/node/transport/topic_filter.h"
 
 namespace dunlin::node {
 

@@ -15,20 +15,20 @@
 #include "common/base/data_files.h"
 #include "common/base/file_descriptor.h"
 #include "common/base/openssl_sha256.h"
+#include "common/base/telemetry/log.h"
 #include "common/base/version.h"
-#include "common/log/limits.h"
+#include "common/core/log/limits.h"
 #include "common/node/interest.h"
 #include "common/node/new_rows.h"
 #include "common/node/node.h"
 #include "common/node/topics.h"
+#include "common/node/transport/mqtt/broker_url.h"
 #include "common/query/query.h"
 #include "common/security/bundle.h"
 #include "common/security/keys.h"
 #include "common/storage/file_version.h"
 #include "common/storage/forget.h"
 #include "common/storage/sources.h"
-#include "common/telemetry/log.h"
-#include "common/transport/mqtt/broker_url.h"
 
 namespace dunlin {
 

@@ -11,8 +11,8 @@
 #include <fstream>
 
 #include "common/base/check.h"
+#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
-#include "common/telemetry/log.h"
 
 namespace dunlin::node {
 

@@ -14,10 +14,10 @@
 #include <variant>
 
 #include "common/base/stop_event.h"
+#include "common/base/telemetry/rate_limit.h"
 #include "common/node/disk_queue.h"
 #include "common/node/node_view.h"
 #include "common/storage/log_store.h"
-#include "common/telemetry/rate_limit.h"
 
 namespace dunlin::node {
 

@@ -4,7 +4,7 @@
 #include <deque>
 #include <variant>
 
-#include "common/replication/io.h"
+#include "common/core/replication/io.h"
 
 namespace dunlin::node {
 

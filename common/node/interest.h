@@ -2,8 +2,8 @@
 
 #include <string>
 
-#include "common/log/stored.h"
-#include "common/replication/interest.h"
+#include "common/core/log/stored.h"
+#include "common/core/replication/interest.h"
 
 namespace dunlin::node {
 

@@ -6,7 +6,7 @@
 
 #include "common/base/ids.h"
 #include "common/base/time.h"
-#include "common/replication/io.h"
+#include "common/core/replication/io.h"
 
 namespace dunlin::node {
 

@@ -7,11 +7,11 @@
 #include <utility>
 
 #include "common/base/text.h"
-#include "common/codec/entry_codec.h"
-#include "common/log/points.h"
-#include "common/log/tags.h"
-#include "common/query/correction.h"
+#include "common/core/codec/entry_codec.h"
+#include "common/core/log/points.h"
+#include "common/core/log/tags.h"
 #include "common/query/query.h"
+#include "common/series/correction.h"
 #include "common/storage/log_file.h"
 
 namespace dunlin::node {

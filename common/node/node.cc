@@ -2,14 +2,14 @@
 
 #include <algorithm>
 
+#include "common/base/telemetry/log.h"
 #include "common/base/utf8.h"
 #include "common/base/wall_clock.h"
+#include "common/core/replication/envelope.h"
 #include "common/node/link_problems.h"
 #include "common/node/replica_start.h"
 #include "common/node/topics.h"
-#include "common/replication/envelope.h"
 #include "common/security/keys.h"
-#include "common/telemetry/log.h"
 
 namespace dunlin::node {
 

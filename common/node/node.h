@@ -12,14 +12,14 @@
 #include <string>
 #include <thread>
 
+#include "common/base/telemetry/rate_limit.h"
+#include "common/core/replication/replica.h"
 #include "common/node/change_log.h"
 #include "common/node/control_channel.h"
 #include "common/node/disk.h"
 #include "common/node/mailbox.h"
 #include "common/node/muted.h"
 #include "common/node/read_ahead.h"
-#include "common/replication/replica.h"
-#include "common/telemetry/rate_limit.h"
 #include "dunlin/transport.h"
 
 namespace dunlin::node {

@@ -4,8 +4,8 @@
 #include <string>
 
 #include "common/base/problem.h"
+#include "common/core/replication/replica.h"
 #include "common/node/broker_link.h"
-#include "common/replication/replica.h"
 
 namespace dunlin::node {
 

@@ -6,7 +6,7 @@
 #include <mutex>
 #include <thread>
 
-#include "common/replication/io.h"
+#include "common/core/replication/io.h"
 
 namespace dunlin::node {
 

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "common/replication/replica.h"
+#include "common/core/replication/replica.h"
 #include "common/storage/log_store.h"
 
 namespace dunlin::node {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/log/admission.h"
+#include "common/core/log/admission.h"
 
 namespace dunlin::node {
 

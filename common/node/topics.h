@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "common/replication/io.h"
+#include "common/core/replication/io.h"
 #include "dunlin/transport.h"
 
 namespace dunlin::node {

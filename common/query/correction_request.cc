@@ -8,11 +8,11 @@
 
 #include "common/base/text.h"
 #include "common/base/utf8.h"
-#include "common/log/internal_stream.h"
-#include "common/log/points.h"
-#include "common/query/corrector.h"
-#include "common/query/samples_table.h"
-#include "common/query/segment_scan.h"
+#include "common/core/log/internal_stream.h"
+#include "common/core/log/points.h"
+#include "common/query/sql/samples_table.h"
+#include "common/series/corrector.h"
+#include "common/series/segment_scan.h"
 #include "common/storage/sql_words.h"
 
 namespace dunlin::query {

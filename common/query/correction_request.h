@@ -3,8 +3,8 @@
 #include <optional>
 #include <set>
 
-#include "common/query/correction.h"
 #include "common/query/query.h"
+#include "common/series/correction.h"
 
 // Turns what a user asks for into a Correction that every node can apply alone.
 namespace dunlin::query {

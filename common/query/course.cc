@@ -6,7 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/wall_clock.h"
-#include "common/query/summary.h"
+#include "common/series/summary.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {

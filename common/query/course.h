@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/query/timeline.h"
+#include "common/series/timeline.h"
 
 // The aggregates that depend on the order of the readings. docs/guides/sql.md, "Aggregates",
 // defines them.

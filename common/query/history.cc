@@ -7,9 +7,9 @@
 #include <numeric>
 #include <set>
 
-#include "common/log/points.h"
-#include "common/query/samples_table.h"
-#include "common/query/summary.h"
+#include "common/core/log/points.h"
+#include "common/query/sql/samples_table.h"
+#include "common/series/summary.h"
 
 namespace dunlin::query {
 

@@ -4,7 +4,7 @@
 
 #include "common/base/time.h"
 #include "common/query/query.h"
-#include "common/query/replacements.h"
+#include "common/series/replacements.h"
 
 namespace dunlin::query {
 

@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <set>
 
-#include "common/codec/log_state_codec.h"
-#include "common/log/internal_stream.h"
-#include "common/log/points.h"
-#include "common/query/samples_table.h"
-#include "common/query/segment_scan.h"
+#include "common/core/codec/log_state_codec.h"
+#include "common/core/log/internal_stream.h"
+#include "common/core/log/points.h"
+#include "common/query/sql/samples_table.h"
+#include "common/series/segment_scan.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {

@@ -5,8 +5,8 @@
 #include <set>
 #include <string>
 
-#include "common/query/catalog.h"
 #include "common/query/query.h"
+#include "common/series/catalog.h"
 
 namespace dunlin::query {
 

@@ -7,8 +7,8 @@
 #include <utility>
 
 #include "common/base/units.h"
-#include "common/query/summary.h"
-#include "common/query/table_function.h"
+#include "common/query/sql/table_function.h"
+#include "common/series/summary.h"
 
 namespace dunlin::query {
 

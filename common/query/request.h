@@ -9,7 +9,7 @@
 
 #include "common/base/time.h"
 #include "common/base/time_zone.h"
-#include "common/log/tags.h"
+#include "common/core/log/tags.h"
 
 namespace dunlin::query {
 

@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "common/base/time.h"
-#include "common/log/admission.h"
-#include "common/log/signer.h"
+#include "common/core/log/admission.h"
+#include "common/core/log/signer.h"
 #include "common/security/keys.h"
 
 namespace dunlin::security {

@@ -4,7 +4,7 @@
 #include <span>
 #include <string>
 
-#include "common/log/signer.h"
+#include "common/core/log/signer.h"
 
 namespace dunlin::security {
 

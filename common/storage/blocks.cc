@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "common/codec/skeleton.h"
-#include "common/log/limits.h"
-#include "common/log/tags.h"
+#include "common/core/codec/skeleton.h"
+#include "common/core/log/limits.h"
+#include "common/core/log/tags.h"
 #include "common/storage/log_store.h"
 #include "common/storage/row_values.h"
 #include "common/storage/schema.h"

@@ -5,7 +5,7 @@
 #include <map>
 #include <optional>
 
-#include "common/log/segment.h"
+#include "common/core/log/segment.h"
 #include "common/storage/sqlite.h"
 
 // A gateway packs consecutive segments of a log into a block, whose chunks hold the readings by

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "common/base/time.h"
-#include "common/log/segment.h"
+#include "common/core/log/segment.h"
 
 namespace dunlin::storage {
 

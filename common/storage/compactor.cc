@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/codec/segment_codec.h"
+#include "common/core/codec/segment_codec.h"
 
 namespace dunlin::storage {
 

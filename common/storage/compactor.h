@@ -6,7 +6,7 @@
 #include <span>
 #include <vector>
 
-#include "common/log/stored.h"
+#include "common/core/log/stored.h"
 #include "common/storage/compaction.h"
 #include "common/storage/sqlite.h"
 

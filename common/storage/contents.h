@@ -5,8 +5,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/log/log_state.h"
-#include "common/log/stored.h"
+#include "common/core/log/log_state.h"
+#include "common/core/log/stored.h"
 
 namespace dunlin::storage {
 

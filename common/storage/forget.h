@@ -3,8 +3,8 @@
 #include <functional>
 #include <string>
 
-#include "common/log/log_id.h"
-#include "common/log/stored.h"
+#include "common/core/log/log_id.h"
+#include "common/core/log/stored.h"
 #include "dunlin/result.h"
 
 namespace dunlin::storage {

@@ -1,8 +1,8 @@
 // Loads a node's persistent state at start-up.
 #include <algorithm>
 
-#include "common/codec/log_state_codec.h"
-#include "common/codec/segment_codec.h"
+#include "common/core/codec/log_state_codec.h"
+#include "common/core/codec/segment_codec.h"
 #include "common/storage/log_store.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"

@@ -6,11 +6,11 @@
 #include <limits>
 
 #include "common/base/check.h"
-#include "common/codec/cbor.h"
-#include "common/codec/entry_codec.h"
-#include "common/codec/log_state_codec.h"
-#include "common/codec/segment_codec.h"
-#include "common/log/limits.h"
+#include "common/core/codec/cbor.h"
+#include "common/core/codec/entry_codec.h"
+#include "common/core/codec/log_state_codec.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/limits.h"
 #include "common/storage/presence.h"
 #include "common/storage/purged.h"
 #include "common/storage/rollbacks.h"

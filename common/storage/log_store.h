@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "common/log/log_state.h"
-#include "common/log/stored.h"
+#include "common/core/log/log_state.h"
+#include "common/core/log/stored.h"
 #include "common/storage/arrivals.h"
 #include "common/storage/blocks.h"
 #include "common/storage/branch.h"

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/log/stored.h"
+#include "common/core/log/stored.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::storage {

@@ -1,6 +1,6 @@
 #include "common/storage/purged.h"
 
-#include "common/codec/log_state_codec.h"
+#include "common/core/codec/log_state_codec.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"
 

@@ -2,8 +2,8 @@
 
 #include <map>
 
-#include "common/log/interval_set.h"
-#include "common/log/log_id.h"
+#include "common/core/log/interval_set.h"
+#include "common/core/log/log_id.h"
 #include "common/storage/sqlite.h"
 
 // A log's state says which entries are released, but not why. The table `meta` lists those that a

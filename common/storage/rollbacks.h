@@ -2,8 +2,8 @@
 
 #include <map>
 
-#include "common/log/interval_set.h"
-#include "common/log/limits.h"
+#include "common/core/log/interval_set.h"
+#include "common/core/log/limits.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::storage {

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/codec/entry_codec.h"
-#include "common/codec/segment_codec.h"
+#include "common/core/codec/entry_codec.h"
+#include "common/core/codec/segment_codec.h"
 
 namespace dunlin::storage {
 

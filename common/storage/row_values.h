@@ -2,8 +2,8 @@
 
 #include <map>
 
-#include "common/log/entry.h"
-#include "common/log/log_id.h"
+#include "common/core/log/entry.h"
+#include "common/core/log/log_id.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::storage {

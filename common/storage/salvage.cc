@@ -6,9 +6,9 @@
 #include <limits>
 #include <map>
 
-#include "common/codec/log_state_codec.h"
-#include "common/codec/segment_codec.h"
-#include "common/log/chain.h"
+#include "common/core/codec/log_state_codec.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/chain.h"
 #include "common/storage/purged.h"
 #include "common/storage/schema.h"
 

@@ -1,6 +1,6 @@
 #include <tuple>
 
-#include "common/codec/segment_codec.h"
+#include "common/core/codec/segment_codec.h"
 #include "common/storage/log_store.h"
 
 namespace dunlin::storage {

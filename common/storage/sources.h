@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "common/log/stored.h"
+#include "common/core/log/stored.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::storage {

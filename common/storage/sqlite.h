@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "common/log/log_id.h"
+#include "common/core/log/log_id.h"
 #include "dunlin/bytes.h"
 #include "dunlin/result.h"
 

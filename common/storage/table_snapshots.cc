@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <cstdlib>
 
-#include "common/codec/segment_codec.h"
-#include "common/codec/table_ops.h"
-#include "common/log/limits.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/codec/table_ops.h"
+#include "common/core/log/limits.h"
 #include "common/storage/log_store.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/log/log_state.h"
+#include "common/core/log/log_state.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::storage {

@@ -2,7 +2,7 @@
 
 #include <span>
 
-#include "common/query/summary.h"
+#include "common/series/summary.h"
 #include "gateway/blocks/job.h"
 
 namespace dunlin::gateway::blocks {

@@ -1,10 +1,10 @@
 // Deletes what retention has released and what merges have replaced.
 #include <algorithm>
 
-#include "common/query/point_merger.h"
-#include "common/query/summary.h"
+#include "common/base/telemetry/log.h"
+#include "common/series/point_merger.h"
+#include "common/series/summary.h"
 #include "common/storage/row_values.h"
-#include "common/telemetry/log.h"
 #include "gateway/blocks/block_writer.h"
 
 namespace dunlin::gateway::blocks {

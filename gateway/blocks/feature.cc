@@ -4,8 +4,8 @@
 #include <condition_variable>
 
 #include "common/base/background_thread.h"
+#include "common/base/telemetry/log.h"
 #include "common/node/node.h"
-#include "common/telemetry/log.h"
 #include "gateway/blocks/packer.h"
 
 namespace dunlin::gateway {

@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
-#include "common/codec/chunk.h"
-#include "common/query/follower.h"
-#include "common/query/segment_rows.h"
+#include "common/core/codec/chunk.h"
+#include "common/series/follower.h"
+#include "common/series/segment_rows.h"
 #include "common/storage/log_store.h"
 
 // The jobs of the Packer. Each works on one log. It reads through a connection of its own, and

@@ -5,10 +5,10 @@
 #include <unordered_map>
 #include <unordered_set>
 
-#include "common/codec/entry_codec.h"
-#include "common/codec/log_state_codec.h"
-#include "common/codec/skeleton.h"
-#include "common/log/chain.h"
+#include "common/core/codec/entry_codec.h"
+#include "common/core/codec/log_state_codec.h"
+#include "common/core/codec/skeleton.h"
+#include "common/core/log/chain.h"
 #include "common/storage/row_values.h"
 #include "gateway/blocks/block_writer.h"
 

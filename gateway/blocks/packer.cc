@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <thread>
 
+#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/storage/row_values.h"
-#include "common/telemetry/log.h"
 
 namespace dunlin::gateway::blocks {
 

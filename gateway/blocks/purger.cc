@@ -4,14 +4,14 @@
 #include <sstream>
 
 #include "common/base/sha256.h"
+#include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
-#include "common/log/import_marks.h"
-#include "common/query/corrector.h"
+#include "common/core/log/import_marks.h"
+#include "common/series/corrector.h"
 #include "common/storage/meta.h"
 #include "common/storage/purged.h"
 #include "common/storage/row_values.h"
-#include "common/telemetry/log.h"
 
 namespace dunlin::gateway::blocks {
 

@@ -3,7 +3,7 @@
 #include <stop_token>
 
 #include "common/base/problem.h"
-#include "common/query/correction.h"
+#include "common/series/correction.h"
 #include "gateway/blocks/job.h"
 
 namespace dunlin::gateway::blocks {

@@ -3,9 +3,9 @@
 #include <condition_variable>
 #include <thread>
 
+#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/security/keys.h"
-#include "common/telemetry/log.h"
 #include "gateway/consensus/ledger.h"
 #include "gateway/consensus/local_copy.h"
 #include "gateway/consensus/proposal.h"

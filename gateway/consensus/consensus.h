@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/table/service/agreement.h"
+#include "common/tables/service/agreement.h"
 #include "gateway/consensus/etcd.h"
 #include "gateway/consensus/health.h"
 

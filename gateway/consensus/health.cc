@@ -1,6 +1,6 @@
 #include "gateway/consensus/health.h"
 
-#include "common/telemetry/log.h"
+#include "common/base/telemetry/log.h"
 
 namespace dunlin::gateway {
 

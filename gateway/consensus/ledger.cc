@@ -2,7 +2,7 @@
 
 #include <sstream>
 
-#include "common/log/limits.h"
+#include "common/core/log/limits.h"
 
 namespace dunlin::gateway {
 

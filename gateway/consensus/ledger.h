@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/table/change.h"
+#include "common/tables/change.h"
 #include "gateway/consensus/etcd.h"
 
 namespace dunlin::gateway {

@@ -1,8 +1,8 @@
 #include "gateway/consensus/local_copy.h"
 
+#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/security/keys.h"
-#include "common/telemetry/log.h"
 #include "gateway/consensus/ledger.h"
 
 namespace dunlin::gateway {

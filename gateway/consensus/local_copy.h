@@ -2,8 +2,8 @@
 
 #include <set>
 
-#include "common/table/tables.h"
-#include "common/telemetry/rate_limit.h"
+#include "common/base/telemetry/rate_limit.h"
+#include "common/tables/tables.h"
 
 namespace dunlin::gateway {
 

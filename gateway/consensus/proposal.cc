@@ -4,7 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/wall_clock.h"
-#include "common/query/statement.h"
+#include "common/query/sql/statement.h"
 #include "gateway/consensus/ledger.h"
 #include "gateway/consensus/local_copy.h"
 

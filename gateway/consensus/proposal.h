@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/table/tables.h"
+#include "common/tables/tables.h"
 
 namespace dunlin::gateway {
 

@@ -1,10 +1,10 @@
 #include "gateway/manage/controller.h"
 
 #include "common/base/backoff.h"
-#include "common/manage/fleet_tables.h"
-#include "common/manage/problems.h"
+#include "common/base/telemetry/log.h"
+#include "common/fleet/fleet_tables.h"
+#include "common/fleet/problems.h"
 #include "common/node/topics.h"
-#include "common/telemetry/log.h"
 #include "gateway/manage/corrected_rules.h"
 
 namespace dunlin::gateway {

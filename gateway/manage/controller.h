@@ -4,11 +4,11 @@
 #include <mutex>
 #include <thread>
 
-#include "common/daemon/node_config.h"
-#include "common/manage/rollout.h"
+#include "common/fleet/rollout.h"
+#include "common/node/daemon/node_config.h"
 #include "common/node/node.h"
-#include "common/query/correction.h"
-#include "common/query/tail.h"
+#include "common/series/correction.h"
+#include "common/series/tail.h"
 #include "dunlin/tables.h"
 
 namespace dunlin::gateway {

@@ -1,8 +1,8 @@
 #pragma once
 
-#include "common/manage/condition.h"
-#include "common/manage/plan.h"
-#include "common/query/correction.h"
+#include "common/fleet/plan.h"
+#include "common/rules/condition.h"
+#include "common/series/correction.h"
 
 // Says what corrections mean for rules (docs/internals/rules.md, "Corrections").
 

@@ -2,12 +2,12 @@
 
 #include <filesystem>
 
+#include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
-#include "common/manage/fleet_tables.h"
+#include "common/fleet/fleet_tables.h"
 #include "common/node/topics.h"
 #include "common/security/bundle.h"
-#include "common/telemetry/log.h"
 
 namespace dunlin::gateway {
 

@@ -4,8 +4,8 @@
 #include <mutex>
 #include <thread>
 
+#include "common/fleet/update/transfer.h"
 #include "common/node/node.h"
-#include "common/update/transfer.h"
 #include "gateway/feature.h"
 
 namespace dunlin::gateway {

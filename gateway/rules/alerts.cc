@@ -1,8 +1,8 @@
 #include "gateway/rules/alerts.h"
 
+#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
-#include "common/manage/problems.h"
-#include "common/telemetry/log.h"
+#include "common/fleet/problems.h"
 
 namespace dunlin::gateway {
 

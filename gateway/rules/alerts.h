@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/manage/fleet_tables.h"
+#include "common/fleet/fleet_tables.h"
 #include "gateway/feature.h"
 #include "gateway/rules/notifier.h"
 #include "gateway/rules/rule_manager.h"

@@ -6,7 +6,7 @@
 #include <stop_token>
 #include <string>
 
-#include "common/config/table.h"
+#include "common/base/config/table.h"
 #include "gateway/rules/message.h"
 
 namespace dunlin::gateway {

@@ -6,8 +6,8 @@
 
 #include "common/base/sha256.h"
 #include "common/base/wall_clock.h"
-#include "common/formats/format_table.h"
-#include "common/manage/condition.h"
+#include "common/ingest/formats/format_table.h"
+#include "common/rules/condition.h"
 
 namespace dunlin::gateway {
 

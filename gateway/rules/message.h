@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "common/config/table.h"
-#include "common/manage/alert_state.h"
+#include "common/base/config/table.h"
+#include "common/rules/alert_state.h"
 #include "gateway/rules/text_template.h"
 
 namespace dunlin::gateway {

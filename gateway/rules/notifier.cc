@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "common/base/backoff.h"
+#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
-#include "common/telemetry/log.h"
 
 namespace dunlin::gateway {
 

@@ -5,7 +5,7 @@
 
 #include <thread>
 
-#include "common/manage/fleet_tables.h"
+#include "common/fleet/fleet_tables.h"
 #include "gateway/rules/channel.h"
 
 namespace dunlin::gateway {

@@ -2,8 +2,8 @@
 
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
-#include "common/formats/format_table.h"
-#include "common/manage/replay.h"
+#include "common/ingest/formats/format_table.h"
+#include "common/rules/replay.h"
 #include "gateway/rules/message.h"
 
 namespace dunlin::gateway {

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/api/query_pool.h"
+#include "common/web/api/read/query_pool.h"
 #include "gateway/manage/controller.h"
 
 namespace dunlin::gateway {

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/log/points.h"
-#include "common/log/summary_stream.h"
+#include "common/core/log/points.h"
+#include "common/core/log/summary_stream.h"
 
 namespace dunlin::gateway {
 

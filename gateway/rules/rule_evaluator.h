@@ -3,9 +3,9 @@
 #include <map>
 #include <set>
 
-#include "common/formats/format_table.h"
-#include "common/manage/replay.h"
-#include "common/manage/series_table.h"
+#include "common/ingest/formats/format_table.h"
+#include "common/rules/replay.h"
+#include "common/rules/series_table.h"
 
 namespace dunlin::gateway {
 

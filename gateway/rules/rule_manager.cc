@@ -2,9 +2,9 @@
 
 #include <sstream>
 
+#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
-#include "common/query/samples_table.h"
-#include "common/telemetry/log.h"
+#include "common/query/sql/samples_table.h"
 #include "gateway/manage/corrected_rules.h"
 
 namespace dunlin::gateway {

@@ -1,7 +1,7 @@
 #pragma once
 
-#include "common/manage/fleet_tables.h"
-#include "common/query/tail.h"
+#include "common/fleet/fleet_tables.h"
+#include "common/series/tail.h"
 #include "gateway/manage/controller.h"
 #include "gateway/rules/rule_evaluator.h"
 

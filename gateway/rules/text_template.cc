@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "common/config/nearest.h"
-#include "common/formats/format_table.h"
+#include "common/base/config/nearest.h"
+#include "common/ingest/formats/format_table.h"
 
 namespace dunlin::gateway {
 

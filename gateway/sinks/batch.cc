@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/base/sha256.h"
-#include "common/log/points.h"
+#include "common/core/log/points.h"
 
 namespace dunlin::gateway {
 

@@ -6,8 +6,8 @@
 #include <tuple>
 #include <vector>
 
-#include "common/log/interval_set.h"
-#include "common/query/segment_rows.h"
+#include "common/core/log/interval_set.h"
+#include "common/series/segment_rows.h"
 #include "dunlin/sql.h"
 
 namespace dunlin::gateway {
@@ -45,8 +45,9 @@ struct Block {
   // Returns the tags of a reading. With the device and the stream, they identify its series.
   Tags tags(std::size_t at) const { return part.columns->tags(at); }
 
-  // Returns whether a reading is a point (common/log/points.h). Of two points with the same series,
-  // time and nanos(), the one with the greater write_order() replaces the other, field by field.
+  // Returns whether a reading is a point (common/core/log/points.h). Of two points with the same
+  // series, time and nanos(), the one with the greater write_order() replaces the other, field by
+  // field.
   bool is_point(std::size_t at) const {
     return databases != nullptr && !databases->tag_value(at).empty();
   }

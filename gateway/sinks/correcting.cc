@@ -3,12 +3,12 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
-#include "common/formats/format_table.h"
-#include "common/log/summary_stream.h"
-#include "common/query/summary_head.h"
+#include "common/core/log/summary_stream.h"
+#include "common/ingest/formats/format_table.h"
+#include "common/series/summary_head.h"
 #include "common/storage/purged.h"
-#include "common/telemetry/log.h"
 
 namespace dunlin::gateway {
 

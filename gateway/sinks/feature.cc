@@ -4,8 +4,8 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
+#include "common/base/config/nearest.h"
 #include "common/base/time_parser.h"
-#include "common/config/nearest.h"
 #include "gateway/sinks/sink_check.h"
 
 namespace dunlin::gateway {

@@ -2,7 +2,7 @@
 
 #include <sstream>
 
-#include "common/update/files.h"
+#include "common/fleet/update/files.h"
 
 namespace dunlin::gateway {
 

@@ -5,7 +5,7 @@
 #include <set>
 #include <stop_token>
 
-#include "common/config/table.h"
+#include "common/base/config/table.h"
 #include "common/query/history.h"
 #include "gateway/sinks/selection.h"
 

@@ -1,12 +1,12 @@
 #include "gateway/sinks/progress.h"
 
+#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
-#include "common/codec/log_state_codec.h"
+#include "common/core/codec/log_state_codec.h"
 #include "common/storage/file_version.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"
 #include "common/storage/set_aside.h"
-#include "common/telemetry/log.h"
 
 namespace dunlin::gateway {
 

@@ -2,7 +2,7 @@
 
 #include <optional>
 
-#include "common/query/correction.h"
+#include "common/series/correction.h"
 #include "gateway/sinks/batch.h"
 
 namespace dunlin::gateway {

@@ -5,8 +5,8 @@
 
 #include "common/base/sha256.h"
 #include "common/base/wall_clock.h"
-#include "common/formats/format_table.h"
-#include "common/update/files.h"
+#include "common/fleet/update/files.h"
+#include "common/ingest/formats/format_table.h"
 
 namespace dunlin::gateway {
 

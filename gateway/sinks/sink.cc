@@ -4,11 +4,11 @@
 
 #include "common/base/backoff.h"
 #include "common/base/data_files.h"
+#include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
-#include "common/formats/format_table.h"
+#include "common/ingest/formats/format_table.h"
 #include "common/node/node.h"
-#include "common/telemetry/log.h"
 
 namespace dunlin::gateway {
 

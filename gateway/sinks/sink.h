@@ -3,7 +3,7 @@
 #include <condition_variable>
 #include <mutex>
 
-#include "common/telemetry/rate_limit.h"
+#include "common/base/telemetry/rate_limit.h"
 #include "dunlin/database.h"
 #include "gateway/sinks/backlog.h"
 #include "gateway/sinks/correcting.h"

@@ -5,8 +5,8 @@
 #include <algorithm>
 
 #include "common/base/sha256.h"
-#include "common/log/internal_stream.h"
-#include "common/log/summary_stream.h"
+#include "common/core/log/internal_stream.h"
+#include "common/core/log/summary_stream.h"
 #include "common/node/topics.h"
 #include "gateway/sinks/list.h"
 

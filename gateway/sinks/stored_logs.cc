@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "common/base/wall_clock.h"
-#include "common/log/points.h"
-#include "common/query/corrector.h"
+#include "common/core/log/points.h"
+#include "common/series/corrector.h"
 #include "common/storage/purged.h"
 #include "common/storage/row_values.h"
 #include "gateway/sinks/progress.h"

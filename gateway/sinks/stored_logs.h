@@ -2,7 +2,7 @@
 
 #include <limits>
 
-#include "common/query/follower.h"
+#include "common/series/follower.h"
 #include "gateway/sinks/sink_config.h"
 
 namespace dunlin::gateway {

@@ -2,7 +2,7 @@
 
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
-#include "common/codec/cbor.h"
+#include "common/core/codec/cbor.h"
 
 namespace dunlin::gateway {
 

@@ -3,10 +3,10 @@
 #include "common/base/data_files.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
-#include "common/manage/alert_state.h"
-#include "common/query/correction.h"
-#include "common/table/change.h"
-#include "common/table/schema.h"
+#include "common/rules/alert_state.h"
+#include "common/series/correction.h"
+#include "common/tables/change.h"
+#include "common/tables/schema.h"
 
 namespace dunlin::gateway {
 

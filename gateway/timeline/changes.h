@@ -1,7 +1,7 @@
 #pragma once
 
-#include "common/api/deletions.h"
-#include "common/table/service/table_logs.h"
+#include "common/tables/service/table_logs.h"
+#include "common/web/api/fleet/deletions.h"
 #include "gateway/timeline/store.h"
 
 namespace dunlin::gateway {

@@ -4,10 +4,10 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
+#include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/version.h"
 #include "common/base/wall_clock.h"
-#include "common/telemetry/log.h"
 #include "gateway/timeline/changes.h"
 #include "gateway/timeline/happenings.h"
 

@@ -1,7 +1,7 @@
 #include "gateway/timeline/happenings.h"
 
-#include "common/api/node_state.h"
-#include "common/api/problems.h"
+#include "common/web/api/status/node_state.h"
+#include "common/web/api/status/problems.h"
 
 namespace dunlin::gateway {
 

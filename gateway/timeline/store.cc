@@ -2,9 +2,9 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/storage/set_aside.h"
-#include "common/telemetry/log.h"
 
 namespace dunlin::gateway {
 

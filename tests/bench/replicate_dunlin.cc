@@ -9,8 +9,8 @@
 #include <thread>
 
 #include "common/base/ids.h"
+#include "common/core/replication/origin.h"
 #include "common/query/query.h"
-#include "common/replication/origin.h"
 #include "common/storage/sqlite.h"
 #include "tests/bench/byte_counter.h"
 #include "tests/bench/fleet.h"

@@ -11,8 +11,8 @@
 #include <memory>
 
 #include "common/base/owned.h"
-#include "common/codec/segment_codec.h"
-#include "common/log/chain.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/chain.h"
 #include "common/security/bundle.h"
 #include "tests/bench/fleet.h"
 #include "tests/bench/flush.h"

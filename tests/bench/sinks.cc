@@ -7,8 +7,8 @@
 #include <random>
 #include <thread>
 
+#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
-#include "common/telemetry/log.h"
 #include "dunlin/database.h"
 #include "tests/support/clickhouse.h"
 #include "tests/support/eventually.h"

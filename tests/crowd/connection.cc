@@ -6,7 +6,7 @@
 #include <sys/socket.h>
 
 #include "common/base/check.h"
-#include "common/transport/mqtt/tcp_sockets.h"
+#include "common/node/transport/mqtt/tcp_sockets.h"
 
 namespace dunlin::crowd {
 

@@ -1,5 +1,5 @@
 // Decodes the input as a change to replicated tables. Re-encoding must give the same bytes.
-#include "common/table/change.h"
+#include "common/tables/change.h"
 #include "tests/fuzz/fuzz.h"
 
 void dunlin::fuzz::take(ByteView input) {

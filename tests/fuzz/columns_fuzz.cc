@@ -1,6 +1,6 @@
 // Decodes column-encoded log entries and checks that they survive an encode/decode round trip. The
 // first two input bytes select the number of entries.
-#include "common/codec/columns.h"
+#include "common/core/codec/columns.h"
 #include "tests/fuzz/fuzz.h"
 
 void dunlin::fuzz::take(ByteView input) {

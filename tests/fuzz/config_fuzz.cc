@@ -1,7 +1,7 @@
 // Parses arbitrary bytes as a configuration file and constructs its sensor inputs. Every error must
 // have a message, and syntax errors must also have a position.
-#include "common/config/table.h"
-#include "common/inputs/input.h"
+#include "common/base/config/table.h"
+#include "common/ingest/inputs/input.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace dunlin::fuzz {

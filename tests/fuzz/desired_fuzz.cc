@@ -1,6 +1,6 @@
 // Opens the input as the desired state of a device. Encoding and opening it again must give the
 // same state.
-#include "common/manage/desired_state.h"
+#include "common/fleet/desired_state.h"
 #include "tests/fuzz/fuzz.h"
 
 void dunlin::fuzz::take(ByteView input) {

@@ -6,7 +6,7 @@
 #include "cli/authority/enrolment.h"
 #include "cli/authority/fleet_folder.h"
 #include "cli/authority/issuer.h"
-#include "common/telemetry/log.h"
+#include "common/base/telemetry/log.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/open_token.h"
 #include "tests/support/temp_dir.h"

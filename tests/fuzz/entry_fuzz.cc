@@ -1,6 +1,6 @@
 // Decodes the input as a log entry. The encoding is canonical, so re-encoding must give the same
 // bytes.
-#include "common/codec/entry_codec.h"
+#include "common/core/codec/entry_codec.h"
 #include "tests/fuzz/fuzz.h"
 
 void dunlin::fuzz::take(ByteView input) {

@@ -1,6 +1,6 @@
 // Decodes the input as a replication message. The encoding is canonical, so re-encoding must give
 // the same bytes.
-#include "common/replication/envelope.h"
+#include "common/core/replication/envelope.h"
 #include "tests/fuzz/fuzz.h"
 
 void dunlin::fuzz::take(ByteView input) {

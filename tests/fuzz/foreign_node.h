@@ -3,8 +3,8 @@
 #include <memory>
 #include <vector>
 
-#include "common/codec/segment_codec.h"
-#include "common/log/chain.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/chain.h"
 #include "tests/simulation/keys.h"
 
 namespace dunlin::fuzz {

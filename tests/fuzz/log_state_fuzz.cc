@@ -1,6 +1,6 @@
 // Decodes the input as a LogState. Re-encoding must give the same bytes, and the sets of stored and
 // missing entries must be consistent.
-#include "common/codec/log_state_codec.h"
+#include "common/core/codec/log_state_codec.h"
 #include "tests/fuzz/fuzz.h"
 
 void dunlin::fuzz::take(ByteView input) {

@@ -1,9 +1,9 @@
 #pragma once
 
-#include "common/codec/entry_codec.h"
-#include "common/inputs/intake.h"
-#include "common/log/limits.h"
-#include "common/replication/stream_mapping.h"
+#include "common/core/codec/entry_codec.h"
+#include "common/core/log/limits.h"
+#include "common/core/replication/stream_mapping.h"
+#include "common/ingest/inputs/intake.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace dunlin::fuzz {

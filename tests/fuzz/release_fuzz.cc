@@ -1,6 +1,6 @@
 // Reads the input as each text and message of an update. What parses must survive a round trip.
-#include "common/update/handover.h"
-#include "common/update/transfer.h"
+#include "common/fleet/update/handover.h"
+#include "common/fleet/update/transfer.h"
 #include "tests/fuzz/fuzz.h"
 
 void dunlin::fuzz::take(ByteView input) {

@@ -8,7 +8,7 @@
 #include <deque>
 #include <optional>
 
-#include "common/log/limits.h"
+#include "common/core/log/limits.h"
 #include "common/node/replica_start.h"
 #include "tests/fuzz/foreign_node.h"
 #include "tests/fuzz/fuzz.h"

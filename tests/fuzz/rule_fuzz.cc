@@ -1,6 +1,6 @@
 // Parses the condition of a rule, and a device's report of its alert state.
-#include "common/manage/alert_state.h"
-#include "common/manage/condition.h"
+#include "common/rules/alert_state.h"
+#include "common/rules/condition.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace dunlin::fuzz {

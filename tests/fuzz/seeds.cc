@@ -8,7 +8,7 @@
 #include "cli/authority/enrolment.h"
 #include "common/base/check.h"
 #include "common/base/random.h"
-#include "common/codec/segment_codec.h"
+#include "common/core/codec/segment_codec.h"
 #include "common/security/bundle.h"
 #include "tests/fuzz/open_token.h"
 #include "tests/vectors/golden.h"

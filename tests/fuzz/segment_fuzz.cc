@@ -1,6 +1,6 @@
 // Decodes a segment with every decoder, then rebuilds it from its entries. All results must agree.
-#include "common/codec/entry_codec.h"
-#include "common/codec/segment_codec.h"
+#include "common/core/codec/entry_codec.h"
+#include "common/core/codec/segment_codec.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/simulation/keys.h"
 

@@ -1,9 +1,9 @@
 // Parses MQTT topics, filters, stream templates, broker URLs and field specifications.
-#include "common/formats/field_spec.h"
-#include "common/inputs/mqtt/mqtt.h"
+#include "common/ingest/formats/field_spec.h"
+#include "common/ingest/inputs/mqtt/mqtt.h"
 #include "common/node/topics.h"
-#include "common/transport/mqtt/broker_url.h"
-#include "common/transport/topic_filter.h"
+#include "common/node/transport/mqtt/broker_url.h"
+#include "common/node/transport/topic_filter.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace dunlin::fuzz {

@@ -166,9 +166,9 @@ sections_of() {
 # sections do not both show and explain, and the agent must call them all unknown.
 every_input_key_is_documented() {
   local keys types type key shown explained others said
-  keys=$(cat common/inputs/*.cc common/inputs/*/*.cc common/formats/*.cc common/daemon/broker_access.cc | grep -zoP '\btable\.\w+\(\s*"\K\w+(?=")' | tr '\0' '\n' | sort -u)
+  keys=$(cat common/ingest/inputs/*.cc common/ingest/inputs/*/*.cc common/ingest/formats/*.cc common/node/daemon/broker_access.cc | grep -zoP '\btable\.\w+\(\s*"\K\w+(?=")' | tr '\0' '\n' | sort -u)
   keys=$(grep -vx id <<<"$keys")  # all types have it, and the introduction explains it
-  types=$(find common/inputs -mindepth 1 -type d -printf '%f\n')
+  types=$(find common/ingest/inputs -mindepth 1 -type d -printf '%f\n')
   said=$(comm -3 <(echo "$keys") <(awk '/^## / { on = $0 != "## Clean readings" } on' docs/guides/inputs.md | example_keys | sort -u))
   [[ -z $said ]] || fail "the examples and the code differ in these keys: $said"
   for type in $types; do

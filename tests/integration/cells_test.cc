@@ -8,7 +8,7 @@
 #include <optional>
 #include <set>
 
-#include "common/replication/envelope.h"
+#include "common/core/replication/envelope.h"
 #include "dunlin/transport.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"

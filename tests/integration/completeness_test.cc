@@ -4,7 +4,7 @@
 #include <future>
 
 #include "common/base/wall_clock.h"
-#include "common/client/node_client.h"
+#include "common/web/client/node_client.h"
 #include "tests/integration/desk.h"
 
 namespace dunlin {

@@ -5,9 +5,9 @@
 #include <random>
 #include <sstream>
 
-#include "common/codec/segment_codec.h"
-#include "common/log/chain.h"
-#include "common/replication/envelope.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/chain.h"
+#include "common/core/replication/envelope.h"
 #include "common/security/keys.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"

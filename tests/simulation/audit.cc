@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/log/limits.h"
-#include "common/replication/ack_ledger.h"
+#include "common/core/log/limits.h"
+#include "common/core/replication/ack_ledger.h"
 
 namespace dunlin::simulation {
 

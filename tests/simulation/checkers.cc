@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/codec/segment_codec.h"
-#include "common/log/limits.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/limits.h"
 
 namespace dunlin::simulation {
 

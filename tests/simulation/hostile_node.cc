@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "common/codec/segment_codec.h"
-#include "common/log/chain.h"
-#include "common/log/limits.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/chain.h"
+#include "common/core/log/limits.h"
 #include "common/node/topics.h"
 #include "tests/simulation/keys.h"
 

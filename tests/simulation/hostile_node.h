@@ -3,7 +3,7 @@
 #include <memory>
 #include <vector>
 
-#include "common/log/signer.h"
+#include "common/core/log/signer.h"
 #include "tests/simulation/checkers.h"
 #include "tests/simulation/cluster.h"
 

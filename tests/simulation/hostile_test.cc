@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "common/codec/segment_codec.h"
-#include "common/log/chain.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/chain.h"
 #include "common/node/topics.h"
 #include "tests/simulation/scenario.h"
 #include "tests/simulation/seeds.h"

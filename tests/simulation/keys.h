@@ -2,8 +2,8 @@
 
 #include <memory>
 
-#include "common/log/admission.h"
-#include "common/log/signer.h"
+#include "common/core/log/admission.h"
+#include "common/core/log/signer.h"
 
 namespace dunlin::simulation {
 

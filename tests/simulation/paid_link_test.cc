@@ -6,9 +6,9 @@
 #include <cstdlib>
 #include <numeric>
 
-#include "common/codec/segment_codec.h"
-#include "common/log/limits.h"
-#include "common/log/summary_stream.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/limits.h"
+#include "common/core/log/summary_stream.h"
 #include "tests/simulation/scenario.h"
 #include "tests/simulation/seeds.h"
 

@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "common/base/check.h"
-#include "common/codec/segment_codec.h"
-#include "common/replication/envelope.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/replication/envelope.h"
 #include "tests/simulation/cluster.h"
 
 namespace dunlin::simulation {

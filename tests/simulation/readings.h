@@ -8,9 +8,9 @@
 
 #include "common/base/random.h"
 #include "common/base/time.h"
-#include "common/log/entry.h"
-#include "common/log/tags.h"
-#include "common/replication/io.h"
+#include "common/core/log/entry.h"
+#include "common/core/log/tags.h"
+#include "common/core/replication/io.h"
 
 namespace dunlin::simulation {
 

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "common/core/replication/replica.h"
 #include "common/node/disk_queue.h"
-#include "common/replication/replica.h"
 #include "tests/simulation/bus/metered_link.h"
 #include "tests/simulation/keys.h"
 #include "tests/simulation/readings.h"

@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "common/replication/io.h"
+#include "common/core/replication/io.h"
 
 namespace dunlin::simulation {
 

@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/config/table.h"
-#include "common/inputs/input.h"
+#include "common/base/config/table.h"
+#include "common/ingest/inputs/input.h"
 #include "dunlin/result.h"
 
 namespace dunlin::test {

@@ -8,9 +8,9 @@
 #include <bit>
 #include <cstdlib>
 
-#include "common/codec/cbor.h"
-#include "common/log/limits.h"
-#include "common/log/log_state.h"
+#include "common/core/codec/cbor.h"
+#include "common/core/log/limits.h"
+#include "common/core/log/log_state.h"
 
 // Generators of wire-format values for rapidcheck property tests. The seed is fixed; override it
 // with RC_PARAMS="seed=7 max_success=10000". To replay a failure, put the printed `reproduce`

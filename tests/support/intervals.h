@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/log/interval_set.h"
+#include "common/core/log/interval_set.h"
 
 namespace dunlin::test {
 

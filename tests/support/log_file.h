@@ -6,7 +6,7 @@
 #include <fstream>
 #include <string>
 
-#include "common/telemetry/log.h"
+#include "common/base/telemetry/log.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::test {

@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/replication/envelope.h"
+#include "common/core/replication/envelope.h"
 #include "tests/support/segment_maker.h"
 
 namespace dunlin::test {

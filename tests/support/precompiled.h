@@ -8,4 +8,4 @@
 #include <random>
 #include <regex>
 
-#include "common/cmake/precompiled/features.h"
+#include "cmake/precompiled/features.h"

@@ -8,8 +8,8 @@
 
 #include "common/base/check.h"
 #include "common/base/random.h"
-#include "common/codec/segment_codec.h"
-#include "common/log/chain.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/chain.h"
 #include "common/security/keys.h"
 
 namespace dunlin::test {

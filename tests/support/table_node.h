@@ -6,7 +6,7 @@
 
 #include "common/node/node.h"
 #include "common/security/keys.h"
-#include "common/table/service/local_server.h"
+#include "common/tables/service/local_server.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::test {

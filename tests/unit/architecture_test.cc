@@ -18,16 +18,17 @@ namespace fs = std::filesystem;
 
 struct Source {
   std::string path;    // relative to the repository root
-  std::string folder;  // such as "common/log" or "agent"; common/include is called "public"
+  std::string folder;  // such as "common/core/log" or "agent"; common/include is called "public"
   std::vector<std::string> lines;
 };
 
+// Returns the folder of the library that a file belongs to.
 std::string folder_of(const std::string& path) {
-  const auto first = path.find('/');
-  if (!path.starts_with("common/")) return path.substr(0, first);
-  if (path.starts_with("common/table/service/")) return "common/table/service";
-  const std::string folder = path.substr(0, path.find('/', first + 1));
-  return folder == "common/include" ? "public" : folder;
+  if (!path.starts_with("common/")) return path.substr(0, path.find('/'));
+  if (path.starts_with("common/include/")) return "public";
+  fs::path folder = fs::path(path).parent_path();
+  while (!fs::exists(DUNLIN_SOURCE_DIR / folder / "CMakeLists.txt")) folder = folder.parent_path();
+  return folder.generic_string();
 }
 
 const std::vector<std::string> kProduct = {"common", "agent", "cli", "gateway"};
@@ -41,7 +42,6 @@ std::vector<Source> sources() {
       if (extension != ".h" && extension != ".cc") continue;
       Source source{fs::relative(entry.path(), root).generic_string(), {}, {}};
       source.folder = folder_of(source.path);
-      if (source.folder == "common/cmake") continue;  // precompiled headers span the layers
       std::ifstream in(entry.path());
       for (std::string line; std::getline(in, line);) source.lines.push_back(line);
       all.push_back(std::move(source));
@@ -58,68 +58,106 @@ std::vector<Source> sources() {
 const std::map<std::string, std::set<std::string>> kMayInclude = {
     {"public", {}},
     {"common/base", {}},
-    {"common/log", {"common/base"}},
-    {"common/codec", {"common/base", "common/log"}},
-    {"common/replication", {"common/base", "common/log", "common/codec"}},
-    // common/security needs common/log, because it implements that folder's Signer and Verifier.
-    {"common/security", {"common/base", "common/log"}},
-    {"common/storage", {"common/base", "common/log", "common/codec"}},
-    {"common/query", {"common/base", "common/log", "common/codec", "common/storage"}},
-    {"common/table", {"common/base", "common/log", "common/codec", "common/storage"}},
-    {"common/transport", {"common/base"}},
-    {"common/config", {"common/base"}},
-    {"common/formats", {"common/base", "common/config", "common/query"}},
-    {"common/influxql",
-     {"common/base", "common/log", "common/storage", "common/query", "common/formats"}},
-    {"common/telemetry", {"common/base"}},
-    {"common/http", {"common/base", "common/telemetry"}},
-    {"common/manage",
-     {"common/base", "common/log", "common/codec", "common/security", "common/config",
-      "common/storage", "common/query"}},
-    {"common/update", {"common/base", "common/codec", "common/security", "common/manage"}},
+    {"common/core/log", {"common/base"}},
+    {"common/core/codec", {"common/base", "common/core/log"}},
+    {"common/core/replication", {"common/base", "common/core/log", "common/core/codec"}},
+    // common/security needs common/core/log, because it implements that folder's Signer and
+    // Verifier.
+    {"common/security", {"common/base", "common/core/log"}},
+    {"common/storage", {"common/base", "common/core/log", "common/core/codec"}},
+    {"common/series",
+     {"common/base", "common/core/log", "common/core/codec", "common/storage", "common/query"}},
+    {"common/rules",
+     {"common/base", "common/base/config", "common/core/log", "common/storage", "common/series",
+      "common/query", "common/fleet"}},
+    {"common/query",
+     {"common/series", "common/base", "common/core/log", "common/core/codec", "common/storage"}},
+    {"common/tables", {"common/base", "common/core/log", "common/core/codec", "common/storage"}},
+    {"common/node/transport", {"common/base"}},
+    {"common/base/config", {"common/base"}},
+    {"common/ingest/formats",
+     {"common/base", "common/base/config", "common/series", "common/query"}},
+    {"common/query/influxql",
+     {"common/base", "common/core/log", "common/storage", "common/series", "common/query",
+      "common/ingest/formats"}},
+    {"common/base/telemetry", {"common/base"}},
+    {"common/web/http", {"common/base", "common/base/telemetry"}},
+    {"common/fleet",
+     {"common/base", "common/core/log", "common/core/codec", "common/security",
+      "common/base/config", "common/storage", "common/series", "common/query"}},
+    {"common/fleet/update",
+     {"common/base", "common/core/codec", "common/security", "common/rules", "common/fleet"}},
     {"common/node",
-     {"common/base", "common/log", "common/codec", "common/replication", "common/security",
-      "common/storage", "common/query", "common/transport", "common/telemetry"}},
-    {"common/table/service",
-     {"common/formats", "common/base", "common/log", "common/codec", "common/table",
-      "common/replication", "common/storage", "common/query", "common/telemetry", "common/node",
-      "common/http", "common/security"}},
-    {"common/client", {"common/base", "common/http", "common/node", "common/table/service"}},
-    {"common/daemon",
-     {"common/formats", "common/base", "common/log", "common/replication", "common/security",
-      "common/storage", "common/query", "common/transport", "common/config", "common/telemetry",
-      "common/node", "common/table/service"}},
-    {"common/inputs",
-     {"common/base", "common/config", "common/daemon", "common/formats", "common/manage",
-      "common/node", "common/security", "common/telemetry"}},
-    {"common/feature",
-     {"common/base", "common/daemon", "common/http", "common/node", "common/query",
-      "common/telemetry"}},
-    {"common/api",
-     {"common/feature", "common/formats", "common/base", "common/log", "common/replication",
-      "common/security", "common/query", "common/node", "common/daemon", "common/table/service",
-      "common/telemetry", "common/http", "common/storage", "common/console", "common/manage",
-      "common/influxql", "common/inputs", "common/table", "common/codec"}},
+     {"common/base", "common/core/log", "common/core/codec", "common/core/replication",
+      "common/security", "common/storage", "common/series", "common/query", "common/node/transport",
+      "common/base/telemetry"}},
+    {"common/tables/service",
+     {"common/ingest/formats", "common/base", "common/core/log", "common/core/codec",
+      "common/tables", "common/core/replication", "common/storage", "common/series", "common/query",
+      "common/base/telemetry", "common/node", "common/web/http", "common/security"}},
+    {"common/web/client",
+     {"common/base", "common/web/http", "common/node", "common/tables/service"}},
+    {"common/node/daemon",
+     {"common/ingest/formats", "common/base", "common/core/log", "common/core/replication",
+      "common/security", "common/storage", "common/series", "common/query", "common/node/transport",
+      "common/base/config", "common/base/telemetry", "common/node", "common/tables/service"}},
+    {"common/ingest/inputs",
+     {"common/base", "common/base/config", "common/node/daemon", "common/ingest/formats",
+      "common/rules", "common/fleet", "common/node", "common/security", "common/base/telemetry"}},
+    {"common/node/feature",
+     {"common/base", "common/node/daemon", "common/web/http", "common/node", "common/series",
+      "common/query", "common/base/telemetry"}},
+    {"common/web/api",
+     {"common/node/feature",
+      "common/ingest/formats",
+      "common/base",
+      "common/core/log",
+      "common/core/replication",
+      "common/security",
+      "common/series",
+      "common/query",
+      "common/node",
+      "common/node/daemon",
+      "common/tables/service",
+      "common/base/telemetry",
+      "common/web/http",
+      "common/storage",
+      "common/web/console",
+      "common/rules",
+      "common/fleet",
+      "common/query/influxql",
+      "common/ingest/inputs",
+      "common/tables",
+      "common/core/codec"}},
     {"agent",
-     {"common/feature", "common/formats", "common/update", "common/base", "common/codec",
-      "common/security", "common/manage", "common/node", "common/daemon", "common/table/service",
-      "common/api", "common/config", "common/telemetry", "common/inputs"}},
-    {"cli", {"common/formats",       "common/update",      "common/base",    "common/log",
-             "common/codec",         "common/replication", "common/node",    "common/daemon",
-             "common/table/service", "common/security",    "common/storage", "common/transport",
-             "common/http",          "common/telemetry",   "common/config",  "common/query",
-             "common/manage",        "common/client",      "common/inputs",  "agent"}},
-    {"gateway",
-     {"common/feature", "common/formats", "common/update", "common/base", "common/security",
-      "common/storage", "common/query", "common/http", "common/manage", "common/node",
-      "common/daemon", "common/table/service", "common/api", "common/config", "common/log",
-      "common/codec", "common/table", "common/telemetry", "common/inputs"}},
+     {"common/node/feature", "common/ingest/formats", "common/fleet/update", "common/base",
+      "common/core/codec", "common/security", "common/rules", "common/fleet", "common/node",
+      "common/node/daemon", "common/tables/service", "common/web/api", "common/base/config",
+      "common/base/telemetry", "common/ingest/inputs"}},
+    {"cli", {"common/ingest/formats", "common/fleet/update",
+             "common/base",           "common/core/log",
+             "common/core/codec",     "common/core/replication",
+             "common/node",           "common/node/daemon",
+             "common/tables/service", "common/security",
+             "common/storage",        "common/node/transport",
+             "common/web/http",       "common/base/telemetry",
+             "common/base/config",    "common/series",
+             "common/query",          "common/rules",
+             "common/fleet",          "common/web/client",
+             "common/ingest/inputs",  "agent"}},
+    {"gateway", {"common/node/feature", "common/ingest/formats", "common/fleet/update",
+                 "common/base",         "common/security",       "common/storage",
+                 "common/series",       "common/query",          "common/web/http",
+                 "common/rules",        "common/fleet",          "common/node",
+                 "common/node/daemon",  "common/tables/service", "common/web/api",
+                 "common/base/config",  "common/core/log",       "common/core/codec",
+                 "common/tables",       "common/base/telemetry", "common/ingest/inputs"}},
 };
 
 // Headers that only have constants or plain values. The programs may include them, too.
-const std::set<std::string> kOpenHeaders = {"common/log/limits.h", "common/log/stream_quota.h",
-                                            "common/log/tags.h", "common/log/points.h",
-                                            "common/manage/fleet_schema.h"};
+const std::set<std::string> kOpenHeaders = {
+    "common/core/log/limits.h", "common/core/log/stream_quota.h", "common/core/log/tags.h",
+    "common/core/log/points.h", "common/fleet/fleet_schema.h"};
 
 TEST(Architecture, IncludesPointInOneDirection) {
   const std::regex include("^\\s*#\\s*include\\s*\"([^\"]+)\"");
@@ -165,8 +203,8 @@ TEST(House, NoCodeDecidesByTheTextOfAnError) {
 
 // ---- the deterministic core ----
 
-const std::set<std::string> kCore = {"common/log", "common/codec", "common/table",
-                                     "common/replication"};
+const std::set<std::string> kCore = {"common/core/log", "common/core/codec", "common/tables",
+                                     "common/core/replication"};
 
 struct Ban {
   const char* pattern;
@@ -203,23 +241,25 @@ struct Exception {
 };
 
 const Exception kExceptions[] = {
-    {"common/codec/segment_codec.cc", "thread_local const Owned<ZSTD_CCtx",
+    {"common/core/codec/segment_codec.cc", "thread_local const Owned<ZSTD_CCtx",
      "a scratch buffer of the compressor, expensive to make; its contents never reach the output"},
-    {"common/codec/chunk.cc", "thread_local const Owned<ZSTD_DCtx", "the same for decompressing"},
-    {"common/codec/chunk.cc", "double",
+    {"common/core/codec/chunk.cc", "thread_local const Owned<ZSTD_DCtx",
+     "the same for decompressing"},
+    {"common/core/codec/chunk.cc", "double",
      "chunks stay on their node, and scale a value only if that gives its bits again"},
-    {"common/codec/columns.cc", "std::bit_cast<double>",
+    {"common/core/codec/columns.cc", "std::bit_cast<double>",
      "bits become a cell's value, nothing is computed"},
-    {"common/codec/cbor.h", "void real(double value)", "a cell's value on its way into bits"},
-    {"common/codec/cbor.h", "Result<double> real()", "a cell's value on its way out of bits"},
-    {"common/replication/summary_table.cc", "static_cast<double>",
+    {"common/core/codec/cbor.h", "void real(double value)", "a cell's value on its way into bits"},
+    {"common/core/codec/cbor.h", "Result<double> real()", "a cell's value on its way out of bits"},
+    {"common/core/replication/summary_table.cc", "static_cast<double>",
      "sums up values that do not fit an integer, with operations that IEEE 754 defines exactly"},
-    {"common/codec/cbor.cc", "double", "passes values through as bits"},
-    {"common/codec/entry_codec.cc", "const double value, r.real()", "a cell's value, passed on"},
-    {"common/table/guard.cc", "std::chrono::steady_clock::now()",
+    {"common/core/codec/cbor.cc", "double", "passes values through as bits"},
+    {"common/core/codec/entry_codec.cc", "const double value, r.real()",
+     "a cell's value, passed on"},
+    {"common/tables/guard.cc", "std::chrono::steady_clock::now()",
      "stops a user's statement that takes too long; nothing of it stays"},
-    {"common/table/value.h", "static Value real(double value)", "a value on its way into bits"},
-    {"common/table/value.cc", "double", "passes values through as bits"},
+    {"common/tables/value.h", "static Value real(double value)", "a value on its way into bits"},
+    {"common/tables/value.cc", "double", "passes values through as bits"},
 };
 
 // Returns the code of a line without comments and string literals.

@@ -8,9 +8,9 @@
 #include "agent/updater/installer.h"
 #include "cli/image/files.h"
 #include "common/base/random.h"
+#include "common/fleet/update/patch.h"
+#include "common/fleet/update/transfer.h"
 #include "common/security/bundle.h"
-#include "common/update/patch.h"
-#include "common/update/transfer.h"
 #include "tests/support/temp_dir.h"
 #include "tests/vectors/golden.h"
 

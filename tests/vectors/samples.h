@@ -5,8 +5,8 @@
 #include <memory>
 #include <vector>
 
-#include "common/log/chain.h"
-#include "common/log/entry.h"
+#include "common/core/log/chain.h"
+#include "common/core/log/entry.h"
 #include "common/security/keys.h"
 
 // The sample values that the golden vectors encode.

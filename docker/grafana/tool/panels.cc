@@ -5,8 +5,8 @@
 #include <sstream>
 
 #include "common/base/check.h"
+#include "common/base/config/table.h"
 #include "common/base/files.h"
-#include "common/config/table.h"
 
 namespace dunlin::grafana {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/codec/varint.h"
+#include "common/core/codec/varint.h"
 #include "gateway/remote_server.h"
 #include "gateway/sinks/output.h"
 

@@ -4,8 +4,8 @@
 #include <future>
 
 #include "common/base/wall_clock.h"
-#include "common/log/points.h"
-#include "common/query/aggregate.h"
+#include "common/core/log/points.h"
+#include "common/series/aggregate.h"
 #include "gateway/sinks/clickhouse/cursors.h"
 
 namespace dunlin::gateway::clickhouse {

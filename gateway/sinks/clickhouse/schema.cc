@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <cctype>
 
+#include "common/base/telemetry/log.h"
 #include "common/base/text.h"
-#include "common/telemetry/log.h"
 #include "gateway/sinks/batch.h"
 
 namespace dunlin::gateway::clickhouse {

@@ -14,9 +14,9 @@
 #include "common/base/file_descriptor.h"
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
-#include "common/formats/export_format.h"
-#include "common/query/aggregate.h"
-#include "common/update/files.h"
+#include "common/fleet/update/files.h"
+#include "common/ingest/formats/export_format.h"
+#include "common/series/aggregate.h"
 #include "gateway/sinks/journal.h"
 #include "gateway/sinks/output.h"
 

@@ -8,9 +8,9 @@
 
 #include "common/base/sha256.h"
 #include "common/base/wall_clock.h"
-#include "common/daemon/broker_access.h"
-#include "common/query/aggregate.h"
+#include "common/node/daemon/broker_access.h"
 #include "common/security/keys.h"
+#include "common/series/aggregate.h"
 #include "gateway/sinks/output.h"
 #include "gateway/sinks/series_limit.h"
 

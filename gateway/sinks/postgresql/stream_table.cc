@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
-#include "common/log/points.h"
-#include "common/telemetry/log.h"
+#include "common/core/log/points.h"
 
 namespace dunlin::gateway {
 

@@ -3,7 +3,7 @@
 #include <bit>
 
 #include "common/base/data_files.h"
-#include "common/telemetry/log.h"
+#include "common/base/telemetry/log.h"
 #include "gateway/sinks/prometheus/query.h"
 
 namespace dunlin::gateway::remote_write {

@@ -7,9 +7,9 @@
 #include <cmath>
 
 #include "common/base/utf8.h"
-#include "common/codec/varint.h"
-#include "common/formats/format_table.h"
-#include "common/query/aggregate.h"
+#include "common/core/codec/varint.h"
+#include "common/ingest/formats/format_table.h"
+#include "common/series/aggregate.h"
 #include "gateway/sinks/output.h"
 
 namespace dunlin::gateway::remote_write {

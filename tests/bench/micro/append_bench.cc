@@ -2,7 +2,7 @@
 // SQLite.
 #include <benchmark/benchmark.h>
 
-#include "common/replication/replica.h"
+#include "common/core/replication/replica.h"
 #include "common/storage/log_store.h"
 #include "tests/bench/micro/series.h"
 #include "tests/support/temp_dir.h"

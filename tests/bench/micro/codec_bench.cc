@@ -2,8 +2,8 @@
 // signatures), canonical CBOR and hashes.
 #include <benchmark/benchmark.h>
 
-#include "common/codec/columns.h"
-#include "common/codec/entry_codec.h"
+#include "common/core/codec/columns.h"
+#include "common/core/codec/entry_codec.h"
 #include "tests/bench/micro/series.h"
 
 namespace dunlin::bench {

@@ -2,7 +2,7 @@
 // comparing two trees.
 #include <benchmark/benchmark.h>
 
-#include "common/log/digest_trie.h"
+#include "common/core/log/digest_trie.h"
 
 namespace dunlin::bench {
 namespace {

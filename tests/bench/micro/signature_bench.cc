@@ -1,7 +1,7 @@
 // Measures signing with Mbed TLS, and verifying with Mbed TLS and OpenSSL (P-256).
 #include <benchmark/benchmark.h>
 
-#include "common/log/chain.h"
+#include "common/core/log/chain.h"
 #include "common/security/keys.h"
 
 namespace dunlin::bench {

@@ -2,7 +2,7 @@
 // segment, and finding missing entries.
 #include <benchmark/benchmark.h>
 
-#include "common/codec/log_state_codec.h"
+#include "common/core/codec/log_state_codec.h"
 
 namespace dunlin::bench {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <chrono>
 
-#include "common/transport/mqtt/tcp_sockets.h"
+#include "common/node/transport/mqtt/tcp_sockets.h"
 #include "tests/bench/pipe/report.h"
 
 namespace dunlin::bench {

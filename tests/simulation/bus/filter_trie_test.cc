@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "common/transport/topic_filter.h"
+#include "common/node/transport/topic_filter.h"
 
 namespace dunlin::simulation {
 namespace {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/transport/topic_filter.h"
+#include "common/node/transport/topic_filter.h"
 
 namespace dunlin::simulation {
 namespace {

@@ -3,7 +3,7 @@
 #include <map>
 #include <vector>
 
-#include "common/replication/io.h"
+#include "common/core/replication/io.h"
 
 namespace dunlin::simulation {
 

@@ -3,8 +3,8 @@
 #include <utility>
 
 #include "common/base/check.h"
-#include "common/codec/segment_codec.h"
-#include "common/log/limits.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/limits.h"
 #include "tests/simulation/keys.h"
 
 namespace dunlin::simulation {

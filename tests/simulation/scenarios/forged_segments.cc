@@ -1,6 +1,6 @@
 // An attacker appends entries to an agent's log, signed with another key. No gateway stores them,
 // and the agent's own entries arrive normally.
-#include "common/codec/segment_codec.h"
+#include "common/core/codec/segment_codec.h"
 #include "common/node/topics.h"
 #include "tests/simulation/run.h"
 

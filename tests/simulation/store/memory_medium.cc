@@ -1,7 +1,7 @@
 #include <algorithm>
 
-#include "common/codec/segment_codec.h"
-#include "common/log/limits.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/limits.h"
 #include "tests/simulation/store/sim_store.h"
 
 namespace dunlin::simulation {

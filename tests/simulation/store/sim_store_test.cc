@@ -4,9 +4,9 @@
 
 #include <gtest/gtest.h>
 
-#include "common/codec/segment_codec.h"
-#include "common/log/chain.h"
-#include "common/log/limits.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/chain.h"
+#include "common/core/log/limits.h"
 #include "tests/simulation/keys.h"
 #include "tests/simulation/seeds.h"
 

@@ -3,8 +3,8 @@
 #include <nlohmann/json.hpp>
 #include <sstream>
 
-#include "common/query/statement.h"
-#include "common/table/service/change_reader.h"
+#include "common/query/sql/statement.h"
+#include "common/tables/service/change_reader.h"
 
 namespace dunlin::simulation {
 

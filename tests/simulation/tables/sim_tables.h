@@ -4,7 +4,7 @@
 #include <map>
 #include <optional>
 
-#include "common/table/service/table_feed.h"
+#include "common/tables/service/table_feed.h"
 #include "tests/simulation/cluster.h"
 
 namespace dunlin::simulation {

@@ -1,6 +1,6 @@
 #include "tests/simulation/tables/table_fleet.h"
 
-#include "common/telemetry/log.h"
+#include "common/base/telemetry/log.h"
 
 namespace dunlin::simulation {
 

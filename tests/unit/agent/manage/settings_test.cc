@@ -1,6 +1,6 @@
 #include "agent/manage/settings.h"
 
-#include "common/telemetry/log.h"
+#include "common/base/telemetry/log.h"
 #include "tests/unit/agent/manage/managed_device.h"
 
 namespace dunlin::agent {

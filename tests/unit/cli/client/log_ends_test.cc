@@ -4,8 +4,8 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/http/server.h"
-#include "common/log/limits.h"
+#include "common/core/log/limits.h"
+#include "common/web/http/server.h"
 
 namespace dunlin::cli {
 namespace {

@@ -1,6 +1,6 @@
 #include "cli/client/stream_reader.h"
 
-#include "common/formats/export_format.h"
+#include "common/ingest/formats/export_format.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::cli {

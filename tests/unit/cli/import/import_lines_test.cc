@@ -2,7 +2,7 @@
 
 #include <gmock/gmock.h>
 
-#include "common/formats/export_format.h"
+#include "common/ingest/formats/export_format.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::cli {

@@ -5,8 +5,8 @@
 #include <atomic>
 #include <thread>
 
+#include "common/node/transport/topic_filter.h"
 #include "common/query/query.h"
-#include "common/transport/topic_filter.h"
 #include "tests/support/eventually.h"
 #include "tests/support/peer.h"
 #include "tests/support/temp_dir.h"

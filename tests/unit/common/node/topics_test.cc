@@ -5,10 +5,10 @@
 
 #include <algorithm>
 
-#include "common/transport/topic_filter.h"
+#include "common/node/transport/topic_filter.h"
 
 #include "common/node/control_channel.h"
-#include "common/transport/reasons.h"
+#include "common/node/transport/reasons.h"
 
 namespace dunlin::node {
 namespace {

@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/random.h"
-#include "common/log/limits.h"
+#include "common/core/log/limits.h"
 
 namespace dunlin::storage {
 namespace {

@@ -3,9 +3,9 @@
 #include "common/storage/compactor.h"
 
 #include "common/base/random.h"
-#include "common/formats/format_table.h"
-#include "common/inputs/model/greenhouse.h"
-#include "common/log/limits.h"
+#include "common/core/log/limits.h"
+#include "common/ingest/formats/format_table.h"
+#include "common/ingest/inputs/model/greenhouse.h"
 #include "tests/simulation/keys.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 #include "tests/vectors/samples.h"

@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/codec/segment_codec.h"
-#include "common/log/chain.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/chain.h"
 #include "common/security/keys.h"
 #include "common/storage/log_store.h"
 #include "tests/support/temp_dir.h"

@@ -5,8 +5,8 @@
 #include <fstream>
 
 #include "common/base/random.h"
-#include "common/codec/segment_codec.h"
-#include "common/log/chain.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/chain.h"
 #include "common/query/query.h"
 #include "common/security/keys.h"
 #include "tests/support/temp_dir.h"

@@ -1,6 +1,6 @@
 // Stores random control entries, such as stream definitions. The store must reopen and read them
 // all back.
-#include "common/log/chain.h"
+#include "common/core/log/chain.h"
 #include "common/query/query.h"
 #include "common/storage/log_store.h"
 #include "tests/simulation/keys.h"

@@ -6,7 +6,7 @@
 #include <fstream>
 
 #include "common/base/random.h"
-#include "common/codec/log_state_codec.h"
+#include "common/core/codec/log_state_codec.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::storage {

@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "common/codec/table_ops.h"
+#include "common/core/codec/table_ops.h"
 #include "common/storage/log_store.h"
 #include "tests/support/segment_maker.h"
 #include "tests/support/temp_dir.h"

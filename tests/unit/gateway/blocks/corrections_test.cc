@@ -4,7 +4,7 @@
 
 #include "common/base/random.h"
 #include "common/query/correction_request.h"
-#include "common/query/tail.h"
+#include "common/series/tail.h"
 #include "tests/support/packing.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 

@@ -6,10 +6,10 @@
 #include <filesystem>
 #include <fstream>
 
-#include "common/codec/log_state_codec.h"
+#include "common/core/codec/log_state_codec.h"
 #include "common/query/query.h"
-#include "common/query/summary.h"
-#include "common/query/touched.h"
+#include "common/series/summary.h"
+#include "common/series/touched.h"
 #include "tests/support/generators.h"
 #include "tests/support/packing.h"
 #include "tests/unit/common/storage/fleet_fixture.h"

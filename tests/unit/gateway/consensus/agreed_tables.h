@@ -2,7 +2,7 @@
 
 #include "gateway/consensus/local_copy.h"
 #include "gateway/consensus/proposal.h"
-#include "tests/unit/common/table/replica.h"
+#include "tests/unit/common/tables/replica.h"
 
 namespace dunlin::gateway {
 

@@ -4,7 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/http/server.h"
+#include "common/web/http/server.h"
 #include "tests/support/fake_node.h"
 #include "tests/support/http_client.h"
 #include "tests/support/mosquitto.h"

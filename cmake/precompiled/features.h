@@ -1,0 +1,31 @@
+#pragma once
+
+// The precompiled header of all code above the CORE libraries. No source includes it.
+
+#include <nlohmann/json.hpp>
+
+#include "cmake/precompiled/core.h"
+#include "common/fleet/desired_state.h"
+#include "common/node/feature/context.h"
+#include "common/node/node.h"
+#include "common/series/catalog.h"
+#include "common/tables/tables.h"
+
+namespace dunlin::precompiled {
+
+// Nothing calls these functions. They make the compiler instantiate common templates only once.
+template <typename Json>
+void use_json(std::string text, const std::string& constant, std::string_view view) {
+  Json json = {Json::parse(text), Json::parse(constant), Json::parse(view), Json::array()};
+  json[text] = {1, 1.0, true, std::int64_t{}, std::uint64_t{}, text, constant, view, nullptr};
+  json.push_back(json == json["key"]);
+  for (const auto& item : json.items()) text = item.value().template get<std::string>();
+  json.erase(json.value("key", json.dump()));
+}
+
+inline void use_templates() {
+  use_json<nlohmann::json>("", "", "");
+  use_json<nlohmann::ordered_json>("", "", "");
+}
+
+}  // namespace dunlin::precompiled

@@ -1,0 +1,74 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "common/base/config/table.h"
+#include "dunlin/result.h"
+
+namespace dunlin::config {
+
+// A parsed configuration without types of the TOML library, which only tree.cc includes. Each node
+// also knows its position in the file and which of its members the program asked for.
+struct Tree {
+  struct Member;
+  enum class Kind : std::uint8_t { table, array, text, integer, real, boolean, other };
+
+  Kind kind = Kind::table;
+  std::string file;        // the file or environment variable that set this value
+  std::uint32_t line = 0;  // 0 = not from a file
+  std::string text;
+  std::int64_t integer = 0;
+  double real = 0;
+  bool boolean = false;
+  // The value is the text of an environment variable. It is converted when the program reads it.
+  bool from_environment = false;
+  bool remote = false;             // the value comes from Document::Source::settings
+  bool optional = false;           // never report this key as unknown
+  bool opened = false;             // the program has read this table, so report its unknown keys
+  std::vector<Member> members;     // a table's members, in file order
+  std::vector<Tree> items;         // an array's items
+  std::vector<std::string> known;  // keys that the program asked for
+
+  Tree* find(std::string_view key);
+  bool is_array_of_tables() const;
+  std::string place() const { return line == 0 ? file : file + ":" + std::to_string(line); }
+};
+
+struct Tree::Member {
+  std::string key;
+  Tree value;
+};
+
+// State that a document shares with its tables. The tables may outlive the document.
+struct State {
+  Tree root;
+  std::vector<std::string> errors;
+};
+
+// Parses TOML. `name` is the file name for error messages. Returns `config` for a syntax error:
+// "file:line:column: what".
+Result<Tree> parse_toml(std::string_view toml, const std::string& name);
+
+// Merges a later file: tables merge key by key, arrays of tables append, other values are replaced.
+void merge(Tree& onto, Tree&& later);
+
+// Sets a.b for every DUNLIN_A__B=value. Sets the top-level a for DUNLIN_A=value if the program asks
+// for that key.
+void apply_overrides(Tree& root, const Environment& environment, std::vector<std::string>& errors);
+
+// Sets a.b for every setting "a.b". In [[input]], the second part of a key selects the table by its
+// `id`, or else by its `type`. In [[track]] and [[stream]], it selects the table by its `name`.
+// A part in double quotes may contain dots, as in TOML.
+// Adds such a table if none matches. To catch typos, a new [[input]] needs a setting for its
+// `type`, and a new [[track]] other than "samples" needs a setting that sends a stream there.
+void apply_settings(Tree& root, const std::map<std::string, std::string>& settings,
+                    std::vector<std::string>& errors);
+
+// Replaces ${VAR} and ${VAR:-default} in all texts that come from a file; $${ is a literal ${.
+void substitute(Tree& tree, const Environment& environment, std::vector<std::string>& errors);
+
+}  // namespace dunlin::config

@@ -1,0 +1,80 @@
+#pragma once
+
+#include <deque>
+#include <span>
+
+#include "common/core/codec/column_reader.h"
+#include "common/core/log/entry.h"
+#include "common/core/log/interval_set.h"
+
+// A chunk holds readings of one log and one stream definition, usually of one series and in the
+// order of time. Each reading has its time, the number of its entry, and all its cells, including
+// the tags. docs/reference/log_format.md, "Chunks", describes the bytes.
+namespace dunlin {
+
+inline constexpr std::size_t kChunkRowsMax = 4000;
+
+// What all readings of a chunk have in common.
+struct ChunkShape {
+  std::uint64_t stream = 0;           // id of the stream's definition
+  std::optional<std::uint64_t> boot;  // if set, times count from this boot
+  std::uint64_t fields = 0;
+  auto operator<=>(const ChunkShape&) const = default;
+
+  static ChunkShape of(const Samples& op) { return {op.stream, op.boot, op.rows.fields()}; }
+};
+
+// Reads the columns of a chunk in their order: times, entries, and then each field. Memory use is
+// bounded for any input. Errors: `malformed` and `truncated`.
+class ChunkReader {
+ public:
+  // `chunk` must outlive the reader and the texts of its columns.
+  static Result<ChunkReader> open(ByteView chunk);
+  const ChunkShape& shape() const { return shape_; }
+  std::size_t rows() const { return rows_; }
+
+  Result<void> integers(IntColumn& out);
+  // The texts of `out` may point into `buffer`.
+  Result<void> field(CellColumn& out, Bytes& buffer);
+  Result<void> skip();
+
+ private:
+  explicit ChunkReader(ByteView chunk) : in_(chunk) {}
+
+  PayloadReader in_;
+  ChunkShape shape_;
+  std::size_t rows_ = 0;
+};
+
+// Any number of readings of one shape, in about nine bytes for each cell. Chunks are made from it.
+struct ChunkRows {
+  struct Column {
+    std::vector<CellTag> tags;
+    IntColumn values;  // an integer, the bits of a real, or an index into `texts`
+    // If set, the column has a cell for each group of readings, not for each reading.
+    bool by_group = false;
+  };
+
+  explicit ChunkRows(const ChunkShape& of)
+      : shape(of), columns(static_cast<std::size_t>(of.fields)) {}
+
+  // Appends a cell to a column.
+  void add_cell(std::size_t column, const Rows& rows, const Cell& cell);
+  // Appends those readings of a chunk whose entries are `wanted`. No column may be `by_group`.
+  Result<void> add_chunk(ChunkReader chunk, Interval wanted);
+  // Encodes 1 to kChunkRowsMax readings in the given order.
+  Bytes encode(std::span<const std::uint32_t> rows) const;
+  // Returns whether `other` has exactly these readings. No column may be `by_group`.
+  bool equal(std::span<const std::uint32_t> rows, const ChunkRows& other) const;
+  // Appends a reading to `out`, which has as many fields.
+  void copy_row(std::size_t row, Rows& out) const;
+
+  ChunkShape shape;
+  IntColumn times, entries;
+  std::vector<std::uint32_t> groups;  // the group of each reading, if a column is `by_group`
+  std::vector<Column> columns;
+  std::deque<std::string> texts;
+  std::size_t text_bytes = 0;
+};
+
+}  // namespace dunlin

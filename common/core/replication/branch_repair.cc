@@ -1,0 +1,367 @@
+#include "common/core/replication/branch_repair.h"
+
+#include <algorithm>
+
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/chain.h"
+
+namespace dunlin::replication {
+
+namespace {
+
+constexpr Duration kAnswerTimeout = std::chrono::seconds(3);
+// How long to wait for messages that the broker may have reordered.
+constexpr Duration kReordering = std::chrono::milliseconds(500);
+constexpr int kAsksMax = 4;
+constexpr Duration kIgnoredFor = std::chrono::minutes(10);
+// Keeps a gateway that comes and goes from holding up our logs all the time.
+constexpr Duration kStoppedIgnoredFor = std::chrono::seconds(30);
+// If our version of a forked log wins, we send it to the gateway. We send it again if the gateway
+// still reports the other version after this time.
+constexpr Duration kShowAgain = std::chrono::seconds(2);
+constexpr std::size_t kIgnoredMax = 64;
+// A gap in the gateway's copy of a log can hide where the log forked. The repair waits this long
+// for the missing entries to reach the gateway.
+constexpr Duration kGapTimeout = std::chrono::seconds(5);
+// We abandon a postponed repair if no gateway has reported the diverged log again by this time.
+constexpr Duration kPostponedAtMost = std::chrono::minutes(1);
+
+// Returns the newest entry up to `seq` that is not missing, or 0.
+Seq newest_held(const IntervalSet& missing, Seq seq) {
+  for (const Interval& gap : missing.intervals()) {
+    if (gap.first <= seq && seq <= gap.last) return gap.first - 1;
+  }
+  return seq;
+}
+
+}  // namespace
+
+void BranchRepair::begin(const Moment& now, const Uplink::Stray& stray) {
+  if (job_) return;
+  const auto ignored = ignored_.find({stray.gateway, stray.item.log});
+  if (ignored != ignored_.end() && now.mono < ignored->second)
+    return settle(stray.item, stray.data);
+  postponed_until_.reset();
+  job_ = Job{};
+  job_->gateway = stray.gateway;
+  job_->said = stray.item;
+  job_->data = stray.data;
+  if (stray.item.log.epoch == c_.epoch) uplink_.doubt();
+  ask(now, stray.item.head);
+}
+
+// ---- finding the last entry that our copy and the gateway's copy share ----
+
+void BranchRepair::ask(const Moment& now, Seq seq) {
+  if (!c_.link_up) return drop();
+  Fetch fetch{.request = c_.random.next() | 1, .credit = 1, .wants = {}};
+  fetch.wants.push_back({job_->said.log, {}});
+  fetch.wants.front().wanted.insert({seq, seq});
+  job_->request = fetch.request;
+  job_->asked_at = now.mono;
+  job_->asked += 1;
+  job_->denied = false;
+  c_.send(TopicClass::inbox, job_->gateway, Lane::bulk, std::move(fetch));
+}
+
+void BranchRepair::read(const LogId& log, Seq seq) {
+  job_->reading = c_.next_token();
+  c_.outputs.push_back(Read{*job_->reading, log, {seq, seq}, 0});
+}
+
+// Records the entry hashes of a segment from the gateway's copy of our log. Returns false unless
+// the segment contains the entry that we requested and is signed with this node's key.
+bool BranchRepair::take_theirs(const SegmentHeader& header) {
+  const Seq wanted = job_->proven ? job_->at : job_->said.head;
+  if (header.log != job_->said.log || header.first > wanted || header.last < wanted) return false;
+  Result<EntryHashes> hashes = entry_hashes(header);
+  if (!hashes.ok()) return false;
+  const Bytes statement = head_statement(header.log, header.last, hashes->at(header.last));
+  if (!c_.verifier.verify(c_.signer.public_key(), statement, header.signature).ok()) return false;
+  job_->theirs = *std::move(hashes);
+  return true;
+}
+
+void BranchRepair::on_segments(const Moment& now, const Segments& segments) {
+  if (!job_ || job_->request == 0 || segments.request != job_->request) return;
+  const bool taken =
+      std::any_of(segments.segments.begin(), segments.segments.end(), [&](const auto& bytes) {
+        const Result<SegmentHeader> header = parse_segment(*bytes);
+        return header.ok() && take_theirs(*header);
+      });
+  if (taken) {
+    job_->request = 0;
+    job_->asked = 0;
+    if (!job_->proven && job_->theirs.at(job_->said.head) != job_->said.hash)
+      return give_up(now, "the segment that it sent has another hash");
+    if (!job_->proven)
+      job_->at = std::min(job_->said.head, c_.table.log(job_->said.log).state.head());
+    job_->proven = true;
+    return compare(now);
+  }
+  // The gateway has ended its answer without the entry that we requested. Wait briefly before
+  // giving up, because the broker may have reordered the gateway's messages.
+  if (segments.done && !job_->denied) {
+    job_->denied = true;
+    job_->asked_at = now.mono;
+  }
+}
+
+// Continues the repair after the gateway has failed to deliver the requested entry.
+void BranchRepair::denied(const Moment& now) {
+  job_->request = 0;
+  if (!job_->proven) return give_up(now, "it did not send the segment");
+  // The gateway has deleted the older entries, so we cannot compare their hashes. Assume that its
+  // copy equals ours up to our last acknowledged entry, because gateways once stored those entries.
+  const Seq acked = c_.table.log(job_->said.log).state.acked().last().value_or(0);
+  job_->at = std::min(job_->at, acked);
+  job_->first.reset();
+  if (job_->at > 0 && !job_->own.covers(job_->at)) return read(job_->said.log, job_->at);
+  found(now, job_->at, job_->at == 0 ? chain_start(job_->said.log) : job_->own.at(job_->at));
+}
+
+bool BranchRepair::on_read_finished(const Moment& now, const ReadFinished& finished) {
+  if (!job_ || job_->reading != finished.token) return false;
+  job_->reading.reset();
+  const Result<void> went_on = finished.segments.ok() ? on_own(now, *finished.segments)
+                                                      : Result<void>(finished.segments.error());
+  if (went_on.ok()) return true;
+  c_.notice(Notice::Kind::storage_failed, c_.self(), went_on.error().message());
+  drop();
+  return true;
+}
+
+Result<void> BranchRepair::on_own(const Moment& now, const std::vector<StoredSegment>& segments) {
+  if (segments.empty()) {
+    skip_absent(now);
+    return {};
+  }
+  if (job_->found) return origin_.move(now, segments.front(), job_->at);
+  DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(segments.front().bytes));
+  DUNLIN_ASSIGN(job_->own, entry_hashes(header));
+  if (job_->needs_beyond && header.needs <= *std::exchange(job_->needs_beyond, {})) {
+    finish(now);
+  } else if (job_->proven) {
+    compare(now);
+  } else if (job_->said.head == 0) {
+    found(now, 0, chain_start(job_->said.log));
+  } else {
+    ask(now, job_->said.head);
+  }
+  return {};
+}
+
+void BranchRepair::compare(const Moment& now) {
+  while (job_->at > 0) {
+    const bool shown = job_->theirs.covers(job_->at);
+    const Seq held = newest_held(job_->said.missing, job_->at);
+    if (!shown && held < job_->at) {  // skip entries that the gateway lacks
+      job_->at = held;
+      job_->first.reset();
+      job_->gap = true;
+      continue;
+    }
+    if (!job_->own.covers(job_->at)) return read(job_->said.log, job_->at);
+    if (!shown) return ask(now, job_->at);
+    if (meet()) break;
+  }
+  if (job_->gap && !job_->first && may_close(now)) {
+    // Postpone the repair, and send no entries of this log meanwhile. The repair restarts when the
+    // gateway next reports its copy of the log.
+    job_.reset();
+    control_.reset();
+    postponed_until_ = now.mono + kPostponedAtMost;
+    return origin_.end_move();
+  }
+  found(now, job_->at, job_->at == 0 ? chain_start(job_->said.log) : job_->own.at(job_->at));
+}
+
+// Returns whether to wait, at most kGapTimeout, for the gateway to receive entries that it lacks.
+// Without those entries we cannot tell exactly where its copy and ours diverge. Repairing too early
+// could copy shared entries into a new log and so duplicate them.
+bool BranchRepair::may_close(const Moment& now) {
+  if (gaps_.size() >= kIgnoredMax) gaps_.clear();
+  Instant& met = gaps_.try_emplace(job_->said.log, now.mono).first->second;
+  // A wait that began long ago belongs to an earlier gap in this log, so restart the timer.
+  if (met + kIgnoredFor <= now.mono) met = now.mono;
+  return now.mono < met + kGapTimeout;
+}
+
+// Searches the loaded hashes backwards for an entry that is equal in our copy and the gateway's.
+// Returns whether it found one. The search position stops at that entry, or just before the range.
+bool BranchRepair::meet() {
+  const Seq low = std::max(job_->own.before, job_->theirs.before);
+  for (; job_->at > 0 && job_->at >= low; --job_->at) {
+    const Hash& own = job_->own.at(job_->at);
+    const Hash& theirs = job_->theirs.at(job_->at);
+    if (own == theirs) return true;
+    job_->first = Job::Difference{job_->at, own, theirs};
+  }
+  return false;
+}
+
+// Handles a storage read that found nothing because this node has deleted the entry. The repair
+// continues at the next older entry that is still stored.
+void BranchRepair::skip_absent(const Moment& now) {
+  if (job_->needs_beyond) return finish(now);
+  const LogState& state = c_.table.log(job_->said.log).state;
+  const Seq from = job_->found ? state.head() : job_->at;
+  const LogState::Run* run = state.last_run_before(from);
+  if (job_->found) {
+    const bool beyond = run != nullptr && run->last > job_->at;
+    return origin_.roll_back(now, job_->said.log, beyond ? run->last : job_->at,
+                             beyond ? run->after : job_->shared);
+  }
+  if (run == nullptr) return found(now, 0, chain_start(job_->said.log));
+  job_->at = run->last;
+  job_->first.reset();
+  compare(now);
+}
+
+// ---- moving our entries to a new log and closing the old one ----
+
+void BranchRepair::found(const Moment& now, Seq last, const Hash& hash) {
+  const LogId& log = job_->said.log;
+  const Seq head = c_.table.log(log).state.head();
+  if (!control_) {
+    c_.stats.branches += 1;
+    c_.notice(Notice::Kind::fork, c_.self(),
+              "gateway " + job_->gateway.to_string() + " has another branch of " + log.to_string() +
+                  " from entry " + std::to_string(last + 1) + " on; this database has " +
+                  std::to_string(head - last) + " other entries there");
+  }
+  if (log.epoch == c_.epoch) origin_.begin_epoch(now);
+  if (job_->first && ours_stays(*job_->first, last)) {
+    uplink_.show_winner(log, job_->first->seq);
+    ignore(now.mono + kShowAgain);
+    return next(now);
+  }
+  job_->found = true;
+  job_->at = last;
+  job_->shared = hash;
+  if (head > last && !job_->data.empty()) {
+    control_ = std::exchange(job_, std::nullopt);
+    return begin_data();
+  }
+  tick(now);
+}
+
+// Decides whether all nodes keep our version of a forked log rather than the gateway's.
+// - If we closed the log at an entry after the fork, the version with that entry wins.
+// - Otherwise ours wins only if other nodes may have it already, and it has the smaller hash at
+//   the first differing entry.
+bool BranchRepair::ours_stays(const Job::Difference& first, Seq shared) const {
+  const LogState& state = c_.table.find(job_->said.log)->state;
+  if (state.sealed() && state.sealed()->last > shared) {
+    const Hash* own = state.hash_after(state.sealed()->last);
+    return own != nullptr && *own == state.sealed()->hash;
+  }
+  // Readings can be decoded only with their stream definitions, and our definitions are about to
+  // move to a new log. So move the readings too, unless a gateway already stores them in the old
+  // log.
+  if (control_ && !uplink_.arrived_beyond(job_->said.log, shared)) return false;
+  return uplink_.public_beyond(job_->said.log, shared) && first.own < first.theirs;
+}
+
+void BranchRepair::tick(const Moment& now) {
+  if (!job_ || !job_->found || job_->reading) return;
+  if (!origin_.begin_move(job_->said.log)) return;
+  const Seq head = c_.table.log(job_->said.log).state.head();
+  if (head <= job_->at) return finish(now);
+  read(job_->said.log, head);
+}
+
+// Starts repairing the next log of readings whose stream definitions are in a forked log. The
+// readings go first, because repairing the log of definitions may remove definitions that they
+// need.
+void BranchRepair::begin_data() {
+  job_ = Job{};
+  job_->gateway = control_->gateway;
+  job_->said = control_->data.back();
+  job_->needs_beyond = control_->at;
+  control_->data.pop_back();
+  read(job_->said.log, c_.table.log(job_->said.log).state.head());
+}
+
+void BranchRepair::finish(const Moment& now) {
+  const bool sealed = c_.table.log(job_->said.log).state.sealed().has_value();
+  if (!control_ && !sealed) origin_.end_logs(now, {job_->said});
+  if (sealed) ignore(now.mono + kIgnoredFor);  // we closed this log before, so it needs no repair
+  next(now);
+}
+
+void BranchRepair::settle(const Vector::Item& item, const std::vector<Vector::Item>& data) {
+  uplink_.settle(item.log);
+  for (const Vector::Item& each : data) uplink_.settle(each.log);
+}
+
+void BranchRepair::next(const Moment& now) {
+  settle(job_->said, job_->data);
+  origin_.end_move();
+  job_.reset();
+  if (!control_) {
+    uplink_.settle_all();
+    return uplink_.inquire(now);  // ask the gateways whether other logs have forked too
+  }
+  if (!control_->data.empty()) return begin_data();
+  job_ = std::exchange(control_, std::nullopt);
+  tick(now);
+}
+
+void BranchRepair::ignore(Instant until) {
+  if (ignored_.size() >= kIgnoredMax) ignored_.clear();
+  ignored_[{job_->gateway, job_->said.log}] = until;
+}
+
+// Aborts the repair. It restarts when a gateway next reports the diverged log.
+void BranchRepair::drop() {
+  origin_.end_move();
+  job_.reset();
+  control_.reset();
+  uplink_.settle_all();
+}
+
+void BranchRepair::give_up(const Moment& now, std::string why) {
+  ignore(now.mono + kIgnoredFor);
+  const Job job = *std::exchange(job_, std::nullopt);
+  c_.refuse(job.gateway, {Errc::bad_signature, "the gateway claims another branch of " +
+                                                   job.said.log.to_string() + ", but " + why});
+  control_.reset();
+  uplink_.settle_all();
+  if (!uplink_.confirmed()) uplink_.confirm(now);
+}
+
+// A lost connection cancels the repair only while we are still comparing entries with the gateway.
+// The later steps are local and work without a connection.
+void BranchRepair::on_link_down() {
+  if (job_ && !job_->found) drop();
+  // After a reconnect our logs need a new confirmation, which an ignored claim would prevent.
+  ignored_.clear();
+}
+
+void BranchRepair::on_deadline(const Moment& now) {
+  const std::optional<Instant> due = next_deadline();
+  if (!due || now.mono < *due) return;
+  if (!job_) {
+    postponed_until_.reset();
+    uplink_.settle_all();
+    return uplink_.inquire(now);
+  }
+  if (job_->denied) return denied(now);
+  // A gateway that has stopped has told no lie, so our branch must wait for another gateway.
+  if (const PeerRecord* const peer = c_.peers.find(job_->gateway); peer == nullptr || !peer->up) {
+    ignore(now.mono + kStoppedIgnoredFor);
+    drop();
+    return uplink_.inquire(now);
+  }
+  if (job_->asked == kAsksMax) return give_up(now, "it does not answer");
+  ask(now, job_->proven ? job_->at : job_->said.head);
+}
+
+std::optional<Instant> BranchRepair::next_deadline() const {
+  if (!job_) return postponed_until_;
+  if (job_->request == 0) return std::nullopt;
+  return job_->asked_at + (job_->denied ? kReordering : kAnswerTimeout);
+}
+
+}  // namespace dunlin::replication

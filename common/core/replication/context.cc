@@ -1,0 +1,165 @@
+#include "common/core/replication/context.h"
+
+#include <algorithm>
+
+#include "common/core/log/limits.h"
+
+namespace dunlin::replication {
+
+namespace {
+
+constexpr std::size_t kGapsMax = 256;  // maximum number of gaps to report for one log
+
+// Describes a log to a peer by its newest entry and its gaps. `room` is the number of gaps that
+// still fit into the message. If the log has more gaps, the description ends before the first one
+// that does not fit. Otherwise the peer would think that we store the entries in that gap.
+Vector::Item describe(const LogId& log, const LogState& state, std::size_t& room) {
+  Vector::Item item{log, state.head(), state.head_hash(), state.missing()};
+  const std::size_t gaps_max = std::min(kGapsMax, room);
+  if (item.missing.intervals().size() > gaps_max) {
+    const LogState::Run* run = state.last_run_before(item.missing.intervals()[gaps_max].first);
+    item.head = run == nullptr ? 0 : run->last;
+    if (run != nullptr) item.hash = run->after;
+    item.missing.erase({item.head + 1, state.head()});
+  }
+  if (item.head > 0) room -= item.missing.intervals().size();
+  return item;
+}
+
+}  // namespace
+
+bool Context::receives(const LogId& log) const {
+  if (log.node != self()) return true;
+  // A gateway may fetch its own logs back from peers. This is safe, because it starts new logs
+  // before its first write after a restart, and never appends to the old ones.
+  if (role == Role::gateway) return holds_tables(log.track) || log.epoch != epoch;
+  if (!holds_tables(log.track) || log.epoch == epoch) return false;
+  const LogRecord* const record = table.find(log);
+  const LogRecord* const control = table.find(log.control());
+  const bool written_here = control != nullptr && control->state.head() > 0;
+  return !written_here || (record != nullptr && record->state.sealed());
+}
+
+bool Context::has_room_for(const LogId& log) const {
+  if (!holds_tables(log.track) || log.node == self()) return true;
+  if (table_logs.exceeded_by(log.node, members)) return false;
+  // Other tables must not stop the management of the fleet, in which devices have no say.
+  if (log.track == kManagementTrack)
+    return !members.has_certificate(log.node) || members.is_privileged(log.node);
+  return !table_logs.full();
+}
+
+Seq Context::summarised(const LogId& log) const {
+  const std::map<Epoch, Seq>& open = budget.memory().summarised;
+  if (const auto found = open.find(log.epoch); found != open.end()) return found->second;
+  return log.epoch == epoch ? 0 : kSeqMax;
+}
+
+IntervalSet Context::released(const LogId& log) const {
+  const LogRecord* const record = table.find(log);
+  if (record == nullptr) return {};
+  IntervalSet entries = record->state.held();
+  if (!budget.limited()) return entries;
+  const auto ordered = budget.memory().released.find(log.epoch);
+  if (ordered == budget.memory().released.end()) return {};
+  entries.erase(ordered->second.complement({1, kSeqMax}));
+  return entries;
+}
+
+LinkReport Context::link_report() const {
+  const auto seconds = [](Duration length) {
+    return static_cast<std::uint64_t>(std::chrono::ceil<std::chrono::seconds>(length).count());
+  };
+  LinkReport report = budget.report();
+  report.contact_seconds = seconds(schedule.contact);
+  report.summary_seconds = seconds(schedule.summary_period);
+  report.sleeps = schedule.sleeps;
+  return report;
+}
+
+std::optional<Duration> Context::skew_of(const Moment& now, const PeerRecord& peer) const {
+  const std::optional<UtcMicros> utc = clock.utc(now);
+  if (!utc || !peer.time || !peer.time->synchronised) return std::nullopt;
+  const Duration own = Duration(*utc) - now.mono.time_since_epoch();
+  const Duration least = peer.time->ahead - own;
+  if (least >= -kSkewUnchecked) return least;
+  if (!peer.time->ahead_max) return std::nullopt;
+  return std::min(*peer.time->ahead_max - own, Duration());
+}
+
+std::optional<UtcMicros> Context::time_of(const Moment& now, const NodeId& node, Hlc stamp) const {
+  auto time = static_cast<UtcMicros>(stamp.millis() * 1000);
+  if (!now.synchronised || time < kEarliestPlausibleUtc) return std::nullopt;
+  const PeerRecord* const peer = peers.find(node);
+  const std::optional<Duration> skew = peer == nullptr ? std::nullopt : skew_of(now, *peer);
+  if (skew && std::chrono::abs(*skew) > kSkewUnchecked) {
+    // A retained Hello of unknown age shows that a clock is ahead, but not how far.
+    if (peer->last_live_utc == 0) return std::nullopt;
+    time -= skew->count();
+  }
+  // While a clock is unchecked, trust no stamp from before the node's logs were last complete.
+  constexpr UtcMicros kTolerance = 60'000'000;
+  const auto known = peers.presence.find(node);
+  if (!skew && peer != nullptr && peer->alive && known != peers.presence.end() &&
+      time < known->second.complete_until - kTolerance)
+    return std::nullopt;
+  if (time < kEarliestPlausibleUtc || time > now.utc + kTolerance) return std::nullopt;
+  return std::min(time, now.utc);
+}
+
+void Context::check_complete(const NodeId& node) {
+  const PeerRecord* const peer = peers.find(node);
+  if (peer == nullptr || peer->heads_at < kEarliestPlausibleUtc || table.lacks_entries_of(node))
+    return;
+  PresenceRecord& presence = peers.presence[node];
+  // Another gateway may have heard the node since it left.
+  if (!peer->alive && peer->heads_at <= presence.complete_until) return;
+  presence.complete_until = peer->heads_at;
+  presence.unsaved = true;
+}
+
+Vector Context::vector_of(const NodeId& origin, const std::set<LogId>* only) {
+  std::size_t room = 8 * kGapsMax;
+  Vector vector{{}, only == nullptr};
+  const auto add = [&](const LogId& log, const LogRecord& record) {
+    // Newer entries are still being written. Mark the report as incomplete, so that the receiver
+    // does not mistake the newest reported entry for the end of the log.
+    if (record.writing().last().value_or(0) > record.state.head()) vector.whole = false;
+    if (record.state.head() == 0) return;
+    Vector::Item item = describe(log, record.state, room);
+    if (item.head == 0 || vector.logs.size() == kVectorLogsMax) {
+      vector.whole = false;
+      return;
+    }
+    vector.logs.push_back(std::move(item));
+  };
+  if (only != nullptr) {
+    for (const LogId& log : *only) {
+      if (const LogRecord* record = table.find(log)) add(log, *record);
+    }
+    return vector;
+  }
+  // List the logs that the node currently writes first, then as many of its older logs as fit. The
+  // report counts as complete even if older logs are left out, because they no longer grow.
+  const auto node = table.nodes.find(origin);
+  const std::optional<Epoch> present = origin == self()            ? std::optional(epoch)
+                                       : node != table.nodes.end() ? node->second.present
+                                                                   : std::nullopt;
+  const auto [begin, end] = table.of(origin);
+  for (const bool former : {false, true}) {
+    for (auto it = begin; it != end; ++it) {
+      if ((present && it->first.epoch != *present) != former) continue;
+      // The message is full. List the old logs of one database generation either all or not at all.
+      if (former && vector.logs.size() == kVectorLogsMax) {
+        std::erase_if(vector.logs,
+                      [&](const Vector::Item& item) { return item.log.epoch == it->first.epoch; });
+        break;
+      }
+      add(it->first, it->second);
+    }
+  }
+  std::ranges::sort(vector.logs, {}, &Vector::Item::log);
+  return vector;
+}
+
+}  // namespace dunlin::replication

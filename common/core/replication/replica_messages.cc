@@ -1,0 +1,468 @@
+// The part of Replica that handles peers' messages and controls access to logs.
+#include <algorithm>
+
+#include "common/core/replication/replica.h"
+
+namespace dunlin::replication {
+
+namespace {
+
+// A push carries the head of only one log. We assume that an agent has pushed all its logs once it
+// has been online for this long.
+constexpr Duration kAllLogsPushedAfter = std::chrono::seconds(10);
+
+// Returns whether the protocol allows this type of message on this class of topic.
+bool belongs_on(TopicClass topic, const Message& message) {
+  if (std::holds_alternative<UnknownMessage>(message)) return true;
+  switch (topic) {
+    case TopicClass::hello:
+    case TopicClass::gate:
+      return std::holds_alternative<Hello>(message);
+    case TopicClass::gossip:
+      return std::holds_alternative<Vector>(message) || std::holds_alternative<Digest>(message) ||
+             std::holds_alternative<Roster>(message);
+    case TopicClass::live:
+      return std::holds_alternative<Segments>(message) ||
+             std::holds_alternative<Continuation>(message);
+    case TopicClass::authority:
+    case TopicClass::bulk:
+      return std::holds_alternative<Segments>(message);
+    case TopicClass::inbox:
+      return !std::holds_alternative<Roster>(message) &&
+             !std::holds_alternative<Continuation>(message);
+  }
+  return false;
+}
+
+Lane lane_of(const Message& message) {
+  if (const auto* segments = std::get_if<Segments>(&message)) return segments->lane;
+  return std::holds_alternative<Fetch>(message) ? Lane::bulk : Lane::live;
+}
+
+}  // namespace
+
+Result<void> Replica::on_received(const Moment& now, const Received& received) {
+  if (received.payload.empty()) {  // an empty payload deletes a retained MQTT message
+    if (received.topic == TopicClass::authority) authority_relay_.publish_soon(now);
+    return {};
+  }
+  // Ignore our own segments, which the broker delivers back because we subscribe to their topic.
+  if (received.topic_node == self() &&
+      (received.topic == TopicClass::live || received.topic == TopicClass::bulk))
+    return {};
+  const Result<Envelope> envelope = decode_envelope(received.payload);
+  Result<void> result;
+  if (!envelope.ok()) {
+    result = envelope.error();
+  } else {
+    Stats::Traffic& traffic =
+        context_.stats.traffic[{true, lane_of(envelope->message), message_name(envelope->message)}];
+    traffic.messages += 1;
+    traffic.bytes += received.payload.size();
+    result = dispatch(now, received, *envelope);
+    if (!std::holds_alternative<UnknownMessage>(envelope->message))
+      hello_requests_.on_message(now, received, envelope->nonce);
+    if (result.ok()) context_.stats.unknown.fields += envelope->later.items;
+  }
+  // Count and log an invalid message, but do not fail step(): the fault is the peer's.
+  if (!result.ok()) context_.refuse(received.topic_node, result.error());
+  return {};
+}
+
+Result<void> Replica::dispatch(const Moment& now, const Received& received,
+                               const Envelope& envelope) {
+  if (!belongs_on(received.topic, envelope.message))
+    return {Errc::malformed, "the message came on the wrong topic"};
+  const NodeId& sender = received.topic_node;
+  const Message& message = envelope.message;
+  if (const auto* hello = std::get_if<Hello>(&message)) {
+    if (hello->nonce != envelope.nonce)
+      return {Errc::bad_signature, "the Hello is in the envelope of another instance"};
+    return on_hello(now, received, *hello, envelope.later);
+  }
+  if (const auto* digest = std::get_if<Digest>(&message))
+    return on_digest(now, received, *digest, envelope);
+  if (const auto* vector = std::get_if<Vector>(&message))
+    return on_vector(now, received, *vector, envelope.nonce);
+  if (const auto* ack = std::get_if<Ack>(&message)) return on_ack(now, sender, *ack, envelope);
+  if (const auto* query = std::get_if<TimeQuery>(&message)) {
+    DUNLIN_TRY(context_.members.check(sender));
+    return time_sync_.on_query(now, sender, *query);
+  }
+  if (const auto* reply = std::get_if<TimeReply>(&message))
+    return on_time_reply(now, sender, *reply, envelope.later);
+  if (const auto* fetch = std::get_if<Fetch>(&message)) return on_fetch(now, sender, *fetch);
+  if (const auto* segments = std::get_if<Segments>(&message))
+    return on_segments(now, received, *segments, envelope.nonce);
+  if (const auto* continuation = std::get_if<Continuation>(&message))
+    return on_continuation(now, received, *continuation, envelope.nonce);
+  if (const auto* follow = std::get_if<Follow>(&message)) return on_follow(now, received, *follow);
+  if (std::holds_alternative<HelloQuery>(message)) return on_hello_query(now, received);
+  if (const auto* roster = std::get_if<Roster>(&message))
+    return on_roster(now, received, *roster, envelope);
+  if (const auto* backlog = std::get_if<Backlog>(&message)) {
+    DUNLIN_TRY(context_.members.check(sender));
+    if (backlog->log.node == sender || context_.peers.keeps_others(sender))
+      presence_tracker_.on_backlog(now, *backlog);
+    return {};
+  }
+  context_.stats.unknown.messages += 1;  // this message type is from a newer protocol version
+  return {};
+}
+
+// ---- reports and comparisons of logs ----
+
+Result<void> Replica::on_vector(const Moment& now, const Received& received, const Vector& vector,
+                                Nonce instance) {
+  const NodeId& sender = received.topic_node;
+  if (sender == self()) return {};
+  DUNLIN_TRY(context_.members.check(sender));
+  heard(now, received, instance);
+  const Peers& peers = context_.peers;
+  const bool names_own_logs = std::ranges::any_of(
+      vector.logs, [&](const Vector::Item& item) { return item.log.node == sender; });
+  PeerRecord* const peer = context_.peers.find(sender);
+  if (peer != nullptr && names_own_logs) peer->live = true;
+  if (peer != nullptr && received.topic == TopicClass::gossip) peer->cadence.reported();
+  if (peer != nullptr && vector.storage) {
+    peer->report = {*vector.storage, vector.inputs.value_or(Vector::Inputs{}), now.mono,
+                    vector.link};
+    if (vector.link && vector.link->contact_seconds > 0) {
+      peer->set_contact(vector.link->contact_seconds);
+      peer->sleeps = vector.link->sleeps;
+      presence_tracker_.on_alive(now, sender, *peer);
+    }
+  }
+  // While no gateway is online, an agent that stores our logs takes its place. Use that agent's
+  // report to check our logs for forks and to learn which entries arrived.
+  const bool stands_in =
+      peers.gateways().empty() && received.topic == TopicClass::inbox && peers.keeps_others(sender);
+  if (peers.is_gateway(sender) || stands_in) {
+    uplink_.on_vector(now, sender, vector);
+    return {};
+  }
+  if (!keeps_others()) return {};
+  // A direct report without logs of its sender is an answer, from a gateway whose Hello we missed.
+  // If we answered it, the two of us could go on for ever.
+  if (received.topic == TopicClass::inbox && !names_own_logs) return {};
+  // An agent has reported its newest entries, so reply with the entries that we store. If it sent
+  // the report directly to us instead of broadcasting it, it also wants a signed acknowledgement.
+  // The Ack alone answers a report that asks for one.
+  const bool wants_ack = vector.link && vector.link->wants_ack;
+  if (!wants_ack) answer_origin(sender);
+  if (options_.role == Role::gateway && (received.topic == TopicClass::inbox || wants_ack))
+    receiver_.sign_soon(now, sender);
+  bool all_known = true;
+  for (const Vector::Item& item : vector.logs) {
+    if (item.log.node != sender || !wants(item.log)) continue;
+    // Ignore logs that we do not know yet, because this report is unsigned and could be forged.
+    // Only signed messages may introduce a log.
+    const bool known = context_.table.find(item.log) != nullptr;
+    if (known) DUNLIN_TRY(receiver_.on_claim(now, item.log, item.head));
+    all_known = all_known && known;
+  }
+  if (peer != nullptr && names_own_logs && all_known) {
+    peer->heads_at = now.utc;
+    context_.check_complete(sender);
+  }
+  return {};
+}
+
+Result<void> Replica::on_roster(const Moment& now, const Received& received, const Roster& roster,
+                                const Envelope& envelope) {
+  const NodeId& sender = received.topic_node;
+  if (sender == self()) return {};
+  DUNLIN_TRY(context_.members.check(sender));
+  heard(now, received, envelope.nonce);
+  if (options_.role == Role::gateway && context_.peers.is_gateway(sender) &&
+      context_.peers.find(sender)->nonce == envelope.nonce)
+    presence_tracker_.on_roster(now, sender, roster, envelope.counter);
+  return {};
+}
+
+// Reports to `node` which of its entries we store. A gateway always does. While no gateway is up,
+// each of the N agents that store the node's logs does so with probability 2/N, so that about two
+// reply.
+void Replica::answer_origin(const NodeId& node) {
+  if (options_.role == Role::gateway) return receiver_.send_vector(node);
+  if (!options_.interest.keeps_cell() || !context_.peers.gateways().empty()) return;
+  if (context_.random.below(1 + context_.peers.replicas(0).size()) < 2) receiver_.send_vector(node);
+}
+
+Result<void> Replica::on_digest(const Moment& now, const Received& received, const Digest& digest,
+                                const Envelope& envelope) {
+  const NodeId& sender = received.topic_node;
+  if (sender != self()) {
+    DUNLIN_TRY(context_.members.check(sender));
+    heard(now, received, envelope.nonce);
+    PeerRecord* const peer = context_.peers.find(sender);
+    if (context_.peers.is_gateway(sender)) {
+      meet(now, sender, received.cell);
+      // The Digest message has two uses. With all-zero hashes, it is the gateway's list of the logs
+      // that match our subscription. Otherwise it asks us to compare logs.
+      if (received.topic == TopicClass::inbox && digest.roots == DigestPair{}) {
+        offer(sender, subscriber_.on_answer(now, sender, digest));
+        return {};
+      }
+    } else if (options_.role == Role::gateway && digest.roots == DigestPair{} &&
+               digest.leaves.size() == 1 && digest.leaves[0].last) {
+      // The agent offers logs that this gateway lacks, for example after losing its database. It
+      // also offers the withheld readings that it has released.
+      for (const Digest::Log& log : digest.leaves[0].logs) {
+        const LogId& id = log.item.log;
+        if (is_kept_whole(id.track) || (id.track == kWithheldTrack && id.node == sender))
+          fetcher_.on_offer(now, sender, log);
+      }
+      return {};
+    }
+    // Only agents that store other nodes' logs ask to compare logs. Record that this agent is one
+    // of them, in case we missed its announcement.
+    if (peer != nullptr && !context_.peers.keeps_others(sender) &&
+        context_.members.may_keep_cell(sender)) {
+      peer->mirror = peer->keeps_cell = true;
+      on_peer_up(now, sender, received.cell);
+    }
+  }
+  return anti_entropy_.on_digest(now, received, digest, envelope.counter);
+}
+
+// ---- acknowledgements and time replies ----
+
+Result<void> Replica::on_ack(const Moment& now, const NodeId& sender, const Ack& ack,
+                             const Envelope& envelope) {
+  // Silently ignore an acknowledgement that is meant for another node or for our previous run, or
+  // that comes from a gateway that we are not configured to rely on.
+  if (ack.origin != self() || ack.nonce != context_.nonce || !uplink_.ledger().counts(sender))
+    return {};
+  if (!context_.peers.is_gateway(sender))
+    return {Errc::bad_signature, "the sender of the Ack is not a gateway"};
+  PeerRecord& peer = *context_.peers.find(sender);
+  // Ignore an acknowledgement that a newer one has overtaken, because the gateway may have lost
+  // entries in between. Also ignore one from a restarted gateway until it has announced itself.
+  if (envelope.nonce != peer.nonce || envelope.counter <= peer.last_ack) return {};
+  DUNLIN_TRY(context_.verifier.verify(peer.public_key, ack_statement(sender, ack, envelope),
+                                      ack.signature));
+  peer.last_ack = envelope.counter;
+  uplink_.on_ack(now, sender, ack);
+  return {};
+}
+
+Result<void> Replica::on_time_reply(const Moment& now, const NodeId& sender, const TimeReply& reply,
+                                    const LaterFields& later) {
+  const PeerRecord* const peer = context_.peers.find(sender);
+  const bool gateway = context_.peers.is_gateway(sender);
+  if (peer != nullptr && peer->time && peer->time->request == reply.request && reply.request != 0) {
+    const Bytes* const key = gateway ? &peer->public_key : key_of(sender);
+    return key == nullptr ? Result<void>()
+                          : time_sync_.on_clock_reply(now, sender, reply, later, *key);
+  }
+  // An agent's answer to a check of its clock may come twice, or after the next check.
+  if (!gateway && options_.role == Role::gateway) return {};
+  if (!gateway) return {Errc::bad_signature, "the sender of the time is not a gateway"};
+  return time_sync_.on_reply(now, sender, reply, later, context_.peers.find(sender)->public_key);
+}
+
+// ---- segments ----
+
+Result<void> Replica::on_fetch(const Moment& now, const NodeId& requester, const Fetch& fetch) {
+  DUNLIN_TRY(context_.members.check(requester));
+  Fetch allowed = fetch;
+  std::erase_if(allowed.wants,
+                [&](const Fetch::Want& want) { return !may_have(requester, want.log); });
+  if (allowed.wants.empty() && !fetch.wants.empty()) return {};
+  for (Fetch::Want& want : allowed.wants) {
+    if (want.log.track == kControlTrack && want.wanted.contains(1)) complete_key_request(want);
+  }
+  return responder_.on_fetch(now, requester, allowed);
+}
+
+// Adapts a request for the first entry of a metadata log, which brings its author's key.
+void Replica::complete_key_request(Fetch::Want& want) {
+  const auto has_key = [&](const LogId& log) {
+    const LogRecord* const record = context_.table.find(log);
+    const std::optional<Revoke::End> end = context_.members.end_of(log);
+    return log.track == kControlTrack && record != nullptr && record->state.held().contains(1) &&
+           (!end || end->last > 0);
+  };
+  // Changes of tables may have outlived the metadata log of their epoch. Send another one then.
+  if (!has_key(want.log) && want.log.node != self() && !tables_of_epoch(want.log).empty()) {
+    const auto [begin, end] = context_.table.of(want.log.node);
+    const auto other =
+        std::find_if(begin, end, [&](const auto& log) { return has_key(log.first); });
+    if (other != end) want.log = other->first;
+  }
+  // Only the entries up to the end that a revocation names can prove the first one.
+  if (const auto end = context_.members.end_of(want.log); end && end->last > 0)
+    want.wanted.insert({1, end->last});
+}
+
+// Returns the stored logs with changes of tables that have the node and epoch of `log`.
+std::vector<LogId> Replica::tables_of_epoch(const LogId& log) const {
+  std::vector<LogId> logs;
+  for (const Track track : {kTablesTrack, kManagementTrack}) {
+    const LogRecord* const record = context_.table.find({log.node, log.epoch, track});
+    if (record != nullptr && record->state.head() > 0) logs.push_back(record->state.id());
+  }
+  return logs;
+}
+
+Result<void> Replica::on_segments(const Moment& now, const Received& received,
+                                  const Segments& segments, Nonce instance, bool quiet) {
+  if (received.topic == TopicClass::authority)
+    return authority_relay_.on_segments(now, received.topic_node, segments);
+  if (options_.role == Role::agent && received.topic == TopicClass::inbox)
+    branch_repair_.on_segments(now, segments);
+  if (!keeps_others()) return {};
+  // Backlog waits in a queue of its own, so the sender's last will may have overtaken it.
+  PeerRecord* const sender = context_.peers.find(received.topic_node);
+  if (segments.lane == Lane::live || sender == nullptr || sender->up)
+    heard(now, received, instance);
+  // The broker may have dropped the Hello and the Vector with the agent's heads.
+  if (sender != nullptr && received.topic == TopicClass::live &&
+      now.mono >= sender->up_since + kAllLogsPushedAfter)
+    sender->live = true;
+  Segments fresh = segments;
+  if (options_.role == Role::gateway && received.topic != TopicClass::inbox &&
+      context_.peers.is_gateway(received.topic_node)) {
+    forwarder_.heard(received.topic_node, received.cell, fresh);
+    // A gateway takes another gateway's forwarded segments only from the topics that link gateways.
+    // On other topics, they are meant for subscribed agents.
+    if (received.cell != context_.peers.backbone()) return {};
+  }
+  if (options_.role == Role::agent) {
+    std::erase_if(fresh.segments, [&](const auto& bytes) {
+      const Result<SegmentHeader> header = parse_segment(*bytes);
+      return header.ok() && !takes(received, header->log);
+    });
+  }
+  receiver_.on_segments(now, received.topic_node, received.cell, fresh, received.prepared, quiet);
+  return {};
+}
+
+Result<void> Replica::on_continuation(const Moment& now, const Received& received,
+                                      const Continuation& continuation, Nonce instance) {
+  const NodeId& sender = received.topic_node;
+  if (!keeps_others()) return {};
+  DUNLIN_TRY(context_.members.check(sender));
+  heard(now, received, instance);
+  PeerRecord* const peer = context_.peers.find(sender);
+  if (peer != nullptr) peer->continued_at = now.mono;
+  if (auto segment = receiver_.complete(sender, continuation))
+    return on_segments(now, received, {.segments = {std::move(segment)}}, instance, true);
+  // The Vector makes the sender report its logs, and we then fetch what we lack. A mirror gets it
+  // from a gateway instead.
+  if (options_.role != Role::gateway) return {};
+  if (peer != nullptr) peer->live = false;
+  receiver_.send_vector(sender);
+  return {};
+}
+
+// ---- subscriptions ----
+
+Result<void> Replica::on_follow(const Moment& now, const Received& received, const Follow& follow) {
+  const NodeId& agent = received.topic_node;
+  DUNLIN_TRY(context_.members.check(agent));
+  if (options_.role != Role::gateway) return {};
+  const PeerRecord* const peer = context_.peers.find(agent);
+  const bool only_tables = std::ranges::all_of(follow.follows, is_for_tables);
+  if (peer == nullptr || !peer->up || !(only_tables || context_.peers.keeps_others(agent)))
+    return {Errc::untrusted, "node " + agent.to_string() + " sent a Follow, but is not a mirror"};
+  std::vector<Followed> allowed = follow.follows;  // every member may subscribe to the tables
+  if (!context_.members.may_keep_fleet(agent))
+    std::erase_if(allowed, [](const Followed& each) { return !is_for_tables(each); });
+  if (context_.peers.subscribe(now.mono, agent, received.cell, std::move(allowed)))
+    send_followed(agent, received.cell, follow.follows);
+  return {};
+}
+
+// Answers an agent's subscription request (Follow) by listing the stored logs that match it and
+// that the agent may read.
+void Replica::send_followed(const NodeId& agent, CellIndex cell,
+                            const std::vector<Followed>& follows) {
+  Digest::Leaf leaf{{}, true, {}};
+  const auto answer = [&] {
+    context_.send_in(cell, TopicClass::inbox, agent, Lane::live,
+                     {context_.nonce, ++context_.last_counter, Digest{{}, {}, {leaf}}});
+    leaf.logs.clear();
+  };
+  const bool tables = std::ranges::any_of(follows, is_for_tables);
+  for (const auto& [node, record] : context_.table.nodes) {
+    const std::string& name = context_.name_of(node);
+    if (!tables && !covers(follows, name, kControlTrack)) continue;
+    const auto [begin, end] = context_.table.of(node);
+    for (auto it = begin; it != end; ++it) {
+      const LogId& log = it->first;
+      const bool wanted = (tables && holds_tables(log.track)) || covers(follows, name, log.track);
+      if (it->second.state.head() == 0 || !wanted || !may_have(agent, log)) continue;
+      leaf.logs.push_back(anti_entropy_.log_of(log));
+      if (leaf.logs.size() == kFollowAnswerLogs) answer();
+    }
+  }
+  if (tables || !leaf.logs.empty()) answer();
+}
+
+// Sends a gateway a list of logs that this agent stores, so that the gateway can fetch them.
+void Replica::offer(const NodeId& gateway, const std::vector<LogId>& logs) {
+  Digest::Leaf leaf{{}, true, {}};
+  for (const LogId& log : logs) {
+    Digest::Log described = anti_entropy_.log_of(log);
+    if (described.item.head > 0) leaf.logs.push_back(std::move(described));
+  }
+  if (!leaf.logs.empty())
+    context_.send(TopicClass::inbox, gateway, Lane::live, Digest{{}, {}, {leaf}});
+}
+
+// ---- access to logs ----
+
+// Returns whether this node is configured to replicate the log.
+bool Replica::wants(const LogId& log) const {
+  const Interest& interest = options_.interest;
+  if (options_.role == Role::gateway || interest.scope == Interest::Scope::fleet) return true;
+  return (interest.keeps_cell() && !context_.peers.is_gateway(log.node)) ||
+         subscriber_.follows(log);
+}
+
+// Returns whether this agent accepts a received segment of `log`. It must filter, because it also
+// receives segments that gateways publish for other agents on the same topics.
+bool Replica::takes(const Received& received, const LogId& log) const {
+  if (received.cell == context_.peers.backbone() || subscriber_.follows(log)) return true;
+  // An agent with shared tables accepts every node's metadata log, because that log holds the key
+  // that verifies the node's table changes.
+  if (options_.interest.tables && log.track == kControlTrack) return true;
+  if (!options_.interest.keeps_cell()) return false;
+  if (received.topic_node == log.node) return true;  // the log's author sent it to us directly
+  // Accept segments that another replica sends directly to us, even if we have no request running.
+  // They may be a late answer to an earlier request.
+  return received.topic == TopicClass::inbox && context_.peers.keeps_others(received.topic_node);
+}
+
+// Returns whether `requester` may fetch `log` from this node. A gateway may fetch any log, and
+// every node may fetch its own. An agent that stores others' logs may fetch those of its group, or
+// all logs if its certificate allows that.
+bool Replica::may_have(const NodeId& requester, const LogId& log) const {
+  const Peers& peers = context_.peers;
+  if (log.node == self() && !uplink_.may_serve(log)) return false;
+  if (peers.is_gateway(requester) || log.node == requester) return true;
+  // Every node of the fleet may fetch table changes, except those that manage the fleet. It may
+  // also fetch their author's metadata log, which holds the key to verify them.
+  const bool manages = log.track == kManagementTrack;
+  if (options_.role == Role::gateway && is_kept_whole(log.track) && !tables_of_epoch(log).empty() &&
+      (!manages || context_.members.is_privileged(requester)))
+    return true;
+  if (!peers.keeps_others(requester)) return false;
+  if (context_.members.may_keep_fleet(requester)) return true;
+  // A mirror of one cell gets such changes only if the operator's agent made them in that cell.
+  if (manages &&
+      (options_.role == Role::agent ? log.node != self()
+                                    : log.node == self() || context_.members.is_gateway(log.node)))
+    return false;
+  if (options_.role == Role::agent && (log.node == self() || !options_.interest.beyond_cell()))
+    return true;
+  for (CellIndex cell = 0; cell < peers.cells(); ++cell) {
+    if (cell != peers.backbone() && peers.in_cell(log.node, cell) && peers.in_cell(requester, cell))
+      return true;
+  }
+  return false;
+}
+
+}  // namespace dunlin::replication

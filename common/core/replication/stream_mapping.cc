@@ -1,0 +1,272 @@
+#include "common/core/replication/stream_mapping.h"
+
+#include <algorithm>
+#include <array>
+
+#include "common/base/utf8.h"
+#include "common/core/codec/cbor.h"
+#include "common/core/codec/entry_codec.h"
+#include "common/core/log/limits.h"
+
+namespace dunlin::replication {
+
+namespace {
+
+// The maximum number of bytes for a row's array header and timestamp.
+constexpr std::size_t kRowOverhead = 12;
+
+std::size_t cell_bytes(const Cell& cell) {
+  switch (cell.kind) {
+    case Cell::Kind::text:
+      return cell.text_size + std::size_t{5};
+    case Cell::Kind::integer:
+      return cbor_size(cell.integer);
+    case Cell::Kind::real:
+      return 9;
+    case Cell::Kind::boolean:
+    case Cell::Kind::missing:
+      break;
+  }
+  return 1;
+}
+
+// The maximum number of bytes that a decimal number takes in an entry after it is scaled to its
+// field's number of decimal places. A number that overflows an int64 is stored as text.
+constexpr std::size_t kScaledBytesMax = 24;
+
+// Ranks field types. A field's type changes only to a higher rank when a value does not fit. Text
+// ranks lowest, because a field of any type may hold text.
+int rank(FieldType type) {
+  switch (type) {
+    case FieldType::text:
+    case FieldType::tag:
+      return 0;
+    case FieldType::boolean:
+      return 1;
+    case FieldType::int64:
+      return 2;
+    case FieldType::float64:
+      return 3;
+    case FieldType::decimal:
+      break;
+  }
+  return 4;
+}
+
+void widen(Field& field, FieldType type, int decimals) {
+  if (rank(type) > rank(field.type)) field.type = type;
+  if (decimals > field.decimals) field.decimals = static_cast<std::uint8_t>(decimals);
+}
+
+// Widens the type of `field` so that it can represent the value `cell`. `decimals` is the number of
+// decimal places in the schema with which the value arrived.
+void widen(Field& field, const Cell& cell, int decimals) {
+  switch (cell.kind) {
+    case Cell::Kind::missing:
+    case Cell::Kind::text:
+      return;
+    case Cell::Kind::integer:
+      decimals += cell.decimals;
+      return widen(field, decimals > 0 ? FieldType::decimal : FieldType::int64, decimals);
+    case Cell::Kind::real:
+      return widen(field, FieldType::float64, 0);
+    case Cell::Kind::boolean:
+      return widen(field, FieldType::boolean, 0);
+  }
+}
+
+// Returns mantissa / 10^decimals as text.
+std::string decimal_text(std::int64_t mantissa, int decimals) {
+  std::string digits = std::to_string(mantissa);
+  const std::size_t sign = mantissa < 0 ? 1 : 0;
+  const auto places = static_cast<std::size_t>(decimals);
+  if (digits.size() - sign <= places) digits.insert(sign, places + 1 + sign - digits.size(), '0');
+  if (places > 0) digits.insert(digits.size() - places, 1, '.');
+  return digits;
+}
+
+// Appends a decimal number to `out`, with its mantissa scaled by 10^shift. If that overflows an
+// int64, appends the number as text, with `decimals` digits after the point.
+void add_scaled(Rows& out, std::int64_t mantissa, int shift, int decimals) {
+  std::int64_t scaled = mantissa;
+  bool fits = true;
+  for (int i = 0; i < shift && fits; ++i) {
+    fits = !__builtin_mul_overflow(scaled, std::int64_t{10}, &scaled);
+  }
+  fits ? out.add_integer(scaled) : out.add_text(decimal_text(mantissa, decimals));
+}
+
+bool has_own_decimals(const Rows& rows, std::size_t row) {
+  for (std::size_t f = 0; f < rows.fields(); ++f) {
+    if (rows.cell(row, f).decimals != 0) return true;
+  }
+  return false;
+}
+
+Result<void> check_schema(const StreamSchema& incoming) {
+  if (incoming.fields.empty())
+    return {Errc::invalid_argument, "stream " + incoming.name + " has no fields"};
+  for (std::size_t i = 0; i < incoming.fields.size(); ++i) {
+    for (std::size_t j = 0; j < i; ++j) {
+      if (incoming.fields[i].name == incoming.fields[j].name) {
+        return {Errc::invalid_argument,
+                "stream " + incoming.name + " has two fields " + incoming.fields[i].name};
+      }
+    }
+  }
+  return {};
+}
+
+Result<void> check_limits(const StreamSchema& next) {
+  const bool named = !next.name.empty() && next.name.size() <= kNameBytesMax;
+  const bool sane = std::all_of(next.fields.begin(), next.fields.end(), [](const Field& f) {
+    return !f.name.empty() && f.name.size() <= kNameBytesMax && f.unit.size() <= kNameBytesMax &&
+           f.decimals <= 18;
+  });
+  if (!named || !sane || next.fields.size() > kFieldsMax) {
+    return {Errc::invalid_argument, "stream " + next.name +
+                                        ": names have 1 to 128 bytes, and there are at most 256 "
+                                        "fields of at most 18 decimals"};
+  }
+  return {};
+}
+
+}  // namespace
+
+Result<StreamMapping> map_stream(const StreamSchema& incoming, const Rows& rows,
+                                 const Define& latest, std::uint64_t next_id) {
+  DUNLIN_TRY(check_schema(incoming));
+  if (rows.fields() != incoming.fields.size()) {
+    return {Errc::invalid_argument,
+            "rows of stream " + incoming.name + " have " + std::to_string(rows.fields()) +
+                " cells, but its schema has " + std::to_string(incoming.fields.size())};
+  }
+  const bool known = latest.id != 0;
+  StreamMapping mapping{.incoming = incoming, .latest = latest, .positions = {}, .shifts = {}};
+  StreamSchema& next = mapping.latest.schema;
+  next.name = incoming.name;
+  for (std::size_t i = 0; i < incoming.fields.size(); ++i) {
+    const Field& field = incoming.fields[i];
+    if (field.type == FieldType::text && field.decimals > 0)
+      return {Errc::invalid_argument, "the text field " + field.name + " cannot have decimals"};
+    auto same = std::find_if(next.fields.begin(), next.fields.end(),
+                             [&](const Field& f) { return f.name == field.name; });
+    mapping.positions.push_back(static_cast<std::size_t>(same - next.fields.begin()));
+    if (same == next.fields.end()) same = next.fields.insert(same, field);
+    if (field.type == FieldType::tag) {
+      *same = {field.name, FieldType::tag, "", 0};
+      continue;
+    }
+    if (same->type == FieldType::tag) *same = field;
+    if (same->unit.empty()) same->unit = field.unit;
+    widen(*same, field.type, field.decimals);
+    for (std::size_t row = 0; row < rows.size(); ++row) {
+      widen(*same, rows.cell(row, i), field.decimals);
+    }
+  }
+  DUNLIN_TRY(check_limits(next));
+  mapping.defines = !known || next != latest.schema;
+  if (mapping.defines) {
+    mapping.latest.id = next_id;
+    mapping.latest.version = known ? latest.version + 1 : 1;
+    Bytes canonical;
+    CborWriter writer(canonical);
+    encode_op(writer, mapping.latest);
+    if (canonical.size() > kEntryOpsBytesMax) {
+      return {Errc::too_large, "the schema of stream " + incoming.name + " does not fit an entry"};
+    }
+  }
+  mapping.identity = incoming.fields.size() == next.fields.size();
+  for (std::size_t i = 0; i < incoming.fields.size(); ++i) {
+    const int shift = next.fields[mapping.positions[i]].decimals - incoming.fields[i].decimals;
+    mapping.shifts.push_back(shift);
+    mapping.identity = mapping.identity && mapping.positions[i] == i && shift == 0;
+  }
+  return mapping;
+}
+
+void reuse_definition(StreamMapping& mapping, const std::vector<Define>& earlier) {
+  Define& next = mapping.latest;
+  for (const Define& define : earlier) {
+    if (define.schema.name != next.schema.name) continue;
+    next.version = std::max(next.version, define.version + 1);
+    if (define.schema != next.schema) continue;
+    next = define;
+    mapping.defines = false;
+    return;
+  }
+}
+
+bool holds(const StreamMapping& mapping, const Rows& rows) {
+  const std::vector<Field>& incoming = mapping.incoming.fields;
+  if (rows.fields() != incoming.size()) return false;
+  for (std::size_t f = 0; f < incoming.size(); ++f) {
+    const Field& field = mapping.latest.schema.fields[mapping.positions[f]];
+    if (field.type == FieldType::tag) continue;
+    const int reals = rank(FieldType::float64), numbers = rank(FieldType::int64);
+    const int known = rank(field.type);
+    for (std::size_t row = 0; row < rows.size(); ++row) {
+      const Cell& cell = rows.cell(row, f);
+      const bool fits = cell.kind == Cell::Kind::integer
+                            ? known >= numbers && cell.decimals <= mapping.shifts[f]
+                        : cell.kind == Cell::Kind::real    ? known >= reals
+                        : cell.kind == Cell::Kind::boolean ? known > 0
+                                                           : true;
+      if (!fits) return false;
+    }
+  }
+  return true;
+}
+
+Result<std::vector<std::size_t>> row_sizes(const StreamMapping& mapping, const Rows& rows) {
+  const StreamSchema& schema = mapping.incoming;
+  // Fields that these rows do not have are stored as missing: one byte each.
+  const std::size_t absent = mapping.latest.schema.fields.size() - rows.fields();
+  std::vector<std::size_t> sizes(rows.size(), kRowOverhead + absent);
+  for (std::size_t row = 0; row < rows.size(); ++row) {
+    for (std::size_t f = 0; f < rows.fields(); ++f) {
+      const Cell& cell = rows.cell(row, f);
+      if (cell.kind == Cell::Kind::text && !is_utf8(rows.text(cell))) {
+        return {Errc::invalid_argument, "field " + schema.fields[f].name + " of stream " +
+                                            schema.name + " has text that is not UTF-8"};
+      }
+      if (schema.fields[f].type == FieldType::tag && cell.kind != Cell::Kind::text &&
+          cell.kind != Cell::Kind::missing) {
+        return {Errc::invalid_argument,
+                "tag " + schema.fields[f].name + " of stream " + schema.name + " is not text"};
+      }
+      const bool scaled = cell.kind == Cell::Kind::integer && mapping.shifts[f] != cell.decimals;
+      sizes[row] += scaled ? kScaledBytesMax : cell_bytes(cell);
+    }
+    if (sizes[row] > kEntryOpsBytesMax)
+      return {Errc::too_large, "a reading of stream " + schema.name + " does not fit an entry"};
+  }
+  return sizes;
+}
+
+void add_row(const StreamMapping& mapping, const Rows& rows, std::size_t row, Samples& samples) {
+  Rows& out = samples.rows;
+  if (out.empty()) samples.base = rows.time(row);
+  if (mapping.identity && !has_own_decimals(rows, row)) return out.add_row(rows, row);
+  const std::size_t fields = mapping.latest.schema.fields.size();
+  std::array<std::size_t, kFieldsMax> source;
+  std::fill_n(source.begin(), fields, rows.fields());
+  for (std::size_t i = 0; i < rows.fields(); ++i) source[mapping.positions[i]] = i;
+  out.begin_row(rows.time(row));
+  for (std::size_t f = 0; f < fields; ++f) {
+    const std::size_t from = source[f];
+    if (from == rows.fields()) {
+      out.add_missing();
+      continue;
+    }
+    const Cell& cell = rows.cell(row, from);
+    if (cell.kind == Cell::Kind::integer) {
+      add_scaled(out, cell.integer, mapping.shifts[from] - cell.decimals,
+                 mapping.incoming.fields[from].decimals + cell.decimals);
+    } else {
+      out.add_cell(rows, cell);
+    }
+  }
+}
+
+}  // namespace dunlin::replication

@@ -1,0 +1,345 @@
+#include "common/fleet/fleet_tables.h"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "common/base/config/nearest.h"
+#include "common/base/data_files.h"
+#include "common/rules/condition.h"
+#include "common/storage/sqlite.h"
+
+namespace dunlin::manage {
+
+namespace {
+
+// A table's definition never changes, so the column `stopped` of fleet_rollouts also records a
+// pause. Its first word is then "paused" or "resumed". Any other text means that the rollout has
+// stopped. These are SQL expressions.
+constexpr char kIsPaused[] = "(stopped || ' ' GLOB 'paused *')";
+constexpr char kHasStopped[] =
+    "(ifnull(stopped, '') <> '' AND stopped || ' ' NOT GLOB 'paused *'"
+    " AND stopped || ' ' NOT GLOB 'resumed *')";
+
+// One row of a query. Users may write these tables with SQL, so any cell may be NULL or absurd.
+struct PlanRow {
+  storage::Statement& select;
+  std::string text(int column) const { return std::string(select.text(column)); }
+  bool is_null(int column) const {
+    return sqlite3_column_type(select.raw(), column) == SQLITE_NULL;
+  }
+  UtcMicros time(int column) const {
+    return std::clamp<UtcMicros>(select.integer(column), 0, kLatestUtc);
+  }
+  double percent(int column) const {
+    return std::clamp(sqlite3_column_double(select.raw(), column), 0.0, 100.0);
+  }
+};
+
+Result<void> for_each_row(storage::Connection& db, const std::string& sql,
+                          const std::function<void(const PlanRow&)>& take) {
+  DUNLIN_ASSIGN(storage::Statement select, db.prepare(sql));
+  DUNLIN_FOR_EACH_ROW(select) {
+    take({select});
+  }
+  return {};
+}
+
+std::string text_in(const SqlValue& cell) {
+  const auto* const text = std::get_if<std::string>(&cell);
+  return text != nullptr ? *text : "";
+}
+
+Result<std::optional<Plan::ScopedRule>> find_rule(SharedTables& tables, const std::string& name) {
+  DUNLIN_ASSIGN(
+      const SqlResult found,
+      tables.query("SELECT condition, switch, scope, notify FROM fleet_rules WHERE name = ?",
+                   {name}));
+  std::optional<Plan::ScopedRule> rule;
+  for (const SqlValues& row : found.rows)
+    rule = Plan::ScopedRule{
+        {name, text_in(row[0]), text_in(row[1])}, text_in(row[2]), text_in(row[3])};
+  return rule;
+}
+
+Result<Plan::ScopedRule> existing_rule(SharedTables& tables, const std::string& name) {
+  DUNLIN_ASSIGN(const auto rule, find_rule(tables, name));
+  if (rule) return *rule;
+  DUNLIN_ASSIGN(const SqlResult rules, tables.query("SELECT name FROM fleet_rules"));
+  std::vector<std::string> names;
+  for (const SqlValues& row : rules.rows) names.push_back(text_in(row[0]));
+  return {Errc::not_found, "no rule is called " + name + config::did_you_mean(name, names)};
+}
+
+}  // namespace
+
+Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before) {
+  const Error building{Errc::backpressure, "the gateway is still building its tables"};
+  if (!storage::database_exists(tables_file_in(data_dir))) return building;
+  DUNLIN_ASSIGN(auto db, storage::Connection::open(tables_file_in(data_dir), SQLITE_OPEN_READONLY));
+  DUNLIN_TRY(db.execute("BEGIN"));
+  const Result<std::int64_t> unfinished = db.query_integer(
+      "SELECT count(*) FROM dunlin_building, (SELECT count(rollback_after) FROM fleet_rollouts)");
+  if (!unfinished.ok() || *unfinished > 0) return building;
+  Plan plan;
+  DUNLIN_TRY(for_each_row(
+      db, "SELECT scope, key, value, time FROM fleet_settings", [&](const PlanRow& row) {
+        const auto value = row.is_null(2) ? std::nullopt : std::optional(row.text(2));
+        plan.settings.insert({row.text(0), {row.text(1), value, row.time(3)}});
+      }));
+  DUNLIN_TRY(for_each_row(
+      db, "SELECT name, condition, switch, scope, notify, time FROM fleet_rules",
+      [&](const PlanRow& row) {
+        plan.rules.push_back(
+            {{row.text(0), row.text(1), row.text(2)}, row.text(3), row.text(4), row.time(5)});
+        const Result<Condition> condition = Condition::parse(row.text(1));
+        plan.rules.back().has_limits = condition.ok() && condition->has_limits();
+      }));
+  DUNLIN_TRY(for_each_row(
+      db,
+      "SELECT scope, id, name, argument, requested_by, expires FROM fleet_commands WHERE expires "
+      ">= " +
+          std::to_string(expired_before),
+      [&](const PlanRow& row) {
+        plan.commands.insert(
+            {row.text(0), {row.text(1), row.text(2), row.text(3), row.text(4), row.time(5)}});
+      }));
+  DUNLIN_TRY(for_each_row(
+      db,
+      "SELECT id, manifest, healthy_for, rollback_after, scope, class, version, first_percent,"
+      " failures_percent, iif(" +
+          std::string(kHasStopped) + ", stopped, ''), requested_by, time, iif(" + kIsPaused +
+          ", stopped, '') FROM fleet_rollouts ORDER BY time DESC, id DESC",
+      [&](const PlanRow& row) {
+        plan.rollouts.push_back(
+            {{row.text(0), row.text(1), Duration(row.time(2)), Duration(row.time(3))},
+             row.text(4),
+             row.text(5),
+             row.text(6),
+             row.percent(7),
+             row.percent(8),
+             row.text(9),
+             row.text(10),
+             row.time(11),
+             row.text(12)});
+      }));
+  return plan;
+}
+
+Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir) {
+  DUNLIN_ASSIGN(auto db, storage::Connection::open(tables_file_in(data_dir), SQLITE_OPEN_READONLY));
+  NotifiedAlerts notified;
+  DUNLIN_TRY(for_each_row(
+      db,
+      "SELECT channel, rule, node, state, condition, evaluator, episode, count, began, ended, "
+      "value,"
+      " time FROM fleet_alerts",
+      [&](const PlanRow& row) {
+        const std::string node = row.text(2);
+        const std::size_t tags = std::min(node.find('{'), node.size());
+        notified[{row.text(0), row.text(1), node.substr(0, tags), node.substr(tags)}] = {
+            row.text(3),  row.text(4),
+            row.text(5),  {row.select.integer(6), row.time(7), row.time(8), row.time(9)},
+            row.text(10), row.time(11)};
+      }));
+  return notified;
+}
+
+Result<std::vector<Silence>> read_silences(const std::string& data_dir) {
+  DUNLIN_ASSIGN(auto db, storage::Connection::open(tables_file_in(data_dir), SQLITE_OPEN_READONLY));
+  std::vector<Silence> silences;
+  DUNLIN_TRY(for_each_row(
+      db,
+      "SELECT kind, rule, device, tags, expires, reason, requested_by, time FROM fleet_silences"
+      " WHERE kind = 'silence' OR (kind = 'acknowledgement' AND expires IS NULL) ORDER BY time",
+      [&](const PlanRow& row) {
+        Tags tags = tags_of_series(row.text(3));
+        // Damaged tags must not silence all series.
+        if (tags.empty() && !row.text(3).empty()) return;
+        silences.push_back({row.text(0) != "silence", row.text(1), row.text(2), std::move(tags),
+                            row.time(4), row.text(5), row.text(6), row.time(7)});
+      }));
+  return silences;
+}
+
+Result<void> record_alert(SharedTables& tables, const AlertKey& key, const Alert& alert,
+                          const std::string& gateway) {
+  const Episode& episode = alert.episode;
+  DUNLIN_TRY(tables.write(
+      "REPLACE INTO fleet_alerts(channel, rule, node, state, condition, evaluator, episode, count,"
+      " began, ended, value, gateway, time) VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+      {key.channel, key.rule, key.node + key.series, alert.state, alert.condition, alert.evaluator,
+       episode.id, episode.count, episode.began, episode.ended, alert.value, gateway,
+       alert.recorded}));
+  return {};
+}
+
+Result<void> forget_alert(SharedTables& tables, const AlertKey& key) {
+  DUNLIN_TRY(tables.write("DELETE FROM fleet_alerts WHERE channel = ? AND rule = ? AND node = ?",
+                          {key.channel, key.rule, key.node + key.series}));
+  return {};
+}
+
+Result<bool> halt_rollout(SharedTables& tables, const std::string& id, const std::string& reason) {
+  DUNLIN_ASSIGN(const SharedTables::Written written,
+                tables.write("UPDATE fleet_rollouts SET stopped = ?2 WHERE id = ?1 AND NOT " +
+                                 std::string(kHasStopped),
+                             {id, reason}));
+  return written.rows > 0;
+}
+
+Result<SqlResult> list_commands(SharedTables& tables, const std::string& id) {
+  DUNLIN_ASSIGN(
+      SqlResult commands,
+      tables.query("SELECT id, time, trim(name || ' ' || ifnull(argument, '')) AS command,"
+                   " iif(count(*) > 1 OR scope GLOB 'device:*', count(*) || ' named',"
+                   " scope) AS devices, requested_by FROM fleet_commands"
+                   " WHERE ?1 IN (id, '') GROUP BY id ORDER BY id DESC LIMIT 51",
+                   {id}));
+  commands.truncated = commands.rows.size() > 50;
+  if (commands.truncated) commands.rows.pop_back();
+  return commands;
+}
+
+Result<SqlResult> list_outputs(SharedTables& tables, const std::string& id) {
+  return tables.query(
+      "SELECT name AS device, data AS output FROM (SELECT name, data, max(length(data))"
+      " FROM \"stream_@reports\" WHERE kind = 'command' AND subject = ?1 AND state <> 'running'"
+      " GROUP BY node) ORDER BY name",
+      {id});
+}
+
+Result<void> PlanWriter::set(const std::vector<std::string>& scopes,
+                             const Changes& settings) const {
+  nlohmann::json values = nlohmann::json::object();
+  for (const auto& [key, value] : settings)
+    values[key] = value ? nlohmann::json(*value) : nlohmann::json();
+  // The time grows even if this machine's clock is behind, so that devices try the settings again.
+  DUNLIN_TRY(tables.write_as(user,
+                             "REPLACE INTO fleet_settings(scope, key, value, time)"
+                             " SELECT scope.value, setting.key, setting.value,"
+                             " max(?3, (SELECT ifnull(max(time), 0) + 1 FROM fleet_settings))"
+                             " FROM json_each(?1) scope, json_each(?2) setting",
+                             {nlohmann::json(scopes).dump(), values.dump(), now}));
+  return {};
+}
+
+Result<std::optional<Plan::ScopedRule>> PlanWriter::put_rule(const Plan::ScopedRule& rule) const {
+  DUNLIN_ASSIGN(const auto before, find_rule(tables, rule.rule.name));
+  DUNLIN_TRY(tables.write_as(
+      user,
+      "REPLACE INTO fleet_rules(name, condition, scope, notify, switch, time)"
+      " VALUES(?, ?, ?, ?, ?, ?)",
+      {rule.rule.name, rule.rule.condition, rule.scope, rule.notify, rule.rule.output, now}));
+  return before;
+}
+
+Result<Plan::ScopedRule> PlanWriter::remove_rule(const std::string& name) const {
+  DUNLIN_ASSIGN(const Plan::ScopedRule before, existing_rule(tables, name));
+  DUNLIN_TRY(tables.write_as(user, "DELETE FROM fleet_rules WHERE name = ?", {name}));
+  return before;
+}
+
+Result<void> PlanWriter::put_silence(const Silence& silence) const {
+  if (silence.rule != Silence::kAllRules) DUNLIN_TRY(existing_rule(tables, silence.rule));
+  DUNLIN_TRY(
+      tables.write_as(user,
+                      "REPLACE INTO fleet_silences(rule, device, tags, kind, expires, reason, time)"
+                      " VALUES(?, ?, ?, ?, nullif(?, 0), ?, ?)",
+                      {silence.rule, silence.device, series_key(silence.tags),
+                       std::string(silence.acknowledges ? "acknowledgement" : "silence"),
+                       silence.until, silence.reason, now}));
+  return {};
+}
+
+Result<std::size_t> PlanWriter::end_silences(const Silence& selection) const {
+  DUNLIN_ASSIGN(
+      const SharedTables::Written written,
+      tables.write_as(user,
+                      "UPDATE fleet_silences SET expires = ?4 WHERE rule = ?1"
+                      " AND (?2 || ?3 = '' OR (device = ?2 AND tags = ?3))"
+                      " AND ifnull(expires > ?4, kind = 'acknowledgement')",
+                      {selection.rule, selection.device, series_key(selection.tags), now}));
+  if (written.rows > 0) return written.rows;
+  return {Errc::not_found,
+          "there is no such silence or acknowledgement; `dunlin rule list` shows all"};
+}
+
+Result<void> PlanWriter::add_command(const std::vector<std::string>& scopes,
+                                     const Command& command) const {
+  DUNLIN_TRY(tables.write_as(user,
+                             "INSERT INTO fleet_commands(id, scope, name, argument, expires, time)"
+                             " SELECT DISTINCT ?1, value, ?3, ?4, ?5, ?6 FROM json_each(?2)",
+                             {command.id, nlohmann::json(scopes).dump(), command.name,
+                              command.argument, command.expires, now}));
+  return {};
+}
+
+Result<void> PlanWriter::add_rollout(const Plan::Rollout& rollout, bool dry_run) const {
+  const std::string sql =
+      "INSERT INTO fleet_rollouts(id, scope, class, version, manifest, first_percent,"
+      " failures_percent, healthy_for, rollback_after, time) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)";
+  const Update& update = rollout.update;
+  const SqlValues values{update.rollout,
+                         rollout.scope,
+                         rollout.device_class,
+                         rollout.version,
+                         update.manifest,
+                         rollout.first_percent,
+                         rollout.failures_percent,
+                         std::int64_t{update.healthy_for.count()},
+                         std::int64_t{update.rollback_after.count()},
+                         now};
+  if (dry_run) DUNLIN_TRY(tables.dry_run_as(user, sql, values));
+  if (!dry_run) DUNLIN_TRY(tables.write_as(user, sql, values));
+  return {};
+}
+
+Result<void> PlanWriter::stop_rollout(const std::string& id) const {
+  DUNLIN_ASSIGN(
+      const SharedTables::Written written,
+      tables.write_as(
+          user, "UPDATE fleet_rollouts SET stopped = 'stopped' WHERE id = ? RETURNING id", {id}));
+  if (written.returned.rows.empty()) return {Errc::not_found, "no rollout has the id " + id};
+  return {};
+}
+
+Result<void> PlanWriter::pause_rollout(const std::string& id, bool paused) const {
+  const std::string applies = paused ? "NOT " + std::string(kHasStopped) : kIsPaused;
+  DUNLIN_TRY(tables.write_as(user,
+                             "UPDATE fleet_rollouts SET stopped = ?2 WHERE id = ?1 AND " + applies,
+                             {id, std::string(paused ? "paused" : "resumed")}));
+  DUNLIN_ASSIGN(const SqlResult found,
+                tables.query("SELECT iif(" + std::string(kHasStopped) +
+                                 ", stopped, '') FROM fleet_rollouts WHERE id = ?",
+                             {id}));
+  if (found.rows.empty()) return {Errc::not_found, "no rollout has the id " + id};
+  const std::string reason = text_in(found.rows[0][0]);
+  if (reason.empty()) return {};
+  return {Errc::invalid_argument, "the rollout has stopped for good (" + reason +
+                                      "); start a new one with `dunlin update`"};
+}
+
+Result<void> PlanWriter::replace_board(const NodeId& old_node, const NodeId& new_node,
+                                       const std::string& name) const {
+  // The time grows even if this machine's clock is behind, because the newest row counts.
+  DUNLIN_TRY(tables.write_as(
+      user,
+      "REPLACE INTO fleet_replacements(old_node, new_node, name, time)"
+      " SELECT ?1, ?2, ?3, max(?4, ifnull(max(time), 0) + 1) FROM fleet_replacements",
+      {old_node.to_string(), new_node.to_string(), name, now}));
+  return {};
+}
+
+Result<std::string> PlanWriter::undo_replacement(const NodeId& board) const {
+  DUNLIN_ASSIGN(
+      const SharedTables::Written written,
+      tables.write_as(
+          user,
+          "DELETE FROM fleet_replacements WHERE old_node = (SELECT old_node FROM fleet_replacements"
+          " WHERE ? IN (old_node, new_node) ORDER BY time DESC LIMIT 1) RETURNING old_node",
+          {board.to_string()}));
+  if (!written.returned.rows.empty()) return text_in(written.returned.rows[0][0]);
+  return {Errc::not_found, "the board " + board.to_string() + " has no replacement to undo"};
+}
+
+}  // namespace dunlin::manage

@@ -1,0 +1,77 @@
+#pragma once
+
+#include <optional>
+
+#include "common/fleet/plan.h"
+#include "common/rules/alert_state.h"
+#include "common/rules/silence.h"
+#include "dunlin/tables.h"
+
+// Reads and writes the tables of fleet_schema.h. No other code has SQL for them, except that
+// queries read fleet_replacements (query::Replacements).
+
+namespace dunlin::manage {
+
+// Reads the fleet's plan from tables.db in one transaction. Leaves out commands that expired before
+// `expired_before`. Returns `backpressure` while the file is still being built from the logs.
+Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before);
+
+struct AlertKey {
+  std::string channel, rule, node;
+  std::string series =
+      {};  // see series_key(); in the table, it follows the id in the column `node`
+  auto operator<=>(const AlertKey&) const = default;
+};
+using NotifiedAlerts = std::map<AlertKey, Alert>;
+// Reads the table fleet_alerts. Call it only after read_plan() has succeeded.
+Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir);
+// Reads the table fleet_silences, including the silences that have expired.
+Result<std::vector<Silence>> read_silences(const std::string& data_dir);
+
+// Records that `gateway` has delivered an alert.
+Result<void> record_alert(SharedTables& tables, const AlertKey& key, const Alert& alert,
+                          const std::string& gateway);
+// Deletes the row about a series that has ended.
+Result<void> forget_alert(SharedTables& tables, const AlertKey& key);
+// Stops a rollout for a reason, unless it has stopped before. Returns whether it has done so.
+Result<bool> halt_rollout(SharedTables& tables, const std::string& id, const std::string& reason);
+
+// Lists the newest 50 commands, or the one with `id` unless that is empty.
+Result<SqlResult> list_commands(SharedTables& tables, const std::string& id);
+// Lists what a command wrote on each device where it has ended.
+Result<SqlResult> list_outputs(SharedTables& tables, const std::string& id);
+
+// Changes the plan for a user. Each function is one transaction, and has the errors of
+// SharedTables::write(). The caller has checked the arguments.
+struct PlanWriter {
+  SharedTables& tables;
+  std::string user;  // the tables record this name in `requested_by`
+  UtcMicros now = 0;
+
+  // Sets each key in each scope. A key without a value is removed.
+  using Changes = std::map<std::string, std::optional<std::string>>;
+  Result<void> set(const std::vector<std::string>& scopes, const Changes& settings) const;
+  // Returns the rule that had this name before, if any.
+  Result<std::optional<Plan::ScopedRule>> put_rule(const Plan::ScopedRule& rule) const;
+  // Returns the removed rule, or `not_found`.
+  Result<Plan::ScopedRule> remove_rule(const std::string& name) const;
+  // Replaces the silence or acknowledgement with the same rule, device and tags. Returns
+  // `not_found` for an unknown rule.
+  Result<void> put_silence(const Silence& silence) const;
+  // Ends the silences of a rule, and takes back its acknowledgements. Ends only those with the
+  // same device and tags if `selection` has any. Returns how many there were, or `not_found`.
+  Result<std::size_t> end_silences(const Silence& selection) const;
+  Result<void> add_command(const std::vector<std::string>& scopes, const Command& command) const;
+  // With `dry_run`, only checks that this node may write the row.
+  Result<void> add_rollout(const Plan::Rollout& rollout, bool dry_run) const;
+  Result<void> stop_rollout(const std::string& id) const;
+  // Pauses or resumes a rollout. Returns `not_found`, or `invalid_argument` if it has stopped.
+  Result<void> pause_rollout(const std::string& id, bool paused) const;
+  Result<void> replace_board(const NodeId& old_node, const NodeId& new_node,
+                             const std::string& name) const;
+  // Takes back the newest replacement in which a board took part. Returns the id of the board that
+  // was replaced, or `not_found`.
+  Result<std::string> undo_replacement(const NodeId& board) const;
+};
+
+}  // namespace dunlin::manage

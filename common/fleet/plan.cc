@@ -1,0 +1,196 @@
+#include "common/fleet/plan.h"
+
+#include <algorithm>
+
+namespace dunlin::manage {
+
+namespace {
+
+constexpr std::size_t kReportsMax = 256;
+// A device gets at most this many commands at a time. The others follow when these have ended.
+constexpr std::size_t kCommandsMax = 32;
+constexpr std::size_t kAlertBytesMax = 8 << 20;
+
+using KnownAlert = decltype(Device::alerts)::value_type;
+
+// Returns whether a report is older than the known one, unless only the known one is dated over a
+// day ahead. That date came from a wrong clock, and must not hide later reports for ever.
+bool is_outdated(UtcMicros logged, UtcMicros known, const Moment& now) {
+  const UtcMicros plausible = now.utc + kUtcDay;
+  return logged < known && (known <= plausible || logged > plausible);
+}
+
+std::size_t alert_cost(const KnownAlert& alert) {
+  const AlertState& state = alert.second.alert_state;
+  return sizeof alert + alert.first.first.size() + alert.first.second.size() + state.state.size() +
+         state.condition.size() + state.value.size() + state.problem.size();
+}
+
+template <typename Chosen>
+void forget_alerts(Device& device, Chosen chosen) {
+  std::erase_if(device.alerts, [&](const KnownAlert& alert) {
+    if (!chosen(alert)) return false;
+    device.alert_bytes -= alert_cost(alert);
+    device.alerts_refused = false;
+    return true;
+  });
+}
+
+// Forgets the older half of the series that do not fire.
+void forget_ended_alerts(Device& device) {
+  std::vector<UtcMicros> ended;
+  for (const auto& [key, alert] : device.alerts) {
+    if (alert.alert_state.state != "firing") ended.push_back(alert.logged);
+  }
+  if (ended.empty()) return;
+  std::ranges::sort(ended);
+  forget_alerts(device, [&](const KnownAlert& alert) {
+    return alert.second.alert_state.state != "firing" &&
+           alert.second.logged <= ended[ended.size() / 2];
+  });
+}
+
+void hear_alert(Device& device, const Report& report, UtcMicros logged, const Moment& now) {
+  const auto series = series_state_from(report);
+  if (!series) return;
+  const KnownAlert alert{{report.subject, series->first}, {series->second, logged}};
+  const auto known = device.alerts.find(alert.first);
+  const bool is_new = known == device.alerts.end();
+  if (!is_new) {
+    if (is_outdated(logged, known->second.logged, now)) return;
+    device.alert_bytes -= alert_cost(*known);
+    device.alerts.erase(known);
+    if (alert.second.alert_state.state != "firing") device.alerts_refused = false;
+  }
+  const auto fits = [&] { return device.alert_bytes + alert_cost(alert) <= kAlertBytesMax; };
+  if (!fits() && !device.alerts_refused) forget_ended_alerts(device);
+  if (!fits()) {
+    device.alerts_refused = true;
+    return;
+  }
+  device.alert_bytes += alert_cost(alert);
+  device.alerts.insert(alert);
+}
+
+// Calls `visit(scope, row)` for the rows of all scopes of a device, from the widest scope on.
+template <typename Row, typename Visit>
+void for_rows_of(const std::multimap<std::string, Row>& rows, const Device& device, Visit visit) {
+  for (const std::string& scope : device.scopes()) {
+    for (auto [at, end] = rows.equal_range(scope); at != end; ++at) visit(scope, at->second);
+  }
+}
+
+}  // namespace
+
+const Device::Heard* Device::heard(const std::string& kind, const std::string& subject) const {
+  const auto found = reports.find({kind, subject});
+  return found == reports.end() ? nullptr : &found->second;
+}
+
+void Device::hear(Report report, std::uint64_t order, const Moment& now) {
+  // `order` is a hybrid logical clock: milliseconds above a 16-bit counter. Adding the counter as
+  // microseconds keeps the order of reports from the same millisecond.
+  const auto logged = static_cast<UtcMicros>((order >> 16) * 1000 + (order & 0xffff));
+  if (report.kind == "alert") return hear_alert(*this, report, logged, now);
+  Heard& known = reports[{report.kind, report.subject}];
+  if (is_outdated(logged, known.logged, now)) return;
+  // Before the first episode of the readings without tags, the id says when the rule began anew.
+  const bool anew = report.kind == "rule" && alert_state_from(report).episode.count == 0;
+  const std::int64_t first_episode = anew ? report.number : known.first_episode;
+  if (first_episode != known.first_episode) {
+    forget_alerts(*this, [&](const KnownAlert& alert) {
+      return alert.first.first == report.subject && alert.second.logged < logged &&
+             (report.state == "removed" || alert.second.alert_state.episode.id < first_episode);
+    });
+  }
+  if (report.kind == "command") report.data.clear();
+  const Instant at = known.report.state == report.state && known.report.number == report.number
+                         ? known.at
+                         : now.mono;
+  known = {std::move(report), logged, at, first_episode};
+  if (reports.size() <= kReportsMax) return;
+  reports.erase(std::ranges::min_element(reports, {}, [](const auto& each) {
+    return std::pair(each.first.first != "command", each.second.logged);
+  }));
+}
+
+SeriesStates Device::series_states(const Rule& rule) const {
+  SeriesStates states;
+  const Heard* const whole = heard("rule", rule.name);
+  if (whole == nullptr) return states;
+  for (auto each = alerts.lower_bound({rule.name, ""});
+       each != alerts.end() && each->first.first == rule.name; ++each) {
+    const AlertState& state = each->second.alert_state;
+    if (state.condition == rule.condition && state.episode.id >= whole->first_episode)
+      states.emplace_hint(states.end(), each->first.second, state);
+  }
+  return states;
+}
+
+std::vector<std::string> Device::scopes() const {
+  if (replaced) return {};
+  std::vector<std::string> all{"fleet"};
+  if (!device_class.empty()) all.push_back("class:" + device_class);
+  if (!cell.empty()) all.push_back("cell:" + cell);
+  all.push_back("device:" + name);
+  all.insert(all.end(), inherited.begin(), inherited.end());
+  all.push_back("device:" + node.to_string());
+  return all;
+}
+
+bool Device::is_in(const std::string& scope) const {
+  return std::ranges::count(scopes(), scope) > 0;
+}
+
+std::string Plan::ScopedRule::obstacle() const {
+  if (has_limits) return "only gateways take limits from tables";
+  if (renamed) return "a correction renames what the condition names, and devices do not know it";
+  return "";
+}
+
+bool Plan::empty() const {
+  return settings.empty() && rules.empty() && commands.empty() && rollouts.empty();
+}
+
+const Plan::Rollout* Plan::rollout_for(const Device& device) const {
+  const auto found = std::ranges::find_if(rollouts, [&](const Rollout& rollout) {
+    return rollout.device_class == device.device_class && device.is_in(rollout.scope);
+  });
+  return found == rollouts.end() ? nullptr : &*found;
+}
+
+std::map<std::string, std::string> Plan::scopes_of_settings(const Device& device) const {
+  std::map<std::string, std::string> deciding;
+  for_rows_of(settings, device, [&](const std::string& scope, const Setting& setting) {
+    if (setting.value) deciding[setting.key] = scope;
+  });
+  return deciding;
+}
+
+DesiredState Plan::desired_for(const Device& device, UtcMicros now) const {
+  DesiredState state;
+  if (const Device::Heard* const kept = device.replaced ? device.heard("settings") : nullptr)
+    return {settings_from(kept->report.data), kept->report.number};
+  for_rows_of(settings, device, [&](const std::string&, const Setting& setting) {
+    if (setting.value) state.settings[setting.key] = *setting.value;
+    state.settings_time = std::max(state.settings_time, setting.time);
+  });
+  for (const ScopedRule& each : rules) {
+    if (device.is_in(each.scope) && each.obstacle().empty()) state.rules.push_back(each.rule);
+  }
+  std::map<std::string, Command> waiting;  // by id, which sorts by the time of the request
+  for_rows_of(commands, device, [&](const std::string& scope, const Command& command) {
+    // Skip commands for hardware that this device has replaced. They may have run there already.
+    if (std::ranges::count(device.inherited, scope) > 0) return;
+    if (command.expires <= now) return;
+    const Device::Heard* const result = device.heard("command", command.id);
+    if (result == nullptr || result->report.state == "running")
+      waiting.emplace(command.id, command);
+  });
+  for (auto& [id, command] : waiting) {
+    if (state.commands.size() < kCommandsMax) state.commands.push_back(std::move(command));
+  }
+  return state;
+}
+
+}  // namespace dunlin::manage

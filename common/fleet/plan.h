@@ -1,0 +1,108 @@
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "common/fleet/desired_state.h"
+#include "common/fleet/report.h"
+#include "common/rules/alert_state.h"
+
+namespace dunlin::manage {
+
+// What a gateway knows about one agent.
+struct Device {
+  NodeId node;
+  std::string name = {};
+  // The next three members are empty unless the gateway has heard the agent since its own start.
+  std::string cell = {}, device_class = {}, version = {};
+  bool managed = false;    // the agent accepts a desired state
+  bool up = false;         // the agent is connected to this gateway's broker
+  bool sleeps = false;     // the agent disconnects between its sends, and keeps its schedule
+  Duration silence_max{};  // how long it may be silent by its schedule
+
+  bool replaced = false;  // other hardware has replaced this one, so no scope includes it
+  // The scopes "device:ID" of the earlier hardware (boards) that this device replaces.
+  std::vector<std::string> inherited = {};
+
+  struct Heard {
+    Report report;
+    UtcMicros logged = 0;  // when the device made the report, by its logical clock
+    Instant at = {};       // when this gateway first read a report with this state and number
+    // Of a rule: the device knows nothing about episodes with lower ids, because it began anew.
+    std::int64_t first_episode = 0;
+  };
+  // The newest report for each pair of kind and subject.
+  std::map<std::pair<std::string, std::string>, Heard> reports = {};
+
+  struct SeriesAlert {
+    AlertState alert_state;
+    UtcMicros logged = 0;
+  };
+  // The newest report of the kind "alert" for each pair of rule and series_key(), in at most 8 MiB.
+  std::map<std::pair<std::string, std::string>, SeriesAlert> alerts = {};
+  std::size_t alert_bytes = 0;
+  bool alerts_refused = false;  // the last new series has found no room
+
+  // Returns the newest report of a kind and subject, or null.
+  const Heard* heard(const std::string& kind, const std::string& subject = {}) const;
+  // Keeps a report unless a newer one is known. `order` is query::Reading::logged. Keeps at most
+  // 256 reports, and drops the output of commands.
+  void hear(Report report, std::uint64_t order, const Moment& now);
+
+  // Returns the alert states that the device has reported for the series with tags of a rule.
+  SeriesStates series_states(const Rule& rule) const;
+
+  // Returns the scopes that include this device, from the widest to the narrowest: "fleet",
+  // "class:NAME", "cell:NAME", "device:NAME", the inherited scopes and "device:ID".
+  std::vector<std::string> scopes() const;
+  bool is_in(const std::string& scope) const;
+};
+
+// The operator's wishes for the whole fleet: the rows of the tables whose names begin with fleet_.
+struct Plan {
+  struct Setting {
+    std::string key;
+    std::optional<std::string> value;  // nothing after the operator removed the setting
+    UtcMicros time = 0;
+  };
+  struct ScopedRule {
+    Rule rule;
+    std::string scope;
+    std::string notify;           // names of the gateways' channels, separated by commas
+    UtcMicros time = 0;           // when the operator wrote the rule; 0 if unknown
+    bool has_limits = false;      // Condition::has_limits(); read_plan() sets it
+    bool renamed = false;         // the condition has a name that a correction gives or takes away
+    bool series_renamed = false;  // a correction renames its series, so gateways raise the alerts
+
+    // Returns why a device cannot run the rule, or "" if it can.
+    std::string obstacle() const;
+  };
+  struct Rollout {
+    Update update;
+    std::string scope, device_class, version;
+    double first_percent = 0;     // the share of the devices that tries the update first
+    double failures_percent = 0;  // the rollout stops if more than this share fails
+    std::string stopped = {};     // why the rollout has stopped; empty while it may go on
+    std::string requested_by = {};
+    UtcMicros time = 0;
+    std::string paused = {};  // such as "paused by ada"; empty unless the rollout is paused
+  };
+
+  std::multimap<std::string, Setting> settings;  // by scope
+  std::vector<ScopedRule> rules;
+  std::multimap<std::string, Command> commands;  // by scope
+  std::vector<Rollout> rollouts;                 // the newest first
+
+  bool empty() const;
+  // Returns the newest rollout that includes the device, or null.
+  const Rollout* rollout_for(const Device& device) const;
+  // Maps the key of each of the device's settings to the scope from which its value comes.
+  std::map<std::string, std::string> scopes_of_settings(const Device& device) const;
+  // Returns the device's desired state without its update, which plan_rollout() decides. Leaves out
+  // commands that have expired, and commands whose result the device has reported. A replaced
+  // board keeps the settings that it has reported, and gets nothing else.
+  DesiredState desired_for(const Device& device, UtcMicros now) const;
+};
+
+}  // namespace dunlin::manage

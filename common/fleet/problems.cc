@@ -1,0 +1,103 @@
+#include "common/fleet/problems.h"
+
+namespace dunlin::manage {
+
+namespace {
+
+constexpr std::size_t kShownDetailBytesMax = 300, kShownSeriesMax = 5;
+
+std::string shown_detail(const std::string& detail) {
+  return foreign_text(detail, kShownDetailBytesMax);
+}
+
+}  // namespace
+
+std::optional<Problem> settings_problem(const std::string& state, const std::string& detail) {
+  if (state != "refused" && state != "reverted") return std::nullopt;
+  return Problem{Problem::Severity::warning, "settings_refused",
+                 "The device has " + state + " its new settings: " + shown_detail(detail),
+                 "Run `dunlin diff` to see the settings, and correct or remove the wrong one."};
+}
+
+Problem signer_problem() {
+  return {Problem::Severity::warning, "signer_revoked",
+          "The device still has the settings and rules that a revoked gateway gave it.",
+          "Run a gateway with the right to manage in the device's cell. It replaces them with "
+          "those of its tables."};
+}
+
+std::optional<Problem> firing_problem(const std::string& rule, const SeriesStates& series) {
+  const AlertState* first = nullptr;
+  std::size_t count = 0;
+  std::string names;
+  UtcMicros since = 0;
+  for (const auto& [key, state] : series) {
+    if (state.state != "firing") continue;
+    if (first == nullptr) first = &state;
+    const UtcMicros began = state.episode.began;
+    if (began != 0 && (since == 0 || began < since)) since = began;
+    if (++count > kShownSeriesMax) continue;
+    names += count == 1 ? " for " : ", ";
+    names += key.empty() ? "the readings without tags"
+                         : foreign_text(tags_text(tags_of_series(key)), kShownDetailBytesMax);
+  }
+  if (first == nullptr) return std::nullopt;
+  if (count > kShownSeriesMax)
+    names += " and " + std::to_string(count - kShownSeriesMax) + " more series";
+  if (count == 1 && series.begin()->first.empty() && first == &series.begin()->second)
+    names.clear();
+  std::string cause = "The rule " + rule + " fires" + names + ": " + first->condition + ".";
+  if (count == 1 && !first->value.empty())
+    cause += " The value was " + foreign_text(first->value) + ".";
+  return Problem{Problem::Severity::critical, "rule_firing", std::move(cause),
+                 "Look at what the device measures. `dunlin rule list` shows all rules.", since};
+}
+
+std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const RolloutStep& step) {
+  if (!rollout.paused.empty())
+    return Problem{Problem::Severity::notice, "rollout_paused",
+                   "The rollout " + rollout.update.rollout + " of version " + rollout.version +
+                       " was " + rollout.paused + ".",
+                   "No further device updates until you run `dunlin rollout " +
+                       rollout.update.rollout + " --resume`."};
+  if (rollout.stopped.empty()) return std::nullopt;
+  const auto failed = step.counts.find(Phase::failed);
+  const bool fails = failed != step.counts.end() && failed->second > 0;
+  return Problem{fails ? Problem::Severity::warning : Problem::Severity::notice, "rollout_stopped",
+                 "The rollout " + rollout.update.rollout + " of version " + rollout.version +
+                     " has stopped: " + rollout.stopped,
+                 "Start a new rollout with `dunlin update`, or delete this one's row from the "
+                 "table fleet_rollouts."};
+}
+
+std::vector<Problem> device_problems(const Plan& plan, const Device& device, const Moment& now) {
+  std::vector<Problem> problems;
+  if (device.replaced) return problems;
+  const Device::Heard* const received = device.heard("received");
+  if (received != nullptr && received->report.state == "revoked")
+    problems.push_back(signer_problem());
+  if (const Device::Heard* const heard = device.heard("settings")) {
+    const std::optional<Problem> refused =
+        settings_problem(heard->report.state, heard->report.detail);
+    // Leave out a refusal of settings that the operator has changed since.
+    if (refused && heard->report.number >= plan.desired_for(device, now.utc).settings_time)
+      problems.push_back(*refused);
+  }
+  if (const Plan::Rollout* const rollout = plan.rollout_for(device)) {
+    const Progress progress = progress_of(*rollout, device, now.mono);
+    if (progress.phase == Phase::failed)
+      problems.push_back({Problem::Severity::warning, "update_failed",
+                          "The update to version " + rollout->version +
+                              " has failed: " + shown_detail(progress.detail),
+                          "Remove the cause, and run `dunlin update` again."});
+    if (progress.over_budget && rollout->stopped.empty())
+      problems.push_back(
+          {Problem::Severity::notice, "update_over_budget",
+           "The update to version " + rollout->version + " waits: " + shown_detail(progress.detail),
+           "Raise the budget, or wait for a free link."});
+  }
+  for (Problem& problem : problems) problem.node = device.node;
+  return problems;
+}
+
+}  // namespace dunlin::manage

@@ -1,0 +1,23 @@
+#pragma once
+
+#include "common/base/problem.h"
+#include "common/fleet/rollout.h"
+#include "common/rules/alert_state.h"
+
+namespace dunlin::manage {
+
+// These functions describe what needs a person, for the status of agents and gateways.
+
+// Returns a problem if the device has refused or reverted its settings.
+std::optional<Problem> settings_problem(const std::string& state, const std::string& detail);
+// Returns the problem of a device whose desired state has a revoked signer.
+Problem signer_problem();
+// Returns a problem if the rule fires for any series of a device. It names the first few.
+std::optional<Problem> firing_problem(const std::string& rule, const SeriesStates& series);
+// Returns a warning if the rollout has stopped after failures, or a notice if it has stopped
+// without any or is paused.
+std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const RolloutStep& step);
+// Returns the parts of the plan that a device has not carried out. Each problem names the device.
+std::vector<Problem> device_problems(const Plan& plan, const Device& device, const Moment& now);
+
+}  // namespace dunlin::manage

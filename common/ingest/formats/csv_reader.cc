@@ -1,0 +1,236 @@
+#include "common/ingest/formats/csv_reader.h"
+
+#include <algorithm>
+#include <set>
+
+#include "common/base/config/nearest.h"
+#include "common/base/text.h"
+#include "common/base/utf8.h"
+#include "common/core/log/limits.h"
+#include "common/ingest/formats/text.h"
+
+namespace dunlin {
+
+namespace {
+
+constexpr std::size_t kHeaderRowsMax = 100;  // rows in which to look for the header
+
+std::string utf8_from_latin1(std::string_view text) {
+  std::string out;
+  for (const char c : text) {
+    const auto byte = static_cast<unsigned char>(c);
+    if (byte >= 0x80) out += static_cast<char>(0xc0 | byte >> 6);
+    out += static_cast<char>(byte < 0x80 ? byte : 0x80 | (byte & 0x3f));
+  }
+  return out;
+}
+
+bool has_digit(std::string_view text) {
+  return std::any_of(text.begin(), text.end(), [](char c) { return c >= '0' && c <= '9'; });
+}
+
+}  // namespace
+
+// Returns the columns that form the time. The key `time` is a column's name or several names
+// separated by blanks.
+std::vector<std::string> CsvReader::time_names(const std::vector<std::string>& names) const {
+  if (format_.time.empty()) return {};
+  if (std::find(names.begin(), names.end(), format_.time) != names.end()) return {format_.time};
+  CsvRow parts;
+  if (!parts.split(format_.time, ' ').ok()) return {format_.time};
+  return {parts.cells().begin(), parts.cells().end()};
+}
+
+Error CsvReader::missing_columns() const {
+  std::vector<std::string> wanted = time_names(names_);
+  for (const auto& [column, spec] : format_.columns) wanted.push_back(column);
+  wanted.insert(wanted.end(), format_.tags.begin(), format_.tags.end());
+  for (const std::string& name : wanted) {
+    if (std::find(names_.begin(), names_.end(), name) != names_.end()) continue;
+    return {Errc::config,
+            "there is no column " + excerpt(name) + config::did_you_mean(name, names_)};
+  }
+  return {Errc::truncated, "the file has no row"};
+}
+
+// Returns `not_found` when a configured column is missing in `names`.
+Result<void> CsvReader::choose_columns(const std::vector<std::string>& names) {
+  const auto cell_of = [&](const std::string& name) {
+    return static_cast<std::size_t>(std::find(names.begin(), names.end(), name) - names.begin());
+  };
+  std::vector<std::size_t> times;
+  for (const std::string& name : time_names(names)) times.push_back(cell_of(name));
+  std::vector<Column> columns;
+  for (const auto& [name, spec] : format_.columns) columns.push_back({cell_of(name), spec});
+  const bool complete =
+      std::ranges::all_of(format_.tags, [&](auto& tag) { return cell_of(tag) < names.size(); }) &&
+      std::all_of(times.begin(), times.end(), [&](auto cell) { return cell < names.size(); }) &&
+      std::all_of(columns.begin(), columns.end(), [&](auto& c) { return c.cell < names.size(); });
+  if (!complete) return {Errc::not_found, "a column is missing"};
+  std::set<std::string> taken;
+  for (std::size_t i = 0; i < names.size() && format_.columns.empty(); ++i) {
+    if (std::find(times.begin(), times.end(), i) != times.end()) continue;
+    Column column{i, {{names[i], FieldType::text, "", 0}, true}};
+    if (std::ranges::count(format_.tags, names[i]) > 0) column.spec = {{names[i], FieldType::tag}};
+    for (int n = 2; !taken.insert(column.spec.field.name).second; ++n) {
+      column.spec.field.name = names[i] + "_" + std::to_string(n);
+    }
+    columns.push_back(std::move(column));
+  }
+  if (columns.empty() || columns.size() > kFieldsMax) {
+    return {Errc::config, std::to_string(columns.size()) +
+                              " columns are selected, but a stream has 1 to 256 fields"};
+  }
+  width_ = names.size();
+  time_cells_ = std::move(times);
+  columns_ = std::move(columns);
+  return {};
+}
+
+// Tries to determine the columns from a line at the start of the input. Returns true if that line
+// holds a reading rather than a header.
+Result<bool> CsvReader::begin(std::string_view line) {
+  delimiter_ = format_.delimiter.value_or(delimiter_of(line));
+  decimal_comma_ = format_.decimal_comma.value_or(delimiter_ != ',');
+  DUNLIN_TRY(row_.split(line, delimiter_));
+  std::vector<std::string> names;
+  for (std::size_t i = 0; i < row_.cells().size(); ++i) names.emplace_back(cell(i));
+  while (format_.header && !names.empty() && names.back().empty()) names.pop_back();
+  if (names.empty()) return false;
+  for (std::size_t i = 0; i < names.size(); ++i) {
+    if (!format_.header || names[i].empty()) names[i] = "column_" + std::to_string(i + 1);
+  }
+  const Result<void> chosen = choose_columns(names);
+  if (chosen.ok()) {
+    below_header_ = format_.header;
+    return !format_.header;
+  }
+  if (chosen.error().code != Errc::not_found) return chosen.error();
+  if (names.size() > names_.size()) names_ = std::move(names);
+  if (!format_.header || ++headless_ == kHeaderRowsMax) return missing_columns();
+  return false;
+}
+
+// Returns whether the current row is an extra header row, such as one that lists units.
+bool CsvReader::is_units_row() {
+  if (time_cells_.empty() || std::any_of(time_cells_.begin(), time_cells_.end(),
+                                         [&](auto at) { return has_digit(cell(at)); })) {
+    return false;
+  }
+  // A row that has numbers is a reading with a missing time, so it is not part of the header.
+  for (const Column& column : columns_) {
+    NamedValue value;
+    guess_value(number(cell(column.cell)), value);
+    if (value.cell.kind != Cell::Kind::missing && value.cell.kind != Cell::Kind::text) return false;
+  }
+  for (Column& column : columns_) {
+    if (column.spec.field.type == FieldType::tag) continue;
+    const std::string_view unit = cell(column.cell);
+    std::string& known = column.spec.field.unit;
+    if (!has_units_ && known.empty() && unit.size() <= kNameBytesMax) known = unit;
+  }
+  return has_units_ = true;
+}
+
+Result<std::int64_t> CsvReader::time_of_row() {
+  time_text_.clear();
+  for (const std::size_t at : time_cells_) {
+    if (!time_text_.empty()) time_text_ += ' ';
+    time_text_ += cell(at);
+  }
+  return format_.time_format.parse(time_text_, last_us_);
+}
+
+// Converts "1.021,5" to "1021.5" if the format has decimal commas.
+std::string_view CsvReader::number(std::string_view text) {
+  if (!decimal_comma_ || std::count(text.begin(), text.end(), ',') != 1) return text;
+  if (text.find_first_not_of("0123456789.,+-eE") != std::string_view::npos) return text;
+  const std::size_t comma = text.find(',');
+  if (text.find('.', comma) != std::string_view::npos) return text;
+  number_.assign(text.substr(0, comma));
+  std::erase(number_, '.');
+  number_ += '.';
+  number_ += text.substr(comma + 1);
+  return number_;
+}
+
+Result<bool> CsvReader::read(std::string_view line, Reading& out) {
+  out.time_us.reset();
+  out.complaint.reset();
+  if (lines_++ == 0) {
+    if (line.starts_with("\xff\xfe") || line.starts_with("\xfe\xff"))
+      return Error{Errc::config, "the file is UTF-16; convert it to UTF-8 or Latin-1"};
+    if (line.starts_with("\xef\xbb\xbf")) line.remove_prefix(3);
+  }
+  if (lines_ <= format_.skip_rows) return false;
+  if (!is_utf8(line)) line = utf8_ = utf8_from_latin1(line);
+  if (!ready()) {
+    DUNLIN_ASSIGN(const bool reading, begin(line));
+    if (!reading) return false;
+  }
+  DUNLIN_TRY(row_.split(line, delimiter_));
+  // If the file has no header, a row with more cells than earlier rows defines new columns.
+  if (!format_.header && row_.cells().size() > width_) DUNLIN_TRY(begin(line));
+  const auto filled = [](std::string_view cell) { return !cell.empty(); };
+  const auto& cells = row_.cells();
+  const auto end = cells.begin() + static_cast<std::ptrdiff_t>(std::min(width_, cells.size()));
+  const bool more = std::any_of(end, cells.end(), filled);
+  if (!more && std::none_of(cells.begin(), end, filled)) return false;
+  if (format_.header && (more || cells.size() < width_)) {
+    Error wrong{Errc::malformed, "the row has " + count_of(cells.size(), "cell") + " instead of " +
+                                     std::to_string(width_)};
+    // Accept a row with too few cells if it has at least one value.
+    const bool valued = std::any_of(columns_.begin(), columns_.end(), [&](const Column& column) {
+      return !cell(column.cell).empty();
+    });
+    if (more || !valued) return wrong;
+    out.complaint = std::move(wrong);
+  }
+  if (below_header_ && is_units_row()) return false;
+  if (!time_cells_.empty()) {
+    DUNLIN_ASSIGN(out.time_us, time_of_row());
+    last_us_ = out.time_us;
+  }
+  below_header_ = false;
+  read_values(out);
+  return true;
+}
+
+void CsvReader::read_values(Reading& out) {
+  if (out.values.size() != columns_.size()) {
+    out.values.assign(columns_.size(), {});
+    for (std::size_t i = 0; i < columns_.size(); ++i) out.values[i].field = columns_[i].spec.field;
+  }
+  for (std::size_t i = 0; i < columns_.size(); ++i) {
+    const FieldSpec& spec = columns_[i].spec;
+    NamedValue& value = out.values[i];
+    const std::string_view raw = cell(columns_[i].cell);
+    const std::string_view text = spec.field.type == FieldType::tag ? raw : number(raw);
+    if (spec.inferred) {
+      const bool quoted = !raw.empty() && row_.is_quoted(columns_[i].cell);
+      quoted ? guess_quoted_value(text, value) : guess_value(text, value);
+      if (value.cell.kind == Cell::Kind::text) value.text = raw;
+      continue;
+    }
+    value.field.type = spec.field.type;
+    value.field.decimals = spec.field.decimals;
+    if (const Result<void> read = read_value(text, value); !read.ok()) out.complain(read.error());
+  }
+}
+
+// Returns the cell at index `at`, or "" if the current row is shorter. Removes the apostrophe with
+// which an export marks a text as no formula.
+std::string_view CsvReader::cell(std::size_t at) const {
+  return at < row_.cells().size() ? unescape_formula(row_.cells()[at]) : std::string_view();
+}
+
+bool CsvReader::goes_on(std::string_view line) {
+  return ready() && format_.header && !time_cells_.empty() && row_.split(line, delimiter_).ok() &&
+         row_.cells().size() == width_ && time_of_row().ok();
+}
+
+Result<void> CsvReader::finish() const {
+  return ready() ? Result<void>() : missing_columns();
+}
+
+}  // namespace dunlin

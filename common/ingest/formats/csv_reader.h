@@ -1,0 +1,74 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "common/ingest/formats/csv_layout.h"
+#include "common/ingest/formats/reading.h"
+#include "dunlin/result.h"
+
+namespace dunlin {
+
+// Turns the rows of one file, or of one program's output, into readings. For one thread.
+class CsvReader {
+ public:
+  explicit CsvReader(CsvFormat format) : format_(std::move(format)) {}
+
+  // Parses one CSV row into the reading `out`; pass the same object each time. Returns false for
+  // the header and for empty rows. Values that do not fit their column's type are listed in
+  // `out.complaint`.
+  //
+  // Returns `malformed` for a row without a time or with a wrong number of cells. Returns `config`
+  // if a configured column does not exist; the reader is then unusable.
+  Result<bool> read(std::string_view line, Reading& out);
+  // Call it at the end of the input. Returns `config` when the input had no header, `truncated`
+  // when it had no row.
+  Result<void> finish() const;
+  // Given the first line of the next file, returns whether that file continues with the same
+  // columns instead of starting with a header.
+  bool goes_on(std::string_view line);
+  // Returns whether the columns are known, so that read() accepts rows from any place in the file.
+  bool ready() const { return width_ > 0; }
+  // Returns the delimiter with which read() would split `line`.
+  char delimiter_for(std::string_view line) const {
+    return ready() ? delimiter_ : format_.delimiter.value_or(delimiter_of(line));
+  }
+
+ private:
+  struct Column {
+    std::size_t cell = 0;
+    FieldSpec spec;
+  };
+  Result<bool> begin(std::string_view line);
+  Result<void> choose_columns(const std::vector<std::string>& names);
+  std::vector<std::string> time_names(const std::vector<std::string>& names) const;
+  Error missing_columns() const;
+  bool is_units_row();
+  Result<std::int64_t> time_of_row();
+  std::string_view cell(std::size_t at) const;
+  std::string_view number(std::string_view text);
+  void read_values(Reading& out);
+
+  CsvFormat format_;
+  char delimiter_ = ',';
+  bool decimal_comma_ = false;
+  CsvRow row_;
+  std::string utf8_, time_text_, number_;
+  std::int64_t lines_ = 0;
+  std::size_t headless_ = 0;  // rows that were tried as the header but lacked a column
+  // The column names of the widest row that was tried as the header. If no header is found, the
+  // error message names a configured column that is missing here.
+  std::vector<std::string> names_;
+  std::size_t width_ = 0;  // number of cells in a row
+  std::vector<std::size_t> time_cells_;
+  std::vector<Column> columns_;
+  bool below_header_ = false, has_units_ = false;
+  std::optional<std::int64_t> last_us_;
+};
+
+}  // namespace dunlin

@@ -1,0 +1,78 @@
+#pragma once
+
+#include <string>
+
+#include "common/query/query.h"
+#include "common/series/reading.h"
+#include "dunlin/tables.h"
+
+namespace dunlin::query {
+
+// Escapes control characters to prevent terminal escape injection. A newline becomes \n.
+std::string printable(const std::string& text);
+// Escapes the control characters of CSV, JSON or lines of text as JSON does, such as \u001b. Keeps
+// tabs and line ends.
+std::string for_terminal(std::string_view text);
+
+// Formats a result as an aligned text table with a header. Numbers are right-aligned, NULL is
+// blank, and control characters are escaped. Columns such as `time` or `max(time)` appear as
+// "2026-11-22T09:30:00.250Z". A footer indicates if the result was truncated.
+std::string format_text(const Table& table);
+
+// Formats CSV (RFC 4180) with a header line. NULL is an empty field, an empty text is "". Blobs are
+// hex text. Texts that look like formulas get an apostrophe; see escape_formula().
+std::string format_csv(const Table& table);
+
+// Formats {"columns":[...],"rows":[[...],...],"truncated":bool}. NULL and non-finite numbers are
+// null, blobs are hex text, and bytes that are not UTF-8 become U+FFFD.
+std::string format_json(const Table& table);
+
+// Formats {"changed":N,"entry":N}, and the members of a table if the write returned one.
+std::string format_json(const SharedTables::Written& written);
+
+// Formats {"time":...,"stream":...,"node":...,"name":...,"tags":{...},"fields":{...}} on one line.
+// Leaves out `tags` if there are none.
+std::string format_json(const Reading& reading);
+// Formats a value without quotes or escapes. NULL gives an empty text.
+std::string plain_text(const Value& value);
+
+// Appends a value as a cell of CSV or as JSON, as format_csv() and format_json() write it.
+void append_csv(std::string& out, const ValueView& value);
+void append_json(std::string& out, const ValueView& value);
+
+// Formats a result of any size in parts. Together, the parts and finish() give the text of
+// format_csv(), format_json() or format_text(). A text table takes the widths of its columns from
+// its first 10,000 rows, and widens them later if it must.
+class RowWriter final : public RowSink {
+ public:
+  enum class Format { text, csv, json };
+  static Format format_named(std::string_view name);  // "csv", "json", or else text
+
+  // Takes about 64 KiB, which may end inside a row.
+  using Write = std::function<Result<void>(std::string part)>;
+  // Without `write`, finish() returns the whole text.
+  explicit RowWriter(Format format, Write write = {}) : format_(format), write_(std::move(write)) {}
+
+  void begin(const std::vector<std::string>& columns) override;
+  Result<bool> add(std::span<const ValueView> row) override;
+  // Calls add() for each row of a table.
+  Result<void> add_all(const Table& table);
+  // Returns the rows that `write` has not got yet, without the end of the result.
+  std::string rest();
+  // Returns rest() and the end of the result. In JSON, `members` such as `,"a":1` follow the rows.
+  std::string finish(bool truncated = false, std::string_view members = {});
+
+ private:
+  void format_page();
+
+  const Format format_;
+  const Write write_;
+  std::string out_;
+  std::size_t rows_ = 0;
+  // These members serve text tables.
+  Table page_;
+  std::size_t page_bytes_ = 0;
+  std::vector<std::size_t> widths_;  // empty until the header is written
+};
+
+}  // namespace dunlin::query

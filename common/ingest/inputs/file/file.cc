@@ -1,0 +1,363 @@
+#include "common/ingest/inputs/file/file.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+
+#include "common/base/files.h"
+#include "common/base/stop_event.h"
+#include "common/base/wall_clock.h"
+#include "common/ingest/inputs/intake.h"
+#include "common/ingest/inputs/schedule.h"
+
+namespace dunlin::inputs {
+
+namespace {
+
+using Clock = std::chrono::steady_clock;
+constexpr std::size_t kFileLineBytesMax = 1 << 20;
+constexpr std::chrono::seconds kFilePollEvery(1);  // how often to poll a file for new rows
+// In a file that grows, a quote that stays open for this long counts as a stray one.
+constexpr std::chrono::minutes kFileQuoteTimeout(1);
+// The input stops following a renamed file after this many reads that find no new rows.
+constexpr int kLastPolls = 5;
+// Re-read this many bytes before the saved position. When daylight saving ends, an hour repeats.
+// The earlier rows tell whether the next row is in the first or the second of these hours.
+constexpr std::uint64_t kTimesBefore = 64 * 1024;
+
+struct FileOptions {
+  std::string file;
+  InputFormat format;
+  double speed = 0;
+  bool repeat = false;
+  bool shift_to_now = false;
+  std::chrono::microseconds interval{1'000'000};
+  std::size_t batch = 500;
+  bool follow = false;
+  std::uint64_t meaning = 0;  // hash of the settings; a change makes the input read the file again
+
+  // Returns whether the input replays the file with shifted timestamps.
+  bool is_played() const { return repeat || shift_to_now; }
+};
+
+// Adds a line to an FNV-1a hash.
+std::uint64_t mixed(std::uint64_t check, std::string_view line) {
+  for (const char c : line) check = (check ^ static_cast<unsigned char>(c)) * 0x100000001b3;
+  return (check ^ '\n') * 0x100000001b3;
+}
+
+// One run of the input.
+class Replay {
+ public:
+  Replay(const FileOptions& options, InputSink& sink, std::stop_token stop)
+      : options_(options),
+        sink_(sink),
+        stop_(std::move(stop)),
+        start_(sink.now()),
+        now_(start_),
+        streams_(options.is_played() ? SelfDefiningStreams::Times::believed
+                 : options.follow    ? SelfDefiningStreams::Times::live
+                                     : SelfDefiningStreams::Times::recorded),
+        parser_(options.format.data.make_parser()),
+        rotated_(options.follow) {}
+
+  Result<void> run() {
+    while (!stop_.stop_requested()) {
+      const std::uint64_t before = rows_;
+      // The file may have been rotated while the agent was down. Read the rest of the old file
+      // first.
+      const std::string rotated = options_.file + ".1";
+      if (std::exchange(rotated_, false) && ::access(rotated.c_str(), R_OK) == 0)
+        DUNLIN_TRY(read_file(rotated, Pass::rest));
+      DUNLIN_ASSIGN(const bool known, read_file(options_.file, Pass::resume));
+      if (!known) DUNLIN_TRY(read_file(options_.file, Pass::afresh));
+      if (options_.follow) continue;
+      if (!options_.repeat) break;
+      if (rows_ == before && !stop_.stop_requested()) {
+        return {Errc::malformed, options_.file + ": no row could be read"};
+      }
+      // Shift the timestamps for the next replay of the file, so that its first row follows the
+      // last row of this replay at the usual interval.
+      const std::int64_t step = last_us_ - before_last_us_;
+      offset_us_ += last_us_ - first_us_ + (step > 0 ? step : options_.interval.count());
+    }
+    return {};
+  }
+
+ private:
+  enum class Pass {
+    resume,  // skip the rows that the log already stores
+    afresh,  // start at the first row
+    rest,    // read the rest of a rotated file, if an earlier run stored its first rows
+  };
+
+  // Reads a file to its end, or until log rotation replaces it. When resuming, starts at the read
+  // position that an earlier run saved. Returns false and stores no rows if that position turns out
+  // to belong to another file.
+  Result<bool> read_file(const std::string& path, Pass pass) {
+    const bool follows = options_.follow && pass != Pass::rest;
+    const FileDescriptor file(open(path.c_str(), O_RDONLY | O_CLOEXEC));
+    if (file.get() < 0 && errno == ENOENT && options_.follow) {
+      wait_for(stop_, kFilePollEvery);
+      return true;
+    }
+    if (file.get() < 0) return os_error(path);
+    LineSplitter lines(kFileLineBytesMax, [this](std::string_view line, bool continues) {
+      return parser_->csv_delimiter(line, continues);
+    });
+    path_ = path;
+    pass_ = pass;
+    first_of_pass_ = first_line_ = true;
+    other_file_ = identified_ = false;
+    skip_to_.reset();
+    check_ = options_.meaning;
+    Result<void> state;
+    const LineSplitter::OnLine on_line = [&](std::uint64_t number, Result<std::string_view> line) {
+      if (!state.ok() || other_file_ || stop_.stop_requested()) return;
+      state = take(lines.offset(), number, line);
+    };
+    std::string buffer(64 * 1024, '\0');
+    std::uint64_t size = 0;
+    int last_polls = 0;
+    bool truncated = false;
+    while (state.ok() && !other_file_ && !stop_.stop_requested()) {
+      const ssize_t n = read(file.get(), buffer.data(), buffer.size());
+      if (n < 0 && errno == EINTR) continue;
+      if (n < 0) return Error{Errc::io, path + ": " + last_os_error()};
+      size += static_cast<std::uint64_t>(n);
+      if (n > 0) {
+        last_polls = 0;
+        lines.feed(std::string_view(buffer).substr(0, static_cast<std::size_t>(n)), on_line);
+        continue;
+      }
+      if (skip_to_) lines.release(on_line);  // an earlier run may have read past a stray quote
+      if (!follows || skip_to_) break;
+      lines.release_overdue(steady_now(), kFileQuoteTimeout, on_line);
+      DUNLIN_TRY(streams_.flush(sink_));
+      streams_.set_repeated(false);
+      const Place place = place_of(file.get(), size);
+      truncated = place == Place::truncated;
+      rotated_ = truncated || (place == Place::renamed && ++last_polls > kLastPolls);
+      if (rotated_) break;
+      wait_for(stop_, kFilePollEvery);
+      now_ = sink_.now();
+    }
+    // The last line may be incomplete: its rest may follow later, or be in the next file.
+    if (!stop_.stop_requested() && !truncated) lines.finish(on_line);
+    DUNLIN_TRY(state);
+    if (stop_.stop_requested()) return true;
+    if (other_file_ || skip_to_) return false;
+    DUNLIN_TRY(streams_.flush(sink_));
+    if (options_.follow) return true;
+    const Result<void> finished = parser_->finish();
+    if (finished.ok()) return true;
+    return Error{finished.error().code, path + ": " + finished.error().context};
+  }
+
+  enum class Place { same, renamed, truncated };
+  // Detects rotation: returns whether the open file is still at the configured path, was renamed,
+  // or was truncated below the `size` bytes already read.
+  Place place_of(int file, std::uint64_t size) const {
+    struct stat open {
+    }, named{};
+    if (::fstat(file, &open) != 0 || ::stat(options_.file.c_str(), &named) != 0) return Place::same;
+    if (static_cast<std::uint64_t>(open.st_size) < size) return Place::truncated;
+    const bool same = open.st_ino == named.st_ino && open.st_dev == named.st_dev;
+    return same ? Place::same : Place::renamed;
+  }
+
+  Result<void> take(std::uint64_t offset, std::uint64_t number,
+                    const Result<std::string_view>& line) {
+    check_ = mixed(check_, line.ok() ? *line : std::string_view());
+    // After the file was truncated, its first line may be a new header or just the next row. Detect
+    // the columns again unless the line continues the old ones.
+    if (std::exchange(first_line_, false) && !(line.ok() && parser_->goes_on(*line)))
+      parser_ = options_.format.data.make_parser();
+    if (skip_to_ && offset + kTimesBefore < skip_to_->offset) return {};
+    const Result<std::span<Reading>> read =
+        line.ok() ? parser_->parse(*line, {options_.format.stream, now_.time_us}) : line.error();
+    const std::optional<Error> dropped = parser_->take_dropped();
+    if (was_read(offset)) return {};
+    if (!read.ok() && read.error().code == Errc::config && pass_ == Pass::rest) {
+      other_file_ = true;
+      return {};
+    }
+    if (!read.ok() && read.error().code == Errc::config) {
+      return {Errc::config, path_ + ": " + read.error().context};
+    }
+    const auto report = [&](const Error& error) {
+      sink_.report(path_ + ":" + std::to_string(number), error);
+    };
+    if (dropped) report(*dropped);
+    if (!read.ok()) report(read.error());
+    if (!read.ok() || read->empty()) return {};
+    if (!options_.is_played() && !identified_)
+      DUNLIN_TRY(identify(read->front().time_us.has_value()));
+    if (was_read(offset)) return {};
+    for (Reading& reading : *read) {
+      if (&reading == &read->back()) stored_to_ = {offset, check_};
+      if (!options_.is_played()) reading.reached = stored_to_;
+      const Result<void> taken = hand_row(reading);
+      if (!taken.ok() && taken.error().code != Errc::malformed &&
+          taken.error().code != Errc::too_large)
+        return taken;
+      if (!taken.ok() || reading.complaint) report(taken.ok() ? *reading.complaint : taken.error());
+    }
+    return {};
+  }
+
+  // Looks up this file's saved read position in the log. A hash of the lines up to the first
+  // reading identifies the file, even after a rename. A file with an unknown hash may be a
+  // rewritten copy, so the log may already have some of its readings.
+  Result<void> identify(bool timed) {
+    identified_ = true;
+    const std::string source = options_.format.stream + " " + std::to_string(check_);
+    streams_.set_source(source);
+    SourcePosition position;
+    if (pass_ != Pass::afresh) {
+      DUNLIN_ASSIGN(position, sink_.position(source));
+    }
+    stored_to_ = position;
+    if (position.offset > 0) {
+      skip_to_ = position;
+    } else if (pass_ == Pass::rest) {
+      other_file_ = true;
+    }
+    streams_.set_repeated(timed);
+    return {};
+  }
+
+  // Returns whether to skip the line that ends at `offset` because an earlier run stored it. Sets
+  // other_file_ if the file's checksum at the saved read position differs from the saved one.
+  bool was_read(std::uint64_t offset) {
+    if (other_file_) return true;
+    if (!skip_to_ || offset < skip_to_->offset) return skip_to_.has_value();
+    other_file_ = check_ != skip_to_->check;
+    skip_to_.reset();
+    return true;
+  }
+
+  Result<void> hand_row(Reading& reading) {
+    const bool timed = reading.time_us.has_value();
+    if (first_of_pass_) rows_of_pass_ = 0;
+    const std::int64_t spaced =
+        start_.time_us + static_cast<std::int64_t>(rows_of_pass_) * options_.interval.count();
+    const std::int64_t file_us = reading.time_us.value_or(options_.follow ? now_.time_us : spaced);
+    if (rows_ == 0) {
+      begin_ = Clock::now();
+      if (options_.shift_to_now && timed) offset_us_ = start_.time_us - file_us;
+    }
+    if (first_of_pass_) first_us_ = last_us_ = file_us;
+    before_last_us_ = std::exchange(last_us_, file_us);
+    first_of_pass_ = false;
+    const std::int64_t time_us = file_us + offset_us_;
+    if (rows_ == 0) first_time_us_ = time_us;
+    ++rows_;
+    ++rows_of_pass_;
+    if (options_.speed > 0) DUNLIN_TRY(wait_until_due(time_us));
+    if (stop_.stop_requested()) return {};
+    const bool own_time = !timed || options_.shift_to_now;
+    if (own_time) {
+      reading.time_us.reset();
+    } else {
+      reading.time_us = time_us;
+    }
+    // Keep readings with the same timestamp in one batch. Otherwise duplicate detection could drop
+    // readings of the second batch as copies of those in the first.
+    const bool full = rows_since_flush_ >= options_.batch && before_last_us_ != last_us_;
+    // Store the streams in the file's order, because the log keeps one read position for all.
+    if (full || reading.stream != last_stream_) {
+      last_stream_ = reading.stream;
+      DUNLIN_TRY(streams_.flush(sink_));
+      rows_since_flush_ = 0;
+    }
+    ++rows_since_flush_;
+    const Stamp stamp = own_time ? Stamp{time_us, now_.since_boot} : now_;
+    return streams_.add(reading, stamp, sink_);
+  }
+
+  Result<void> wait_until_due(std::int64_t time_us) {
+    const double recorded_us = static_cast<double>(time_us - first_time_us_);
+    const std::chrono::duration<double, std::micro> wait(recorded_us / options_.speed);
+    constexpr std::chrono::hours kLongest(24 * 366 * 100);
+    const auto due =
+        begin_ + std::chrono::duration_cast<Clock::duration>(
+                     std::min<std::chrono::duration<double, std::micro>>(wait, kLongest));
+    const auto left = std::chrono::ceil<std::chrono::microseconds>(due - Clock::now());
+    if (left.count() <= 0) return {};
+    DUNLIN_TRY(streams_.flush(sink_));
+    wait_for(stop_, left);
+    return {};
+  }
+
+  const FileOptions& options_;
+  InputSink& sink_;
+  const std::stop_token stop_;
+  const Stamp start_;
+  Stamp now_;
+  SelfDefiningStreams streams_;
+  std::unique_ptr<Parser> parser_;
+  std::string last_stream_;
+  bool rotated_;  // unread rows may remain in a rotated file
+  // State of the current file.
+  std::string path_;
+  Pass pass_ = Pass::resume;
+  std::uint64_t check_ = 0;
+  bool first_line_ = true, identified_ = false, other_file_ = false;
+  SourcePosition stored_to_;               // the end of the last line that had readings
+  std::optional<SourcePosition> skip_to_;  // rows before this position are already stored
+  bool first_of_pass_ = true;
+  std::uint64_t rows_ = 0, rows_of_pass_ = 0, rows_since_flush_ = 0;
+  std::int64_t first_us_ = 0, last_us_ = 0,
+               before_last_us_ = 0;  // the file's own timestamps, before any shift
+  std::int64_t first_time_us_ = 0;
+  std::int64_t offset_us_ = 0;
+  Clock::time_point begin_{};
+};
+
+class FileInput final : public Input {
+ public:
+  explicit FileInput(FileOptions options) : options_(std::move(options)) {}
+
+  Result<void> run(InputSink& sink, std::stop_token stop) override {
+    return unless_closed(Replay(options_, sink, std::move(stop)).run());
+  }
+
+  Result<void> take_sample(const Sample& sample, InputSink& sink) override {
+    return parse_sample(options_.format, sample, sink, SelfDefiningStreams::Times::recorded);
+  }
+
+ private:
+  FileOptions options_;
+};
+
+}  // namespace
+
+Result<std::unique_ptr<Input>> make_file_input(config::Table& table, const std::string& format,
+                                               const std::string& stream_default) {
+  FileOptions options;
+  if (!table.required_text("file").empty()) options.file = table.path("file");
+  options.format = InputFormat::from(table, format, stream_default, DataFormat::Source::file);
+  options.speed = table.real("speed", 0, 0, 1e9);
+  options.repeat = table.boolean("repeat", false);
+  options.shift_to_now = table.boolean("shift_to_now", false);
+  options.follow = table.boolean("follow", false);
+  if (options.follow && options.is_played()) {
+    table.add_error("follow", "cannot be combined with repeat or shift_to_now");
+  }
+  for (const std::string& setting : options.format.data.time_settings)
+    options.meaning = mixed(options.meaning, setting);
+  options.interval = interval_key(table, std::chrono::seconds(1));
+  options.batch = static_cast<std::size_t>(table.integer("batch", 500, 1, 100'000));
+  if (options.file.empty()) return Error{Errc::config, table.where("file") + ": missing"};
+  return std::unique_ptr<Input>(std::make_unique<FileInput>(std::move(options)));
+}
+
+Result<std::unique_ptr<Input>> make_file_input(config::Table& table) {
+  return make_file_input(table, format_key(table), "file");
+}
+
+}  // namespace dunlin::inputs

@@ -1,0 +1,41 @@
+#include "common/ingest/inputs/mixed_fields.h"
+
+#include <algorithm>
+
+#include "common/core/log/points.h"
+
+namespace dunlin::inputs {
+
+void MixedFields::take(const StreamSchema& schema, const Rows& rows) {
+  constexpr std::size_t kWatchedMax = 2048, kExampleBytes = 41;
+  if (std::ranges::count(schema.fields, kDatabaseTag, &Field::name) > 0) return;
+  if (!rows.complete() || rows.fields() != schema.fields.size()) return;
+  const std::lock_guard lock(mutex_);
+  const std::hash<std::string> hash;
+  for (std::size_t i = 0; i < rows.fields() && !problem_; ++i) {
+    const Field& field = schema.fields[i];
+    const std::size_t key = hash(schema.name) * 31 + hash(field.name);
+    if (field.type == FieldType::tag || (fields_.size() >= kWatchedMax && !fields_.contains(key)))
+      continue;
+    Seen& seen = fields_[key];
+    for (std::size_t row = 0; row < rows.size(); ++row) {
+      const Cell& cell = rows.cell(row, i);
+      if (cell.kind == Cell::Kind::integer || cell.kind == Cell::Kind::real) seen.number = true;
+      if (cell.kind == Cell::Kind::text && seen.text.empty())
+        seen.text = rows.text(cell).substr(0, kExampleBytes);
+    }
+    if (!seen.number || seen.text.empty()) continue;
+    problem_ = {Problem::Severity::notice, "texts_among_numbers",
+                "The field " + foreign_text(field.name) + " of " + foreign_text(schema.name) +
+                    " has numbers, and texts such as " + foreign_text(seen.text) +
+                    ". SQL shows words among numbers as NULL; STREAM('stored') has them.",
+                "Give the field a `type`, or list its words in `missing`, in [input.clean.FIELD]."};
+  }
+}
+
+std::optional<Problem> MixedFields::problem() {
+  const std::lock_guard lock(mutex_);
+  return problem_;
+}
+
+}  // namespace dunlin::inputs

@@ -1,0 +1,417 @@
+#include "common/ingest/inputs/mqtt/mqtt.h"
+
+#include <algorithm>
+#include <condition_variable>
+#include <deque>
+#include <mutex>
+#include <random>
+#include <set>
+
+#include "common/base/sha256.h"
+#include "common/base/text.h"
+#include "common/base/utf8.h"
+#include "common/ingest/formats/field_spec.h"
+#include "common/ingest/formats/number.h"
+#include "common/ingest/formats/text.h"
+#include "common/ingest/inputs/intake.h"
+#include "common/ingest/inputs/mqtt/last_payloads.h"
+#include "common/ingest/inputs/schedule.h"
+#include "common/node/daemon/broker_access.h"
+#include "dunlin/transport.h"
+
+namespace dunlin::inputs {
+
+namespace {
+
+constexpr std::size_t kPayloadBytesMax = 64 * 1024;
+constexpr std::size_t kQueueMessagesMax = 10'000;
+constexpr std::size_t kQueueBytesMax = 4 << 20;
+constexpr std::chrono::days kSessionExpiry{7};
+
+struct Message {
+  std::string topic, payload;
+  Stamp stamp;
+  bool retained = false;
+};
+
+// Passes messages from the transport's thread to the driver's. Drops new messages when full.
+class Mailbox final : public TransportEvents {
+ public:
+  Mailbox(InputSink& sink, bool retained) : sink_(sink), retained_(retained) {}
+
+  void on_connected() override {
+    const std::lock_guard lock(mutex_);
+    connected_ = true;
+    filled_.notify_one();
+  }
+  void on_disconnected(const Error& reason) override {
+    const std::lock_guard lock(mutex_);
+    problem_ = reason;
+    connected_ = false;
+    filled_.notify_one();
+  }
+  void on_message(std::string_view topic, ByteView payload, bool retained) override {
+    if (retained && !retained_) return;
+    const Stamp stamp = sink_.now();
+    const std::lock_guard lock(mutex_);
+    if (messages_.size() >= kQueueMessagesMax || bytes_ + payload.size() > kQueueBytesMax) {
+      ++lost_;
+    } else {
+      bytes_ += payload.size();
+      messages_.push_back({std::string(topic), std::string(as_text(payload)), stamp, retained});
+    }
+    filled_.notify_one();
+  }
+
+  struct Content {
+    std::deque<Message> messages;
+    std::uint64_t lost = 0;
+    std::optional<Error> problem;
+    // True if the client has connected since the previous take(), and has not failed afterwards.
+    bool connected = false;
+  };
+  // Blocks until a message is queued or dropped, the connection changes, or `stop` is requested.
+  Content take(const std::stop_token& stop) {
+    std::unique_lock lock(mutex_);
+    filled_.wait(lock, stop,
+                 [&] { return !messages_.empty() || lost_ > 0 || problem_ || connected_; });
+    bytes_ = 0;
+    return {std::exchange(messages_, {}), std::exchange(lost_, 0),
+            std::exchange(problem_, std::nullopt), std::exchange(connected_, false)};
+  }
+
+ private:
+  InputSink& sink_;
+  const bool retained_;
+  std::mutex mutex_;
+  std::condition_variable_any filled_;
+  std::deque<Message> messages_;
+  std::size_t bytes_ = 0;
+  std::uint64_t lost_ = 0;
+  std::optional<Error> problem_;
+  bool connected_ = false;
+};
+
+// Reserves a client id at a broker among the inputs of this process, because a broker disconnects
+// a client when another one uses its id.
+class ClientClaim {
+ public:
+  ClientClaim(const std::string& url, const std::string& client_id) : key_(url + " " + client_id) {
+    const std::lock_guard lock(claims().mutex);
+    held_ = claims().keys.insert(key_).second;
+  }
+  ~ClientClaim() {
+    const std::lock_guard lock(claims().mutex);
+    if (held_) claims().keys.erase(key_);
+  }
+  ClientClaim(const ClientClaim&) = delete;
+  ClientClaim& operator=(const ClientClaim&) = delete;
+  bool held() const { return held_; }
+
+ private:
+  struct Claims {
+    std::mutex mutex;
+    std::set<std::string> keys;
+  };
+  // The object is never destroyed, because an abandoned input may outlive main().
+  static Claims& claims() {
+    static Claims* const all = new Claims;
+    return *all;
+  }
+
+  const std::string key_;
+  bool held_ = false;
+};
+
+class MqttInput final : public Input {
+ public:
+  struct Options {
+    TransportOptions transport;
+    std::vector<TopicPattern> topics;
+    StreamTemplate stream;
+    DataFormat format;
+    bool retained = false;
+    std::string stream_text = {};
+  };
+  explicit MqttInput(Options options) : options_(std::move(options)) {}
+
+  Result<void> run(InputSink& sink, std::stop_token stop) override {
+    DUNLIN_ASSIGN(const InputSink::Home home, sink.home());
+    TransportOptions link = options_.transport;
+    std::optional<ClientClaim> claim;
+    for (int twin = 0; !claim || !claim->held(); ++twin) {
+      if (twin > 0 && !options_.transport.client_id.empty())
+        return {Errc::exists, "another input has the client_id " + link.client_id};
+      if (options_.transport.client_id.empty()) link.client_id = default_client_id(home.node, twin);
+      claim.emplace(link.url, link.client_id);
+    }
+    if (home.trial) {
+      // The broker would disconnect a running agent that has the same id.
+      link.client_id = default_client_id(std::to_string(std::random_device{}()), 0);
+      link.session_expiry = {};
+    }
+    DUNLIN_ASSIGN(const std::unique_ptr<Transport> transport, make_transport(link));
+    const bool remembers = options_.retained && !home.folder.empty();
+    const std::string file =
+        home.folder + "/retained-" + std::to_string(short_hash(link.url + link.client_id));
+    if (remembers) last_payloads_.take_from(file);
+    std::vector<Transport::Subscription> subscriptions;
+    for (const TopicPattern& topic : options_.topics) {
+      std::string filter = topic.filter();
+      // A member of a shared subscription would take messages away from the agent.
+      if (home.trial && filter.starts_with("$share/")) filter.erase(0, filter.find('/', 7) + 1);
+      subscriptions.push_back({std::move(filter), 1});
+    }
+    Mailbox mailbox(sink, options_.retained);
+    DUNLIN_TRY(transport->start(mailbox, std::move(subscriptions), Will{}));
+    Result<void> state = drain(mailbox, sink, stop);
+    transport->stop(true);
+    // The broker does not send again what it has delivered, so store the rest of the queue, too.
+    if (state.ok()) state = store(mailbox.take(stop), sink);
+    // position() waits until the readings are on the disk.
+    if (state.ok() && remembers && sink.position(file).ok()) {
+      const Result<void> saved = last_payloads_.save_to(file);
+      if (!saved.ok()) sink.report(file, saved.error());
+    }
+    return unless_closed(state);
+  }
+
+  Result<void> take_sample(const Sample& sample, InputSink& sink) override {
+    const std::string& first = options_.topics.front().filter();
+    const bool plain = options_.topics.size() == 1 && first.find_first_of("+#$") == first.npos;
+    const std::string& topic = sample.topic.empty() && plain ? first : sample.topic;
+    if (topic.empty()) return {Errc::invalid_argument, "name the message's topic with --topic"};
+    const TopicPattern* const pattern = pattern_of(topic);
+    if (pattern == nullptr)
+      return {Errc::invalid_argument, "`topics` does not match " + excerpt(topic)};
+    const Result<void> taken = take({topic, sample.message, sink.now()}, *pattern, sink);
+    if (!taken.ok()) sink.report("topic " + excerpt(topic), taken.error());
+    return streams_.flush(sink);
+  }
+
+ private:
+  const TopicPattern* pattern_of(const std::string& topic) const {
+    const auto found = std::ranges::find_if(options_.topics, [&](const TopicPattern& each) {
+      return daemon::subscription_matches(each.filter(), topic);
+    });
+    return found == options_.topics.end() ? nullptr : &*found;
+  }
+
+  // Returns an id that stays the same across restarts, so that the broker finds the session. It has
+  // the 23 characters that every broker accepts. `twin` tells equal inputs apart.
+  std::string default_client_id(const std::string& node, int twin) const {
+    std::string identity = node + " " + options_.stream_text + " " + std::to_string(twin);
+    for (const TopicPattern& topic : options_.topics) identity += " " + topic.filter();
+    const auto digest = sha256(as_bytes(identity));
+    return "dunlin" + to_hex(digest).substr(0, 17);
+  }
+
+  Result<void> drain(Mailbox& mailbox, InputSink& sink, const std::stop_token& stop) {
+    // Set while the input is not connected to its broker, so that the agent reports it as failing.
+    std::optional<SensorWait> unconnected;
+    while (!stop.stop_requested()) {
+      const Mailbox::Content content = mailbox.take(stop);
+      if (content.problem) sink.report(options_.transport.url, *content.problem);
+      if (content.problem && !unconnected) unconnected.emplace(sink, std::chrono::seconds(1));
+      if (content.connected) {
+        unconnected.reset();
+        sink.recovered();
+      }
+      DUNLIN_TRY(store(content, sink));
+    }
+    return {};
+  }
+
+  Result<void> store(const Mailbox::Content& content, InputSink& sink) {
+    if (content.lost > 0) {
+      sink.report(options_.transport.url,
+                  {Errc::backpressure,
+                   count_of(content.lost, "message was", "messages were") +
+                       " lost, because messages arrived faster than the log can store them"});
+    }
+    for (const Message& message : content.messages) {
+      // A session keeps the subscriptions of earlier configurations.
+      const TopicPattern* const pattern = pattern_of(message.topic);
+      if (pattern == nullptr) continue;
+      const bool is_new = !options_.retained || last_payloads_.note(message.topic, message.payload);
+      if (message.retained && !is_new) continue;
+      DUNLIN_TRY(set_repeated(message.retained, sink));
+      Result<void> taken = take(message, *pattern, sink);
+      if (taken.ok()) continue;
+      if (taken.error().code == Errc::closed) return taken;
+      sink.report("topic " + excerpt(message.topic), taken.error());
+    }
+    return streams_.flush(sink);
+  }
+
+  // Switches the deduplication of readings against the log on or off. With it, a retained message
+  // that has its own timestamp is stored only once, even after a crash.
+  Result<void> set_repeated(bool repeated, InputSink& sink) {
+    if (std::exchange(repeated_, repeated) == repeated) return {};
+    DUNLIN_TRY(streams_.flush(sink));
+    if (repeated) (void)sink.position(options_.transport.url);  // flushes the log
+    streams_.set_repeated(repeated);
+    return {};
+  }
+
+  Result<void> take(const Message& message, const TopicPattern& pattern, InputSink& sink) {
+    if (message.payload.empty()) return {};  // an empty payload clears a retained message
+    if (message.payload.size() > kPayloadBytesMax) {
+      return {Errc::too_large, "the payload is longer than 64 KiB"};
+    }
+    TopicPattern::Parts parts = pattern.split(message.topic);
+    if (!parts.tags.empty() && !is_utf8(message.topic))
+      return {Errc::malformed, "the topic is not UTF-8"};
+    DUNLIN_ASSIGN(const std::string stream,
+                  options_.stream.name(message.topic, parts.rest.empty() ? "mqtt" : parts.rest));
+    Intake intake({options_.format, stream}, "topic " + excerpt(message.topic), streams_, sink);
+    return intake.take_message(message.payload, message.stamp, std::move(parts.tags));
+  }
+
+  Options options_;
+  SelfDefiningStreams streams_;
+  LastPayloads last_payloads_;
+  bool repeated_ = false;
+};
+
+std::vector<std::string_view> levels_of(std::string_view topic) {
+  std::vector<std::string_view> levels;
+  for (std::size_t slash = topic.find('/'); slash != topic.npos; slash = topic.find('/')) {
+    levels.push_back(topic.substr(0, slash));
+    topic.remove_prefix(slash + 1);
+  }
+  levels.push_back(topic);
+  return levels;
+}
+
+std::vector<TopicPattern> topics_key(config::Table& table) {
+  std::vector<TopicPattern> patterns;
+  const std::vector<std::string> texts = table.texts("topics");
+  if (texts.empty()) table.add_error("topics", "name at least one topic filter");
+  for (const std::string& text : texts) {
+    Result<TopicPattern> pattern = TopicPattern::from(text);
+    if (pattern.ok()) patterns.push_back(*std::move(pattern));
+    if (!pattern.ok()) table.add_error("topics", pattern.error().context);
+  }
+  return patterns;
+}
+
+}  // namespace
+
+Result<TopicPattern> TopicPattern::from(std::string_view text) {
+  const auto invalid = [&](const std::string& why) {
+    return Error{Errc::invalid_argument, '"' + std::string(text) + "\" " + why};
+  };
+  TopicPattern out;
+  for (const std::string_view level : levels_of(text)) {
+    const bool named = level.starts_with('{') && level.ends_with('}');
+    const std::string tag(named ? level.substr(1, level.size() - 2) : "");
+    if (named && (!check_field_name(tag).ok() || std::ranges::count(out.tags_, tag) > 0))
+      return invalid("needs a different name in each pair of braces");
+    if (tag.find_first_of("{}") != tag.npos || (!named && level.find_first_of("{}") != level.npos))
+      return invalid("has braces within a level; a tag takes a whole level, as in home/{room}");
+    out.filter_ += (out.tags_.empty() ? "" : "/") + std::string(named ? "+" : level);
+    out.tags_.push_back(tag);
+  }
+  if (!daemon::is_subscription(out.filter_)) return invalid("is not a topic filter");
+  // The levels "$share" and the group are no part of the topics that arrive.
+  if (out.filter_.starts_with("$share/") && out.tags_.size() > 2)
+    out.tags_.erase(out.tags_.begin(), out.tags_.begin() + 2);
+  return out;
+}
+
+TopicPattern::Parts TopicPattern::split(std::string_view topic) const {
+  Parts parts;
+  std::size_t at = 0, kept = 0;
+  for (const std::string_view level : levels_of(topic)) {
+    if (at >= tags_.size() || tags_[at].empty()) {
+      parts.rest += (kept++ == 0 ? "" : "/") + std::string(level);
+    } else if (!level.empty()) {
+      parts.tags.emplace_back(tags_[at], level);
+    }
+    ++at;
+  }
+  std::ranges::sort(parts.tags);
+  return parts;
+}
+
+Result<StreamTemplate> StreamTemplate::from(std::string_view text) {
+  StreamTemplate out;
+  while (!text.empty()) {
+    const std::size_t open = std::min(text.find('{'), text.size());
+    if (open > 0) out.parts_.push_back({kLiteral, std::string(text.substr(0, open))});
+    text.remove_prefix(open);
+    if (text.empty()) break;
+    const std::size_t close = text.find('}');
+    if (close == std::string_view::npos)
+      return Error{Errc::invalid_argument, "a { has no closing }"};
+    const std::string_view name = text.substr(1, close - 1);
+    const auto level = parse_integer(name);
+    if (name == "topic") {
+      out.parts_.push_back({kTopic, ""});
+    } else if (level && *level >= 0 && *level < 1000) {
+      out.parts_.push_back({static_cast<int>(*level), ""});
+    } else {
+      return Error{Errc::invalid_argument,
+                   "{" + std::string(name.substr(0, 32)) +
+                       "} is neither {topic} nor {0}, {1}, ...; tell sensors apart with tags"};
+    }
+    text.remove_prefix(close + 1);
+  }
+  return out;
+}
+
+Result<std::string> StreamTemplate::name(std::string_view topic,
+                                         std::optional<std::string_view> untagged) const {
+  std::string out;
+  for (const Part& part : parts_) {
+    if (part.level == kLiteral) {
+      out += part.literal;
+      continue;
+    }
+    std::string_view piece = part.level == kTopic ? untagged.value_or(topic) : topic;
+    if (part.level != kTopic) {
+      for (int i = 0; i < part.level; ++i) {
+        const std::size_t slash = piece.find('/');
+        if (slash == std::string_view::npos) {
+          return Error{Errc::malformed, "the topic has no level " + std::to_string(part.level)};
+        }
+        piece.remove_prefix(slash + 1);
+      }
+      piece = piece.substr(0, piece.find('/'));
+    }
+    out += piece;
+  }
+  out = stream_name_from(out);
+  if (out.empty()) return Error{Errc::malformed, "cannot make the name of a stream from the topic"};
+  return out;
+}
+
+Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
+  MqttInput::Options options{
+      .transport = {},
+      .topics = topics_key(table),
+      .stream = {},
+      .format = DataFormat::from(table, format_key(table), DataFormat::Source::messages),
+      .retained = table.boolean("retained", false)};
+  options.transport.url = table.required_text("url");
+  options.transport.client_id = table.text("client_id");
+  options.stream_text = options.format.names_streams ? "{topic}" : table.text("stream", "{topic}");
+  if (table.boolean("persistent_session", true)) options.transport.session_expiry = kSessionExpiry;
+  options.transport.plain = true;  // allow unencrypted MQTT: many sensors cannot use TLS
+  daemon::read_broker_access(table, options.transport);
+  options.transport.seed = std::random_device{}();
+  auto stream = StreamTemplate::from(options.stream_text);
+  if (stream.ok()) {
+    options.stream = std::move(stream).value();
+  } else {
+    table.add_error("stream", stream.error().context);
+  }
+  if (options.transport.url.empty() || options.topics.empty() || !stream.ok()) {
+    return Error{Errc::config,
+                 table.where("type") + ": the mqtt input needs a valid url, topics and stream"};
+  }
+  return std::unique_ptr<Input>(std::make_unique<MqttInput>(std::move(options)));
+}
+
+}  // namespace dunlin::inputs

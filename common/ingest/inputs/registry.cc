@@ -1,0 +1,66 @@
+#include <condition_variable>
+#include <map>
+#include <mutex>
+
+#include "common/ingest/inputs/cleaned_input.h"
+#include "common/ingest/inputs/input.h"
+#include "common/ingest/inputs/list.h"
+#include "common/node/topics.h"
+
+namespace dunlin::inputs {
+
+#define DUNLIN_DECLARE_INPUT(name) \
+  Result<std::unique_ptr<Input>> make_##name##_input(config::Table& table);
+DUNLIN_FOR_EACH_INPUT(DUNLIN_DECLARE_INPUT)
+
+namespace {
+
+using Factory = Result<std::unique_ptr<Input>> (*)(config::Table& table);
+#define DUNLIN_NAME_INPUT(name) {#name, make_##name##_input},
+const std::map<std::string, Factory> kFactories = {DUNLIN_FOR_EACH_INPUT(DUNLIN_NAME_INPUT)};
+
+}  // namespace
+
+std::vector<std::string> input_types() {
+  std::vector<std::string> types;
+  for (const auto& [type, factory] : kFactories) types.push_back(type);
+  return types;
+}
+
+Result<std::unique_ptr<Input>> make_input(config::Table& table) {
+  const std::string where = table.where("type");
+  if (!table.has("type")) {
+    table.add_error("type", "missing");
+    return Error{Errc::config, where + ": missing"};
+  }
+  const auto found = kFactories.find(table.choice("type", "", input_types()));
+  if (found == kFactories.end()) return Error{Errc::config, where + ": unknown type of input"};
+  Steps steps = Steps::from(table);
+  Tags tags = fixed_tags_key(table);
+  DUNLIN_ASSIGN(std::unique_ptr<Input> input, found->second(table));
+  return cleaned_input(std::move(input), std::move(steps), std::move(tags));
+}
+
+std::vector<ConfiguredInput> read_inputs(config::Table& root) {
+  std::vector<ConfiguredInput> all;
+  for (config::Table& table : root.tables("input")) {
+    const std::string type = table.required_text("type"), id = table.text("id", type);
+    if (table.has("id") && (!node::is_topic_level(id) || id.find('.') != id.npos))
+      table.add_error("id", "should have 1 to 64 letters, digits, '_' or '-'");
+    std::string contents = table.contents();
+    Result<std::unique_ptr<Input>> input = make_input(table);
+    if (input.ok()) all.push_back({type, id, *std::move(input), std::move(contents)});
+    if (!input.ok()) table.add_error(input.error());
+  }
+  return all;
+}
+
+bool wait_for(std::stop_token stop, std::chrono::microseconds duration) {
+  std::mutex mutex;
+  std::condition_variable_any woken;
+  std::unique_lock lock(mutex);
+  woken.wait_for(lock, stop, duration, [] { return false; });
+  return !stop.stop_requested();
+}
+
+}  // namespace dunlin::inputs

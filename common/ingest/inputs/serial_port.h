@@ -1,0 +1,32 @@
+#pragma once
+
+#include <string>
+
+#include "common/base/config/table.h"
+#include "common/base/stop_event.h"
+#include "dunlin/result.h"
+
+namespace dunlin::inputs {
+
+// A serial line, as configured by the keys `port`, `baud` and `mode`. docs/guides/inputs.md
+// describes the keys.
+struct SerialPort {
+  std::string path;
+  int baud = 9600;
+  int data_bits = 8;
+  char parity = 'N';
+  int stop_bits = 1;
+
+  // Reads the settings from a TOML table. Reports invalid ones through table.add_error().
+  static SerialPort from(config::Table& table);
+
+  bool operator==(const SerialPort&) const = default;
+
+  // Opens and locks the device, and leaves its settings alone. Returns `exists` if another reader
+  // has it, because each of the two would get only a part of the bytes.
+  Result<FileDescriptor> claim() const;
+  // Like claim(), but also sets the line up for non-blocking reads and discards old input.
+  Result<FileDescriptor> open() const;
+};
+
+}  // namespace dunlin::inputs

@@ -1,0 +1,53 @@
+#include "common/node/daemon/broker_access.h"
+
+#include <fstream>
+
+#include "common/node/transport/mqtt/diagnosis.h"
+#include "common/node/transport/topic_filter.h"
+#include "common/security/private_file.h"
+
+namespace dunlin::daemon {
+
+void read_broker_access(config::Table& table, TransportOptions& options) {
+  options.username = table.text("username", options.username);
+  const std::string password_file = table.path("password_file");
+  if (!password_file.empty()) {
+    options.password_file = security::find_private_file(password_file);
+    if (!std::ifstream(options.password_file).good()) {
+      table.add_error("password_file", "cannot be read");
+    } else if (options.username.empty()) {
+      table.add_error("password_file", "has no effect without `username`");
+    }
+  }
+  const bool has_own = table.has("cert_file") || table.has("key_file");
+  options.cert_file = security::find_private_file(table.path("cert_file", options.cert_file));
+  options.key_file = security::find_private_file(table.path("key_file", options.key_file));
+  if (has_own && (options.cert_file.empty() || options.key_file.empty())) {
+    table.add_error("cert_file", "set both cert_file and key_file, or neither");
+  } else if (has_own) {
+    const Result<void> read = check_certificate(options.cert_file, options.key_file);
+    if (!read.ok()) table.add_error("cert_file", read.error().context);
+  }
+  if (table.has("ca_file")) {
+    options.ca_file = security::find_private_file(table.path("ca_file"));
+    const Result<void> read = check_authorities(options.ca_file);
+    if (!read.ok()) table.add_error("ca_file", read.error().context);
+  }
+  for (const char* const key : {"ca_file", "cert_file"}) {
+    if (options.url.starts_with("mqtt://") && options.more_urls.empty() && table.has(key))
+      table.add_error(key, "has no effect with mqtt://; use mqtts://");
+  }
+  options.protocol = static_cast<int>(table.integer("protocol", 5, 4, 5));
+}
+
+bool is_subscription(std::string_view filter) {
+  return is_valid_filter(filter);
+}
+
+bool subscription_matches(std::string_view filter, std::string_view topic) {
+  constexpr std::string_view kShared = "$share/";
+  if (filter.starts_with(kShared)) filter.remove_prefix(filter.find('/', kShared.size()) + 1);
+  return topic_matches(filter, topic);
+}
+
+}  // namespace dunlin::daemon

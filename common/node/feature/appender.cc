@@ -1,0 +1,147 @@
+#include "common/node/feature/appender.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <mutex>
+
+#include "common/base/openssl_sha256.h"
+#include "common/core/log/limits.h"
+#include "common/node/new_rows.h"
+#include "common/node/node.h"
+
+namespace dunlin::feature {
+
+namespace {
+
+class OwnLog final : public Appender {
+ public:
+  OwnLog(Database& database, const DatabaseOptions& options, OnPosted on_readings,
+         std::stop_token stop)
+      : database_(database),
+        options_(options),
+        on_readings_(std::move(on_readings)),
+        stop_(std::move(stop)) {}
+
+  Now now() override {
+    const std::lock_guard lock(clock_mutex_);
+    const Moment clock = node::Node::now();
+    const auto uptime = std::chrono::duration_cast<Duration>(clock.mono.time_since_epoch());
+    Now now{clock.synchronised ? clock.utc : uptime.count(), !clock.synchronised};
+    // A clock that was set back by more than this counts as it is.
+    constexpr std::int64_t kAheadMax = 1'000'000;
+    if (now.time_us <= last_us_ && now.time_us > last_us_ - kAheadMax) now.time_us = last_us_ + 1;
+    last_us_ = now.time_us;
+    return now;
+  }
+
+  Result<void> check_tags(const StreamSchema& schema) override {
+    DUNLIN_ASSIGN(const NodeId self, NodeId::from_string(database_.node_id()));
+    return node::check_tags(database_.path(), self, schema);
+  }
+
+  Result<void> check_room() override {
+    if (options_.role == Role::gateway) return {};
+    DUNLIN_TRY(flush());
+    const node::NodeReport report = database_.node().report();
+    const std::uint64_t used = report.disk.database_bytes, free = report.disk.disk_free;
+    std::uint64_t room = used + free - std::min(free, options_.disk_free_min);
+    if (options_.size_limit() > 0) room = std::min(room, options_.size_limit());
+    for (const TrackOptions& track : options_.tracks) {
+      if (track.bytes_max > 0) room = std::min(room, track.bytes_max);
+    }
+    std::uint64_t unacked = 0;
+    for (const auto& node : report.nodes) {
+      for (const auto& log : node.logs) unacked += log.unacked_entries;
+    }
+    if (std::min<std::uint64_t>(used, unacked * kEntryBytesMax) <= room / 2) return {};
+    return {Errc::storage_full, "half of the agent's log holds readings that no gateway has yet"};
+  }
+
+  Result<std::size_t> append(PostedReadings posted) override {
+    // An append waits for the disk. So only one thread of a server may get stuck here.
+    const auto deadline = std::chrono::system_clock::now() + std::chrono::seconds(3);
+    const std::unique_lock turn(append_mutex_, deadline);
+    if (!turn.owns_lock())
+      return Error{Errc::backpressure, "the disk is behind; try again", "busy"};
+    if (options_.role == Role::gateway && !has_room_now()) return no_room();
+    if (on_readings_) on_readings_(posted.schema, posted.rows, posted.since_boot);
+    const std::size_t count = posted.rows.size();
+    if (posted.since_boot) {
+      DUNLIN_TRY(database_.append_since_boot(posted.schema, std::move(posted.rows), stop_));
+    } else if (posted.import != 0) {
+      return append_imported(std::move(posted));
+    } else if (posted.skip_known) {
+      DUNLIN_TRY(flush());
+      return database_.append_new(posted.schema, std::move(posted.rows), stop_, posted.copies);
+    } else {
+      DUNLIN_TRY(database_.append(posted.schema, std::move(posted.rows), stop_));
+    }
+    return count;
+  }
+
+  Result<void> flush() override {
+    constexpr int kTries = 10;
+    for (int tries = 1;; ++tries) {
+      const Result<void> flushed = database_.flush(std::chrono::seconds(2));
+      if (flushed.ok() || flushed.error().code != Errc::timeout) return flushed;
+      if (!writable())
+        return Error{Errc::storage_full,
+                     "the disk is full or cannot be written; the readings wait in memory, and may "
+                     "still be stored",
+                     "outcome_unknown"};
+      if (tries == kTries || stop_.stop_requested())
+        return {Errc::timeout, "the readings are not on the disk yet, but may get there"};
+    }
+  }
+
+ private:
+  Result<std::size_t> append_imported(PostedReadings posted) {
+    if (!posted.rows.complete() || posted.rows.fields() != posted.schema.fields.size())
+      return {Errc::invalid_argument, "a row has too few or too many values"};
+    if (posted.skip_known) {
+      DUNLIN_TRY(flush());
+      DUNLIN_ASSIGN(const NodeId self, NodeId::from_string(database_.node_id()));
+      DUNLIN_ASSIGN(posted.rows, node::new_rows(database_.path(), self, posted.schema, posted.rows,
+                                                posted.copies, stop_));
+    }
+    const std::size_t count = posted.rows.size();
+    if (count == 0) return count;
+    if (std::ranges::count(posted.schema.fields, FieldType::tag, &Field::type) > 0)
+      use_openssl_sha256();
+    DUNLIN_TRY(database_.node().append(posted.schema, std::move(posted.rows), false, stop_,
+                                       posted.import));
+    return count;
+  }
+
+  // An append cannot be taken back, and the disk's last measurement may be ten seconds old.
+  bool has_room_now() const {
+    constexpr std::uint64_t kMarginBytes = 256 << 20;  // more than the WAL may still take
+    if (!writable()) return false;
+    std::error_code unknown;
+    const std::uint64_t free = std::filesystem::space(database_.path(), unknown).available;
+    if (!unknown && free > options_.disk_free_min + kMarginBytes) return true;
+    const auto nothing = [](storage::LogStore&) { return Result<void>(); };
+    return database_.node().disk().use_store(nothing, /*grows=*/true).ok();
+  }
+  bool writable() const { return database_.node().disk_state().writable; }
+  static Error no_room() {
+    return {Errc::storage_full, "the disk is full up to min_free_bytes, or cannot be written"};
+  }
+
+  Database& database_;
+  const DatabaseOptions& options_;
+  const OnPosted on_readings_;
+  const std::stop_token stop_;
+  std::timed_mutex append_mutex_;
+  std::mutex clock_mutex_;
+  std::int64_t last_us_ = 0;
+};
+
+}  // namespace
+
+std::unique_ptr<Appender> make_appender(Database& database, const DatabaseOptions& options,
+                                        OnPosted on_readings, std::stop_token stop) {
+  return std::make_unique<OwnLog>(database, options, std::move(on_readings), std::move(stop));
+}
+
+}  // namespace dunlin::feature

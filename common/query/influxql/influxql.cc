@@ -1,0 +1,62 @@
+#include "common/query/influxql/influxql.h"
+
+#include "common/query/influxql/session.h"
+
+namespace dunlin::influxql {
+
+namespace {
+
+Result<void> run_statement(const Statement& statement, Session& session) {
+  if (statement.deletes()) return invalid("this caller cannot delete");
+  if (statement.kind == Statement::Kind::create_database) {
+    if (session.request.created == nullptr) return {};
+    return session.request.created->add(statement.database);
+  }
+  DUNLIN_TRY(statement.kind == Statement::Kind::select ? run_select(statement, session)
+                                                       : run_show(statement, session));
+  // A regular expression that ran out of time has given a void answer.
+  return session.check_time();
+}
+
+}  // namespace
+
+Result<void> CreatedDatabases::add(const std::string& name) {
+  constexpr std::size_t kNamesMax = 100, kBytesMax = 255;
+  if (name.empty() || name.size() > kBytesMax)
+    return invalid("the name of a database has 1 to 255 bytes");
+  const std::lock_guard lock(mutex_);
+  std::erase(names_, name);
+  if (names_.size() == kNamesMax) names_.erase(names_.begin());
+  names_.push_back(name);
+  return {};
+}
+
+void CreatedDatabases::remove(const std::string& name) {
+  const std::lock_guard lock(mutex_);
+  std::erase(names_, name);
+}
+
+std::vector<std::string> CreatedDatabases::names() const {
+  const std::lock_guard lock(mutex_);
+  return names_;
+}
+
+bool run(std::span<const Statement> statements, const Request& request,
+         query::SamplesContext& context, Writer& out, bool failed) {
+  bool expired = false;
+  Session session{request, context, out, [&] {
+                    expired = expired || context.expired();
+                    return expired;
+                  }};
+  for (const Statement& statement : statements) {
+    out.begin_statement(statement.zone);
+    context.touched = {};
+    const Result<void> done = failed ? invalid("not executed") : run_statement(statement, session);
+    failed = !done.ok();
+    const bool warns = !failed && request.warning && statement.kind == Statement::Kind::select;
+    out.end_statement(failed ? done.error().context : "", warns ? request.warning() : "");
+  }
+  return failed;
+}
+
+}  // namespace dunlin::influxql

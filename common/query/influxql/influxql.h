@@ -1,0 +1,43 @@
+#pragma once
+
+#include <mutex>
+#include <set>
+
+#include "common/query/influxql/parser.h"
+#include "common/query/influxql/writer.h"
+#include "common/query/sql/samples_table.h"
+
+namespace dunlin::influxql {
+
+// The names that CREATE DATABASE has got since the program started. Every name works without that
+// statement, but clients look for their name in SHOW DATABASES. Thread-safe.
+class CreatedDatabases {
+ public:
+  // Keeps the latest 100 names. Returns `invalid_argument` for an empty or very long name.
+  Result<void> add(const std::string& name);
+  void remove(const std::string& name);
+  std::vector<std::string> names() const;
+
+ private:
+  mutable std::mutex mutex_;
+  std::vector<std::string> names_;
+};
+
+// What the statements of one request have in common.
+struct Request {
+  std::string database = {}, policy = {};  // the defaults; both may be empty
+  std::int64_t now = 0;                    // in nanoseconds
+  std::string self = {};                   // the id of the answering node, in hex
+  CreatedDatabases* created = nullptr;     // may be null
+  // If set, it returns the warning for a SELECT, whose scans are in SamplesContext::touched.
+  std::function<std::string()> warning = {};
+};
+
+// Runs statements on a snapshot (query::Reader::scan()), and writes their results. The error of a
+// statement becomes a part of its result, and the later statements do not run. The caller finishes
+// `out`. Returns whether a statement has failed, or `failed` was set. For deletions, see
+// deletion.h.
+bool run(std::span<const Statement> statements, const Request& request,
+         query::SamplesContext& context, Writer& out, bool failed = false);
+
+}  // namespace dunlin::influxql

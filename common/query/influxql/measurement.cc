@@ -1,0 +1,387 @@
+#include "common/query/influxql/measurement.h"
+
+#include <algorithm>
+
+#include "common/base/text.h"
+#include "common/core/log/internal_stream.h"
+#include "common/core/log/points.h"
+#include "common/ingest/formats/text.h"
+
+namespace dunlin::influxql {
+
+namespace {
+
+using query::Catalog;
+
+Type type_of(FieldType type) {
+  return type == FieldType::int64     ? Type::integer
+         : type == FieldType::boolean ? Type::boolean
+         : type == FieldType::text    ? Type::text
+                                      : Type::real;
+}
+
+template <typename Item>
+std::size_t slot_for(std::vector<Item>& items, const Item& item) {
+  const auto at = static_cast<std::size_t>(std::ranges::find(items, item) - items.begin());
+  if (at == items.size()) items.push_back(item);
+  return at;
+}
+
+// If a condition only lists values of one tag, returns the tag's slot and adds them to `values`.
+std::optional<std::size_t> listed_values(const Expr& condition, std::vector<std::string>& values) {
+  if (condition.kind != Expr::Kind::operation) return std::nullopt;
+  if (condition.op == Op::any) {
+    const std::optional<std::size_t> slot = listed_values(condition.args[0], values);
+    for (std::size_t i = 1; i < condition.args.size(); ++i) {
+      if (listed_values(condition.args[i], values) != slot) return std::nullopt;
+    }
+    return slot;
+  }
+  const Expr &tag = condition.args[0], &other = condition.args[1];
+  if (tag.kind != Expr::Kind::tag) return std::nullopt;
+  if (condition.op == Op::equal && other.kind == Expr::Kind::text) {
+    values.push_back(other.text);
+  } else if (condition.op == Op::matches && other.pattern->literals() != nullptr) {
+    std::ranges::copy(*other.pattern->literals(), std::back_inserter(values));
+  } else {
+    return std::nullopt;
+  }
+  return tag.slot;
+}
+
+}  // namespace
+
+Result<void> SeriesTags::read(const query::SeriesName& series, std::string_view device_key) {
+  pairs_.clear();
+  std::string_view json = series.tags;
+  if (json.find('\\') != json.npos) {
+    DUNLIN_ASSIGN(unescaped_, tags_from_json(json));
+    pairs_.assign(unescaped_.begin(), unescaped_.end());
+    json = {};
+  }
+  // Without escapes, the texts are simply what stands between the quotes.
+  const auto next_text = [&json] {
+    json.remove_prefix(std::min<std::size_t>(2, json.size()));
+    const std::string_view text = json.substr(0, json.find('"'));
+    json.remove_prefix(std::min(text.size() + 1, json.size()));
+    return text;
+  };
+  while (json.size() > 2) {
+    const std::string_view key = next_text();
+    pairs_.emplace_back(key, next_text());
+  }
+  pairs_.emplace_back(device_key, series.device);
+  return {};
+}
+
+std::string_view SeriesTags::value(std::string_view key) const {
+  const auto found = std::ranges::find(pairs_, key, &Pair::first);
+  return found == pairs_.end() ? std::string_view() : found->second;
+}
+
+void SeriesTags::select(const std::vector<std::string>& keys, std::vector<Datum>& out) const {
+  out.clear();
+  for (const std::string& key : keys) {
+    const std::string_view text = key == kDatabaseTag ? "" : value(key);
+    out.push_back(text.empty() ? Datum() : Datum::of_text(text));
+  }
+}
+
+Result<std::string> database_of(const Statement& statement, const Session& session) {
+  if (!statement.database.empty()) return statement.database;
+  if (!session.request.database.empty()) return session.request.database;
+  return invalid("database name required");
+}
+
+Result<std::vector<Measurement>> Measurement::find(const Statement& statement, Session& session) {
+  const std::map<std::string, Catalog::Stream>& streams = session.context.catalog->streams();
+  const bool selects = statement.kind == Statement::Kind::select;
+  const std::vector<Source> everything(1);
+  std::map<std::string, Measurement> found;
+  for (const Source& source : statement.sources.empty() ? everything : statement.sources) {
+    DUNLIN_TRY(session.check_time());
+    DUNLIN_ASSIGN(std::string database,
+                  source.database.empty() ? database_of(statement, session) : source.database);
+    const std::string& policy =
+        source.policy.empty() && selects ? session.request.policy : source.policy;
+    database = database_name(database, policy);
+    const auto add = [&](const Catalog::Stream& stream, const std::string& name) -> Result<void> {
+      const auto known =
+          found.try_emplace(name, session, stream, name, database, !selects && policy.empty());
+      if (known.first->second.database_ == database) return {};
+      return invalid("a statement can read " + excerpt(name) +
+                     " from only one database and policy; send a statement for each");
+    };
+    if (source.pattern == nullptr && !statement.sources.empty()) {
+      auto stream = streams.find(source.name);
+      if (stream == streams.end()) {  // an input may have changed the name, but a point keeps it
+        stream = streams.find(stream_name_from(source.name));
+        if (stream != streams.end() &&
+            std::ranges::count(stream->second.columns, kDatabaseTag, &Catalog::Column::name) > 0)
+          continue;
+      }
+      if (stream != streams.end()) DUNLIN_TRY(add(stream->second, source.name));
+      continue;
+    }
+    for (const auto& [name, stream] : streams) {
+      if (is_internal_stream(name)) continue;
+      if (source.pattern == nullptr || source.pattern->matches(name, session.expired))
+        DUNLIN_TRY(add(stream, name));
+    }
+  }
+  std::vector<Measurement> sorted;
+  for (auto& [name, measurement] : found) sorted.push_back(std::move(measurement));
+  return sorted;
+}
+
+Measurement::Measurement(Session& session, const Catalog::Stream& stream, std::string name,
+                         std::optional<std::string> database, bool all_policies)
+    : session_(&session),
+      stream_(&stream),
+      name_(std::move(name)),
+      database_(std::move(database)),
+      all_policies_(all_policies) {
+  for (const Catalog::Column& column : stream.columns) {
+    if (column.is_tag && lower(column.name) == "device") device_key_ = "device_name";
+  }
+}
+
+std::optional<std::size_t> Measurement::column_named(std::string_view name) const {
+  const auto found = std::ranges::find(stream_->columns, name, &Catalog::Column::name);
+  if (found == stream_->columns.end()) return std::nullopt;
+  return static_cast<std::size_t>(found - stream_->columns.begin());
+}
+
+bool Measurement::has_points() const {
+  return column_named(kDatabaseTag).has_value();
+}
+
+bool Measurement::has_nanos() const {
+  return column_named(kNanosField).has_value();
+}
+
+bool Measurement::has_deletions() const {
+  return !session_->context.catalog->corrections().empty() &&
+         std::ranges::any_of(declared().shapes, [](const Catalog::Shape* shape) {
+           return query::has_deletions(*shape);
+         });
+}
+
+const Measurement::Declared& Measurement::declared() const {
+  if (declared_) return *declared_;
+  declared_ = Declared{};
+  for (const Catalog::Log& log : session_->context.catalog->logs()) {
+    for (const auto& [id, shape] : *log.definitions) {
+      if (shape->stream != stream_) continue;
+      declared_->shapes.insert(shape);
+      declared_->by_others = declared_->by_others || log.node != session_->request.self;
+    }
+  }
+  return *declared_;
+}
+
+std::set<Type> Measurement::types_of(std::size_t column) const {
+  if (stream_->columns[column].type == "REAL") return {Type::real};
+  std::set<Type> types;
+  for (const Catalog::Shape* const shape : declared().shapes) {
+    const auto field = static_cast<std::size_t>(shape->field_at(column));
+    if (field < shape->fields.size() && shape->fields[field].type != FieldType::tag)
+      types.insert(type_of(shape->fields[field].type));
+  }
+  if (types.empty()) types.insert(Type::real);
+  return types;
+}
+
+Datum Measurement::datum_of(const query::Value& value, std::size_t column) const {
+  if (const auto* real = std::get_if<double>(&value)) return Datum::of_real(*real);
+  if (const auto* text = std::get_if<std::string>(&value)) return Datum::of_text(*text);
+  const auto* integer = std::get_if<std::int64_t>(&value);
+  if (integer == nullptr) return {};
+  // SQL's values have no booleans, so only the schemas tell them from integers.
+  const std::set<Type> types = types_of(column);
+  if (types.contains(Type::boolean) && !types.contains(Type::integer) && (*integer | 1) == 1)
+    return Datum::of_boolean(*integer != 0);
+  return Datum::of_integer(*integer);
+}
+
+void Measurement::bind(Expr& expr, Slots& slots, bool only_tags) const {
+  for (Expr& arg : expr.args) bind(arg, slots, only_tags);
+  if (expr.kind != Expr::Kind::name) return;
+  const std::optional<std::size_t> column = column_named(expr.text);
+  const bool is_field = column && stream_->columns[*column].is_field && !only_tags &&
+                        expr.cast != Cast::tag && expr.text != kNanosField;
+  const bool may_be_tag = expr.cast == Cast::none || expr.cast == Cast::tag;
+  if (!is_field && !may_be_tag) {
+    expr = {};
+    return;
+  }
+  if (is_field && may_be_tag && stream_->columns[*column].is_tag)
+    expr.args.push_back({.kind = Expr::Kind::tag, .slot = slot_for(slots.tags, expr.text)});
+  // All unknown names share a slot, so that a hostile query cannot make each series large.
+  if (!column && expr.text != device_key_) expr.text.clear();
+  expr.kind = is_field ? Expr::Kind::field : Expr::Kind::tag;
+  expr.slot = is_field ? slot_for(slots.fields.columns, *column) : slot_for(slots.tags, expr.text);
+}
+
+bool Measurement::is_in_database(std::string_view database) const {
+  if (!database_ || database.empty() || database == *database_) return true;
+  return all_policies_ && database.starts_with(*database_) && database[database_->size()] == '/';
+}
+
+// Copies the conditions that the index of series can use into the request.
+void Measurement::narrow(const Expr& condition, const Slots& slots,
+                         query::SeriesRequest& request) const {
+  constexpr std::size_t kConditionsMax = 8, kValuesMax = 64;
+  if (condition.kind == Expr::Kind::operation && condition.op == Op::all) {
+    for (const Expr& arg : condition.args) narrow(arg, slots, request);
+    return;
+  }
+  std::vector<std::string> values;
+  const std::optional<std::size_t> slot = listed_values(condition, values);
+  if (!slot || values.size() > kValuesMax || request.where.size() == kConditionsMax) return;
+  const std::string& key = slots.tags[*slot];
+  if (const std::optional<std::size_t> column = column_named(key)) {
+    if (key != kDatabaseTag && !stream_->columns[*column].is_field)
+      request.where.push_back({key, std::move(values)});
+  } else if (key == device_key_) {
+    request.names = std::move(values);
+  }
+}
+
+query::SeriesRequest Measurement::request(TimeRange range, const Expr* condition,
+                                          const Slots& slots, Label label) const {
+  // Leave out the first and the last microsecond, so that every reading has a time in nanoseconds.
+  range.min = std::max(range.min, nanos_of(micros_of(TimeRange::kOpenMin) + 1));
+  range.max = std::min(range.max, nanos_of(micros_of(TimeRange::kOpenMax)) - 1);
+  query::SeriesRequest request{
+      .stream = stream_->name, .time_min = micros_of(range.min), .time_max = micros_of(range.max)};
+  request.nanos_min = (range.min % 1000 + 1000) % 1000;
+  request.nanos_max = (range.max % 1000 + 1000) % 1000;
+  if (!has_nanos() && std::exchange(request.nanos_min, 0) > 0) request.time_min += 1;
+  if (condition != nullptr) narrow(*condition, slots, request);
+  request.label =
+      [this, condition, &slots, label = std::move(label), tags = SeriesTags(),
+       values = std::vector<Datum>(),
+       calls = 0U](const query::SeriesName& series) mutable -> Result<std::optional<std::string>> {
+    if (++calls % 64 == 0) DUNLIN_TRY(session_->check_time());
+    DUNLIN_TRY(tags.read(series, device_key_));
+    if (!is_in_database(tags.value(kDatabaseTag))) return {std::nullopt};
+    if (condition != nullptr) {
+      tags.select(slots.tags, values);
+      if (!may_hold(*condition, {session_->expired, nullptr, values.data()})) return {std::nullopt};
+    }
+    return label(series, tags);
+  };
+  return request;
+}
+
+// The index keeps a series whose readings were deleted one by one, so this looks for a value.
+Result<void> Measurement::for_each_series_left(const Where& where, const Take& take) const {
+  DUNLIN_ASSIGN(const bool is_left, session_->streams_left.has(*stream_));
+  if (!is_left) return {};
+  Slots slots{{stream_, {}}};
+  std::optional<Expr> condition = where.rest;
+  if (condition) bind(*condition, slots, true);
+  for (std::size_t i = 0; i < stream_->columns.size(); ++i) {
+    if (stream_->columns[i].is_field && stream_->columns[i].name != kNanosField)
+      slots.fields.columns.push_back(i);
+  }
+  const auto no_label = [](const query::SeriesName&, const SeriesTags&) { return std::string(); };
+  query::SeriesRequest asked =
+      request(where.range, condition ? &*condition : nullptr, slots, no_label);
+  asked.apart = true;
+  using Wanted = query::SeriesScan::Wanted;
+  query::SeriesScan scan(session_->context, std::move(asked), slots.fields,
+                         where.range.is_open() ? Wanted::latest : Wanted::buckets);
+  SeriesTags tags;
+  while (true) {
+    DUNLIN_ASSIGN(const query::SeriesValues* const series, scan.next());
+    if (series == nullptr) return {};
+    if (std::ranges::none_of(series->last,
+                             [](const auto& point) { return point.log != nullptr; }) &&
+        std::ranges::none_of(series->totals, [](const auto& totals) { return totals.count > 0; }))
+      continue;
+    const query::SeriesName name{series->log->node, series->log->name, series->tags};
+    DUNLIN_TRY(tags.read(name, device_key_));
+    if (!take(name, tags)) return {};
+  }
+}
+
+Result<void> Measurement::for_each_series(const Where& where, const Take& take) const {
+  DUNLIN_TRY(session_->check_time());
+  if (has_deletions()) return for_each_series_left(where, take);
+  Slots slots{{stream_, {}}};
+  std::optional<Expr> condition = where.rest;
+  if (condition) bind(*condition, slots, true);
+  std::optional<query::SeriesScan> scan;
+  const auto label = [&](const query::SeriesName& series, const SeriesTags& tags) {
+    if (!take(series, tags)) scan->stop();
+    return std::nullopt;
+  };
+  scan.emplace(session_->context,
+               request(where.range, condition ? &*condition : nullptr, slots, label), slots.fields,
+               query::SeriesScan::Wanted::buckets);
+  DUNLIN_TRY(scan->next());
+  return {};
+}
+
+Result<bool> Measurement::shows_device() const {
+  if (!declared().by_others || !has_points()) return declared().by_others;
+  bool found = false;
+  DUNLIN_TRY(for_each_series({}, [&](const query::SeriesName& series, const SeriesTags&) {
+    found = series.node != session_->request.self;
+    return !found;
+  }));
+  return found;
+}
+
+Result<std::set<std::string>> Measurement::tag_keys(const Where& where) const {
+  std::set<std::string, std::less<>> keys;
+  std::size_t possible = 0;
+  const bool declared_suffice = !has_points() && !where.rest && !has_deletions();
+  for (const Catalog::Column& column : stream_->columns) {
+    if (!column.is_tag || column.name == kDatabaseTag) continue;
+    possible += 1;
+    if (declared_suffice) keys.insert(column.name);
+  }
+  bool found = declared_suffice;
+  if (!found) {
+    DUNLIN_TRY(for_each_series(where, [&](const query::SeriesName&, const SeriesTags& tags) {
+      found = true;
+      for (const auto& pair : std::span(tags.pairs()).first(tags.pairs().size() - 1)) {
+        if (pair.first != kDatabaseTag && !keys.contains(pair.first)) keys.emplace(pair.first);
+      }
+      return keys.size() < possible;
+    }));
+  }
+  DUNLIN_ASSIGN(const bool with_device, found ? shows_device() : false);
+  if (with_device) keys.insert(device_key_);
+  return std::set<std::string>(keys.begin(), keys.end());
+}
+
+Result<std::map<std::string, Type>> Measurement::field_keys() const {
+  DUNLIN_TRY(session_->check_time());
+  std::map<std::string, Type> keys;
+  DUNLIN_ASSIGN(const bool is_left, has_deletions() ? session_->streams_left.has(*stream_) : true);
+  if (!is_left) return keys;
+  Slots slots{{stream_, {}}};
+  for (std::size_t i = 0; i < stream_->columns.size(); ++i) {
+    if (!stream_->columns[i].is_field || stream_->columns[i].name == kNanosField) continue;
+    slots.fields.columns.push_back(i);
+    if (!has_points()) keys[stream_->columns[i].name] = *types_of(i).rbegin();
+  }
+  if (!has_points()) return keys;
+  // All databases share the schema, so the newest values must tell which fields this one has.
+  const auto one_group = [](const query::SeriesName&, const SeriesTags&) { return std::string(); };
+  query::SeriesScan scan(session_->context, request({}, nullptr, slots, one_group), slots.fields,
+                         query::SeriesScan::Wanted::latest);
+  DUNLIN_ASSIGN(const query::SeriesValues* const all, scan.next());
+  for (std::size_t i = 0; all != nullptr && i < all->last.size(); ++i) {
+    const std::size_t column = slots.fields.columns[i];
+    if (all->last[i].log != nullptr)
+      keys[stream_->columns[column].name] = datum_of(all->last[i].value, column).kind;
+  }
+  return keys;
+}
+
+}  // namespace dunlin::influxql

@@ -1,0 +1,99 @@
+#pragma once
+
+#include <map>
+#include <set>
+
+#include "common/query/influxql/expression.h"
+#include "common/query/influxql/session.h"
+#include "common/query/influxql/time_range.h"
+#include "common/series/series.h"
+
+namespace dunlin::influxql {
+
+// The fields and tags that some expressions read, in the order of their slots.
+struct Slots {
+  query::ChosenFields fields;
+  std::vector<std::string> tags = {};
+};
+
+// The tags of one series, including `_db` and the device. Its views end with the SeriesName.
+class SeriesTags {
+ public:
+  using Pair = std::pair<std::string_view, std::string_view>;
+  // Replaces the tags, and adds the name of the device as the tag `device_key`.
+  Result<void> read(const query::SeriesName& series, std::string_view device_key);
+  std::string_view value(std::string_view key) const;  // "" if there is no such tag
+  // Puts the values of some tags into `out`, for Row::tags.
+  void select(const std::vector<std::string>& keys, std::vector<Datum>& out) const;
+  const std::vector<Pair>& pairs() const { return pairs_; }  // the device is the last
+
+ private:
+  std::vector<Pair> pairs_;
+  Tags unescaped_;
+};
+
+// A stream as one database sees it: the points of that database, and all readings of none.
+class Measurement {
+ public:
+  // Returns the measurements that a statement names, sorted by name, or all if it names none. A
+  // SHOW covers all policies of the database unless it names one.
+  static Result<std::vector<Measurement>> find(const Statement& statement, Session& session);
+  // `database` is a value of the tag `_db`. If it is absent, the measurement has all series.
+  Measurement(Session& session, const query::Catalog::Stream& stream, std::string name,
+              std::optional<std::string> database, bool all_policies);
+
+  const std::string& name() const { return name_; }  // as the statement has written it
+  const query::Catalog::Stream& stream() const { return *stream_; }
+  const std::string& device_key() const { return device_key_; }  // `device` or `device_name`
+  bool has_points() const;                                       // the stream has the tag `_db`
+  bool has_nanos() const;                                        // it has the field `_ns`
+  bool has_deletions() const;  // a correction may have left series or fields without readings
+  // Returns the types that nodes have declared for a column of the stream, the widest last.
+  std::set<Type> types_of(std::size_t column) const;
+
+  // Replaces the names in an expression with slots, which it adds to `slots` as needed. An unknown
+  // name counts as a missing tag. With `only_tags`, so does the name of a field.
+  void bind(Expr& expr, Slots& slots, bool only_tags = false) const;
+
+  // Returns the label of a series that a request selects, or nothing to leave it out.
+  using Label =
+      std::function<std::optional<std::string>(const query::SeriesName&, const SeriesTags&)>;
+  // Returns a request for the series of this database for which a bound condition may hold.
+  // `condition` may be null. It must outlive the request, and so must `slots` and this object.
+  query::SeriesRequest request(TimeRange range, const Expr* condition, const Slots& slots,
+                               Label label) const;
+
+  // Calls `take` at least once for each series whose tags match, until it returns false.
+  using Take = std::function<bool(const query::SeriesName&, const SeriesTags&)>;
+  Result<void> for_each_series(const Where& where, const Take& take) const;
+  // Returns the keys of these series, with the device if shows_device().
+  Result<std::set<std::string>> tag_keys(const Where& where = {}) const;
+  Result<std::map<std::string, Type>> field_keys() const;
+  // Returns whether another node than the answering one has readings in this measurement.
+  Result<bool> shows_device() const;
+  // Converts a value that a scan has found in a column.
+  Datum datum_of(const query::Value& value, std::size_t column) const;
+
+ private:
+  struct Declared {
+    std::set<const query::Catalog::Shape*> shapes;
+    bool by_others = false;
+  };
+  const Declared& declared() const;
+  std::optional<std::size_t> column_named(std::string_view name) const;
+  Result<void> for_each_series_left(const Where& where, const Take& take) const;
+  bool is_in_database(std::string_view database) const;
+  void narrow(const Expr& condition, const Slots& slots, query::SeriesRequest& request) const;
+
+  Session* session_;
+  const query::Catalog::Stream* stream_;
+  std::string name_, device_key_ = "device";
+  std::optional<std::string> database_;
+  bool all_policies_;
+  mutable std::optional<Declared> declared_;
+};
+
+// Returns the database that a statement means, or `invalid_argument` if nothing names one.
+Result<std::string> database_of(const Statement& statement, const Session& session);
+
+}  // namespace dunlin::influxql

@@ -1,0 +1,327 @@
+#include "common/query/influxql/reducers.h"
+
+#include <algorithm>
+#include <cmath>
+
+namespace dunlin::influxql {
+
+namespace {
+
+// A copy of a sample that owns its texts.
+class OwnedSample {
+ public:
+  void set(const Sample& sample, std::size_t width) {
+    sample_ = sample;
+    if (sample.beside == nullptr && sample.value.kind != Type::text) return;
+    row_.assign(sample.beside, sample.beside + (sample.beside == nullptr ? 0 : width));
+    row_.push_back(sample.value);
+    texts_.clear();
+    for (const Datum& value : row_) {
+      if (value.kind == Type::text)
+        texts_.insert(texts_.end(), value.data, value.data + value.size);
+    }
+    const char* text = texts_.data();
+    for (Datum& value : row_) {
+      if (value.kind == Type::text) value.data = std::exchange(text, text + value.size);
+    }
+    sample_.value = row_.back();
+    if (sample.beside != nullptr) sample_.beside = row_.data();
+  }
+  const Sample& get() const { return sample_; }
+  std::size_t bytes() const { return sizeof *this + row_.size() * sizeof(Datum) + texts_.size(); }
+
+ private:
+  Sample sample_;
+  std::vector<Datum> row_;
+  std::vector<char> texts_;
+};
+
+// count, sum, mean, spread and stddev
+class Moments final : public Reducer {
+ public:
+  explicit Moments(Reduce reduce) : reduce_(reduce) {}
+
+  void add(const Sample& sample) override {
+    const Datum& value = sample.value;
+    count_ += 1;
+    if (reduce_ == Reduce::count) return;
+    if (reduce_ == Reduce::sum) {
+      sum_ = count_ == 1 ? value : calculate(Op::add, sum_, value);
+    } else if (reduce_ == Reduce::mean) {
+      total_ += value.number();
+    } else if (reduce_ == Reduce::spread) {
+      if (count_ == 1 || is_less(value, min_)) min_ = value;
+      if (count_ == 1 || is_less(max_, value)) max_ = value;
+    } else {  // Welford's method
+      const double distance = value.number() - mean_;
+      mean_ += distance / static_cast<double>(count_);
+      total_ += distance * (value.number() - mean_);
+    }
+  }
+
+  void finish(const Bucket& bucket, std::vector<Sample>& out) override {
+    const auto count = static_cast<double>(count_);
+    const double deviation = count_ < 2 ? std::nan("") : std::sqrt(total_ / (count - 1));
+    out.push_back({bucket.start, reduce_ == Reduce::count    ? Datum::of_integer(count_)
+                                 : reduce_ == Reduce::sum    ? sum_
+                                 : reduce_ == Reduce::mean   ? Datum::of_real(total_ / count)
+                                 : reduce_ == Reduce::spread ? calculate(Op::subtract, max_, min_)
+                                                             : Datum::of_real(deviation)});
+    count_ = 0;
+    total_ = mean_ = 0;
+  }
+
+ private:
+  const Reduce reduce_;
+  std::int64_t count_ = 0;
+  Datum sum_, min_, max_;
+  double total_ = 0, mean_ = 0;
+};
+
+// Returns whether a selector prefers `a` to `b`. As in InfluxDB, the greater value wins among
+// equal times, and the earlier time among equal values.
+bool is_preferred(Reduce reduce, const Sample& a, const Sample& b) {
+  if (reduce == Reduce::first || reduce == Reduce::last) {
+    if (a.time != b.time) return (a.time < b.time) == (reduce == Reduce::first);
+    const bool false_wins = reduce == Reduce::first && a.value.kind == Type::boolean;
+    return false_wins ? is_less(a.value, b.value) : is_less(b.value, a.value);
+  }
+  const bool least = reduce == Reduce::min || reduce == Reduce::bottom;
+  if (is_less(a.value, b.value)) return least;
+  return is_less(b.value, a.value) ? !least : a.time < b.time;
+}
+
+// first, last, min and max
+class Best final : public Reducer {
+ public:
+  explicit Best(const Setting& setting) : setting_(setting) {}
+
+  void add(const Sample& sample) override {
+    if (std::exchange(empty_, false) || is_preferred(setting_.call.reduce, sample, best_.get()))
+      best_.set(sample, setting_.width);
+  }
+  void finish(const Bucket&, std::vector<Sample>& out) override {
+    out.push_back(setting_.store.keep(best_.get(), setting_.width));
+    empty_ = true;
+  }
+  std::size_t bytes() const override { return best_.bytes(); }
+
+ private:
+  const Setting setting_;
+  OwnedSample best_;
+  bool empty_ = true;
+};
+
+// top and bottom
+class Ranking final : public Reducer {
+ public:
+  explicit Ranking(const Setting& setting)
+      : setting_(setting), wanted_(static_cast<std::size_t>(setting.call.amount)) {}
+
+  void add(const Sample& sample) override {
+    if (!setting_.call.among.empty()) return add_among(sample);
+    if (is_cut_ && !is_preferred(setting_.call.reduce, sample, best_[wanted_ - 1].get())) return;
+    set(best_.emplace_back(), sample);
+    if (best_.size() >= 2 * wanted_) cut();
+  }
+
+  void finish(const Bucket&, std::vector<Sample>& out) override {
+    cut();
+    std::ranges::stable_sort(best_, {}, [](const OwnedSample& each) { return each.get().time; });
+    for (const OwnedSample& each : best_)
+      out.push_back(setting_.store.keep(each.get(), setting_.width));
+    best_.clear();
+    places_.clear();
+    bytes_ = 0;
+    is_cut_ = false;
+  }
+  std::size_t bytes() const override { return bytes_; }
+
+ private:
+  void set(OwnedSample& place, const Sample& sample) {
+    place.set(sample, setting_.width);
+    bytes_ += place.bytes();
+  }
+
+  void add_among(const Sample& sample) {
+    const Row row{setting_.expired, sample.beside, sample.beside + setting_.fields};
+    key_.clear();
+    for (const Expr& name : setting_.call.among) {
+      const Datum value = setting_.store.keep(evaluate(name, row));
+      key_.emplace_back(value.kind, value.integer);
+    }
+    const auto [place, fresh] = places_.try_emplace(key_, best_.size());
+    if (fresh) bytes_ += 96 + key_.size() * sizeof key_[0];
+    if (fresh) return set(best_.emplace_back(), sample);
+    if (is_preferred(setting_.call.reduce, sample, best_[place->second].get()))
+      best_[place->second].set(sample, setting_.width);
+  }
+
+  void cut() {
+    std::ranges::stable_sort(best_, [this](const OwnedSample& a, const OwnedSample& b) {
+      return is_preferred(setting_.call.reduce, a.get(), b.get());
+    });
+    is_cut_ = best_.size() >= wanted_;
+    if (is_cut_) best_.resize(wanted_);
+    bytes_ = 0;
+    for (const OwnedSample& each : best_) bytes_ += each.bytes();
+  }
+
+  using Key = std::vector<std::pair<Type, std::int64_t>>;
+  const Setting setting_;
+  const std::size_t wanted_;
+  std::vector<OwnedSample> best_;
+  bool is_cut_ = false;  // `best_` begins with `wanted_` samples in their order
+  Key key_;
+  std::map<Key, std::size_t> places_;
+  std::size_t bytes_ = 0;
+};
+
+class Median final : public Reducer {
+ public:
+  void add(const Sample& sample) override { values_.push_back(sample.value.number()); }
+  void finish(const Bucket& bucket, std::vector<Sample>& out) override {
+    const auto middle = values_.begin() + std::ssize(values_) / 2;
+    std::ranges::nth_element(values_, middle);
+    const double low =
+        values_.size() % 2 == 1 ? *middle : *std::max_element(values_.begin(), middle);
+    out.push_back({bucket.start, Datum::of_real(low == *middle ? low : low + (*middle - low) / 2)});
+    values_.clear();
+  }
+  std::size_t bytes() const override { return values_.size() * sizeof(double); }
+
+ private:
+  std::vector<double> values_;
+};
+
+// Selects by the nearest rank, and does not interpolate.
+class Percentile final : public Reducer {
+ public:
+  explicit Percentile(const Setting& setting) : setting_(setting) {}
+
+  void add(const Sample& sample) override {
+    samples_.push_back(setting_.store.keep(sample, setting_.width));
+  }
+  void finish(const Bucket&, std::vector<Sample>& out) override {
+    const auto count = static_cast<double>(samples_.size());
+    const double rank = std::floor(count * setting_.call.amount / 100 + 0.5);
+    if (rank >= 1 && rank <= count) {
+      const auto chosen = samples_.begin() + static_cast<std::ptrdiff_t>(rank) - 1;
+      std::ranges::nth_element(samples_, chosen, std::bind_front(is_preferred, Reduce::min));
+      out.push_back(*chosen);
+    }
+    samples_.clear();
+  }
+  std::size_t bytes() const override { return samples_.size() * sizeof(Sample); }
+
+ private:
+  const Setting setting_;
+  std::vector<Sample> samples_;
+};
+
+// distinct, count(distinct) and mode
+class Frequencies final : public Reducer {
+ public:
+  explicit Frequencies(const Setting& setting) : setting_(setting) {}
+
+  void add(const Sample& sample) override {
+    auto known = counts_.find(sample.value);
+    if (known == counts_.end()) {
+      order_.push_back(setting_.store.keep(sample.value));
+      known = counts_.emplace(order_.back(), 0).first;
+    }
+    known->second += 1;
+  }
+
+  void finish(const Bucket& bucket, std::vector<Sample>& out) override {
+    if (setting_.call.reduce == Reduce::distinct) {
+      for (const Datum& value : order_) out.push_back({bucket.start, value});
+    } else if (setting_.call.reduce == Reduce::count_distinct) {
+      out.push_back({bucket.start, Datum::of_integer(std::ssize(order_))});
+    } else {
+      const auto count = [](const auto& each) { return each.second; };
+      out.push_back({bucket.start, std::ranges::max_element(counts_, {}, count)->first});
+    }
+    counts_.clear();
+    order_.clear();
+  }
+  std::size_t bytes() const override { return order_.size() * 80; }
+
+ private:
+  const Setting setting_;
+  std::map<Datum, std::int64_t, bool (*)(const Datum&, const Datum&)> counts_{is_less};
+  std::vector<Datum> order_;  // in which the values first came
+};
+
+// The area under straight lines between the values. As in InfluxDB, the area of empty buckets goes
+// to the next bucket that has a value.
+class Integral final : public Reducer {
+ public:
+  explicit Integral(double unit) : unit_(unit) {}
+
+  void add(const Sample& sample) override { move_to(sample.time, sample.value.number()); }
+
+  void finish(const Bucket& bucket, std::vector<Sample>& out) override {
+    if (bucket.next != nullptr) {
+      const double slope = (bucket.next->value.number() - value_) / span_to(bucket.next->time);
+      move_to(bucket.end, value_ + slope * span_to(bucket.end));
+    }
+    // The last bucket has no area if its only value is at its start.
+    if (bucket.next != nullptr || time_ != bucket.start || bucket.end == TimeRange::kOpenMax)
+      out.push_back({bucket.start, Datum::of_real(area_)});
+    area_ = 0;
+    if (bucket.next == nullptr) time_.reset();
+  }
+
+ private:
+  double span_to(std::int64_t time) const {
+    return static_cast<double>(static_cast<std::uint64_t>(time) -
+                               static_cast<std::uint64_t>(*time_));
+  }
+  void move_to(std::int64_t time, double value) {
+    if (time_) area_ += 0.5 * (value + value_) * (span_to(time) / unit_);
+    time_ = time;
+    value_ = value;
+  }
+
+  const double unit_;
+  std::optional<std::int64_t> time_;
+  double value_ = 0, area_ = 0;
+};
+
+}  // namespace
+
+Datum SampleStore::keep(const Datum& value) {
+  if (value.kind != Type::text) return value;
+  const auto [text, fresh] = texts_.emplace(value.text());
+  if (fresh) bytes_ += 64 + value.size;
+  return Datum::of_text(*text);
+}
+
+Sample SampleStore::keep(const Sample& sample, std::size_t width) {
+  if (sample.beside == nullptr) return {sample.time, keep(sample.value)};
+  std::vector<Datum>& row = rows_.emplace_back(sample.beside, sample.beside + width);
+  for (Datum& value : row) value = keep(value);
+  bytes_ += 40 + width * sizeof(Datum);
+  return {sample.time, keep(sample.value), row.data()};
+}
+
+void SampleStore::clear() {
+  if (std::exchange(bytes_, 0) == 0) return;
+  texts_ = {};
+  rows_.clear();
+}
+
+std::unique_ptr<Reducer> Reducer::make(const Setting& setting) {
+  using enum Reduce;
+  const Reduce reduce = setting.call.reduce;
+  if (reduce == median) return std::make_unique<Median>();
+  if (reduce == integral) return std::make_unique<Integral>(setting.call.amount);
+  if (reduce == percentile) return std::make_unique<Percentile>(setting);
+  if (reduce == top || reduce == bottom) return std::make_unique<Ranking>(setting);
+  if (reduce >= first) return std::make_unique<Best>(setting);
+  if (reduce >= mode) return std::make_unique<Frequencies>(setting);
+  return std::make_unique<Moments>(reduce);
+}
+
+}  // namespace dunlin::influxql

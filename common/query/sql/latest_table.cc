@@ -1,0 +1,156 @@
+#include "common/query/sql/latest_table.h"
+
+#include <algorithm>
+#include <tuple>
+
+#include "common/core/log/internal_stream.h"
+#include "common/query/sql/constraints.h"
+#include "common/query/sql/table_function.h"
+#include "common/series/series.h"
+
+namespace dunlin::query {
+
+namespace {
+
+enum LatestColumn : int {
+  kLatestTime,
+  kLatestNode,
+  kLatestName,
+  kLatestField,
+  kLatestValue,
+  kLatestStream,
+  kLatestTags,
+  kLatestStreamArgument,  // SQLite passes a function's arguments as hidden columns
+  kLatestFieldsArgument,
+  kLatestDevice,
+};
+
+struct LatestLine {
+  UtcMicros time = 0;
+  const Catalog::Log* log = nullptr;
+  std::shared_ptr<const std::string> tags;
+  const Catalog::Stream* stream = nullptr;
+  std::size_t column = 0;
+  Value value;
+};
+
+Result<void> add_latest(SeriesScan& scan, const ChosenFields& fields,
+                        std::vector<LatestLine>& out) {
+  const std::ptrdiff_t before = std::ssize(out);
+  while (true) {
+    DUNLIN_ASSIGN(SeriesValues* const series, scan.next());
+    if (series == nullptr) break;
+    if (out.size() > kSeriesLinesMax)
+      return {Errc::too_large, "the result has more than a million lines; name fewer fields"};
+    const auto tags = std::make_shared<const std::string>(std::move(series->tags));
+    for (std::size_t i = 0; i < series->last.size(); ++i) {
+      Point& point = series->last[i];
+      if (point.log == nullptr) continue;
+      out.push_back(
+          {point.time, point.log, tags, fields.stream, fields.columns[i], std::move(point.value)});
+    }
+  }
+  std::ranges::stable_sort(out.begin() + before, out.end(), {}, [](const LatestLine& line) {
+    return std::tie(line.log->name, line.log->node, *line.tags);
+  });
+  return {};
+}
+
+// Returns the requested fields of each stream. '*' skips the streams that have none of the fields.
+Result<std::vector<ChosenFields>> requested_streams(const Catalog& catalog,
+                                                    const SeriesRequest& request) {
+  std::vector<ChosenFields> chosen;
+  if (request.stream != "*") {
+    DUNLIN_ASSIGN(chosen.emplace_back(), choose_fields(catalog, request.stream, request.fields));
+    return chosen;
+  }
+  for (const auto& [name, stream] : catalog.streams()) {
+    std::vector<std::string> fields = request.fields;
+    std::erase_if(fields, [&columns = stream.columns](const std::string& field) {
+      const auto column = std::ranges::find(columns, field, &Catalog::Column::name);
+      return column == columns.end() || !column->is_field;
+    });
+    if (is_internal_stream(name) || fields.empty() != request.fields.empty()) continue;
+    DUNLIN_ASSIGN(chosen.emplace_back(), choose_fields(catalog, name, fields));
+  }
+  return chosen;
+}
+
+Result<std::vector<LatestLine>> latest_lines(SamplesContext& context,
+                                             const SeriesRequest& request) {
+  DUNLIN_ASSIGN(const std::vector<ChosenFields> streams,
+                requested_streams(*context.catalog, request));
+  std::deque<SeriesScan> scans;
+  for (const ChosenFields& fields : streams)
+    scans.emplace_back(context, request, fields, SeriesScan::Wanted::latest);
+  DUNLIN_TRY(SeriesScan::read_together(scans));
+  std::vector<LatestLine> lines;
+  for (const ChosenFields& fields : streams) {
+    DUNLIN_TRY(add_latest(scans.front(), fields, lines));
+    scans.pop_front();
+  }
+  return lines;
+}
+
+struct LatestFunction {
+  using Line = LatestLine;
+  static constexpr const char* kName = "latest";
+  static constexpr const char* kDeclaration =
+      "CREATE TABLE x(time INTEGER, node TEXT, name TEXT, field TEXT, value,"
+      " stream TEXT, tags TEXT, streams HIDDEN, fields HIDDEN, device TEXT HIDDEN)";
+  static constexpr CallShape kShape{.usage = "use latest(stream [, fields])",
+                                    .first_argument = kLatestStreamArgument,
+                                    .arguments_needed = 1,
+                                    .node = kLatestNode,
+                                    .name = kLatestName,
+                                    .device = kLatestDevice};
+
+  static Result<std::vector<Line>> lines(SamplesContext& context, int, const char* plan,
+                                         sqlite3_value** values) {
+    SeriesRequest query;
+    std::optional<std::string> node, name;
+    for (; *plan != 0; plan += 2, ++values) {
+      const int column = plan[0] - 'A';
+      if (column == kLatestStreamArgument) {
+        query.stream = text_of(*values);
+      } else if (column == kLatestFieldsArgument) {
+        query.fields = field_names(text_of(*values));
+      } else if (!equal_text(column == kLatestNode ? node : name, *values)) {
+        return std::vector<Line>();  // no row can match
+      }
+    }
+    if (node) query.nodes = {*node};
+    if (name) query.names = {*name};
+    return latest_lines(context, query);
+  }
+
+  static void show(const Line& line, int column, const ShowValue& out) {
+    switch (column) {
+      case kLatestTime:
+        return out(line.time);
+      case kLatestNode:
+        return out(line.log->node);
+      case kLatestName:
+      case kLatestDevice:
+        return out(line.log->name);
+      case kLatestField:
+        return out(line.stream->columns[line.column].name);
+      case kLatestTags:
+        return out(*line.tags);
+      case kLatestValue:
+        return std::visit(out, line.value);
+      case kLatestStream:
+        return out(line.stream->name);
+      default:  // the function's hidden argument columns read as NULL
+        return;
+    }
+  }
+};
+
+}  // namespace
+
+Result<void> register_latest(SamplesContext& context) {
+  return register_function<LatestFunction>(context);
+}
+
+}  // namespace dunlin::query

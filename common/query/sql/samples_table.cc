@@ -1,0 +1,951 @@
+#include "common/query/sql/samples_table.h"
+
+#include <cstring>
+#include <nlohmann/json.hpp>
+#include <set>
+
+#include "common/base/text.h"
+#include "common/core/log/import_marks.h"
+#include "common/query/bucket_scan.h"
+#include "common/query/sql/constraints.h"
+#include "common/query/sql/table_function.h"
+#include "common/series/stored_text.h"
+#include "common/series/time_scan.h"
+#include "common/series/withheld.h"
+
+namespace dunlin::query {
+
+namespace {
+
+// What a column of a table shows. kOfStream + n stands for the column n of the Catalog::Stream.
+enum Key : int {
+  kStream,
+  kNode,
+  kName,
+  kEpoch,
+  kSeq,
+  kRow,
+  kTime,
+  kBucket,
+  kAggregate,
+  kField,
+  kValue,
+  kTags,
+  kNanos,
+  kOfStream
+};
+
+constexpr std::string_view kTablePrefix = "stream_";
+constexpr std::string_view kAsStored = "stored";  // the argument that shows words among numbers
+
+struct ReadingsTable : sqlite3_vtab {
+  SamplesContext* context = nullptr;
+  std::optional<std::string> stream = {};  // a key of Catalog::tables(); empty for `samples`
+  std::vector<int> keys = {};              // the Key of each column
+  std::vector<std::string> names = {};
+  std::string declaration = {};
+
+  bool is_samples() const { return !stream; }
+  const Catalog::Stream& columns() const { return context->catalog->tables().at(*stream); }
+  int key_of(int column) const {
+    return column < 0 ? kValue : keys[static_cast<std::size_t>(column)];
+  }
+  void add(int key, const std::string& name, std::string_view type, bool hidden = false) {
+    declaration += keys.empty() ? "CREATE TABLE x(" : ", ";
+    declaration += double_quoted(name) + " " + std::string(type) + (hidden ? " HIDDEN" : "");
+    keys.push_back(key);
+    names.push_back(name);
+  }
+  // Returns the keys that a statement reads. The last bit of `used` stands for all further columns.
+  std::vector<bool> keys_in(std::uint64_t used) const {
+    std::vector<bool> flags(kOfStream + keys.size());
+    for (std::size_t column = 0; column < keys.size(); ++column) {
+      if ((used >> std::min<std::size_t>(column, 63) & 1) != 0)
+        flags[static_cast<std::size_t>(keys[column])] = true;
+    }
+    return flags;
+  }
+};
+
+// The state of a cursor over a table with arguments.
+struct BucketRows {
+  BucketRows(SamplesContext& context, const SeriesRequest& request, ChosenFields chosen,
+             bool newest)
+      : aggregate(request.aggregates.at(0)),
+        latest(newest),
+        whole(request.bucket == 0),
+        fields(std::move(chosen)),
+        scan(context, newest ? without_aggregates(request) : request, fields,
+             newest ? SeriesScan::Wanted::latest : SeriesScan::Wanted::buckets) {}
+  static SeriesRequest without_aggregates(SeriesRequest request) {
+    request.aggregates.clear();
+    return request;
+  }
+
+  const Aggregate aggregate;
+  const bool latest;
+  const bool whole;  // one bucket holds all readings
+  const ChosenFields fields;
+  BucketScan scan;
+  const SeriesValues* series = nullptr;
+  std::map<UtcMicros, std::size_t>::const_iterator bucket = {};
+  std::optional<Tags> tags = {};  // those of `series`, once a statement has read one
+};
+
+struct ReadingsCursor : sqlite3_vtab_cursor {
+  explicit ReadingsCursor(SamplesContext& context)
+      : scan(*context.db, context.segments_decoded),
+        by_time(*context.db, context.segments_decoded) {}
+
+  const ReadingsTable& table() const { return *static_cast<const ReadingsTable*>(pVtab); }
+  SegmentScan scan;
+  TimeScan by_time;
+  std::optional<BucketRows> buckets;
+  bool ordered = false;  // whether to return the readings in time order
+  bool newest_first = false;
+  bool as_stored = false;
+  bool at_end = true;
+  // Rows outside of this range cannot match.
+  std::int64_t time_min = ScanFilter::kLowest, time_max = ScanFilter::kHighest;
+  bool timed = false;
+  ReadingPlace reading;
+  // The readings of the current batch up to this index (exclusive) are known to match the query, so
+  // the scan need not test them one by one.
+  std::size_t quick_end = 0;
+  std::size_t field = 0;
+  std::size_t fields = 0;  // number of fields and tags of the current reading
+  // The last question whose withheld readings were noted. A join repeats it for each outer row.
+  std::optional<
+      std::tuple<std::optional<std::string>, std::optional<std::string>, UtcMicros, UtcMicros>>
+      noted;
+};
+
+int fail(sqlite3_vtab* vtab, const Error& error) {
+  return fail_table(vtab, *static_cast<ReadingsTable*>(vtab)->context, error);
+}
+
+// ---- Declaring the tables ----
+// Hidden columns come first, because SQLite says only for 63 columns whether a statement reads
+// them.
+
+int declare(sqlite3* db, ReadingsTable table, sqlite3_vtab** out) {
+  // The table only reads this database, so views and triggers may use it.
+  sqlite3_vtab_config(db, SQLITE_VTAB_INNOCUOUS);
+  // The limit for the values of a query also applies to this text, which may be longer.
+  const int length_max = sqlite3_limit(db, SQLITE_LIMIT_LENGTH, INT32_MAX);
+  const int code = sqlite3_declare_vtab(db, (std::exchange(table.declaration, {}) + ")").c_str());
+  sqlite3_limit(db, SQLITE_LIMIT_LENGTH, length_max);
+  table.names = {};
+  if (code == SQLITE_OK) *out = new ReadingsTable(std::move(table));
+  return code;
+}
+
+// Adds the columns that say where in a log a reading is, except those whose names are `taken`.
+void add_places(ReadingsTable& table, bool hidden, const std::set<std::string>& taken = {}) {
+  for (const auto& [key, name] :
+       {std::pair(kNode, "node"), std::pair(kName, "name"), std::pair(kEpoch, "epoch"),
+        std::pair(kSeq, "seq"), std::pair(kRow, "row")}) {
+    if (taken.contains(name) || (key == kName && (hidden || !table.context->names))) continue;
+    table.add(key, name, key < kSeq ? "TEXT" : "INTEGER", hidden);
+  }
+}
+
+int connect_samples(sqlite3* db, void* context, int, const char* const*, sqlite3_vtab** out,
+                    char**) {
+  ReadingsTable table{{}, static_cast<SamplesContext*>(context)};
+  table.add(kBucket, "$form", "", true);
+  table.add(kStream, "stream", "TEXT");
+  add_places(table, false);
+  table.add(kTime, "time", "INTEGER");
+  table.add(kField, "field", "TEXT");
+  table.add(kValue, "value", "");
+  table.add(kTags, "tags", "TEXT");
+  table.add(kName, "device", "TEXT", true);
+  table.add(kNanos, "_ns", "INTEGER", true);
+  return declare(db, std::move(table), out);
+}
+
+// Returns the names of a stream's columns in the table that has the stream's own name. Adds them to
+// `taken`, in lower case, which has the names that they cannot have.
+std::vector<std::string> plain_names(const Catalog::Stream& stream, std::set<std::string>& taken) {
+  std::vector<std::string> names;
+  for (const Catalog::Column& column : stream.columns)
+    names.push_back(taken.insert(lower(column.name)).second ? column.name : "");
+  for (std::size_t i = 0; i < names.size(); ++i) {
+    const Catalog::Column& column = stream.columns[i];
+    const std::string& own = column.declared;
+    if (!names[i].empty() && (!column.same_name || lower(own) == lower(column.name))) continue;
+    if (own.empty() || own.find('\0') != std::string::npos) continue;
+    for (const std::string& name : {own, column.is_tag ? own + "_tag" : own}) {
+      if (!taken.insert(lower(name)).second) continue;
+      names[i] = name;
+      break;
+    }
+    for (int suffix = 2; names[i].empty(); ++suffix) {
+      const std::string name = own + "_" + std::to_string(suffix);
+      if (taken.insert(lower(name)).second) names[i] = name;
+    }
+  }
+  return names;
+}
+
+void add_stream_columns(ReadingsTable& table, const Catalog::Stream& stream, bool plain) {
+  const std::vector<Catalog::Column>& columns = stream.columns;
+  table.add(kBucket, "$bucket", "", true);
+  table.add(kAggregate, "$aggregate", "", true);
+  // There are five kinds of options, so a sixth one is always refused.
+  std::string option = "$surplus";
+  for (int i = 0; i < 5; ++i) {
+    table.add(kAggregate, option, "", true);
+    const auto is_taken = [&option](const auto& c) { return lower(c.declared) == option; };
+    do {
+      option += '$';
+    } while (std::ranges::any_of(columns, is_taken));
+  }
+  const auto add_column = [&](std::size_t i, const std::string& shown) {
+    table.add(kOfStream + static_cast<int>(i), shown, columns[i].type);
+  };
+  if (!plain) {
+    if (std::ranges::none_of(columns, [](const auto& c) { return lower(c.name) == "device"; }))
+      table.add(kName, "device", "TEXT", true);
+    add_places(table, false);
+    table.add(kTime, "time", "INTEGER");
+    for (std::size_t i = 0; i < columns.size(); ++i) add_column(i, columns[i].name);
+    return;
+  }
+  // Telegraf calls a disk `device`, and its users expect to find it under that name.
+  const bool device_is_tag = std::ranges::any_of(
+      columns, [](const auto& column) { return column.is_tag && lower(column.name) == "device"; });
+  std::set<std::string> taken{"time", device_is_tag ? "device_name" : "device", "$bucket",
+                              "$aggregate", "$surplus"};
+  const std::vector<std::string> names = plain_names(stream, taken);
+  add_places(table, true, taken);
+  table.add(kTime, "time", "INTEGER");
+  table.add(kName, device_is_tag ? "device_name" : "device", "TEXT");
+  for (const bool tags : {true, false}) {
+    for (std::size_t i = 0; i < columns.size(); ++i) {
+      if (columns[i].is_tag == tags) add_column(i, names[i]);
+    }
+  }
+}
+
+int connect_stream(sqlite3* db, void* context, int, const char* const* arguments,
+                   sqlite3_vtab** out, char**) {
+  const std::string name = arguments[0];
+  const bool plain = !name.starts_with(kTablePrefix);
+  ReadingsTable table{{}, static_cast<SamplesContext*>(context)};
+  table.stream = plain ? std::string(kTablePrefix) + name : name;
+  if (!table.context->catalog->tables().contains(*table.stream)) return SQLITE_ERROR;
+  add_stream_columns(table, table.columns(), plain);
+  return declare(db, std::move(table), out);
+}
+
+int disconnect(sqlite3_vtab* vtab) {
+  delete static_cast<ReadingsTable*>(vtab);
+  return SQLITE_OK;
+}
+
+// ---- Query planning ----
+// SQLite hands our plan to the scan as a number and a text. The number (idxNum) is the order of the
+// rows. The text (idxStr) is a bit mask of the columns that the statement reads, followed by a
+// blank, a Key and an operator for each WHERE constraint.
+
+enum LineOrder : int { kByLog, kNewestFirst, kOldestFirst };
+
+// Estimates the fraction of readings that satisfy a constraint. Returns 0 if the scan cannot use
+// the constraint.
+double share_left(const ReadingsTable& table, int key, char op) {
+  if (key >= kOfStream) {
+    const auto& column = table.columns().columns[static_cast<std::size_t>(key - kOfStream)];
+    return op == '=' && column.is_tag && column.same_name ? 0.01 : 0;
+  }
+  switch (key) {
+    case kStream:
+      return op == '=' ? 0.2 : 0;
+    case kNode:
+    case kName:
+      return op == '=' ? 0.05 : 0;
+    case kEpoch:
+    case kBucket:
+    case kAggregate:
+      return op == '=' ? 0.5 : 0;
+    case kSeq:
+      return op == '=' ? 1e-4 : op != 0 ? 0.3 : 0;
+    case kTime:
+      return op == '=' ? 1e-3 : op != 0 ? 0.3 : 0;
+    default:
+      return 0;
+  }
+}
+
+// Returns whether the statement gives the table the literal argument 'stored'.
+bool plans_as_stored([[maybe_unused]] const ReadingsTable& table,
+                     [[maybe_unused]] const sqlite3_index_info* info) {
+#ifdef SQLITE_INDEX_CONSTRAINT_LIMIT
+  for (int i = 0; i < info->nConstraint; ++i) {
+    sqlite3_value* value = nullptr;
+    if (operator_of(info->aConstraint[i].op) == '=' &&
+        table.key_of(info->aConstraint[i].iColumn) == kBucket &&
+        sqlite3_vtab_rhs_value(const_cast<sqlite3_index_info*>(info), i, &value) == SQLITE_OK &&
+        value != nullptr && text_of(value) == kAsStored)
+      return true;
+  }
+#endif
+  return false;
+}
+
+// Chooses the order in which the scan returns rows. The scan handles ORDER BY time itself only if
+// that needs little memory: the statement has a small LIMIT or reads no field, like max(time).
+int order_of(const ReadingsTable& table, const sqlite3_index_info* info) {
+  constexpr int kLimitMax = 256;
+  if (info->nOrderBy != 1 || table.key_of(info->aOrderBy[0].iColumn) != kTime) return kByLog;
+  const std::vector<bool> used = table.keys_in(info->colUsed);
+  if (used[kBucket] && !plans_as_stored(table, info)) return kByLog;
+  bool small = std::count(used.begin() + kField, used.end(), true) == 0;
+#ifdef SQLITE_INDEX_CONSTRAINT_LIMIT
+  for (int i = 0; i < info->nConstraint; ++i) {
+    sqlite3_value* limit = nullptr;
+    if (info->aConstraint[i].op == SQLITE_INDEX_CONSTRAINT_LIMIT &&
+        sqlite3_vtab_rhs_value(const_cast<sqlite3_index_info*>(info), i, &limit) == SQLITE_OK &&
+        limit != nullptr)
+      small = small || sqlite3_value_int64(limit) <= kLimitMax;
+  }
+#endif
+  if (!small) return kByLog;
+  return info->aOrderBy[0].desc != 0 ? kNewestFirst : kOldestFirst;
+}
+
+int best_index(sqlite3_vtab* vtab, sqlite3_index_info* info) {
+  const auto& table = *static_cast<const ReadingsTable*>(vtab);
+  double rows = table.is_samples() ? 4e6 : 1e6;
+  std::string plan = std::to_string(info->colUsed);
+  int arguments = 0;
+  bool has_argument = false;
+  for (int i = 0; i < info->nConstraint; ++i) {
+    const auto& constraint = info->aConstraint[i];
+    const char op = operator_of(constraint.op);
+    if (op == 0) continue;
+    const int key = table.key_of(constraint.iColumn);
+    const bool argument = (key == kBucket || key == kAggregate) && op == '=';
+    // Reject a join order in which the table that supplies an argument is read later.
+    if (argument && !constraint.usable) return SQLITE_CONSTRAINT;
+    const double left = constraint.usable ? share_left(table, key, op) : 0;
+    if (left <= 0) continue;
+    // We compare text byte by byte, so SQLite has to apply any other collation.
+    if ((key <= kEpoch || key >= kOfStream) &&
+        std::strcmp(sqlite3_vtab_collation(info, i), "BINARY") != 0)
+      continue;
+    rows *= left;
+    has_argument = has_argument || argument;
+    plan += ' ' + std::to_string(key) + op;
+    info->aConstraintUsage[i].argvIndex = ++arguments;
+    info->aConstraintUsage[i].omit = argument ? 1 : 0;
+  }
+  // SQLite also plans each side of an OR alone, without the arguments.
+  if (!has_argument && table.keys_in(info->colUsed)[kBucket]) return SQLITE_CONSTRAINT;
+  info->idxNum = order_of(table, info);
+  info->orderByConsumed = info->idxNum != kByLog;
+  info->estimatedRows = static_cast<sqlite3_int64>(rows) + 1;
+  info->estimatedCost = 1000 + rows;  // every scan decodes at least one segment
+  info->idxStr = sqlite3_mprintf("%s", plan.c_str());
+  info->needToFreeIdxStr = 1;
+  return info->idxStr == nullptr ? SQLITE_NOMEM : SQLITE_OK;
+}
+
+// ---- Filtering ----
+
+// What a statement asks of a table.
+struct Question {
+  ScanFilter filter;
+  std::optional<std::string> node, name, epoch;
+  std::optional<std::string> bucket;
+  std::vector<std::string> options;  // the further arguments
+  std::vector<bool> used;            // by Key
+  bool possible = true;              // false if no row can match
+};
+
+void constrain(const ReadingsTable& table, int key, char op, sqlite3_value* value, Question& out) {
+  ScanFilter& filter = out.filter;
+  bool possible = true;
+  if (key == kBucket) {
+    out.bucket = out.bucket ? *out.bucket + "', '" + text_of(value) : text_of(value);
+  } else if (key == kAggregate) {
+    out.options.push_back(text_of(value));
+  } else if (key >= kOfStream) {
+    std::optional<std::string> tag;
+    possible = equal_text(tag, value);
+    const auto& column = table.columns().columns[static_cast<std::size_t>(key - kOfStream)];
+    if (tag) filter.tags.push_back({column.declared, {*tag}});
+  } else if (key == kSeq) {
+    possible = narrow(filter.seq_min, filter.seq_max, op, value);
+  } else if (key == kTime) {
+    filter.timed = true;
+    possible = narrow(filter.time_min, filter.time_max, op, value);
+  } else {
+    possible = equal_text(key == kStream ? filter.wanted.stream
+                          : key == kNode ? out.node
+                          : key == kName ? out.name
+                                         : out.epoch,
+                          value);
+  }
+  out.possible = out.possible && possible;
+}
+
+Question question_of(const ReadingsTable& table, const char* plan, sqlite3_value** values) {
+  Question question;
+  WantedFields& wanted = question.filter.wanted;
+  wanted.stream = table.stream;
+  wanted.table = !table.is_samples();
+  char* rest = nullptr;
+  question.used = table.keys_in(std::strtoull(plan, &rest, 10));
+  const std::vector<bool>& used = question.used;
+  for (; *rest != 0; ++rest, ++values) {
+    const auto key = static_cast<int>(std::strtol(rest, &rest, 10));
+    constrain(table, key, *rest, *values, question);
+  }
+  if (!used[kValue] && !used[kNanos]) wanted.columns.assign(used.begin() + kOfStream, used.end());
+  while (wanted.columns.size() > 1 && !wanted.columns.back()) wanted.columns.pop_back();
+  wanted.times = used[kTime];
+  wanted.entries = used[kSeq];
+  wanted.tags = used[kTags];
+  question.filter.places = used[kRow];
+  question.filter.logs = [node = question.node, name = question.name,
+                          epoch = question.epoch](const Catalog::Log& log) {
+    return (!node || *node == log.node) && (!name || *name == log.name) &&
+           (!epoch || *epoch == log.epoch);
+  };
+  return question;
+}
+
+// ---- Tables with arguments ----
+
+// Returns whether one of the chosen fields has a value in the current bucket.
+bool has_values(const BucketRows& rows) {
+  for (std::size_t i = 0; i < rows.fields.columns.size(); ++i) {
+    if (rows.scan.has_row(rows.bucket->second + i)) return true;
+  }
+  return false;
+}
+
+Result<void> next_bucket(ReadingsCursor& cursor) {
+  BucketRows& rows = *cursor.buckets;
+  if (rows.series != nullptr) ++rows.bucket;
+  while (rows.series == nullptr || rows.bucket == rows.series->buckets.end() || !has_values(rows)) {
+    if (rows.series != nullptr && rows.bucket != rows.series->buckets.end()) {
+      ++rows.bucket;
+      continue;
+    }
+    cursor.at_end = true;
+    DUNLIN_ASSIGN(rows.series, rows.scan.next());
+    if (rows.series == nullptr) return {};
+    rows.bucket = rows.series->buckets.begin();
+    rows.tags.reset();
+  }
+  cursor.at_end = false;
+  return {};
+}
+
+// Reads the arguments of a table, and the conditions on its tags.
+Result<SeriesRequest> request_of(const ReadingsTable& table, const Question& question) {
+  const std::string bucket = question.bucket.value_or("");
+  if (bucket == "latest" && !question.options.empty())
+    return {Errc::invalid_argument, "'latest' takes no aggregate"};
+  SeriesRequest request{.stream = table.stream->substr(kTablePrefix.size()), .totals = false};
+  const bool whole = bucket == "latest" || bucket == "all";
+  if (const Result<void> set = whole ? Result<void>() : request.set_buckets(bucket); !set.ok())
+    return {Errc::invalid_argument, set.error().context + "; or use 'latest' or 'all'"};
+  DUNLIN_TRY(read_arguments(whole ? "" : bucket, question.options, request));
+  if (request.aggregates.empty())
+    request.aggregates.push_back(
+        {bucket == "latest" ? Aggregate::Kind::last : Aggregate::Kind::mean});
+  DUNLIN_TRY(resolve_tags(request, table.columns()));
+  request.where = question.filter.tags;
+  if (!request.group_by) return request;
+  // SQLite tests each condition again, so the rows must keep what the conditions name.
+  request.by_device = request.by_device || question.node || question.name;
+  for (const TagCondition& condition : request.where) request.group_by->push_back(condition.key);
+  return request;
+}
+
+Result<void> start_buckets(ReadingsCursor& cursor, const Question& question) {
+  const ReadingsTable& table = cursor.table();
+  const bool latest = question.bucket == "latest";
+  DUNLIN_ASSIGN(SeriesRequest request, request_of(table, question));
+  if (!latest) {
+    request.time_min = question.filter.time_min;
+    request.time_max = question.filter.time_max;
+  }
+  if (!question.possible || !select_buckets(request)) return {};
+  if (question.node) request.nodes = {*question.node};
+  if (question.name) request.names = {*question.name};
+
+  ChosenFields fields{&table.columns(), {}, true};
+  const std::vector<Catalog::Column>& columns = fields.stream->columns;
+  // Where a name is also a field, a series without such a tag shows the field, and may match.
+  for (TagCondition& condition : request.where) {
+    const auto also_field = [&](const auto& c) {
+      return c.is_field && c.declared == condition.key;
+    };
+    if (std::ranges::any_of(columns, also_field)) condition.values.emplace_back();
+  }
+  for (const bool all : {latest, true}) {
+    fields.columns.clear();
+    for (std::size_t i = 0; i < columns.size(); ++i) {
+      if (columns[i].is_field && (all || question.used[kOfStream + i])) fields.columns.push_back(i);
+    }
+    if (std::ranges::any_of(fields.columns, [&](std::size_t i) { return !columns[i].is_tag; }))
+      break;
+  }
+  cursor.buckets.emplace(*table.context, request, std::move(fields), latest);
+  return next_bucket(cursor);
+}
+
+Result<void> show_bucket(BucketRows& rows, int key, const ShowValue& out) {
+  const SeriesValues& series = *rows.series;
+  if ((key == kNode || key == kName) && series.log != nullptr)
+    out(key == kNode ? series.log->node : series.log->name);
+  if (key == kTime && !rows.latest) out(rows.whole ? series.first_time : rows.bucket->first);
+  if (key == kTime && rows.latest) {
+    UtcMicros newest = ScanFilter::kLowest;
+    for (const Point& point : series.last)
+      newest = point.log ? std::max(newest, point.time) : newest;
+    out(newest);
+  }
+  if (key < kOfStream) return {};
+  const auto index = static_cast<std::size_t>(key - kOfStream);
+  if (const Catalog::Column& column = rows.fields.stream->columns[index]; column.is_tag) {
+    if (!rows.tags) {
+      DUNLIN_ASSIGN(rows.tags, tags_from_json(series.tags));
+    }
+    for (const auto& [name, value] : *rows.tags) {
+      if (name == column.declared || (!column.same_name && lower(name) == lower(column.declared))) {
+        out(value);
+        return {};
+      }
+    }
+  }
+  const auto& chosen = rows.fields.columns;
+  const auto found = std::ranges::lower_bound(chosen, index);
+  if (found == chosen.end() || *found != index) return {};
+  const std::size_t at = rows.bucket->second + static_cast<std::size_t>(found - chosen.begin());
+  // A device may store this tag as a text field. One of its texts would mislabel the series.
+  const Value value = rows.scan.value(rows.aggregate, at);
+  const bool is_text = !rows.fields.stream->columns[index].has_numbers ||
+                       (at < series.totals.size() ? series.totals[at].numbers == 0
+                                                  : std::holds_alternative<std::string>(value));
+  if (!is_text || !rows.fields.stream->columns[index].is_tag) std::visit(out, value);
+  return {};
+}
+
+// ---- Cursors ----
+
+int open_cursor(sqlite3_vtab* vtab, sqlite3_vtab_cursor** out) {
+  *out = new ReadingsCursor(*static_cast<ReadingsTable*>(vtab)->context);
+  return SQLITE_OK;
+}
+
+int close_cursor(sqlite3_vtab_cursor* base) {
+  delete static_cast<ReadingsCursor*>(base);
+  return SQLITE_OK;
+}
+
+// Returns whether the current reading satisfies the query's time range, if there is one.
+bool in_range(const ReadingsCursor& cursor) {
+  if (!cursor.timed) return true;
+  const std::optional<UtcMicros> time = cursor.reading.part->time(cursor.reading.at);
+  return time && *time >= cursor.time_min && *time <= cursor.time_max;
+}
+
+// Moves to the next reading, or to the end.
+Result<void> next_reading(ReadingsCursor& cursor) {
+  if (cursor.ordered) {
+    DUNLIN_ASSIGN(const bool found, cursor.by_time.next());
+    cursor.at_end = !found;
+    if (found) cursor.reading = cursor.by_time.place();
+    return {};
+  }
+  ReadingPlace& reading = cursor.reading;
+  do {
+    if (reading.part == nullptr || ++reading.at >= reading.part->end) {
+      DUNLIN_ASSIGN(const bool found, cursor.scan.next());
+      cursor.at_end = !found;
+      if (!found) return {};
+      const SegmentRows::Part& part = cursor.scan.part();
+      reading = {&cursor.scan.log(), cursor.scan.source(), &part, part.begin};
+      if (!cursor.timed) cursor.quick_end = part.end;
+    }
+  } while (!in_range(cursor));
+  return {};
+}
+
+// In the table `samples`, moves to the first field from `cursor.field` on that is not a tag. The
+// marks of imports are no measurements, and appear only in their own table.
+bool finds_field(ReadingsCursor& cursor) {
+  if (cursor.reading.part->columns->shape->stream->name == kImportMarks) return false;
+  const std::vector<Field>& fields = cursor.reading.part->columns->shape->fields;
+  const int nanos = cursor.reading.part->columns->shape->nanos_field;
+  while (cursor.field < cursor.fields &&
+         (fields[cursor.field].type == FieldType::tag || static_cast<int>(cursor.field) == nanos ||
+          !cursor.reading.part->columns->shape->shows(cursor.field)))
+    ++cursor.field;
+  return cursor.field < cursor.fields;
+}
+
+Result<void> note_expired(ReadingsCursor& cursor) {
+  bool& expired = cursor.table().context->touched.expired;
+  if (expired) return {};
+  ChunkIndex& index = cursor.ordered ? cursor.by_time.index() : cursor.scan.index();
+  DUNLIN_ASSIGN(expired, index.has_released());
+  return {};
+}
+
+// Moves to the next reading that yields at least one result row.
+Result<void> next_line(ReadingsCursor& cursor) {
+  do {
+    DUNLIN_TRY(next_reading(cursor));
+    if (cursor.at_end) return cursor.newest_first ? note_expired(cursor) : Result<void>();
+    const SegmentRows::Columns& columns = *cursor.reading.part->columns;
+    cursor.field = 0;
+    cursor.fields = std::min(columns.fields.size(), columns.shape->fields.size());
+  } while (cursor.table().is_samples() && !finds_field(cursor));
+  return {};
+}
+
+Result<void> start(ReadingsCursor& cursor, int order, Question question) {
+  cursor.as_stored = question.bucket == kAsStored && question.options.empty();
+  if (cursor.as_stored) question.bucket.reset();
+  if (question.bucket && cursor.table().is_samples())
+    return {Errc::invalid_argument, "the only argument of samples is 'stored'"};
+  if (question.bucket || !question.options.empty()) return start_buckets(cursor, question);
+  if (!question.possible) return {};
+  ScanFilter& filter = question.filter;
+  const auto listed = [](const std::optional<std::string>& name) {
+    return name ? std::span(&*name, 1) : std::span<const std::string>();
+  };
+  cursor.table().context->touched.add({listed(filter.wanted.stream),
+                                       listed(question.node ? question.node : question.name),
+                                       filter.time_min, filter.time_max});
+  const std::tuple asked(filter.wanted.stream, question.node ? question.node : question.name,
+                         filter.time_min, filter.time_max);
+  if (!filter.tags.empty() || std::exchange(cursor.noted, asked) != asked)
+    DUNLIN_TRY(note_withheld(*cursor.table().context, filter));
+  cursor.timed = filter.timed;
+  cursor.time_min = filter.time_min;
+  cursor.time_max = filter.time_max;
+  cursor.ordered = order != kByLog;
+  cursor.newest_first = order == kNewestFirst;
+  const Catalog& catalog = *cursor.table().context->catalog;
+  const auto by_time =
+      order == kNewestFirst ? TimeScan::Order::newest_first : TimeScan::Order::oldest_first;
+  DUNLIN_TRY(cursor.ordered ? cursor.by_time.start(catalog, std::move(filter), by_time)
+                            : cursor.scan.start(catalog, std::move(filter)));
+  // A question for the newest readings misses the deleted ones only if it reads to the end.
+  if (!cursor.newest_first) DUNLIN_TRY(note_expired(cursor));
+  return next_line(cursor);
+}
+
+int code_of(ReadingsCursor& cursor, const Result<void>& moved) {
+  if (moved.ok()) return SQLITE_OK;
+  cursor.at_end = true;
+  return fail(cursor.pVtab, moved.error());
+}
+
+int filter(sqlite3_vtab_cursor* base, int order, const char* plan, int, sqlite3_value** values) {
+  auto& cursor = *static_cast<ReadingsCursor*>(base);
+  cursor.at_end = true;
+  cursor.reading = {};
+  cursor.quick_end = 0;
+  cursor.buckets.reset();
+  return code_of(cursor, start(cursor, order, question_of(cursor.table(), plan, values)));
+}
+
+int next(sqlite3_vtab_cursor* base) {
+  auto& cursor = *static_cast<ReadingsCursor*>(base);
+  if (cursor.buckets) return code_of(cursor, next_bucket(cursor));
+  if (cursor.table().is_samples()) {
+    cursor.field += 1;
+    if (finds_field(cursor)) return SQLITE_OK;
+  } else if (cursor.reading.at + 1 < cursor.quick_end) {
+    cursor.reading.at += 1;
+    return SQLITE_OK;
+  }
+  return code_of(cursor, next_line(cursor));
+}
+
+int at_end(sqlite3_vtab_cursor* base) {
+  return static_cast<ReadingsCursor*>(base)->at_end ? 1 : 0;
+}
+
+// Returns a stable, unique row id, which SQLite needs to remove duplicates when it evaluates OR.
+// The id is that of the segment or chunk * 2^20 plus the index of the value in it. Their size
+// limits keep that index below 2^20. Buckets need no id; see best_index().
+int rowid(sqlite3_vtab_cursor* base, sqlite3_int64* out) {
+  const auto& cursor = *static_cast<ReadingsCursor*>(base);
+  *out = 0;
+  if (cursor.buckets) return SQLITE_OK;
+  const SegmentRows::Part& part = *cursor.reading.part;
+  const std::uint64_t cell = part.cells +
+                             (cursor.reading.at - part.begin) * (part.columns->fields.size() + 1) +
+                             cursor.field;
+  *out = cursor.reading.source * (std::int64_t{1} << 20) + static_cast<std::int64_t>(cell);
+  return SQLITE_OK;
+}
+
+// Passes text to SQLite without a copy. The text must outlive the statement, as the catalog does.
+void result_static(sqlite3_context* out, const std::string& text) {
+  sqlite3_result_text(out, text.data(), static_cast<int>(text.size()), SQLITE_STATIC);
+}
+
+// Returns whether a field of the current reading shows in a column of numbers. `key` is that of the
+// SQL column.
+bool is_among_numbers(const ReadingsCursor& cursor, int key, std::size_t field) {
+  const Catalog::Shape& shape = *cursor.reading.part->columns->shape;
+  const auto is_numeric = [](const Catalog::Column& of) { return of.has_numbers && !of.is_tag; };
+  if (key >= kOfStream)
+    return is_numeric(shape.table->columns[static_cast<std::size_t>(key - kOfStream)]);
+  const std::vector<Catalog::Column>& columns = shape.stream->columns;
+  for (std::size_t i = 0; i < columns.size(); ++i) {
+    const std::size_t at = (field + i) % columns.size();  // the first try nearly always fits
+    if (shape.field_at(at) == static_cast<int>(field)) return is_numeric(columns[at]);
+  }
+  return shape.fields[field].type <= FieldType::decimal;
+}
+
+// SQLite sorts a text above all numbers, and sums it as 0. So among numbers, "9.5" becomes a number
+// and a word becomes NULL. An id stays text if a number would lose its digits or leading zeros.
+void result_text(sqlite3_context* out, std::string_view text, const Field& declared,
+                 bool among_numbers) {
+  const bool decimal = declared.type == FieldType::decimal;
+  const std::optional<double> number =
+      among_numbers || decimal ? number_in_text(text) : std::nullopt;
+  if (among_numbers && !number) return;
+  // A decimal with more digits than its field allows was stored as text.
+  if (number && (decimal || text.find_first_not_of("-0123456789") != text.npos))
+    return sqlite3_result_double(out, *number);
+  const auto whole = number ? number_from<std::int64_t>(text) : std::nullopt;
+  if (whole && (text.size() == 1 || text[0] != '0')) return sqlite3_result_int64(out, *whole);
+  sqlite3_result_text(out, text.data(), static_cast<int>(text.size()), SQLITE_TRANSIENT);
+}
+
+void result_cell(sqlite3_context* out, const ReadingsCursor& cursor, int key, std::size_t field) {
+  const SegmentRows::Columns& columns = *cursor.reading.part->columns;
+  const FieldColumn& column = columns.fields[field];
+  const Field& declared = columns.shape->fields[field];
+  const std::size_t row = cursor.reading.at;
+  if (declared.type == FieldType::tag && column.tag_value(row).empty()) return;
+  switch (column.tag(row)) {
+    case CellTag::missing:
+      return;  // the result stays NULL
+    case CellTag::integer:
+      if (declared.type == FieldType::decimal) {
+        return sqlite3_result_double(out, decimal_value(column.integer(row), declared.decimals));
+      }
+      // In a column of doubles, SQLite would round a long id when it groups rows.
+      if (declared.type == FieldType::float64 && column.integer(row) > std::int64_t{1} << 53 &&
+          key >= kOfStream && !cursor.as_stored)
+        return result_text(out, std::to_string(column.integer(row)), declared, false);
+      return sqlite3_result_int64(out, column.integer(row));
+    case CellTag::real:
+      return sqlite3_result_double(out, column.real(row));
+    case CellTag::no:
+    case CellTag::yes:
+      return sqlite3_result_int(out, column.tag(row) == CellTag::yes ? 1 : 0);
+    case CellTag::text:
+      return result_text(out, column.text(row), declared,
+                         !cursor.as_stored && is_among_numbers(cursor, key, field));
+  }
+}
+
+int column(sqlite3_vtab_cursor* base, sqlite3_context* out, int number) {
+  auto& cursor = *static_cast<ReadingsCursor*>(base);
+  const int key = cursor.table().key_of(number);
+  if (cursor.buckets) return code_of(cursor, show_bucket(*cursor.buckets, key, ShowValue{out}));
+  const ReadingPlace& reading = cursor.reading;
+  const SegmentRows::Part& part = *reading.part;
+  const SegmentRows::Columns& columns = *part.columns;
+  const std::vector<Field>& fields = columns.shape->fields;
+  if (key >= kOfStream) {
+    const int field = columns.shape->in_table.field_at(static_cast<std::size_t>(key - kOfStream));
+    const auto at = static_cast<std::size_t>(field);
+    if (field >= 0 && at < cursor.fields) result_cell(out, cursor, key, at);
+    return SQLITE_OK;
+  }
+  switch (key) {
+    case kStream:
+      result_static(out, columns.shape->stream->name);
+      break;
+    case kNode:
+      result_static(out, reading.log->node);
+      break;
+    case kName:
+      result_static(out, reading.log->name);
+      break;
+    case kEpoch:
+      result_static(out, reading.log->epoch);
+      break;
+    case kSeq:
+      sqlite3_result_int64(out, static_cast<std::int64_t>(part.seq_at(reading.at)));
+      break;
+    case kRow:
+      sqlite3_result_int64(out, static_cast<std::int64_t>(part.row + reading.at - part.begin));
+      break;
+    case kTime:
+      if (const auto time = part.time(reading.at)) sqlite3_result_int64(out, *time);
+      break;
+    case kField:
+      result_static(out, fields[cursor.field].name);
+      break;
+    case kValue:
+      result_cell(out, cursor, key, cursor.field);
+      break;
+    case kNanos:
+      if (const auto at = static_cast<std::size_t>(columns.shape->nanos_field); at < cursor.fields)
+        result_cell(out, cursor, key, at);
+      break;
+    case kTags:
+      ShowValue{out}(tags_json(columns.tags(reading.at)));
+      break;
+    default:
+      break;
+  }
+  return SQLITE_OK;
+}
+
+// Returns the schema for the arguments node, epoch and id, or null.
+const Catalog::Shape* shape_in(sqlite3_context* out, sqlite3_value** values) {
+  const Catalog& catalog = *static_cast<SamplesContext*>(sqlite3_user_data(out))->catalog;
+  NodeId node;
+  const void* const bytes = sqlite3_value_blob(values[0]);
+  if (bytes == nullptr || sqlite3_value_bytes(values[0]) != std::ssize(node.bytes)) return nullptr;
+  std::memcpy(node.bytes.data(), bytes, node.bytes.size());
+  const auto number = [&](int i) {
+    return static_cast<std::uint64_t>(sqlite3_value_int64(values[i]));
+  };
+  return catalog.definition(node, Epoch{number(1)}, number(2));
+}
+
+void is_present_definition(sqlite3_context* out, int, sqlite3_value** values) {
+  sqlite3_result_int(out, shape_in(out, values) != nullptr ? 1 : 0);
+}
+
+void present_stream(sqlite3_context* out, int, sqlite3_value** values) {
+  if (const Catalog::Shape* const shape = shape_in(out, values))
+    result_static(out, shape->stream->name);
+}
+
+void present_schema(sqlite3_context* out, int, sqlite3_value** values) {
+  const Catalog::Shape* const shape = shape_in(out, values);
+  if (shape == nullptr) return;
+  nlohmann::json fields = nlohmann::json::array();
+  for (std::size_t i = 0; i < shape->fields.size(); ++i) {
+    const Field& field = shape->fields[i];
+    if (shape->shows(i))
+      fields.push_back({field.name, to_string(field.type), field.unit, field.decimals});
+  }
+  const std::string text = fields.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+  sqlite3_result_text(out, text.data(), static_cast<int>(text.size()), SQLITE_TRANSIENT);
+}
+
+using Connect = int (*)(sqlite3*, void*, int, const char* const*, sqlite3_vtab**, char**);
+
+// Without xCreate, SQLite offers the module itself as a table, and connects it at its first use.
+sqlite3_module module_of(Connect connect) {
+  sqlite3_module module{};
+  module.xConnect = connect;
+  module.xBestIndex = best_index;
+  module.xDisconnect = disconnect;
+  module.xDestroy = disconnect;
+  module.xOpen = open_cursor;
+  module.xClose = close_cursor;
+  module.xFilter = filter;
+  module.xNext = next;
+  module.xEof = at_end;
+  module.xColumn = column;
+  module.xRowid = rowid;
+  return module;
+}
+
+}  // namespace
+
+// Ordinary tables win over virtual ones anyway, so this lists only virtual tables.
+bool has_plain_table(std::string_view name) {
+  for (const std::string_view prefix : {"stream_", "sqlite_", "pragma_", "json_", "jsonb_"}) {
+    if (name.starts_with(prefix)) return false;
+  }
+  return !name.empty() && name != "samples" && name != "series" && name != "latest" &&
+         name != "gaps";
+}
+
+std::vector<TableColumn> columns_of(const Catalog::Stream& table, bool prefixed) {
+  using Of = Correction::Column::Kind;
+  const std::map<int, Of> fixed{{kNode, Of::node},
+                                {kName, Of::device},
+                                {kEpoch, Of::epoch},
+                                {kSeq, Of::seq},
+                                {kTime, Of::time}};
+  SamplesContext context;
+  ReadingsTable declared{{}, &context};
+  add_stream_columns(declared, table, !prefixed);
+  std::vector<TableColumn> out;
+  for (std::size_t i = 0; i < declared.keys.size(); ++i) {
+    const int key = declared.keys[i];
+    if (fixed.contains(key))
+      out.push_back({{declared.names[i], fixed.at(key), "", key < kSeq ? "TEXT" : "INTEGER"}});
+    if (key < kOfStream) continue;
+    const Catalog::Column& column = table.columns[static_cast<std::size_t>(key - kOfStream)];
+    const bool converts = column.type == "NUMERIC" && column.has_numbers && !column.is_tag;
+    out.push_back({{declared.names[i], column.is_tag ? Of::tag : Of::field, column.declared,
+                    converts ? "REAL" : column.type},
+                   column.is_tag && column.is_field,
+                   column.same_name});
+  }
+  return out;
+}
+
+int fail_table(sqlite3_vtab* table, SamplesContext& context, const Error& error) {
+  context.failure = error;
+  sqlite3_free(table->zErrMsg);
+  table->zErrMsg = sqlite3_mprintf("%s", error.message().c_str());
+  switch (error.code) {
+    case Errc::corrupt:
+      return SQLITE_CORRUPT_VTAB;
+    case Errc::timeout:
+      return SQLITE_INTERRUPT;
+    default:
+      return SQLITE_ERROR;
+  }
+}
+
+Result<void> register_samples(SamplesContext& context) {
+  static const sqlite3_module samples = module_of(connect_samples);
+  sqlite3* db = context.db->raw();
+  const auto add = [&](const char* name, auto function) {
+    return sqlite3_create_function(db, name, 3, SQLITE_UTF8, &context, function, nullptr,
+                                   nullptr) == SQLITE_OK;
+  };
+  if (sqlite3_create_module(db, "samples", &samples, &context) != SQLITE_OK ||
+      !add("present_definition", is_present_definition) || !add("present_stream", present_stream) ||
+      !add("present_schema", present_schema))
+    return storage::sqlite_error(db, "cannot register the table samples");
+  return {};
+}
+
+Result<void> use_catalog(SamplesContext& context, const Catalog& catalog) {
+  static const sqlite3_module streams = module_of(connect_stream);
+  sqlite3* db = context.db->raw();
+  const auto register_all = [&](const Catalog& of, const sqlite3_module* module) {
+    return std::ranges::all_of(of.tables(), [&](const auto& table) {
+      const char* const plain = table.first.c_str() + kTablePrefix.size();
+      return sqlite3_create_module(db, table.first.c_str(), module, &context) == SQLITE_OK &&
+             (!has_plain_table(plain) ||
+              sqlite3_create_module(db, plain, module, &context) == SQLITE_OK);
+    });
+  };
+  if (context.catalog != nullptr) register_all(*context.catalog, nullptr);
+  context.catalog = &catalog;
+  if (!register_all(catalog, &streams))
+    return storage::sqlite_error(db, "cannot register the table of a stream");
+  return {};
+}
+
+}  // namespace dunlin::query

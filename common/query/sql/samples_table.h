@@ -1,0 +1,78 @@
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "common/series/catalog.h"
+#include "common/series/touched.h"
+
+namespace dunlin::query {
+
+// Readings as SQL tables, decoded from stored segments and chunks during the query:
+//
+//   <name>(time, device, <tags>, <fields>)                             a row per reading
+//   "stream_<name>"(node, name, epoch, seq, row, time, <tags and fields>)   the same
+//   samples(stream, node, name, epoch, seq, row, time, field, value, tags)  a row per value
+//
+// `node` (32 hex digits) identifies the device, and `name` and `device` are its name. Beside a tag
+// called `device`, the name is `device_name`. `epoch` (16 hex digits) and `seq` locate the log
+// entry, and `row` numbers the stream's readings in it from 0. The first table has these as hidden
+// columns, unless the stream uses their names. `time` is UTC microseconds. It is NULL if the device
+// recorded only its uptime and the time of that boot is still unknown. Decimals are REAL, booleans
+// are 0 or 1, and missing values and tags are NULL.
+//
+// In a field that has or had numbers, a stored text such as "9.5" is a number and a word is NULL.
+// With the argument 'stored', all three tables show these texts as they are.
+//
+// With other arguments, the first two tables have a row for each series and bucket, in the same
+// columns:
+//
+//   <name>('latest')                 the newest value of each field; `time` is that of the newest
+//   <name>(bucket [, options])       `bucket` is 'all' or as in series(). The options are those of
+//                                    read_arguments() in request.h; the default aggregate is mean.
+//
+// A bucket has a row if one of the fields that the statement reads has a value in it.
+//
+// The scan skips data using equality constraints on stream, node, name, epoch, seq, time and tags,
+// and range constraints on seq and time. Rows come in no particular order. A statement that reads
+// `row` makes a gateway rebuild its packed segments, which is slow.
+
+// State shared by a Reader and its virtual tables. Must outlive the SQLite connection.
+struct SamplesContext {
+  storage::Connection* db = nullptr;
+  const Catalog* catalog = nullptr;  // the catalog changes only between SQL statements
+  bool names = true;                 // whether tables of readings have a `name` column
+  std::size_t series_max = 0;        // if not 0, questions leave out further series, and set `cut`
+  bool cut = false;
+  std::uint64_t segments_decoded = 0;
+  Touched touched = {};           // each scan adds its question
+  std::optional<Error> failure;   // the error of a failed statement
+  std::function<bool()> expired;  // whether the statement has used up its time
+};
+
+// A column of a stream's table.
+struct TableColumn : Correction::Column {
+  bool mixed = false;    // it is a tag in some schemas, and a field in others
+  bool one_name = true;  // all schemas call it `declared`
+};
+// Returns the columns of one of Catalog::tables() that a correction can read. `prefixed` chooses
+// the names in stream_<name>.
+std::vector<TableColumn> columns_of(const Catalog::Stream& table, bool prefixed);
+// Returns whether a stream's name, in lower case, is free for a table.
+bool has_plain_table(std::string_view name);
+
+// Records a virtual table's error and returns the result code to pass to SQLite.
+int fail_table(sqlite3_vtab* table, SamplesContext& context, const Error& error);
+
+// Registers the table `samples`, and three functions of the node, epoch and id of a row of the
+// table `streams`. present_definition() says whether the catalog has that row. present_stream()
+// returns its name after corrections, and present_schema() its fields as [[name, type, unit,
+// decimals]].
+Result<void> register_samples(SamplesContext& context);
+
+// Replaces the context's catalog and the tables of its streams. The former catalog must still
+// exist. No statement may be running.
+Result<void> use_catalog(SamplesContext& context, const Catalog& catalog);
+
+}  // namespace dunlin::query

@@ -1,0 +1,562 @@
+#include "common/series/catalog.h"
+
+#include <algorithm>
+#include <functional>
+#include <set>
+#include <tuple>
+#include <utility>
+
+#include "common/base/sha256.h"
+#include "common/base/text.h"
+#include "common/core/codec/entry_codec.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/points.h"
+#include "common/core/log/stream_quota.h"
+#include "common/core/log/summary_stream.h"
+#include "common/series/corrector.h"
+#include "common/storage/blocks.h"
+#include "common/storage/row_values.h"
+
+namespace dunlin::query {
+
+namespace {
+
+// The columns that every stream table has. A field with one of these names is renamed in SQL.
+constexpr const char* kFixedColumns[] = {"node", "name",    "epoch",      "seq",     "row",
+                                         "time", "$bucket", "$aggregate", "$surplus"};
+
+constexpr std::size_t kRepeatedDefinitionCost = 32;  // of a schema that the node has had before
+
+std::string sql_name_of(std::string name) {
+  std::ranges::replace(name, '\0', '_');
+  return name.empty() ? "_" : name;
+}
+
+// Returns the SQL column of each field. A field whose name is taken, by a fixed column or by an
+// earlier field in another case, gets a suffix such as _2.
+std::vector<std::string> sql_columns_of(const std::vector<Field>& fields) {
+  std::set<std::string> taken(std::begin(kFixedColumns), std::end(kFixedColumns));
+  std::vector<std::string> columns;
+  for (const Field& field : fields) {
+    std::string name = sql_name_of(field.name);
+    columns.push_back(taken.insert(lower(name)).second ? std::move(name) : "");
+  }
+  std::map<std::string, int> suffixes;
+  for (std::size_t i = 0; i < fields.size(); ++i) {
+    if (!columns[i].empty()) continue;
+    const std::string name = sql_name_of(fields[i].name);
+    int& suffix = suffixes.try_emplace(lower(name), 1).first->second;
+    do {
+      columns[i] = name + "_" + std::to_string(++suffix);
+    } while (!taken.insert(lower(columns[i])).second);
+  }
+  return columns;
+}
+
+const char* sql_type(FieldType type) {
+  switch (type) {
+    case FieldType::float64:
+    case FieldType::decimal:
+      return "REAL";
+    case FieldType::int64:
+    case FieldType::boolean:
+      return "INTEGER";
+    case FieldType::text:
+    case FieldType::tag:
+      return "TEXT";
+  }
+  return "";
+}
+
+Result<NodeId> read_node(const storage::Statement& select, int column) {
+  NodeId node;
+  const ByteView bytes = select.blob(column);
+  if (bytes.size() != node.bytes.size()) return {Errc::corrupt, "a node id has the wrong size"};
+  std::copy(bytes.begin(), bytes.end(), node.bytes.begin());
+  return node;
+}
+
+Epoch read_epoch(const storage::Statement& select, int column) {
+  return Epoch{static_cast<std::uint64_t>(select.integer(column))};
+}
+
+// Calls `take` for the rows of a query whose first two columns are node and epoch, in that order.
+// `sql` selects the nodes after ?1. If `take` returns false, the node's other rows are not read.
+Result<void> read_by_node(
+    storage::Connection& db, const char* sql,
+    const std::function<Result<bool>(const storage::Statement&, const NodeId&)>& take) {
+  DUNLIN_ASSIGN(storage::Statement select, db.prepare(sql));
+  Bytes after{0};
+  select.with(after);
+  DUNLIN_FOR_EACH_ROW(select) {
+    DUNLIN_ASSIGN(const NodeId node, read_node(select, 0));
+    DUNLIN_ASSIGN(const bool has_room, take(select, node));
+    if (has_room) continue;
+    select.reset();
+    after.assign(node.bytes.begin(), node.bytes.end());
+    select.with(after);
+  }
+  return {};
+}
+
+// Makes the columns of one stream or table from the schemas that nodes have declared for it.
+class ColumnLayout {
+ public:
+  // Call it once for each schema of a node, and for one node after the other.
+  void add(const NodeId& node, Catalog::Shape& shape) { declared_.emplace_back(node, &shape); }
+
+  // Fills `out` and the placements of the schemas. Adds the nodes that lose columns to `crowded`.
+  void build(bool table, Catalog::Stream& out, std::set<NodeId>& crowded) const {
+    std::map<const Catalog::Shape*, Names> names;
+    std::set<std::string> keys;
+    for (const auto& [node, shape] : declared_) {
+      const auto [at, fresh] = names.try_emplace(shape);
+      if (!fresh) continue;
+      at->second = names_of(*shape, table);
+      for (std::size_t i = 0; i < at->second.size(); ++i) {
+        if (shape->shows(i)) keys.insert(at->second[i].key);
+      }
+    }
+    if (keys.size() > Catalog::kColumnsMax) keys = fair_share(names, crowded);
+    std::map<std::string, std::size_t> column_of_key;
+    for (const auto& [node, shape] : declared_) {
+      const Names own = std::exchange(names[shape], {});
+      for (std::size_t i = 0; i < own.size(); ++i) {
+        if (!keys.contains(own[i].key) || !shape->shows(i)) continue;
+        const char* const type = sql_type(shape->fields[i].type);
+        const auto [at, fresh] = column_of_key.try_emplace(own[i].key, out.columns.size());
+        const Field& field = shape->fields[i];
+        if (fresh) out.columns.push_back({own[i].shown, type, field.name});
+        Catalog::Column& column = out.columns[at->second];
+        column.same_name = column.same_name && column.declared == field.name;
+        (field.type == FieldType::tag ? column.is_tag : column.is_field) = true;
+        column.has_numbers = column.has_numbers || field.type <= FieldType::decimal;
+        column.name = std::max(column.name, own[i].shown);  // prefers lower case
+        // Two nodes or schema versions give this field different types. Declare the SQL column as
+        // NUMERIC, so that its numbers still compare as numbers.
+        if (column.type != type) column.type = "NUMERIC";
+        (table ? shape->in_table : shape->in_stream).add(at->second, i);
+      }
+    }
+  }
+
+ private:
+  struct Name {
+    std::string shown, key;  // fields with the same key share a column
+  };
+  using Names = std::vector<Name>;
+
+  static Names names_of(const Catalog::Shape& shape, bool table) {
+    Names names;
+    if (table) {
+      for (const std::string& column : sql_columns_of(shape.fields))
+        names.push_back({column, lower(column)});
+    } else {
+      for (const Field& field : shape.fields) names.push_back({field.name, field.name});
+    }
+    return names;
+  }
+
+  // Takes the first column of every node, then the second of every node, and so on.
+  std::set<std::string> fair_share(const std::map<const Catalog::Shape*, Names>& names,
+                                   std::set<NodeId>& crowded) const {
+    std::vector<std::tuple<std::size_t, std::string_view, NodeId>> by_rank;
+    std::set<std::string_view> of_node;
+    for (std::size_t i = 0; i < declared_.size(); ++i) {
+      const auto& [node, shape] = declared_[i];
+      if (i > 0 && declared_[i - 1].first != node) of_node.clear();
+      for (const Name& name : names.at(shape)) {
+        if (of_node.insert(name.key).second) by_rank.emplace_back(of_node.size(), name.key, node);
+      }
+    }
+    std::ranges::sort(by_rank);
+    std::set<std::string> keys;
+    for (const auto& [rank, key, node] : by_rank) {
+      if (keys.size() < Catalog::kColumnsMax) keys.emplace(key);
+      if (!keys.contains(std::string(key))) crowded.insert(node);
+    }
+    return keys;
+  }
+
+  std::vector<std::pair<NodeId, Catalog::Shape*>> declared_;
+};
+
+int place_of(const std::vector<Field>& fields, const std::string& name) {
+  const auto found = std::ranges::find(fields, name, &Field::name);
+  return found == fields.end() || name.empty() ? -1 : static_cast<int>(found - fields.begin());
+}
+
+constexpr const char* kTotalsSuffixes[] = {kCountSuffix, kMinSuffix, kMaxSuffix, kSumSuffix};
+
+std::optional<Catalog::SummaryPlaces> summary_places(const StreamSchema& schema) {
+  bool valid = schema.name.starts_with(kSummaryPrefix);
+  const auto at = [&](const char* name) {
+    const int place = valid ? place_of(schema.fields, name) : -1;
+    valid = place >= 0 && schema.fields[static_cast<std::size_t>(place)].type == FieldType::int64;
+    return static_cast<std::size_t>(place);
+  };
+  const Catalog::SummaryPlaces places{at(kSummarySeconds), at(kSummaryReadings), at(kSummaryEpoch),
+                                      at(kSummaryFirst),   at(kSummaryLast),     at(kSummaryBytes)};
+  return valid ? std::optional(places) : std::nullopt;
+}
+
+// Gives the newest step of a schema of summaries its totals, and follows the rename of a field.
+void place_totals(Catalog::Shape& shape) {
+  Catalog::Step& step = shape.steps.back();
+  const Correction& correction = *step.correction;
+  shape.corrected.assign(shape.fields.size(), true);
+  for (const Correction::Column& column : correction.columns)
+    step.totals.push_back(Catalog::totals_places(shape.fields, column.declared));
+  if (correction.action != Correction::Action::rename_field) return;
+  const Catalog::TotalsPlaces from = Catalog::totals_places(shape.fields, correction.old_name);
+  if (from[0] < 0 || correction.old_name == correction.new_name) return;
+  const bool joins = Catalog::totals_places(shape.fields, correction.new_name)[0] >= 0;
+  for (std::size_t i = 0; i < from.size(); ++i) {
+    if (from[i] < 0) continue;
+    shape.fields[static_cast<std::size_t>(from[i])].name =
+        joins ? "" : correction.new_name + kTotalsSuffixes[i];
+  }
+  if (joins) step.totals = {from};
+}
+
+// Adds a correction of its stream to a schema, and gives it the fields that the correction leaves.
+void add_step(const Correction& correction, Catalog::Shape& shape) {
+  std::vector<Field>& fields = shape.fields;
+  if (shape.written_fields.empty()) shape.written_fields = fields;
+  const std::size_t before = fields.size();
+  for (const Correction::Assignment& each : correction.set) {
+    const Correction::Column& column = *correction.column(each.column);
+    if (place_of(fields, column.declared) >= 0 || (shape.summary && !correction.sets_tags()))
+      continue;
+    fields.push_back({column.declared, correction.sets_tags()     ? FieldType::tag
+                                       : column.type == "TEXT"    ? FieldType::text
+                                       : column.type == "INTEGER" ? FieldType::int64
+                                                                  : FieldType::float64});
+  }
+  // The added fields keep their places after an undo, because summaries may refer to them.
+  if (correction.undone) {
+    for (std::size_t i = before; i < fields.size() && correction.sets_tags(); ++i)
+      fields[i].name = "";
+    return;
+  }
+  Catalog::Step& step = shape.steps.emplace_back(Catalog::Step::of(correction, fields));
+  const int from = place_of(fields, correction.old_name),
+            to = place_of(fields, correction.new_name);
+  if (correction.action == Correction::Action::rename_field && from >= 0 && from != to) {
+    Field& field = fields[static_cast<std::size_t>(from)];
+    field.name = to < 0 ? correction.new_name : "";
+    if (to >= 0) step.fields = {from, to};
+  }
+  shape.corrected.resize(fields.size());
+  for (const int field : step.fields) {
+    if (field >= 0) shape.corrected[static_cast<std::size_t>(field)] = true;
+  }
+  if (shape.summary) place_totals(shape);
+}
+
+}  // namespace
+
+Catalog::Catalog() = default;
+Catalog::~Catalog() = default;
+
+CorrectionCache& Catalog::correction_cache() const {
+  if (!correction_cache_) correction_cache_ = std::make_unique<CorrectionCache>();
+  return *correction_cache_;
+}
+
+Catalog::TotalsPlaces Catalog::totals_places(const std::vector<Field>& summary,
+                                             const std::string& field) {
+  TotalsPlaces places;
+  for (std::size_t i = 0; i < places.size(); ++i)
+    places[i] = place_of(summary, field + kTotalsSuffixes[i]);
+  return places;
+}
+
+Catalog::Step Catalog::Step::of(const Correction& correction, const std::vector<Field>& fields) {
+  Step step{&correction};
+  for (const Correction::Column& column : correction.columns)
+    step.fields.push_back(place_of(fields, column.declared));
+  for (const TagCondition& tag : correction.tags) {
+    const int place = place_of(fields, tag.key);
+    const bool is_tag =
+        place >= 0 && fields[static_cast<std::size_t>(place)].type == FieldType::tag;
+    step.tags.push_back(is_tag ? place : -1);
+  }
+  return step;
+}
+
+const Catalog::Log* Catalog::find(const LogId& log) const {
+  // The logs are in SQLite's order, which takes the epoch for a signed number.
+  const auto key = [](const LogId& id) {
+    return std::tuple(id.node, storage::stored(id.epoch.value), storage::stored(id.track.value));
+  };
+  const auto found =
+      std::ranges::lower_bound(logs_, key(log), {}, [&](const Log& each) { return key(each.log); });
+  return found != logs_.end() && found->log == log ? &*found : nullptr;
+}
+
+void Catalog::Placement::add(std::size_t column, std::size_t field) {
+  const Place place(static_cast<std::uint16_t>(column), static_cast<std::uint16_t>(field));
+  places_.insert(std::ranges::upper_bound(places_, place), place);
+}
+
+class Catalog::Builder {
+ public:
+  explicit Builder(Catalog& catalog) : catalog_(catalog) {}
+
+  // Makes read_streams() skip the streams that `sql` does not mention, if that saves much time.
+  Result<void> narrow(storage::Connection& db, const std::string& sql) {
+    constexpr std::int64_t kManyDefinitions = 500;
+    // A field takes at least six bytes, so this sum is no less than the definition_cost(). Which
+    // definitions exceed a node's quota depends on all of them.
+    DUNLIN_ASSIGN(
+        storage::Statement select,
+        db.prepare("SELECT max(n) > ?1 AND max(cost) <= ?2 FROM (SELECT count(*) AS n,"
+                   " sum(256 + 17 * length(definition)) AS cost FROM streams GROUP BY node)",
+                   kManyDefinitions, static_cast<std::int64_t>(kOriginDefinitionsMax)));
+    DUNLIN_TRY(select.step());
+    catalog_.partial_ = select.integer(0) != 0;
+    mentions_ = lower(sql);
+    for (const Correction& correction : *catalog_.corrections_) {
+      if (correction.action != Correction::Action::rename_stream) continue;
+      for (const std::string& former : correction.streams) mentions_ += " " + lower(former);
+    }
+    return {};
+  }
+
+  // Needs the revocations and the logs.
+  Result<void> read_streams(storage::Connection& db) {
+    DUNLIN_TRY(read_by_node(db,
+                            "SELECT node, epoch, id, definition, name FROM streams WHERE node > ?1"
+                            " ORDER BY node, epoch, id",
+                            std::bind_front(&Builder::read_definition, this)));
+    for (const auto& [name, layout] : stream_layouts_)
+      layout.build(false, catalog_.streams_.at(name), catalog_.over_quota_);
+    for (const auto& [name, layout] : table_layouts_)
+      layout.build(true, catalog_.tables_.at(name), catalog_.over_quota_);
+    return {};
+  }
+
+  Result<void> read_anchors(storage::Connection& db) {
+    std::map<NodeId, std::size_t> counts;
+    const auto take = [&](const storage::Statement& select, const NodeId& node) -> Result<bool> {
+      if (++counts[node] > kBootsMax) {
+        catalog_.over_quota_.insert(node);
+        return false;
+      }
+      const auto boot = static_cast<std::uint64_t>(select.integer(2));
+      catalog_.boots_[{node, read_epoch(select, 1)}].try_emplace(boot, select.integer(3));
+      return true;
+    };
+    return read_by_node(db,
+                        "SELECT node, epoch, boot, utc - monotonic FROM anchors WHERE node > ?1"
+                        " ORDER BY node, epoch, boot, seq",
+                        take);
+  }
+
+  Result<void> read_revocations(storage::Connection& db) {
+    DUNLIN_ASSIGN(revoked_, storage::read_revocations(db));
+    return {};
+  }
+
+  Result<void> read_names(storage::Connection& db) {
+    DUNLIN_ASSIGN(storage::Statement select, db.prepare("SELECT node, name FROM nodes"));
+    DUNLIN_FOR_EACH_ROW(select) {
+      names_of_nodes_[std::string(select.text(0))] = select.text(1);
+    }
+    return {};
+  }
+
+  Result<void> read_logs(storage::Connection& db, const Replacements& replaced) {
+    DUNLIN_ASSIGN(storage::Statement select,
+                  db.prepare("SELECT id, node, epoch, track FROM logs"
+                             " WHERE track <> 0 ORDER BY node, epoch, track"));
+    DUNLIN_FOR_EACH_ROW(select) {
+      Log log{.id = select.integer(0), .log = {}, .node = {}, .epoch = {}};
+      DUNLIN_ASSIGN(log.log.node, read_node(select, 1));
+      log.log.epoch = read_epoch(select, 2);
+      log.log.track.value = static_cast<std::uint64_t>(select.integer(3));
+      log.node = replaced.present(log.log.node.to_string());
+      log.name = replaced.name_of(log.node, names_of_nodes_[log.node]);
+      log.epoch = epoch_text(log.log.epoch);
+      log.last = last_that_counts(log.log);
+      if (log.last > 0 && !holds_tables(log.log.track))
+        counting_.insert({log.log.node, log.log.epoch});
+      catalog_.logs_.push_back(std::move(log));
+    }
+    return {};
+  }
+
+  // Gives the logs their definitions and boots, and removes the logs that have no definitions yet.
+  void link_logs() {
+    for (Log& log : catalog_.logs_) {
+      const Origin origin{log.log.node, log.log.epoch};
+      log.over_quota = cut_off_.contains(origin.node);
+      if (!log.over_quota && !revoked_.contains(origin.node) &&
+          !catalog_.definitions_.contains(origin))
+        continue;
+      log.definitions = &catalog_.definitions_[origin];
+      static const Boots kNoBoots;
+      const auto boots = catalog_.boots_.find(origin);
+      log.boots = boots != catalog_.boots_.end() ? &boots->second : &kNoBoots;
+      log.corrected = std::ranges::any_of(
+          *log.definitions, [](const auto& each) { return !each.second->steps.empty(); });
+    }
+    std::erase_if(catalog_.logs_, [](const Log& log) { return log.definitions == nullptr; });
+    for (std::size_t i = 0; i < catalog_.logs_.size(); ++i) {
+      for (const auto& [id, shape] : *catalog_.logs_[i].definitions) {
+        catalog_.streams_.at(shape->stream->name).definitions.emplace_back(i, id);
+        catalog_.tables_.at(shape->table->name).definitions.emplace_back(i, id);
+      }
+    }
+  }
+
+  // Finds out when the epochs began, for the devices that have points in several logs.
+  Result<void> order_logs(storage::Connection& db) {
+    std::map<std::string_view, std::vector<Log*>> by_node;
+    for (Log& log : catalog_.logs_) {
+      const auto has_points = [](const auto& each) { return each.second->has_points(); };
+      if (!holds_tables(log.log.track) && std::ranges::any_of(*log.definitions, has_points))
+        by_node[log.node].push_back(&log);
+    }
+    std::erase_if(by_node, [](const auto& each) { return each.second.size() < 2; });
+    for (const auto& [node, logs] : by_node) {
+      for (Log* const log : logs) {
+        DUNLIN_ASSIGN(storage::Statement select,
+                      db.prepare("SELECT body FROM logs l JOIN segments s ON s.log = l.id WHERE"
+                                 " node = ?1 AND epoch = ?2 AND track = 0 ORDER BY first LIMIT 1",
+                                 log->log.node.bytes, log->log.epoch.value));
+        DUNLIN_ASSIGN(const bool found, select.step());
+        const Result<SegmentHeader> header = parse_segment(found ? select.blob(0) : ByteView());
+        const auto entries = header.ok() ? decode_entries(*header) : header.error();
+        if (entries.ok()) log->began = entries->front().hlc.value;
+      }
+    }
+    return {};
+  }
+
+ private:
+  // What the definitions of one node have cost so far.
+  struct Account {
+    NodeId node;
+    std::size_t cost = 0;
+    std::set<const Shape*> shapes = {};
+  };
+
+  // Adds a row of the table `streams`. Returns false if the node has used up its quota.
+  Result<bool> read_definition(const storage::Statement& select, const NodeId& node) {
+    if (catalog_.partial_ &&
+        mentions_.find(lower(summarised_stream(select.text(4)))) == mentions_.npos)
+      return true;
+    const Origin origin{node, read_epoch(select, 1)};
+    if (revoked_.contains(node) && !counting_.contains(origin)) return true;
+    const Result<Op> op = decode_op(select.blob(3));
+    const auto* define = op.ok() ? std::get_if<Define>(&*op) : nullptr;
+    if (define == nullptr) {
+      return {Errc::corrupt, "cannot read the definition of stream " +
+                                 std::to_string(select.integer(2)) + " of node " +
+                                 node.to_string()};
+    }
+    if (account_.node != node) account_ = {node};
+    Bytes key;
+    CborWriter writer(key);
+    encode_op(writer, Define{.id = 0, .version = 0, .schema = define->schema});
+    Shape*& shape = shapes_[sha256(key)];
+    const bool repeated = account_.shapes.contains(shape);
+    account_.cost += repeated ? kRepeatedDefinitionCost : definition_cost(define->schema);
+    if (account_.cost > kOriginDefinitionsMax) {
+      cut_off_.insert(node);
+      catalog_.over_quota_.insert(node);
+      return false;
+    }
+    if (shape == nullptr) shape = add_shape(define->schema);
+    if (account_.shapes.insert(shape).second) {
+      stream_layouts_[shape->stream->name].add(node, *shape);
+      table_layouts_[shape->table->name].add(node, *shape);
+    }
+    catalog_.definitions_[origin][define->id] = shape;
+    return true;
+  }
+
+  Seq last_that_counts(const LogId& log) const {
+    const auto revoked = revoked_.find(log.node);
+    if (revoked == revoked_.end()) return kSeqMax;
+    const Revoke::End* end = revoked->second.end_of(log);
+    return end != nullptr ? end->last : 0;
+  }
+
+  Shape* add_shape(const StreamSchema& schema) {
+    Shape& shape = catalog_.shapes_.emplace_back();
+    shape.written = schema.name;
+    shape.fields = schema.fields;
+    shape.summary = summary_places(schema);
+    std::string name(shape.summary ? summarised_stream(schema.name) : schema.name);
+    bool dropped = false;
+    for (const Correction& correction : *catalog_.corrections_) {
+      if ((correction.undone && correction.set.empty()) ||
+          !std::ranges::binary_search(correction.streams, name))
+        continue;
+      dropped = dropped || correction.drops_streams();
+      if (correction.action == Correction::Action::rename_stream) {
+        name = correction.new_name;
+      } else {
+        add_step(correction, shape);
+      }
+    }
+    if (shape.summary) name = summary_stream_of(name);
+    const auto named = [dropped](std::map<std::string, Stream>& all, const std::string& key) {
+      Stream& stream = all.try_emplace(key, Stream{key, {}}).first->second;
+      stream.dropped = stream.dropped || dropped;
+      return &stream;
+    };
+    shape.stream = named(catalog_.streams_, name);
+    shape.table = named(catalog_.tables_, lower(sql_name_of("stream_" + name)));
+    for (int i = 0; const Field& field : schema.fields) {
+      if (field.name == kDatabaseTag && field.type == FieldType::tag) shape.database_tag = i;
+      if (field.name == kNanosField && field.type == FieldType::int64) shape.nanos_field = i;
+      ++i;
+    }
+    // Two summaries of one series and time add up, whereas points would replace each other.
+    if (shape.summary) shape.database_tag = -1;
+    if (!shape.has_points()) shape.nanos_field = -1;
+    return &shape;
+  }
+
+  Catalog& catalog_;
+  // Lets nodes that declare identical streams share one schema object. The key is the hash of the
+  // stream definition without its id and version.
+  std::map<Hash, Shape*> shapes_;
+  std::map<std::string, ColumnLayout> stream_layouts_, table_layouts_;
+  std::string mentions_;  // the SQL of a partial catalog, in lower case
+  Account account_;
+  std::set<NodeId> cut_off_;   // the nodes whose further definitions were not read
+  std::set<Origin> counting_;  // the epochs in which readings count
+  std::map<NodeId, Revoke> revoked_;
+  std::map<std::string, std::string> names_of_nodes_;
+};
+
+Result<std::unique_ptr<const Catalog>> Catalog::load(storage::Connection& db,
+                                                     const Replacements& replaced,
+                                                     std::shared_ptr<const Corrections> corrections,
+                                                     const std::string* only_for) {
+  std::unique_ptr<Catalog> catalog(new Catalog);
+  catalog->corrections_ = corrections ? std::move(corrections) : std::make_shared<Corrections>();
+  Builder builder(*catalog);
+  DUNLIN_TRY(builder.read_revocations(db));
+  DUNLIN_TRY(builder.read_names(db));
+  DUNLIN_TRY(builder.read_logs(db, replaced));
+  if (only_for != nullptr) DUNLIN_TRY(builder.narrow(db, *only_for));
+  DUNLIN_TRY(builder.read_streams(db));
+  DUNLIN_TRY(builder.read_anchors(db));
+  builder.link_logs();
+  DUNLIN_TRY(builder.order_logs(db));
+  DUNLIN_ASSIGN(catalog->has_blocks_, storage::has_blocks(db));
+  return std::unique_ptr<const Catalog>(std::move(catalog));
+}
+
+const Catalog::Shape* Catalog::definition(const NodeId& node, Epoch epoch, std::uint64_t id) const {
+  const auto found = definitions_.find({node, epoch});
+  return found != definitions_.end() && found->second.contains(id) ? found->second.at(id) : nullptr;
+}
+
+}  // namespace dunlin::query

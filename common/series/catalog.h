@@ -1,0 +1,197 @@
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <deque>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "common/base/time.h"
+#include "common/core/log/entry.h"
+#include "common/core/log/limits.h"
+#include "common/series/correction.h"
+#include "common/series/replacements.h"
+#include "common/storage/sqlite.h"
+
+namespace dunlin::query {
+
+struct CorrectionCache;
+
+// The metadata that queries need: a database's streams, their SQL columns, and the logs that hold
+// readings. Immutable once loaded. Queries hold pointers into it, so it must outlive them.
+class Catalog {
+ public:
+  struct Column {
+    std::string name;
+    std::string type;  // SQL type; NUMERIC when versions or nodes disagree
+    // The name in the first schema. In a table, `name` may have a suffix or another case.
+    std::string declared = {};
+    bool same_name = true;  // all schemas have declared it under that name
+    // A column is both if versions or nodes disagree.
+    bool is_tag = false, is_field = false;
+    bool has_numbers = false;  // some version or node declares it as int64, double or decimal
+  };
+
+  // The readings of all nodes under one name. Either a stream, whose columns are its fields, or a
+  // table `stream_<name>`. SQL ignores case, so streams that differ only in case share a table, and
+  // such fields share a column. Which column a field gets depends only on its own definition.
+  struct Stream {
+    std::string name;
+    // In the order of their declarations: by node, then by log, then by stream version.
+    std::vector<Column> columns;
+    bool dropped = false;  // a correction has deleted all readings, but later ones may exist
+    // Its definitions in ascending order: the index of a log in logs(), and the definition's id.
+    std::vector<std::pair<std::size_t, std::uint64_t>> definitions = {};
+  };
+
+  // Says which field of a schema each column shows. Its size depends only on the schema.
+  class Placement {
+   public:
+    // Returns the index of a column's field, or -1 if the schema has none for that column.
+    int field_at(std::size_t column) const {
+      if (column < places_.size() && places_[column].first == column) return places_[column].second;
+      const auto found = std::ranges::lower_bound(places_, column, {}, &Place::first);
+      return found != places_.end() && found->first == column ? found->second : -1;
+    }
+    void add(std::size_t column, std::size_t field);
+
+   private:
+    using Place = std::pair<std::uint16_t, std::uint16_t>;  // column and field
+    std::vector<Place> places_;                             // sorted
+  };
+
+  // The places of the fields that every summary of withheld readings has (log/summary_stream.h).
+  struct SummaryPlaces {
+    std::size_t seconds, readings, epoch, first, last, bytes;
+  };
+  // The places of count, min, max and sum of one summarised field; -1 for none.
+  using TotalsPlaces = std::array<int, 4>;
+  static TotalsPlaces totals_places(const std::vector<Field>& summary, const std::string& field);
+
+  // A correction, with the places of its names among the fields of one schema; -1 for none.
+  struct Step {
+    const Correction* correction = nullptr;
+    // Follows Correction::columns. A rename of a field has none, unless it joins the first of
+    // these two into the second.
+    std::vector<int> fields = {};
+    std::vector<int> tags = {};  // follows Correction::tags
+    // Only in a schema of summaries. It follows Correction::columns, or has the field that a rename
+    // joins into another.
+    std::vector<TotalsPlaces> totals = {};
+
+    static Step of(const Correction& correction, const std::vector<Field>& fields);
+  };
+
+  // One version of a stream's schema. Nodes that declare identical fields share one Shape.
+  struct Shape {
+    const Stream *stream = nullptr, *table = nullptr;
+    std::vector<Field> fields;
+    Placement in_stream, in_table;
+    int database_tag = -1, nanos_field = -1;  // the places of `_db` and `_ns` (log/points.h), or -1
+    // Set in a schema of summaries. It gets the corrections of the summarised stream.
+    std::optional<SummaryPlaces> summary = {};
+
+    // `stream` and `fields` have the names that corrections give them, and `fields` may end with
+    // some that only corrections set. These members say how the stream was written.
+    std::string written = {};
+    std::vector<Field> written_fields = {};  // empty unless a correction names the stream
+    std::vector<Step> steps = {};            // the same corrections for all schemas of `written`
+    std::vector<bool> corrected = {};        // flags the fields that the steps read or set
+
+    const std::vector<Field>& as_written() const {
+      return written_fields.empty() ? fields : written_fields;
+    }
+    // Returns false for a field that was joined into another, and so has no values.
+    bool shows(std::size_t field) const {
+      return written_fields.empty() || !fields[field].name.empty();
+    }
+    bool has_points() const { return database_tag >= 0; }
+    int field_at(std::size_t column) const { return in_stream.field_at(column); }
+  };
+  // Maps the id of each stream definition to the schema that it declares.
+  using Definitions = std::map<std::uint64_t, const Shape*>;
+  // Maps a device's boot number to the UTC time of that boot, in microseconds. If the device logged
+  // that time more than once, the first record counts.
+  using Boots = std::map<std::uint64_t, UtcMicros>;
+
+  struct Log {
+    std::int64_t id = 0;  // row id in the SQL table `logs`
+    LogId log;
+    // 32 hex digits. If the log's author was replaced, `node` and `name` are its successor's.
+    std::string node;
+    std::string name;   // the node's display name
+    std::string epoch;  // 16 hex digits
+    const Definitions* definitions = nullptr;
+    const Boots* boots = nullptr;
+    // If the node's certificate was revoked, queries ignore the entries after this one.
+    Seq last = kSeqMax;
+    // Orders the logs of a device with points: the clock (Hlc) at which the epoch began. Else 0.
+    std::uint64_t began = 0;
+    bool over_quota = false;  // some definitions of the node are ignored, and will stay unknown
+    bool corrected = false;   // some of the definitions have `steps`
+  };
+
+  // The most columns of a stream or table. Beyond it, the nodes with the most fields lose columns.
+  // Their fields then appear only in the table `samples`.
+  static constexpr std::size_t kColumnsMax = 1000;
+
+  static constexpr std::size_t kBootsMax = 100'000;  // of one node; further boots have no time
+
+  // Builds the catalog from the tables `streams`, `anchors` and `logs` and the view `nodes`.
+  // Leaves out definitions beyond a node's quota (log/stream_quota.h), and those of a revoked
+  // node's epochs in which no reading counts. Returns `corrupt` when a stream definition cannot be
+  // decoded.
+  //
+  // With `only_for`, a database of very many streams gives a partial catalog. That has only the
+  // streams whose names occur in this SQL, and serves only statements that read their tables.
+  static Result<std::unique_ptr<const Catalog>> load(
+      storage::Connection& db, const Replacements& replaced = {},
+      std::shared_ptr<const Corrections> corrections = {}, const std::string* only_for = nullptr);
+  ~Catalog();
+  Catalog(const Catalog&) = delete;
+  Catalog& operator=(const Catalog&) = delete;
+
+  // Returns the streams, keyed by name.
+  const std::map<std::string, Stream>& streams() const { return streams_; }
+  // Returns the logs of readings whose stream definitions are known, sorted by their LogId.
+  const std::vector<Log>& logs() const { return logs_; }
+  // Returns one of these logs, or null. O(log n).
+  const Log* find(const LogId& log) const;
+  // Returns the tables `stream_<name>`, keyed by their names, which are in lower case.
+  const std::map<std::string, Stream>& tables() const { return tables_; }
+  // Returns the nodes of which definitions, boot times or columns are left out for lack of room.
+  const std::set<NodeId>& over_quota() const { return over_quota_; }
+  // Returns whether the database has the tables of blocks (storage/blocks.h).
+  bool has_blocks() const { return has_blocks_; }
+  bool is_partial() const { return partial_; }
+  // Returns the schema of a row of the table `streams`, or null if the catalog leaves it out.
+  const Shape* definition(const NodeId& node, Epoch epoch, std::uint64_t id) const;
+  const Corrections& corrections() const { return *corrections_; }  // also the undone ones
+  // Only Corrector may use this, and only on one thread.
+  CorrectionCache& correction_cache() const;
+
+ private:
+  struct Origin {
+    NodeId node;
+    Epoch epoch;
+    auto operator<=>(const Origin&) const = default;
+  };
+  class Builder;
+  Catalog();
+
+  std::map<std::string, Stream> streams_, tables_;
+  std::set<NodeId> over_quota_;
+  bool has_blocks_ = false, partial_ = false;
+  std::deque<Shape> shapes_;
+  std::map<Origin, Definitions> definitions_;
+  std::map<Origin, Boots> boots_;
+  std::vector<Log> logs_;
+  std::shared_ptr<const Corrections> corrections_;
+  mutable std::unique_ptr<CorrectionCache> correction_cache_;
+};
+
+}  // namespace dunlin::query

@@ -1,0 +1,824 @@
+#include "common/series/corrector.h"
+
+#include <algorithm>
+#include <bit>
+#include <cmath>
+#include <set>
+#include <sstream>
+
+#include "common/core/codec/segment_codec.h"
+#include "common/series/stored_text.h"
+#include "common/series/summary.h"
+#include "common/series/summary_head.h"
+#include "common/storage/blocks.h"
+#include "common/storage/row_values.h"
+
+namespace dunlin::query {
+
+namespace {
+
+using Action = Correction::Action;
+using ColumnKind = Correction::Column::Kind;
+
+bool overlaps_time(const Correction& correction, UtcMicros time_min, UtcMicros time_max) {
+  return correction.time_min <= time_max && time_min <= correction.time_max;
+}
+
+UtcMicros clock_for(const Correction& correction, const Catalog::Log& log) {
+  if (correction.lags.empty()) return correction.written_before;
+  const auto lag = correction.lags.find(log.log.node.to_string());
+  return correction.written_before -
+         (lag == correction.lags.end() ? 0 : std::clamp<UtcMicros>(lag->second, 0, kLatestUtc));
+}
+
+void set_tag(Tags& tags, const std::string& key, const std::string& value) {
+  std::erase_if(tags, [&key](const auto& tag) { return tag.first == key; });
+  if (!value.empty()) tags.emplace_back(key, value);
+  std::ranges::sort(tags);
+}
+
+// Returns the tags that a selected reading gets.
+Tags tags_after(const Correction& correction, Tags tags) {
+  if (correction.action == Action::rename_field) {
+    const std::string value(tag_value(tags, correction.old_name));
+    set_tag(tags, correction.old_name, "");
+    if (tag_value(tags, correction.new_name).empty()) set_tag(tags, correction.new_name, value);
+  } else if (correction.sets_tags()) {
+    for (const auto& [name, value] : correction.set)
+      set_tag(tags, correction.column(name)->declared, value);
+  }
+  return tags;
+}
+
+bool changes_values(const Correction& correction) {
+  return correction.action == Action::remove ||
+         (correction.action == Action::update && !correction.sets_tags());
+}
+
+// Returns a column that is the same for all readings of a log, or NULL for any other column.
+Value value_of_log(const Correction::Column& column, const Catalog::Log& log) {
+  if (column.kind == ColumnKind::device) return log.name;
+  if (column.kind == ColumnKind::node) return log.node;
+  return column.kind == ColumnKind::epoch ? Value(log.epoch) : Value();
+}
+
+const FieldColumn* decoded_field(const SegmentRows::Columns& columns, int field) {
+  const auto at = static_cast<std::size_t>(field);
+  return at < columns.fields.size() && columns.fields[at].decoded() ? &columns.fields[at] : nullptr;
+}
+
+Value field_value(const SegmentRows::Columns& columns, int field, std::size_t row) {
+  const FieldColumn* const cells = decoded_field(columns, field);
+  if (cells == nullptr) return {};
+  const Field& declared = columns.shape->fields[static_cast<std::size_t>(field)];
+  if (declared.type == FieldType::tag && cells->tag_value(row).empty()) return {};
+  return value_of(*cells, row, declared);
+}
+
+// Turns a text into a number, as a numeric column of SQL does.
+Value with_affinity(Value value, const std::string& type) {
+  const auto* const text = std::get_if<std::string>(&value);
+  if (text == nullptr || type == "TEXT") return value;
+  if (const auto integer = number_from<std::int64_t>(*text)) return *integer;
+  const std::optional<double> number = number_in_text(*text);
+  return number ? *number : value;
+}
+
+// Returns a value as SQL shows it in a column of this type.
+Value as_shown(Value value, const std::string& type) {
+  if (type == "TEXT" || type == "NUMERIC") return value;
+  value = with_affinity(std::move(value), type);
+  return std::holds_alternative<std::string>(value) ? Value() : value;
+}
+
+// Converts a value for a field.
+SegmentRows::Value cell_of(const Value& value, const Field& field) {
+  if (const auto* text = std::get_if<std::string>(&value)) return {CellTag::text, 0, *text};
+  const auto* const integer = std::get_if<std::int64_t>(&value);
+  const auto* const real = std::get_if<double>(&value);
+  if (integer == nullptr && real == nullptr) return {};
+  const bool is_real = field.type == FieldType::decimal || field.type == FieldType::float64;
+  if (integer != nullptr && !is_real) return {CellTag::integer, *integer};
+  const double number = integer != nullptr ? static_cast<double>(*integer) : *real;
+  if (!is_real && number == std::trunc(number) && std::fabs(number) < 9e15)
+    return {CellTag::integer, static_cast<std::int64_t>(number)};
+  return {CellTag::real, std::bit_cast<std::int64_t>(number)};
+}
+
+bool may_meet(const CorrectionSql::Ranges& ranges, const Value& value) {
+  if (std::holds_alternative<std::string>(value)) return true;
+  const auto* const integer = std::get_if<std::int64_t>(&value);
+  const auto* const real = std::get_if<double>(&value);
+  if (integer == nullptr && real == nullptr) return false;
+  const double number = integer != nullptr ? static_cast<double>(*integer) : *real;
+  return ranges.overlap(number, number);
+}
+
+bool may_meet(const CorrectionSql::Ranges& ranges, const Totals& totals) {
+  return totals.count > totals.numbers ||
+         (totals.numbers > 0 && ranges.overlap(totals.min, totals.max));
+}
+
+// Returns whether `test` holds for an hour of a field, or the chunk has no summary that can tell.
+bool any_hour(const ChunkIndex::Chunk& chunk, int field,
+              const std::function<bool(const Totals&)>& test) {
+  if (field < 0) return false;
+  const Result<ByteView> hours = storage::short_checked(chunk.hours);
+  if (!hours.ok()) return true;
+  bool found = false;
+  const auto take = [&](UtcMicros, const Totals& totals) -> Result<void> {
+    found = found || test(totals);
+    return {};
+  };
+  return !read_hours(*hours, static_cast<std::size_t>(field), take).ok() || found;
+}
+
+// Returns whether a step of a schema needs the rules for summaries of withheld readings. A tag is
+// renamed as in any other schema.
+bool corrects_summaries(const Catalog::Step& step, const Catalog::Shape& shape) {
+  return shape.summary && (step.correction->action != Action::rename_field || !step.totals.empty());
+}
+
+// Returns the fields of a summary that a step may make wrong, and `_readings` as a mark of that.
+std::vector<int> spoilt_fields(const Catalog::Step& step, const Catalog::Shape& shape) {
+  const Correction& correction = *step.correction;
+  const Catalog::SummaryPlaces& places = *shape.summary;
+  std::vector<int> fields{static_cast<int>(places.readings)};
+  const auto add = [&](const Catalog::TotalsPlaces& totals) {
+    std::ranges::copy_if(totals, std::back_inserter(fields), [](int place) { return place >= 0; });
+  };
+  if (correction.action == Action::rename_field) {
+    add(step.totals[0]);
+  } else if (correction.action == Action::update && !correction.sets_tags()) {
+    for (const Correction::Assignment& each : correction.set)
+      add(step.totals[static_cast<std::size_t>(correction.column(each.column) -
+                                               correction.columns.data())]);
+  } else {
+    for (std::size_t i = 0; i < shape.fields.size(); ++i) {
+      if (shape.fields[i].type != FieldType::tag && i != places.seconds && i != places.readings &&
+          i != places.epoch && i != places.first && i != places.last && i != places.bytes)
+        fields.push_back(static_cast<int>(i));
+    }
+  }
+  return fields;
+}
+
+Error failure_of(const Correction& correction, const Error& error) {
+  if (correction.id.empty() || error.code != Errc::invalid_argument) return error;
+  return {Errc::invalid_argument, "the correction " + correction.id + " cannot be applied (" +
+                                      error.context + "); undo it, or ask for the original values"};
+}
+
+}  // namespace
+
+bool selects_log(const Correction& correction, const Catalog::Log& log) {
+  const auto is_summarised = [&log](const auto& each) {
+    return log.log.track == kSummariesTrack && each.first.track == kWithheldTrack &&
+           each.first.node == log.log.node;
+  };
+  if (!correction.entries.empty() && !correction.entries.contains(log.log) &&
+      std::ranges::none_of(correction.entries, is_summarised))
+    return false;
+  return correction.nodes.empty() || std::ranges::count(correction.nodes, log.node) > 0 ||
+         std::ranges::count(correction.nodes, log.log.node.to_string()) > 0;
+}
+
+Result<CorrectionSql::Compiled*> Corrector::compiled(const Correction& correction) {
+  if (correction.action == Action::unknown)
+    return failure_of(correction, {Errc::invalid_argument, "this version cannot read it"});
+  Result<CorrectionSql::Compiled*> sql =
+      (sql_ != nullptr ? *sql_ : catalog_.correction_cache().sql).compile(correction);
+  return sql.ok() ? sql : failure_of(correction, sql.error());
+}
+
+Result<std::string> Corrector::note(const std::string& key) {
+  DUNLIN_ASSIGN(storage::Statement select, db_.cached("SELECT value FROM meta WHERE key = ?1"));
+  DUNLIN_ASSIGN(const bool found, select.with(key).step());
+  return std::string(found ? select.text(0) : "");
+}
+
+// ---- where in a log a correction ends ----
+
+Result<CorrectionCache::Clocks*> Corrector::clocks_of(const Catalog::Log& log) {
+  auto& all = catalog_.correction_cache().clocks;
+  if (const auto known = all.find(log.id); known != all.end()) return &known->second;
+  DUNLIN_ASSIGN(const std::string noted, note("clocks/" + log.log.to_string()));
+  CorrectionCache::Clocks& clocks = all[log.id];
+  std::istringstream in(noted);
+  for (std::pair<Seq, UtcMicros> clock; in >> clock.first >> clock.second;) clocks.push_back(clock);
+  return &clocks;
+}
+
+// Learns the clocks of some entries between `low` and `high`, without these two. Returns false if
+// the database has none of them. Of a segment it keeps the ends, and the place of `clock`.
+Result<bool> Corrector::probe(const Catalog::Log& log, Seq low, Seq high, UtcMicros clock) {
+  const Seq middle = high > kSeqMax ? kSeqMax : low + (high - low) / 2;
+  for (const char* const sql :
+       {"SELECT body, streams FROM (SELECT id, last FROM segments WHERE log = ?1 AND first <= ?2"
+        " ORDER BY first DESC LIMIT 8) s CROSS JOIN segments USING (id) WHERE s.last > ?3 AND ?4",
+        "SELECT body, streams FROM segments WHERE log = ?1 AND first > ?2 AND ?3 >= 0"
+        " AND first < ?4 ORDER BY first"}) {
+    DUNLIN_ASSIGN(storage::Statement select, db_.cached(sql));
+    const int length_max = sqlite3_limit(db_.raw(), SQLITE_LIMIT_LENGTH, INT32_MAX);
+    const Result<bool> found = select.with(log.id, middle, low, high).step();
+    sqlite3_limit(db_.raw(), SQLITE_LIMIT_LENGTH, length_max);
+    if (!found.ok()) return found;
+    if (!*found) continue;
+    DUNLIN_ASSIGN(const SegmentHeader header, storage::header_in(select, 0));
+    Result<std::vector<Entry>> entries = decode_entries(header);
+    if (!entries.ok()) return storage::as_corrupt(entries.error());
+    std::erase_if(*entries, [&](const Entry& each) { return each.seq <= low || each.seq >= high; });
+    if (entries->empty()) continue;
+    const auto clock_of = [](const Entry& entry) {
+      return static_cast<UtcMicros>(entry.hlc.millis()) * 1000;
+    };
+    DUNLIN_ASSIGN(CorrectionCache::Clocks* const clocks, clocks_of(log));
+    for (std::size_t i = 0; i < entries->size(); ++i) {
+      const bool early = clock_of((*entries)[i]) < clock;
+      if (i > 0 && i + 1 < entries->size() && (clock_of((*entries)[i - 1]) < clock) == early &&
+          (clock_of((*entries)[i + 1]) < clock) == early)
+        continue;
+      const std::pair known((*entries)[i].seq, clock_of((*entries)[i]));
+      clocks->insert(std::ranges::upper_bound(*clocks, known), known);
+    }
+    return true;
+  }
+  return false;
+}
+
+// Returns the last entry that was written before a correction. The answer is right for `entries`.
+// The clock of a log never goes back, so a binary search finds that entry.
+Result<Seq> Corrector::last_covered(const Correction& correction, const Catalog::Log& log,
+                                    Interval entries) {
+  if (correction.is_standing() || !correction.entries.empty()) return kSeqMax;
+  if (const auto head = correction.heads.find(log.log); head != correction.heads.end())
+    return head->second;
+  const UtcMicros clock = clock_for(correction, log);
+  DUNLIN_ASSIGN(const CorrectionCache::Clocks* const clocks, clocks_of(log));
+  while (true) {
+    const auto later = std::partition_point(
+        clocks->begin(), clocks->end(), [clock](const auto& each) { return each.second < clock; });
+    const Seq low = later == clocks->begin() ? 0 : std::prev(later)->first;
+    const Seq high = later == clocks->end() ? kSeqMax + 1 : later->first;
+    if (low >= entries.last || high <= entries.first || high <= low + 1) return low;
+    DUNLIN_ASSIGN(const bool found, probe(log, low, high, clock));
+    // Retention deleted the entries in between before this node knew the correction.
+    if (!found) return high - 1;
+  }
+}
+
+Result<std::pair<Seq, UtcMicros>> Corrector::newest_entry(const Catalog::Log& log) {
+  DUNLIN_ASSIGN(const CorrectionCache::Clocks* const clocks, clocks_of(log));
+  for (bool found = true; found;) {
+    DUNLIN_ASSIGN(found, probe(log, clocks->empty() ? 0 : clocks->back().first, kSeqMax + 1, 0));
+  }
+  return clocks->empty() ? std::pair<Seq, UtcMicros>() : clocks->back();
+}
+
+Result<Corrector::Reach> Corrector::reach_in_log(const Correction& correction,
+                                                 const Catalog::Log& log, Interval entries) {
+  if (!selects_log(correction, log)) return Reach::none;
+  // A summary may be written after a correction that covers its readings.
+  if (log.log.track == kSummariesTrack) return Reach::some;
+  if (!correction.entries.empty()) {
+    const IntervalSet others = correction.entries.at(log.log).complement(entries);
+    return others.empty() ? Reach::all : others.contains(entries) ? Reach::none : Reach::some;
+  }
+  DUNLIN_ASSIGN(const Seq last, last_covered(correction, log, entries));
+  return last < entries.first ? Reach::none : last < entries.last ? Reach::some : Reach::all;
+}
+
+Result<std::optional<Corrector::Note>> Corrector::note_clocks(const Catalog::Log& log) {
+  std::set<const Correction*> all;
+  for (const auto& [id, shape] : *log.definitions) {
+    for (const Step& step : shape->steps) all.insert(step.correction);
+  }
+  std::erase_if(all, [&log](const Correction* each) {
+    return each->is_standing() || !selects_log(*each, log);
+  });
+  if (all.empty()) return {std::nullopt};
+  DUNLIN_ASSIGN(const CorrectionCache::Clocks* const clocks, clocks_of(log));
+  std::set<std::pair<Seq, UtcMicros>> needed;
+  for (const Correction* const correction : all) {
+    DUNLIN_ASSIGN(const Seq last, last_covered(*correction, log, {1, kSeqMax}));
+    const auto later = std::ranges::upper_bound(*clocks, std::pair(last, ScanFilter::kHighest));
+    if (later != clocks->begin()) needed.insert(*std::prev(later));
+    if (later != clocks->end()) needed.insert(*later);
+  }
+  Note fresh{"clocks/" + log.log.to_string(), ""};
+  for (const auto& [seq, clock] : needed)
+    fresh.second += std::to_string(seq) + " " + std::to_string(clock) + " ";
+  DUNLIN_ASSIGN(const std::string noted, note(fresh.first));
+  return noted == fresh.second ? std::nullopt : std::optional(std::move(fresh));
+}
+
+// ---- decoded readings ----
+
+Result<bool> Corrector::touches(const Catalog::Log& log, Interval entries,
+                                const WantedFields& wanted) {
+  if (!log.corrected) return false;
+  for (const auto& [id, shape] : *log.definitions) {
+    if (shape->steps.empty() || !wanted.includes(*shape)) continue;
+    // The newest correction covers the most entries, so it usually ends the loop.
+    for (auto step = shape->steps.rbegin(); step != shape->steps.rend(); ++step) {
+      if (step->correction->action == Action::rename_field && step->fields.empty() &&
+          step->totals.empty())
+        continue;
+      DUNLIN_ASSIGN(const Reach reached, reach_in_log(*step->correction, log, entries));
+      if (reached != Reach::none) return true;
+    }
+  }
+  return false;
+}
+
+Result<std::size_t> Corrector::generation(const Catalog::Log& log, const Catalog::Shape& shape,
+                                          Seq seq, UtcMicros time, const Tags& tags) {
+  std::size_t covering = 0;
+  bool retagged = false;  // an earlier step may have changed the tags, so any step may select them
+  for (const Step& step : shape.steps) {
+    const bool unknown_tags = retagged;
+    retagged =
+        retagged || step.correction->sets_tags() || step.correction->action == Action::rename_field;
+    if (step.correction->is_standing() || !overlaps_time(*step.correction, time, time)) continue;
+    DUNLIN_ASSIGN(const Reach reached, reach_in_log(*step.correction, log, {seq, seq}));
+    if (reached != Reach::all) continue;
+    DUNLIN_ASSIGN(const bool selected, unknown_tags ? true : selects_series(step, log, tags));
+    covering += selected ? 1 : 0;
+  }
+  return covering;
+}
+
+// Calls `take` for each reading of a part that a step selects among the entries up to `last`.
+Result<void> Corrector::select(const Step& step, const Catalog::Log& log,
+                               const SegmentRows::Part& part, Seq last, const TakeRow& take) {
+  const Correction& correction = *step.correction;
+  if (!correction.entries.empty() && !correction.entries.contains(log.log)) return {};
+  const SegmentRows::Columns& columns = *part.columns;
+  CorrectionSql::Compiled* sql = nullptr;
+  if (!correction.condition.empty() || correction.action == Action::unknown ||
+      (!correction.set.empty() && !correction.sets_tags())) {
+    DUNLIN_ASSIGN(sql, compiled(correction));
+  }
+  const IntervalSet* const entries =
+      correction.entries.empty() ? nullptr : &correction.entries.at(log.log);
+  // A device that does not know the time stamps its entries with an old clock.
+  const bool by_time = part.started.value_or(0) != 0 && !correction.is_standing() && !entries;
+  std::size_t row = 0;
+  const CorrectionSql::Row value_at = [&](std::size_t i) -> Value {
+    const Correction::Column& column = correction.columns[i];
+    if (column.kind == ColumnKind::seq) return static_cast<std::int64_t>(part.seq_at(row));
+    if (column.kind == ColumnKind::time) return part.time(row) ? Value(*part.time(row)) : Value();
+    if (column.kind != ColumnKind::field && column.kind != ColumnKind::tag)
+      return value_of_log(column, log);
+    return as_shown(field_value(columns, step.fields[i], row), column.type);
+  };
+  const auto has_tags = [&] {
+    for (std::size_t i = 0; i < step.tags.size(); ++i) {
+      const FieldColumn* const tag = decoded_field(columns, step.tags[i]);
+      if (std::ranges::count(correction.tags[i].values, tag ? tag->tag_value(row) : "") == 0)
+        return false;
+    }
+    return true;
+  };
+  const auto in_ranges = [&](const CorrectionSql::Ranges& ranges) {
+    return may_meet(ranges, value_at(ranges.column));
+  };
+  std::vector<Value> values;
+  for (row = part.begin; row < part.end; ++row) {
+    const std::optional<UtcMicros> time = part.time(row);
+    if (time ? !overlaps_time(correction, *time, *time) : correction.has_time_range()) continue;
+    if (part.seq_at(row) > last || (entries && !entries->contains(part.seq_at(row)))) continue;
+    if ((by_time && time > correction.written_before) || !has_tags()) continue;
+    if (sql != nullptr) {
+      if (!std::ranges::all_of(sql->ranges, in_ranges)) continue;
+      const Result<bool> met = sql->run(value_at, values);
+      if (!met.ok()) return failure_of(correction, met.error());
+      if (!*met) continue;
+    }
+    take(row, values);
+  }
+  return {};
+}
+
+Result<void> Corrector::apply(const Step& step, const Catalog::Log& log,
+                              const SegmentRows::Columns& columns, Interval entries,
+                              SegmentRows& rows) {
+  const Correction& correction = *step.correction;
+  if (corrects_summaries(step, *columns.shape))
+    return apply_to_summaries(step, log, columns, entries, rows);
+  const bool joins = correction.action == Action::rename_field;
+  if (joins && step.fields.empty()) return {};
+  DUNLIN_ASSIGN(const Seq last, last_covered(correction, log, entries));
+  if (last < entries.first) return {};
+  std::vector<SegmentRows::Change> changes;
+  const auto set = [&](int field, const Value& value) {
+    const auto at = static_cast<std::size_t>(field);
+    if (decoded_field(columns, field) != nullptr)
+      changes.back().values.emplace_back(at, cell_of(value, columns.shape->fields[at]));
+  };
+  const TakeRow take = [&](std::size_t row, const std::vector<Value>& values) {
+    const Value old = joins ? field_value(columns, step.fields[0], row) : Value();
+    if (joins && old == Value()) return;
+    changes.push_back({rows.index_of(columns), row, correction.action == Action::remove, {}});
+    if (joins) {
+      if (field_value(columns, step.fields[1], row) == Value()) set(step.fields[1], old);
+      set(step.fields[0], {});
+    }
+    for (std::size_t i = 0; i < correction.set.size(); ++i) {
+      const Correction::Column* const column = correction.column(correction.set[i].column);
+      set(step.fields[static_cast<std::size_t>(column - correction.columns.data())],
+          correction.sets_tags() ? correction.set[i].value
+                                 : with_affinity(values[i], column->type));
+    }
+  };
+  for (const SegmentRows::Part& part : rows.parts()) {
+    if (part.columns == &columns) DUNLIN_TRY(select(step, log, part, last, take));
+  }
+  if (!changes.empty()) rows.change(std::move(changes));
+  return {};
+}
+
+Result<void> Corrector::apply(const Catalog::Log& log, SegmentRows& rows) {
+  struct Extent {
+    Interval entries{kSeqMax, 0};
+    UtcMicros time_min = ScanFilter::kHighest, time_max = ScanFilter::kLowest;
+  };
+  std::map<const SegmentRows::Columns*, Extent> extents;
+  for (const SegmentRows::Part& part : rows.parts()) {
+    if (part.columns->shape->steps.empty()) continue;
+    Extent& extent = extents[part.columns];
+    for (std::size_t row = part.begin; row < part.end; ++row) {
+      extent.entries.first = std::min(extent.entries.first, part.seq_at(row));
+      extent.entries.last = std::max(extent.entries.last, part.seq_at(row));
+      const UtcMicros time = part.time(row).value_or(0);
+      extent.time_min = std::min(extent.time_min, time);
+      const bool has_period = part.columns->shape->summary && !is_open_end(time);
+      extent.time_max = std::max(extent.time_max, time + (has_period ? kSummaryMicrosMax : 0));
+    }
+  }
+  for (const auto& [columns, extent] : extents) {
+    for (const Step& step : columns->shape->steps) {
+      if (overlaps_time(*step.correction, extent.time_min, extent.time_max) &&
+          selects_log(*step.correction, log))
+        DUNLIN_TRY(apply(step, log, *columns, extent.entries, rows));
+    }
+  }
+  return {};
+}
+
+Result<std::size_t> Corrector::count(const Step& step, const Catalog::Log& log,
+                                     const SegmentRows::Part& part) {
+  const Correction& correction = *step.correction;
+  std::size_t count = 0;
+  const auto take = [&](std::size_t row, const std::vector<Value>&) {
+    const bool lacks_field = correction.action == Action::rename_field &&
+                             field_value(*part.columns, step.fields.at(0), row) == Value();
+    count += lacks_field ? 0 : 1;
+  };
+  if (selects_log(correction, log)) DUNLIN_TRY(select(step, log, part, kSeqMax, take));
+  return count;
+}
+
+// ---- summaries of withheld readings ----
+
+// Returns `all` if a step selects every reading of a period, and `some` if it may select any.
+Result<Corrector::Reach> Corrector::reach_in_period(const Step& step, const Catalog::Log& log,
+                                                    const Tags& tags, const SummaryHead& head,
+                                                    bool covered,
+                                                    const std::function<Totals(int place)>& cell) {
+  const Correction& correction = *step.correction;
+  if (correction.action == Action::rename_field)
+    return cell(step.totals[0][0]).count > 0 ? Reach::some : Reach::none;
+  if (!overlaps_time(correction, head.first, head.last) ||
+      (!covered && head.first > correction.written_before))
+    return Reach::none;
+  DUNLIN_ASSIGN(const bool selected, selects_series(step, log, tags));
+  if (!selected) return Reach::none;
+  bool whole = covered && correction.time_min <= head.first && head.last <= correction.time_max;
+  if (!correction.entries.empty()) {
+    const auto named = correction.entries.find({log.log.node, head.epoch, kWithheldTrack});
+    if (named == correction.entries.end() || !named->second.intersects(head.entries))
+      return Reach::none;
+    whole = whole && named->second.contains(head.entries);
+  }
+  if (correction.condition.empty()) return whole ? Reach::all : Reach::some;
+  DUNLIN_ASSIGN(const CorrectionSql::Compiled* const sql, compiled(correction));
+  for (const CorrectionSql::Ranges& ranges : sql->ranges) {
+    const auto& [count, min, max, sum] = step.totals[ranges.column];
+    if (head.corrected || min < 0 || max < 0) continue;  // the summary cannot tell
+    if (cell(min).numbers == 0 || !ranges.overlap(cell(min).min, cell(max).max)) return Reach::none;
+  }
+  return whole && !sql->reads_readings ? Reach::all : Reach::some;
+}
+
+Result<void> Corrector::apply_to_summaries(const Step& step, const Catalog::Log& log,
+                                           const SegmentRows::Columns& columns, Interval entries,
+                                           SegmentRows& rows) {
+  const Correction& correction = *step.correction;
+  DUNLIN_ASSIGN(const Seq last, last_covered(correction, log, entries));
+  const std::vector<int> spoilt = spoilt_fields(step, *columns.shape);
+  std::vector<SegmentRows::Change> changes;
+  const auto set = [&](int field, const Value& value) {
+    const auto at = static_cast<std::size_t>(field);
+    if (decoded_field(columns, field) != nullptr)
+      changes.back().values.emplace_back(at, cell_of(value, columns.shape->fields[at]));
+  };
+  for (const SegmentRows::Part& part : rows.parts()) {
+    for (std::size_t row = part.begin; part.columns == &columns && row < part.end; ++row) {
+      const std::optional<SummaryHead> head = summary_head(part, row);
+      if (!head) continue;
+      const auto cell = [&](int place) {
+        Totals one;
+        if (const FieldColumn* const cells = decoded_field(columns, place))
+          one.add(*cells, columns.shape->fields[static_cast<std::size_t>(place)], row, row + 1);
+        return one;
+      };
+      DUNLIN_ASSIGN(const Reach reached, reach_in_period(step, log, columns.tags(row), *head,
+                                                         part.seq_at(row) <= last, cell));
+      if (reached == Reach::none) continue;
+      const bool drops = reached == Reach::all && correction.action == Action::remove;
+      changes.push_back({rows.index_of(columns), row, drops, {}});
+      if (reached == Reach::all && correction.sets_tags()) {
+        for (const auto& [name, value] : correction.set)
+          set(step.fields[static_cast<std::size_t>(correction.column(name) -
+                                                   correction.columns.data())],
+              value);
+      } else if (!drops) {
+        for (const int field : spoilt) set(field, {});
+      }
+    }
+  }
+  if (!changes.empty()) rows.change(std::move(changes));
+  return {};
+}
+
+Result<void> Corrector::correct_hour_of_summaries(const Step& step, const Chunk& chunk, Tags& tags,
+                                                  Hours::value_type& hour) {
+  const Correction& correction = *step.correction;
+  const SummaryHead head = summary_head(catalog_, chunk, hour);
+  if (head.entries.first == 0) return {};
+  DUNLIN_ASSIGN(const Seq last, last_covered(correction, *chunk.log, chunk.entries));
+  const auto cell = [&hour](int place) {
+    const auto found = hour.second.find(static_cast<std::size_t>(place));
+    return found == hour.second.end() ? Totals() : found->second;
+  };
+  DUNLIN_ASSIGN(const Reach reached,
+                reach_in_period(step, *chunk.log, tags, head, chunk.entries.last <= last, cell));
+  if (reached == Reach::all && correction.action == Action::remove) {
+    hour.second.clear();
+  } else if (reached == Reach::all && correction.sets_tags()) {
+    tags = tags_after(correction, std::move(tags));
+  } else if (reached != Reach::none) {
+    for (const int field : spoilt_fields(step, *chunk.shape))
+      hour.second.erase(static_cast<std::size_t>(field));
+  }
+  return {};
+}
+
+// ---- indexed series and their chunks ----
+
+Result<bool> Corrector::selects_series(const Step& step, const Catalog::Log& log,
+                                       const Tags& tags) {
+  const Correction& correction = *step.correction;
+  if (!selects_log(correction, log) || !matches(tags, correction.tags)) return false;
+  if (correction.condition.empty() && correction.action != Action::unknown) return true;
+  DUNLIN_ASSIGN(CorrectionSql::Compiled* const sql, compiled(correction));
+  const Result<bool> allowed = sql->allows_series([&](std::size_t i) {
+    const Correction::Column& column = correction.columns[i];
+    const std::string_view value = tag_value(tags, column.declared);
+    return column.kind == ColumnKind::tag && !value.empty() ? Value(std::string(value))
+                                                            : value_of_log(column, log);
+  });
+  return allowed.ok() ? allowed : failure_of(correction, allowed.error());
+}
+
+Result<const Corrector::Series*> Corrector::series(const Catalog::Log& log,
+                                                   const Catalog::Shape& shape, std::int64_t id,
+                                                   std::string_view tags) {
+  constexpr std::size_t kRememberedMax = 20'000, kOutcomesMax = 4096;
+  if (const auto known = series_.find(id); known != series_.end()) return &known->second;
+  storage::Statement select;
+  if (tags.empty()) {
+    DUNLIN_ASSIGN(select, db_.cached("SELECT tags FROM series_index WHERE id = ?1"));
+    DUNLIN_ASSIGN(const bool found, select.with(id).step());
+    if (found) tags = select.text(0);
+  }
+  const Result<Tags> written = tags_from_json(tags);
+  if (!written.ok()) return storage::as_corrupt(written.error());
+  Series series{*written, {}, {*written}};
+  for (std::size_t i = 0; i < shape.steps.size(); ++i) {
+    const Correction& correction = *shape.steps[i].correction;
+    const bool takes_all =
+        correction.is_standing() && !correction.has_time_range() && correction.condition.empty();
+    const bool retags = correction.sets_tags() || correction.action == Action::rename_field;
+    std::vector<Tags> moved;
+    bool selected = false;
+    for (Tags& outcome : series.outcomes) {
+      DUNLIN_ASSIGN(const bool selects, selects_series(shape.steps[i], log, outcome));
+      selected = selected || selects;
+      if (selects && retags)
+        (takes_all ? outcome : moved.emplace_back()) = tags_after(correction, outcome);
+    }
+    if (selected) series.steps.push_back(i);
+    if (!selected || !retags) continue;
+    series.outcomes.insert(series.outcomes.end(), moved.begin(), moved.end());
+    std::ranges::sort(series.outcomes);
+    series.outcomes.erase(std::unique(series.outcomes.begin(), series.outcomes.end()),
+                          series.outcomes.end());
+    if (series.outcomes.size() > kOutcomesMax)
+      return failure_of(correction, {Errc::invalid_argument, "a series is split too often"});
+  }
+  if (series_.size() == kRememberedMax) series_.clear();
+  return &series_.emplace(id, std::move(series)).first->second;
+}
+
+// Returns how many readings of a chunk a step selects, if they have these tags and their values
+// as written.
+Result<Corrector::Reach> Corrector::reach(const Step& step, const Chunk& chunk, const Tags& tags) {
+  const Correction& correction = *step.correction;
+  if (!overlaps_time(correction, chunk.time_min, chunk.time_max)) return Reach::none;
+  DUNLIN_ASSIGN(const bool selected, selects_series(step, *chunk.log, tags));
+  if (!selected) return Reach::none;
+  DUNLIN_ASSIGN(const Reach in_log, reach_in_log(correction, *chunk.log, chunk.entries));
+  if (in_log == Reach::none) return Reach::none;
+  if (!correction.condition.empty()) {
+    DUNLIN_ASSIGN(const CorrectionSql::Compiled* const sql, compiled(correction));
+    for (const CorrectionSql::Ranges& ranges : sql->ranges) {
+      const auto test = [&ranges](const Totals& totals) { return may_meet(ranges, totals); };
+      if (chunk.id != 0 && !any_hour(chunk, step.fields[ranges.column], test)) return Reach::none;
+    }
+    if (sql->reads_readings) return Reach::some;
+  }
+  const bool by_time = !correction.is_standing() && !chunk.log->boots->empty() &&
+                       chunk.time_max > correction.written_before;
+  const bool whole =
+      correction.time_min <= chunk.time_min && chunk.time_max <= correction.time_max && !by_time;
+  return whole ? in_log : Reach::some;
+}
+
+Result<Corrector::Verdict> Corrector::verdict(const Chunk& chunk) {
+  Verdict out;
+  const std::vector<Step>& steps = chunk.shape->steps;
+  if (chunk.series == storage::kUnindexed) {
+    DUNLIN_ASSIGN(out.touched, touches(*chunk.log, chunk.entries));
+    out.mixed = out.touched;
+    return out;
+  }
+  DUNLIN_ASSIGN(const Series* const known, series(*chunk.log, *chunk.shape, chunk.series));
+  if (chunk.shape->summary && !known->steps.empty()) return Verdict{.touched = true, .mixed = true};
+  for (const std::size_t i : known->steps) {
+    const Correction& correction = *steps[i].correction;
+    const Tags& tags = out.touched ? out.tags : known->tags;
+    if (correction.action == Action::rename_field && tag_value(tags, correction.old_name).empty()) {
+      const auto has_values = [](const Totals& totals) { return totals.count > 0; };
+      if (steps[i].fields.empty() || !any_hour(chunk, steps[i].fields[0], has_values)) continue;
+      return Verdict{.touched = true, .mixed = true};
+    }
+    DUNLIN_ASSIGN(const Reach reached, reach(steps[i], chunk, tags));
+    if (reached == Reach::none) continue;
+    if (reached == Reach::all && correction.action == Action::remove)
+      return Verdict{.touched = true, .gone = true};
+    if (reached == Reach::some || changes_values(correction))
+      return Verdict{.touched = true, .mixed = true};
+    out = {.touched = true, .tags = tags_after(correction, tags)};
+  }
+  return out;
+}
+
+Result<bool> Corrector::keeps_newest(const Catalog::Log& log, std::int64_t series, ByteView newest,
+                                     UtcMicros time_max) {
+  const Result<std::vector<Newest>> values = decode_newest(newest, log);
+  if (!values.ok()) return false;
+  for (const Newest& kept : *values) {
+    const Point& point = kept.point;
+    const auto shape = log.definitions->find(kept.definition);
+    if (shape == log.definitions->end()) continue;
+    DUNLIN_ASSIGN(const Series* const known, this->series(log, *shape->second, series));
+    if (known->outcomes.size() > 1 || (shape->second->summary && !known->steps.empty()))
+      return false;
+    for (const std::size_t i : known->steps) {
+      const Step& step = shape->second->steps[i];
+      const Correction& correction = *step.correction;
+      if (correction.action == Action::rename_field && !step.fields.empty() &&
+          step.fields[0] == static_cast<int>(kept.field))
+        return false;
+      if (!changes_values(correction)) continue;
+      // An update may give a value to a later reading that had none in that field.
+      for (const Correction::Assignment& each : correction.set) {
+        const auto is_current = [&](const Newest& value) {
+          const auto column = correction.column(each.column) - correction.columns.data();
+          return value.definition == kept.definition &&
+                 value.point.time >= std::min(time_max, correction.time_max) &&
+                 static_cast<int>(value.field) == step.fields[static_cast<std::size_t>(column)];
+        };
+        if (std::ranges::none_of(*values, is_current)) return false;
+      }
+      if (!overlaps_time(correction, point.time, point.time)) continue;
+      DUNLIN_ASSIGN(const Reach reached, reach_in_log(correction, log, {point.seq, point.seq}));
+      if (reached != Reach::none) return false;
+    }
+  }
+  return true;
+}
+
+// ---- chunks of which only summaries remain ----
+
+// Returns whether a step may select a reading of an hour. If its condition compares no field with a
+// number, the summary cannot tell, and the answer is false.
+Result<bool> Corrector::selects_hour(const Step& step, const Chunk& chunk, const Tags& tags,
+                                     const Hours::value_type& hour) {
+  const Correction& correction = *step.correction;
+  if (!overlaps_time(correction, std::max(hour.first, chunk.time_min),
+                     std::min(hour.first + kHourMicros - 1, chunk.time_max)))
+    return false;
+  DUNLIN_ASSIGN(const bool selected, selects_series(step, *chunk.log, tags));
+  if (!selected || correction.condition.empty()) return selected;
+  DUNLIN_ASSIGN(const CorrectionSql::Compiled* const sql, compiled(correction));
+  if (sql->ranges.empty()) return !sql->reads_readings;
+  return std::ranges::all_of(sql->ranges, [&](const CorrectionSql::Ranges& ranges) {
+    const auto totals = hour.second.find(static_cast<std::size_t>(step.fields[ranges.column]));
+    return totals != hour.second.end() && may_meet(ranges, totals->second);
+  });
+}
+
+Result<std::size_t> Corrector::count_hours(const Step& step, const Chunk& chunk, const Tags& tags) {
+  if (chunk.hours.empty()) return std::size_t{0};
+  DUNLIN_ASSIGN(const Hours hours, hours_in(chunk));
+  std::size_t count = 0;
+  for (const Hours::value_type& hour : hours) {
+    DUNLIN_ASSIGN(const bool selected, selects_hour(step, chunk, tags, hour));
+    count += selected ? 1 : 0;
+  }
+  return count;
+}
+
+Result<Corrector::Hours> Corrector::hours_in(const Chunk& chunk) {
+  Hours hours;
+  DUNLIN_ASSIGN(const ByteView bytes, storage::short_checked(chunk.hours));
+  for (std::size_t field = 0; field < chunk.shape->fields.size(); ++field) {
+    DUNLIN_TRY(read_hours(bytes, field, [&](UtcMicros hour, const Totals& totals) -> Result<void> {
+      hours[hour][field] = totals;
+      return {};
+    }));
+  }
+  return hours;
+}
+
+Result<void> Corrector::correct_hours(Chunk& chunk, const Tags* only) {
+  if (chunk.hours.empty()) return {};
+  DUNLIN_ASSIGN(const std::string followed, note(note_key(chunk.block)));
+  DUNLIN_ASSIGN(const Series* const known, series(*chunk.log, *chunk.shape, chunk.series));
+  std::vector<const Step*> steps;
+  for (const std::size_t i : known->steps) {
+    const Step& step = chunk.shape->steps[i];
+    if (followed.find(' ' + step.correction->id + ' ') != followed.npos) continue;
+    DUNLIN_ASSIGN(const Reach reached, reach_in_log(*step.correction, *chunk.log, chunk.entries));
+    if (reached != Reach::none) steps.push_back(&step);
+  }
+  DUNLIN_ASSIGN(Hours hours, hours_in(chunk));
+  for (Hours::value_type& hour : hours) {
+    Tags tags = known->tags;
+    for (const Step* const step : steps) {
+      const Correction& correction = *step->correction;
+      if (corrects_summaries(*step, *chunk.shape)) {
+        DUNLIN_TRY(correct_hour_of_summaries(*step, chunk, tags, hour));
+        continue;
+      }
+      DUNLIN_ASSIGN(const bool selected, selects_hour(*step, chunk, tags, hour));
+      if (!selected) continue;
+      tags = tags_after(correction, std::move(tags));
+      if (correction.action == Action::remove) hour.second.clear();
+      for (const Correction::Assignment& each : correction.set) {
+        const auto column = correction.column(each.column) - correction.columns.data();
+        hour.second.erase(static_cast<std::size_t>(step->fields[static_cast<std::size_t>(column)]));
+      }
+    }
+    if (only != nullptr && tags != *only) hour.second.clear();
+  }
+  DUNLIN_ASSIGN(chunk.hours,
+                filter_hours(chunk.hours, [&](std::size_t field, UtcMicros hour, const Totals&) {
+                  return hours[hour].contains(field);
+                }));
+  return {};
+}
+
+std::string Corrector::note_key(std::int64_t block) {
+  return "corrected/" + std::to_string(block);
+}
+
+Corrector::Note Corrector::note_block(std::int64_t block, const Catalog::Log& log,
+                                      UtcMicros time_min, UtcMicros time_max) {
+  std::set<std::string> ids;
+  for (const auto& [id, shape] : *log.definitions) {
+    for (const Step& step : shape->steps) {
+      if (changes_values(*step.correction) && selects_log(*step.correction, log) &&
+          overlaps_time(*step.correction, time_min, time_max))
+        ids.insert(step.correction->id);
+    }
+  }
+  Note out{note_key(block), ""};
+  for (const std::string& id : ids) out.second += ' ' + id + ' ';
+  return out;
+}
+
+}  // namespace dunlin::query

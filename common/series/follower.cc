@@ -1,0 +1,188 @@
+#include "common/series/follower.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <atomic>
+#include <mutex>
+#include <utility>
+
+#include "common/core/codec/log_state_codec.h"
+#include "common/series/catalog.h"
+#include "common/storage/log_file.h"
+#include "common/storage/meta.h"
+#include "common/storage/row_values.h"
+
+namespace dunlin::query {
+
+Result<std::vector<Entry>> FollowedSegment::entries() const {
+  DUNLIN_ASSIGN(std::vector<Entry> all, storage::entries_of(body));
+  std::erase_if(all, [this](const Entry& entry) { return !fresh.contains(entry.seq); });
+  return all;
+}
+
+// The newest plain catalog of a file. It takes a kilobyte for each device. Thread-safe.
+class Follower::SharedCatalog {
+ public:
+  static std::shared_ptr<SharedCatalog> of(const std::string& path) {
+    static std::mutex mutex;
+    static std::map<std::pair<dev_t, ino_t>, std::weak_ptr<SharedCatalog>> all;
+    auto fresh = std::make_shared<SharedCatalog>();
+    struct stat file {};
+    if (::stat(path.c_str(), &file) != 0) return fresh;
+    const std::lock_guard lock(mutex);
+    std::erase_if(all, [](const auto& each) { return each.second.expired(); });
+    auto known = all.try_emplace({file.st_dev, file.st_ino}, fresh).first->second.lock();
+    return known != nullptr ? known : fresh;
+  }
+
+  std::uint64_t loads_begun() const { return loads_; }
+
+  Result<std::shared_ptr<const Catalog>> newer_than(std::uint64_t loads, storage::Connection& db) {
+    const std::lock_guard lock(mutex_);
+    if (catalog_ == nullptr || loads_ <= loads) {
+      loads_ += 1;
+      catalog_.reset();
+      DUNLIN_ASSIGN(catalog_, Catalog::load(db));
+    }
+    return catalog_;
+  }
+
+ private:
+  std::mutex mutex_;
+  std::atomic<std::uint64_t> loads_ = 0;
+  std::shared_ptr<const Catalog> catalog_;
+};
+
+Result<Follower> Follower::open(const std::string& path, Logs wanted) {
+  DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(path));
+  // A gateway has many followers, and each commit empties their caches anyway.
+  DUNLIN_TRY(db.execute("PRAGMA cache_size = -512"));
+  Follower follower(std::move(db), wanted);
+  follower.shared_ = SharedCatalog::of(path);
+  follower.outdated_loads_ = follower.shared_->loads_begun();
+  DUNLIN_ASSIGN(
+      follower.select_segment_,
+      follower.db_.prepare("SELECT first, last, readings, body, streams, log FROM segments"
+                           " WHERE log = ?1 AND first >= ?2 AND last >= ?3"
+                           " ORDER BY first, last LIMIT 1"));
+  return follower;
+}
+
+void Follower::catalog_changed() {
+  catalog_.reset();
+  catalog_version_ += 1;
+  outdated_loads_ = shared_->loads_begun();
+}
+
+// Rollbacks and revocations remove entries without adding a segment, so they cause a full scan.
+Result<void> Follower::read_branches() {
+  DUNLIN_ASSIGN(auto rollbacks, storage::read_rollbacks(db_));
+  DUNLIN_ASSIGN(const std::uint64_t redefined, storage::read_meta_number(db_, "redefined"));
+  if (rollbacks == rollbacks_ && redefined == redefined_) return {};
+  rescan();
+  catalog_changed();
+  DUNLIN_ASSIGN(revocations_, storage::read_revocations(db_));
+  rollbacks_ = std::move(rollbacks);
+  redefined_ = redefined;
+  return {};
+}
+
+Result<void> Follower::add(const storage::Statement& row, std::vector<FollowedLog>& logs) {
+  DUNLIN_ASSIGN(const LogId id, storage::read_log_id(row, 1));
+  if (holds_tables(id.track) != (wanted_ == Logs::tables)) return {};
+  const Result<LogState> state = decode_log_state(id, row.blob(4));
+  if (!state.ok()) return storage::as_corrupt(state.error());
+  FollowedLog log{.id = row.integer(0), .log = id, .held = state->held()};
+  const Seen now{log.id, id, id.track == kControlTrack ? log.held.count() : 0};
+  auto seen = std::ranges::lower_bound(seen_, log.id, {}, &Seen::id);
+  if (seen == seen_.end() || seen->id != log.id) seen = seen_.emplace(seen);
+  if (std::exchange(*seen, now) != now) catalog_changed();
+  if (id.track == kControlTrack) return {};
+
+  log.released = state->released();
+  log.acked = state->acked();
+  if (state->sealed()) log.sealed = state->sealed()->last;
+  if (const auto found = rollbacks_.find(log.id); found != rollbacks_.end())
+    log.rollbacks = found->second;
+  if (const auto revoked = revocations_.find(id.node); revoked != revocations_.end()) {
+    const Revoke::End* const end = revoked->second.end_of(id);
+    log.last = end == nullptr ? 0 : std::min(end->last, kSeqMax);
+  }
+  if (log.last < kSeqMax) {
+    for (IntervalSet* set : {&log.held, &log.released, &log.acked})
+      set->erase(Interval{log.last + 1, kSeqMax});
+  }
+  logs.push_back(std::move(log));
+  return {};
+}
+
+Result<std::vector<FollowedLog>> Follower::poll() {
+  DUNLIN_TRY(read_branches());
+  DUNLIN_ASSIGN(const std::int64_t newest,
+                db_.query_integer("SELECT ifnull(max(id), 0) FROM segments"));
+  std::vector<FollowedLog> logs;
+  if (newest == newest_) return logs;
+  const std::int64_t known = std::exchange(newest_, -1);
+  // One condition for both cases would make SQLite read all logs each time.
+  DUNLIN_ASSIGN(
+      storage::Statement select,
+      db_.prepare(
+          std::string("SELECT id, node, epoch, track, state FROM logs WHERE ") +
+              (known < 0 ? "?1 < 0" : "id IN (SELECT log FROM segments NOT INDEXED WHERE id > ?1)"),
+          known));
+  DUNLIN_FOR_EACH_ROW(select) {
+    DUNLIN_TRY(add(select, logs));
+  }
+  newest_ = newest;
+  return logs;
+}
+
+Result<std::optional<FollowedSegment>> Follower::next(const FollowedLog& log,
+                                                      const IntervalSet& taken) {
+  using storage::loaded;
+  using storage::stored;
+  storage::Statement& select = select_segment_;
+  for (Seq seq = taken.first_absent(1); seq <= log.last;) {
+    // A segment that contains `seq` starts at most kSegmentEntriesMax entries earlier.
+    DUNLIN_ASSIGN(
+        const bool found,
+        select.with(log.id, seq > kSegmentEntriesMax ? seq - kSegmentEntriesMax : 0, seq).step());
+    if (!found) break;
+    FollowedSegment segment;
+    segment.interval = {loaded(select.integer(0)), loaded(select.integer(1))};
+    segment.readings = loaded(select.integer(2));
+    const Interval valid{std::max(seq, segment.interval.first),
+                         std::min(segment.interval.last, log.last)};
+    if (valid.first <= valid.last) segment.fresh = taken.complement(valid);
+    if (!segment.fresh.empty()) {
+      const Result<ByteView> body = unpacker_.body(db_, select, 3);
+      if (!body.ok()) {
+        select.reset();
+        return body.error();
+      }
+      // Copy the body so that the statement can be reset. An open statement blocks WAL checkpoints.
+      body_.assign(body->begin(), body->end());
+      segment.body = body_;
+    }
+    select.reset();
+    if (!segment.fresh.empty()) return {std::move(segment)};
+    seq = taken.first_absent(segment.interval.last + 1);
+  }
+  return {std::nullopt};
+}
+
+Result<std::shared_ptr<const Catalog>> Follower::catalog(
+    const Replacements& replaced, const std::shared_ptr<const Corrections>& corrections) {
+  // A catalog with corrections has a cache for one thread. An open transaction sees an older state.
+  if (replaced == Replacements() && (corrections == nullptr || corrections->empty()) &&
+      sqlite3_txn_state(db_.raw(), nullptr) == SQLITE_TXN_NONE)
+    return shared_->newer_than(outdated_loads_, db_);
+  if (catalog_ == nullptr || corrections != corrections_) {
+    DUNLIN_ASSIGN(catalog_, Catalog::load(db_, replaced, corrections));
+    corrections_ = corrections;
+  }
+  return catalog_;
+}
+
+}  // namespace dunlin::query

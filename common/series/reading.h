@@ -1,0 +1,31 @@
+#pragma once
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "common/core/log/tags.h"
+#include "common/query/query.h"
+
+namespace dunlin::query {
+
+// One reading, with the values that SQL gives for it.
+struct Reading {
+  Value time;  // UTC microseconds; NULL if the time is unknown
+  std::string stream, node, name;
+  std::vector<std::pair<std::string, Value>> fields = {};  // only the fields that have a value
+  // The logical time at which the device logged the reading: milliseconds since 1970 times 65,536,
+  // plus a counter. It never goes back while the device keeps its database.
+  std::uint64_t logged = 0;
+  Tags tags = {};         // `fields` has no tags
+  bool withheld = false;  // the device had withheld the reading, so it has arrived late on purpose
+};
+
+// Returns whether a reading meets all conditions.
+inline bool has_tags(const Reading& reading, const std::vector<TagCondition>& conditions) {
+  return std::ranges::all_of(conditions, [&](const TagCondition& condition) {
+    return std::ranges::count(condition.values, tag_value(reading.tags, condition.key)) > 0;
+  });
+}
+
+}  // namespace dunlin::query

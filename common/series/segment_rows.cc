@@ -1,0 +1,263 @@
+#include "common/series/segment_rows.h"
+
+#include <algorithm>
+#include <charconv>
+#include <map>
+
+#include "common/core/codec/chunk.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/codec/wrapping.h"
+
+namespace dunlin::query {
+
+namespace {
+
+// Returns a flag for each stored field, which is true if the query needs it.
+std::vector<bool> needed_fields(const WantedFields& wanted, const SegmentRows::Columns& of) {
+  std::vector<bool> needed(of.fields.size(), of.shape != nullptr && wanted.columns.empty());
+  if (of.shape == nullptr) return needed;
+  const Catalog::Placement& places = wanted.table ? of.shape->in_table : of.shape->in_stream;
+  for (std::size_t column = 0; column < wanted.columns.size(); ++column) {
+    const auto field =
+        static_cast<std::size_t>(wanted.columns[column] ? places.field_at(column) : -1);
+    if (field < needed.size()) needed[field] = true;
+  }
+  for (std::size_t i = 0; i < std::min(needed.size(), of.shape->fields.size()); ++i) {
+    if (of.shape->fields[i].type == FieldType::tag)
+      needed[i] = !wanted.no_tags && (needed[i] || wanted.tags || wanted.corrected);
+    if (wanted.corrected && i < of.shape->corrected.size() && of.shape->corrected[i])
+      needed[i] = true;
+  }
+  return needed;
+}
+
+}  // namespace
+
+double long_decimal_value(std::int64_t mantissa, std::uint8_t decimals) {
+  const std::string digits = std::to_string(mantissa) + "e-" + std::to_string(decimals);
+  double value = 0;
+  std::from_chars(digits.data(), digits.data() + digits.size(), value);
+  return value;
+}
+
+void FieldColumn::index() {
+  places_.clear();
+  if (cells_.only) return;
+  places_.reserve(cells_.tags.size());
+  std::uint32_t next[static_cast<std::size_t>(CellTag::text) + 1] = {};
+  for (const CellTag tag : cells_.tags) places_.push_back(next[static_cast<std::size_t>(tag)]++);
+}
+
+// Adds the fields that only corrections set.
+void SegmentRows::widen(Columns& columns) {
+  if (columns.shape == nullptr || columns.shape->written_fields.empty()) return;
+  const std::size_t stored = std::min(columns.fields.size(), columns.shape->written_fields.size());
+  columns.fields.resize(columns.shape->fields.size());
+  for (std::size_t i = stored; i < columns.fields.size(); ++i) {
+    columns.fields[i] = {};
+    columns.fields[i].cells_.only = CellTag::missing;
+    columns.fields[i].decoded_ = true;
+  }
+}
+
+Tags SegmentRows::Columns::tags(std::size_t row) const {
+  Tags out;
+  for (std::size_t i = 0; i < std::min(fields.size(), shape->fields.size()); ++i) {
+    if (shape->fields[i].type != FieldType::tag) continue;
+    const std::string_view value = fields[i].tag_value(row);
+    if (!value.empty()) out.emplace_back(shape->fields[i].name, value);
+  }
+  std::ranges::sort(out);
+  return out;
+}
+
+Result<void> SegmentRows::decode(ByteView body, const Catalog::Log& log, Seq first, Seq last,
+                                 const WantedFields& wanted) {
+  parts_.clear();
+  texts_.clear();
+  const auto damaged = [&](const std::string& what) {
+    return Error{Errc::corrupt, "segment " + std::to_string(first) + ".." + std::to_string(last) +
+                                    " of log " + log.log.to_string() + ": " + what};
+  };
+  const Result<SegmentHeader> header = parse_segment(body);
+  if (!header.ok()) return damaged(header.error().message());
+  if (header->log != log.log || header->first != first || header->last != last)
+    return damaged("its row has another segment");
+  Result<Bytes> payload = payload_of(*header);
+  if (!payload.ok()) return damaged(payload.error().message());
+  payload_ = *std::move(payload);
+  const Result<void> read_back =
+      read(payload_, log, first, static_cast<std::size_t>(last - first + 1), wanted);
+  if (read_back.ok()) return {};
+  parts_.clear();
+  return damaged(read_back.error().message());
+}
+
+Result<void> SegmentRows::read(ByteView payload, const Catalog::Log& log, Seq first,
+                               std::size_t entries, const WantedFields& wanted) {
+  ColumnReader in(payload, entries);
+  DUNLIN_ASSIGN(const std::vector<ColumnReader::Operation> operations, in.operations());
+  columns_.assign(in.shapes().size(), {});
+  std::vector<ColumnReader::SamplesColumns> common(in.shapes().size());
+  for (std::size_t i = 0; i < columns_.size(); ++i) {
+    const ColumnShape& shape = in.shapes()[i];
+    DUNLIN_TRY(in.samples(i, common[i], wanted.times || wanted.corrected));
+    columns_[i].times = std::move(common[i].times);
+    columns_[i].rows = common[i].rows;
+    const auto defined = log.definitions->find(shape.stream);
+    if (defined != log.definitions->end() && wanted.includes(*defined->second))
+      columns_[i].shape = defined->second;
+    if (common[i].rows == 0) continue;
+    columns_[i].fields.resize(static_cast<std::size_t>(shape.fields));
+    DUNLIN_TRY(read_fields(in, wanted, common[i].rows, columns_[i]));
+    widen(columns_[i]);
+  }
+
+  std::vector<std::size_t> operation(columns_.size()), row(columns_.size());
+  // Counts each stream's readings in the current entry.
+  std::vector<std::pair<const Catalog::Stream*, std::uint64_t>> counts;
+  std::size_t entry = ~std::size_t{0};
+  std::uint64_t cells = 0;
+  for (const ColumnReader::Operation& op : operations) {
+    if (op.shape == ColumnReader::kRaw) continue;
+    if (std::exchange(entry, op.entry) != op.entry) counts.clear();
+    const std::size_t nth = operation[op.shape]++;
+    const auto size = static_cast<std::size_t>(common[op.shape].counts[nth]);
+    const std::size_t begin = std::exchange(row[op.shape], row[op.shape] + size);
+    const Columns& columns = columns_[op.shape];
+    const std::uint64_t before = std::exchange(cells, cells + size * (columns.fields.size() + 1));
+    if (size == 0 || columns.shape == nullptr) continue;
+    auto count =
+        std::ranges::find(counts, columns.shape->stream, &decltype(counts)::value_type::first);
+    if (count == counts.end()) count = counts.insert(count, {columns.shape->stream, 0});
+    Part& part = parts_.emplace_back(
+        Part{&columns, begin, begin + size, first + op.entry, 0, count->second, before});
+    count->second += size;
+    if (wanted.entries) columns_[op.shape].entries.resize(begin + size, to_signed(part.seq));
+    if (!in.shapes()[op.shape].has_boot) continue;
+    const auto boot = log.boots->find(to_unsigned(common[op.shape].boots[nth]));
+    part.started = boot == log.boots->end() ? std::nullopt : std::optional(boot->second);
+  }
+  return {};
+}
+
+Result<void> SegmentRows::read_fields(ColumnReader& in, const WantedFields& wanted,
+                                      std::size_t rows, Columns& out) {
+  const std::vector<bool> needed = needed_fields(wanted, out);
+  for (std::size_t i = 0; i < out.fields.size(); ++i) {
+    if (!needed[i]) {
+      DUNLIN_TRY(in.skip_field(rows));
+      continue;
+    }
+    DUNLIN_TRY(in.field(rows, out.fields[i].cells_));
+    out.fields[i].index();
+    out.fields[i].decoded_ = true;
+  }
+  return {};
+}
+
+Result<void> SegmentRows::decode_chunk(Bytes chunk, const Catalog::Log& log, std::optional<Seq> cut,
+                                       const WantedFields& wanted) {
+  parts_.clear();
+  texts_.clear();
+  payload_ = std::move(chunk);
+  DUNLIN_ASSIGN(ChunkReader in, ChunkReader::open(payload_));
+  const auto defined = log.definitions->find(in.shape().stream);
+  if (defined == log.definitions->end()) return {};
+  columns_.resize(1);
+  Columns& columns = columns_.front();
+  columns.shape = defined->second;
+  columns.rows = in.rows();
+  columns.times.clear();
+  columns.entries.clear();
+  DUNLIN_TRY(wanted.times || wanted.corrected || columns.shape->has_points()
+                 ? in.integers(columns.times)
+                 : in.skip());
+  DUNLIN_TRY(wanted.entries || wanted.corrected || cut ? in.integers(columns.entries) : in.skip());
+  columns.fields.resize(static_cast<std::size_t>(in.shape().fields));
+  const std::vector<bool> needed = needed_fields(wanted, columns);
+  for (std::size_t i = 0; i < needed.size(); ++i) {
+    FieldColumn& field = columns.fields[i];
+    field.decoded_ = needed[i];
+    DUNLIN_TRY(needed[i] ? in.field(field.cells_, field.inflated_) : in.skip());
+    if (needed[i]) field.index();
+  }
+  widen(columns);
+  std::optional<UtcMicros> started = 0;
+  if (in.shape().boot) {
+    const auto boot = log.boots->find(*in.shape().boot);
+    started = boot == log.boots->end() ? std::nullopt : std::optional(boot->second);
+  }
+  for (std::size_t begin = 0, end = 0; begin < in.rows(); begin = end + 1) {
+    end = cut ? begin : in.rows();
+    while (end < in.rows() && to_unsigned(columns.entries[end]) <= *cut) ++end;
+    if (end > begin)
+      parts_.push_back({&columns, begin, end, 0, started, 0, begin * (columns.fields.size() + 1)});
+  }
+  return {};
+}
+
+bool SegmentRows::repeats_times() const {
+  if (parts_.empty()) return false;
+  const IntColumn& times = columns_.front().times;
+  return std::ranges::adjacent_find(times) != times.end();
+}
+
+void SegmentRows::change(std::vector<Change> changes) {
+  const auto place_of = [](const Change& change) { return std::pair(change.columns, change.row); };
+  std::ranges::sort(changes, {}, place_of);
+  // Maps the columns and a field to its new values, by row.
+  std::map<std::pair<std::size_t, std::size_t>, std::vector<std::pair<std::size_t, Value*>>> values;
+  for (Change& change : changes) {
+    if (change.drop) continue;
+    for (auto& [field, value] : change.values)
+      values[{change.columns, field}].emplace_back(change.row, &value);
+  }
+  for (const auto& [place, of_field] : values) {
+    FieldColumn& column = columns_[place.first].fields[place.second];
+    if (column.decoded_) set_values(column, columns_[place.first].rows, of_field);
+  }
+  for (Part part : std::exchange(parts_, {})) {
+    const std::size_t columns = index_of(*part.columns), end = part.end;
+    auto change = std::ranges::lower_bound(changes, std::pair(columns, part.begin), {}, place_of);
+    for (; change != changes.end() && place_of(*change) < std::pair(columns, end); ++change) {
+      if (!change->drop) continue;
+      part.end = change->row;
+      if (part.end > part.begin) parts_.push_back(part);
+      const std::size_t passed = change->row + 1 - part.begin;
+      part.row += passed;
+      part.cells += passed * (part.columns->fields.size() + 1);
+      part.begin += passed;
+    }
+    part.end = end;
+    if (part.end > part.begin) parts_.push_back(part);
+  }
+}
+
+void SegmentRows::set_values(FieldColumn& column, std::size_t rows,
+                             const std::vector<std::pair<std::size_t, Value*>>& values) {
+  CellColumn cells;
+  cells.dictionary = column.cells_.dictionary;
+  auto value = values.begin();
+  for (std::size_t row = 0; row < rows; ++row) {
+    Value* const fresh = value != values.end() && value->first == row ? value++->second : nullptr;
+    const CellTag tag = fresh != nullptr ? fresh->tag : column.tag(row);
+    cells.tags.push_back(tag);
+    if (tag == CellTag::integer) {
+      cells.integers.push_back(fresh != nullptr ? fresh->number : column.integer(row));
+    } else if (tag == CellTag::real) {
+      cells.reals.push_back(fresh != nullptr ? fresh->number
+                                             : column.cells_.reals[column.place(row)]);
+    } else if (tag == CellTag::text && fresh == nullptr) {
+      cells.texts.push_back(column.cells_.texts[column.place(row)]);
+    } else if (tag == CellTag::text) {
+      if (cells.dictionary.empty() || cells.dictionary.back() != fresh->text)
+        cells.dictionary.emplace_back(texts_.emplace_back(std::move(fresh->text)));
+      cells.texts.push_back(std::ssize(cells.dictionary) - 1);
+    }
+  }
+  column.cells_ = std::move(cells);
+  column.index();
+}
+
+}  // namespace dunlin::query

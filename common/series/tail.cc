@@ -1,0 +1,207 @@
+#include "common/series/tail.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "common/core/log/internal_stream.h"
+#include "common/series/corrector.h"
+
+namespace dunlin::query {
+
+namespace {
+
+Value sql_value_of(const Rows& rows, const Cell& cell, const Field& field) {
+  if (cell.kind == Cell::Kind::text) return std::string(rows.text(cell));
+  if (cell.kind == Cell::Kind::boolean) return std::int64_t{cell.boolean};
+  if (cell.kind == Cell::Kind::real) return cell.real;
+  if (field.type != FieldType::decimal) return cell.integer;
+  return static_cast<double>(cell.integer) / std::pow(10, field.decimals);
+}
+
+Value utc_of_row(const Catalog::Log& log, const Samples& samples, std::size_t row) {
+  std::int64_t time = samples.rows.time(row);
+  if (!samples.boot) return time;
+  if (log.boots == nullptr || !log.boots->contains(*samples.boot)) return {};
+  return __builtin_add_overflow(time, log.boots->at(*samples.boot), &time) ? Value() : Value(time);
+}
+
+}  // namespace
+
+Result<std::shared_ptr<Tail>> Tail::open(const std::string& path, std::string stream) {
+  DUNLIN_ASSIGN(Follower follower, Follower::open(path));
+  DUNLIN_ASSIGN(const std::vector<FollowedLog> logs, follower.poll());
+  std::shared_ptr<Tail> tail(new Tail(std::move(follower), path));
+  tail->stream_ = std::move(stream);
+  for (const FollowedLog& log : logs) tail->taken_[log.log] = log.held;
+  if (auto replaced = Replacements::beside(path); replaced.ok()) tail->replaced_ = *replaced;
+  return tail;
+}
+
+Result<std::shared_ptr<Tail>> Tail::open_by_author(const std::string& path) {
+  DUNLIN_ASSIGN(std::shared_ptr<Tail> tail, open(path, ""));
+  tail->replaced_ = {};
+  tail->summaries_ = true;
+  return tail;
+}
+
+Result<std::shared_ptr<Tail>> Tail::open_track(const std::string& path, Track track) {
+  DUNLIN_ASSIGN(Follower follower, Follower::open(path));
+  std::shared_ptr<Tail> tail(new Tail(std::move(follower), path));
+  tail->track_ = track;
+  return tail;
+}
+
+void Tail::select(std::set<NodeId> nodes) {
+  selected_ = std::move(nodes);
+  std::erase_if(unselected_, [&](const auto& each) {
+    if (!selected_->contains(each.first.node)) return false;
+    waited_.erase(each.first);
+    changed_.push_back(each.second);
+    return true;
+  });
+}
+
+void Tail::skip_waiting() {
+  for (const LogId& log : std::exchange(waited_, {})) {
+    taken_[log].insert(unselected_.at(log).held);
+    unselected_.erase(log);
+  }
+  for (const auto& [id, log] : unselected_) waited_.insert(id);
+}
+
+// Finds the logs that have new entries, or whose stream definitions may have arrived.
+Result<void> Tail::find_changes() {
+  DUNLIN_ASSIGN(const std::vector<FollowedLog> logs, follower_.poll());
+  for (const FollowedLog& log : logs) {
+    if (log.log.track != track_.value_or(log.log.track)) continue;
+    undefined_.erase(log.log);
+    if (selected_ && !selected_->contains(log.log.node)) {
+      unselected_[log.log] = log;
+    } else {
+      changed_.push_back(log);
+    }
+  }
+  if (std::exchange(catalog_version_, follower_.catalog_version()) == follower_.catalog_version())
+    return {};
+  for (const auto& [id, log] : std::exchange(undefined_, {})) changed_.push_back(log);
+  return {};
+}
+
+Result<std::vector<Reading>> Tail::next() {
+  for (bool looked = false; !looked || !changed_.empty();) {
+    if (changed_.empty()) {
+      DUNLIN_TRY(find_changes());
+      looked = true;
+      continue;
+    }
+    const FollowedLog log = changed_.front();
+    changed_.pop_front();
+    DUNLIN_ASSIGN(const auto segment, follower_.next(log, taken_[log.log]));
+    if (!segment) continue;
+    DUNLIN_ASSIGN(const std::vector<Entry> entries, segment->entries());
+    // No correction touches a track of reports. A damaged tables.db must not stop the readings.
+    if (!track_) {
+      if (const auto present = watch_.get(); present.ok()) corrections_ = *present;
+    }
+    DUNLIN_ASSIGN(const auto catalog, follower_.catalog(replaced_, corrections_));
+    const Catalog::Log* const known = catalog->find(log.log);
+    if (!is_defined(known, entries)) {
+      undefined_[log.log] = log;
+      continue;
+    }
+    taken_[log.log].insert(segment->fresh);
+    changed_.push_back(log);
+    if (known == nullptr) return std::vector<Reading>();
+    DUNLIN_ASSIGN(const bool corrected,
+                  Corrector(follower_.db(), *catalog).touches(*known, segment->interval));
+    if (corrected) return corrected_readings(*catalog, *known, *segment, entries);
+    return readings_of(*known, entries);
+  }
+  return std::vector<Reading>();
+}
+
+bool Tail::is_defined(const Catalog::Log* log, const std::vector<Entry>& entries) {
+  return std::ranges::all_of(entries, [log](const Entry& entry) {
+    return std::ranges::all_of(entry.ops, [&](const Op& op) {
+      const auto* const samples = std::get_if<Samples>(&op);
+      return samples == nullptr ||
+             (log != nullptr && (entry.seq > log->last || log->over_quota ||
+                                 log->definitions->contains(samples->stream)));
+    });
+  });
+}
+
+bool Tail::wants(const Catalog::Shape& shape) const {
+  if (summaries_ && shape.summary) return true;
+  return stream_.empty() ? track_ || !is_internal_stream(shape.stream->name)
+                         : shape.stream->name == stream_;
+}
+
+std::vector<Reading> Tail::readings_of(const Catalog::Log& log,
+                                       const std::vector<Entry>& entries) const {
+  std::vector<Reading> readings;
+  for (const Entry& entry : entries) {
+    for (const Op& op : entry.ops) {
+      const auto* const samples = std::get_if<Samples>(&op);
+      if (samples == nullptr || entry.seq > log.last || !log.definitions->contains(samples->stream))
+        continue;
+      const Catalog::Shape& shape = *log.definitions->at(samples->stream);
+      if (!wants(shape)) continue;
+      const Rows& rows = samples->rows;
+      const auto fields =
+          std::span(shape.fields).first(std::min(rows.fields(), shape.as_written().size()));
+      for (std::size_t row = 0; row < rows.size(); ++row) {
+        readings.push_back({utc_of_row(log, *samples, row),
+                            shape.stream->name,
+                            log.node,
+                            log.name,
+                            {},
+                            entry.hlc.value,
+                            tags_of(fields, rows, row),
+                            log.log.track == kWithheldTrack});
+        for (std::size_t i = 0; i < fields.size(); ++i) {
+          if (rows.cell(row, i).kind == Cell::Kind::missing || fields[i].type == FieldType::tag)
+            continue;
+          readings.back().fields.emplace_back(fields[i].name,
+                                              sql_value_of(rows, rows.cell(row, i), fields[i]));
+        }
+      }
+    }
+  }
+  return readings;
+}
+
+Result<std::vector<Reading>> Tail::corrected_readings(const Catalog& catalog,
+                                                      const Catalog::Log& log,
+                                                      const FollowedSegment& segment,
+                                                      const std::vector<Entry>& entries) {
+  SegmentRows rows;
+  DUNLIN_TRY(rows.decode(segment.body, log, segment.interval.first, segment.interval.last, {}));
+  DUNLIN_TRY(Corrector(follower_.db(), catalog).apply(log, rows));
+  std::vector<Reading> readings;
+  for (const SegmentRows::Part& part : rows.parts()) {
+    const SegmentRows::Columns& columns = *part.columns;
+    const std::vector<Field>& fields = columns.shape->fields;
+    const auto entry = std::ranges::lower_bound(entries, part.seq, {}, &Entry::seq);
+    if (!segment.fresh.contains(part.seq) || part.seq > log.last || !wants(*columns.shape))
+      continue;
+    for (std::size_t row = part.begin; row < part.end; ++row) {
+      readings.push_back({part.time(row) ? Value(*part.time(row)) : Value(),
+                          columns.shape->stream->name,
+                          log.node,
+                          log.name,
+                          {},
+                          entry->hlc.value,
+                          columns.tags(row),
+                          log.log.track == kWithheldTrack});
+      for (std::size_t i = 0; i < std::min(fields.size(), columns.fields.size()); ++i) {
+        if (fields[i].type != FieldType::tag && columns.fields[i].tag(row) != CellTag::missing)
+          readings.back().fields.emplace_back(fields[i].name,
+                                              value_of(columns.fields[i], row, fields[i]));
+      }
+    }
+  }
+  return readings;
+}
+
+}  // namespace dunlin::query

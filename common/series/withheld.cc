@@ -1,0 +1,283 @@
+#include "common/series/withheld.h"
+
+#include <cmath>
+
+#include "common/core/codec/log_state_codec.h"
+#include "common/core/log/summary_stream.h"
+#include "common/series/corrector.h"
+#include "common/series/summary_head.h"
+#include "common/storage/row_values.h"
+
+namespace dunlin::query {
+
+namespace {
+
+constexpr std::string_view kStreamTablePrefix = "stream_";
+// The order, its result and the messages around the readings take about this much.
+constexpr std::uint64_t kFetchOverheadBytes = 4000;
+constexpr double kBatchBytesMax = 1e12;
+
+using Form = PeriodSummary::Form;
+
+// Converts a number that a device has chosen.
+std::uint64_t bounded(double number, double max) {
+  return number > 0 ? static_cast<std::uint64_t>(std::min(number, max)) : 0;
+}
+
+// Returns the streams or tables of summaries that belong to the wanted ones.
+std::vector<const Catalog::Stream*> all_summaries_of(const Catalog& catalog,
+                                                     const WantedFields& wanted) {
+  std::vector<const Catalog::Stream*> found;
+  if (wanted.stream) {
+    if (const Catalog::Stream* const one = summaries_of(catalog, wanted)) found.push_back(one);
+    return found;
+  }
+  for (auto next = catalog.streams().lower_bound(std::string(kSummaryPrefix));
+       next != catalog.streams().end() && next->first.starts_with(kSummaryPrefix); ++next)
+    found.push_back(&next->second);
+  return found;
+}
+
+std::string listed_devices(const std::map<std::string, std::string>& devices) {
+  constexpr std::size_t kNamed = 3;
+  std::string text;
+  std::size_t count = 0;
+  for (const auto& [node, name] : devices) {
+    if (count++ == kNamed) return text + " and other devices";
+    text += (text.empty() ? "" : ", ") + (name.empty() ? node : name);
+  }
+  return text;
+}
+
+}  // namespace
+
+std::string Touched::Withheld::note() const {
+  std::string text;
+  if (!summarised.empty()) {
+    text += " The answer uses summaries of " + listed_devices(summarised) +
+            " in place of raw readings.";
+  }
+  if (means) text += " A latest value may be the mean of a period, with the time of its start.";
+  if (cut_seconds > 0) {
+    text += " Periods of up to " + std::to_string(cut_seconds) +
+            " s count at their start, so finer buckets and the ends of the range are approximate.";
+  }
+  if (!lacking.empty())
+    text += " The answer lacks withheld readings of " + listed_devices(lacking) + ".";
+  if (corrected) text += " Corrections have made some of their summaries unusable.";
+  if (cut_seconds > 0 || !lacking.empty())
+    text += " `dunlin fetch` gets the raw readings that a device still has.";
+  return text.empty() ? text : text.substr(1);
+}
+
+Totals PeriodSummary::totals(const Catalog::TotalsPlaces& places) const {
+  constexpr double kCountMax = 1e12;
+  std::array<Totals, 4> found;
+  for (std::size_t i = 0; i < places.size(); ++i) {
+    if (places[i] >= 0) found[i] = cells(static_cast<std::size_t>(places[i]));
+    if (found[i].numbers == 0) return {};
+  }
+  const std::uint64_t count = bounded(found[0].sum.value(), kCountMax);
+  if (count == 0) return {};
+  return {count, count, found[1].min, found[2].max, found[3].sum};
+}
+
+const Catalog::Stream* summaries_of(const Catalog& catalog, const WantedFields& wanted) {
+  std::string name = wanted.stream.value_or("");
+  if (wanted.table && !name.starts_with(kStreamTablePrefix)) return nullptr;
+  name.insert(wanted.table ? kStreamTablePrefix.size() : 0, kSummaryPrefix);
+  const auto& all = wanted.table ? catalog.tables() : catalog.streams();
+  const auto found = all.find(name);
+  return found == all.end() ? nullptr : &found->second;
+}
+
+Result<void> SummaryScan::run(const ScanFilter& raw, bool values, const Take& take) {
+  raw_ = &raw;
+  take_ = &take;
+  for (const Catalog::Stream* const stream : all_summaries_of(*context_.catalog, raw.wanted)) {
+    ScanFilter filter;
+    filter.wanted.stream = stream->name;
+    filter.wanted.table = raw.wanted.stream && raw.wanted.table;
+    filter.wanted.tags = true;
+    for (std::size_t i = 0; i < stream->columns.size() && !values; ++i)
+      filter.wanted.columns.push_back(stream->columns[i].declared.starts_with('_'));
+    filter.logs = [&raw](const Catalog::Log& log) {
+      return log.log.track == kSummariesTrack && (!raw.logs || raw.logs(log));
+    };
+    filter.tags = raw.tags;
+    filter.timed = true;
+    filter.time_min = is_open_end(raw.time_min) ? raw.time_min : raw.time_min - kSummaryMicrosMax;
+    filter.time_max = raw.time_max;
+    DUNLIN_TRY(read_stream(filter));
+    if (context_.catalog->has_blocks()) DUNLIN_TRY(read_retired(std::move(filter)));
+  }
+  return {};
+}
+
+Result<void> SummaryScan::read_stream(ScanFilter filter) {
+  SegmentScan scan(*context_.db, context_.segments_decoded);
+  DUNLIN_TRY(scan.start(*context_.catalog, std::move(filter)));
+  for (std::int64_t source = 0;;) {
+    DUNLIN_ASSIGN(const bool found, scan.next());
+    if (!found) return {};
+    if (std::exchange(source, scan.source()) != scan.source() && context_.expired())
+      return {Errc::timeout, "the query took too long"};
+    DUNLIN_ASSIGN(const bool more, take_rows(scan.log(), scan.part()));
+    if (!more) scan.skip_log();
+  }
+}
+
+Result<bool> SummaryScan::take_rows(const Catalog::Log& log, const SegmentRows::Part& part) {
+  const SegmentRows::Columns& columns = *part.columns;
+  if (!columns.shape->summary) return true;
+  for (std::size_t row = part.begin; row < part.end; ++row) {
+    const std::optional<SummaryHead> head = summary_head(part, row);
+    if (!head || head->first > raw_->time_max || head->last < raw_->time_min) continue;
+    const Tags tags = columns.tags(row);
+    if (!matches(tags, raw_->tags)) continue;
+    PeriodSummary summary{log,         *columns.shape, tags,        head->first,    head->last,
+                          head->epoch, head->entries,  head->bytes, head->corrected};
+    summary.cells = [&columns, row](std::size_t place) {
+      Totals one;
+      if (place < columns.fields.size())
+        one.add(columns.fields[place], columns.shape->fields[place], row, row + 1);
+      return one;
+    };
+    DUNLIN_ASSIGN(const bool more, offer(summary, true));
+    if (!more) return false;
+  }
+  return true;
+}
+
+// Reads the blocks of summaries that retention has released.
+Result<void> SummaryScan::read_retired(ScanFilter filter) {
+  filter.summaries = true;
+  ChunkIndex index(*context_.db);
+  DUNLIN_TRY(index.start(*context_.catalog, std::move(filter)));
+  std::vector<ChunkIndex::Block> retired;
+  for (const ChunkIndex::Log& log : index.logs()) {
+    DUNLIN_ASSIGN(const std::vector<ChunkIndex::Block> blocks, index.blocks(log));
+    std::ranges::copy_if(blocks, std::back_inserter(retired), &ChunkIndex::Block::released);
+  }
+  if (retired.empty()) return {};
+  std::map<std::int64_t, Tags> tags;
+  std::map<const ChunkIndex::Log*, std::vector<std::int64_t>> series;
+  DUNLIN_TRY(index.for_each_series([&](const ChunkIndex::Series& each) -> Result<void> {
+    Result<Tags> parsed = tags_from_json(each.tags);
+    if (!parsed.ok()) return storage::as_corrupt(parsed.error());
+    if (tags.emplace(each.id, *std::move(parsed)).second) series[each.log].push_back(each.id);
+    return {};
+  }));
+  for (auto& [log, ids] : series) std::ranges::sort(ids);
+  SegmentRows rows;
+  for (const ChunkIndex::Block& block : retired) {
+    if (context_.expired()) return {Errc::timeout, "the query took too long"};
+    DUNLIN_ASSIGN(const auto chunks, index.chunks(block, series[block.log]));
+    for (const ChunkIndex::Chunk& chunk : chunks) {
+      if (chunk.part == 0) {
+        DUNLIN_TRY(take_hours(chunk, tags[chunk.series]));
+        continue;
+      }
+      DUNLIN_TRY(index.decode(chunk, index.filter().wanted, rows));
+      for (const SegmentRows::Part& part : rows.parts()) DUNLIN_TRY(take_rows(*chunk.log, part));
+    }
+  }
+  return {};
+}
+
+Result<void> SummaryScan::take_hours(const ChunkIndex::Chunk& chunk, const Tags& tags) {
+  if (!chunk.shape->summary || chunk.hours.empty()) return {};
+  DUNLIN_ASSIGN(Corrector::Hours hours, Corrector::hours_in(chunk));
+  for (auto& hour : hours) {
+    const SummaryHead head = summary_head(*context_.catalog, chunk, hour);
+    if (head.entries.first == 0 || head.first > raw_->time_max || head.last < raw_->time_min)
+      continue;
+    PeriodSummary summary{*chunk.log, *chunk.shape, tags, head.first,    head.last,
+                          head.epoch, head.entries, 0,    head.corrected};
+    summary.cells = [&hour](std::size_t place) { return hour.second[place]; };
+    DUNLIN_TRY(offer(summary, false));
+  }
+  return {};
+}
+
+// A summary is `divisible` if it belongs to one batch, whose raw readings a scan can leave out.
+Result<bool> SummaryScan::offer(PeriodSummary& summary, bool divisible) {
+  DUNLIN_ASSIGN(summary.withheld,
+                withheld_log({summary.log.log.node, summary.epoch, kWithheldTrack}));
+  const WithheldLog& log = *summary.withheld;
+  const bool mixed = (divisible ? log.retired : log.present).intersects(summary.entries);
+  summary.form = log.present.contains(summary.entries) ? Form::raw
+                 : mixed                               ? Form::partial
+                                                       : Form::summary;
+  return (*take_)(summary);
+}
+
+Result<const WithheldLog*> SummaryScan::withheld_log(const LogId& id) {
+  static const WithheldLog unknown;
+  if (const auto known = logs_.find(id); known != logs_.end()) return &known->second;
+  const Catalog::Log* const log = context_.catalog->find(id);
+  if (log == nullptr) return &unknown;
+  DUNLIN_ASSIGN(storage::Statement select,
+                context_.db->cached("SELECT state FROM logs WHERE id = ?1"));
+  DUNLIN_ASSIGN(const bool found, select.with(log->id).step());
+  if (!found) return &unknown;
+  const Result<LogState> state = decode_log_state(id, select.blob(0));
+  select.reset();
+  if (!state.ok()) return storage::as_corrupt(state.error());
+  WithheldLog out{log, state->held(), {}, state->lost()};
+  // An agent keeps nothing of the readings that it deletes, so there their summaries count again.
+  if (context_.catalog->has_blocks()) out.retired = state->released();
+  out.present.insert(out.retired);
+  if (log->last < kSeqMax) {
+    for (IntervalSet* const set : {&out.present, &out.retired})
+      set->erase(Interval{log->last + 1, kSeqMax});
+  }
+  return &logs_.emplace(id, std::move(out)).first->second;
+}
+
+Result<void> note_withheld(SamplesContext& context, const ScanFilter& raw) {
+  if (raw.untimed || all_summaries_of(*context.catalog, raw.wanted).empty()) return {};
+  auto& lacking = context.touched.withheld.lacking;
+  ScanFilter unnoted = raw;
+  unnoted.logs = [&](const Catalog::Log& log) {
+    return lacking.size() < Touched::Withheld::kDevicesMax && !lacking.contains(log.node) &&
+           (!raw.logs || raw.logs(log));
+  };
+  return SummaryScan(context).run(unnoted, false, [&](const PeriodSummary& summary) {
+    if (summary.form != Form::raw)
+      Touched::Withheld::add(lacking, summary.log.node, summary.log.name);
+    return Result<bool>(summary.form == Form::raw);
+  });
+}
+
+Result<FetchEstimate> estimate_fetch(SamplesContext& context, const NodeId& node, UtcMicros first,
+                                     UtcMicros last) {
+  ScanFilter filter;
+  filter.logs = [&node](const Catalog::Log& log) { return log.log.node == node; };
+  filter.time_min = first;
+  filter.time_max = last;
+  FetchEstimate out;
+  std::map<Epoch, IntervalSet> seen;
+  double bytes = 0;
+  DUNLIN_TRY(SummaryScan(context).run(filter, false, [&](const PeriodSummary& summary) {
+    IntervalSet fresh = seen[summary.epoch].complement(summary.entries);
+    seen[summary.epoch].insert(summary.entries);
+    const std::uint64_t all = fresh.count();
+    fresh.erase(summary.withheld->present);
+    const std::uint64_t absent = fresh.count();
+    // After retention, a summary no longer says which entries hold its readings, or their size.
+    if (summary.bytes == 0) fresh = {};
+    fresh.erase(summary.withheld->reduced);
+    out.present_entries += all - absent;
+    out.reduced_entries += absent - fresh.count();
+    if (!fresh.empty()) out.wanted[summary.epoch].insert(fresh);
+    bytes += static_cast<double>(summary.bytes) * static_cast<double>(fresh.count()) /
+             static_cast<double>(summary.entries.size());
+    return Result<bool>(true);
+  }));
+  if (!out.wanted.empty())
+    out.bytes = bounded(std::ceil(bytes * 9 / 8), kBatchBytesMax) + kFetchOverheadBytes;
+  return out;
+}
+
+}  // namespace dunlin::query

@@ -1,0 +1,124 @@
+#include "common/tables/expression.h"
+
+#include <algorithm>
+
+#include "common/base/text.h"
+#include "common/base/utf8.h"
+#include "common/storage/slow_functions.h"
+#include "common/tables/sql_text.h"
+
+namespace dunlin::table {
+
+namespace {
+
+constexpr int kOperandBytesMax = 200 << 10;
+constexpr std::size_t kResultBytesMax = 46 << 10;  // a write must be able to repeat the value
+
+std::string affinity_of(Type type) {
+  return type == Type::any ? "" : std::string(to_string(type));
+}
+
+}  // namespace
+
+Result<storage::Statement> Evaluator::compile(const Expression& expression) {
+  if (!db_) {
+    DUNLIN_ASSIGN(db_, open_scratch());
+    sqlite3_limit(db_->raw(), SQLITE_LIMIT_LENGTH, kOperandBytesMax);
+    sqlite3_limit(db_->raw(), SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 100);
+  }
+  const std::string name = "e" + hex_id(expression.id);
+  std::string columns, places;
+  for (std::size_t i = 0; i < expression.operands.size(); ++i) {
+    const Expression::Operand& operand = expression.operands[i];
+    columns += ", dunlin_" + std::to_string(i) + " " + affinity_of(operand.type) +
+               (operand.collation.empty() ? "" : " COLLATE " + operand.collation);
+    places += ", ?";
+  }
+  DUNLIN_TRY(db_->run("CREATE TABLE IF NOT EXISTS " + name + "(dunlin_row INTEGER PRIMARY KEY" +
+                      columns + ", dunlin_result " + affinity_of(expression.type) + " AS (" +
+                      expression.text + "))"));
+  return db_->prepare("REPLACE INTO " + name + " VALUES(1" + places + ") RETURNING dunlin_result");
+}
+
+Result<Value> Evaluator::evaluate(const Expression& expression, const std::vector<Value>& key,
+                                  const std::vector<Value>& values) {
+  storage::Statement& statement = statements_[expression.id];
+  if (!statement.prepared()) {
+    DUNLIN_ASSIGN(statement, compile(expression));
+  }
+  int index = 0;
+  for (const Expression::Operand& operand : expression.operands) {
+    const std::size_t place = operand.place.value_or(0);
+    bind_value(statement.raw(), ++index,
+               !operand.place       ? operand.fallback
+               : place < key.size() ? key[place]
+                                    : values[place - key.size()]);
+  }
+  if (const Result<bool> done = statement.step(); !done.ok()) {
+    if (sqlite3_errcode(db_->raw()) == SQLITE_NOMEM) return {Errc::io, "out of memory"};
+    return {Errc::invalid_argument, sqlite3_errmsg(db_->raw())};
+  }
+  Value value = read_value(sqlite3_column_value(statement.raw(), 0));
+  statement.reset();
+  if (expression.type == Type::real) value = as_real(value);
+  if (fits(expression.type, value) && value.bytes.size() <= kResultBytesMax &&
+      (value.kind != Value::Kind::text || is_utf8(value.bytes)))
+    return value;
+  return {Errc::invalid_argument, "the value " + to_text(value) +
+                                      " does not fit a column of type " +
+                                      std::string(to_string(expression.type))};
+}
+
+Result<void> bind_columns(std::string_view expression, const std::string& table,
+                          const NamedIds& columns, Alteration& out) {
+  if (!is_plain_expression(expression))
+    return {Errc::invalid_argument, "a CHECK is one expression, without a query"};
+  // Only SQLite knows which words are columns, so let it rename them.
+  DUNLIN_ASSIGN(storage::Connection db, open_scratch());
+  std::string declared, renames;
+  for (const auto& [name, id] : columns) {
+    if (!mentions(expression, name)) continue;
+    declared += '"' + name + "\", ";
+    renames += "ALTER TABLE dunlin_t RENAME \"" + name + "\" TO dunlin_" + hex_id(id) + ";";
+  }
+  const std::string create = "CREATE TABLE \"" + table + "\"(dunlin_row, " + declared + "CHECK(" +
+                             std::string(expression) + "))";
+  renames.insert(0, "ALTER TABLE \"" + table + "\" RENAME TO dunlin_t;");
+  if (!db.run(create).ok() || !db.execute(renames.c_str()).ok())
+    return {Errc::invalid_argument, sqlite3_errmsg(db.raw())};
+  DUNLIN_ASSIGN(const std::string renamed, db.query_text("SELECT sql FROM sqlite_schema"));
+  const std::string text = checks_in(renamed).front();
+  const std::vector<storage::Word> words = storage::words_of(text);
+  std::size_t copied = 0;
+  out.text.clear();
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    if (!words[i].text.starts_with("dunlin_") || text[words[i].begin] == '\'') continue;
+    out.text += text.substr(copied, words[i].begin - copied);
+    copied = words[is(words, i + 1, ".") ? i + 1 : i].end;
+    for (const auto& [name, id] : columns) {
+      if (words[i].text != "dunlin_" + hex_id(id)) continue;
+      if (std::ranges::count(out.ids, id) == 0) out.ids.push_back(id);
+      out.text += "dunlin_" + std::to_string(std::ranges::find(out.ids, id) - out.ids.begin());
+    }
+  }
+  out.text += text.substr(copied);
+  std::string generated = "CREATE TABLE dunlin_g(dunlin_row";
+  for (std::size_t i = 0; i < out.ids.size(); ++i) generated += ", dunlin_" + std::to_string(i);
+  if (db.run(generated + ", dunlin_result AS (" + out.text + "))").ok()) return {};
+  return {Errc::invalid_argument, std::string(expression) + " is not deterministic"};
+}
+
+std::string with_names(std::string_view text, const std::vector<std::string>& names) {
+  std::string out;
+  std::size_t copied = 0;
+  for (const storage::Word& word : storage::words_of(text)) {
+    if (word.quoted || !word.text.starts_with("dunlin_")) continue;
+    const auto index = number_from<std::size_t>(std::string_view(word.text).substr(7));
+    if (!index || *index >= names.size()) continue;
+    out += std::string(text.substr(copied, word.begin - copied)) + names[*index];
+    copied = word.end;
+  }
+  return out + std::string(text.substr(copied));
+}
+
+}  // namespace dunlin::table

@@ -1,0 +1,61 @@
+#pragma once
+
+#include <sqlite3.h>
+
+#include <optional>
+#include <string_view>
+
+#include "common/base/time.h"
+#include "common/tables/recorder.h"
+#include "dunlin/result.h"
+
+namespace dunlin::table {
+
+// The error of a write that only a gateway with [consensus] can make, and its reason.
+inline constexpr const char* kNeedsConsensus = "needs_consensus";
+Error needs_consensus();
+// The error of a write that changes both agreed tables and others.
+Error mixes_tables();
+
+// Restricts user-supplied SQL to reading, and to modifying rows of user tables. Aborts statements
+// that run too long or change too much data.
+class Guard {
+ public:
+  // `time_max` limits the total run time of the statements between enter() and leave().
+  explicit Guard(Duration time_max) : time_max_(time_max) {}
+
+  // Installs the guard's hooks and size limits on `connection`, which must not outlive the guard.
+  Result<void> install(storage::Connection& connection, Schema& schema);
+
+  // Enforces the restrictions on all statements until leave(). `recorder` records their changes.
+  // The statements may change only agreed tables if `agreed`, and otherwise only the other tables.
+  void enter(const Recorder* recorder, bool agreed);
+  void leave();
+  // Enforces the restrictions again, for queries that belong to the last write and share its time.
+  void resume();
+  // Returns the columns after SET in the statements that were prepared since the last call.
+  std::vector<std::string> take_updated() { return std::exchange(updated_, {}); }
+  // Returns the guard's reason if the guard stopped the statement, and otherwise `error`.
+  Error explain(const Error& error) const { return reason_.value_or(error); }
+
+ private:
+  static int authorize(void* guard, int action, const char* first, const char* second,
+                       const char* schema, const char* trigger);
+  static int progress(void* guard);
+  bool expired();
+  const char* refuse(int action, std::string_view first) const;
+  std::optional<Error> refuse_table(int action, std::string_view name,
+                                    std::string_view column) const;
+
+  sqlite3* db_ = nullptr;
+  Schema* schema_ = nullptr;
+  bool agreed_ = false;
+  bool entered_ = false;
+  const Recorder* recorder_ = nullptr;
+  std::vector<std::string> updated_;
+  const Duration time_max_;
+  Duration deadline_{};  // a time on the steady clock
+  std::optional<Error> reason_;
+};
+
+}  // namespace dunlin::table

@@ -1,0 +1,21 @@
+#pragma once
+
+#include "common/tables/schema.h"
+
+// Turns a Schema into SQLite's own tables, indexes and views.
+
+namespace dunlin::table {
+
+// Changes the SQLite tables from `former` to those of `schema`, and keeps their rows. Foreign keys
+// must be off. Also rewrites the table `dunlin_schema`, which shows the schema as a user writes it.
+Result<void> lay_out(storage::Connection& db, const TableList& former, const Schema& schema);
+
+// Returns a query for the rows whose foreign key has no parent, with the columns `table`, `row`,
+// `column` and `parent`. Returns "" for a table without foreign keys.
+std::string orphans_query(const Table& table, const Schema& schema);
+// Returns that query for one valid foreign key. The caller may append conditions with AND.
+std::string orphans_query(const Table& table, const Table::ForeignKey& key, const Schema& schema);
+// Returns the error for a local write that would make an orphan.
+Error orphan_error();
+
+}  // namespace dunlin::table

@@ -1,0 +1,148 @@
+#include "common/tables/service/table_endpoints.h"
+
+#include <nlohmann/json.hpp>
+
+#include "common/ingest/formats/format_table.h"
+#include "common/query/sql/statement.h"
+#include "common/tables/service/event_thread.h"
+#include "common/tables/service/sql_json.h"
+
+namespace dunlin::table {
+
+namespace {
+
+constexpr auto kWaitForGateways = std::chrono::seconds(4);
+constexpr int kEventClientsMax = 32;
+constexpr std::size_t kBufferedEventsMax = 4096;
+
+std::string line_of(const nlohmann::json& value) {
+  return value.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n";
+}
+
+std::string exact_answer(const SharedTables::Written& written) {
+  nlohmann::json rows = nlohmann::json::array();
+  for (const SqlValues& row : written.returned.rows) {
+    nlohmann::json& cells = rows.emplace_back(nlohmann::json::array());
+    for (const SqlValue& value : row) cells.push_back(exact_json(value));
+  }
+  return line_of({{"changed", written.rows},
+                  {"entry", written.entry},
+                  {"columns", written.returned.columns},
+                  {"rows", std::move(rows)},
+                  {"truncated", false}});
+}
+
+std::string server_sent(const Event& event) {
+  return "data: " +
+         line_of({{"kind", to_string(event.kind)},
+                  {"subject", event.subject},
+                  {"detail", event.detail}}) +
+         "\n";
+}
+
+}  // namespace
+
+Result<SqlRequest> read_sql_request(const http::Request& request) {
+  // Read the values in place. Copying JSON recurses, so a deeply nested value could overflow the
+  // stack.
+  const auto body = nlohmann::json::parse(request.body, nullptr, false);
+  if (!body.is_object() || !body.contains("sql") || !body["sql"].is_string())
+    return {Errc::invalid_argument, R"(the body must be {"sql": text, "params": [...]})"};
+  SqlRequest out{.sql = body["sql"], .exact = request.parameter("write") == "true"};
+  out.writes = out.exact || query::kind_of_statement(out.sql) != query::StatementKind::reads;
+  if (out.writes && request.parameter("write") == "false")
+    return Error{Errc::invalid_argument, "only a statement that reads may run here", "writes"};
+  out.dry_run = request.parameter("dry_run").value_or("false") != "false";
+  out.reason = request.parameter("reason").value_or("");
+  for (const auto& [name, value] : body.items()) {
+    if (name == "params") {
+      if (!value.is_array()) return {Errc::invalid_argument, "params must be an array"};
+      for (const nlohmann::json& each : value) {
+        DUNLIN_ASSIGN(out.values.emplace_back(), value_in(each));
+      }
+    } else if (name == "dry_run" && value.is_boolean()) {
+      out.dry_run = out.dry_run || value.get<bool>();
+    } else if (name == "wait_gateways" && value.is_number_unsigned()) {
+      out.wait_gateways = value;
+    } else if (name == "current" && !out.writes) {
+      out.current = value != false;
+    } else if (name != "sql" && out.writes) {
+      // A mistyped "dry_run" must not become a real write.
+      return {
+          Errc::invalid_argument,
+          "a write has the keys sql, params, dry_run (true or false) and wait_gateways (a number)"};
+    }
+  }
+  return out;
+}
+
+http::Response answer_write(SharedTables& tables, const std::string& user,
+                            const SqlRequest& write) {
+  if (write.dry_run) {
+    const Result<SqlResult> changes = tables.dry_run_as(user, write.sql, write.values);
+    if (!changes.ok()) return http::problem(changes.error());
+    return {.body = query::format_json(*changes) + "\n"};
+  }
+  const Result<SharedTables::Written> written = tables.write_as(user, write.sql, write.values);
+  if (!written.ok()) return http::problem(written.error());
+  return answer_written(tables, write, *written,
+                        write.exact ? exact_answer(*written) : query::format_json(*written) + "\n");
+}
+
+http::Response answer_written(SharedTables& tables, const SqlRequest& write,
+                              const SharedTables::Written& written, std::string body) {
+  const bool held = tables.wait_for_gateways(written, write.wait_gateways, kWaitForGateways).ok();
+  // The write is stored locally even if the gateways did not confirm it in time. Answer 202 then:
+  // an error status would make the client retry and write twice.
+  return {.status = held ? 200 : 202,
+          .body = std::move(body),
+          .headers = {{"Dunlin-Epoch", std::to_string(written.epoch)},
+                      {"Dunlin-Track", std::to_string(written.track)}}};
+}
+
+http::Response answer_holders(SharedTables& tables, const http::Request& request) {
+  const auto number = [&](const char* name) -> std::uint64_t {
+    return std::strtoull(request.parameter(name).value_or("").c_str(), nullptr, 10);
+  };
+  const SharedTables::Written written{
+      .entry = number("entry"), .epoch = number("epoch"), .track = number("track")};
+  if (!request.parameter("entry") || !request.parameter("epoch"))
+    return http::problem({Errc::invalid_argument, "name a write: /v1/holders?epoch=N&entry=N"});
+  const Result<std::size_t> gateways = tables.gateways_holding(written);
+  if (!gateways.ok()) return http::problem(gateways.error());
+  return {.body = line_of({{"gateways", *gateways}})};
+}
+
+void EventBuffer::push(const Event& event) {
+  if (clients_ == 0) return;
+  const std::lock_guard lock(mutex_);
+  if (events_.size() == kBufferedEventsMax) events_.pop_front();
+  events_.push_back(event);
+  pushed_ += 1;
+}
+
+http::Response EventBuffer::open() {
+  const std::shared_ptr<void> counted(nullptr, [this](void*) { --clients_; });
+  if (++clients_ > kEventClientsMax)
+    return http::problem({Errc::backpressure, "32 programs get events already; end one"});
+  const std::lock_guard lock(mutex_);
+  return {.content_type = "text/event-stream",
+          .body = ": subscribed\n\n",
+          .more = [this, counted, seen = pushed_](bool idle) mutable {
+            const std::string lines = lines_after(seen);
+            return lines.empty() && idle ? ": still here\n\n" : lines;
+          }};
+}
+
+std::string EventBuffer::lines_after(std::uint64_t& seen) {
+  const std::lock_guard lock(mutex_);
+  const std::uint64_t missed = pushed_ - std::exchange(seen, pushed_);
+  if (missed > events_.size()) return server_sent(events_dropped());
+  std::string lines;
+  for (auto event = events_.end() - static_cast<std::ptrdiff_t>(missed); event != events_.end();
+       ++event)
+    lines += server_sent(*event);
+  return lines;
+}
+
+}  // namespace dunlin::table

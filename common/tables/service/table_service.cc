@@ -1,0 +1,315 @@
+#include "common/tables/service/table_service.h"
+
+#include "common/base/telemetry/log.h"
+#include "common/base/wall_clock.h"
+#include "common/query/sql/statement.h"
+
+namespace dunlin::table {
+
+namespace {
+
+using std::chrono::seconds;
+
+constexpr std::size_t kJobsMax = 64;
+constexpr auto kTimeout = seconds(10);  // how long a caller waits for its write
+// How often we check all logs for table changes. We must poll because some changes raise no event,
+// for example those that become usable when their author's certificate arrives.
+constexpr auto kRescanEvery = seconds(60);
+
+Value value_of(const SqlValue& value) {
+  if (const auto* integer = std::get_if<std::int64_t>(&value)) return *integer;
+  if (const auto* real = std::get_if<double>(&value)) return Value::real(*real);
+  if (const auto* text = std::get_if<std::string>(&value)) return *text;
+  if (const auto* blob = std::get_if<Bytes>(&value)) return Value::blob(*blob);
+  return {};
+}
+
+}  // namespace
+
+std::unique_ptr<TableService> TableService::start(node::ChangeLog& log, const std::string& data_dir,
+                                                  const StartAgreement& agreement) {
+  std::unique_ptr<TableService> service(new TableService(log, data_dir));
+  const auto run_step = [s = service.get()](TableStep step) -> Result<Written> {
+    DUNLIN_ASSIGN(const Outcome outcome, s->submit(std::move(step), false));
+    return outcome.written;
+  };
+  if (agreement) service->agreement_ = agreement(run_step);
+  log.on_event([s = service.get()](const Event& event) { s->on_node_event(event); });
+  service->thread_ =
+      std::jthread([s = service.get()](const std::stop_token& stop) { s->run(stop); });
+  return service;
+}
+
+TableService::~TableService() {
+  log_.on_event({});
+  events_.set({});
+  observe({});
+  agreement_.reset();
+  thread_.request_stop();
+  thread_.join();
+  for (const std::shared_ptr<Job>& job : jobs_)
+    job->done.set_value({Errc::closed, "the program is stopping; nothing was written"});
+}
+
+Result<TableService::Outcome> TableService::execute(const std::string& user,
+                                                    const std::string& text,
+                                                    const SqlValues& values, bool dry) {
+  const auto sql = std::make_shared<Sql>(Sql{.text = text, .user = user});
+  for (const SqlValue& value : values) sql->values.push_back(value_of(value));
+  const bool defines = query::kind_of_statement(text) == query::StatementKind::defines;
+  const auto step = [sql, defines](Tables& tables) {
+    return defines ? tables.define(sql->text, utc_now(), sql->values)
+                   : tables.write(*sql, utc_now());
+  };
+  Result<Outcome> outcome = submit(step, dry);
+  if (!outcome.ok() && outcome.error().reason == kNeedsConsensus && agreement_)
+    outcome = agreement_->write(*sql, dry);
+  if (!outcome.ok() && !dry)
+    publish({Event::Kind::refused, log_.tables_log().node.to_string(), outcome.error().context});
+  return outcome;
+}
+
+Result<TableService::Outcome> TableService::submit(TableStep step, bool dry) {
+  const auto job = std::make_shared<Job>(Job{std::move(step), dry});
+  std::future<Result<Outcome>> done = job->done.get_future();
+  {
+    const std::lock_guard lock(mutex_);
+    if (jobs_.size() == kJobsMax)
+      return {Errc::backpressure, "too many writes to the tables wait; try again"};
+    jobs_.push_back(job);
+  }
+  wake_.notify_all();
+  if (done.wait_for(kTimeout) == std::future_status::ready) return done.get();
+  const std::lock_guard lock(mutex_);
+  if (std::erase(jobs_, job) > 0)
+    return {Errc::backpressure, "the tables are busy; nothing was written"};
+  return {Errc::timeout,
+          "the disk is slow or full; the write may still happen, unless the program stops first"};
+}
+
+Result<SharedTables::Written> TableService::write(const std::string& sql, const SqlValues& values) {
+  return write_as("", sql, values);
+}
+
+Result<SharedTables::Written> TableService::write_as(const std::string& user,
+                                                     const std::string& sql,
+                                                     const SqlValues& values) {
+  DUNLIN_ASSIGN(const Outcome outcome, execute(user, sql, values, false));
+  return outcome.written;
+}
+
+Result<SqlResult> TableService::dry_run(const std::string& sql, const SqlValues& values) {
+  return dry_run_as("", sql, values);
+}
+
+Result<SqlResult> TableService::dry_run_as(const std::string& user, const std::string& sql,
+                                           const SqlValues& values) {
+  DUNLIN_ASSIGN(Outcome outcome, execute(user, sql, values, true));
+  return std::move(outcome.changes);
+}
+
+Result<std::size_t> TableService::gateways_holding(const Written& written) {
+  return log_.gateways_holding(written);
+}
+
+Result<void> TableService::on_event(OnEvent callback) {
+  events_.set(std::move(callback));
+  return {};
+}
+
+void TableService::observe(OnEvent observer) {
+  // The former observer ends after the unlock, because its server's handlers may publish events.
+  const std::lock_guard lock(observer_mutex_);
+  observer_.swap(observer);
+}
+
+void TableService::on_node_event(const Event& event) {
+  if (event.kind != Event::Kind::change && event.kind != Event::Kind::caught_up)
+    return publish(event);
+  {
+    const std::lock_guard lock(mutex_);
+    changed_ = true;
+    if (event.kind == Event::Kind::caught_up) caught_up_ = event;
+  }
+  wake_.notify_all();
+}
+
+void TableService::publish(const Event& event) {
+  events_.push(event);
+  const std::lock_guard lock(observer_mutex_);
+  if (observer_) observer_(event);
+}
+
+void TableService::warn(std::string_view name, const Error& error) {
+  const auto repeated = warnings_.pass(std::string(name), steady_now());
+  if (!repeated) return;
+  log::warn(name, {{"reason", error.message()}, {"repeated", *repeated}});
+  publish({Event::Kind::error, "", error.context});
+}
+
+// ---- the thread ----
+
+void TableService::run(const std::stop_token& stop) {
+  next_rescan_ = steady_now() + kRescanEvery;
+  while (!stop.stop_requested()) {
+    const Result<bool> more = apply();
+    if (!more.ok() || !*more) note_problems(more);
+    if (!more.ok()) {
+      warn("tables_behind", more.error());
+      feed_.reset();
+    }
+    const bool busy = more.ok() && ((feed_->is_built() && compact(stop)) || *more);
+    if (const std::shared_ptr<Job> job = next_job(stop, busy))
+      job->done.set_value(run_job(*job, stop));
+  }
+}
+
+void TableService::note_problems(const Result<bool>& applied) {
+  const Result<std::vector<Problem>> found = applied.ok() ? feed_->problems() : applied.error();
+  if (found.ok()) return log_.problems().set("tables", *found);
+  if (found.error().code == Errc::closed) return;
+  log_.problems().set("tables",
+                      {Problem::Severity::critical, "tables_behind",
+                       "The tables are not kept up to date: " + found.error().context,
+                       "Check the disk. If it is sound, stop the node and delete tables.db."});
+}
+
+// Applies the next batch of logged changes to the tables. Returns false when nothing is left.
+Result<bool> TableService::apply() {
+  bool changed = false;
+  {
+    const std::lock_guard lock(mutex_);
+    changed = std::exchange(changed_, false);
+  }
+  if (!feed_) DUNLIN_TRY(open_feed());
+  if (damage_) DUNLIN_TRY(feed_->begin_anew(*damage_));
+  if (std::exchange(damage_, {}) || changed) DUNLIN_TRY(feed_->poll());
+  DUNLIN_ASSIGN(const bool more, feed_->step());
+  const std::lock_guard lock(mutex_);
+  if (!more && !changed_ && caught_up_) publish(*std::exchange(caught_up_, std::nullopt));
+  return more;
+}
+
+Result<void> TableService::open_feed() {
+  const LogId self = log_.tables_log();
+  if (self == LogId{}) return {Errc::closed, "the node has stopped"};
+  feed_.reset();  // close tables.db before opening it again
+  const auto on_event = [this](const Event& event) {
+    wrote_ = wrote_ || event.kind == Event::Kind::schema;  // a drop makes changes outdated
+    const auto repeated = event.kind == Event::Kind::refused
+                              ? warnings_.pass(event.subject, steady_now())
+                              : std::nullopt;
+    if (repeated)
+      log::warn("change_refused",
+                {{"node", event.subject}, {"reason", event.detail}, {"repeated", *repeated}});
+    publish(event);
+  };
+  const auto may_rebuild = [this] { return rebuilds_.take(steady_now(), kRebuildCost); };
+  DUNLIN_ASSIGN(feed_, TableFeed::open({.data_dir = data_dir_,
+                                        .self = self,
+                                        .gateway = log_.is_gateway(),
+                                        .on_event = on_event,
+                                        .limits = log_.table_limits(),
+                                        .may_rebuild = may_rebuild}));
+  return feed_->poll();
+}
+
+// Dequeues the next write request, or returns null. Unless `busy`, first waits for new work.
+std::shared_ptr<TableService::Job> TableService::next_job(const std::stop_token& stop, bool busy) {
+  std::unique_lock lock(mutex_);
+  const auto has_work = [this] { return changed_ || !jobs_.empty(); };
+  if (!busy) wake_.wait_for(lock, stop, next_rescan_ - steady_now(), has_work);
+  if (steady_now() >= next_rescan_) {
+    next_rescan_ = steady_now() + kRescanEvery;
+    changed_ = wrote_ = true;  // a log may have ended, which is a reason for a snapshot, too
+    if (feed_) feed_->rescan();
+  }
+  if (jobs_.empty()) return nullptr;
+  std::shared_ptr<Job> job = std::move(jobs_.front());
+  jobs_.pop_front();
+  return job;
+}
+
+Result<TableService::Outcome> TableService::run_job(const Job& job, const std::stop_token& stop) {
+  bool rebuilt = false;
+  while (true) {
+    if (!feed_) DUNLIN_TRY(open_feed());
+    if (const Result<void> applied = feed_->complete_own(stop); !applied.ok()) {
+      feed_.reset();
+      return applied.error();
+    }
+    const Result<table::Written> written = job.step(feed_->tables());
+    if (!written.ok() && written.error().code == Errc::corrupt && !std::exchange(rebuilt, true)) {
+      // tables.db is damaged. Rebuild it now, because the background work may never read the
+      // damaged page and so would never start a rebuild.
+      Result<void> begun = feed_->begin_anew(written.error());
+      if (begun.ok()) begun = feed_->poll();
+      if (!begun.ok()) {
+        damage_ = begun.error();
+        feed_.reset();
+        return begun.error();
+      }
+      continue;
+    }
+    if (!written.ok()) return written.error();
+    if (job.dry) {
+      Outcome outcome{{}, feed_->tables().describe(*written)};
+      feed_->tables().roll_back();
+      return outcome;
+    }
+    if (!written->op) return Outcome{{.returned = written->returned}};
+    const Result<Seq> entry = append(*written, stop);
+    if (entry.ok()) {
+      if (feed_->tables().defined()) rescan();  // changes of others may wait for these definitions
+      return Outcome{{written->rows, *entry, feed_->self().epoch.value, written->track.value,
+                      written->returned}};
+    }
+    if (entry.error().code != Errc::revoked) return entry.error();
+    DUNLIN_TRY(open_feed());  // the node has switched to a new log, so redo the write for that log
+  }
+}
+
+// Does one step of compacting this node's log of table changes (Tables::compact()), if needed.
+// Returns whether more steps follow.
+bool TableService::compact(const std::stop_token& stop) {
+  if (!wrote_) return false;
+  const auto step = [&]() -> Result<void> {
+    DUNLIN_ASSIGN(const table::Written written, feed_->tables().compact({}));
+    if (written.op) DUNLIN_TRY(append(written, stop));
+    return {};
+  }();
+  if (!step.ok() && step.error().code == Errc::revoked) {
+    feed_.reset();  // the node has switched to a new log, so begin again there
+    return true;
+  }
+  if (!step.ok()) warn("tables_not_compacted", step.error());
+  wrote_ = step.ok() && feed_->tables().compacting();
+  return wrote_;
+}
+
+// Appends a change durably to this node's log, then commits the open transaction of tables.db.
+// Rolls the transaction back if the append fails.
+Result<Seq> TableService::append(const table::Written& written, const std::stop_token& stop) {
+  const LogId log{feed_->self().node, feed_->self().epoch, written.track};
+  const Result<Seq> entry = log_.change(log, *written.op, stop);
+  if (!entry.ok()) {
+    feed_->tables().roll_back();
+    return entry;
+  }
+  wrote_ = true;
+  if (const Result<void> done = feed_->tables().commit(*entry); !done.ok()) {
+    // The write is durable in the log, but committing it to tables.db failed. It will be applied
+    // from the log later.
+    warn("tables_behind", done.error());
+    rescan();
+  }
+  return entry;
+}
+
+void TableService::rescan() {
+  feed_->rescan();
+  const std::lock_guard lock(mutex_);
+  changed_ = true;
+}
+
+}  // namespace dunlin::table

@@ -1,0 +1,431 @@
+#include <algorithm>
+#include <cstring>
+
+#include "common/base/text.h"
+#include "common/base/utf8.h"
+#include "common/storage/slow_functions.h"
+#include "common/tables/layout.h"
+#include "common/tables/local_change.h"
+#include "common/tables/tables.h"
+
+namespace dunlin::table {
+
+namespace {
+
+constexpr std::size_t kStatementsMax = 100;  // maximum number of prepared statements to cache
+
+constexpr std::size_t kReturnedBytesMax = 96 << 10;
+
+// Translates an SQLite constraint violation into `exists` or `invalid_argument`.
+Error as_constraint_error(sqlite3* db, const Error& error) {
+  const int code = sqlite3_extended_errcode(db);
+  if ((code & 0xff) != SQLITE_CONSTRAINT) return error;
+  if (code == SQLITE_CONSTRAINT_PRIMARYKEY || code == SQLITE_CONSTRAINT_UNIQUE)
+    return {Errc::exists, sqlite3_errmsg(db), kDuplicateKey};
+  return {Errc::invalid_argument, sqlite3_errmsg(db)};
+}
+
+std::string_view without_blanks(std::string_view sql) {
+  const std::size_t first = sql.find_first_not_of(" \t\r\n;");
+  return first == std::string_view::npos ? "" : sql.substr(first);
+}
+
+// Returns whether SQL has words that only a gateway with [consensus] understands.
+bool speaks_of_consensus(const Sql& sql) {
+  const std::vector<std::string_view> statements = split_statements(sql.text);
+  return consensus_command(sql.text) ||
+         std::any_of(statements.begin(), statements.end(), [](std::string_view each) {
+           return split_condition(each).revision.has_value();
+         });
+}
+
+std::string_view first_statement(std::string_view sql) {
+  std::optional<storage::Word> word = storage::next_word(sql);
+  while (word && !word->quoted && word->text == ";") word = storage::next_word(sql, *word);
+  const std::size_t begin = word ? word->begin : 0;
+  std::size_t end = begin;
+  for (; word && (word->quoted || word->text != ";"); word = storage::next_word(sql, *word))
+    end = word->end;
+  return sql.substr(begin, end - begin);
+}
+
+// Returns whether the last statement failed for a name that queries of readings may know.
+bool needs_readings(storage::Connection& db) {
+  const std::string_view said = sqlite3_errmsg(db.raw());
+  return said.starts_with("no such table") || said.starts_with("no such function");
+}
+
+// Turns each ? into ?N, so that a part of the statement keeps its parameters.
+std::string with_numbered_parameters(std::string_view sql) {
+  const std::vector<storage::Word> words = storage::words_of(sql);
+  std::string out;
+  std::size_t copied = 0, highest = 0;
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    if (!is(words, i, "?")) continue;
+    const bool joined = i + 1 < words.size() && words[i + 1].begin == words[i].end;
+    if (const auto number = number_from<std::size_t>(joined ? words[i + 1].text : "")) {
+      highest = std::max(highest, *number);
+      continue;
+    }
+    out += std::string(sql.substr(copied, words[i].end - copied)) + std::to_string(++highest) + " ";
+    copied = words[i].end;
+  }
+  return out + std::string(sql.substr(copied));
+}
+
+void answer_with(sqlite3_context* context, std::optional<std::int64_t> value, const char* error) {
+  if (value) return sqlite3_result_int64(context, *value);
+  sqlite3_result_error(context, error, -1);
+}
+
+// Returns whether the transaction has made more orphans than it has removed.
+bool counts_orphans(sqlite3* db) {
+  int broken = 0, highest = 0;
+  sqlite3_db_status(db, SQLITE_DBSTATUS_DEFERRED_FKS, &broken, &highest, 0);
+  return broken != 0;
+}
+
+bool changes_a_counter(const Change& change) {
+  for (const Change::Part& part : change.parts) {
+    for (const Change::Row& row : part.rows) {
+      if (std::ranges::any_of(row.cells, [](const Change::Cell& cell) { return cell.added != 0; }))
+        return true;
+    }
+  }
+  return false;
+}
+
+}  // namespace
+
+Result<void> Tables::add_functions() {
+  static constexpr auto self = [](sqlite3_context* context) -> Tables& {
+    return *static_cast<Tables*>(sqlite3_user_data(context));
+  };
+  static constexpr auto insert = [](sqlite3_context* context) -> const InsertForm* {
+    const std::optional<Recorder>& recorder = self(context).running_.recorder;
+    return recorder && recorder->statement().insert ? &*recorder->statement().insert : nullptr;
+  };
+  const std::pair<const char*, void (*)(sqlite3_context*, int, sqlite3_value**)> functions[] = {
+      {"dunlin_id",
+       [](sqlite3_context* context, int, sqlite3_value**) {
+         if (insert(context) == nullptr) return answer_with(context, {}, "a key cannot be NULL");
+         sqlite3_result_int64(context, self(context).next_id_++);
+       }},
+      {"dunlin_null_id",
+       [](sqlite3_context* context, int, sqlite3_value**) {
+         if (insert(context) != nullptr && insert(context)->or_ignore)
+           answer_with(context, {}, "INSERT OR IGNORE takes no NULL as an id; leave the id out");
+       }},
+      {"last_insert_rowid",
+       [](sqlite3_context* context, int, sqlite3_value**) {
+         const std::optional<Recorder>& recorder = self(context).running_.recorder;
+         answer_with(context, recorder ? recorder->last_id() : std::nullopt,
+                     "last_insert_rowid() must follow an INSERT of the same write, into a table"
+                     " with an INTEGER PRIMARY KEY");
+       }},
+      {"changes", [](sqlite3_context* context, int, sqlite3_value**) {
+         answer_with(context, self(context).running_.changes,
+                     "changes() must follow an INSERT, UPDATE or DELETE of the same write");
+       }}};
+  sqlite3* const db = store_->db().raw();
+  for (const auto& [name, call] : functions) {
+    if (sqlite3_create_function(db, name, 0, SQLITE_UTF8 | SQLITE_INNOCUOUS, this, call, nullptr,
+                                nullptr) != SQLITE_OK)
+      return storage::sqlite_error(db, std::string("cannot add the function ") + name);
+  }
+  const auto cell = [](sqlite3_context* context, int, sqlite3_value** at) {
+    const auto index = [&](int i) { return static_cast<std::size_t>(sqlite3_value_int(at[i])); };
+    const std::vector<SqlResult>& all = self(context).running_.readings;
+    if (index(0) >= all.size() || index(1) >= all[index(0)].rows.size() ||
+        index(2) >= all[index(0)].columns.size())
+      return;
+    set_result(context, all[index(0)].rows[index(1)][index(2)]);
+  };
+  if (sqlite3_create_function(db, "dunlin_cell", 3, SQLITE_UTF8, this, cell, nullptr, nullptr) !=
+      SQLITE_OK)
+    return storage::sqlite_error(db, "cannot add the function dunlin_cell");
+  return {};
+}
+
+Result<Written> Tables::write(std::span<const Sql> statements, UtcMicros now) {
+  DUNLIN_TRY(check_complete());
+  DUNLIN_TRY(begin(Scope::rows));
+  const Result<Change> change = record(statements, now);
+  if (!change.ok() && std::any_of(statements.begin(), statements.end(), speaks_of_consensus))
+    return finish(needs_consensus());
+  return finish(change);
+}
+
+Result<Written> Tables::rehearse(const Sql& sql, bool defines, UtcMicros now) {
+  // The guard checks a statement when it is prepared, so the two kinds of writes share none.
+  auto others = std::exchange(statements_, {});
+  rehearsing_ = true;
+  Result<Written> written = defines ? define(sql.text, now, sql.values) : write(sql, now);
+  rehearsing_ = false;
+  statements_ = std::move(others);
+  return written;
+}
+
+Result<bool> Tables::has_row(const Sql& query) {
+  const auto find = [&]() -> Result<bool> {
+    DUNLIN_ASSIGN(storage::Statement select, store_->db().prepare(query.text));
+    for (std::size_t i = 0; i < query.values.size(); ++i)
+      bind_value(select.raw(), static_cast<int>(i + 1), query.values[i]);
+    return select.step();
+  };
+  guard_.resume();
+  const Result<bool> found = find();
+  guard_.leave();
+  return found.ok() ? found : guard_.explain(found.error());
+}
+
+Result<Change> Tables::record(std::span<const Sql> statements, UtcMicros now) {
+  sqlite3* db = store_->db().raw();
+  // Foreign keys are off at all other times, because rows of other nodes are never refused.
+  const bool foreign_keys = store_->schema().has_foreign_keys();
+  if (foreign_keys)
+    sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_FKEY, int{running_.foreign_keys}, nullptr);
+  guard_.enter(&running_.recorder.emplace(db, store_->schema()), rehearsing_);
+  Result<void> done;
+  for (const Sql& sql : statements) {
+    done = run(sql);
+    if (done.ok() && scope_ == Scope::rows) done = check_end(sql);
+    if (!done.ok()) break;
+  }
+  if (!done.ok()) done = guard_.explain(as_constraint_error(db, done.error()));
+  guard_.leave();
+  sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_FKEY, 0, nullptr);
+  Recorder::Rows rows = std::move(running_.recorder->rows());
+  running_.recorder.reset();
+  DUNLIN_TRY(done);
+
+  DUNLIN_TRY(choose_log(rows));
+  DUNLIN_ASSIGN(const std::uint32_t log, store_->number_of(self_.log));
+  DUNLIN_ASSIGN(const std::int64_t used, store_->used_by(self_.log.node));
+  LocalChange local(*store_, self_, log);
+  DUNLIN_TRY(local.read(std::move(rows)));
+  // While SQLite counts an orphan, a later part of a script may still insert its parent.
+  if (foreign_keys && !running_.allows_orphans && !counts_orphans(db))
+    DUNLIN_TRY(local.check_foreign_keys());
+  if (!statements.empty()) DUNLIN_TRY(local.record_user(statements.front().user));
+  DUNLIN_ASSIGN(Change change, local.build(now));
+  DUNLIN_TRY(check_quota(used));
+  if (own_entry_waits_ && changes_a_counter(change))
+    return {Errc::backpressure,
+            "this node cannot change a counter while an earlier write of its own waits for a"
+            " table or a column; see `dunlin status`"};
+  return change;
+}
+
+// Selects the log for a write by the tables that it changes.
+Result<void> Tables::choose_log(const Recorder::Rows& rows) {
+  if (rows.empty()) return {};
+  const Table& first = *rows.begin()->second.table;
+  for (const auto& [place, row] : rows) {
+    if (row.table->track() == first.track()) continue;
+    return {Errc::invalid_argument, "one write cannot change both " + first.name + " and " +
+                                        row.table->name + ", because devices get only one of them"};
+  }
+  self_.log.track = first.track();
+  return {};
+}
+
+Result<bool> Tables::control(std::string_view statement) {
+  const std::optional<storage::Word> first = storage::next_word(statement);
+  if (!first || first->quoted) return false;
+  if (first->text == "begin" || first->text == "commit" || first->text == "end") {
+    const bool begins = first->text == "begin";
+    if (storage::words_of(statement).size() > 3) return false;
+    if (std::exchange(running_.begun, begins) != begins) return true;
+    return {Errc::invalid_argument, "each BEGIN needs one COMMIT in the same write"};
+  }
+  const std::vector<storage::Word> words = storage::words_of(statement);
+  // A dump of SQLite has these statements for its own counters and statistics.
+  const bool own_table = is(words, 2, "sqlite_sequence") || is(words, 2, "sqlite_stat1");
+  if (first->text == "analyze" ||
+      (own_table && (first->text == "insert" || first->text == "delete")))
+    return true;
+  // Foreign keys are always checked at the end of a write.
+  if (first->text == "pragma" && is(words, 1, "defer_foreign_keys")) return true;
+  if (first->text != "pragma" || !is(words, 1, "foreign_keys") || words.size() < 4) return false;
+  const std::string& value = words[3].text;
+  running_.foreign_keys = value == "on" || value == "1" || value == "true" || value == "yes";
+  if (!running_.foreign_keys && value != "off" && value != "0" && value != "false" && value != "no")
+    return {Errc::invalid_argument, "PRAGMA foreign_keys is ON or OFF"};
+  running_.allows_orphans = running_.allows_orphans || !running_.foreign_keys;
+  if (running_.recorder)
+    sqlite3_db_config(store_->db().raw(), SQLITE_DBCONFIG_ENABLE_FKEY, int{running_.foreign_keys},
+                      nullptr);
+  return true;
+}
+
+Result<void> Tables::check_end(const Sql& sql) {
+  if (running_.begun)
+    return {Errc::invalid_argument,
+            "BEGIN lacks its COMMIT; a write is one transaction, so send"
+            " all its statements together"};
+  if (const std::size_t used = std::exchange(running_.parameters, 0); used != sql.values.size())
+    return {Errc::invalid_argument, "the statement has " + count_of(used, "parameter") +
+                                        ", but got " + count_of(sql.values.size(), "value") + ": " +
+                                        sql.text};
+  if (counts_orphans(store_->db().raw())) return orphan_error();
+  return {};
+}
+
+// Executes each statement of `sql` in order. Stops at one that lacks values; see check_end().
+Result<void> Tables::run(const Sql& sql) {
+  storage::Connection& db = store_->db();
+  for (std::string_view rest = without_blanks(sql.text); !rest.empty();) {
+    auto known = statements_.find(rest);
+    std::optional<Prepared> once;  // a statement with readings is not cached
+    std::size_t length = 0;
+    if (known == statements_.end()) {
+      const std::string_view first = first_statement(rest);
+      if (first.empty()) break;  // only an SQL comment was left
+      length = static_cast<std::size_t>(first.data() - rest.data()) + first.size();
+      DUNLIN_ASSIGN(const bool handled, control(first));
+      if (handled) {
+        rest = without_blanks(rest.substr(length));
+        continue;
+      }
+      if (statements_.size() >= kStatementsMax) statements_.clear();
+      (void)guard_.take_updated();  // SQLite may have prepared an earlier statement again
+      Result<storage::Statement> statement = db.prepare(rest.substr(0, length));
+      const bool reads = !statement.ok() && needs_readings(db);
+      if (reads) {
+        DUNLIN_ASSIGN(const std::string rewritten, with_readings(first, sql));
+        (void)guard_.take_updated();
+        statement = db.prepare(rewritten);
+      }
+      if (!statement.ok()) return statement.error();
+      if (!statement->prepared()) break;
+      DUNLIN_TRY(storage::check_program_size(statement->raw()));
+      Prepared prepared{*std::move(statement), {guard_.take_updated(), insert_form(first)}};
+      if (reads)
+        once = std::move(prepared);
+      else
+        known = statements_.emplace(rest, std::move(prepared)).first;
+    }
+    Prepared& prepared = once ? *once : known->second;
+    sqlite3_stmt* raw = prepared.statement.raw();
+    const auto parameters = static_cast<std::size_t>(sqlite3_bind_parameter_count(raw));
+    running_.parameters = std::max(running_.parameters, parameters);
+    if (running_.parameters > sql.values.size()) break;
+    for (std::size_t i = 0; i < parameters; ++i) {
+      bind_value(raw, static_cast<int>(i + 1), sql.values[i]);
+    }
+    DUNLIN_TRY(run(prepared));
+    rest = without_blanks(rest.substr(once ? length : std::strlen(sqlite3_sql(raw))));
+  }
+  return {};
+}
+
+// Returns a query with the same result that does not need the readings.
+Result<std::string> Tables::select_readings(const std::string& query, const Sql& sql) {
+  storage::Connection& db = store_->db();
+  if (!read_readings_ || db.prepare(query).ok() || !needs_readings(db)) return query;
+  std::set<std::string> changed = running_.changed;
+  for (const auto& [place, row] : running_.recorder->rows()) changed.insert(row.table->name);
+  std::string reach = query;  // with the text of each view that it uses
+  for (std::set<std::string> seen;;) {
+    const auto& views = store_->schema().views();
+    const auto next = std::ranges::find_if(views, [&](const View& view) {
+      return mentions(reach, view.name) && seen.insert(view.name).second;
+    });
+    if (next == views.end()) break;
+    reach += "\n" + next->text;
+  }
+  for (const std::string& name : changed) {
+    if (mentions(reach, name))
+      return {Errc::invalid_argument, "a query of readings cannot see what the same write did to " +
+                                          name + "; make two writes"};
+  }
+  SqlValues values;
+  const std::vector<storage::Word> words = storage::words_of(query);
+  for (std::size_t i = 0; i + 1 < words.size(); ++i) {
+    const std::size_t number =
+        is(words, i, "?") ? number_from<std::size_t>(words[i + 1].text).value_or(0) : 0;
+    running_.parameters = std::max(running_.parameters, number);
+    while (values.size() < std::min(number, sql.values.size()))
+      values.push_back(to_sql_value(sql.values[values.size()]));
+  }
+  DUNLIN_ASSIGN(SqlResult result, read_readings_(query, values));
+  if (result.truncated)
+    return {Errc::too_large, "a query of readings in a write has more than 10,000 rows; narrow it"};
+  std::string select, rows;
+  for (std::size_t i = 0; i < result.columns.size(); ++i) {
+    select += std::string(i == 0 ? "SELECT" : ",") + " dunlin_cell(" +
+              std::to_string(running_.readings.size()) + ", dunlin_row.key, " + std::to_string(i) +
+              ") AS " + double_quoted(result.columns[i]);
+  }
+  for (std::size_t i = 0; i < result.rows.size(); ++i) rows += i == 0 ? "0" : ",0";
+  running_.readings.push_back(std::move(result));
+  return select + " FROM json_each('[" + rows + "]') dunlin_row WHERE true ";
+}
+
+Result<std::string> Tables::with_readings(std::string_view statement, const Sql& sql) {
+  const std::string text = with_numbered_parameters(statement);
+  const std::vector<storage::Word> words = storage::words_of(text);
+  const auto find = [&](std::size_t at, int depth, auto matches) {
+    while (at < words.size() && (words[at].depth != depth || !matches(at))) ++at;
+    return at;
+  };
+  const auto is_query = [&](std::size_t at) {
+    return is(words, at, "select") || is(words, at, "with");
+  };
+  const std::size_t verb = find(
+      0, 0, [&](std::size_t at) { return is(words, at, "insert") || is(words, at, "replace"); });
+  if (const std::size_t query = find(verb, 0, is_query); query < words.size()) {
+    const std::size_t end = find(query, 0, [&](std::size_t at) {
+      return is(words, at, "returning") || (is(words, at, "on") && is(words, at + 1, "conflict"));
+    });
+    const std::string with = text.substr(0, words[verb].begin);
+    DUNLIN_ASSIGN(const std::string rows,
+                  select_readings(with + std::string(text_of(text, words, query, end)), sql));
+    return std::string(text_of(text, words, verb, query)) + " " + rows + " " +
+           std::string(text_of(text, words, end, words.size()));
+  }
+  std::string out;
+  std::size_t copied = 0;
+  for (std::size_t at = 1; at < words.size(); ++at) {
+    if (!is(words, at - 1, "(") || !is_query(at)) continue;
+    const std::size_t end = find(at, words[at].depth - 1, [](std::size_t) { return true; });
+    DUNLIN_ASSIGN(const std::string rows,
+                  select_readings(std::string(text_of(text, words, at, end)), sql));
+    out += text.substr(copied, words[at].begin - copied) + rows;
+    copied = words[end - 1].end;
+    at = end;
+  }
+  return out + text.substr(copied);
+}
+
+// Executes one statement, and keeps the rows that it returns.
+Result<void> Tables::run(Prepared& prepared) {
+  sqlite3_stmt* const raw = prepared.statement.raw();
+  running_.recorder->begin_statement(prepared.assignments);
+  SqlResult result;
+  std::size_t bytes = 0;
+  while (bytes <= kReturnedBytesMax) {
+    DUNLIN_ASSIGN(const bool more, prepared.statement.step());
+    if (!more) break;
+    SqlValues& row = result.rows.emplace_back();
+    for (int i = 0; i < sqlite3_column_count(raw); ++i) {
+      Value value = read_value(sqlite3_column_value(raw, i));
+      if (value.kind == Value::Kind::text && !is_utf8(value.bytes)) value.kind = Value::Kind::blob;
+      bytes += value.bytes.size() + sizeof value.number + 1;
+      row.push_back(to_sql_value(std::move(value)));
+    }
+  }
+  prepared.statement.reset();
+  if (sqlite3_stmt_readonly(raw) == 0) running_.changes = sqlite3_changes64(sqlite3_db_handle(raw));
+  for (int i = 0; i < sqlite3_column_count(raw); ++i)
+    bytes += result.columns.emplace_back(sqlite3_column_name(raw, i)).size();
+  if (bytes > kReturnedBytesMax)
+    return {Errc::too_large, "a statement of the write returns more than 96 KiB"};
+  // The statements that check IF REVISION call an internal function, and return nothing of use.
+  if (!result.columns.empty() && !result.columns.front().starts_with("dunlin_"))
+    running_.returned = std::move(result);
+  return {};
+}
+
+}  // namespace dunlin::table

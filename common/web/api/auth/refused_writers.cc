@@ -1,0 +1,65 @@
+#include "common/web/api/auth/refused_writers.h"
+
+#include <arpa/inet.h>
+
+#include <algorithm>
+
+#include "common/base/text.h"
+#include "common/base/wall_clock.h"
+
+namespace dunlin::api {
+
+namespace {
+
+// Returns a text such as `192.168.1.7 ("Telegraf/1.30")`.
+std::string writer_text(const http::Request& request) {
+  const bool ipv4 = request.client_address.size() == 4;
+  std::string bytes = request.client_address;
+  bytes.resize(sizeof(in6_addr));
+  char address[INET6_ADDRSTRLEN] = "";
+  ::inet_ntop(ipv4 ? AF_INET : AF_INET6, bytes.data(), address, sizeof address);
+  const std::string from = http::is_loopback(request.client_address)
+                               ? "this machine"
+                               : std::string(address) + (ipv4 ? "" : "/64");
+  const std::string program = request.header("user-agent");
+  return program.empty() ? from : from + " (" + foreign_text(program) + ")";
+}
+
+}  // namespace
+
+void RefusedWriters::refused(const http::Request& request, const std::string& why, UtcMicros now) {
+  const std::string name = writer_text(request);
+  const std::lock_guard lock(mutex_);
+  if (clients_.size() == kClientsMax && !clients_.contains(name)) {
+    clients_.erase(
+        std::ranges::min_element(clients_, {}, [](const auto& each) { return each.second.last; }));
+  }
+  Client& client = clients_[name];
+  if (client.writes == 0 || now - client.last > kRemembered.count()) client = {.first = now};
+  client.last = now;
+  client.writes += 1;
+  client.why = why;
+}
+
+void RefusedWriters::admitted(const http::Request& request) {
+  const std::lock_guard lock(mutex_);
+  if (!clients_.empty()) clients_.erase(writer_text(request));
+}
+
+std::vector<Problem> RefusedWriters::problems(UtcMicros now) const {
+  std::vector<Problem> problems;
+  const std::lock_guard lock(mutex_);
+  for (const auto& [name, client] : clients_) {
+    if (now - client.last > kRemembered.count()) continue;
+    problems.push_back({Problem::Severity::warning, "writes_refused",
+                        "The node refused " + count_of(client.writes, "write") + " from " + name +
+                            ", the last at " + utc_second_text(client.last) + ": " + client.why +
+                            ".",
+                        "If the client is yours, give it a token from `dunlin token add NAME "
+                        "--write` as its password.",
+                        client.first});
+  }
+  return problems;
+}
+
+}  // namespace dunlin::api

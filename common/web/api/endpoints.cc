@@ -1,0 +1,282 @@
+#include "common/web/api/endpoints.h"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "common/core/log/internal_stream.h"
+#include "common/storage/quarantine.h"
+#include "common/tables/service/table_endpoints.h"
+#include "common/web/api/console.h"
+#include "common/web/api/fleet/device_list.h"
+#include "common/web/api/fleet/link_endpoints.h"
+#include "common/web/api/fleet/plan_endpoints.h"
+#include "common/web/api/read/queries.h"
+#include "common/web/api/status/node_state.h"
+#include "common/web/api/status/replaced_nodes.h"
+#include "common/web/api/tables/change_streams.h"
+#include "common/web/api/tables/key_value_endpoints.h"
+#include "common/web/api/write/correction_endpoints.h"
+
+namespace dunlin::api {
+
+namespace {
+
+using nlohmann::json;
+using node::NodeReport;
+using node::NodeView;
+using replication::LogStatus;
+using replication::NodeStatus;
+using OneNode = std::optional<NodeId>;
+
+std::string protocol_text(const NodeStatus::Protocol& speaks) {
+  return std::to_string(replication::kProtocolVersion) + "." + std::to_string(speaks.minor);
+}
+
+http::Response answer(const json& body) {
+  return {.body = body.dump() + "\n"};
+}
+
+json storage_of(const NodeStatus& node) {
+  if (!node.storage) return nullptr;
+  return {{"log_bytes", node.storage->log_bytes},
+          {"free_bytes", node.storage->free_bytes},
+          {"written_bytes", node.storage->written_bytes}};
+}
+
+json link_of(const NodeStatus& node) {
+  if (!node.link) return {};
+  const replication::LinkReport& link = *node.link;
+  const auto known = [](std::uint64_t number) { return number > 0 ? json(number) : json(); };
+  return {{"used_bytes", link.used_bytes},
+          {"forecast_bytes", known(link.forecast_bytes)},
+          {"budget_bytes", known(link.budget_bytes)},
+          {"spare_bytes", link.budget_bytes > 0 ? json(link.spare_bytes) : json()},
+          {"contact_seconds", known(link.contact_seconds)},
+          {"summary_seconds", known(link.summary_seconds)},
+          {"sleeps", link.sleeps},
+          {"free", link.free}};
+}
+
+http::Response nodes(NodeReport report, const OneNode& only, const std::string& log_path) {
+  const query::Replacements replaced = replacements_of(log_path);
+  json out = json::array();
+  for (const NodeStatus& node : report.nodes) {
+    if (node.node != only.value_or(node.node)) continue;
+    const Lag lag = lag_of(node, report.now);
+    json logs = json::array();
+    for (const LogStatus& log : node.logs) {
+      logs.push_back({{"epoch", epoch_text(log.log.epoch)},
+                      {"track", log.log.track.value},
+                      {"head", log.head},
+                      {"proven", log.proven},
+                      {"proven_hash", to_hex(log.proven_hash)},
+                      {"complete", log.complete},
+                      {"missing_entries", log.missing_entries},
+                      {"released_entries", log.released_entries},
+                      {"unacked_entries", log.unacked_entries},
+                      {"lost_entries", log.lost_entries},
+                      {"lost_readings", log.lost_readings},
+                      {"forked", log.forked},
+                      {"sealed", log.sealed}});
+      for (const auto& [last, hash] : log.before_gaps)
+        logs.back()["before_gaps"].push_back({{"proven", last}, {"proven_hash", to_hex(hash)}});
+    }
+    json streams = json::array();
+    for (const auto& [name, silent] : node.inputs.silent) {
+      if (!is_internal_stream(name))
+        streams.push_back({{"name", name}, {"silent_seconds", silent}});
+    }
+    const std::string id = node.node.to_string();
+    out.push_back(
+        {{"node", id},
+         {"name", replaced.name_of(id, node.name)},
+         {"replaced_by", replaced.present(id) == id ? json() : json(replaced.present(id))},
+         {"cell", node.cell},
+         {"role", node.authority ? "authority" : name_of(node.role)},
+         {"state", node.authority ? json() : json(name_of(node.state))},
+         {"protocol", node.speaks ? json(protocol_text(*node.speaks)) : json()},
+         {"capabilities", node.speaks ? json(node.speaks->capabilities) : json()},
+         {"last_seen_us", node.last_seen},
+         {"clock_synchronised", node.synchronised ? json(*node.synchronised) : json()},
+         {"clock_skew_seconds", node.skew ? json(to_seconds(*node.skew)) : json()},
+         {"certified_until_us", node.certified_until},
+         {"storage", storage_of(node)},
+         {"link", link_of(node)},
+         {"cloned", node.cloned},
+         {"revoked", node.revoked},
+         {"turned_away", node.turned_away.has_value()},
+         {"logs", std::move(logs)},
+         {"readings_refused", node.inputs.refused},
+         {"failing_inputs", node.inputs.failing},
+         {"streams", std::move(streams)},
+         {"lag_entries", lag.entries},
+         {"lag_seconds", to_seconds(lag.age)},
+         {"staleness_seconds", to_seconds(lag.staleness)}});
+  }
+  return answer({{"nodes", std::move(out)}});
+}
+
+http::Response lag(const NodeReport& report) {
+  struct Cell {
+    std::uint64_t nodes = 0;
+    Lag worst;
+  };
+  std::map<std::string, Cell> cells;
+  for (const NodeStatus& node : report.nodes) {
+    if (!is_awaited(node, report)) continue;
+    Cell& cell = cells[node.cell];
+    cell.nodes += 1;
+    include_in(cell.worst, node, lag_of(node, report.now));
+  }
+  json out = json::array();
+  for (const auto& [name, cell] : cells) {
+    out.push_back({{"cell", name},
+                   {"nodes", cell.nodes},
+                   {"lag_entries_max", cell.worst.entries},
+                   {"lag_seconds_max", to_seconds(cell.worst.age)},
+                   {"staleness_seconds_max", to_seconds(cell.worst.staleness)}});
+  }
+  return answer({{"cells", std::move(out)}});
+}
+
+http::Response gaps(const NodeReport& report) {
+  json out = json::array(), reduced = json::array();
+  for (const NodeStatus& node : report.nodes) {
+    if (const std::uint64_t readings = reduced_readings_of(node); readings > 0)
+      reduced.push_back(
+          {{"node", node.node.to_string()}, {"name", node.name}, {"readings", readings}});
+    for (const LogStatus& log : node.logs) {
+      for (const Interval& gap : log.missing.intervals()) {
+        out.push_back({{"node", node.node.to_string()},
+                       {"name", node.name},
+                       {"epoch", epoch_text(log.log.epoch)},
+                       {"track", log.log.track.value},
+                       {"first", gap.first},
+                       {"last", gap.last},
+                       {"age_seconds", to_seconds(lag_of(log, report.now))}});
+      }
+    }
+  }
+  return answer({{"gaps", std::move(out)}, {"reduced", std::move(reduced)}});
+}
+
+http::Response ready(NodeView& node) {
+  const node::BrokerState broker = node.broker();
+  const bool writable = node.disk_state().writable;
+  if (broker.missing())
+    return http::problem(503, "broker_not_connected", "Not ready",
+                         "the broker is not connected: " + broker.reason);
+  if (writable) return answer({{"ready", true}});
+  return http::problem(503, "store_not_writable", "Not ready",
+                       "the last write to the store failed");
+}
+
+// Releases or discards a quarantined segment, one that the node has refused and set aside. The
+// request names the segment by its hash, because row ids may be reused for other segments.
+Result<void> settle(const std::string& database, const http::Request& request) {
+  const std::string action = request.parameter("action").value_or("");
+  if (action != "release" && action != "discard")
+    return {Errc::invalid_argument, "action is release or discard"};
+  DUNLIN_ASSIGN(const Bytes hash, from_hex(request.parameter("hash").value_or("")));
+  DUNLIN_ASSIGN(auto db, storage::Connection::open(database, SQLITE_OPEN_READWRITE));
+  DUNLIN_ASSIGN(auto transaction, storage::Transaction::begin(db));
+  DUNLIN_ASSIGN(
+      const std::int64_t id,
+      db.query_integer("SELECT max(id) FROM quarantine WHERE hash = x'" + to_hex(hash) + "'"));
+  storage::Quarantine quarantine(db);
+  DUNLIN_ASSIGN(const bool found,
+                action == "release" ? quarantine.release(id) : quarantine.discard(id));
+  if (found) return transaction.commit();
+  return {Errc::not_found, "this segment is not in the quarantine"};
+}
+
+constexpr const char* kOverview = R"text(This is a node of Dunlin.
+Open this address in a browser to see its console. Programs use these endpoints:
+
+GET  /v1/status   how the fleet is doing, and what needs attention
+GET  /v1/nodes    every known node with its logs
+GET  /v1/lag      how far each cell is behind
+GET  /v1/gaps     entries that are missing here
+GET  /v1/fields   the streams with their fields and units
+GET  /v1/readings readings as they arrive, such as /v1/readings?stream=air
+GET  /v1/series   averages over time, such as /v1/series?stream=air&bucket=1h
+POST /v1/sql      the rows of a query, such as {"sql": "SELECT * FROM latest('air')"}
+GET  /query       the answer to InfluxQL, such as /query?db=home&q=SHOW+MEASUREMENTS
+GET  /v1/kv/      the keys whose values the fleet shares, such as /v1/kv/config/interval
+GET  /v1/changes  the changes of a replicated table, such as /v1/changes?table=stock
+GET  /metrics     metrics for Prometheus
+GET  /healthz     whether the program answers
+GET  /readyz      whether it can store and replicate
+)text";
+
+}  // namespace
+
+std::vector<feature::Route> node_routes(const feature::Context& context, Guard& guard,
+                                        EventStream& events,
+                                        const std::shared_ptr<Queries>& queries) {
+  using feature::Permission;
+  using http::Request;
+  NodeView& node = context.node();
+  const std::string& log_path = context.log_path();
+  SharedTables* const tables = context.tables();
+  std::vector<feature::Route> routes;
+  const auto get = [&](const char* path, http::Handler handler) {
+    routes.push_back({"GET", path, Permission::read, std::move(handler)});
+  };
+  const auto with_report = [&](http::Response (*make)(const NodeReport&)) {
+    return [&node, &log_path, make](const Request&) {
+      return make(in_service(node.report(), log_path));
+    };
+  };
+  // Makes the handler for an endpoint that reports on all nodes, or on the one node that the URL
+  // parameter `node` names.
+  const auto about_nodes = [&](const auto& make) {
+    return [&node, &log_path, make](const Request& request) {
+      const std::optional<std::string> only = request.parameter("node");
+      if (!only) return make(node.report(), OneNode(), log_path);
+      const Result<NodeId> id = NodeId::from_string(*only);
+      return id.ok() ? make(node.report(), *id, log_path) : http::problem(id.error());
+    };
+  };
+  add_console(routes, kOverview);
+  get("/v1/status", about_nodes([&events](NodeReport report, const OneNode& only, const auto&) {
+        return http::Response{.body = events.status_of(std::move(report), only).to_json() + "\n"};
+      }));
+  get("/v1/stream", [&events](const Request&) { return events.open(); });
+  get("/v1/nodes", about_nodes(&nodes));
+  add_device_list(routes, context, queries);
+  get("/v1/lag", with_report(lag));
+  get("/v1/gaps", with_report(gaps));
+  // Only the statement tells whether the request writes, so this handler asks the guard itself.
+  routes.push_back({"POST", "/v1/sql", Permission::read,
+                    [queries, &guard, tables, &node](const Request& request) {
+                      return queries->sql(request, guard, tables, &node);
+                    }});
+  get("/v1/series", std::bind_front(&Queries::series, queries));
+  get("/v1/completeness", std::bind_front(&Queries::completeness, queries));
+  get("/v1/completeness/snapshot", std::bind_front(&Queries::completeness_snapshot, queries));
+  get("/v1/fields", std::bind_front(&Queries::fields, queries));
+  routes.push_back(
+      {"POST", "/v1/quarantine", Permission::write, [queries, &log_path](const Request& request) {
+         return queries->write([&] {
+           const Result<void> done = settle(log_path, request);
+           return done.ok() ? http::Response{.status = 204} : http::problem(done.error());
+         });
+       }});
+  get("/v1/holders", [tables](const Request& request) {
+    return tables == nullptr ? Queries::no_tables() : table::answer_holders(*tables, request);
+  });
+  add_key_values(routes, queries, tables);
+  add_correction_endpoints(routes, queries, tables, node);
+  if (tables != nullptr) add_plan_endpoints(routes, queries, *tables);
+  add_link_endpoints(routes, context, queries);
+  get("/v1/changes",
+      std::bind_front(&ChangeStreams::open, std::make_shared<ChangeStreams>(tables)));
+  get("/readyz", [&node](const Request&) { return ready(node); });
+  routes.push_back({"GET", "/healthz", Permission::anybody, [](const Request&) {
+                      return answer({{"alive", true}});
+                    }});
+  return routes;
+}
+
+}  // namespace dunlin::api

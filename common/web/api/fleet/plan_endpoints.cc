@@ -1,0 +1,247 @@
+#include "common/web/api/fleet/plan_endpoints.h"
+
+#include <cmath>
+#include <nlohmann/json.hpp>
+
+#include "common/base/wall_clock.h"
+#include "common/fleet/fleet_tables.h"
+#include "common/fleet/link_commands.h"
+#include "common/rules/condition.h"
+#include "common/security/keys.h"
+#include "common/tables/access.h"
+#include "common/web/api/request_body.h"
+
+namespace dunlin::api {
+
+namespace {
+
+using manage::PlanWriter;
+using nlohmann::json;
+
+constexpr int kDaySeconds = 24 * 3600;
+
+// Returns NAME of a path such as /v1/rules/NAME.
+std::string name_in(const http::Request& request) {
+  return request.path.substr(request.path.find('/', std::string_view("/v1/").size()) + 1);
+}
+
+bool is_rule_name(const std::string& name) {
+  const auto fits = [](unsigned char c) {
+    return std::isalnum(c) != 0 || c == '_' || c == '.' || c == '-';
+  };
+  return !name.empty() && name.size() <= 64 && std::ranges::all_of(name, fits);
+}
+
+json describe_rule(const manage::Plan::ScopedRule& row) {
+  return {{"condition", row.rule.condition},
+          {"scope", row.scope},
+          {"notify", row.notify},
+          {"switch", row.rule.output}};
+}
+
+Result<json> post_settings(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const std::vector<std::string> scopes = body.scopes();
+  const json settings = body.take("settings");
+  body.require(settings.is_object() && !settings.empty(),
+               "name a setting, such as input.host.interval");
+  DUNLIN_TRY(body.check());
+  PlanWriter::Changes changes;
+  for (const auto& [key, value] : settings.items()) {
+    changes[key] = std::nullopt;
+    if (value.is_null()) continue;
+    DUNLIN_TRY(manage::check_setting_key(key));
+    if (!value.is_string() || (key + value.get<std::string>()).find('\n') != std::string::npos)
+      return {Errc::invalid_argument, "the value of " + key + " must be one line of text, or null"};
+    changes[key] = value.get<std::string>();
+  }
+  DUNLIN_TRY(plan.set(scopes, changes));
+  return json::object();
+}
+
+Result<json> put_rule(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const manage::Plan::ScopedRule row{
+      {name_in(request), body.get<std::string>("condition"), body.get<std::string>("switch", "")},
+      body.scope(),
+      body.get<std::string>("notify", "")};
+  body.require(is_rule_name(row.rule.name),
+               "a rule's name has 1 to 64 letters, digits, '_', '.' or '-'");
+  DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(const auto condition, manage::Condition::parse(row.rule.condition));
+  if (condition.has_limits() && !row.rule.output.empty())
+    return {Errc::invalid_argument,
+            "only gateways take limits from tables, so this rule cannot switch an output; write "
+            "the limit into the condition"};
+  DUNLIN_ASSIGN(const auto before, plan.put_rule(row));
+  return json{{"replaced", before ? describe_rule(*before) : json()}};
+}
+
+Result<json> delete_rule(const PlanWriter& plan, const http::Request& request) {
+  DUNLIN_ASSIGN(const manage::Plan::ScopedRule before, plan.remove_rule(name_in(request)));
+  return json{{"removed", describe_rule(before)}};
+}
+
+// Reads the members that select the series of a silence or an acknowledgement.
+manage::Silence selection_in(Body& body) {
+  using TagMap = std::map<std::string, std::string>;
+  manage::Silence silence{.rule = body.get<std::string>("rule"),
+                          .device = body.get<std::string>("device", "")};
+  for (const auto& [key, value] : body.get<TagMap>("tags", TagMap())) {
+    body.require(!key.empty() && !value.empty(), "a tag needs a name and a value");
+    silence.tags.emplace_back(key, value);
+  }
+  return silence;
+}
+
+Result<json> post_silence(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  manage::Silence silence = selection_in(body);
+  silence.acknowledges = request.path == "/v1/acknowledgements";
+  silence.reason = body.get<std::string>("reason", "");
+  body.require(silence.reason.size() <= 500, "a reason has at most 500 bytes");
+  if (!silence.acknowledges) {
+    silence.until = plan.now + body.seconds("seconds", 0, 366 * kDaySeconds).count();
+    body.require(silence.until > plan.now, "say in \"seconds\" how long the silence lasts");
+  }
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(plan.put_silence(silence));
+  return silence.acknowledges ? json::object() : json{{"expires", silence.until}};
+}
+
+Result<json> end_silences(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const manage::Silence selection = selection_in(body);
+  DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(const std::size_t ended, plan.end_silences(selection));
+  return json{{"ended", ended}};
+}
+
+Result<json> post_command(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const std::vector<std::string> scopes = body.scopes();
+  const manage::Command command{
+      new_id(plan.now), body.get<std::string>("name"), body.get<std::string>("argument", ""),
+      plan.user, plan.now + body.seconds("expires_seconds", 3600, 3650 * kDaySeconds).count()};
+  body.require(!command.name.empty(), "name a command");
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(manage::check_command_argument(command.name, command.argument));
+  DUNLIN_TRY(plan.add_command(scopes, command));
+  return json{{"id", command.id}};
+}
+
+Result<json> post_rollout(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const bool dry_run = body.get<bool>("dry_run", false);
+  const manage::Plan::Rollout rollout{
+      {new_id(plan.now), body.get<std::string>("manifest", ""),
+       body.seconds("healthy_for_seconds", 120, 7 * kDaySeconds),
+       body.seconds("rollback_after_seconds", 600, 7 * kDaySeconds)},
+      body.scope(),
+      body.get<std::string>("class", ""),
+      body.get<std::string>("version", ""),
+      body.number("first_percent", 5, 100),
+      body.number("failures_percent", 10, 100)};
+  body.require(rollout.update.rollback_after > rollout.update.healthy_for,
+               "rollback_after_seconds must exceed healthy_for_seconds by the time of a boot");
+  const Result<Bytes> hash = from_hex(rollout.update.manifest);
+  body.require(dry_run || (hash.ok() && hash->size() == sizeof(Hash)),
+               "manifest must be the SHA-256 of a release's manifest, in hex");
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(plan.add_rollout(rollout, dry_run));
+  return dry_run ? json::object() : json{{"id", rollout.update.rollout}};
+}
+
+Result<json> stop_rollout(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const auto id = body.get<std::string>("id");
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(plan.stop_rollout(id));
+  return json::object();
+}
+
+Result<json> pause_rollout(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const auto id = body.get<std::string>("id");
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(plan.pause_rollout(id, request.path == "/v1/rollouts/pause"));
+  return json::object();
+}
+
+Result<json> put_replacement(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const auto successor = body.get<std::string>("new_node");
+  const auto name = body.get<std::string>("name");
+  DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(const NodeId old_node, NodeId::from_string(name_in(request)));
+  DUNLIN_ASSIGN(const NodeId new_node, NodeId::from_string(successor));
+  if (old_node == new_node) return {Errc::invalid_argument, "a board cannot replace itself"};
+  DUNLIN_TRY(plan.replace_board(old_node, new_node, name));
+  return json::object();
+}
+
+Result<json> delete_replacement(const PlanWriter& plan, const http::Request& request) {
+  DUNLIN_ASSIGN(const NodeId board, NodeId::from_string(name_in(request)));
+  DUNLIN_ASSIGN(const std::string old_node, plan.undo_replacement(board));
+  return json{{"old_node", old_node}};
+}
+
+http::Response respond_to_write(const Result<json>& answer) {
+  if (answer.ok())
+    return {.body = answer->dump(-1, ' ', false, json::error_handler_t::replace) + "\n"};
+  return plan_problem(answer.error());
+}
+
+}  // namespace
+
+std::string new_id(UtcMicros now) {
+  char id[32];
+  std::snprintf(id, sizeof id, "%011llx%03x", static_cast<unsigned long long>(now / 1000),
+                static_cast<unsigned>(security::random_u64() & 0xfff));
+  return id;
+}
+
+http::Response plan_problem(Error error) {
+  if (error.reason == table::kOperatorOnly) {
+    error.context =
+        "this node has no right to manage devices; give it to a gateway with `dunlin device renew "
+        "BUNDLE --manage`, install the new bundle there, and restart it";
+  }
+  return http::problem(error);
+}
+
+void add_plan_endpoints(std::vector<feature::Route>& routes,
+                        const std::shared_ptr<Queries>& queries, SharedTables& tables) {
+  const auto writes = [&](const char* method, const char* path, auto handle) {
+    const auto handler = [&tables, queries, handle](const http::Request& request) {
+      return queries->write([&] {
+        return respond_to_write(handle({tables, request.user, utc_now()}, request));
+      });
+    };
+    routes.push_back({method, path, feature::Permission::write, handler});
+  };
+  writes("POST", "/v1/settings", post_settings);
+  writes("PUT", "/v1/rules/*", put_rule);
+  writes("DELETE", "/v1/rules/*", delete_rule);
+  writes("POST", "/v1/acknowledgements", post_silence);
+  writes("POST", "/v1/silences", post_silence);
+  writes("POST", "/v1/silences/end", end_silences);
+  writes("POST", "/v1/commands", post_command);
+  writes("POST", "/v1/rollouts", post_rollout);
+  writes("POST", "/v1/rollouts/pause", pause_rollout);
+  writes("POST", "/v1/rollouts/resume", pause_rollout);
+  writes("POST", "/v1/rollouts/stop", stop_rollout);
+  writes("PUT", "/v1/replacements/*", put_replacement);
+  writes("DELETE", "/v1/replacements/*", delete_replacement);
+  const auto reads = [&](const char* path, auto list) {
+    const auto handler = [&tables, queries, list](const http::Request& request) {
+      return queries->answer([&tables, list, id = request.parameter("id").value_or("")](
+                                 query::Reader&) { return list(tables, id); });
+    };
+    routes.push_back({"GET", path, feature::Permission::read, handler});
+  };
+  reads("/v1/commands", manage::list_commands);
+  reads("/v1/outputs", manage::list_outputs);
+}
+
+}  // namespace dunlin::api

@@ -1,0 +1,19 @@
+#pragma once
+
+#include "common/node/feature/context.h"
+#include "common/web/api/read/queries.h"
+
+namespace dunlin::api {
+
+// Adds the endpoints that change settings, rules, commands, rollouts and replacements, and those
+// that list commands (docs/reference/http.md, "Management"). They are not a feature of the gateway,
+// because the operator's agent writes the plan, too. `tables` must outlive the routes.
+void add_plan_endpoints(std::vector<feature::Route>& routes,
+                        const std::shared_ptr<Queries>& queries, SharedTables& tables);
+
+// Returns a new id for a command, rollout or correction. Later ids sort after earlier ones.
+std::string new_id(UtcMicros now);
+// Returns the response to an error of a write to the tables fleet_*.
+http::Response plan_problem(Error error);
+
+}  // namespace dunlin::api

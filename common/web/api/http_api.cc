@@ -1,0 +1,188 @@
+#include "common/web/api/http_api.h"
+
+#include <atomic>
+#include <filesystem>
+
+#include "common/base/data_files.h"
+#include "common/base/telemetry/log.h"
+#include "common/base/wall_clock.h"
+#include "common/tables/service/table_endpoints.h"
+#include "common/web/api/endpoints.h"
+#include "common/web/api/fleet/deletions.h"
+#include "common/web/api/read/influx_query.h"
+#include "common/web/api/read/queries.h"
+#include "common/web/api/read/reading_endpoints.h"
+#include "common/web/api/status/metrics.h"
+#include "common/web/api/status/readings.h"
+#include "common/web/api/status/replaced_nodes.h"
+#include "common/web/api/write/write_endpoints.h"
+
+namespace dunlin::api {
+
+namespace {
+
+QueryPool::Options pool_for(Role role) {
+  if (role == Role::gateway) return {};
+  return {.readers_max = 3, .readers_for_charts = 1, .idle_max = std::chrono::seconds(5)};
+}
+
+class Serving final : public HttpApi {
+ public:
+  explicit Serving(feature::Context& context) : context_(context) {
+    context_.on_status([this](feature::Status& status) {
+      std::ranges::copy(guard_.problems(), std::back_inserter(status.problems));
+    });
+    const DatabaseOptions& database = config_.database;
+    if (database.role == Role::gateway || database.interest != InterestScope::own ||
+        !database.follows.empty())
+      queries_->watch_completeness(context_.node(), database.role);
+    add_routes(http_);
+    add_routes(local_);
+  }
+  ~Serving() override {
+    context_.node().on_replicated({});
+    events_.stop();
+    http_.stop();
+    local_.stop();
+    https_.reset();
+  }
+
+  Result<void> start() {
+    context_.node().on_replicated([this](const replication::Replicated&, Duration latency) {
+      metrics_.observe_replication_latency(latency);
+    });
+    context_.on_readings([this](const NodeId& origin, UtcMicros earliest) {
+      events_.readings_stored(origin, earliest);
+      if (readings_.followed()) wake_streams();
+    });
+    context_.on_event(std::bind_front(&Serving::on_event, this));
+    if (!config_.https_listen.empty()) DUNLIN_TRY(start_https());
+    started_ = true;
+    // Wake the streaming responses, because a client may have connected during the start.
+    wake_streams();
+    return {};
+  }
+  Result<void> listen(const std::string& address) override {
+    DUNLIN_ASSIGN(port_, http_.start(address));
+    guard_.set_http_address(address.substr(0, address.rfind(':') + 1) + std::to_string(port_));
+    if (config_.http_exposed) log::warn("http_exposed", {{"listen", address}});
+    return {};
+  }
+  void answer_commands(FileDescriptor listener) override { local_.start(std::move(listener)); }
+  int port() const override { return port_; }
+  int https_port() const override { return https_port_; }
+
+ private:
+  void add_routes(http::Server& server) {
+    guard_.serve(server, guard_.routes());
+    guard_.serve(server, noting_deletions(node_routes(context_, guard_, events_, queries_)));
+    guard_.serve(server, influx_routes_);
+    guard_.serve(server, readings_.routes());
+    guard_.serve(server, writes_.routes());
+    guard_.serve(server, {{"GET", "/metrics", feature::Permission::read,
+                           [this](const http::Request&) { return scrape(); }}});
+    // An event may quote a refused write, so readers do not get events.
+    guard_.serve(server,
+                 {{"GET", "/v1/events", feature::Permission::write, [this](const http::Request&) {
+                     return context_.tables() == nullptr ? Queries::no_tables()
+                                                         : table_events_.open();
+                   }}});
+    guard_.serve(server, context_.routes());
+  }
+
+  std::vector<feature::Route> noting_deletions(std::vector<feature::Route> routes) const {
+    Deletions* const deletions = context_.find<Deletions>();
+    for (feature::Route& route : routes) {
+      if (deletions == nullptr || route.method != "DELETE") continue;
+      route.handler = [deletions, handler = route.handler](const http::Request& request) {
+        deletions->note(request.path, request.user, utc_now());
+        return handler(request);
+      };
+    }
+    return routes;
+  }
+
+  http::Response scrape() {
+    const node::NodeReport report = in_service(context_.node().report(), context_.log_path());
+    telemetry::MetricsPage page;
+    add_process_metrics(page, config_.member_files.certificate);
+    add_node_metrics(page, report);
+    page.counter("dunlin_http_refused_total", "Requests refused, by reason.")
+        .add_all("reason", guard_.refused());
+    page.gauge("dunlin_http_exposed",
+               "1 if plain HTTP, without authentication, is open to other machines.")
+        .add(config_.http_exposed);
+    const QueryPool::Load queries = queries_->load();
+    page.gauge("dunlin_queries_running", "Queries over HTTP that run now.").add(queries.running);
+    page.gauge("dunlin_queries_waiting", "Queries over HTTP that wait for a reader.")
+        .add(queries.waiting);
+    context_.problems().set("metrics", newest_.add_to(page, report.now.utc));
+    context_.add_metrics(page);
+    return {.content_type = Metrics::kContentType, .body = metrics_.render(std::move(page))};
+  }
+
+  void wake_streams() {
+    if (!started_) return;
+    for (http::Server* const server : {&http_, &local_, https_.get()})
+      if (server != nullptr) server->wake_streams();
+  }
+
+  void on_event(const Event& event) {
+    table_events_.push(event);
+    if (event.kind == Event::Kind::change) events_.table_changed(event.subject);
+    if (event.kind == Event::Kind::conflict) events_.table_changed("conflicts");
+    if (event.kind == Event::Kind::schema) events_.table_changed("sqlite_schema");
+    wake_streams();
+  }
+
+  Result<void> start_https() {
+    http::ServerOptions members_only{.threads = threads_, .is_upload = WriteEndpoints::is_upload};
+    const auto& [certificate, key, authority] = config_.member_files;
+    DUNLIN_ASSIGN(members_only.tls,
+                  http::TlsContext::load({certificate, key, authority, config_.browser_certificate,
+                                          config_.browser_key}));
+    members_only.guard = std::bind_front(&Guard::refusal, &guard_);
+    members_only.on_no_handshake = std::bind_front(&Guard::note_no_handshake, &guard_);
+    https_ = std::make_unique<http::Server>(std::move(members_only));
+    add_routes(*https_);
+    DUNLIN_ASSIGN(https_port_, https_->start(config_.https_listen));
+    return {};
+  }
+
+  feature::Context& context_;
+  const daemon::NodeConfig& config_ = context_.config();
+  Guard guard_{context_.node(), config_,
+               std::filesystem::path(context_.log_path()).replace_filename(kTokensFile)};
+  Metrics metrics_;
+  table::EventBuffer table_events_;
+  Readings newest_{context_.log_path(), config_.http_readings};
+  EventStream events_{context_, [this] { wake_streams(); }};
+  // Set once the servers have started. Only then may other threads use the HTTPS server.
+  std::atomic<bool> started_ = false;
+  ReadingEndpoints readings_{context_};
+  WriteEndpoints writes_{context_};
+  // All servers share the queries, so that their limits hold for the whole program.
+  const std::shared_ptr<Queries> queries_ =
+      std::make_shared<Queries>(context_.log_path(), context_.history, context_.agreed_writes_max,
+                                context_.stopping(), pool_for(config_.database.role));
+  const std::vector<feature::Route> influx_routes_ =
+      influx_query_routes(context_, guard_, queries_);
+  const std::size_t threads_ = http::ServerOptions().threads + context_.agreed_writes_max;
+  http::Server http_{{.threads = threads_,
+                      .guard = std::bind_front(&Guard::refusal, &guard_),
+                      .is_upload = WriteEndpoints::is_upload}};
+  // This server needs no guard, because the Unix socket's permissions control access.
+  http::Server local_{{.threads = threads_, .is_upload = WriteEndpoints::is_upload}};
+  std::unique_ptr<http::Server> https_;
+  int port_ = 0, https_port_ = 0;
+};
+
+}  // namespace
+
+Result<HttpApi*> HttpApi::start(feature::Context& context) {
+  Serving& serving = context.keep(std::make_unique<Serving>(context));
+  DUNLIN_TRY(serving.start());
+  return &serving;
+}
+
+}  // namespace dunlin::api

@@ -1,0 +1,199 @@
+#include "common/web/api/read/completeness.h"
+
+#include <nlohmann/json.hpp>
+#include <unordered_map>
+#include <unordered_set>
+
+#include "common/base/text.h"
+#include "common/base/time_parser.h"
+
+namespace dunlin::api {
+
+namespace {
+
+using GapKind = MissingReadings::Gap::Kind;
+constexpr UtcMicros kEver = MissingReadings::kEver, kOpen = MissingReadings::kOpen;
+constexpr const char* kGapKinds[] = {"behind", "silent", "lost", "scheduled"};
+constexpr std::size_t kListedOfKind = 20, kNamedOfKind = 3;
+
+bool is_touched(const MissingReadings::Gap& gap, const query::Touched& touched) {
+  return gap.after < touched.time_max && (gap.before > touched.time_min || gap.before == kOpen) &&
+         (touched.devices.has(gap.node) || touched.devices.has(gap.name));
+}
+
+// Returns the ids of the selected devices that have declared one of the selected streams.
+std::unordered_set<std::string_view> devices_of(const query::Catalog& catalog,
+                                                const query::Touched& touched) {
+  std::unordered_set<const query::Catalog::Stream*> streams;
+  for (const auto* known : {&catalog.streams(), &catalog.tables()}) {
+    for (const std::string& name : touched.streams.listed()) {
+      if (const auto found = known->find(name); found != known->end())
+        streams.insert(&found->second);
+    }
+  }
+  const auto is_selected = [&](const auto& definition) {
+    return touched.streams.has_all() || streams.contains(definition.second->stream) ||
+           streams.contains(definition.second->table);
+  };
+  std::unordered_set<std::string_view> devices;
+  for (const query::Catalog::Log& log : catalog.logs()) {
+    if ((touched.devices.has(log.node) || touched.devices.has(log.name)) &&
+        std::ranges::any_of(*log.definitions, is_selected))
+      devices.insert(log.node);
+  }
+  return devices;
+}
+
+nlohmann::json time_or_null(UtcMicros time) {
+  return time == kEver || time == kOpen ? nlohmann::json() : nlohmann::json(time);
+}
+
+nlohmann::json withheld_json(const query::Touched::Withheld& withheld) {
+  if (withheld.empty()) return nullptr;
+  return {{"summarised", withheld.summarised},
+          {"lacking", withheld.lacking},
+          {"cut_seconds", withheld.cut_seconds},
+          {"note", withheld.note()}};
+}
+
+}  // namespace
+
+bool Completeness::is_in_doubt(const MissingReadings& missing, const query::Touched& touched) {
+  if (touched.empty()) return false;
+  return !missing.doubt.empty() || !touched.withheld.empty() || touched.expired ||
+         std::ranges::any_of(missing.gaps,
+                             [&](const Gap& gap) { return is_touched(gap, touched); });
+}
+
+Completeness::Completeness(const MissingReadings& missing, const query::Catalog& catalog,
+                           query::Touched touched)
+    : touched_(std::move(touched)) {
+  if (touched_.empty()) return;
+  doubt_ = missing.doubt;
+  std::unordered_set<std::string_view> devices = devices_of(catalog, touched_), affected;
+  std::unordered_map<std::string_view, std::size_t> places[std::size(kGapKinds)];
+  for (const Gap& gap : missing.gaps) {
+    if (!is_touched(gap, touched_) || !(gap.any_stream || devices.contains(gap.node))) continue;
+    devices.insert(gap.node);
+    affected.insert(gap.node);
+    const auto [place, first] =
+        places[static_cast<std::size_t>(gap.kind)].emplace(gap.node, gaps_.size());
+    if (first) {
+      gaps_.push_back(gap);
+      continue;
+    }
+    Gap& joined = gaps_[place->second];
+    joined.before = std::max(joined.before, gap.before);
+    joined.readings += gap.readings;
+  }
+  devices_ = devices.size();
+  affected_ = affected.size();
+}
+
+std::optional<UtcMicros> Completeness::may_change_from() const {
+  std::optional<UtcMicros> from;
+  if (!doubt_.empty()) from = kEver;
+  for (const Gap& gap : gaps_) {
+    if (gap.kind != GapKind::lost) from = std::min(from.value_or(kOpen), gap.after);
+  }
+  return from;
+}
+
+std::string Completeness::describe(const Gap& gap) const {
+  const bool bounded = gap.after != kEver;
+  const std::string after = bounded ? utc_second_text(gap.after) : "";
+  if (gap.kind == GapKind::scheduled) return gap.name + " sends on a schedule.";
+  if (gap.kind != GapKind::lost)
+    return gap.name + " is " + kGapKinds[static_cast<std::size_t>(gap.kind)] +
+           (bounded ? " since " + after : "") + ".";
+  const bool within = touched_.time_min <= gap.after && gap.before <= touched_.time_max;
+  return gap.name + " lost " + (within ? "" : "up to ") + count_of(gap.readings, "reading") +
+         (bounded ? " between " + after + " and " : " before ") + utc_second_text(gap.before) + ".";
+}
+
+std::string Completeness::note() const {
+  std::string text;
+  const auto say = [&](const std::string& sentence) {
+    if (!sentence.empty()) text += (text.empty() ? "" : " ") + sentence;
+  };
+  if (!gaps_.empty())
+    say("The answer is complete for " + std::to_string(devices_ - affected_) + " of " +
+        count_of(devices_, "device") + ".");
+  for (const GapKind kind : {GapKind::behind, GapKind::silent, GapKind::lost, GapKind::scheduled}) {
+    std::size_t count = 0;
+    for (const Gap& gap : gaps_) {
+      if (gap.kind == kind && ++count <= kNamedOfKind) say(describe(gap));
+    }
+    if (count <= kNamedOfKind) continue;
+    const std::size_t more = count - kNamedOfKind;
+    say(kind == GapKind::lost ? count_of(more, "more device") + " lost readings."
+        : kind == GapKind::scheduled
+            ? count_of(more, "more device has", "more devices have") + " a schedule."
+            : count_of(more, "more device is", "more devices are") + " " +
+                  kGapKinds[static_cast<std::size_t>(kind)] + ".");
+  }
+  say(doubt_);
+  if (const std::optional<UtcMicros> from = may_change_from())
+    say(*from == kEver ? "Readings of any time may still arrive."
+                       : "Readings after " + utc_second_text(*from) + " may still arrive.");
+  say(touched_.withheld.note());
+  if (touched_.expired) say(query::Touched::kExpiredNote);
+  return text;
+}
+
+std::string Completeness::to_json() const {
+  using nlohmann::json;
+  std::size_t counts[std::size(kGapKinds)] = {};
+  std::uint64_t lost = 0;
+  json listed = json::array();
+  for (const Gap& gap : gaps_) {
+    const auto kind = static_cast<std::size_t>(gap.kind);
+    lost += gap.readings;
+    if (++counts[kind] > kListedOfKind) continue;
+    listed.push_back({{"node", gap.node},
+                      {"name", gap.name},
+                      {"kind", kGapKinds[kind]},
+                      {"after_us", time_or_null(gap.after)},
+                      {"before_us", time_or_null(gap.before)}});
+    if (gap.kind == GapKind::lost) listed.back()["readings"] = gap.readings;
+  }
+  const std::optional<UtcMicros> from = may_change_from();
+  json question;
+  if (!touched_.empty())
+    question = {{"stream", touched_.streams.listed()},
+                {"device", touched_.devices.listed()},
+                {"from", touched_.time_min},
+                {"to", touched_.time_max}};
+  return json{{"complete", complete()},
+              {"devices", devices_},
+              {"covered", devices_ - affected_},
+              {"behind", counts[0]},
+              {"silent", counts[1]},
+              {"lost_readings", lost},
+              {"may_change_from_us", from ? json(std::max<UtcMicros>(*from, 0)) : json()},
+              {"gaps", std::move(listed)},
+              {"withheld", withheld_json(touched_.withheld)},
+              {"expired", touched_.expired},
+              {"note", note()},
+              {"question", std::move(question)}}
+      .dump(-1, ' ', false, json::error_handler_t::replace);
+}
+
+Result<query::Touched> touched_of(const http::Request& request) {
+  std::vector<std::string> streams, devices;
+  UtcMicros from = kEver, to = kOpen;
+  for (const auto& [name, value] : request.query) {
+    if (name == "stream") streams.push_back(value);
+    if (name == "device") devices.push_back(value);
+    if (name != "from" && name != "to") continue;
+    const std::optional<UtcMicros> micros = number_from<UtcMicros>(value);
+    UtcMicros& end = name == "from" ? from : to;
+    DUNLIN_ASSIGN(end, micros ? Result<UtcMicros>(*micros) : parse_time_argument(value));
+  }
+  if (from > to) return {Errc::invalid_argument, "from is later than to"};
+  query::Touched touched;
+  touched.add({streams, devices, from, to});
+  return touched;
+}
+
+}  // namespace dunlin::api

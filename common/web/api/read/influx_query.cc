@@ -1,0 +1,222 @@
+#include "common/web/api/read/influx_query.h"
+
+#include <nlohmann/json.hpp>
+
+#include "common/base/text.h"
+#include "common/base/wall_clock.h"
+#include "common/query/influxql/deletion.h"
+#include "common/web/api/read/result_stream.h"
+#include "common/web/api/write/correction_endpoints.h"
+#include "common/web/http/request_reader.h"
+
+namespace dunlin::api {
+
+namespace {
+
+// The processor time that a request may use before it sends the next part of its answer.
+constexpr std::chrono::seconds kInfluxQlTimeMax{30};
+
+struct InfluxQuery {
+  std::vector<influxql::Statement> statements;
+  influxql::Request request;
+  influxql::Format format;
+  std::optional<CorrectionWriter> corrector = {};  // set if a statement deletes
+};
+
+// What all requests have in common.
+struct InfluxState {
+  influxql::CreatedDatabases databases;
+  std::once_flag asked;
+  std::string self;  // the node's id
+};
+
+http::Response influx_head(int status, bool csv = false) {
+  return {.status = status,
+          .content_type = csv ? "text/csv" : "application/json",
+          .headers = {{"X-Influxdb-Version", "1.8.10"}, {"X-Influxdb-Build", "Dunlin"}}};
+}
+
+http::Response influx_refusal(const Error& error) {
+  http::Response response = influx_head(http::problem(error).status);
+  response.body = influxql::Writer::error_body(error.context);
+  return response;
+}
+
+Result<influxql::Parameters> bound_parameters(const std::string& text) {
+  using influxql::Datum;
+  const Error invalid{Errc::invalid_argument,
+                      "params must be a JSON object of strings, numbers and booleans"};
+  influxql::Parameters parameters;
+  if (text.empty()) return parameters;
+  const nlohmann::json all = nlohmann::json::parse(text, nullptr, false);
+  if (all.is_null()) return parameters;
+  if (!all.is_object()) return invalid;
+  for (const auto& [name, value] : all.items()) {
+    influxql::Expr& literal = parameters[name];
+    if (value.is_string()) {
+      literal = {.kind = influxql::Expr::Kind::text, .text = value.get<std::string>()};
+    } else if (value.is_boolean()) {
+      literal.value = Datum::of_boolean(value.get<bool>());
+    } else if (value.is_number_integer() && value.get<double>() < 0x1p63) {
+      literal.value = Datum::of_integer(value.get<std::int64_t>());
+    } else if (value.is_number()) {
+      literal.value = Datum::of_real(value.get<double>());
+    } else {
+      return invalid;
+    }
+  }
+  return parameters;
+}
+
+Result<std::int64_t> epoch_unit(const std::string& name) {
+  constexpr std::int64_t kSecond = 1'000'000'000;
+  constexpr std::pair<std::string_view, std::int64_t> kUnits[] = {{"", 0},
+                                                                  {"rfc3339", 0},
+                                                                  {"n", 1},
+                                                                  {"ns", 1},
+                                                                  {"u", 1000},
+                                                                  {"us", 1000},
+                                                                  {"µ", 1000},
+                                                                  {"ms", 1'000'000},
+                                                                  {"s", kSecond},
+                                                                  {"m", 60 * kSecond},
+                                                                  {"h", 3600 * kSecond}};
+  for (const auto& [unit, nanos] : kUnits) {
+    if (unit == name) return nanos;
+  }
+  return {Errc::invalid_argument, "epoch is ns, u, ms, s, m or h"};
+}
+
+Result<InfluxQuery> read_influx_query(const http::Request& request) {
+  http::Request form;
+  // The guard checks a GET before its body has arrived, so such a body must not count.
+  if (request.method == "POST" &&
+      request.header("content-type").starts_with("application/x-www-form-urlencoded") &&
+      !http::read_query(request.body, form))
+    return {Errc::invalid_argument,
+            "the form has a % without two hex digits, or too many parameters"};
+  const auto value = [&](const std::string& name) {
+    return form.parameter(name).value_or(request.parameter(name).value_or(""));
+  };
+  const std::string text = value("q");
+  if (text.find_first_not_of(" \t\r\n") == text.npos)
+    return {Errc::invalid_argument, "missing required parameter \"q\""};
+  InfluxQuery query{.request = {.database = value("db"), .policy = value("rp")}};
+  DUNLIN_ASSIGN(const influxql::Parameters parameters, bound_parameters(value("params")));
+  DUNLIN_ASSIGN(query.statements, influxql::parse(text, parameters));
+  DUNLIN_ASSIGN(query.format.epoch, epoch_unit(value("epoch")));
+  const std::string accept = request.header("accept");
+  query.format.csv = accept.starts_with("application/csv") || accept.starts_with("text/csv");
+  query.format.pretty = value("pretty") == "true";
+  if (value("chunked") == "true") {
+    const std::size_t rows = number_from<std::size_t>(value("chunk_size")).value_or(0);
+    query.format.chunk_rows = rows > 0 ? rows : 10'000;
+  }
+  return query;
+}
+
+// Makes the corrections for a DELETE or DROP. Returns the warning for its result.
+Result<std::string> delete_points(const influxql::Statement& statement, const InfluxQuery& query,
+                                  query::Reader& reader) {
+  influxql::Deletion deletion;
+  DUNLIN_TRY(reader.scan(kInfluxQlTimeMax, [&](query::SamplesContext& context) -> Result<void> {
+    DUNLIN_ASSIGN(deletion, influxql::plan_deletion(statement, query.request, context));
+    return {};
+  }));
+  // A statement that fails should delete nothing, so first try all its parts.
+  for (const bool trial : {true, false}) {
+    if (trial && deletion.corrections.size() == 1) continue;
+    for (query::Correction correction : deletion.corrections) {
+      correction.reason = "InfluxQL";
+      DUNLIN_TRY(make_correction(reader, *query.corrector, {std::move(correction)}, trial));
+    }
+  }
+  if (statement.kind == influxql::Statement::Kind::drop_database)
+    query.request.created->remove(statement.database);
+  return deletion.warning;
+}
+
+void answer_influx_query(const InfluxQuery& query, const AssessAnswer& assess,
+                         query::Reader& reader, http::Deferred& out, const std::stop_token& stop) {
+  const auto deadline = std::chrono::steady_clock::now() + ResultStream::kTimeMax;
+  out.begin(influx_head(200, query.format.csv));
+  influxql::Writer writer(query.format, [&](std::string part) -> Result<void> {
+    DUNLIN_TRY(out.write(std::move(part), stop));
+    reader.restart_clock();
+    if (std::chrono::steady_clock::now() < deadline) return {};
+    return {Errc::timeout, "sending the result took too long; read it faster, or ask for less"};
+  });
+  influxql::Request request = query.request;
+  request.warning = [&] {
+    const std::optional<Completeness> completeness = assess();
+    return completeness ? completeness->note() : "";
+  };
+  // The statements between two deletions share a snapshot.
+  bool failed = false;
+  for (auto next = query.statements.begin(); next != query.statements.end();) {
+    if (next->deletes() && !failed) {
+      const Result<std::string> warning = delete_points(*next++, query, reader);
+      failed = !warning.ok();
+      writer.begin_statement();
+      writer.end_statement(failed ? warning.error().context : "", failed ? "" : *warning);
+      continue;
+    }
+    const auto end = std::find_if(next + 1, query.statements.end(),
+                                  [](const influxql::Statement& each) { return each.deletes(); });
+    const Result<void> done =
+        reader.scan(kInfluxQlTimeMax, [&](query::SamplesContext& context) -> Result<void> {
+          failed = influxql::run({next, end}, request, context, writer, failed);
+          return {};
+        });
+    if (!done.ok()) return out.fail(influx_refusal(done.error()));
+    next = end;
+  }
+  out.end(writer.finish());
+}
+
+}  // namespace
+
+std::vector<feature::Route> influx_query_routes(const feature::Context& context, Guard& guard,
+                                                const std::shared_ptr<Queries>& queries) {
+  const auto shared = std::make_shared<InfluxState>();
+  const auto answer = [queries, shared, &context, &guard](const http::Request& request) {
+    Result<InfluxQuery> read = read_influx_query(request);
+    if (!read.ok()) return influx_refusal(read.error());
+    if (std::ranges::any_of(read->statements, &influxql::Statement::deletes)) {
+      if (request.method != "POST")
+        return influx_refusal({Errc::invalid_argument, "send DELETE and DROP with POST"});
+      // Ask for the name first: a session that has expired by then is also refused below.
+      const std::string user = guard.writer_of(request).value_or("anonymous");
+      if (std::optional<http::Response> refused = guard.write_refusal(request)) return *refused;
+      if (context.tables() == nullptr)
+        return influx_refusal({Errc::invalid_argument, "send DELETE and DROP to a gateway"});
+      read->corrector.emplace(CorrectionWriter{*context.tables(), user, &context.node()});
+    }
+    read->request.now = utc_now() * 1000;
+    std::call_once(shared->asked,
+                   [&] { shared->self = context.node().brief_report().self.to_string(); });
+    read->request.self = shared->self;
+    read->request.created = &shared->databases;
+    return queries->submit(
+        QueryPool::Kind::chart,
+        [shared, &answering = *queries,
+         query = std::make_shared<const InfluxQuery>(*std::move(read))](
+            query::Reader& reader, http::Deferred& out, const std::stop_token& stop) {
+          answer_influx_query(*query, answering.begin_assessment(reader), reader, out, stop);
+        });
+  };
+  const auto refuse_flux = [](const http::Request&) {
+    constexpr const char* kWhy =
+        "Dunlin has no Flux; send InfluxQL to /query, or SQL to /v1/sql. In Grafana, choose the "
+        "query language InfluxQL";
+    http::Response response = influx_head(400);
+    response.body = nlohmann::json{{"code", "invalid"}, {"message", kWhy}, {"error", kWhy}}.dump();
+    return response;
+  };
+  using feature::Permission;
+  return {{"GET", "/query", Permission::read, answer},
+          {"POST", "/query", Permission::read, answer},
+          {"POST", "/api/v2/query", Permission::read, refuse_flux}};
+}
+
+}  // namespace dunlin::api

@@ -1,0 +1,13 @@
+#pragma once
+
+#include "common/node/feature/context.h"
+#include "common/web/api/read/queries.h"
+
+namespace dunlin::api {
+
+// Returns the routes of /query, which answers InfluxQL (docs/reference/influxql.md), and of
+// /api/v2/query, which refuses Flux. `context` and `guard` must outlive them.
+std::vector<feature::Route> influx_query_routes(const feature::Context& context, Guard& guard,
+                                                const std::shared_ptr<Queries>& queries);
+
+}  // namespace dunlin::api

@@ -1,0 +1,292 @@
+#include "common/web/api/read/missing_readings.h"
+
+#include <algorithm>
+
+#include "common/core/codec/log_state_codec.h"
+#include "common/storage/log_file.h"
+#include "common/storage/row_values.h"
+#include "common/web/api/status/node_state.h"
+#include "common/web/api/status/replaced_nodes.h"
+
+namespace dunlin::api {
+
+namespace {
+
+using replication::LogStatus;
+using replication::NodeStatus;
+using replication::PeerState;
+
+// A running node sends a message within this time. We take it as the longest time for which a node
+// holds readings back.
+constexpr Duration kQuietMax = std::chrono::minutes(11);
+constexpr Duration kFirstDigestWithin = std::chrono::seconds(10);
+// A reading counts as dated ahead if its time is this much later than its entry.
+constexpr Duration kDatedAhead = std::chrono::seconds(2);
+
+bool hears_other_gateway(const node::NodeReport& report) {
+  return std::ranges::any_of(report.nodes, [&](const NodeStatus& node) {
+    return node.role == Role::gateway && node.state == PeerState::up && node.node != report.self;
+  });
+}
+
+// Says why a gateway may not even know all devices.
+std::string doubt_of_gateway(const node::NodeReport& report, Duration uptime) {
+  const bool alone = std::ranges::none_of(
+      report.nodes, [&](const NodeStatus& node) { return is_awaited(node, report); });
+  if (alone && report.broker.missing())
+    return "This gateway has not reached the broker, so it knows no other device.";
+  const bool compared = std::ranges::any_of(report.stats.traffic, [](const auto& item) {
+    return item.first.received && item.first.message == "digest";
+  });
+  if (!compared && uptime < kFirstDigestWithin && hears_other_gateway(report))
+    return "This gateway has just started, and has not compared its logs with another gateway.";
+  return "";
+}
+
+// Returns a query for the times of one segment of the log ?1, ?2, ?3.
+std::string times_of_segment(const std::string& condition_and_order) {
+  return "SELECT iif(time_min <= time_max, time_min,"
+         " (SELECT min(time_min) FROM anchored_spans WHERE segment = s.id)),"
+         " iif(time_min <= time_max, time_max,"
+         " (SELECT max(time_max) FROM anchored_spans WHERE segment = s.id))"
+         " FROM segments s WHERE log ="
+         " (SELECT id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3) AND " +
+         condition_and_order + " LIMIT 1";
+}
+
+// Returns `time`, unless it is unknown or later than `bound`.
+UtcMicros at_most(UtcMicros time, UtcMicros bound) {
+  return time == 0 ? bound : std::min(time, bound);
+}
+
+// Returns a column of the first row, or `otherwise` if there is no row or the value is NULL.
+Result<std::int64_t> first_integer(storage::Statement& rows, int column, std::int64_t otherwise) {
+  DUNLIN_ASSIGN(const bool found, rows.step());
+  const bool known = found && sqlite3_column_type(rows.raw(), column) != SQLITE_NULL;
+  const std::int64_t value = known ? rows.integer(column) : otherwise;
+  rows.reset();
+  return value;
+}
+
+}  // namespace
+
+std::shared_ptr<const MissingReadings> MissingReadingsWatch::get() {
+  const std::lock_guard lock(mutex_);
+  const Instant began = steady_now();
+  if (state_ && began < expires_) return state_;
+  const node::NodeReport report = node_.report();
+  MissingReadings state;
+  if (role_ == Role::gateway) state.doubt = doubt_of_gateway(report, began - started_);
+  if (const Result<void> added = add_gaps(report, state.gaps); !added.ok())
+    state.doubt = "The node cannot tell which readings it lacks: " + added.error().context + ".";
+  db_.reset();
+  std::ranges::stable_sort(state.gaps, {},
+                           [](const Gap& gap) { return std::pair(gap.kind, gap.after); });
+  const bool whole = state.gaps.empty() && state.doubt.empty();
+  const Instant ended = steady_now();
+  expires_ =
+      ended + std::clamp<Duration>(20 * (ended - began), std::chrono::milliseconds(whole ? 100 : 0),
+                                   std::chrono::seconds(5));
+  state_ = std::make_shared<const MissingReadings>(std::move(state));
+  return state_;
+}
+
+std::string MissingReadingsWatch::take_snapshot() {
+  constexpr std::size_t kSnapshotsMax = 8;
+  std::shared_ptr<const MissingReadings> state = get();
+  const std::lock_guard lock(mutex_);
+  if (snapshots_.empty() || *snapshots_.back().second != *state)
+    snapshots_.emplace_back(
+        std::to_string(std::chrono::steady_clock::now().time_since_epoch().count()),
+        std::move(state));
+  if (snapshots_.size() > kSnapshotsMax) snapshots_.pop_front();
+  return snapshots_.back().first;
+}
+
+std::shared_ptr<const MissingReadings> MissingReadingsWatch::snapshot(const std::string& id) {
+  {
+    const std::lock_guard lock(mutex_);
+    for (const auto& [its_id, state] : snapshots_) {
+      if (its_id == id) return state;
+    }
+  }
+  const auto state = std::make_shared<MissingReadings>(*get());
+  state->doubt = "The node does not know which readings it lacked when the query began.";
+  return state;
+}
+
+Result<void> MissingReadingsWatch::add_gaps(const node::NodeReport& report,
+                                            std::vector<Gap>& gaps) {
+  std::optional<query::Replacements> replaced;  // most states have no gap, and do not need them
+  for (const NodeStatus& node : report.nodes) {
+    if (node.node == report.self || node.authority) continue;
+    std::vector<Gap> found;
+    if (!node.revoked) DUNLIN_TRY(add_awaited(node, report.now.utc, found));
+    DUNLIN_TRY(add_lost(node, report.now.utc, found));
+    if (found.empty()) continue;
+    if (!replaced) replaced = replacements_of(path_);
+    const std::string id = node.node.to_string();
+    for (Gap& gap : found) {
+      gap.node = replaced->present(id);
+      gap.name = replaced->name_of(gap.node, node.name.empty() ? id : node.name);
+      if (gap.node == id || gap.kind == Gap::Kind::lost) gaps.push_back(std::move(gap));
+    }
+  }
+  return {};
+}
+
+// Adds the gaps that a node can still fill.
+Result<void> MissingReadingsWatch::add_awaited(const NodeStatus& node, UtcMicros now,
+                                               std::vector<Gap>& gaps) {
+  // An agent also hears nodes whose readings it does not keep.
+  const auto has_readings = [](const LogStatus& log) { return !is_kept_whole(log.log.track); };
+  if (role_ != Role::gateway && std::ranges::none_of(node.logs, has_readings)) return {};
+  bool defined = false, undefined = node.turned_away.has_value();
+  bool held_up = node.turned_away.has_value();  // we cannot store what the node pushes yet
+  for (const LogStatus& log : node.logs) {
+    if (log.log.track != kControlTrack) continue;
+    defined = defined || log.held_entries > 0;
+    undefined = undefined || log.missing_entries > 0;
+    held_up = held_up || (log.head > log.proven && !log.sealed);
+  }
+  const bool any_stream = undefined || !defined;
+  for (const LogStatus& log : node.logs) {
+    if (!has_readings(log) || log.missing.empty()) continue;
+    DUNLIN_ASSIGN(Gap gap, gap_of(log.log, {*log.missing.first(), *log.missing.last()},
+                                  at_most(log.complete_until, now)));
+    gap.any_stream = any_stream;
+    gaps.push_back(std::move(gap));
+  }
+  const bool heard = node.live && !is_away(node);
+  const bool scheduled = node.silence_max > Duration() && !is_away(node) && !node.turned_away &&
+                         !(heard && node.link && node.link->free);
+  if (heard && !held_up && !scheduled) return {};
+
+  Gap tail{scheduled ? Gap::Kind::scheduled
+           : heard   ? Gap::Kind::behind
+                     : Gap::Kind::silent,
+           {},
+           {}};
+  tail.any_stream = any_stream;
+  for (const LogStatus& log : node.logs) {
+    // Urgent tracks overtake the readings that wait for the schedule.
+    const bool may_overtake = node.silence_max > Duration() && log.log.track != kSamplesTrack &&
+                              log.log.track != kSummariesTrack;
+    if (!has_readings(log) || may_overtake) continue;
+    const bool dated = log.missing.empty() && log.complete_until != 0;
+    const UtcMicros written = at_most(dated ? log.complete_until : node.last_seen, now);
+    DUNLIN_ASSIGN(const Gap next, gap_of(log.log, {log.proven + 1, log.proven + 1}, written));
+    tail.after = std::max(tail.after, next.after);
+  }
+  // A device with few readings has said since then that it had no more.
+  // It dates its readings by its own clock, which may be behind.
+  const Duration margin =
+      std::max(kQuietMax, node.silence_max) - std::min(node.skew.value_or(Duration()), Duration());
+  if ((scheduled || !heard) && node.last_live != 0)
+    tail.after = std::max(
+        tail.after, std::min(node.last_live, now - node.unknown_for.count()) - margin.count());
+  gaps.push_back(std::move(tail));
+  return {};
+}
+
+Result<void> MissingReadingsWatch::add_lost(const NodeStatus& node, UtcMicros now,
+                                            std::vector<Gap>& gaps) {
+  for (const LogStatus& log : node.logs) {
+    if (log.lost_readings == 0) continue;
+    Losses& losses = losses_[log.log];
+    if (losses.entries != log.lost_entries || losses.readings != log.lost_readings) {
+      DUNLIN_ASSIGN(std::vector<LostRange> ranges, read_lost(log.log));
+      losses = {log.lost_entries, log.lost_readings, std::move(ranges)};
+    }
+    for (const LostRange& range : losses.ranges) {
+      DUNLIN_ASSIGN(Gap gap, gap_of(log.log, {range.first, range.last}, now));
+      gap.kind = Gap::Kind::lost;
+      gap.readings = range.readings;
+      if (gap.before == MissingReadings::kOpen) gap.before = now;
+      gaps.push_back(std::move(gap));
+    }
+  }
+  return {};
+}
+
+// Returns the ranges of the newest Lost record about a log, without the entries that we have.
+Result<std::vector<LostRange>> MissingReadingsWatch::read_lost(const LogId& log) {
+  DUNLIN_ASSIGN(storage::Statement states,
+                select("SELECT state FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3"));
+  DUNLIN_ASSIGN(const bool stored, states.with(log).step());
+  if (!stored) return std::vector<LostRange>();
+  DUNLIN_ASSIGN(const LogState state, decode_log_state(log, states.blob(0)));
+  states.reset();
+  IntervalSet arrived = state.held();
+  arrived.insert(state.released());
+
+  // Each record repeats the earlier ones, and a later epoch may report on this one.
+  DUNLIN_ASSIGN(storage::Statement segments,
+                select("SELECT body FROM logs l JOIN segments s ON s.log = l.id"
+                       " WHERE node = ?1 AND track = 0"));
+  std::vector<LostRange> ranges;
+  std::uint64_t most = 0;
+  segments.with(ByteView(log.node.bytes));
+  DUNLIN_FOR_EACH_ROW(segments) {
+    DUNLIN_ASSIGN(const std::vector<Entry> entries, storage::entries_of(segments.blob(0)));
+    for (const Entry& entry : entries) {
+      for (const Op& op : entry.ops) {
+        const auto* lost = std::get_if<Lost>(&op);
+        if (lost == nullptr || lost->epoch != log.epoch || lost->track != log.track) continue;
+        std::uint64_t covered = 0;
+        for (const LostRange& range : lost->ranges) covered += range.last - range.first + 1;
+        if (covered > most) ranges = lost->ranges;
+        most = std::max(most, covered);
+      }
+    }
+  }
+  // The author also declares entries lost that have arrived, but were not acknowledged yet.
+  DUNLIN_ASSIGN(storage::Statement arrived_readings, select(R"sql(
+SELECT total(1.0 * readings * (min(last, ?5) - max(first, ?4) + 1) / (last - first + 1)) FROM segments
+WHERE log = (SELECT id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3)
+  AND first <= ?5 AND last >= ?4)sql"));
+  std::vector<LostRange> absent;
+  for (const LostRange& range : ranges) {
+    const IntervalSet rest = arrived.complement({range.first, range.last});
+    if (rest.empty() || range.readings == 0) continue;
+    DUNLIN_ASSIGN(const std::int64_t held,
+                  first_integer(arrived_readings.with(log, range.first, range.last), 0, 0));
+    const std::uint64_t fewer = std::min(static_cast<std::uint64_t>(held), range.readings - 1);
+    absent.push_back({*rest.first(), *rest.last(), {}, {}, range.readings - fewer});
+  }
+  return absent;
+}
+
+Result<MissingReadings::Gap> MissingReadingsWatch::gap_of(const LogId& log, Interval entries,
+                                                          UtcMicros written) {
+  static const std::string earlier = times_of_segment("first < ?4 ORDER BY first DESC"),
+                           later = times_of_segment("first > ?4 ORDER BY first");
+  Gap gap;
+  DUNLIN_ASSIGN(storage::Statement before, select(earlier));
+  DUNLIN_ASSIGN(gap.after, first_integer(before.with(log, entries.first), 1, gap.after));
+  DUNLIN_ASSIGN(storage::Statement after, select(later));
+  DUNLIN_ASSIGN(gap.before, first_integer(after.with(log, entries.last), 0, gap.before));
+  // The entries are not in the order of time, as in an import, so their neighbours tell nothing.
+  if (gap.after > gap.before) return Gap();
+  // Nor does a forecast tell when the gap began. The newest time that is no forecast does.
+  if (const UtcMicros latest = written + kDatedAhead.count(); gap.after > latest) {
+    static const std::string past =
+        "SELECT max(iif(time_max <= ?5, time_max, time_min)) FROM (SELECT time_min, time_max FROM "
+        "segments"
+        " WHERE log = (SELECT id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3)"
+        " AND first < ?4 ORDER BY first DESC LIMIT 100) WHERE time_min <= min(time_max, ?5)";
+    DUNLIN_ASSIGN(storage::Statement rows, select(past));
+    DUNLIN_ASSIGN(gap.after,
+                  first_integer(rows.with(log, entries.first, latest), 0, MissingReadings::kEver));
+  }
+  return gap;
+}
+
+Result<storage::Statement> MissingReadingsWatch::select(std::string_view sql) {
+  if (!db_) {
+    DUNLIN_ASSIGN(db_, storage::open_log_file(path_));
+  }
+  return db_->cached(sql);
+}
+
+}  // namespace dunlin::api

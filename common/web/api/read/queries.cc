@@ -1,0 +1,179 @@
+#include "common/web/api/read/queries.h"
+
+#include "common/query/inspect.h"
+#include "common/query/sql/samples_table.h"
+#include "common/tables/service/sql_json.h"
+#include "common/tables/service/table_endpoints.h"
+#include "common/web/api/read/series_endpoint.h"
+#include "common/web/api/write/correction_endpoints.h"
+
+namespace dunlin::api {
+
+namespace {
+
+constexpr std::size_t kWritesMax = 2;
+constexpr std::size_t kCurrentReadsMax = 2;
+
+bool wants_originals(const http::Request& request) {
+  return request.parameter("original").value_or("false") != "false";
+}
+
+}  // namespace
+
+AssessAnswer Queries::begin_assessment(query::Reader& reader, bool always) {
+  reader.touched() = {};
+  return [&reader, always,
+          missing = missing_ ? missing_->get() : std::make_shared<const MissingReadings>()] {
+    std::optional<Completeness> assessed;
+    if (always || Completeness::is_in_doubt(*missing, reader.touched()))
+      assessed.emplace(*missing, reader.catalog(), reader.touched());
+    if (!always && assessed && !assessed->has_note()) assessed.reset();
+    return assessed;
+  };
+}
+
+http::Response Queries::completeness(const http::Request& request) {
+  const Result<query::Touched> question = touched_of(request);
+  if (!question.ok()) return http::problem(question.error());
+  return pool_.submit(
+      QueryPool::Kind::chart,
+      [this, asked = *question, id = request.parameter("snapshot")](
+          query::Reader& reader, http::Deferred& out, const std::stop_token&) {
+        auto missing = std::make_shared<const MissingReadings>();
+        if (missing_) missing = id ? missing_->snapshot(*id) : missing_->get();
+        const Result<void> current =
+            reader.scan(query::QueryLimits().time_max, [&](query::SamplesContext& context) {
+              context.touched = asked;
+              return Result<void>();
+            });
+        if (!current.ok()) return out.fail(http::problem(current.error()));
+        out.begin({});
+        out.end(Completeness(*missing, reader.catalog(), reader.touched()).to_json() + "\n");
+      });
+}
+
+http::Response Queries::completeness_snapshot(const http::Request&) {
+  return {.body = R"({"snapshot":")" + (missing_ ? missing_->take_snapshot() : "") + "\"}\n"};
+}
+
+http::Response Queries::answer(Ask ask, QueryPool::Kind kind) {
+  return pool_.submit(kind, [ask = std::move(ask)](query::Reader& reader, http::Deferred& out,
+                                                   const std::stop_token&) {
+    const Result<query::Table> table = ask(reader);
+    if (!table.ok()) return out.fail(http::problem(table.error()));
+    out.begin({});
+    out.end(query::format_json(*table) + "\n");
+  });
+}
+
+http::Response Queries::stream(const http::Request& request, QueryPool::Kind kind, Send send) {
+  const Result<query::RowWriter::Format> format = format_of(request);
+  if (!format.ok()) return http::problem(format.error());
+  const bool always = request.parameter("completeness") == "always";
+  return pool_.submit(kind, [this, always, originals = wants_originals(request), chosen = *format,
+                             send = std::move(send)](query::Reader& reader, http::Deferred& out,
+                                                     const std::stop_token& stop) {
+    reader.show_originals(originals);
+    ResultStream result(chosen, out, stop);
+    result.set_completeness(begin_assessment(reader, always));
+    result.finish(send(reader, result));
+  });
+}
+
+http::Response Queries::no_tables() {
+  return http::problem(404, table::kNoTables, "Not Found",
+                       "this node keeps no tables; add [tables] to its configuration");
+}
+
+http::Response Queries::write(const std::function<http::Response()>& handler) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (writes_ == kWritesMax + agreed_writes_max_)
+      return http::problem(
+          {Errc::backpressure, "other writes are under way; try again", http::kBusy});
+    writes_ += 1;
+  }
+  http::Response response = handler();
+  const std::lock_guard lock(mutex_);
+  writes_ -= 1;
+  return response;
+}
+
+Result<void> Queries::refresh(SharedTables& tables) {
+  {
+    const std::lock_guard lock(mutex_);
+    // A refresh also counts as a write, so that both together leave threads for other requests.
+    if (refreshes_ == kCurrentReadsMax || writes_ == kWritesMax + agreed_writes_max_)
+      return {Errc::backpressure, "other current reads or writes are under way; try again"};
+    refreshes_ += 1;
+    writes_ += 1;
+  }
+  const Result<SharedTables::Written> refreshed = tables.write("CONSENSUS REFRESH");
+  const std::lock_guard lock(mutex_);
+  refreshes_ -= 1;
+  writes_ -= 1;
+  return refreshed.ok() ? Result<void>() : refreshed.error();
+}
+
+http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTables* tables,
+                            node::NodeView* node) {
+  const Result<table::SqlRequest> sql = table::read_sql_request(request);
+  if (!sql.ok()) return http::problem(sql.error());
+  if (sql->writes) {
+    if (request.parameter("format").value_or("json") != "json")
+      return http::problem({Errc::invalid_argument, "the answer to a write is always JSON"});
+    // Ask for the name first: a session that has expired by then is also refused below.
+    const std::string user = guard.writer_of(request).value_or("anonymous");
+    if (std::optional<http::Response> refused = guard.write_refusal(request)) return *refused;
+    if (tables == nullptr) return no_tables();
+    http::Response response = write([&] { return table::answer_write(*tables, user, *sql); });
+    if (response.status != 400 || !query::may_correct(sql->sql)) return response;
+    return correct_by_sql(*this, {*tables, user, node}, *sql, std::move(response));
+  }
+  if (sql->current) {
+    if (tables == nullptr) return no_tables();
+    const Result<void> refreshed = refresh(*tables);
+    if (!refreshed.ok()) return http::problem(refreshed.error());
+  }
+  const std::optional<std::string> limit = request.parameter("limit");
+  if (!limit) {
+    return stream(request, QueryPool::Kind::other,
+                  [read = *sql](query::Reader& reader, ResultStream& out) {
+                    return reader.stream_rows(read.sql, read.values, out.rows());
+                  });
+  }
+  const auto rows_max = static_cast<std::size_t>(std::strtoull(limit->c_str(), nullptr, 10));
+  // CSV cannot say that rows are missing.
+  if (rows_max == 0 || limit->find_first_not_of("0123456789") != limit->npos ||
+      request.parameter("format").value_or("json") != "json")
+    return http::problem({Errc::invalid_argument, "limit is a number of rows, and needs JSON"});
+  const bool always = request.parameter("completeness") == "always";
+  return pool_.submit(QueryPool::Kind::other,
+                      [this, always, originals = wants_originals(request), read = *sql, rows_max](
+                          query::Reader& reader, http::Deferred& out, const std::stop_token& stop) {
+                        reader.show_originals(originals);
+                        ResultStream result(query::RowWriter::Format::json, out, stop);
+                        result.set_completeness(begin_assessment(reader, always));
+                        const Result<query::Table> table =
+                            reader.query(read.sql, read.values, {.rows_max = rows_max});
+                        if (!table.ok()) return result.finish(table.error());
+                        result.rows().begin(table->columns);
+                        result.finish(result.rows().add_all(*table), table->truncated);
+                      });
+}
+
+http::Response Queries::fields(const http::Request& request) {
+  const std::string node = request.parameter("node").value_or("");
+  return answer([node](query::Reader& reader) { return query::inspect_streams(reader, node); },
+                QueryPool::Kind::chart);
+}
+
+http::Response Queries::series(const http::Request& request) {
+  return stream(request, QueryPool::Kind::chart,
+                [this, asked = http::Request{.query = request.query}](query::Reader& reader,
+                                                                      ResultStream& out) {
+                  return send_series(asked, reader, path_, history_, out);
+                });
+}
+
+}  // namespace dunlin::api

@@ -1,0 +1,98 @@
+#pragma once
+
+#include <chrono>
+#include <condition_variable>
+#include <deque>
+#include <functional>
+#include <mutex>
+#include <thread>
+#include <vector>
+
+#include "common/query/query.h"
+#include "common/web/http/deferred.h"
+
+namespace dunlin::api {
+
+// Runs queries side by side, on a bounded number of threads with a Reader each. Threads and Readers
+// start on demand, serve many queries, and end when they are idle. Thread-safe.
+//
+// As many short queries run at once as the machine has cores, and further ones wait in a queue. A
+// query that runs for long drops in priority, and lets the next one start.
+class QueryPool {
+ public:
+  struct Options {
+    std::size_t readers_max = 6;
+    std::size_t readers_for_charts = 2;  // other queries leave this many readers free
+    std::size_t waiting_max = 64;
+    std::chrono::milliseconds long_after{200};
+    std::chrono::milliseconds wait_max{10'000};  // then a query that has not begun gets `busy`
+    // An idle reader closes after this time. The first one serves most queries, and stays 8 times
+    // as long.
+    std::chrono::milliseconds idle_max{15'000};
+  };
+  enum class Kind { chart, other };
+  // Computes a response, and passes it to `out`. `stop` is requested when the client leaves or the
+  // program stops; the reader's queries then fail by themselves.
+  using Work =
+      std::function<void(query::Reader& reader, http::Deferred& out, const std::stop_token& stop)>;
+
+  // `path` is that of log.db. `stop` ends all queries.
+  QueryPool(std::string path, Options options, std::stop_token stop);
+  ~QueryPool();  // ends all queries, and waits for the threads
+
+  // Returns a deferred response at once, or 503 `busy` if the queue is full.
+  http::Response submit(Kind kind, Work work);
+
+  struct Load {
+    std::size_t running = 0, waiting = 0, readers = 0;
+  };
+  Load load() const;
+
+ private:
+  using Clock = std::chrono::steady_clock;
+  struct Job {
+    Kind kind;
+    Work work;
+    std::shared_ptr<http::Deferred> out;
+    Clock::time_point submitted;
+  };
+  struct Worker {
+    std::optional<Job> job;
+    Clock::time_point since;              // when the job began, or when the last one ended
+    std::optional<query::Reader> reader;  // during a job, only the thread may use it
+    bool has_reader = false;              // what `reader` was when the last job ended
+    bool is_long = false;
+    bool alive = false;  // the thread takes further jobs
+    pid_t thread_id = 0;
+    std::condition_variable assigned;
+    std::thread thread;
+  };
+
+  // The caller of these functions holds the mutex.
+  void assign_jobs();
+  // Returns when the worker's query becomes a long one, or its idle reader closes.
+  Clock::time_point due_time(const Worker& worker) const;
+  void demote_if_long(Worker& worker);
+  std::optional<query::Reader> take_idle_reader();
+  // Answers the queries that have waited too long. Returns the deadline of the next one.
+  Clock::time_point refuse_overdue();
+  void start_thread(Worker& worker);
+
+  void supervise();
+  void serve(Worker& worker);
+  void run(Worker& worker);
+
+  const std::string path_;
+  const Options options_;
+  const std::stop_token stop_;
+  const std::size_t short_max_ = std::max(2U, std::thread::hardware_concurrency());
+  std::stop_source closing_;
+  mutable std::mutex mutex_;
+  std::condition_variable changed_;
+  std::deque<Job> waiting_;
+  std::vector<Worker> workers_;
+  Clock::time_point next_round_ = Clock::time_point::max();  // when the supervisor wakes by itself
+  std::thread supervisor_;
+};
+
+}  // namespace dunlin::api

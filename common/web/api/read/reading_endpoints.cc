@@ -1,0 +1,41 @@
+#include "common/web/api/read/reading_endpoints.h"
+
+#include "common/base/telemetry/log.h"
+#include "common/ingest/formats/format_table.h"
+#include "common/series/tail.h"
+#include "common/web/api/read/series_endpoint.h"
+
+namespace dunlin::api {
+
+constexpr int kFollowersMax = 8;
+
+std::vector<feature::Route> ReadingEndpoints::routes() {
+  using enum feature::Permission;
+  return {{"GET", "/v1/readings", read, std::bind_front(&ReadingEndpoints::follow, this)}};
+}
+
+http::Response ReadingEndpoints::follow(const http::Request& request) {
+  const std::shared_ptr<void> place(nullptr, [this](void*) { --followers_; });
+  if (++followers_ > kFollowersMax)
+    return http::problem(503, "busy", "Busy", "8 programs follow readings already; close one");
+  const auto tail =
+      query::Tail::open(context_.log_path(), request.parameter("stream").value_or(""));
+  if (!tail.ok()) return http::problem(tail.error());
+  const auto more = [place, tail = *tail,
+                     where = tag_conditions_of(request)](bool idle) -> std::optional<std::string> {
+    const auto readings = tail->next();
+    if (!readings.ok()) {
+      log::warn("tail_failed", {{"error", readings.error().message()}});
+      return std::nullopt;
+    }
+    std::string lines;
+    for (const query::Reading& reading : *readings) {
+      if (query::has_tags(reading, where)) lines += query::format_json(reading) + "\n";
+    }
+    // An empty line keeps the connection alive, and makes the server call this function again.
+    return lines.empty() && (idle || tail->has_more()) ? "\n" : lines;
+  };
+  return {.content_type = "application/x-ndjson", .body = "\n", .more = more};
+}
+
+}  // namespace dunlin::api

@@ -1,0 +1,62 @@
+#include "common/web/api/read/result_stream.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace dunlin::api {
+
+Result<query::RowWriter::Format> format_of(const http::Request& request) {
+  const bool accepts_csv = request.header("accept").starts_with("text/csv");
+  const std::string name = request.parameter("format").value_or(accepts_csv ? "csv" : "json");
+  if (name != "json" && name != "csv") return {Errc::invalid_argument, "format is json or csv"};
+  return query::RowWriter::format_named(name);
+}
+
+ResultStream::ResultStream(query::RowWriter::Format format, http::Deferred& out,
+                           std::stop_token stop, std::chrono::milliseconds time_max)
+    : csv_(format == query::RowWriter::Format::csv),
+      out_(out),
+      stop_(std::move(stop)),
+      deadline_(std::chrono::steady_clock::now() + time_max),
+      writer_(format, [this](std::string part) { return write(std::move(part)); }) {}
+
+http::Response ResultStream::head(const std::optional<Completeness>& completeness) const {
+  http::Response response;
+  if (csv_) response.content_type = "text/csv; charset=utf-8";
+  std::string why = completeness ? completeness->note() : "";
+  why += (why.empty() || incomplete_.empty() ? "" : " ") + incomplete_;
+  std::ranges::replace_if(
+      why, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
+  if (!why.empty()) response.headers.emplace_back("Dunlin-Incomplete", why);
+  return response;
+}
+
+Result<void> ResultStream::set_incomplete(std::string reason) {
+  if (!incomplete_.empty()) return {};
+  if (begun_ && csv_) return {Errc::not_connected, reason};
+  incomplete_ = std::move(reason);
+  return {};
+}
+
+Result<void> ResultStream::write(std::string part) {
+  if (!std::exchange(begun_, true)) out_.begin(head(assess_()));
+  DUNLIN_TRY(out_.write(std::move(part), stop_));
+  if (std::chrono::steady_clock::now() < deadline_) return {};
+  return {Errc::timeout, "sending the result took too long; read it faster, or ask for less"};
+}
+
+void ResultStream::finish(const Result<void>& outcome, bool truncated) {
+  if (!outcome.ok()) return out_.fail(http::problem(outcome.error()), writer_.rest());
+  const std::optional<Completeness> completeness = assess_();
+  if (!begun_) out_.begin(head(completeness));
+  std::string members = completeness ? ",\"completeness\":" + completeness->to_json() : "";
+  if (!incomplete_.empty()) {
+    members += ",\"incomplete\":";
+    query::append_json(members, incomplete_);
+  }
+  std::string last = writer_.finish(truncated, members);
+  if (!csv_) last += '\n';
+  out_.end(std::move(last));
+}
+
+}  // namespace dunlin::api

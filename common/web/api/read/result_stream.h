@@ -1,0 +1,50 @@
+#pragma once
+
+#include <chrono>
+
+#include "common/ingest/formats/format_table.h"
+#include "common/web/api/read/completeness.h"
+#include "common/web/http/deferred.h"
+
+namespace dunlin::api {
+
+// Returns the format that a request asks for, with the parameter `format` or the header Accept.
+Result<query::RowWriter::Format> format_of(const http::Request& request);
+
+// Sends the rows of a query as JSON or CSV while the query runs. For one thread.
+class ResultStream {
+ public:
+  // A query holds a snapshot of the database, which keeps the WAL from shrinking. So even a client
+  // that keeps reading loses its query after this time.
+  static constexpr std::chrono::minutes kTimeMax{10};
+
+  // `out` must outlive this object.
+  ResultStream(query::RowWriter::Format format, http::Deferred& out, std::stop_token stop,
+               std::chrono::milliseconds time_max = kTimeMax);
+  ResultStream(const ResultStream&) = delete;
+  ResultStream& operator=(const ResultStream&) = delete;
+
+  query::RowWriter& rows() { return writer_; }
+  // Tells the client why rows may be missing. Returns an error if it is too late for that.
+  Result<void> set_incomplete(std::string reason);
+  // Makes the response say how complete the rows are. The header tells about the scans that have
+  // begun before the first part of the rows, and the JSON member about all of them.
+  void set_completeness(AssessAnswer assess) { assess_ = std::move(assess); }
+  // Ends the response, with the error if the query has failed.
+  void finish(const Result<void>& outcome, bool truncated = false);
+
+ private:
+  Result<void> write(std::string part);
+  http::Response head(const std::optional<Completeness>& completeness) const;
+
+  const bool csv_;
+  http::Deferred& out_;
+  const std::stop_token stop_;
+  const std::chrono::steady_clock::time_point deadline_;
+  query::RowWriter writer_;
+  std::string incomplete_;
+  AssessAnswer assess_ = [] { return std::optional<Completeness>(); };
+  bool begun_ = false;
+};
+
+}  // namespace dunlin::api

@@ -1,0 +1,143 @@
+#include "common/web/api/status/fleet_status.h"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "common/web/api/status/node_state.h"
+#include "common/web/api/status/problems.h"
+
+namespace dunlin::api {
+
+namespace {
+
+using nlohmann::json;
+using replication::NodeStatus;
+using replication::PeerState;
+using NodeProblem = std::pair<const NodeStatus*, Problem>;
+
+std::string dumped(const json& value) {
+  return value.dump(-1, ' ', false, json::error_handler_t::replace);
+}
+
+const char* condition_of(const NodeStatus& node, bool offline, bool troubled, const Lag& lag) {
+  if (node.revoked) return "revoked";
+  if (offline) return "offline";
+  if (troubled) return "trouble";
+  if (lag.entries > 0) return "behind";
+  return node.state == PeerState::remote ? "remote" : "ok";
+}
+
+// Returns the most urgent problems as JSON. Within one severity, cloned nodes come first. Offline
+// nodes and firing rules come last, so that many of them cannot push a rare problem off the list.
+json most_urgent(std::vector<NodeProblem> all) {
+  constexpr const char* kSeverities[] = {"critical", "warning", "notice"};
+  std::ranges::stable_sort(all, {}, [](const NodeProblem& each) {
+    const Problem& problem = each.second;
+    const std::string_view code = problem.code;
+    return std::tuple(problem.severity, code != "cloned",
+                      code == "offline" || code == "overdue" || code == "rule_firing",
+                      -problem.since);
+  });
+  json out = json::array();
+  for (const auto& [node, problem] : all) {
+    if (out.size() == FleetStatus::kProblemsMax) break;
+    out.push_back({{"node", node->node.to_string()},
+                   {"name", node->name},
+                   {"severity", kSeverities[static_cast<std::size_t>(problem.severity)]},
+                   {"code", problem.code},
+                   {"cause", problem.cause},
+                   {"advice", problem.advice},
+                   {"since_us", problem.since}});
+  }
+  return out;
+}
+
+// Sorts the problems of the node's ProblemList by the node that has them.
+std::map<NodeId, std::vector<Problem>> listed_by_node(const node::NodeReport& report) {
+  std::map<NodeId, std::vector<Problem>> by_node;
+  for (const Problem& problem : report.problems)
+    by_node[problem.node.value_or(report.self)].push_back(problem);
+  return by_node;
+}
+
+}  // namespace
+
+FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<NodeId>& only,
+                         const feature::Status& features)
+    : time_(report.now.utc) {
+  std::map<NodeId, std::vector<Problem>> listed = listed_by_node(report);
+  std::vector<NodeProblem> all;
+  std::size_t devices = 0, reporting = 0, attention = 0;
+  for (const NodeStatus& node : report.nodes) {
+    if (node.authority || node.node != only.value_or(node.node)) continue;
+    const bool offline = is_away(node);
+    bool troubled = false;
+    const auto add = [&](std::vector<Problem> problems) {
+      for (Problem& problem : problems) {
+        troubled = troubled || problem.severity != Problem::Severity::notice;
+        all.emplace_back(&node, std::move(problem));
+      }
+    };
+    if (node.node == report.self) {
+      add(own_problems(report));
+      add(features.problems);
+    }
+    if (!node.revoked) add(problems_of(node, offline, report));
+    if (const auto found = listed.find(node.node); found != listed.end() && !node.revoked)
+      add(std::move(found->second));
+    if (node.is_device() && !node.revoked) {
+      devices += 1;
+      reporting += offline ? 0U : 1U;
+    }
+    attention += troubled ? 1U : 0U;
+    const Lag lag = lag_of(node, report.now);
+    json row{node.node.to_string(),
+             node.name,
+             node.cell,
+             name_of(node.role),
+             condition_of(node, offline, troubled, lag),
+             lag.entries};
+    if (node.silence_max > Duration()) row.push_back(node.silence_max / std::chrono::seconds(1));
+    rows_.push_back(dumped(row));
+  }
+  std::ranges::sort(rows_);
+  const std::size_t total = all.size();
+  json summary{{"self", report.self.to_string()},
+               {"devices", devices},
+               {"reporting", reporting},
+               {"attention", attention},
+               {"has_broker", report.broker.configured},
+               {"sinks", json::array()},
+               {"problems_total", total},
+               {"problems", most_urgent(std::move(all))}};
+  for (const auto& [name, text] : features.members)
+    summary[name] = json::parse(text, nullptr, false);
+  summary_ = dumped(summary);
+}
+
+std::string FleetStatus::json_with(const std::vector<std::string>& rows, bool complete) const {
+  std::string out = summary_;
+  out.back() = ',';
+  out += "\"time_us\":" + std::to_string(time_) + ",\"complete\":" + (complete ? "true" : "false");
+  out += ",\"nodes\":[";
+  for (const std::string& row : rows) out.append(out.back() == '[' ? "" : ",").append(row);
+  out += "]}";
+  return out;
+}
+
+std::string FleetStatus::to_json() const {
+  return json_with(rows_, true);
+}
+
+std::optional<std::string> FleetStatus::changes_since(const FleetStatus& before) const {
+  const auto id = [](std::string_view row) { return row.substr(0, row.find(',')); };
+  // If a node has disappeared, send the whole status, because a list of changed nodes cannot
+  // express a removal.
+  if (!std::ranges::includes(rows_, before.rows_, {}, id, id)) return to_json();
+  std::vector<std::string> changed;
+  std::ranges::set_difference(rows_, before.rows_, std::back_inserter(changed));
+  if (changed.empty() && summary_ == before.summary_) return std::nullopt;
+  return json_with(changed, false);
+}
+
+}  // namespace dunlin::api

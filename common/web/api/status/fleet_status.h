@@ -1,0 +1,33 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/node/feature/context.h"
+
+namespace dunlin::api {
+
+// Says how the fleet is doing: counts, the most urgent problems, and one short row for each node
+// (docs/reference/http.md, "Status").
+class FleetStatus {
+ public:
+  static constexpr std::size_t kProblemsMax = 100;
+
+  // With `only`, the status covers that one node.
+  explicit FleetStatus(const node::NodeReport& report, const std::optional<NodeId>& only = {},
+                       const feature::Status& features = {});
+
+  std::string to_json() const;
+  // Returns JSON that lists only the nodes that differ from `before`; nothing if all is the same.
+  std::optional<std::string> changes_since(const FleetStatus& before) const;
+
+ private:
+  std::string json_with(const std::vector<std::string>& rows, bool complete) const;
+
+  UtcMicros time_;
+  std::string summary_;            // the status as a JSON object, without its time and node list
+  std::vector<std::string> rows_;  // one JSON array for each node, sorted by node id
+};
+
+}  // namespace dunlin::api

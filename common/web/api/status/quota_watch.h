@@ -1,0 +1,32 @@
+#pragma once
+
+#include <mutex>
+#include <set>
+#include <string>
+
+#include "common/node/node_view.h"
+#include "common/series/follower.h"
+
+namespace dunlin::api {
+
+// Finds the nodes whose streams or fields exceed their quota (log/stream_quota.h). Reads the
+// definitions only when they have changed, and at most a twentieth of the time. Thread-safe.
+class QuotaWatch {
+ public:
+  // `database` is the path of the log.
+  explicit QuotaWatch(std::string database) : database_(std::move(database)) {}
+
+  // Adds a problem for each such node.
+  void add_to(node::NodeReport& report);
+
+ private:
+  Result<void> refresh();
+
+  const std::string database_;
+  std::mutex mutex_;
+  Instant next_refresh_{};
+  std::optional<query::Follower> follower_;
+  std::set<NodeId> nodes_;
+};
+
+}  // namespace dunlin::api

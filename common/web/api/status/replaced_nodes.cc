@@ -1,0 +1,30 @@
+#include "common/web/api/status/replaced_nodes.h"
+
+#include "common/base/telemetry/log.h"
+#include "common/base/telemetry/rate_limit.h"
+#include "common/base/wall_clock.h"
+#include "common/web/api/status/node_state.h"
+
+namespace dunlin::api {
+
+query::Replacements replacements_of(const std::string& database) {
+  static RateLimit warnings;
+  Result<query::Replacements> read = query::Replacements::beside(database);
+  if (read.ok()) return *std::move(read);
+  if (warnings.pass("", steady_now()))
+    log::warn("replacements_not_read", {{"error", read.error().message()}});
+  return {};
+}
+
+node::NodeReport in_service(node::NodeReport report, const std::string& database) {
+  const query::Replacements replaced = replacements_of(database);
+  if (replaced.successors.empty()) return report;
+  std::erase_if(report.nodes, [&](const replication::NodeStatus& node) {
+    return !is_in_touch(node) && replaced.successors.contains(node.node.to_string());
+  });
+  for (replication::NodeStatus& node : report.nodes)
+    node.name = replaced.name_of(node.node.to_string(), node.name);
+  return report;
+}
+
+}  // namespace dunlin::api

@@ -1,0 +1,25 @@
+#pragma once
+
+#include <atomic>
+#include <memory>
+
+#include "common/web/http/message.h"
+#include "dunlin/tables.h"
+
+namespace dunlin::api {
+
+// Answers GET /v1/changes: the changes of one table as an endless stream of server-sent events
+// (docs/reference/http.md, "Changes"). Thread-safe.
+class ChangeStreams {
+ public:
+  // `tables` must outlive all responses. Pass null if the node keeps no tables.
+  explicit ChangeStreams(SharedTables* tables) : tables_(tables) {}
+
+  http::Response open(const http::Request& request);
+
+ private:
+  SharedTables* const tables_;
+  const std::shared_ptr<std::atomic<int>> open_ = std::make_shared<std::atomic<int>>(0);
+};
+
+}  // namespace dunlin::api

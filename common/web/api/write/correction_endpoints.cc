@@ -1,0 +1,284 @@
+#include "common/web/api/write/correction_endpoints.h"
+
+#include <nlohmann/json.hpp>
+
+#include "common/base/wall_clock.h"
+#include "common/core/log/limits.h"
+#include "common/query/sql/samples_table.h"
+#include "common/web/api/fleet/plan_endpoints.h"
+#include "common/web/api/request_body.h"
+
+namespace dunlin::api {
+
+namespace {
+
+using nlohmann::json;
+using query::Correction;
+
+constexpr std::size_t kReasonBytesMax = 1000;
+// The time grows even if this machine's clock is behind, because corrections apply in its order.
+constexpr const char* kInsertCorrection =
+    "INSERT INTO fleet_corrections(id, time, action, streams, details, reason, readings)"
+    " SELECT ?1, max(?2, ifnull(max(time), 0) + 1), ?3, ?4, ?5, ?6, ?7 FROM fleet_corrections";
+
+std::string json_text(const json& value) {
+  return value.dump(-1, ' ', false, json::error_handler_t::replace);
+}
+
+void end_with(http::Deferred& out, http::Response response) {
+  if (response.status != 200) return out.fail(std::move(response));
+  std::string body = std::exchange(response.body, {});
+  out.begin(std::move(response));
+  out.end(std::move(body));
+}
+
+json warning_of(const query::Preview& preview) {
+  const std::set<std::string>& devices = preview.wrong_clocks;
+  if (devices.empty()) return {};
+  return "A wrong clock has affected " + *devices.begin() +
+         (devices.size() > 1 ? " and " + std::to_string(devices.size() - 1) + " more" : "") +
+         ", so this may miss readings that have not arrived yet. Check them later.";
+}
+
+json describe(const query::Preview& preview) {
+  return {{"id", preview.correction.id.empty() ? json() : json(preview.correction.id)},
+          {"description", preview.correction.describe()},
+          {"readings", preview.readings},
+          {"summarised_hours", preview.summarised_hours},
+          {"counted_all", preview.counted_all},
+          {"warning", warning_of(preview)}};
+}
+
+void read_entries(Body& body, Correction& out) {
+  const json entries = body.take("entries");
+  body.require(entries.is_null() || (entries.is_array() && !entries.empty()),
+               "entries is a list that is not empty");
+  for (const json& each : entries.is_array() ? entries : json::array()) {
+    const auto number = [&each](const char* key) {
+      return each.contains(key) && each[key].is_number_unsigned() ? each[key].get<Seq>() : 0;
+    };
+    const Result<LogId> log = LogId::from_string(
+        each.contains("log") && each["log"].is_string() ? each["log"].get<std::string>() : "");
+    const Interval range{number("first"), number("last")};
+    const bool valid =
+        log.ok() && range.first > 0 && range.first <= range.last && range.last <= kSeqMax;
+    body.require(valid, R"(each of the entries is {"log": text, "first": N, "last": N})");
+    if (valid) out.entries[*log].insert(range);
+  }
+}
+
+Result<json> post_correction(query::Reader& reader, const CorrectionWriter& writer,
+                             const http::Request& request) {
+  using Texts = std::vector<std::string>;
+  Body body(request);
+  const auto action = Correction::action_of(body.get<std::string>("action"));
+  body.require(action.has_value(),
+               "action is delete, update, rename_tag, rename_field or rename_stream");
+  // An empty selection would select everything, and mostly comes from an unset variable.
+  const json given = json::parse(request.body, nullptr, false);
+  for (const std::string key : {"devices", "tags", "where"}) {
+    const bool blank = given.contains(key) &&
+                       (given[key] == "" || (given[key].is_structured() && given[key].empty()));
+    body.require(!blank, key + " is empty; leave it out to select all readings");
+  }
+  Correction correction{.reason = body.get<std::string>("reason", ""),
+                        .action = action.value_or(Correction::Action::unknown),
+                        .streams = body.get<Texts>("streams"),
+                        .nodes = body.get<Texts>("devices", Texts()),
+                        .condition = body.get<std::string>("where", ""),
+                        .old_name = body.get<std::string>("old_name", ""),
+                        .new_name = body.get<std::string>("new_name", "")};
+  using TagValues = std::map<std::string, Texts>;
+  using Assignments = std::map<std::string, std::string>;
+  for (auto& [key, values] : body.get<TagValues>("tags", TagValues()))
+    correction.tags.push_back({key, std::move(values)});
+  for (auto& [column, value] : body.get<Assignments>("set", Assignments()))
+    correction.set.push_back({column, std::move(value)});
+  for (const bool end : {false, true}) {
+    const json time = body.take(end ? "to" : "from");
+    const bool valid = time.is_number_integer() && std::fabs(time.get<double>()) < 9e18;
+    body.require(valid || time.is_null(), "from and to are microseconds since 1970");
+    if (valid)
+      (end ? correction.time_max : correction.time_min) = time.get<UtcMicros>() - (end ? 1 : 0);
+  }
+  read_entries(body, correction);
+  const bool dry_run = body.get<bool>("dry_run", false);
+  DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(const MadeCorrection made,
+                make_correction(reader, writer, {std::move(correction)}, dry_run));
+  return describe(made.preview);
+}
+
+Result<query::Corrections> corrections_of(query::Reader& reader) {
+  query::Corrections all;
+  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max,
+                         [&all](query::SamplesContext& context) -> Result<void> {
+                           all = context.catalog->corrections();
+                           return {};
+                         }));
+  return all;
+}
+
+// Undoes or purges a correction.
+Result<json> settle_correction(const std::string& action, query::Reader& reader,
+                               const CorrectionWriter& writer, const http::Request& request) {
+  Body body(request);
+  const auto id = body.get<std::string>("id");
+  const auto reason = body.get<std::string>("reason", "");
+  body.require(reason.size() <= kReasonBytesMax, "a reason has at most 1,000 bytes");
+  DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(const query::Corrections all, corrections_of(reader));
+  const auto found = std::ranges::find(all, id, &Correction::id);
+  if (found == all.end()) return {Errc::not_found, "there is no correction " + id};
+  if (found->purged || found->undone) {
+    return {Errc::invalid_argument,
+            "the correction " + id + " was " +
+                (found->purged ? "purged, so its readings are gone" : "undone already")};
+  }
+  if (action == "purge" && found->action != Correction::Action::remove)
+    return {Errc::invalid_argument, "only a deletion can be purged"};
+  if (const Correction* const later = query::dependent_of(*found, all); later && action == "undo") {
+    return {Errc::invalid_argument, "the later correction " + later->id + " (" + later->describe() +
+                                        ") selects by what this one has changed; undo that one "
+                                        "first, or change it back with a new correction"};
+  }
+  const UtcMicros now = utc_now();
+  DUNLIN_TRY(writer.tables.write_as(
+      writer.user, kInsertCorrection,
+      {new_id(now), now, action, std::string("[]"), id, reason, SqlValue()}));
+  return json{{"id", id}, {"description", found->describe()}};
+}
+
+Result<query::Table> list_corrections(query::Reader& reader) {
+  DUNLIN_ASSIGN(const query::Corrections all, corrections_of(reader));
+  query::Table out{{"id", "time", "state", "description", "readings", "requested_by", "reason",
+                    "settled_time", "settled_by", "settled_reason"},
+                   {}};
+  if (all.empty()) return out;
+  DUNLIN_ASSIGN(const query::Table rows,
+                reader.query(R"sql(
+SELECT c.id, c.readings, s.time, s.requested_by, s.reason FROM fleet_corrections c LEFT JOIN
+  (SELECT details, min(time) AS time, requested_by, reason FROM fleet_corrections
+   WHERE action IN ('undo', 'purge') GROUP BY details) s ON s.details = c.id)sql",
+                             {}, {.rows_max = 1'000'000, .bytes_max = 64 << 20}));
+  std::map<SqlValue, SqlValues> by_id;
+  for (const SqlValues& row : rows.rows) by_id[row[0]] = row;
+  for (const Correction& each : all) {
+    SqlValues& row = by_id[each.id];
+    row.resize(5);
+    const std::string state = each.purged                                  ? "purged"
+                              : each.undone                                ? "undone"
+                              : each.action == Correction::Action::unknown ? "broken"
+                                                                           : "active";
+    out.rows.push_back({each.id, each.time, state, each.describe(), row[1], each.requested_by,
+                        each.reason, row[2], row[3], row[4]});
+  }
+  return out;
+}
+
+}  // namespace
+
+Result<MadeCorrection> make_correction(query::Reader& reader, const CorrectionWriter& writer,
+                                       query::CorrectionRequest request, bool dry_run) {
+  if (request.correction.reason.size() > kReasonBytesMax)
+    return {Errc::invalid_argument, "a reason has at most 1,000 bytes"};
+  if (writer.node != nullptr) {
+    // The skew is measured over the network, so only a clear one counts.
+    constexpr Duration kClear = std::chrono::seconds(2);
+    const node::NodeReport report = writer.node->report();
+    if (!report.utc)
+      return {Errc::invalid_argument,
+              "this node's clock is not set, so it cannot tell which readings were written before "
+              "a correction"};
+    for (const replication::NodeStatus& node : report.nodes) {
+      if (node.skew && std::chrono::abs(*node.skew) > kClear)
+        request.correction.lags[node.node.to_string()] = -node.skew->count();
+    }
+  }
+  request.correction.time = utc_now();
+  DUNLIN_ASSIGN(query::Preview preview, query::preview_correction(reader, std::move(request)));
+  Correction& correction = preview.correction;
+  const std::string id = new_id(correction.time);
+  const SqlValues values{id,
+                         correction.time,
+                         std::string(correction.action_name()),
+                         json_text(correction.streams),
+                         correction.details(),
+                         correction.reason,
+                         static_cast<std::int64_t>(preview.readings)};
+  const auto explained = [](Error error) {
+    if (error.code == Errc::too_large)
+      error.context = "the correction names too many streams or tags for one record; make several";
+    return error;
+  };
+  if (dry_run) {
+    const Result<SqlResult> tried =
+        writer.tables.dry_run_as(writer.user, kInsertCorrection, values);
+    if (!tried.ok()) return explained(tried.error());
+    return MadeCorrection{std::move(preview)};
+  }
+  const Result<SharedTables::Written> written =
+      writer.tables.write_as(writer.user, kInsertCorrection, values);
+  if (!written.ok()) return explained(written.error());
+  correction.id = id;
+  return MadeCorrection{std::move(preview), *written};
+}
+
+http::Response correct_by_sql(Queries& queries, CorrectionWriter writer, table::SqlRequest write,
+                              http::Response refused) {
+  const auto respond = [writer = std::move(writer), write = std::move(write),
+                        refused = std::move(refused)](query::Reader& reader) -> http::Response {
+    Result<std::optional<query::CorrectionRequest>> request =
+        query::correction_in_sql(reader, write.sql, write.values);
+    if (!request.ok()) return http::problem(request.error());
+    if (!*request) return refused;
+    (*request)->correction.reason = write.reason;
+    const Result<MadeCorrection> made =
+        make_correction(reader, writer, **std::move(request), write.dry_run);
+    if (!made.ok()) return plan_problem(made.error());
+    const query::Preview& preview = made->preview;
+    json answer{{"changed", preview.readings}, {"entry", made->written.entry},
+                {"columns", json::array()},    {"rows", json::array()},
+                {"truncated", false},          {"correction", describe(preview)}};
+    if (write.dry_run) {
+      answer["columns"] = {"table", "key", "change"};
+      answer["rows"].push_back({preview.correction.streams.front(),
+                                "readings: " + std::to_string(preview.readings),
+                                preview.correction.describe()});
+      return {.body = json_text(answer) + "\n"};
+    }
+    return table::answer_written(writer.tables, write, made->written, json_text(answer) + "\n");
+  };
+  return queries.submit(QueryPool::Kind::other,
+                        [respond](query::Reader& reader, http::Deferred& out,
+                                  const std::stop_token&) { end_with(out, respond(reader)); });
+}
+
+void add_correction_endpoints(std::vector<feature::Route>& routes,
+                              const std::shared_ptr<Queries>& queries, SharedTables* tables,
+                              node::NodeView& node) {
+  using Handle =
+      std::function<Result<json>(query::Reader&, const CorrectionWriter&, const http::Request&)>;
+  const auto posts = [&](const char* path, const Handle& handle) {
+    const auto handler = [queries, tables, &node, handle](const http::Request& request) {
+      if (tables == nullptr) return Queries::no_tables();
+      return queries->submit(
+          QueryPool::Kind::other,
+          [handle, writer = CorrectionWriter{*tables, request.user, &node},
+           asked = http::Request{.body = request.body}](query::Reader& reader, http::Deferred& out,
+                                                        const std::stop_token&) {
+            const Result<json> answer = handle(reader, writer, asked);
+            end_with(out, answer.ok() ? http::Response{.body = json_text(*answer) + "\n"}
+                                      : plan_problem(answer.error()));
+          });
+    };
+    routes.push_back({"POST", path, feature::Permission::write, handler});
+  };
+  posts("/v1/corrections", post_correction);
+  posts("/v1/corrections/undo", std::bind_front(settle_correction, "undo"));
+  posts("/v1/corrections/purge", std::bind_front(settle_correction, "purge"));
+  routes.push_back({"GET", "/v1/corrections", feature::Permission::read,
+                    [queries](const http::Request&) { return queries->answer(list_corrections); }});
+}
+
+}  // namespace dunlin::api

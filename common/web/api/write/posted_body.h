@@ -1,0 +1,84 @@
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/base/sha256.h"
+#include "common/ingest/formats/gunzip.h"
+#include "common/ingest/formats/line_protocol.h"
+#include "common/ingest/inputs/streams.h"
+#include "common/node/feature/appender.h"
+#include "common/web/http/message.h"
+
+namespace dunlin::api {
+
+// Appends the readings in the body of one request while it arrives: line protocol, or else JSON of
+// up to 1 MiB. Its memory does not depend on the size of line protocol. For one thread at a time.
+class PostedBody final : private inputs::InputSink {
+ public:
+  struct Options {
+    bool gzip = false;
+    bool lines = true, json = false;  // the accepted formats; JSON begins with a bracket
+    std::string database = {};        // if not empty, the lines are points of it
+    std::string precision = {};       // of the lines' times, as InfluxDB names it; empty: by size
+    bool skip_known = false;          // leave out the lines that the log has already
+    decltype(http::Request::query) json_settings = {};  // the keys of an [[input]], and `stream`
+    std::int64_t import = 0;                            // as in PostedReadings
+  };
+  struct Refusal {
+    std::uint64_t line;  // from 1; 0 if it is unknown
+    std::string error;
+  };
+  struct Counts {
+    std::uint64_t stored = 0;
+    std::uint64_t refused = 0;    // readings that were not stored, or not with all their values
+    std::vector<Refusal> errors;  // the first of them
+  };
+
+  // Returns `invalid_argument` for an unknown precision. `appender` must outlive the result.
+  static Result<std::shared_ptr<PostedBody>> open(feature::Appender& appender, Options options);
+
+  // Returns an error that concerns the whole body, such as `storage_full`. Do not go on after it.
+  // Earlier readings may be stored. The caller must flush the appender.
+  Result<void> feed(std::string_view piece, bool last);
+  const Counts& counts() const { return counts_; }
+  bool is_import() const { return options_.import != 0; }
+  bool is_json() const { return format_ == Format::json; }
+
+ private:
+  enum class Format { unknown, lines, json };
+
+  PostedBody(feature::Appender& appender, Options options, TimeUnit unit, std::int64_t factor);
+  void take(std::string_view text, bool last);
+  void take_line(std::uint64_t line, Result<Reading*> reading);
+  void add(std::uint64_t line, Reading& reading);
+  Result<void> take_json();
+  Result<void> take_columns(feature::PostedReadings posted, bool timed);
+  Result<void> store(const StreamSchema& schema, Rows rows, bool since_boot);
+  std::vector<std::uint32_t> count_copies(const StreamSchema& schema, const Rows& rows);
+  void refuse(std::uint64_t line, const std::string& error);
+
+  inputs::Stamp now() override { return stamp_; }
+  Result<void> append(const StreamSchema& schema, Rows rows, bool since_boot) override;
+  void report(const std::string&, const Error&, std::uint64_t) override {}
+  void waiting(std::optional<std::chrono::microseconds>) override {}
+
+  feature::Appender& appender_;
+  const Options options_;
+  const std::int64_t factor_;  // multiplies the times of lines, for minutes and hours
+  inputs::Stamp stamp_;
+  std::optional<Gunzip> gunzip_;
+  Format format_;
+  std::string text_;  // the JSON so far, or the blanks before the format is known
+  LineProtocolReader lines_;
+  inputs::SelfDefiningStreams streams_{inputs::SelfDefiningStreams::Times::believed};
+  static constexpr std::size_t kRoomCheckBytes = 1 << 20;
+  std::size_t unchecked_ = kRoomCheckBytes;  // bytes since Appender::check_room()
+  std::map<Hash, std::uint32_t> copies_;     // counts the recent readings, for `skip_known`
+  Counts counts_;
+  Result<void> state_;
+};
+
+}  // namespace dunlin::api

@@ -1,0 +1,21 @@
+#pragma once
+
+#include "common/base/time.h"
+#include "common/node/feature/appender.h"
+
+// The form of POST /v1/readings with "stream", "columns" and "rows".
+namespace dunlin::api {
+
+struct PostedColumns {
+  feature::PostedReadings readings;
+  bool timed = false;  // false: the client sent no timestamps
+};
+// Returns `invalid_argument` with the first error.
+Result<PostedColumns> parse_posted_columns(const std::string& body);
+// Returns whether a body is meant to have this form, and not plain objects.
+bool is_posted_columns(const std::string& body);
+
+// Returns `invalid_argument` for a name that an input would change.
+Result<void> check_stream_name(const std::string& name);
+
+}  // namespace dunlin::api

@@ -1,0 +1,215 @@
+#include "common/web/api/write/write_endpoints.h"
+
+#include <nlohmann/json.hpp>
+
+#include "common/base/text.h"
+#include "common/base/wall_clock.h"
+#include "common/core/log/points.h"
+#include "common/ingest/formats/field_spec.h"
+#include "common/web/http/deferred.h"
+#include "common/web/http/request_reader.h"
+
+namespace dunlin::api {
+
+namespace {
+
+// Returns a response with the header by which clients recognise InfluxDB.
+http::Response as_influxdb(int status, const nlohmann::json& body = {}) {
+  return {.status = status,
+          .body = body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n",
+          .headers = {{"X-Influxdb-Version", "1.8.10"}, {"X-Influxdb-Build", "Dunlin"}}};
+}
+
+// Clients of version 1 show `error`, and those of version 2 `message`.
+http::Response influxdb_error(int status, const std::string& text) {
+  return as_influxdb(
+      status,
+      {{"error", text}, {"code", status < 500 ? "invalid" : "unavailable"}, {"message", text}});
+}
+
+http::Response influxdb_error(const Error& error) {
+  return influxdb_error(http::problem(error).status, error.context);
+}
+
+std::string text_of(const PostedBody::Refusal& refusal) {
+  return (refusal.line > 0 ? "line " + std::to_string(refusal.line) + ", " : "") + refusal.error;
+}
+
+// Returns the value of the tag `_db` for a request; "" if the request names no database.
+Result<std::string> database_of(const http::Request& request) {
+  const std::string given =
+      request.parameter(request.path == "/api/v2/write" ? "bucket" : "db").value_or("");
+  if (given.empty()) return given;
+  const std::string name = database_name(given, request.parameter("rp").value_or(""));
+  if (check_field_name(name).ok()) return name;
+  return {Errc::invalid_argument, "the name of a database has up to 128 printable bytes"};
+}
+
+}  // namespace
+
+WriteEndpoints::WriteEndpoints(feature::Context& context) : context_(context) {
+  context.on_status(std::bind_front(&WriteEndpoints::add_problem, this));
+  context.on_metrics([this](telemetry::MetricsPage& page) {
+    const std::lock_guard lock(mutex_);
+    page.counter("dunlin_http_lines_refused_total", "Lines of line protocol that were refused.")
+        .add(refused_);
+  });
+}
+
+bool WriteEndpoints::is_upload(const http::Request& request) {
+  return request.method == "POST" && (request.path == "/write" || request.path == "/api/v2/write" ||
+                                      request.path == "/v1/readings");
+}
+
+std::vector<feature::Route> WriteEndpoints::routes() {
+  using enum feature::Permission;
+  const auto ping = [](const http::Request& request) {
+    return request.parameter("verbose") == "true" ? as_influxdb(200, {{"version", "1.8.10"}})
+                                                  : as_influxdb(204);
+  };
+  const auto health = [this](const http::Request&) {
+    const bool ready = context_.node().disk_state().writable;
+    return as_influxdb(ready ? 200 : 503,
+                       {{"name", "dunlin"},
+                        {"message", ready ? "ready for queries and writes" : "the disk is full"},
+                        {"status", ready ? "pass" : "fail"},
+                        {"checks", nlohmann::json::array()},
+                        {"version", "1.8.10"}});
+  };
+  return {{"POST", "/v1/readings", append, std::bind_front(&WriteEndpoints::post, this)},
+          {"POST", "/write", append, std::bind_front(&WriteEndpoints::write, this)},
+          {"POST", "/api/v2/write", append, std::bind_front(&WriteEndpoints::write, this)},
+          {"GET", "/ping", anybody, ping},
+          {"GET", "/health", anybody, health}};
+}
+
+http::Response WriteEndpoints::write(const http::Request& request) {
+  const Result<std::string> database = database_of(request);
+  if (!database.ok()) return influxdb_error(database.error());
+  if (database->empty())
+    return influxdb_error(400,
+                          request.path == "/write" ? "database is required" : "bucket is required");
+  const std::string precision = request.parameter("precision").value_or("");
+  return receive(Api::influx, request,
+                 {.database = *database, .precision = precision.empty() ? "ns" : precision});
+}
+
+http::Response WriteEndpoints::post(const http::Request& request) {
+  const Result<std::string> database = database_of(request);
+  if (!database.ok()) return http::problem(database.error());
+  const bool lines = lower(request.header("content-type")).starts_with("text/plain");
+  const std::optional<std::int64_t> import =
+      number_from<std::int64_t>(request.parameter("import").value_or("0"), 16);
+  if (!import || *import < 0)
+    return http::problem({Errc::invalid_argument, "import has up to 15 hex digits"});
+  return receive(Api::own, request,
+                 {.lines = lines,
+                  .json = true,
+                  .database = *database,
+                  .precision = request.parameter("precision").value_or(""),
+                  .skip_known = request.parameter("skip_known") == "true",
+                  .json_settings = request.query,
+                  .import = *import});
+}
+
+http::Response WriteEndpoints::receive(Api api, const http::Request& request,
+                                       PostedBody::Options options) {
+  const auto fail = [api](int status, const std::string& text) {
+    return api == Api::own ? http::plain_problem(status, text) : influxdb_error(status, text);
+  };
+  if (!context_.appender) return fail(503, "this node takes no readings");
+  const std::string encoding = lower(request.header("content-encoding"));
+  options.gzip = encoding == "gzip";
+  if (!options.gzip && !encoding.empty() && encoding != "identity")
+    return fail(415, "send the body uncompressed, or with Content-Encoding: gzip");
+  const auto body = PostedBody::open(*context_.appender, std::move(options));
+  if (!body.ok()) return fail(400, body.error().context);
+  return {.upload = [this, api, body = *body](std::string_view piece,
+                                              bool last) -> std::optional<http::Response> {
+    const Result<void> fed = body->feed(piece, last);
+    if (fed.ok() && !last) return std::nullopt;
+    return finish(api, *body, fed);
+  }};
+}
+
+http::Response WriteEndpoints::finish(Api api, const PostedBody& body, const Result<void>& fed) {
+  if (!fed.ok()) return api == Api::own ? http::problem(fed.error()) : influxdb_error(fed.error());
+  const PostedBody::Counts& counts = body.counts();
+  http::Response response;
+  if (api == Api::own) {
+    nlohmann::json answer{{"stored", counts.stored}};
+    if (body.is_import()) answer["marked"] = true;
+    if (!body.is_json() || counts.refused > 0) {
+      answer["refused"] = counts.refused;
+      answer["errors"] = nlohmann::json::array();
+    }
+    for (const auto& [line, error] : counts.errors)
+      answer["errors"].push_back({{"line", line}, {"error", error}});
+    response.body = answer.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n";
+  } else if (counts.refused == 0) {
+    response = as_influxdb(204);
+  } else {
+    // Telegraf drops a batch after these words, and would repeat it for ever after others.
+    std::string text = "partial write: unable to parse ";
+    for (const PostedBody::Refusal& refusal : counts.errors) text += text_of(refusal) + "; ";
+    response = influxdb_error(400, text + "dropped=" + std::to_string(counts.refused));
+  }
+  const auto deferred = std::make_shared<http::Deferred>();
+  const std::lock_guard lock(mutex_);
+  if (api == Api::influx && counts.refused > 0) {
+    refused_ += counts.refused;
+    last_refusal_ = text_of(counts.errors.front());
+    refused_at_ = steady_now();
+  }
+  if (!committer_.joinable())
+    committer_ = std::jthread([this](const std::stop_token& stop) { commit(stop); });
+  waiting_.push_back({api, std::move(response), deferred});
+  if (waiting_.size() == 1 || waiting_.size() == expected_) wake_.notify_one();
+  return {.deferred = deferred};
+}
+
+void WriteEndpoints::commit(const std::stop_token& stop) {
+  for (std::unique_lock lock(mutex_); wake_.wait(lock, stop, [this] { return !waiting_.empty(); });
+       lock.lock()) {
+    // A commit costs far more than a request. So wait a moment for most of the busy clients.
+    wake_.wait_for(lock, stop, std::chrono::milliseconds(1),
+                   [this] { return waiting_.size() >= expected_; });
+    std::vector<Waiting> taken = std::exchange(waiting_, {});
+    lock.unlock();
+    const Result<void> flushed = context_.appender->flush();
+    lock.lock();
+    expected_ = (taken.size() + waiting_.size()) * 3 / 4;
+    lock.unlock();
+    for (auto& [api, response, deferred] : taken) {
+      if (!flushed.ok())
+        response =
+            api == Api::own ? http::problem(flushed.error()) : influxdb_error(flushed.error());
+      std::string text = std::exchange(response.body, {});
+      deferred->begin(std::move(response));
+      deferred->end(std::move(text));
+    }
+  }
+}
+
+// Warns before writes fail for lack of room. Also, many clients drop refused lines without a word.
+void WriteEndpoints::add_problem(feature::Status& status) {
+  constexpr std::uint64_t kMarginBytes = 128 << 20;
+  const DatabaseOptions& options = context_.config().database;
+  const node::DiskState disk = context_.node().disk_state();
+  if (options.role == Role::gateway && disk.disk_free > 0 &&
+      disk.disk_free < options.disk_free_min + std::min(options.disk_free_min, kMarginBytes)) {
+    status.problems.push_back({Problem::Severity::warning, "disk_low",
+                               "The disk has " + std::to_string(disk.disk_free >> 20) +
+                                   " MiB free, and Dunlin keeps " +
+                                   std::to_string(options.disk_free_min >> 20) + " MiB of it free.",
+                               "Make room, or lower `min_free_bytes` in [storage]."});
+  }
+  const std::lock_guard lock(mutex_);
+  if (refused_ == 0 || steady_now() - refused_at_ > std::chrono::minutes(15)) return;
+  status.problems.push_back(
+      {Problem::Severity::warning, "lines_refused",
+       "A client of /write sends lines that cannot be stored: " + last_refusal_,
+       "Check what the client sends. The other lines of its requests are stored."});
+}
+
+}  // namespace dunlin::api

@@ -1,0 +1,49 @@
+#pragma once
+
+#include <condition_variable>
+#include <mutex>
+#include <thread>
+
+#include "common/node/feature/context.h"
+#include "common/web/api/write/posted_body.h"
+
+namespace dunlin::api {
+
+// Takes readings: POST /v1/readings, and InfluxDB's /write and /api/v2/write with /ping and /health
+// (docs/reference/http.md, "Writing readings"). Answers when the readings are durable. Requests
+// wait for that without a thread, and share their commits. Thread-safe. This object must outlive
+// the servers.
+class WriteEndpoints {
+ public:
+  explicit WriteEndpoints(feature::Context& context);
+
+  std::vector<feature::Route> routes();
+  static bool is_upload(const http::Request& request);  // for http::ServerOptions
+
+ private:
+  enum class Api { own, influx };
+  struct Waiting {
+    Api api;
+    http::Response response;
+    std::shared_ptr<http::Deferred> deferred;
+  };
+
+  http::Response write(const http::Request& request);
+  http::Response post(const http::Request& request);
+  http::Response receive(Api api, const http::Request& request, PostedBody::Options options);
+  http::Response finish(Api api, const PostedBody& body, const Result<void>& fed);
+  void commit(const std::stop_token& stop);
+  void add_problem(feature::Status& status);
+
+  feature::Context& context_;
+  std::mutex mutex_;
+  std::condition_variable_any wake_;
+  std::vector<Waiting> waiting_;
+  std::size_t expected_ = 0;   // how many requests the next commit should have
+  std::uint64_t refused_ = 0;  // lines since the start
+  std::string last_refusal_;
+  Instant refused_at_;
+  std::jthread committer_;  // starts with the first request
+};
+
+}  // namespace dunlin::api

@@ -1,0 +1,86 @@
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "common/base/file_descriptor.h"
+#include "common/web/http/message.h"
+#include "common/web/http/router.h"
+#include "common/web/http/tls.h"
+#include "dunlin/result.h"
+
+namespace dunlin::http {
+
+struct ServerOptions {
+  std::size_t threads = 4;  // number of threads that run handlers, 1 to 8
+  std::size_t body_bytes_max = 1 << 20;
+  // A TLS handshake takes up to two round trips, and one takes seconds on NB-IoT or a satellite.
+  std::chrono::milliseconds handshake_timeout{20'000};
+  // Time limit for the request line and the headers, counted from their first byte.
+  std::chrono::milliseconds head_timeout{5'000};
+  std::chrono::milliseconds body_timeout{10'000};   // time limit for the whole body
+  std::chrono::milliseconds write_timeout{10'000};  // for sending a response, or one chunk
+  std::chrono::milliseconds idle_timeout{5'000};    // time limit for a request to begin
+  // After this long without output, a streaming response may send a keep-alive (Response::more).
+  std::chrono::milliseconds stream_idle_timeout{15'000};
+  std::shared_ptr<TlsContext> tls = {};  // TLS settings for HTTPS; null: plain HTTP
+  // Called when a request's head is complete, before the body is read. Returns the answer to a
+  // refused request, or nothing. Runs on the same threads as handlers.
+  std::function<std::optional<Response>(const Request&)> guard = {};
+  // Says whether a request is an upload. Its handler runs before the body is read, and may ask for
+  // it (Response::upload). The body may have any size and a Content-Encoding, and `body_timeout`
+  // holds for each piece. Runs on the same threads as handlers.
+  std::function<bool(const Request&)> is_upload = {};
+  // Called when a TLS handshake fails, with `untrusted`, `expired`, `malformed` or `timeout`. Must
+  // not block, because it runs on the thread that serves all clients.
+  std::function<void(const Error&)> on_no_handshake = {};
+};
+
+// A small HTTP/1.1 server for metrics, status and JSON. One thread does all socket I/O; a request
+// gets a handler thread only when it is complete, so slow clients hold no thread. Handler threads
+// are shared fairly among client addresses. Each phase of a connection has a deadline.
+//
+// Accepts 128 connections. Beyond that, the address with the most connections loses its oldest one.
+// Over TLS, a client without a certificate may send 16 KiB and has 2 s each for head and body,
+// except in an upload that the guard has admitted. Every error is a problem+json. No ranges or
+// multipart.
+//
+//   Server server;
+//   server.route("GET", "/healthz", [](const Request&) { return Response{.body = "{}"}; });
+//   DUNLIN_ASSIGN(const int port, server.start("127.0.0.1:0"));
+class Server {
+ public:
+  explicit Server(ServerOptions options = {});
+  ~Server();  // calls stop()
+  Server(const Server&) = delete;
+  Server& operator=(const Server&) = delete;
+
+  // Adds a route; call it before start(). Handlers run on several threads at once, must return soon
+  // (see Response::deferred) and may throw (500). GET routes also answer HEAD.
+  void route(const std::string& method, const std::string& path, Handler handler);
+
+  // Listens on "127.0.0.1:7380", "[::1]:7380" or "name:7380" and returns the port; port 0 takes any
+  // free one. Errors: `invalid_argument` for other texts, `io` when the address cannot be bound.
+  // Do not call it again after it has succeeded.
+  Result<int> start(const std::string& address);
+  // Serves on a non-blocking socket that listens already, such as a Unix socket.
+  void start(FileDescriptor listener);
+
+  // Asks all streaming responses for their next part (Response::more). Never blocks.
+  void wake_streams();
+
+  // Closes all connections and joins all threads; running handlers finish first. Idempotent. Do not
+  // call it from a handler.
+  void stop();
+
+ private:
+  struct Impl;
+  std::unique_ptr<Impl> impl_;
+};
+
+}  // namespace dunlin::http

@@ -1,0 +1,45 @@
+#include "common/core/replication/stream_mapping.h"
+
+#include <gtest/gtest.h>
+
+namespace dunlin::replication {
+namespace {
+
+const StreamSchema kRoomAsField{"air", {{"room", FieldType::decimal, "m", 1}, {"t"}}};
+const StreamSchema kRoomAsTag{"air", {{"room", FieldType::tag}, {"t"}}};
+
+TEST(StreamMapping, AFieldBecomesATagAndBackInItsPlace) {
+  const Define first = map_stream(kRoomAsField, Rows(2), {}, 1)->latest;
+  const StreamMapping tagged =
+      map_stream({"air", {{"t"}, {"room", FieldType::tag}}}, Rows(2), first, 2).value();
+  EXPECT_TRUE(tagged.defines);
+  EXPECT_EQ(tagged.latest, (Define{2, 2, kRoomAsTag}));
+  EXPECT_EQ(map_stream(kRoomAsField, Rows(2), tagged.latest, 3)->latest,
+            (Define{3, 3, kRoomAsField}));
+}
+
+TEST(StreamMapping, SourcesThatDisagreeOnATagReuseTheirDefinitions) {
+  const std::vector<Define> earlier = {{1, 1, kRoomAsField}, {2, 2, kRoomAsTag}};
+  StreamMapping back = map_stream(kRoomAsField, Rows(2), earlier[1], 3).value();
+  reuse_definition(back, earlier);
+  EXPECT_FALSE(back.defines);
+  EXPECT_EQ(back.latest, earlier[0]);
+
+  StreamMapping wider = map_stream({"air", {{"humidity"}}}, Rows(1), back.latest, 3).value();
+  reuse_definition(wider, earlier);
+  EXPECT_TRUE(wider.defines);
+  EXPECT_EQ(wider.latest.version, 3U);
+}
+
+TEST(StreamMapping, ATagMustBeText) {
+  Rows rows(2);
+  rows.begin_row(0);
+  rows.add_integer(7);
+  rows.add_real(1);
+  const StreamMapping mapping = map_stream(kRoomAsTag, rows, {}, 1).value();
+  EXPECT_EQ(mapping.latest.schema, kRoomAsTag);
+  EXPECT_EQ(row_sizes(mapping, rows).error().code, Errc::invalid_argument);
+}
+
+}  // namespace
+}  // namespace dunlin::replication

@@ -1,0 +1,47 @@
+#include "common/fleet/rollout.h"
+
+#include <gtest/gtest.h>
+
+namespace dunlin::manage {
+namespace {
+
+class RolloutOnPaidLinks : public testing::Test {
+ protected:
+  RolloutOnPaidLinks() { plan_.rollouts.push_back({{"r1"}, "fleet", "pi", "2.0", 5, 10}); }
+  Device& add(const std::string& state = "") {
+    NodeId id;
+    id.bytes[0] = static_cast<std::uint8_t>(devices_.size());
+    Device& device = devices_[id] = {.node = id, .device_class = "pi", .managed = true, .up = true};
+    if (!state.empty()) device.hear({"update", "r1", state}, 1, {});
+    return device;
+  }
+  RolloutStep step(Duration since = {}) {
+    return plan_rollout(plan_, plan_.rollouts[0], devices_, {Instant(since), since.count()});
+  }
+  Plan plan_;
+  std::map<NodeId, Device> devices_;
+};
+
+TEST_F(RolloutOnPaidLinks, ADeviceThatWaitsForItsBudgetKeepsItsOfferAndTakesNoPlace) {
+  add(kOverBudget);
+  add();
+  EXPECT_EQ(step().offered.size(), 2U);
+  EXPECT_EQ(step().counts[Phase::failed], 0U);
+}
+
+TEST_F(RolloutOnPaidLinks, AnOfferWaitsForASleepingDeviceAndHoldsNobodyUp) {
+  add("kept");
+  const NodeId awake = add().node;
+  Device& sleeper = add();
+  sleeper.up = false;
+  sleeper.sleeps = true;
+  sleeper.silence_max = std::chrono::hours(6);
+  for (const int minutes : {0, 10, 20})
+    EXPECT_EQ(step(std::chrono::minutes(minutes)).offered, (std::set{awake, sleeper.node}));
+  sleeper.hear({"update", "r1", "trying"}, 1, {});
+  EXPECT_EQ(step(std::chrono::hours(5)).counts[Phase::failed], 0U);
+  EXPECT_EQ(step(std::chrono::hours(7)).counts[Phase::failed], 1U);
+}
+
+}  // namespace
+}  // namespace dunlin::manage

@@ -1,0 +1,216 @@
+#include "common/ingest/inputs/mqtt/mqtt.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <atomic>
+
+#include "dunlin/transport.h"
+#include "tests/support/eventually.h"
+#include "tests/support/fake_sink.h"
+#include "tests/support/temp_dir.h"
+
+namespace dunlin::inputs {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+
+// Remembers the subscriber, so that the test can act as the broker.
+struct Bus {
+  std::atomic<TransportEvents*> events = nullptr;
+  TransportOptions options;
+  std::vector<std::string> filters;
+
+  void publish(std::string_view topic, std::string_view payload, bool retained = false) {
+    events.load()->on_message(topic, as_bytes(payload), retained);
+  }
+};
+
+class BusTransport final : public Transport {
+ public:
+  explicit BusTransport(Bus& bus) : bus_(bus) {}
+  Result<void> start(TransportEvents& events, std::vector<Subscription> subscriptions,
+                     Will) override {
+    for (const Subscription& subscription : subscriptions) {
+      bus_.filters.push_back(subscription.filter);
+    }
+    bus_.events = &events;
+    return {};
+  }
+  void listen(std::vector<Subscription>) override {}
+  Result<void> publish(const std::string&, ByteView, PublishOptions) override { return {}; }
+  std::size_t unsent_bytes() override { return 0; }
+  void stop(bool) override { bus_.events = nullptr; }
+
+ private:
+  Bus& bus_;
+};
+
+class MqttInputTest : public ::testing::Test {
+ protected:
+  MqttInputTest() {
+    register_transport("testbus",
+                       [this](TransportOptions options) -> Result<std::unique_ptr<Transport>> {
+                         bus_.options = std::move(options);
+                         return std::unique_ptr<Transport>(std::make_unique<BusTransport>(bus_));
+                       });
+  }
+  std::unique_ptr<Input> input(const std::string& keys) {
+    auto made = test::make_input(
+        "type = \"mqtt\"\nurl = \"testbus://x\"\ntopics = [\"zigbee2mqtt/+\", "
+        "\"tele/+/SENSOR\"]\n" +
+        keys);
+    EXPECT_THAT(made.errors, IsEmpty());
+    return std::move(made.input);
+  }
+  void connected() {
+    ASSERT_TRUE(test::eventually([&] { return bus_.events.load() != nullptr; }));
+  }
+  Bus bus_;
+  test::FakeSink sink_;
+};
+
+TEST_F(MqttInputTest, SensorsGiveReadingsAtOnce) {
+  test::InputRun run(sink_, input(""));
+  connected();
+  EXPECT_THAT(bus_.filters, ElementsAre("zigbee2mqtt/+", "tele/+/SENSOR"));
+  bus_.publish("zigbee2mqtt/living room", R"({"temperature":21,"contact":true})");
+  bus_.publish("tele/x/SENSOR", R"({"Time":"2026-01-01T00:00:00","AM2301":{"Temperature":21.5}})");
+  bus_.publish("zigbee2mqtt/living room", R"({"temperature":21.5})");
+  bus_.publish("zigbee2mqtt/plain", "7.25");
+  bus_.publish("zigbee2mqtt/broken", "{");
+  bus_.publish("zigbee2mqtt/cleared", "");
+  bus_.publish("zigbee2mqtt/kept", "1", true);
+  ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 4 && sink_.reports().size() == 1; }));
+  EXPECT_TRUE(run.stop().ok());
+  EXPECT_THAT(sink_.lines(),
+              ::testing::UnorderedElementsAre(
+                  "zigbee2mqtt/living_room 1700000000000000 temperature=21 contact=true",
+                  "zigbee2mqtt/living_room 1700000000000000 temperature=21.5",
+                  "tele/x/SENSOR 1700000000000000 AM2301.Temperature=21.5",
+                  "zigbee2mqtt/plain 1700000000000000 value=7.25"));
+}
+
+TEST_F(MqttInputTest, NamesStreamsAndFieldsAsConfigured) {
+  const test::TempDir dir;
+  const std::string secret = dir.write("secret", "hunter2\n");
+  test::InputRun run(sink_, input("stream = \"room/{1}\"\nretained = true\nusername = \"me\"\n"
+                                  "password_file = \"" +
+                                  secret +
+                                  "\"\n[input.fields]\n"
+                                  "temperature = \"t:decimal(1):Cel\"\n"));
+  connected();
+  EXPECT_EQ(bus_.options.password_file, secret);
+  EXPECT_EQ(bus_.options.username, "me");
+  EXPECT_FALSE(bus_.options.client_id.empty());
+  bus_.publish("zigbee2mqtt/a", R"({"temperature":21.5,"other":1})", true);
+  ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 1; }));
+  EXPECT_TRUE(run.stop().ok());
+  EXPECT_THAT(sink_.lines(), ElementsAre("room/a 1700000000000000 t=215"));
+}
+
+TEST_F(MqttInputTest, TheQueueIsBoundedAndLossIsReported) {
+  test::InputRun run(sink_, input(""));
+  connected();
+  // Block the driver in an append while more messages arrive.
+  std::mutex hold;
+  std::unique_lock lock(hold);
+  std::atomic<bool> hangs = false;
+  sink_.set_refuse([&](const StreamSchema&) -> Result<void> {
+    hangs = true;
+    const std::lock_guard wait(hold);
+    return {};
+  });
+  bus_.publish("zigbee2mqtt/a", "1");
+  ASSERT_TRUE(test::eventually([&] { return hangs.load(); }));
+  const std::string ten_kilobytes = "\"" + std::string(9'998, 'x') + "\"";
+  for (int i = 0; i < 500; ++i) bus_.publish("zigbee2mqtt/big", ten_kilobytes);
+  lock.unlock();
+  // Expect the first message plus the 419 large ones that fit into the driver's 4 MiB queue.
+  // Wait for each in turn, because an emulator parses them slowly.
+  for (std::size_t rows = 1; rows <= 420; ++rows)
+    ASSERT_TRUE(test::eventually([&] { return sink_.rows() >= rows; })) << rows;
+  EXPECT_TRUE(run.stop().ok());
+  EXPECT_EQ(sink_.rows(), 420u);
+  ASSERT_EQ(sink_.reports().size(), 1u);
+  EXPECT_EQ(sink_.reports()[0].error.code, Errc::backpressure);
+  EXPECT_EQ(sink_.reports()[0].error.context.substr(0, 3), "81 ");
+}
+
+TEST(MqttInput, KeysAreChecked) {
+  EXPECT_EQ(test::make_input("type = \"mqtt\"\nstream = \"{x}\"\n").errors.size(), 3u);
+  const auto errors = test::make_input(
+                          "type = \"mqtt\"\nurl = \"mqtts://sensors\"\ntopics = [\"#\"]\n"
+                          "password_file = \"/no/password\"\nca_file = \"/no/authority\"\n"
+                          "cert_file = \"/no/certificate\"\nkey_file = \"/no/key\"\n")
+                          .errors;
+  ASSERT_EQ(errors.size(), 3U);
+  EXPECT_NE(errors[2].find("/no/authority: No such file"), std::string::npos) << errors[2];
+}
+
+TEST(StreamTemplate, BuildsStreamNamesFromTopicLevels) {
+  const auto name = [](std::string_view text, std::string_view topic) {
+    const auto result = StreamTemplate::from(text).value().name(topic);
+    return result.ok() ? result.value() : "!" + result.error().context;
+  };
+  EXPECT_EQ(name("{topic}", "a/b c/d"), "a/b_c/d");
+  EXPECT_EQ(name("zigbee/{1}", "a/b/c"), "zigbee/b");
+  EXPECT_EQ(name("{0}-{2}", "a/b/c"), "a-c");
+  EXPECT_EQ(name("fixed", "a"), "fixed");
+  EXPECT_EQ(name("{1}", "a")[0], '!');
+  EXPECT_EQ(name("{1}", "a/")[0], '!');
+  for (const char* text : {"{", "{x}", "{-1}", "a{1"}) {
+    EXPECT_FALSE(StreamTemplate::from(text).ok()) << text;
+  }
+}
+
+TEST_F(MqttInputTest, EachMessageOfCsvHasItsOwnHeader) {
+  test::FakeSink sink;
+  test::InputRun run(sink, input("format = 'csv'\nheader = true\ntime = 'at'\nstream = '{1}'\n"));
+  connected();
+  bus_.publish("zigbee2mqtt/hall", "at,t\n1600000000,21\n1600000001,22");
+  bus_.publish("zigbee2mqtt/shed", "when,t\n1600000002,5\n");
+  bus_.publish("zigbee2mqtt/pond", "level;at\r\n3;1600000003\r\n");
+  ASSERT_TRUE(test::eventually([&] { return sink.rows() == 3; }));
+  EXPECT_THAT(sink.lines(), ElementsAre("hall 1600000000000000 t=21", "hall 1600000001000000 t=22",
+                                        "pond 1600000003000000 level=3"));
+  ASSERT_EQ(sink.reports().size(), 1U);
+  EXPECT_EQ(sink.reports()[0].where, "topic \"zigbee2mqtt/shed\"");
+}
+
+TEST_F(MqttInputTest, AMessageOfLineProtocolMayHaveSeveralLines) {
+  test::FakeSink sink;
+  test::InputRun run(sink, input("format = 'line_protocol'\n"));
+  connected();
+  bus_.publish("zigbee2mqtt/hall", "air t=21i 1600000000\nbroken\nsoil wet=true");
+  ASSERT_TRUE(test::eventually([&] { return sink.rows() == 2; }));
+  EXPECT_THAT(sink.lines(), ElementsAre("air 1600000000000000 t=21",
+                                        ::testing::StartsWith("soil 1700000000000000 wet=")));
+  ASSERT_EQ(sink.reports().size(), 1U);
+  EXPECT_EQ(sink.reports()[0].where, "topic \"zigbee2mqtt/hall\":2");
+}
+
+TEST_F(MqttInputTest, LevelsOfTheTopicAndMembersAreTags) {
+  auto made = test::make_input(
+      "type = 'mqtt'\nurl = 'testbus://x"
+      "'\ntopics = ['home/{room}/air', '$share/g/{site}/radio/#']\ntags = ['id']\n");
+  ASSERT_THAT(made.errors, ::testing::IsEmpty());
+  test::InputRun run(sink_, std::move(made.input));
+  connected();
+  EXPECT_THAT(bus_.filters, ElementsAre("home/+/air", "$share/g/+/radio/#"));
+  bus_.publish("home/living room/air", R"({"id":1,"t":21,"room":5})");
+  bus_.publish("north/radio/a/b", R"({"id":2,"t":4})");
+  ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 2; }));
+  EXPECT_THAT(sink_.lines(),
+              ElementsAre("home/air 1700000000000000 room='living room' id='1' t=21 room_1=5",
+                          "radio/a/b 1700000000000000 site='north' id='2' t=4"));
+}
+
+TEST(TopicPattern, ATagTakesAWholeLevelAndANameOfItsOwn) {
+  for (const char* text : {"a/{}", "{a}/{a}", "a/x{b}", "{a}{b}", "#/{a}"})
+    EXPECT_FALSE(TopicPattern::from(text).ok()) << text;
+}
+
+}  // namespace
+}  // namespace dunlin::inputs

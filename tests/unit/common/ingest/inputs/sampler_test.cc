@@ -1,0 +1,294 @@
+#include "common/ingest/inputs/sampler.h"
+
+#include <fcntl.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <sys/stat.h>
+
+#include <atomic>
+
+#include "common/base/files.h"
+#include "common/base/stop_event.h"
+#include "common/ingest/inputs/schedule.h"
+#include "common/node/node.h"
+#include "common/query/query.h"
+#include "tests/support/eventually.h"
+#include "tests/support/fake_sink.h"
+#include "tests/support/log_file.h"
+#include "tests/support/temp_dir.h"
+
+namespace dunlin::inputs {
+namespace {
+
+using namespace std::chrono_literals;
+using ::testing::ElementsAre;
+using ::testing::Ge;
+using ::testing::Pair;
+
+const StreamSchema kSchema{"numbers", {{"n", FieldType::int64, "", 0}}};
+
+Result<void> say(InputSink& sink, std::int64_t n) {
+  Rows rows(1);
+  rows.begin_row(sink.now().time_us);
+  rows.add_integer(n);
+  return sink.append(kSchema, std::move(rows), false);
+}
+
+// Records what the test's drivers have done. Outlives them all.
+struct Seen {
+  std::atomic<int> runs = 0, appended = 0, answers = 0;
+  std::atomic<Errc> last = Errc::malformed;
+};
+
+// A driver that opens a pipe without a writer, which blocks in the kernel.
+class Hanging final : public Input {
+ public:
+  Hanging(std::string pipe, std::shared_ptr<Seen> seen)
+      : pipe_(std::move(pipe)), seen_(std::move(seen)) {}
+  Result<void> run(InputSink& sink, std::stop_token stop) override {
+    ++seen_->runs;
+    while (!stop.stop_requested()) {
+      sink.waiting(1ms);
+      const Result<std::string> text = read_small_file(pipe_);
+      sink.waiting(std::nullopt);
+      const Result<void> said = say(sink, text.ok() ? 1 : 0);
+      seen_->last = said.ok() ? Errc::exists : said.error().code;
+      ++seen_->answers;
+    }
+    return {};
+  }
+
+ private:
+  const std::string pipe_;
+  const std::shared_ptr<Seen> seen_;
+};
+
+class Failing final : public Input {
+ public:
+  explicit Failing(std::shared_ptr<Seen> seen) : seen_(std::move(seen)) {}
+  Result<void> run(InputSink&, std::stop_token) override {
+    ++seen_->runs;
+    return {Errc::io, "no such wire"};
+  }
+
+ private:
+  const std::shared_ptr<Seen> seen_;
+};
+
+class Good final : public Input {
+ public:
+  explicit Good(std::shared_ptr<Seen> seen) : seen_(std::move(seen)) {}
+  Result<void> run(InputSink& sink, std::stop_token stop) override {
+    return run_every(1ms, stop, [&] {
+      const SensorWait wait(sink, 1ms);
+      Result<void> said = say(sink, 7);
+      if (said.ok()) ++seen_->appended;
+      return said;
+    });
+  }
+
+ private:
+  const std::shared_ptr<Seen> seen_;
+};
+
+class SamplerTest : public ::testing::Test {
+ protected:
+  SamplerTest() {
+    auto opened = Database::open({.name = "test", .data_dir = folder_.file("data")});
+    EXPECT_TRUE(opened.ok());
+    database_ = *std::move(opened);
+    gate_.open(*database_);
+    EXPECT_EQ(::mkfifo(pipe_.c_str(), 0600), 0);
+  }
+  // Unblocks one driver that is waiting to open the pipe.
+  void answer() const { FileDescriptor(::open(pipe_.c_str(), O_WRONLY | O_CLOEXEC)); }
+
+  test::TempDir folder_;
+  const std::string pipe_ = folder_.file("sensor");
+  std::unique_ptr<Database> database_;
+  DatabaseGate gate_;
+  const std::shared_ptr<Seen> hanging_ = std::make_shared<Seen>();
+  const std::shared_ptr<Seen> failing_ = std::make_shared<Seen>();
+  const std::shared_ptr<Seen> good_ = std::make_shared<Seen>();
+};
+
+TEST_F(SamplerTest, ReportsHangingAndFailedInputsWhileOthersContinue) {
+  Sampler sampler(gate_);
+  sampler.start("w1", std::make_unique<Hanging>(pipe_, hanging_));
+  sampler.start("serial", std::make_unique<Failing>(failing_));
+  sampler.start("host", std::make_unique<Good>(good_));
+  ASSERT_TRUE(test::eventually([&] {
+    sampler.supervise();
+    return sampler.counts().down ==
+           std::map<std::string, std::uint64_t>{{"host", 0}, {"serial", 1}, {"w1", 1}};
+  }));
+  sampler.supervise();  // the hang is reported only once
+  EXPECT_THAT(sampler.counts().errors, ElementsAre(Pair("serial", Ge(1U)), Pair("w1", 1U)));
+  const int before = good_->appended;
+  EXPECT_TRUE(test::eventually([&] { return good_->appended > before + 3; }));
+
+  answer();  // the driver hangs again
+  EXPECT_TRUE(test::eventually([&] { return hanging_->answers == 1; }));
+  EXPECT_EQ(hanging_->last, Errc::exists);
+  EXPECT_TRUE(test::eventually([&] {
+    sampler.supervise();
+    return sampler.counts().errors.at("w1") == 2;
+  }));
+  // The failed driver runs again.
+  EXPECT_TRUE(test::eventually([&] { return failing_->runs >= 2; }));
+
+  sampler.stop(10ms);
+  answer();
+}
+
+TEST_F(SamplerTest, AbandonsAHangingDriverSafely) {
+  {
+    Sampler sampler(gate_);
+    sampler.start("w1", std::make_unique<Hanging>(pipe_, hanging_));
+    sampler.start("host", std::make_unique<Good>(good_));
+    ASSERT_TRUE(test::eventually([&] { return hanging_->runs == 1 && good_->appended > 0; }));
+    sampler.stop(10ms);
+  }
+  const int taken = good_->appended;
+  EXPECT_TRUE(database_->flush(10s).ok());
+  database_->close();
+  database_.reset();
+  answer();  // unblocks the driver after the database is gone
+  EXPECT_TRUE(test::eventually([&] { return hanging_->answers == 1; }));
+  EXPECT_EQ(hanging_->last, Errc::closed);
+  EXPECT_EQ(good_->appended, taken);
+}
+
+TEST_F(SamplerTest, AnInputOutlivesADatabaseThatClosesUnderIt) {
+  struct Once final : Input {
+    Result<void> run(InputSink& sink, std::stop_token) override {
+      return unless_closed(say(sink, 1));
+    }
+  };
+  database_->close();
+  Sampler sampler(gate_);
+  sampler.start("host", std::make_unique<Once>());
+  ASSERT_TRUE(test::eventually([&] { return sampler.counts().down.at("host") == 1; }));
+  const auto other = Database::open({.name = "test", .data_dir = folder_.file("other")}).value();
+  gate_.open(*other);
+  EXPECT_TRUE(test::eventually([&] { return other->query("SELECT * FROM stream_numbers").ok(); }));
+  sampler.stop();
+}
+
+TEST_F(SamplerTest, AFinishedInputIsNotDown) {
+  class Short final : public Input {
+    Result<void> run(InputSink& sink, std::stop_token) override { return say(sink, 1); }
+  };
+  Sampler sampler(gate_);
+  sampler.start("csv", std::make_unique<Short>());
+  sampler.supervise();
+  EXPECT_THAT(sampler.counts().down, ElementsAre(Pair("csv", 0)));
+  sampler.stop();
+  sampler.stop();
+}
+
+TEST_F(SamplerTest, OneWarningDoesNotHideAnother) {
+  class Faulty final : public Input {
+    Result<void> run(InputSink& sink, std::stop_token) override {
+      for (int line = 1; line <= 100; ++line) {
+        sink.report("a.csv:" + std::to_string(line), {Errc::malformed, "no number"});
+        sink.report("b.csv:" + std::to_string(line), {Errc::malformed, "no time"});
+        sink.report("c.sock client " + std::to_string(line) + ":1", {Errc::malformed, "no field"});
+        const std::string n = std::to_string(line);
+        sink.report("10.0.0.1:" + n + " datagram " + n + ":1, stream s" + n,
+                    {Errc::malformed, "no tag"});
+      }
+      sink.report("a.csv:101", {Errc::too_large, "a long line"});
+      return {};
+    }
+  };
+  const test::LogFile log;
+  Sampler sampler(gate_);
+  sampler.start("csv", std::make_unique<Faulty>());
+  ASSERT_TRUE(test::eventually([&] { return log.said("input_ended") == 1; }));
+  EXPECT_EQ(log.said("a.csv:1 "), 1);
+  EXPECT_EQ(log.said("b.csv:1 "), 1);
+  EXPECT_EQ(log.said("a long line"), 1);
+  EXPECT_EQ(log.said("no field"), 1);
+  EXPECT_EQ(log.said("no tag"), 1);
+  EXPECT_EQ(log.said("input_malformed"), 5);
+  EXPECT_EQ(sampler.counts().errors.at("csv"), 401U);
+  sampler.stop();
+}
+
+TEST_F(SamplerTest, TheStatusSaysWhatTheCleaningNeeds) {
+  std::string lines = "air t=127,h=\"n/a here\"\nair t=20,h=48\n";
+  for (int i = 0; i < 110; ++i) {
+    lines += "car" + std::to_string(i) + " t=1";
+    for (int field = 0; field < 200; ++field)
+      lines += "," + std::string(100, 'f') + std::to_string(field) + "=1";
+    lines += "\n";
+  }
+  const std::string file = folder_.write("lines", lines + "air t=21,wind=3\ncellar t=11.5\n");
+  Sampler sampler(gate_);
+  sampler.start("file",
+                test::make_input("type = 'file'\nformat = 'line_protocol'\nfile = '" + file +
+                                 "'\nstreams = ['*', 'cellar']\n"
+                                 "clean = {t.max = 85, typo.min = 0}\n")
+                    .input);
+  const auto stored = [&](const std::string& sql) {
+    (void)database_->flush(1s);
+    const auto table = query::Reader::open(database_->path()).value().query(sql, {}, {});
+    return table.ok() && table->rows.size() == 1;
+  };
+  // An emulator needs up to a minute for these 22,000 fields.
+  ASSERT_TRUE(test::eventually([&] { return stored("SELECT t FROM cellar"); }, 3min));
+  EXPECT_TRUE(stored("SELECT 1 FROM air WHERE wind = 3"));
+  sampler.supervise();
+  std::vector<std::string> codes;
+  for (const Problem& problem : database_->node().problems().all()) codes.push_back(problem.code);
+  EXPECT_THAT(codes, ::testing::IsSupersetOf({"step_unmatched", "too_many_streams",
+                                              "values_out_of_range", "texts_among_numbers"}));
+  EXPECT_THAT(sampler.counts().out_of_range, ElementsAre(Pair("file", 1)));
+}
+
+// A driver that stores some readings and then waits.
+class Talker final : public Input {
+ public:
+  explicit Talker(int readings) : readings_(readings) {}
+  Result<void> run(InputSink& sink, std::stop_token stop) override {
+    const StreamSchema schema{"air", {{"temperature", FieldType::int64, "Cel", 0}}};
+    for (int i = 0; i < readings_; ++i) {
+      Rows rows(1);
+      rows.begin_row(i);
+      rows.add_integer(i);
+      DUNLIN_TRY(sink.append(schema, std::move(rows), false));
+    }
+    (void)wait_for(stop, std::chrono::hours(1));
+    return {};
+  }
+
+ private:
+  int readings_;
+};
+
+TEST(SamplerFlushTest, TheFirstReadingOfAnInputIsFlushedAtOnce) {
+  const test::TempDir folder;
+  DatabaseOptions options;
+  options.name = "sampled";
+  options.data_dir = folder.file("data");
+  options.tracks[0].flush_interval = std::chrono::hours(1);
+  const auto database = Database::open(std::move(options)).value();
+  DatabaseGate gate;
+  gate.open(*database);
+  Sampler sampler(gate);
+  sampler.start("talker", std::make_unique<Talker>(3));
+  const auto stored = [&] {
+    query::Reader reader = query::Reader::open(database->path()).value();
+    return std::get<std::int64_t>(
+        reader.query("SELECT count(*) FROM samples", {}, {}).value().rows[0][0]);
+  };
+  EXPECT_TRUE(test::eventually([&] { return stored() > 0; }));
+  EXPECT_EQ(stored(), 1);
+  sampler.stop();
+  database->close();
+  EXPECT_EQ(stored(), 3);
+}
+
+}  // namespace
+}  // namespace dunlin::inputs

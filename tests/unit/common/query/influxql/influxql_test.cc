@@ -1,0 +1,219 @@
+// Tests what InfluxDB cannot check; tests/influxdb compares all the rest with it.
+#include "common/query/influxql/influxql.h"
+
+#include <gmock/gmock.h>
+
+#include <cmath>
+
+#include "common/query/query.h"
+#include "tests/support/packing.h"
+#include "tests/unit/common/storage/fleet_fixture.h"
+
+namespace dunlin::influxql {
+namespace {
+
+using testing::HasSubstr;
+
+class InfluxQl : public storage::fleet::FleetTest {
+ protected:
+  static constexpr std::int64_t kDay = 86'400 * kSecond;
+  static constexpr std::int64_t kMidnight = kStart / kDay * kDay;
+
+  InfluxQl() {
+    open_as_gateway();
+    own_.emplace(*store_, 10);
+    other_.emplace(*store_, 11);
+    for (const auto& [origin, name] : {std::pair(&*own_, "hub"), std::pair(&*other_, "mast")})
+      tamper(std::string("UPDATE nodes SET name = '") + name + "' WHERE node = x'" +
+             origin->node() + "'");
+  }
+
+  // Writes one reading for each value, `step` apart, in a stream with one integer field.
+  void write(storage::fleet::Origin& origin, const std::string& stream, const Tags& tags,
+             const std::string& field, const std::vector<std::int64_t>& values,
+             std::int64_t first = kSecond, std::int64_t step = kSecond) {
+    StreamSchema schema{stream, {}};
+    for (const auto& [key, value] : tags) schema.fields.push_back({key, FieldType::tag});
+    schema.fields.push_back({field, FieldType::int64});
+    definitions_ += 1;
+    origin.define(definitions_, definitions_, schema);
+    Samples samples{
+        .stream = definitions_, .boot = {}, .base = first, .rows = Rows(tags.size() + 1)};
+    for (const std::int64_t value : values) {
+      samples.rows.begin_row(std::exchange(first, first + step));
+      for (const auto& tag : tags) samples.rows.add_text(tag.second);
+      samples.rows.add_integer(value);
+    }
+    origin.append({std::move(samples)});
+    origin.flush();
+  }
+
+  // Returns the answer as CSV, with times in seconds.
+  std::string ask(const std::string& text, const std::string& database = "home",
+                  std::chrono::milliseconds time_max = std::chrono::minutes(5)) {
+    const Result<std::vector<Statement>> statements = parse(text);
+    if (!statements.ok()) return statements.error().context;
+    query::Reader reader = *query::Reader::open(path_);
+    Writer out({.csv = true, .epoch = 1'000'000'000});
+    const Request request{database, "", (kStart + 30 * kDay) * 1000, own_->node(), &created_};
+    const auto answer = [&](query::SamplesContext& context) -> Result<void> {
+      run(*statements, request, context, out);
+      return {};
+    };
+    EXPECT_TRUE(reader.scan(time_max, answer).ok());
+    decoded_ = reader.segments_decoded();
+    return out.finish();
+  }
+  // Returns the answer without its first line.
+  std::string rows(const std::string& text, const std::string& database = "home") {
+    const std::string csv = ask(text, database);
+    return csv.substr(csv.find('\n') + 1);
+  }
+
+  std::optional<storage::fleet::Origin> own_, other_;
+  std::uint64_t definitions_ = 0, decoded_ = 0;
+  CreatedDatabases created_;
+};
+
+TEST_F(InfluxQl, InputsAppearInEveryDatabaseAndPointsOnlyInTheirs) {
+  write(*own_, "air", {}, "t", {1});
+  write(*own_, "air", {{"_db", "home"}, {"room", "hall"}}, "h", {2}, 2 * kSecond);
+  write(*own_, "air", {{"_db", "home/year"}}, "t", {3}, 3 * kSecond);
+  write(*own_, "soil", {{"_db", "farm"}, {"field", "north"}}, "m", {4});
+  for (int packed = 0; packed < 2; ++packed) {
+    EXPECT_EQ(ask("SELECT * FROM /./"), "name,tags,time,h,room,t\nair,,1,,,1\nair,,2,2,hall,\n");
+    EXPECT_EQ(ask("SELECT * FROM /./", "any"), "name,tags,time,t\nair,,1,1\n");
+    EXPECT_EQ(rows("SELECT t FROM year.air"), "air,,1,1\nair,,3,3\n");
+    EXPECT_EQ(rows("SELECT m, _db FROM farm..soil GROUP BY _db"), "soil,,1,4,\n");
+    EXPECT_EQ(rows("SHOW MEASUREMENTS"), "measurements,,air\n");
+    EXPECT_EQ(rows("SHOW SERIES", "farm"), ",,air\n,,\"soil,field=north\"\n");
+    EXPECT_EQ(rows("SHOW FIELD KEYS FROM air", "farm"), "air,,t,integer\n");
+    EXPECT_EQ(rows("SHOW TAG VALUES WITH KEY =~ /./"), "air,,room,hall\n");
+    EXPECT_EQ(rows("SHOW RETENTION POLICIES"),
+              ",,autogen,0s,168h0m0s,1,true\n,,year,0s,168h0m0s,1,false\n");
+    ASSERT_TRUE(test::pack_everything(*store_).ok());
+  }
+  EXPECT_THAT(ask("SELECT t FROM air, year.air"), HasSubstr("only one database and policy"));
+}
+
+TEST_F(InfluxQl, ListsTheDatabasesThatClientsLookFor) {
+  EXPECT_EQ(rows("SHOW DATABASES", ""), "databases,,dunlin\n");
+  write(*own_, "air", {{"_db", "home/year"}}, "t", {3});
+  EXPECT_EQ(rows("CREATE DATABASE fresh; SHOW DATABASES", "asked"),
+            "databases,,asked\ndatabases,,fresh\ndatabases,,home\n");
+  write(*own_, "host", {}, "load", {1});
+  EXPECT_THAT(rows("SHOW DATABASES"), HasSubstr("dunlin"));
+  for (int i = 0; i < 200; ++i) EXPECT_TRUE(created_.add(std::to_string(i)).ok());
+  EXPECT_EQ(created_.names().size(), 100U);
+}
+
+TEST_F(InfluxQl, DevicesShareASeriesUnlessTheQueryNamesThem) {
+  write(*own_, "air", {}, "t", {1});
+  EXPECT_EQ(ask("SELECT * FROM air"), "name,tags,time,t\nair,,1,1\n");
+  EXPECT_EQ(ask("SHOW TAG KEYS"), "");
+  EXPECT_EQ(rows("SELECT t FROM air GROUP BY device"), "air,device=hub,1,1\n");
+  EXPECT_EQ(rows("SHOW TAG VALUES WITH KEY = device"), "air,,device,hub\n");
+
+  write(*other_, "air", {}, "t", {5}, 2 * kSecond);
+  write(*other_, "disk", {{"device", "sda"}}, "used", {7});
+  EXPECT_EQ(rows("SELECT sum(t) FROM air"), "air,,0,6\n");
+  EXPECT_EQ(rows("SELECT sum(t) FROM air GROUP BY *"), "air,device=hub,0,1\nair,device=mast,0,5\n");
+  EXPECT_EQ(rows("SELECT * FROM air WHERE device =~ /^m/"), "air,,2,mast,5\n");
+  EXPECT_EQ(rows("SELECT t FROM air WHERE device = 'hub' OR t > 9"), "air,,1,1\n");
+  EXPECT_EQ(rows("SHOW TAG KEYS"), "air,,device\ndisk,,device\ndisk,,device_name\n");
+  EXPECT_EQ(rows("SELECT * FROM disk WHERE device_name = 'mast' AND device = 'sda'"),
+            "disk,,1,sda,mast,7\n");
+}
+
+TEST_F(InfluxQl, ReadingsOfInputsWithEqualTimesAllAppear) {
+  write(*own_, "air", {}, "t", {3, 1, 2}, kSecond, 0);
+  for (int packed = 0; packed < 2; ++packed) {
+    EXPECT_EQ(rows("SELECT t FROM air"), "air,,1,3\nair,,1,1\nair,,1,2\n");
+    EXPECT_EQ(rows("SELECT count(t), median(t) FROM air"), "air,,0,3,2\n");
+    ASSERT_TRUE(test::pack_everything(*store_).ok());
+  }
+}
+
+TEST_F(InfluxQl, FindsAMeasurementWhoseStreamHasAnotherName) {
+  write(*own_, "my_air", {}, "t", {1});
+  EXPECT_EQ(rows("SELECT t FROM \"my air\""), "my air,,1,1\n");
+}
+
+TEST_F(InfluxQl, UsesSummariesAndNewestValuesInPlaceOfReadings) {
+  std::vector<std::int64_t> minutes(2 * 1440);
+  for (std::size_t i = 0; i < minutes.size(); ++i) minutes[i] = static_cast<std::int64_t>(i);
+  for (const char* room : {"a", "b"})
+    write(*own_, "air", {{"room", room}}, "t", minutes, kMidnight, 60 * kSecond);
+  ASSERT_TRUE(test::pack_everything(*store_).ok());
+  const std::string days = " FROM air WHERE time < 1700092800s GROUP BY time(1d) fill(none)";
+  EXPECT_EQ(rows("SELECT mean(t), max(t) - min(t), count(t)" + days),
+            "air,,1699920000,719.5,1439,2880\nair,,1700006400,2159.5,1439,2880\n");
+  EXPECT_EQ(decoded_, 0U);
+  EXPECT_THAT(rows("SELECT max(t)" + days + " tz('Europe/Berlin')"),
+              HasSubstr("1699916400,1379\n"));
+  EXPECT_EQ(decoded_, 0U);
+  EXPECT_EQ(rows("SELECT last(t) FROM air GROUP BY room"),
+            "air,room=a,1700092740,2879\nair,room=b,1700092740,2879\n");
+  EXPECT_EQ(decoded_, 0U);
+  // Days of India begin in the middle of an hour.
+  EXPECT_THAT(rows("SELECT max(t)" + days + " tz('Asia/Kolkata')"), HasSubstr("1699900200,1109\n"));
+  EXPECT_GT(decoded_, 0U);
+}
+
+TEST_F(InfluxQl, TheNewestValueCountsOnlyWithinTheRange) {
+  write(*own_, "air", {}, "t", {1, 2}, kStart, 60 * kDay);
+  ASSERT_TRUE(test::pack_everything(*store_).ok());
+  EXPECT_EQ(rows("SELECT last(t) FROM air WHERE time <= now()"), "air,,1700000000,1\n");
+  EXPECT_EQ(rows("SELECT last(t) FROM air WHERE time <= now() AND time > now() - 1d"), "");
+}
+
+TEST_F(InfluxQl, SaysWhenAResultWouldBeTooLargeOrTakeTooLong) {
+  write(*own_, "air", {}, "t", {1, 2});
+  const std::string seconds = " FROM air WHERE time >= 0 GROUP BY time(1s)";
+  EXPECT_THAT(ask("SELECT mean(t)" + seconds), HasSubstr("more than a million buckets"));
+  EXPECT_EQ(rows("SELECT mean(t)" + seconds + " fill(none)"), "air,,1,1\nair,,2,2\n");
+  EXPECT_THAT(
+      ask("SELECT min(t), max(t) FROM air WHERE time >= 0 AND time < 10d GROUP BY time(1s)"),
+      HasSubstr("more than 40 MB"));
+  EXPECT_THAT(ask("SELECT t FROM air", "home", std::chrono::milliseconds(0)),
+              HasSubstr("too long"));
+}
+
+TEST(InfluxQlWriter, WritesExtremeValuesAsValidJson) {
+  Writer out({});
+  out.begin_statement();
+  out.begin_series("m", {{"k", "\xff"}}, std::vector<std::string>{"time"});
+  std::vector<Datum> row(20, Datum::of_real(-1.2345678901234567e-6));
+  for (const double value : {1e21, 1e-7, 1e15, HUGE_VAL}) row.push_back(Datum::of_real(value));
+  ASSERT_TRUE(out.add_row(std::numeric_limits<std::int64_t>::min(), row).ok());
+  out.end_statement("cut");
+  std::string small;
+  for (int i = 0; i < 20; ++i) small += "-0.0000012345678901234567,";
+  EXPECT_EQ(out.finish(), R"({"results":[{"statement_id":0,"series":[{"name":"m","tags":{"k":")"
+                          "\uFFFD"
+                          R"("},"columns":["time"],"values":[["1677-09-21T00:12:43.145224192Z",)" +
+                              small +
+                              R"(1e+21,1e-07,1000000000000000,null]]}],"error":"cut"}]})"
+                              "\n");
+}
+
+TEST_F(InfluxQl, RefusesStatementsThatMakeNoSense) {
+  write(*own_, "air", {}, "t", {1});
+  for (const auto& [text, error] : std::map<std::string, std::string>{
+           {"SELECT mean(t), t FROM air", "mixing aggregate and non-aggregate"},
+           {"SELECT t FROM air GROUP BY time(1m)", "at least one aggregate"},
+           {"SELECT derivative(mean(t)) FROM air", "requires a GROUP BY interval"},
+           {"SELECT top(t, 2), max(t) FROM air", "cannot be combined"},
+           {"SELECT mean(*) * 2 FROM air", "a wildcard"},
+           {"SELECT holt_winters(t, 1, 1) FROM air", "/v1/sql"},
+           {"SELECT mean(t) FROM air GROUP BY time(10ns)", "whole microseconds"},
+           {"SELECT t FROM air WHERE time < 1s OR time > 2s", "OR cannot join"},
+           {"SELECT t FROM air WHERE time > 'noon'", "is not a time"},
+           {"SELECT t FROM air WHERE time > now() + 15000w", "1678 to 2261"},
+           {"SELECT t FROM air WHERE t", "invalid condition"},
+           {"SELECT 1 FROM air; SELECT t FROM air", "one variable\n\nerror\nnot executed"}})
+    EXPECT_THAT(ask(text), HasSubstr(error)) << text;
+}
+
+}  // namespace
+}  // namespace dunlin::influxql

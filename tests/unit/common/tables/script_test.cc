@@ -1,0 +1,254 @@
+#include <gtest/gtest.h>
+
+#include "tests/unit/common/tables/replica.h"
+
+namespace dunlin::table {
+namespace {
+
+using fixture::exchange;
+using fixture::kNow;
+using fixture::Replica;
+
+// Two nodes that share a table, and then lose contact.
+class Scripts : public testing::Test {
+ protected:
+  Scripts() {
+    desk.define(
+        "BEGIN; CREATE TABLE t(k INTEGER PRIMARY KEY, c REAL, note TEXT);"
+        " INSERT INTO t VALUES(1, 10, 'a'); COMMIT");
+    van.pull(desk);
+  }
+  // Expects one result on both nodes, on one that reads the logs in the other order, and on one
+  // that gets only snapshots.
+  void expect_everywhere(const std::string& sql, const std::string& rows) {
+    Replica late{3}, newcomer{4};
+    late.pull(van);
+    exchange({&van, &desk, &late});
+    desk.compact();
+    van.compact();
+    exchange({&newcomer, &van, &desk});
+    for (Replica* node : {&desk, &van, &late, &newcomer}) {
+      EXPECT_EQ(node->query(sql), rows) << node->node();
+      EXPECT_EQ(node->query("SELECT * FROM dunlin_schema"),
+                desk.query("SELECT * FROM dunlin_schema"));
+    }
+  }
+  std::string refused(const std::string& sql) {
+    const Result<Written> written = desk.tables().define(sql, kNow);
+    desk.tables().roll_back();
+    return written.ok() ? "(no error)" : written.error().context;
+  }
+  Replica desk{1, Role::gateway}, van{2};
+};
+
+#define EXPECT_SAYS(text, part) EXPECT_PRED_FORMAT2(testing::IsSubstring, part, text)
+
+TEST_F(Scripts, AMigrationGeneratesNoIdsForRowsThatItReads) {
+  const std::string create = "MIGRATION 1 'copy'; CREATE TABLE u(id INTEGER PRIMARY KEY, note);";
+  EXPECT_SAYS(refused(create + "INSERT INTO u(note) SELECT note FROM t"), "cannot generate ids");
+  desk.define(create + "PRAGMA defer_foreign_keys = ON; INSERT INTO u(note) VALUES('from');" +
+              "INSERT INTO u SELECT k, note FROM t");
+  expect_everywhere("SELECT note FROM u ORDER BY 1", "a\nfrom\n");
+}
+
+TEST_F(Scripts, ADropFreesRowsThatASnapshotHas) {
+  desk.define("CREATE TABLE big(k INTEGER PRIMARY KEY, v); CREATE TABLE rest(k PRIMARY KEY, v)");
+  desk.write(
+      "INSERT INTO big VALUES(1, zeroblob(5000)); INSERT INTO rest VALUES(1, zeroblob(9000))");
+  desk.compact();
+  const auto snapshot_bytes = [&] {
+    desk.log().clear();
+    do {
+      desk.keep(desk.tables().compact({.bytes_min = 1000}));
+    } while (desk.tables().compacting());
+    std::size_t bytes = 0;
+    for (const Entry& entry : desk.log()) bytes += std::get<TableOp>(entry.ops[0]).cbor.size();
+    return bytes;
+  };
+  EXPECT_EQ(snapshot_bytes(), 0U);
+  desk.define("DROP TABLE big");
+  EXPECT_NEAR(static_cast<double>(snapshot_bytes()), 9500, 500);
+}
+
+TEST_F(Scripts, TheOperatorReplacesOnlyLogsOfRevokedNodesUpToTheirTrueEnd) {
+  Replica chief{5, Role::fleet_operator};
+  for (const char* sql : {"UPDATE t SET c = 1", "UPDATE t SET c = 2"}) van.write(sql);
+  exchange({&chief, &desk, &van});
+  Author later = van.self();
+  later.log.epoch.value += 1;
+  chief.apply(later, {{1, Hlc{}, {replaces_op(1, {{{van.self().log, 1000}}})}}});
+  const auto named_end = [&] {
+    chief.write("UPDATE t SET note = note || 'x'");
+    chief.compact();
+    const auto replaces = replaces_in(chief.log().back(), kTablesTrack);
+    return replaces ? replaces->logs.at(0).last : 0;
+  };
+  EXPECT_EQ(named_end(), 0U);
+  chief.tables().set_ended(van.self().log, 2);
+  EXPECT_EQ(named_end(), 2U);
+}
+
+TEST_F(Scripts, ARenameLosesNoOfflineWrite) {
+  desk.define(
+      "ALTER TABLE t RENAME TO u; ALTER TABLE u RENAME c TO d; ALTER TABLE u RENAME k TO c");
+  van.write("UPDATE t SET c = 11; INSERT INTO t VALUES(2, 20, 'b')", kNow + 5);
+  expect_everywhere("SELECT c, d, note FROM u", "1|11.0|a\n2|20.0|b\n");
+}
+
+TEST_F(Scripts, ANewTableWithAnOldNameIsEmptyAndLateWritesAreConflicts) {
+  desk.define("DROP TABLE t; CREATE TABLE t(k INTEGER PRIMARY KEY, c REAL, note TEXT)");
+  van.write("UPDATE t SET c = 11", kNow + 5);
+  expect_everywhere("SELECT count(*) FROM t", "0\n");
+  for (Replica* node : {&desk, &van})
+    EXPECT_EQ(node->query("SELECT \"table\", row, \"column\", lost FROM conflicts"),
+              "t|1|c|11.0\n");
+}
+
+TEST_F(Scripts, ARowOutlivesItsOnlyWrittenColumn) {
+  van.write("INSERT INTO t(k, c) VALUES(2, 20)", kNow + 5);
+  desk.write("INSERT INTO t(k, c) VALUES(3, 30)");
+  desk.define("ALTER TABLE t DROP c; ALTER TABLE t ADD c REAL");
+  expect_everywhere("SELECT * FROM t", "1|a|\n2||\n3||\n");
+}
+
+TEST_F(Scripts, ADropFreesTheDiskWithItsTombstones) {
+  for (int i = 1; i <= 20; ++i) {
+    desk.write(
+        "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 200)"
+        " INSERT INTO t(note) SELECT printf('%200d', i) FROM n");
+  }
+  desk.write("DELETE FROM t WHERE k % 10 = 0");
+  const int before = std::stoi(desk.query("PRAGMA page_count"));
+  desk.define("DROP TABLE t");
+  EXPECT_EQ(desk.query("SELECT count(*) FROM dunlin_rows"), "0\n");
+  EXPECT_LT(std::stoi(desk.query("PRAGMA page_count")), before / 4);
+}
+
+TEST_F(Scripts, AMigrationFillsRowsThatArriveUnderTheOldSchema) {
+  desk.define(
+      "MIGRATION 1 'fahrenheit'; ALTER TABLE t ADD f REAL; UPDATE t SET f = t.c * 9 / 5 + 32;"
+      " ALTER TABLE t DROP c");
+  EXPECT_EQ(desk.query("SELECT * FROM t"), "1|a|50.0\n");
+  desk.write("INSERT INTO t(k) VALUES(3); INSERT INTO t(k, f) VALUES(4, 1)");
+  van.write("UPDATE t SET c = 100; INSERT INTO t VALUES(2, 0, 'b')", kNow + 5);
+  expect_everywhere("SELECT * FROM t", "1|a|212.0\n2|b|32.0\n3||\n4||1.0\n");
+  desk.define("ALTER TABLE t DROP f");
+  EXPECT_EQ(desk.query("SELECT count(*) FROM dunlin_hidden"), "0\n");
+}
+
+TEST_F(Scripts, AFilledValueStaysWhenANewWriteChangesItsSource) {
+  desk.define("ALTER TABLE t ADD f REAL; UPDATE t SET f = c + 1");
+  desk.write("UPDATE t SET c = 50; INSERT INTO t(k, c) VALUES(2, 5)", kNow + 5);
+  expect_everywhere("SELECT k, c, f FROM t", "1|50.0|11.0\n2|5.0|\n");
+}
+
+TEST_F(Scripts, TwoNodesApplyOneMigrationApart) {
+  const std::string sql =
+      "MIGRATION 1 'kinds'; CREATE TABLE kinds(id INTEGER PRIMARY KEY, name TEXT);"
+      " INSERT INTO kinds(name) VALUES('a'), ('b'); ALTER TABLE t RENAME note TO kind";
+  desk.define(sql);
+  desk.write("UPDATE kinds SET name = 'c' WHERE name = 'b'", kNow + 5);
+  van.define(sql, kNow + 1000);
+  expect_everywhere("SELECT name FROM kinds ORDER BY 1", "a\nc\n");
+  EXPECT_FALSE(desk.tables().define(sql + " -- again", kNow)->op);
+  EXPECT_SAYS(refused("MIGRATION 1 'kinds'; DROP TABLE t"), "applied with other statements");
+  EXPECT_EQ(desk.query("SELECT max(version) FROM dunlin_schema"), "1\n");
+}
+
+TEST_F(Scripts, ChecksForeignKeysLocallyAndKeepsOrphansOfAMerge) {
+  desk.define(
+      "CREATE TABLE child(id INTEGER PRIMARY KEY AUTOINCREMENT,"
+      " t INTEGER NOT NULL REFERENCES t(k) ON DELETE CASCADE);"
+      " INSERT INTO child VALUES(1, 1)");
+  van.pull(desk);
+  EXPECT_SAYS(desk.refusal("INSERT INTO child VALUES(2, 7)"), "FOREIGN KEY constraint failed");
+  EXPECT_SAYS(desk.refusal("INSERT INTO child(id) VALUES(2)"), "NOT NULL constraint failed");
+  desk.define("ALTER TABLE t RENAME TO parent");
+  desk.write("DELETE FROM parent");
+  van.write("INSERT INTO child VALUES(2, 1)");
+  expect_everywhere("SELECT * FROM child", "2|1\n");
+  const Result<Written> orphans = desk.tables().write(Sql{"SELECT * FROM orphans"}, kNow);
+  ASSERT_TRUE(orphans.ok()) << orphans.error().message();
+  EXPECT_EQ(orphans->returned.rows, (std::vector<SqlValues>{{"child", 2, "t", "parent"}}));
+
+  // Removing that orphan must not make up for a new one.
+  desk.define(
+      "CREATE TABLE pet(id PRIMARY KEY, t REFERENCES parent);"
+      " INSERT INTO parent(k) VALUES(5); INSERT INTO pet VALUES(1, 5)");
+  for (const char* sql : {"INSERT INTO child VALUES(3, 7); DELETE FROM child WHERE id = 2",
+                          "UPDATE pet SET t = 7; INSERT INTO parent(k) VALUES(1)",
+                          "DELETE FROM parent; DELETE FROM child"})
+    EXPECT_SAYS(desk.refusal(sql), "FOREIGN KEY constraint failed") << sql;
+  desk.write("PRAGMA foreign_keys = OFF; UPDATE pet SET t = 7; PRAGMA foreign_keys = ON");
+}
+
+TEST_F(Scripts, AFillKeepsTheConstraintsOfItsColumn) {
+  desk.define("INSERT INTO t VALUES(2, 10, 'b'); CREATE TABLE notes(name TEXT PRIMARY KEY)");
+  EXPECT_SAYS(refused("ALTER TABLE t ADD x CHECK(x < 2); UPDATE t SET x = k"), "CHECK");
+  EXPECT_SAYS(refused("ALTER TABLE t ADD x DEFAULT 1 CHECK(x = k)"), "CHECK");
+  EXPECT_SAYS(refused("ALTER TABLE t ADD x; CREATE UNIQUE INDEX i ON t(x); UPDATE t SET x = c"),
+              "equal values");
+  const std::string refer = "ALTER TABLE t ADD x REFERENCES notes; UPDATE t SET x = note;";
+  EXPECT_SAYS(refused(refer), "FOREIGN KEY");
+  desk.define(refer + "INSERT INTO notes VALUES('a'), ('b')");
+  expect_everywhere("SELECT x FROM t", "a\nb\n");
+}
+
+TEST_F(Scripts, TakesTheUsualClausesAndPrintsASchemaThatRunsAgain) {
+  desk.define(
+      "PRAGMA foreign_keys = ON; CREATE TABLE [Post](id TEXT PRIMARY KEY DEFAULT "
+      "(hex(randomblob(8))),"
+      " created TIMESTAMP NOT NULL DEFAULT CURRENT_TIMESTAMP, step REAL DEFAULT 1e-3,"
+      " price DECIMAL(4,2) DEFAULT 4.99 CHECK(price > step), mail TEXT COLLATE NOCASE UNIQUE);"
+      " CREATE INDEX by_price ON post(price DESC); CREATE VIEW dear AS SELECT * FROM t WHERE c > 5;"
+      " INSERT INTO post(mail) VALUES('A'); ALTER TABLE post RENAME step TO \"order\"");
+  EXPECT_SAYS(desk.refusal("INSERT INTO post(mail) VALUES('a')"), "UNIQUE");
+  EXPECT_SAYS(desk.refusal("UPDATE post SET price = 0"),
+              "CHECK constraint failed: price > \"order\"");
+  const std::string schema = "SELECT sql || ';' FROM dunlin_schema";
+  Replica other(9);
+  other.define(desk.query(schema));
+  EXPECT_EQ(other.query(schema), desk.query(schema));
+  EXPECT_FALSE(desk.tables().define(desk.query(schema), kNow)->op);
+  desk.define("DROP INDEX by_price");
+  EXPECT_EQ(desk.query("SELECT count(*) FROM dunlin_schema WHERE type = 'index'"), "1\n");
+  expect_everywhere("SELECT length(id), length(created), \"order\", price FROM post",
+                    "16|19|0.001|4.99\n");
+}
+
+TEST_F(Scripts, TakesADumpWithDecimalsAndJson) {
+  desk.define(
+      "CREATE TABLE a(id INTEGER PRIMARY KEY AUTOINCREMENT, p NUMERIC(10,2), j "
+      "CHECK(json_valid(j)));"
+      " INSERT INTO a VALUES(1, '0.99', '{}'), (2, 20, '[]'); ANALYZE sqlite_schema;"
+      " DELETE FROM sqlite_sequence; INSERT INTO sqlite_sequence VALUES('a', 2)");
+  expect_everywhere("SELECT id FROM a WHERE p > 5", "2\n");
+  EXPECT_SAYS(desk.refusal("UPDATE a SET j = '{'"), "CHECK constraint failed");
+  EXPECT_SAYS(refused("ALTER TABLE a ADD x CHECK(fts3_tokenizer(x))"), "not authorized");
+}
+
+TEST_F(Scripts, RefusesWithTheReasonAndWritesNothing) {
+  desk.define(
+      "CREATE VIEW v AS SELECT note FROM t; CREATE TABLE safe(k PRIMARY KEY) WRITERS operator");
+  const std::pair<const char*, const char*> refusals[] = {
+      {"CREATE TABLE t(k INTEGER PRIMARY KEY, c REAL, notes TEXT)", "RENAME COLUMN"},
+      {"ALTER TABLE t RENAME note TO n", "the view v uses note"},
+      {"ALTER TABLE t DROP k", "key cannot be dropped"},
+      {"ALTER TABLE t ADD x TEXT NOT NULL", "constant DEFAULT"},
+      {"ALTER TABLE t ADD x INTEGER; UPDATE t SET x = note", "cannot fill x"},
+      {"BEGIN; DROP TABLE t", "lacks its COMMIT"},
+      {"BEGIN; DROP TABLE t; ROLLBACK", "leave out ROLLBACK"},
+      {"PRAGMA foreign_keys = onn; DELETE FROM t", "is ON or OFF"},
+      {"DROP TABLE kv", "is built in"},
+      {"DROP TABLE safe", "only the operator"},
+      {"CREATE TABLE x(k PRIMARY KEY, n REFERENCES t(note))", "must name the PRIMARY KEY"},
+      {"INSERT INTO t VALUES(2, 10, ''); CREATE UNIQUE INDEX i ON t(c)", "equal values"},
+      {"MIGRATION 1 'n'; CREATE TABLE n(k PRIMARY KEY, n INTEGER COUNTER); INSERT INTO n VALUES(1, "
+       "1)",
+       "cannot change a COUNTER"}};
+  for (const auto& [sql, reason] : refusals) EXPECT_SAYS(refused(sql), reason);
+  EXPECT_EQ(desk.query("SELECT * FROM t"), "1|10.0|a\n");
+}
+
+}  // namespace
+}  // namespace dunlin::table

@@ -1,0 +1,127 @@
+#include "common/web/api/read/completeness.h"
+
+#include <gmock/gmock.h>
+
+#include <nlohmann/json.hpp>
+
+#include "common/query/query.h"
+#include "tests/support/fake_node.h"
+#include "tests/unit/common/storage/fleet_fixture.h"
+
+namespace dunlin::api {
+namespace {
+
+class AnswerCompleteness : public storage::fleet::FleetTest {
+ protected:
+  using State = replication::PeerState;
+  static constexpr UtcMicros kStart = 1'767'268'800'000'000, kMinute = 60'000'000;
+
+  // The device has the entries 1 to 3, which are ten minutes apart.
+  AnswerCompleteness() : origin_(*store_, 1) {
+    origin_.define(1, 1, {"air", {{"t", FieldType::int64, "Cel", 0}}});
+    for (std::int64_t i = 0; i < 3; ++i) {
+      origin_.append({storage::fleet::integers(1, {{kStart + 10 * i * kMinute, {i}}})});
+      origin_.flush();
+    }
+    query::Reader reader = query::Reader::open(path_).value();
+    EXPECT_TRUE(reader.query("SELECT * FROM air").ok());
+    const LogId log = reader.catalog().logs().at(0).log;
+    node_.told.now.utc = kStart + 60 * kMinute;
+    node_.told.broker.connected = true;
+    node_.told.nodes.push_back(
+        {.node = log.node, .name = "pond", .state = State::up, .live = true});
+    device().logs = {{.log = log.control(), .held_entries = 2},
+                     {.log = log, .head = 3, .proven = 3}};
+  }
+  replication::NodeStatus& device() { return node_.told.nodes.front(); }
+
+  nlohmann::json between(UtcMicros first_minute, UtcMicros last_minute) {
+    query::Reader reader = query::Reader::open(path_).value();
+    const query::Value range[] = {kStart + first_minute * kMinute, kStart + last_minute * kMinute};
+    EXPECT_TRUE(reader.query("SELECT t FROM air WHERE time BETWEEN ? AND ?", range).ok());
+    const auto missing = MissingReadingsWatch(node_, path_, Role::gateway).get();
+    return nlohmann::json::parse(
+        Completeness(*missing, reader.catalog(), reader.touched()).to_json());
+  }
+
+  storage::fleet::Origin origin_;
+  test::FakeNode node_;
+};
+
+TEST_F(AnswerCompleteness, MissingEntriesLieBetweenTheirNeighbours) {
+  EXPECT_EQ(between(0, 60)["complete"], true);
+  device().logs[1].missing.insert(Interval{2, 2});
+  EXPECT_EQ(between(5, 6)["behind"], 1);
+  EXPECT_EQ(between(5, 6)["may_change_from_us"], kStart);
+  EXPECT_EQ(between(-10, 0)["complete"], true);
+  EXPECT_EQ(between(20, 60)["complete"], true);
+  device().revoked = true;
+  EXPECT_EQ(between(5, 6)["complete"], true);
+}
+
+TEST_F(AnswerCompleteness, ReadingsMayWaitForTheirDefinitions) {
+  device().logs[0].proven = 2;
+  device().logs[0].head = 3;
+  EXPECT_EQ(between(0, 60)["behind"], 1);
+  EXPECT_EQ(between(0, 20)["complete"], true);
+}
+
+TEST_F(AnswerCompleteness, ARetainedAnnouncementProvesNothing) {
+  device().live = false;
+  EXPECT_EQ(between(0, 60)["silent"], 1);
+  EXPECT_EQ(between(0, 60)["may_change_from_us"], kStart + 20 * kMinute);
+  EXPECT_EQ(between(0, 20)["complete"], true);
+}
+
+TEST_F(AnswerCompleteness, AClockThatIsBehindHidesNoOutage) {
+  device().state = State::down;
+  device().last_live = kStart + 55 * kMinute;
+  EXPECT_EQ(between(25, 30)["complete"], true);
+  device().skew = -std::chrono::minutes(35);
+  EXPECT_EQ(between(25, 30)["silent"], 1);
+}
+
+TEST_F(AnswerCompleteness, AForecastHidesNoOutage) {
+  device().state = State::down;
+  replication::LogStatus& log = device().logs[1];
+  log.complete_until = kStart + 21 * kMinute;
+  // The time of the first forecast has come by now.
+  for (const UtcMicros minute : {50, 1440}) {
+    origin_.append({storage::fleet::integers(1, {{kStart + minute * kMinute, {0}}})});
+    origin_.flush();
+    log.head = log.proven += 1;
+    EXPECT_EQ(between(25, 30)["silent"], 1);
+    EXPECT_EQ(between(0, 20)["complete"], true);
+  }
+  device().state = State::up;
+  log.missing.insert(Interval{6, 9});
+  EXPECT_EQ(between(25, 30)["behind"], 1);
+}
+
+TEST_F(AnswerCompleteness, ADeviceWithAScheduleIsNeitherSilentNorUpToDate) {
+  device().silence_max = std::chrono::hours(1);
+  for (const State state : {State::up, State::asleep}) {
+    device().state = state;
+    EXPECT_EQ(between(0, 60)["silent"], 0);
+    EXPECT_EQ(between(0, 60)["gaps"][0]["kind"], "scheduled");
+    EXPECT_EQ(between(0, 60)["may_change_from_us"], kStart + 20 * kMinute);
+    EXPECT_EQ(between(0, 20)["complete"], true);
+  }
+}
+
+TEST_F(AnswerCompleteness, ListsOnlyAFewOfManyDevices) {
+  for (unsigned i = 1; i < 10'000; ++i) {
+    NodeId id;
+    id.bytes[0] = static_cast<std::uint8_t>(i);
+    id.bytes[1] = static_cast<std::uint8_t>(i >> 8);
+    node_.told.nodes.push_back({.node = id, .name = "d" + std::to_string(i)});
+  }
+  const nlohmann::json said = between(0, 60);
+  EXPECT_EQ(said["gaps"].size(), 20U);
+  EXPECT_EQ(said["note"],
+            "The answer is complete for 1 of 10000 devices. d1 is silent. d2 is silent. d3 is "
+            "silent. 9996 more devices are silent. Readings of any time may still arrive.");
+}
+
+}  // namespace
+}  // namespace dunlin::api
