@@ -195,8 +195,7 @@ Result<RowSource> open_rows(const Target& target, bool original) {
                          const std::string& sql, const SqlValues& values, query::RowSink& sink) {
       reader->touched() = {};
       const Result<void> done = reader->stream_rows(sql, values, sink, kLocalQueryMax);
-      say(reader->touched().withheld.note());
-      if (reader->touched().expired) say(query::Touched::kExpiredNote);
+      std::ranges::for_each(reader->touched().warnings(), say);
       return done;
     });
   }
@@ -206,10 +205,10 @@ Result<RowSource> open_rows(const Target& target, bool original) {
     DUNLIN_ASSIGN(
         nlohmann::json completeness,
         query_node(*node, original ? "/v1/sql?original=true" : "/v1/sql", sql, values, sink));
-    if (completeness.is_object() && completeness["withheld"].is_object())
-      say(completeness["withheld"].value("note", ""));
-    if (completeness.is_object() && completeness["expired"] == true)
-      say(query::Touched::kExpiredNote);
+    if (!completeness.is_object()) return {};
+    for (const nlohmann::json& warning : completeness["warnings"]) {
+      if (warning.is_string()) say(warning.get<std::string>());
+    }
     return {};
   });
 }

@@ -307,8 +307,7 @@ Result<StreamReader::Buckets> StreamReader::buckets_of(const Selection& selectio
     return {Errc::invalid_argument, "with --group-by, select only by the tags of the groups"};
   // Values that hold or fill would reach to the ends of each page, so give the range its ends here.
   const bool reaches =
-      !periods.fill.empty() || (!request.aggregates.empty() &&
-                                request.aggregates[0].kind >= query::Aggregate::Kind::time_mean);
+      !periods.fill.empty() || std::ranges::any_of(request.aggregates, &query::Aggregate::holds);
   if (!reaches || !query::is_open_end(selection.from)) return buckets;
   DUNLIN_ASSIGN(
       const auto span,

@@ -133,8 +133,7 @@ void add_export_command(CLI::App& app, Command& chosen) {
       "Print an aggregate of whole periods of this length, such as 1h, 1d, 1w, 1mo or 1y");
   command
       ->add_option("--aggregate", options->periods.aggregate,
-                   "Print mean (the default), min, max, sum, count, first, last, increase, rate, "
-                   "time_mean, integral, median, percentile(95), duration(STATE) or durations")
+                   "Print this in place of the mean: " + query::aggregate_names())
       ->needs(every);
   command
       ->add_option("--fill", options->periods.fill,

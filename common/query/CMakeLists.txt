@@ -1,7 +1,16 @@
+# Each file aggregates/NAME.cc has a function NAME_aggregates().
+file(GLOB aggregates CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} aggregates/*.cc)
+string(REGEX REPLACE "aggregates/([^.]*)\\.cc;?" " X(\\1)" names "${aggregates}")
+file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/generated/common/query/aggregates/list.h
+  CONTENT "#define DUNLIN_FOR_EACH_AGGREGATE_FILE(X)${names}\n")
+include_directories(${PROJECT_BINARY_DIR}/generated)
+
 dunlin_library(query CORE
   SOURCES
-    bucket_scan.cc correction_request.cc course.cc history.cc inspect.cc query.cc request.cc
-    sql/constraints.cc sql/latest_table.cc sql/samples_table.cc sql/series_table.cc sql/statement.cc
-    sql/table_function.cc sql/timeline_functions.cc
+    ${aggregates}
+    aggregate.cc aggregate_scan.cc buckets.cc correction_request.cc history.cc inspect.cc query.cc
+    request.cc window_state.cc
+    sql/constraints.cc sql/latest_table.cc sql/samples_table.cc sql/series_functions.cc
+    sql/series_table.cc sql/statement.cc sql/table_function.cc
   DEPS dunlin::series
   PRIVATE_DEPS nlohmann_json::nlohmann_json)

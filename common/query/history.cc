@@ -8,42 +8,20 @@
 #include <set>
 
 #include "common/core/log/points.h"
-#include "common/query/sql/samples_table.h"
-#include "common/series/summary.h"
+#include "common/query/aggregate_scan.h"
+#include "common/query/query.h"
 
 namespace dunlin::query {
 
 namespace {
 
-// The positions of the columns of Reader::series().
-struct AnswerColumn {
-  enum : std::size_t { time, node, name, field, count, mean, min, max, sum, first, last, tags };
-};
-
-// The totals of a row or a line. `count` includes texts, and `numbers` does not.
-struct BucketTotals {
-  std::int64_t count = 0;
-  double numbers = 0, sum = 0;
-  double min = std::numeric_limits<double>::infinity();
-  double max = -std::numeric_limits<double>::infinity();
-  std::string name = {};  // of the device
-
-  void add(const BucketTotals& other) {
-    count += other.count;
-    numbers += other.numbers;
-    sum += other.sum;
-    min = std::min(min, other.min);
-    max = std::max(max, other.max);
-    name = other.name;
-  }
-};
-
 // What one source has of one device, field and bucket. Sources compete with whole shares, because
 // retention deletes all series of a device together. A reading then counts once even if an older
 // gateway gave it to the output without tags.
 struct DeviceShare {
-  std::int64_t count = 0;
-  std::map<std::string, BucketTotals> by_tags;  // the keys are JSON
+  std::uint64_t count = 0;
+  std::string name;  // of the device
+  std::map<std::string, Totals> by_tags;  // the keys are JSON
 };
 using ShareKey = std::tuple<UtcMicros, std::string, std::string>;  // time, node, field
 using DeviceShares = std::map<ShareKey, DeviceShare>;
@@ -94,105 +72,63 @@ Result<DeclaredNames> declared_names(Reader& reader, const std::string& stream) 
   return names;
 }
 
-BucketTotals totals_of_row(const SqlValues& row) {
-  BucketTotals totals{.count = std::get<std::int64_t>(row[AnswerColumn::count])};
-  const double* const mean = std::get_if<double>(&row[AnswerColumn::mean]);
-  const double* const min = std::get_if<double>(&row[AnswerColumn::min]);
-  const double* const max = std::get_if<double>(&row[AnswerColumn::max]);
-  const double* const sum = std::get_if<double>(&row[AnswerColumn::sum]);
-  if (mean == nullptr || min == nullptr || max == nullptr || sum == nullptr) return totals;
-  totals.numbers = std::round(*sum / *mean);
-  if (!std::isnormal(totals.numbers)) totals.numbers = static_cast<double>(totals.count);
-  totals.sum = *sum;
-  totals.min = *min;
-  totals.max = *max;
-  return totals;
-}
-
-ShareKey share_key(const SqlValues& row) {
-  return {std::get<std::int64_t>(row[AnswerColumn::time]),
-          std::get<std::string>(row[AnswerColumn::node]),
-          std::get<std::string>(row[AnswerColumn::field])};
-}
-
-// Returns the shares of which an output has more readings than `own` and the other outputs. `own`
-// has the rows of each device apart.
-DeviceShares fuller_shares(const Table& own, const HistoryAnswer& answer,
-                           const Replacements& replaced) {
-  DeviceShares fullest;
-  for (const std::vector<HistoryLine>& lines : answer.outputs) {
-    DeviceShares shares;
-    for (const HistoryLine& line : lines) {
-      const std::string& node = replaced.present(line.node);
-      DeviceShare& share = shares[{line.time, node, line.field}];
-      const auto count = static_cast<std::int64_t>(line.count);
-      share.count += count;
-      share.by_tags[tags_json(line.tags)].add({count, static_cast<double>(count), line.sum,
-                                               line.min, line.max,
-                                               replaced.name_of(node, line.name)});
+// Returns what the database itself has.
+Result<DeviceShares> own_shares(Reader& reader, SeriesRequest request) {
+  DeviceShares shares;
+  DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&](SamplesContext& context) -> Result<void> {
+    DUNLIN_ASSIGN(const ChosenFields fields,
+                  choose_fields(*context.catalog, request.stream, request.fields));
+    request.by_device = true;
+    AggregateScan scan(context, request, fields);
+    while (shares.size() < kHistoryLinesMax) {
+      DUNLIN_ASSIGN(const GroupBuckets* const group, scan.next());
+      if (group == nullptr) return {};
+      for (const auto& [start, cell] : group->buckets) {
+        for (std::size_t i = 0; i < fields.columns.size(); ++i) {
+          if (!group->cells[cell + i].has_row) continue;
+          DeviceShare& share = shares[{start, group->log->node, fields.column(i).name}];
+          share.count += group->totals[cell + i].count;
+          share.name = group->log->name;
+          share.by_tags[group->tags] = group->totals[cell + i];
+        }
+      }
     }
-    while (!shares.empty()) {
-      auto share = shares.extract(shares.begin());
-      DeviceShare& known = fullest[share.key()];
-      if (share.mapped().count > known.count) known = std::move(share.mapped());
-    }
-  }
-  for (const SqlValues& row : own.rows) {
-    const auto found = fullest.find(share_key(row));
-    if (found == fullest.end()) continue;
-    found->second.count -= std::get<std::int64_t>(row[AnswerColumn::count]);
-    if (found->second.count <= 0) fullest.erase(found);
-  }
-  return fullest;
+    return {Errc::too_large, "the result has too many lines"};
+  }));
+  return shares;
 }
 
-// Appends the row of a series or group. An empty node stands for a group that spans devices.
-void append_totals(Table& table, const ShareKey& key, const std::string& tags,
-                   const BucketTotals& totals) {
-  const auto& [time, node, field] = key;
-  SqlValues& row = table.rows.emplace_back(AnswerColumn::tags + 1);
-  row[AnswerColumn::time] = time;
-  row[AnswerColumn::field] = field;
-  row[AnswerColumn::count] = totals.count;
-  row[AnswerColumn::tags] = tags;
-  if (!node.empty()) {
-    row[AnswerColumn::node] = node;
-    row[AnswerColumn::name] = totals.name;
+// Replaces the shares of which an output has more readings.
+void take_fuller(const std::vector<HistoryLine>& lines, const SeriesRequest& request,
+                 const Replacements& replaced, DeviceShares& fullest) {
+  DeviceShares shares;
+  for (const HistoryLine& line : lines) {
+    const std::string& node = replaced.present(line.node);
+    DeviceShare& share = shares[{request.start_of(line.time), node, line.field}];
+    Totals totals{line.count, line.count, line.min, line.max};
+    totals.sum.add(line.sum);
+    share.count += line.count;
+    share.name = replaced.name_of(node, line.name);
+    share.by_tags[tags_json(line.tags)].add(totals);
   }
-  if (totals.numbers == 0) return;
-  row[AnswerColumn::mean] = totals.sum / totals.numbers;
-  row[AnswerColumn::min] = totals.min;
-  row[AnswerColumn::max] = totals.max;
-  row[AnswerColumn::sum] = totals.sum;
-}
-
-void replace_devices(Table& table, const DeviceShares& older) {
-  std::erase_if(table.rows, [&](const SqlValues& row) { return older.contains(share_key(row)); });
-  for (const auto& [key, share] : older) {
-    for (const auto& [tags, totals] : share.by_tags) append_totals(table, key, tags, totals);
+  for (auto& [key, share] : shares) {
+    if (share.count > fullest[key].count) fullest[key] = std::move(share);
   }
 }
 
-// Computes the groups anew in each bucket and field for which `older` has a device. `own` has the
-// gateway's rows of each device apart.
-void replace_groups(Table& table, const Table& own, const DeviceShares& older) {
-  const auto group_key = [](const SqlValues& row) {
-    return ShareKey{std::get<std::int64_t>(row[AnswerColumn::time]), "",
-                    std::get<std::string>(row[AnswerColumn::field])};
-  };
-  DeviceShares groups;
-  for (const auto& [key, share] : older) {
-    DeviceShare& group = groups[{std::get<0>(key), "", std::get<2>(key)}];
+// Appends the rows of the shares, with the devices joined unless they stay `apart`.
+void append_shares(DeviceShares shares, const SeriesRequest& request, bool apart, Table& table) {
+  for (const auto& [key, share] : apart ? DeviceShares() : std::exchange(shares, {})) {
+    DeviceShare& group = shares[{std::get<0>(key), "", std::get<2>(key)}];
     for (const auto& [tags, totals] : share.by_tags) group.by_tags[tags].add(totals);
   }
-  for (const SqlValues& row : own.rows) {
-    const auto group = groups.find(group_key(row));
-    if (group == groups.end() || older.contains(share_key(row))) continue;
-    group->second.by_tags[std::get<std::string>(row[AnswerColumn::tags])].add(totals_of_row(row));
-  }
-  std::erase_if(table.rows, [&](const SqlValues& row) { return groups.contains(group_key(row)); });
-  for (const auto& [key, group] : groups) {
-    for (const auto& [tags, totals] : group.by_tags) append_totals(table, key, tags, totals);
+  for (const auto& [key, share] : shares) {
+    const auto& [time, node, field] = key;
+    for (const auto& [tags, totals] : share.by_tags) {
+      table.rows.push_back({time, apart ? node : Value(), apart ? share.name : Value(), field, tags});
+      for (const Aggregate& aggregate : request.aggregates)
+        table.rows.back().push_back(aggregate.type->of_totals(totals));
+    }
   }
 }
 
@@ -237,7 +173,10 @@ SeriesRequest with_plain_buckets(SeriesRequest request) {
 }  // namespace
 
 bool outputs_can_answer(const SeriesRequest& request) {
-  return !request.ends && request.aggregates.empty() && request.fill == SeriesRequest::Fill::none;
+  return request.fill == SeriesRequest::Fill::none &&
+         std::ranges::all_of(request.aggregates, [](const Aggregate& aggregate) {
+           return aggregate.type->input == Input::totals;
+         });
 }
 
 Result<UtcMicros> complete_since(Reader& reader) {
@@ -263,29 +202,32 @@ Result<void> add_history(Table& table, Reader& reader, const History& history,
     return {Errc::unsupported,
             "outputs answer only with buckets of count, mean, min, max and sum, without fill"};
   SeriesRequest past = request;
+  DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&past](SamplesContext& context) -> Result<void> {
+    DUNLIN_ASSIGN(const ChosenFields all, choose_fields(*context.catalog, past.stream, {}));
+    return resolve_tags(past, *all.stream);
+  }));
   past.time_max = std::min(past.time_max, request.bucket_at(complete).last);
   DUNLIN_ASSIGN(const auto question, request_for_outputs(past, reader, replaced));
   if (!question) return {};
   HistoryAnswer answer = history(with_plain_buckets(*question));
-  for (std::vector<HistoryLine>& lines : answer.outputs) {
-    for (HistoryLine& line : lines) line.time = request.start_of(line.time);
-  }
   const auto is_cut = [](const auto& lines) { return lines.size() >= kHistoryLinesMax; };
   if (std::ranges::any_of(answer.outputs, is_cut)) {
     table.truncated = true;
     return {};
   }
-  if (!request.group_by || request.by_device) {
-    replace_devices(table, fuller_shares(table, answer, replaced));
-  } else if (std::ranges::any_of(answer.outputs,
-                                 [](const auto& lines) { return !lines.empty(); })) {
-    past.by_device = true;
-    DUNLIN_ASSIGN(const Table own, reader.series(past));
-    replace_groups(table, own, fuller_shares(own, answer, replaced));
+  if (!std::ranges::all_of(answer.outputs, &std::vector<HistoryLine>::empty)) {
+    Result<DeviceShares> shares = own_shares(reader, past);
+    table.truncated = !shares.ok() && shares.error().code == Errc::too_large;
+    if (!shares.ok()) return table.truncated ? Result<void>() : shares.error();
+    for (const auto& lines : answer.outputs) take_fuller(lines, request, replaced, *shares);
+    std::erase_if(table.rows, [&past](const SqlValues& row) {
+      return std::get<std::int64_t>(row[SeriesColumn::time]) <= past.time_max;
+    });
+    append_shares(*std::move(shares), request, !past.group_by || past.by_device, table);
+    std::ranges::stable_sort(table.rows, {}, [](const SqlValues& row) {
+      return std::tie(row[SeriesColumn::time], row[SeriesColumn::node], row[SeriesColumn::tags]);
+    });
   }
-  std::ranges::stable_sort(table.rows, {}, [](const SqlValues& row) {
-    return std::tie(row[AnswerColumn::time], row[AnswerColumn::node], row[AnswerColumn::tags]);
-  });
   if (!answer.outputs.empty()) reader.touched().expired = false;
   return answer.failure.empty() ? Result<void>() : Error{Errc::not_connected, answer.failure};
 }

@@ -3,10 +3,13 @@
 #include <functional>
 
 #include "common/base/time.h"
-#include "common/query/query.h"
 #include "common/series/replacements.h"
+#include "common/series/selector.h"
 
 namespace dunlin::query {
+
+class Reader;
+struct SeriesRequest;
 
 // The totals of one field of one device in one time bucket, from an output that keeps old readings.
 struct HistoryLine {
@@ -38,7 +41,7 @@ bool outputs_can_answer(const SeriesRequest& request);
 // `request` must have a bucket, and outputs_can_answer() must hold for it.
 // Sets `table.truncated` if an output has too many lines; ask for a shorter time then.
 // After an error `table` is still valid, but may lack older readings.
-Result<void> add_history(Table& table, Reader& reader, const History& history,
+Result<void> add_history(SqlResult& table, Reader& reader, const History& history,
                          const Replacements& replaced, const SeriesRequest& request);
 
 // Returns the time from which the database has all readings that it ever had. This is an estimate,

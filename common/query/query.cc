@@ -18,7 +18,7 @@
 #include "common/query/sql/samples_table.h"
 #include "common/query/sql/series_table.h"
 #include "common/query/sql/statement.h"
-#include "common/query/sql/timeline_functions.h"
+#include "common/query/sql/series_functions.h"
 #include "common/series/time_functions.h"
 #include "common/storage/log_file.h"
 #include "common/storage/sandbox.h"
@@ -303,7 +303,7 @@ Result<void> Reader::Impl::configure() {
   DUNLIN_TRY(register_samples(context));
   DUNLIN_TRY(register_series(context));
   DUNLIN_TRY(register_latest(context));
-  DUNLIN_TRY(register_timeline_functions(context));
+  DUNLIN_TRY(register_series_functions(context));
   DUNLIN_TRY(register_time_functions(db));
   DUNLIN_TRY(register_replacements(db, replacements));
   DUNLIN_ASSIGN(select_data_version, db.prepare("PRAGMA data_version"));
@@ -612,7 +612,9 @@ Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value>
 
 Result<Table> Reader::query(const std::string& sql, std::span<const Value> parameters,
                             const QueryLimits& limits) {
-  return impl_->query(sql, parameters, limits, {});
+  Result<Table> table = impl_->query(sql, parameters, limits, {});
+  if (table.ok()) table->warnings = touched().warnings();
+  return table;
 }
 
 Result<void> Reader::export_rows(const std::string& sql, std::chrono::milliseconds time_max,

@@ -21,16 +21,19 @@ namespace dunlin::query {
 // Reasons of `invalid_argument` for a query. The payload of kNoSuchTable has the member `name`.
 inline constexpr const char* kNoSuchTable = "no_such_table";
 inline constexpr const char* kNoSuchColumn = "no_such_column";
-inline constexpr const char* kNoSuchStream = "no_such_stream";   // or no such field in a stream
 inline constexpr const char* kAmbiguousName = "ambiguous_name";  // two tables have a column `name`
 inline constexpr const char* kSyntaxError = "syntax_error";
 
-using Value = SqlValue;
 using Table = SqlResult;
 
 class Catalog;
 struct SamplesContext;
 struct Touched;
+
+// The columns of Reader::series(). From `values` on, there is one for each aggregate of the request.
+struct SeriesColumn {
+  enum : std::size_t { time, node, name, field, tags, values };
+};
 
 struct QueryLimits {
   std::size_t rows_max = 10'000;
@@ -81,15 +84,14 @@ class Reader {
   Result<void> stream_rows(const std::string& sql, std::span<const Value> parameters, RowSink& sink,
                            std::chrono::milliseconds time_max = QueryLimits().time_max);
 
-  // Answers a request with the columns time, node, name, field, count, mean, min, max, sum, first,
-  // last and tags, as series() does in SQL (series_table.h). `tags` is a JSON object; in a group it
-  // has only the tags of `group_by`. `node` and `name` are NULL in a group that spans devices.
-  // A further column follows for each of the request's `aggregates`.
+  // Answers a request with the columns of SeriesColumn, as series() does in SQL (series_table.h).
+  // `tags` is a JSON object; in a group it has only the tags of `group_by`. `node` and `name` are
+  // NULL in a group that spans devices.
   // Errors: those of query(), also for an unknown tag, and `too_large` for more than `rows_max`
   // rows.
   Result<Table> series(const SeriesRequest& request, const QueryLimits& limits = {});
 
-  // Calls `read` with a snapshot, on which it may run any number of scans (series.h). They fail
+  // Calls `read` with a snapshot, on which it may run any number of cursors (cursor.h). They fail
   // with `timeout` after `time_max`, which restart_clock() grants anew.
   Result<void> scan(std::chrono::milliseconds time_max,
                     const std::function<Result<void>(SamplesContext&)>& read);

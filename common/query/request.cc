@@ -8,7 +8,6 @@
 
 #include "common/base/units.h"
 #include "common/query/sql/table_function.h"
-#include "common/series/summary.h"
 
 namespace dunlin::query {
 
@@ -18,14 +17,6 @@ constexpr std::int64_t kSecondMicros = 1'000'000;
 constexpr std::int64_t kFirstMonday = 4 * kDayMicros;
 // The time at which we ask a zone for its usual offset: 1 January 2026.
 constexpr std::int64_t kUsualSecond = 1'767'225'600;
-
-// In the order of Aggregate::Kind.
-constexpr std::string_view kAggregateNames[] = {
-    "count",    "mean", "min",       "max",      "sum",      "first",     "last",
-    "increase", "rate", "time_mean", "integral", "duration", "durations", "percentile"};
-constexpr const char* kAggregateList =
-    "mean, min, max, sum, count, first, last, increase, rate, time_mean, integral, median, "
-    "percentile(95), duration(STATE) or durations";
 
 // Returns a remainder that is never negative.
 std::int64_t floor_mod(std::int64_t a, std::int64_t b) {
@@ -62,6 +53,10 @@ int count_before(std::string_view text, std::string_view unit) {
 // Reads one option, and returns what kind of option it is.
 Result<std::string> read_option(const std::string& text, SeriesRequest& request,
                                 std::optional<TimeZone>& zone) {
+  if (text == "stored") {
+    request.stored = true;
+    return text;
+  }
   if (text.starts_with("hold=")) {
     DUNLIN_ASSIGN(request.hold, parse_length(text.substr(5)));
     return std::string("hold");
@@ -87,40 +82,17 @@ Result<std::string> read_option(const std::string& text, SeriesRequest& request,
   }
   if (text.find('/') != std::string::npos) return {Errc::invalid_argument, named.error().context};
   return {Errc::invalid_argument,
-          "'" + text + "' is not an aggregate (" + kAggregateList +
+          "'" + text + "' is not an aggregate (" + aggregate_names() +
               "), a fill (null, previous or linear), a time zone, hold=DURATION or by=TAG"};
 }
 
 }  // namespace
 
-Result<Aggregate> parse_aggregate(std::string_view text) {
-  using enum Aggregate::Kind;
-  if (text == "median") return Aggregate{percentile};
-  const std::size_t open = text.ends_with(')') ? text.find('(') : text.npos;
-  const auto* const name = std::ranges::find(kAggregateNames, text.substr(0, open));
-  Aggregate aggregate{static_cast<Aggregate::Kind>(name - kAggregateNames)};
-  bool valid = name != std::end(kAggregateNames) && aggregate.kind != percentile;
-  if (open != text.npos) {
-    const std::string_view argument = text.substr(open + 1, text.size() - open - 2);
-    const char* const end = argument.data() + argument.size();
-    valid = !argument.empty() && aggregate.kind == duration;
-    if (valid) aggregate.state = argument;
-    if (aggregate.kind == percentile) {
-      const auto parsed = std::from_chars(argument.data(), end, aggregate.percent);
-      valid = parsed.ec == std::errc() && parsed.ptr == end && aggregate.percent >= 0 &&
-              aggregate.percent <= 100;
-    }
-  }
-  if (valid) return aggregate;
-  return {Errc::invalid_argument,
-          "'" + std::string(text) + "' is not an aggregate; use " + kAggregateList};
-}
-
-SeriesRequest::Bucket SeriesRequest::bucket_at(UtcMicros time) const {
+TimeSpan SeriesRequest::bucket_at(UtcMicros time) const {
   if ((!zone && months == 0 && !from_monday) || is_open_end(time)) {
     std::int64_t rest = floor_mod(time, bucket);
     if (offset != 0) rest = floor_mod(rest - offset, bucket);
-    Bucket around;
+    TimeSpan around;
     if (__builtin_sub_overflow(time, rest, &around.first)) around.first = INT64_MIN;
     if (__builtin_add_overflow(time, bucket - 1 - rest, &around.last)) around.last = INT64_MAX;
     return around;
@@ -179,7 +151,7 @@ Result<void> SeriesRequest::set_buckets(std::string_view length,
 bool select_buckets(SeriesRequest& request) {
   if (request.bucket == 0) return true;
   if (request.time_min != INT64_MIN) {
-    const SeriesRequest::Bucket first = request.bucket_at(request.time_min);
+    const TimeSpan first = request.bucket_at(request.time_min);
     if (first.first != request.time_min && __builtin_add_overflow(first.last, 1, &request.time_min))
       return false;
   }

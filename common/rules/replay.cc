@@ -4,7 +4,7 @@
 
 #include "common/core/log/points.h"
 #include "common/rules/alert_state.h"
-#include "common/series/series_readings.h"
+#include "common/series/cursor.h"
 
 namespace dunlin::manage {
 

@@ -138,9 +138,34 @@ class ColumnLayout {
         (table ? shape->in_table : shape->in_stream).add(at->second, i);
       }
     }
+    if (!table) set_traits();
   }
 
  private:
+  void set_traits() const {
+    struct Declared {
+      bool number = false, tag = false;
+      std::set<std::string_view> units;
+    };
+    std::set<Catalog::Shape*> all;
+    for (const auto& [node, shape] : declared_) all.insert(shape);
+    std::map<std::string_view, Declared> by_name;
+    for (const Catalog::Shape* const shape : all) {
+      for (const Field& field : shape->fields) {
+        Declared& as = by_name[field.name];
+        as.number = as.number || field.type <= FieldType::decimal;
+        as.tag = as.tag || field.type == FieldType::tag;
+        if (!field.unit.empty()) as.units.insert(field.unit);
+      }
+    }
+    for (Catalog::Shape* const shape : all) {
+      for (const Field& field : shape->fields) {
+        const Declared& as = by_name[field.name];
+        shape->traits.push_back({as.number && !as.tag, !field.unit.empty() && as.units.size() > 1});
+      }
+    }
+  }
+
   struct Name {
     std::string shown, key;  // fields with the same key share a column
   };

@@ -92,6 +92,12 @@ class Catalog {
     std::vector<Field> fields;
     Placement in_stream, in_table;
     int database_tag = -1, nanos_field = -1;  // the places of `_db` and `_ns` (log/points.h), or -1
+    // What all schemas of the stream together say about each field.
+    struct Traits {
+      bool numeric = false;        // some declare it as a number, and none as a tag
+      bool several_units = false;  // it has a unit here, and another one elsewhere
+    };
+    std::vector<Traits> traits = {};
     // Set in a schema of summaries. It gets the corrections of the summarised stream.
     std::optional<SummaryPlaces> summary = {};
 

@@ -8,7 +8,7 @@
 
 #include "common/base/owned.h"
 #include "common/core/log/interval_set.h"
-#include "common/query/request.h"
+#include "common/series/selector.h"
 #include "common/series/segment_rows.h"
 
 namespace dunlin::query {
@@ -70,7 +70,7 @@ class ChunkIndex {
     std::int64_t id;
     Seq last;               // no later entry has packed readings of the series
     std::string_view tags;  // JSON
-    ByteView newest;        // see summary.h; empty if it is unknown
+    ByteView newest;        // see rollup_codec.h; empty if it is unknown
   };
   struct Block {
     const Log* log;
@@ -88,7 +88,7 @@ class ChunkIndex {
         {};                 // if set, the chunk has invalid readings of entries after this one
     bool released = false;  // only `hours` remain
     std::int64_t part = 0, start = 0, size = 0;
-    Bytes hours = {};  // see summary.h; may be empty
+    Bytes hours = {};  // see rollup_codec.h; may be empty
     std::uint64_t definition = 0;
     std::int64_t block = 0;
     Interval entries = {};   // its readings are of some of these entries
@@ -102,6 +102,7 @@ class ChunkIndex {
   // `catalog` must outlive the index.
   Result<void> start(const Catalog& catalog, ScanFilter filter);
   const ScanFilter& filter() const { return filter_; }
+  void merge_points() { filter_.as_written = false; }
   std::vector<Log>& logs() { return logs_; }  // in the catalog's order
   Log* find(std::int64_t log);                // by row id; null if the filter excludes the log
 

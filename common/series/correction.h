@@ -8,7 +8,7 @@
 
 #include "common/core/log/interval_set.h"
 #include "common/core/log/log_id.h"
-#include "common/query/request.h"
+#include "common/series/selector.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::query {

@@ -3,7 +3,7 @@
 #include <functional>
 #include <span>
 
-#include "common/series/aggregate.h"
+#include "common/series/totals.h"
 #include "common/series/correction.h"
 
 namespace dunlin::query {

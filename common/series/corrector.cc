@@ -7,8 +7,8 @@
 #include <sstream>
 
 #include "common/core/codec/segment_codec.h"
-#include "common/series/stored_text.h"
-#include "common/series/summary.h"
+#include "common/series/datum.h"
+#include "common/series/rollup_codec.h"
 #include "common/series/summary_head.h"
 #include "common/storage/blocks.h"
 #include "common/storage/row_values.h"
@@ -72,16 +72,15 @@ Value field_value(const SegmentRows::Columns& columns, int field, std::size_t ro
   if (cells == nullptr) return {};
   const Field& declared = columns.shape->fields[static_cast<std::size_t>(field)];
   if (declared.type == FieldType::tag && cells->tag_value(row).empty()) return {};
-  return value_of(*cells, row, declared);
+  return stored_value(*cells, row, declared);
 }
 
 // Turns a text into a number, as a numeric column of SQL does.
 Value with_affinity(Value value, const std::string& type) {
   const auto* const text = std::get_if<std::string>(&value);
   if (text == nullptr || type == "TEXT") return value;
-  if (const auto integer = number_from<std::int64_t>(*text)) return *integer;
-  const std::optional<double> number = number_in_text(*text);
-  return number ? *number : value;
+  const Datum number = meaning_of(*text, {.name = {}, .type = FieldType::text}, true);
+  return number.is_null() ? value : number.value();
 }
 
 // Returns a value as SQL shows it in a column of this type.
@@ -714,7 +713,7 @@ Result<bool> Corrector::keeps_newest(const Catalog::Log& log, std::int64_t serie
         if (std::ranges::none_of(*values, is_current)) return false;
       }
       if (!overlaps_time(correction, point.time, point.time)) continue;
-      DUNLIN_ASSIGN(const Reach reached, reach_in_log(correction, log, {point.seq, point.seq}));
+      DUNLIN_ASSIGN(const Reach reached, reach_in_log(correction, log, {point.from.seq, point.from.seq}));
       if (reached != Reach::none) return false;
     }
   }

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "common/core/log/tags.h"
-#include "common/query/query.h"
+#include "common/series/selector.h"
 
 namespace dunlin::query {
 

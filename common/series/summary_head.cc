@@ -1,6 +1,6 @@
 #include "common/series/summary_head.h"
 
-#include "common/series/summary.h"
+#include "common/series/rollup_codec.h"
 
 namespace dunlin::query {
 

@@ -1,31 +1,11 @@
 #include "common/series/tail.h"
 
 #include <algorithm>
-#include <cmath>
 
 #include "common/core/log/internal_stream.h"
 #include "common/series/corrector.h"
 
 namespace dunlin::query {
-
-namespace {
-
-Value sql_value_of(const Rows& rows, const Cell& cell, const Field& field) {
-  if (cell.kind == Cell::Kind::text) return std::string(rows.text(cell));
-  if (cell.kind == Cell::Kind::boolean) return std::int64_t{cell.boolean};
-  if (cell.kind == Cell::Kind::real) return cell.real;
-  if (field.type != FieldType::decimal) return cell.integer;
-  return static_cast<double>(cell.integer) / std::pow(10, field.decimals);
-}
-
-Value utc_of_row(const Catalog::Log& log, const Samples& samples, std::size_t row) {
-  std::int64_t time = samples.rows.time(row);
-  if (!samples.boot) return time;
-  if (log.boots == nullptr || !log.boots->contains(*samples.boot)) return {};
-  return __builtin_add_overflow(time, log.boots->at(*samples.boot), &time) ? Value() : Value(time);
-}
-
-}  // namespace
 
 Result<std::shared_ptr<Tail>> Tail::open(const std::string& path, std::string stream) {
   DUNLIN_ASSIGN(Follower follower, Follower::open(path));
@@ -41,6 +21,7 @@ Result<std::shared_ptr<Tail>> Tail::open_by_author(const std::string& path) {
   DUNLIN_ASSIGN(std::shared_ptr<Tail> tail, open(path, ""));
   tail->replaced_ = {};
   tail->summaries_ = true;
+  tail->as_stored_ = false;
   return tail;
 }
 
@@ -112,10 +93,7 @@ Result<std::vector<Reading>> Tail::next() {
     taken_[log.log].insert(segment->fresh);
     changed_.push_back(log);
     if (known == nullptr) return std::vector<Reading>();
-    DUNLIN_ASSIGN(const bool corrected,
-                  Corrector(follower_.db(), *catalog).touches(*known, segment->interval));
-    if (corrected) return corrected_readings(*catalog, *known, *segment, entries);
-    return readings_of(*known, entries);
+    return readings_of(*catalog, *known, *segment, entries);
   }
   return std::vector<Reading>();
 }
@@ -137,47 +115,15 @@ bool Tail::wants(const Catalog::Shape& shape) const {
                          : shape.stream->name == stream_;
 }
 
-std::vector<Reading> Tail::readings_of(const Catalog::Log& log,
-                                       const std::vector<Entry>& entries) const {
-  std::vector<Reading> readings;
-  for (const Entry& entry : entries) {
-    for (const Op& op : entry.ops) {
-      const auto* const samples = std::get_if<Samples>(&op);
-      if (samples == nullptr || entry.seq > log.last || !log.definitions->contains(samples->stream))
-        continue;
-      const Catalog::Shape& shape = *log.definitions->at(samples->stream);
-      if (!wants(shape)) continue;
-      const Rows& rows = samples->rows;
-      const auto fields =
-          std::span(shape.fields).first(std::min(rows.fields(), shape.as_written().size()));
-      for (std::size_t row = 0; row < rows.size(); ++row) {
-        readings.push_back({utc_of_row(log, *samples, row),
-                            shape.stream->name,
-                            log.node,
-                            log.name,
-                            {},
-                            entry.hlc.value,
-                            tags_of(fields, rows, row),
-                            log.log.track == kWithheldTrack});
-        for (std::size_t i = 0; i < fields.size(); ++i) {
-          if (rows.cell(row, i).kind == Cell::Kind::missing || fields[i].type == FieldType::tag)
-            continue;
-          readings.back().fields.emplace_back(fields[i].name,
-                                              sql_value_of(rows, rows.cell(row, i), fields[i]));
-        }
-      }
-    }
-  }
-  return readings;
-}
-
-Result<std::vector<Reading>> Tail::corrected_readings(const Catalog& catalog,
+Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog,
                                                       const Catalog::Log& log,
                                                       const FollowedSegment& segment,
                                                       const std::vector<Entry>& entries) {
   SegmentRows rows;
   DUNLIN_TRY(rows.decode(segment.body, log, segment.interval.first, segment.interval.last, {}));
-  DUNLIN_TRY(Corrector(follower_.db(), catalog).apply(log, rows));
+  Corrector corrector(follower_.db(), catalog);
+  DUNLIN_ASSIGN(const bool corrected, corrector.touches(log, segment.interval));
+  if (corrected) DUNLIN_TRY(corrector.apply(log, rows));
   std::vector<Reading> readings;
   for (const SegmentRows::Part& part : rows.parts()) {
     const SegmentRows::Columns& columns = *part.columns;
@@ -195,9 +141,10 @@ Result<std::vector<Reading>> Tail::corrected_readings(const Catalog& catalog,
                           columns.tags(row),
                           log.log.track == kWithheldTrack});
       for (std::size_t i = 0; i < std::min(fields.size(), columns.fields.size()); ++i) {
-        if (fields[i].type != FieldType::tag && columns.fields[i].tag(row) != CellTag::missing)
-          readings.back().fields.emplace_back(fields[i].name,
-                                              value_of(columns.fields[i], row, fields[i]));
+        if (fields[i].type == FieldType::tag) continue;
+        const bool numeric = !as_stored_ && columns.shape->traits[i].numeric;
+        const Datum value = meaning_of(columns.fields[i], row, fields[i], numeric);
+        if (!value.is_null()) readings.back().fields.emplace_back(fields[i].name, value.value());
       }
     }
   }

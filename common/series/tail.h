@@ -41,9 +41,7 @@ class Tail {
   // Returns whether the definitions of the entries' streams have arrived.
   static bool is_defined(const Catalog::Log* log, const std::vector<Entry>& entries);
   bool wants(const Catalog::Shape& shape) const;
-  std::vector<Reading> readings_of(const Catalog::Log& log,
-                                   const std::vector<Entry>& entries) const;
-  Result<std::vector<Reading>> corrected_readings(const Catalog& catalog, const Catalog::Log& log,
+  Result<std::vector<Reading>> readings_of(const Catalog& catalog, const Catalog::Log& log,
                                                   const FollowedSegment& segment,
                                                   const std::vector<Entry>& entries);
 
@@ -52,7 +50,7 @@ class Tail {
   std::shared_ptr<const Corrections> corrections_;
   std::string stream_;
   std::optional<Track> track_;
-  bool summaries_ = false;
+  bool summaries_ = false, as_stored_ = true;
   std::optional<std::set<NodeId>> selected_;  // nothing selects all nodes
   Replacements replaced_;                     // as they were at open()
   std::uint64_t catalog_version_ = 0;

@@ -6,6 +6,7 @@
 #include <set>
 #include <span>
 #include <string>
+#include <vector>
 
 #include "common/base/time.h"
 
@@ -61,9 +62,13 @@ struct Touched {
 
   // Whether retention has deleted readings that a scan may have needed. Only gateways know that.
   bool expired = false;
-  static constexpr char kExpiredNote[] =
-      "Retention has deleted older readings, so the answer may lack some. Buckets of whole hours "
-      "reach further back.";
+
+  // Adds a warning. The answer shows the sentence once, with its first few examples at its end.
+  void warn(const std::string& sentence, std::string example);
+  bool has_room(std::string_view sentence) const;  // whether a further example would show
+  void add_unit(const std::string& field, const std::string& unit);
+  // Returns all warnings of the scans, as sentences for people. Every route must pass them on.
+  std::vector<std::string> warnings() const;
 
   bool empty() const { return time_min > time_max; }
 
@@ -78,6 +83,9 @@ struct Touched {
     time_min = std::min(time_min, scan.time_min);
     time_max = std::max(time_max, scan.time_max);
   }
+
+ private:
+  std::map<std::string, std::set<std::string>, std::less<>> examples_, units_;
 };
 
 }  // namespace dunlin::query

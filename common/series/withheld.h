@@ -2,8 +2,8 @@
 
 #include <map>
 
-#include "common/query/sql/samples_table.h"
-#include "common/series/aggregate.h"
+#include "common/series/snapshot.h"
+#include "common/series/totals.h"
 #include "common/series/segment_scan.h"
 
 // Reads the summaries that agents send in place of withheld readings (log/summary_stream.h), and

@@ -36,7 +36,7 @@ Result<void> describe(const query::Catalog::Log& log, const ChunkRows& rows,
   DUNLIN_TRY(decode_fields(log, chunk.bytes, decoded));
   // Queries decode a chunk in which points replace each other.
   if (decoded.repeats_times() && decoded.parts().front().columns->shape->has_points()) return {};
-  chunk.hours = query::encode_hours(decoded, query::Stretched::counters);
+  chunk.hours = query::encode_hours(decoded, query::Sequenced::counters);
   return {};
 }
 

@@ -2,7 +2,7 @@
 
 #include <span>
 
-#include "common/series/summary.h"
+#include "common/series/rollup_codec.h"
 #include "gateway/blocks/job.h"
 
 namespace dunlin::gateway::blocks {

@@ -3,7 +3,7 @@
 
 #include "common/base/telemetry/log.h"
 #include "common/series/point_merger.h"
-#include "common/series/summary.h"
+#include "common/series/rollup_codec.h"
 #include "common/storage/row_values.h"
 #include "gateway/blocks/block_writer.h"
 
@@ -108,7 +108,7 @@ Result<void> correct_hours(Job& job, std::int64_t block, const query::Catalog& c
   });
 }
 
-// Gives each chunk a complete summary. Until now, it may have had none, one without stretches, or
+// Gives each chunk a complete summary. Until now, it may have had none, one without sequences, or
 // one with points that have been replaced since.
 Result<void> add_hours(Job& job, std::int64_t block) {
   PartReader parts;

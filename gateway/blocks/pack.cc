@@ -317,10 +317,8 @@ Result<void> Sorter::note_newest(IndexedSeries& series, ByteView chunk, std::opt
   const std::size_t fields = std::min(columns.fields.size(), columns.shape->fields.size());
   for (std::size_t field = 0; field < fields; ++field) {
     if (!columns.fields[field].decoded()) continue;
-    query::Newest fresh{head.shape().stream, field, {}};
-    for (const query::SegmentRows::Part& part : decoded_.parts())
-      fresh.point.take_latest({job_.log, part, field, part.begin, part.end});
-    if (fresh.point.log == nullptr) continue;
+    query::Newest fresh{head.shape().stream, field, query::newest_in(decoded_, job_.log, field)};
+    if (!fresh.point.exists()) continue;
     const auto known = std::ranges::find_if(values, [&](const query::Newest& value) {
       return value.definition == fresh.definition ? value.field == field
                                                   : name_of(value) == name_of(fresh);

@@ -7,6 +7,7 @@
 
 #include "common/base/config/table.h"
 #include "common/query/history.h"
+#include "common/query/query.h"
 #include "gateway/sinks/selection.h"
 
 namespace dunlin::gateway {

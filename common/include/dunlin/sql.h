@@ -17,6 +17,9 @@ struct SqlResult {
   std::vector<std::string> columns;
   std::vector<SqlValues> rows;
   bool truncated = false;  // the query had more rows, but a size limit cut them off
+  // Says in sentences why the answer may mislead: readings are late, withheld or expired, a field
+  // has several units, or values of a counter were skipped. Show them to your users.
+  std::vector<std::string> warnings = {};
 };
 
 }  // namespace dunlin

@@ -98,14 +98,12 @@ Result<void> print_query(const std::string& database, const std::string& sql,
 Result<void> print_query(query::Reader& reader, const std::string& database, const std::string& sql,
                          const std::string& format) {
   const auto deadline = std::chrono::steady_clock::now() + kExportMax;
-  reader.touched().withheld = {};
-  reader.touched().expired = false;
+  reader.touched() = {};
   DUNLIN_TRY(print_streamed(
       format, [&](query::RowSink& sink) { return reader.stream_rows(sql, {}, sink, kExportMax); },
       [&](std::string_view text) { return print(for_stdout(text), deadline, database); }));
-  if (const std::string note = reader.touched().withheld.note(); !note.empty())
-    std::fprintf(stderr, "Note: %s\n", query::printable(note).c_str());
-  if (reader.touched().expired) std::fprintf(stderr, "Note: %s\n", query::Touched::kExpiredNote);
+  for (const std::string& warning : reader.touched().warnings())
+    std::fprintf(stderr, "Note: %s\n", query::printable(warning).c_str());
   return {};
 }
 

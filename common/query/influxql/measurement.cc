@@ -27,6 +27,16 @@ std::size_t slot_for(std::vector<Item>& items, const Item& item) {
   return at;
 }
 
+// Returns the slot of a field. With `stored`, its texts stay texts even among numbers.
+std::size_t field_slot(query::ChosenFields& fields, std::size_t column, bool stored) {
+  std::size_t at = 0;
+  while (at < fields.columns.size() && (fields.columns[at] != column || fields.stored.contains(at) != stored))
+    ++at;
+  if (at == fields.columns.size()) fields.columns.push_back(column);
+  if (stored) fields.stored.insert(at);
+  return at;
+}
+
 // If a condition only lists values of one tag, returns the tag's slot and adds them to `values`.
 std::optional<std::size_t> listed_values(const Expr& condition, std::vector<std::string>& values) {
   if (condition.kind != Expr::Kind::operation) return std::nullopt;
@@ -193,10 +203,8 @@ std::set<Type> Measurement::types_of(std::size_t column) const {
 }
 
 Datum Measurement::datum_of(const query::Value& value, std::size_t column) const {
-  if (const auto* real = std::get_if<double>(&value)) return Datum::of_real(*real);
-  if (const auto* text = std::get_if<std::string>(&value)) return Datum::of_text(*text);
   const auto* integer = std::get_if<std::int64_t>(&value);
-  if (integer == nullptr) return {};
+  if (integer == nullptr) return Datum::of(value);
   // SQL's values have no booleans, so only the schemas tell them from integers.
   const std::set<Type> types = types_of(column);
   if (types.contains(Type::boolean) && !types.contains(Type::integer) && (*integer | 1) == 1)
@@ -206,6 +214,12 @@ Datum Measurement::datum_of(const query::Value& value, std::size_t column) const
 
 void Measurement::bind(Expr& expr, Slots& slots, bool only_tags) const {
   for (Expr& arg : expr.args) bind(arg, slots, only_tags);
+  // A comparison with a string asks for the strings of a field.
+  const auto is_string = [](const Expr& arg) { return arg.kind == Expr::Kind::text || arg.pattern != nullptr; };
+  for (Expr& arg : expr.args) {
+    if (arg.kind == Expr::Kind::field && slots.fields.column(arg.slot).has_numbers && std::ranges::any_of(expr.args, is_string))
+      arg.slot = field_slot(slots.fields, slots.fields.columns[arg.slot], true);
+  }
   if (expr.kind != Expr::Kind::name) return;
   const std::optional<std::size_t> column = column_named(expr.text);
   const bool is_field = column && stream_->columns[*column].is_field && !only_tags &&
@@ -220,7 +234,7 @@ void Measurement::bind(Expr& expr, Slots& slots, bool only_tags) const {
   // All unknown names share a slot, so that a hostile query cannot make each series large.
   if (!column && expr.text != device_key_) expr.text.clear();
   expr.kind = is_field ? Expr::Kind::field : Expr::Kind::tag;
-  expr.slot = is_field ? slot_for(slots.fields.columns, *column) : slot_for(slots.tags, expr.text);
+  expr.slot = is_field ? field_slot(slots.fields, *column, expr.cast == Cast::text) : slot_for(slots.tags, expr.text);
 }
 
 bool Measurement::is_in_database(std::string_view database) const {
@@ -253,8 +267,7 @@ query::SeriesRequest Measurement::request(TimeRange range, const Expr* condition
   // Leave out the first and the last microsecond, so that every reading has a time in nanoseconds.
   range.min = std::max(range.min, nanos_of(micros_of(TimeRange::kOpenMin) + 1));
   range.max = std::min(range.max, nanos_of(micros_of(TimeRange::kOpenMax)) - 1);
-  query::SeriesRequest request{
-      .stream = stream_->name, .time_min = micros_of(range.min), .time_max = micros_of(range.max)};
+  query::SeriesRequest request{{.time_min = micros_of(range.min), .time_max = micros_of(range.max)}};
   request.nanos_min = (range.min % 1000 + 1000) % 1000;
   request.nanos_max = (range.max % 1000 + 1000) % 1000;
   if (!has_nanos() && std::exchange(request.nanos_min, 0) > 0) request.time_min += 1;
@@ -286,22 +299,18 @@ Result<void> Measurement::for_each_series_left(const Where& where, const Take& t
     if (stream_->columns[i].is_field && stream_->columns[i].name != kNanosField)
       slots.fields.columns.push_back(i);
   }
-  const auto no_label = [](const query::SeriesName&, const SeriesTags&) { return std::string(); };
-  query::SeriesRequest asked =
-      request(where.range, condition ? &*condition : nullptr, slots, no_label);
-  asked.apart = true;
-  using Wanted = query::SeriesScan::Wanted;
-  query::SeriesScan scan(session_->context, std::move(asked), slots.fields,
-                         where.range.is_open() ? Wanted::latest : Wanted::buckets);
+  slots.fields.show_all_as_stored();
+  const auto apart = [](const query::SeriesName& series, const SeriesTags&) {
+    return std::string(series.node) + std::string(series.tags);
+  };
+  query::SeriesCursor cursor(session_->context, request(where.range, condition ? &*condition : nullptr, slots, apart), slots.fields, {.order = query::SeriesCursor::Order::latest});
   SeriesTags tags;
   while (true) {
-    DUNLIN_ASSIGN(const query::SeriesValues* const series, scan.next());
-    if (series == nullptr) return {};
-    if (std::ranges::none_of(series->last,
-                             [](const auto& point) { return point.log != nullptr; }) &&
-        std::ranges::none_of(series->totals, [](const auto& totals) { return totals.count > 0; }))
-      continue;
-    const query::SeriesName name{series->log->node, series->log->name, series->tags};
+    DUNLIN_ASSIGN(const bool more, cursor.next_group());
+    if (!more) return {};
+    const query::Series& series = *cursor.group().front();
+    if (cursor.latest(series).empty()) continue;
+    const query::SeriesName name{series.log->node, series.log->name, series.tags};
     DUNLIN_TRY(tags.read(name, device_key_));
     if (!take(name, tags)) return {};
   }
@@ -313,16 +322,17 @@ Result<void> Measurement::for_each_series(const Where& where, const Take& take) 
   Slots slots{{stream_, {}}};
   std::optional<Expr> condition = where.rest;
   if (condition) bind(*condition, slots, true);
-  std::optional<query::SeriesScan> scan;
+  std::optional<query::SeriesCursor> cursor;
   const auto label = [&](const query::SeriesName& series, const SeriesTags& tags) {
-    if (!take(series, tags)) scan->stop();
+    if (!take(series, tags)) cursor->stop();
     return std::nullopt;
   };
-  scan.emplace(session_->context,
-               request(where.range, condition ? &*condition : nullptr, slots, label), slots.fields,
-               query::SeriesScan::Wanted::buckets);
-  DUNLIN_TRY(scan->next());
-  return {};
+  // No series is selected, so no batch comes. Rollups let the cursor find withheld series too.
+  cursor.emplace(session_->context,
+                 request(where.range, condition ? &*condition : nullptr, slots, label), slots.fields,
+                 query::SeriesCursor::Hints{.order = query::SeriesCursor::Order::any,
+                                            .accepts = [](const query::Rollup&) { return true; }});
+  return cursor->read_all();
 }
 
 Result<bool> Measurement::shows_device() const {
@@ -373,13 +383,20 @@ Result<std::map<std::string, Type>> Measurement::field_keys() const {
   if (!has_points()) return keys;
   // All databases share the schema, so the newest values must tell which fields this one has.
   const auto one_group = [](const query::SeriesName&, const SeriesTags&) { return std::string(); };
-  query::SeriesScan scan(session_->context, request({}, nullptr, slots, one_group), slots.fields,
-                         query::SeriesScan::Wanted::latest);
-  DUNLIN_ASSIGN(const query::SeriesValues* const all, scan.next());
-  for (std::size_t i = 0; all != nullptr && i < all->last.size(); ++i) {
+  // Words decide the type only if there are no numbers.
+  for (const std::size_t column : std::vector(slots.fields.columns)) {
+    if (stream_->columns[column].has_numbers) field_slot(slots.fields, column, true);
+  }
+  const query::Touched asked = session_->context.touched;
+  query::SeriesCursor cursor(session_->context, request({}, nullptr, slots, one_group), slots.fields,
+                             {.order = query::SeriesCursor::Order::latest, .joined = true});
+  DUNLIN_ASSIGN(const bool found, cursor.next_group());
+  session_->context.touched = asked;
+  if (!found) return keys;
+  const std::span<const query::NearValue> all = cursor.latest(*cursor.group().front());
+  for (std::size_t i = 0; i < all.size(); ++i) {
     const std::size_t column = slots.fields.columns[i];
-    if (all->last[i].log != nullptr)
-      keys[stream_->columns[column].name] = datum_of(all->last[i].value, column).kind;
+    if (all[i].exists()) keys.emplace(stream_->columns[column].name, datum_of(all[i].value, column).kind);
   }
   return keys;
 }

@@ -6,7 +6,7 @@
 #include "common/query/influxql/expression.h"
 #include "common/query/influxql/session.h"
 #include "common/query/influxql/time_range.h"
-#include "common/series/series.h"
+#include "common/query/aggregate_scan.h"
 
 namespace dunlin::influxql {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/ingest/formats/text.h"
-#include "common/series/summary.h"
+#include "common/series/rollup_codec.h"
 
 namespace dunlin::influxql {
 

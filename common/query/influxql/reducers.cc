@@ -36,46 +36,38 @@ class OwnedSample {
   std::vector<char> texts_;
 };
 
-// count, sum, mean, spread and stddev
-class Moments final : public Reducer {
+// count, sum, mean and spread
+class OfTotals final : public Reducer {
  public:
-  explicit Moments(Reduce reduce) : reduce_(reduce) {}
+  explicit OfTotals(const Setting& setting) : reduce_(setting.call.reduce), type_(setting.type) {}
 
-  void add(const Sample& sample) override {
-    const Datum& value = sample.value;
-    count_ += 1;
-    if (reduce_ == Reduce::count) return;
-    if (reduce_ == Reduce::sum) {
-      sum_ = count_ == 1 ? value : calculate(Op::add, sum_, value);
-    } else if (reduce_ == Reduce::mean) {
-      total_ += value.number();
-    } else if (reduce_ == Reduce::spread) {
-      if (count_ == 1 || is_less(value, min_)) min_ = value;
-      if (count_ == 1 || is_less(max_, value)) max_ = value;
-    } else {  // Welford's method
-      const double distance = value.number() - mean_;
-      mean_ += distance / static_cast<double>(count_);
-      total_ += distance * (value.number() - mean_);
-    }
-  }
-
+  void add(const Sample& sample) override { totals_.add(sample.value); }
   void finish(const Bucket& bucket, std::vector<Sample>& out) override {
-    const auto count = static_cast<double>(count_);
-    const double deviation = count_ < 2 ? std::nan("") : std::sqrt(total_ / (count - 1));
-    out.push_back({bucket.start, reduce_ == Reduce::count    ? Datum::of_integer(count_)
-                                 : reduce_ == Reduce::sum    ? sum_
-                                 : reduce_ == Reduce::mean   ? Datum::of_real(total_ / count)
-                                 : reduce_ == Reduce::spread ? calculate(Op::subtract, max_, min_)
-                                                             : Datum::of_real(deviation)});
-    count_ = 0;
-    total_ = mean_ = 0;
+    out.push_back({bucket.start, reduce_totals(reduce_, std::exchange(totals_, {}), type_)});
   }
 
  private:
   const Reduce reduce_;
-  std::int64_t count_ = 0;
-  Datum sum_, min_, max_;
-  double total_ = 0, mean_ = 0;
+  const Type type_;
+  query::Totals totals_;
+};
+
+// An aggregate of numbers that means the same as in SQL.
+class OfNumbers final : public Reducer {
+ public:
+  explicit OfNumbers(std::string_view name) : aggregate_(*query::parse_aggregate(name)) {}
+
+  void add(const Sample& sample) override { running_->add(std::array{sample.value.number()}); }
+  void finish(const Bucket& bucket, std::vector<Sample>& out) override {
+    const Datum value = Datum::of(std::exchange(running_, aggregate_.accumulator())->finish());
+    // A bucket with values is never filled, even if its result is null.
+    out.push_back({bucket.start, value.is_null() ? Datum::of_real(std::nan("")) : value});
+  }
+  std::size_t bytes() const override { return running_->bytes; }
+
+ private:
+  const query::Aggregate aggregate_;
+  std::unique_ptr<query::Accumulator> running_ = aggregate_.accumulator();
 };
 
 // Returns whether a selector prefers `a` to `b`. As in InfluxDB, the greater value wins among
@@ -177,23 +169,6 @@ class Ranking final : public Reducer {
   std::size_t bytes_ = 0;
 };
 
-class Median final : public Reducer {
- public:
-  void add(const Sample& sample) override { values_.push_back(sample.value.number()); }
-  void finish(const Bucket& bucket, std::vector<Sample>& out) override {
-    const auto middle = values_.begin() + std::ssize(values_) / 2;
-    std::ranges::nth_element(values_, middle);
-    const double low =
-        values_.size() % 2 == 1 ? *middle : *std::max_element(values_.begin(), middle);
-    out.push_back({bucket.start, Datum::of_real(low == *middle ? low : low + (*middle - low) / 2)});
-    values_.clear();
-  }
-  std::size_t bytes() const override { return values_.size() * sizeof(double); }
-
- private:
-  std::vector<double> values_;
-};
-
 // Selects by the nearest rank, and does not interpolate.
 class Percentile final : public Reducer {
  public:
@@ -291,6 +266,20 @@ class Integral final : public Reducer {
 
 }  // namespace
 
+Datum reduce_totals(Reduce reduce, const query::Totals& totals, Type type) {
+  if (reduce == Reduce::count) return Datum::of_integer(static_cast<std::int64_t>(totals.count));
+  if (reduce == Reduce::mean) return Datum::of_real(totals.mean());
+  if (reduce == Reduce::sum) {
+    const auto exact = type == Type::integer ? totals.sum.mantissa(0) : std::nullopt;
+    return exact ? Datum::of_integer(*exact) : Datum::of_real(totals.sum.value());
+  }
+  const Datum value = Datum::of_real(reduce == Reduce::min   ? totals.min
+                                     : reduce == Reduce::max ? totals.max
+                                                             : totals.max - totals.min);
+  const Datum typed = converted(value, type);
+  return typed.is_null() || typed.number() != value.real ? value : typed;
+}
+
 Datum SampleStore::keep(const Datum& value) {
   if (value.kind != Type::text) return value;
   const auto [text, fresh] = texts_.emplace(value.text());
@@ -315,13 +304,14 @@ void SampleStore::clear() {
 std::unique_ptr<Reducer> Reducer::make(const Setting& setting) {
   using enum Reduce;
   const Reduce reduce = setting.call.reduce;
-  if (reduce == median) return std::make_unique<Median>();
+  if (reduce == median) return std::make_unique<OfNumbers>("median");
+  if (reduce == stddev) return std::make_unique<OfNumbers>("stddev");
   if (reduce == integral) return std::make_unique<Integral>(setting.call.amount);
   if (reduce == percentile) return std::make_unique<Percentile>(setting);
   if (reduce == top || reduce == bottom) return std::make_unique<Ranking>(setting);
   if (reduce >= first) return std::make_unique<Best>(setting);
   if (reduce >= mode) return std::make_unique<Frequencies>(setting);
-  return std::make_unique<Moments>(reduce);
+  return std::make_unique<OfTotals>(setting);
 }
 
 }  // namespace dunlin::influxql

@@ -30,11 +30,15 @@ class SampleStore {
   std::size_t bytes_ = 0;
 };
 
+// Returns count, mean, sum, spread, min or max of values that have the type `type`.
+Datum reduce_totals(Reduce reduce, const query::Totals& totals, Type type);
+
 // Reduces the values of one bucket after the other.
 class Reducer {
  public:
   struct Setting {
     const Call& call;  // its names are bound
+    Type type;  // of its input
     SampleStore& store;
     const std::function<bool()>& expired;
     std::size_t fields = 0, width = 0;  // of Sample::beside: its fields, and its whole size

@@ -1,7 +1,7 @@
 #include <algorithm>
 
 #include "common/ingest/formats/text.h"
-#include "common/query/influxql/tracks.h"
+#include "common/query/influxql/pass.h"
 
 namespace dunlin::influxql {
 

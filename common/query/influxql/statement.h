@@ -7,7 +7,7 @@
 
 #include "common/base/time_zone.h"
 #include "common/query/influxql/pattern.h"
-#include "common/series/reading_buffer.h"
+#include "common/series/datum.h"
 
 // InfluxQL, the query language of InfluxDB 1 (docs/reference/influxql.md). Times and durations are
 // nanoseconds in this folder.

@@ -63,7 +63,7 @@ Result<void> add_empty_buckets(std::vector<Sample>& samples, const query::Series
   all.reserve(static_cast<std::size_t>(count) + 2);
   auto next = samples.begin();
   for (UtcMicros time = first; time <= last;) {
-    const query::SeriesRequest::Bucket bucket = buckets.bucket_at(time);
+    const query::TimeSpan bucket = buckets.bucket_at(time);
     const std::int64_t start = nanos_of(bucket.first);
     if (next == samples.end() || next->time > start) all.push_back({start});
     while (next != samples.end() && next->time <= start) all.push_back(*next++);

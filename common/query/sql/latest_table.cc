@@ -6,7 +6,7 @@
 #include "common/core/log/internal_stream.h"
 #include "common/query/sql/constraints.h"
 #include "common/query/sql/table_function.h"
-#include "common/series/series.h"
+#include "common/series/cursor.h"
 
 namespace dunlin::query {
 
@@ -22,6 +22,7 @@ enum LatestColumn : int {
   kLatestTags,
   kLatestStreamArgument,  // SQLite passes a function's arguments as hidden columns
   kLatestFieldsArgument,
+  kLatestFormArgument,
   kLatestDevice,
 };
 
@@ -34,20 +35,21 @@ struct LatestLine {
   Value value;
 };
 
-Result<void> add_latest(SeriesScan& scan, const ChosenFields& fields,
+Result<void> add_latest(SeriesCursor& cursor, const ChosenFields& fields,
                         std::vector<LatestLine>& out) {
   const std::ptrdiff_t before = std::ssize(out);
   while (true) {
-    DUNLIN_ASSIGN(SeriesValues* const series, scan.next());
-    if (series == nullptr) break;
+    DUNLIN_ASSIGN(const bool more, cursor.next_group());
+    if (!more) break;
     if (out.size() > kSeriesLinesMax)
       return {Errc::too_large, "the result has more than a million lines; name fewer fields"};
-    const auto tags = std::make_shared<const std::string>(std::move(series->tags));
-    for (std::size_t i = 0; i < series->last.size(); ++i) {
-      Point& point = series->last[i];
-      if (point.log == nullptr) continue;
-      out.push_back(
-          {point.time, point.log, tags, fields.stream, fields.columns[i], std::move(point.value)});
+    const Series& series = *cursor.group().front();
+    const auto tags = std::make_shared<const std::string>(series.tags);
+    const std::span<const NearValue> points = cursor.latest(series);
+    for (std::size_t i = 0; i < points.size(); ++i) {
+      const Point& point = points[i];
+      if (point.exists())
+        out.push_back({point.time, point.from.log, tags, fields.stream, fields.columns[i], point.value});
     }
   }
   std::ranges::stable_sort(out.begin() + before, out.end(), {}, [](const LatestLine& line) {
@@ -80,14 +82,16 @@ Result<std::vector<LatestLine>> latest_lines(SamplesContext& context,
                                              const SeriesRequest& request) {
   DUNLIN_ASSIGN(const std::vector<ChosenFields> streams,
                 requested_streams(*context.catalog, request));
-  std::deque<SeriesScan> scans;
-  for (const ChosenFields& fields : streams)
-    scans.emplace_back(context, request, fields, SeriesScan::Wanted::latest);
-  DUNLIN_TRY(SeriesScan::read_together(scans));
+  std::deque<SeriesCursor> cursors;
+  for (ChosenFields fields : streams) {
+    if (request.stored) fields.show_all_as_stored();
+    cursors.emplace_back(context, request, std::move(fields), SeriesCursor::Hints{.order = SeriesCursor::Order::latest});
+  }
+  DUNLIN_TRY(SeriesCursor::read_together(cursors));
   std::vector<LatestLine> lines;
   for (const ChosenFields& fields : streams) {
-    DUNLIN_TRY(add_latest(scans.front(), fields, lines));
-    scans.pop_front();
+    DUNLIN_TRY(add_latest(cursors.front(), fields, lines));
+    cursors.pop_front();
   }
   return lines;
 }
@@ -95,17 +99,19 @@ Result<std::vector<LatestLine>> latest_lines(SamplesContext& context,
 struct LatestFunction {
   using Line = LatestLine;
   static constexpr const char* kName = "latest";
-  static constexpr const char* kDeclaration =
+  static std::string declaration() {
+return 
       "CREATE TABLE x(time INTEGER, node TEXT, name TEXT, field TEXT, value,"
-      " stream TEXT, tags TEXT, streams HIDDEN, fields HIDDEN, device TEXT HIDDEN)";
-  static constexpr CallShape kShape{.usage = "use latest(stream [, fields])",
+      " stream TEXT, tags TEXT, streams HIDDEN, fields HIDDEN, form HIDDEN, device TEXT HIDDEN)";
+}
+  static constexpr CallShape kShape{.usage = "use latest(stream [, fields [, 'stored']])",
                                     .first_argument = kLatestStreamArgument,
                                     .arguments_needed = 1,
                                     .node = kLatestNode,
                                     .name = kLatestName,
                                     .device = kLatestDevice};
 
-  static Result<std::vector<Line>> lines(SamplesContext& context, int, const char* plan,
+  static Result<std::vector<Line>> lines(SamplesContext& context, std::uint64_t, const char* plan,
                                          sqlite3_value** values) {
     SeriesRequest query;
     std::optional<std::string> node, name;
@@ -115,6 +121,9 @@ struct LatestFunction {
         query.stream = text_of(*values);
       } else if (column == kLatestFieldsArgument) {
         query.fields = field_names(text_of(*values));
+      } else if (column == kLatestFormArgument) {
+        query.stored = text_of(*values) == "stored";
+        if (!query.stored) return {Errc::invalid_argument, kShape.usage};
       } else if (!equal_text(column == kLatestNode ? node : name, *values)) {
         return std::vector<Line>();  // no row can match
       }

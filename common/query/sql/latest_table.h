@@ -6,7 +6,7 @@ namespace dunlin::query {
 
 // The newest values of each series, as a table-valued function:
 //
-//   latest(stream [, fields]) -> (time, node, name, field, value, stream, tags)
+//   latest(stream [, fields [, 'stored']]) -> (time, node, name, field, value, stream, tags)
 //
 //   SELECT name, field, value FROM latest('air', 'temperature, humidity')
 //

@@ -6,10 +6,10 @@
 
 #include "common/base/text.h"
 #include "common/core/log/import_marks.h"
-#include "common/query/bucket_scan.h"
+#include "common/query/aggregate_scan.h"
 #include "common/query/sql/constraints.h"
 #include "common/query/sql/table_function.h"
-#include "common/series/stored_text.h"
+#include "common/series/datum.h"
 #include "common/series/time_scan.h"
 #include "common/series/withheld.h"
 
@@ -71,23 +71,43 @@ struct ReadingsTable : sqlite3_vtab {
 struct BucketRows {
   BucketRows(SamplesContext& context, const SeriesRequest& request, ChosenFields chosen,
              bool newest)
-      : aggregate(request.aggregates.at(0)),
-        latest(newest),
-        whole(request.bucket == 0),
-        fields(std::move(chosen)),
-        scan(context, newest ? without_aggregates(request) : request, fields,
-             newest ? SeriesScan::Wanted::latest : SeriesScan::Wanted::buckets) {}
-  static SeriesRequest without_aggregates(SeriesRequest request) {
-    request.aggregates.clear();
-    return request;
+      : whole(request.bucket == 0), fields(std::move(chosen)) {
+    if (request.stored) fields.show_all_as_stored();
+    if (newest) {
+      latest.emplace(context, request, fields, SeriesCursor::Hints{.order = SeriesCursor::Order::latest});
+    } else {
+      scan.emplace(context, request, fields);
+    }
   }
 
-  const Aggregate aggregate;
-  const bool latest;
+  // Moves `series` to the next one, or to null. Latest values make one bucket, at their newest time.
+  Result<void> next_series() {
+    if (scan) {
+      DUNLIN_ASSIGN(series, scan->next());
+      return {};
+    }
+    DUNLIN_ASSIGN(const bool more, latest->next_group());
+    series = more ? &of_latest : nullptr;
+    if (!more) return {};
+    const Series& found = *latest->group().front();
+    of_latest = {found.log, found.tags, {}, ScanFilter::kLowest};
+    for (const Point& point : latest->latest(found)) {
+      of_latest.buckets[0] = 0;
+      of_latest.cells.push_back({.has_row = point.exists()});
+      if (point.exists()) of_latest.first_time = std::max(of_latest.first_time, point.time);
+    }
+    return {};
+  }
+  Value value(std::size_t cell) {
+    return scan ? scan->value(0, cell) : latest->latest(*latest->group().front())[cell].value;
+  }
+
   const bool whole;  // one bucket holds all readings
-  const ChosenFields fields;
-  BucketScan scan;
-  const SeriesValues* series = nullptr;
+  ChosenFields fields;
+  std::optional<AggregateScan> scan;
+  std::optional<SeriesCursor> latest;
+  GroupBuckets of_latest;
+  const GroupBuckets* series = nullptr;
   std::map<UtcMicros, std::size_t>::const_iterator bucket = {};
   std::optional<Tags> tags = {};  // those of `series`, once a statement has read one
 };
@@ -118,6 +138,7 @@ struct ReadingsCursor : sqlite3_vtab_cursor {
   std::optional<
       std::tuple<std::optional<std::string>, std::optional<std::string>, UtcMicros, UtcMicros>>
       noted;
+  std::set<const Field*> noted_units;
 };
 
 int fail(sqlite3_vtab* vtab, const Error& error) {
@@ -193,9 +214,9 @@ void add_stream_columns(ReadingsTable& table, const Catalog::Stream& stream, boo
   const std::vector<Catalog::Column>& columns = stream.columns;
   table.add(kBucket, "$bucket", "", true);
   table.add(kAggregate, "$aggregate", "", true);
-  // There are five kinds of options, so a sixth one is always refused.
+  // There are six kinds of options, so a seventh one is always refused.
   std::string option = "$surplus";
-  for (int i = 0; i < 5; ++i) {
+  for (int i = 0; i < 6; ++i) {
     table.add(kAggregate, option, "", true);
     const auto is_taken = [&option](const auto& c) { return lower(c.declared) == option; };
     do {
@@ -422,7 +443,7 @@ Question question_of(const ReadingsTable& table, const char* plan, sqlite3_value
 // Returns whether one of the chosen fields has a value in the current bucket.
 bool has_values(const BucketRows& rows) {
   for (std::size_t i = 0; i < rows.fields.columns.size(); ++i) {
-    if (rows.scan.has_row(rows.bucket->second + i)) return true;
+    if (rows.series->cells[rows.bucket->second + i].has_row) return true;
   }
   return false;
 }
@@ -436,7 +457,7 @@ Result<void> next_bucket(ReadingsCursor& cursor) {
       continue;
     }
     cursor.at_end = true;
-    DUNLIN_ASSIGN(rows.series, rows.scan.next());
+    DUNLIN_TRY(rows.next_series());
     if (rows.series == nullptr) return {};
     rows.bucket = rows.series->buckets.begin();
     rows.tags.reset();
@@ -448,16 +469,15 @@ Result<void> next_bucket(ReadingsCursor& cursor) {
 // Reads the arguments of a table, and the conditions on its tags.
 Result<SeriesRequest> request_of(const ReadingsTable& table, const Question& question) {
   const std::string bucket = question.bucket.value_or("");
-  if (bucket == "latest" && !question.options.empty())
+  if (bucket == "latest" && std::ranges::count(question.options, kAsStored) < std::ssize(question.options))
     return {Errc::invalid_argument, "'latest' takes no aggregate"};
-  SeriesRequest request{.stream = table.stream->substr(kTablePrefix.size()), .totals = false};
+  SeriesRequest request;
+  request.stream = table.stream->substr(kTablePrefix.size());
   const bool whole = bucket == "latest" || bucket == "all";
   if (const Result<void> set = whole ? Result<void>() : request.set_buckets(bucket); !set.ok())
     return {Errc::invalid_argument, set.error().context + "; or use 'latest' or 'all'"};
   DUNLIN_TRY(read_arguments(whole ? "" : bucket, question.options, request));
-  if (request.aggregates.empty())
-    request.aggregates.push_back(
-        {bucket == "latest" ? Aggregate::Kind::last : Aggregate::Kind::mean});
+  if (request.aggregates.empty()) request.aggregates.push_back(*parse_aggregate("mean"));
   DUNLIN_TRY(resolve_tags(request, table.columns()));
   request.where = question.filter.tags;
   if (!request.group_by) return request;
@@ -501,16 +521,10 @@ Result<void> start_buckets(ReadingsCursor& cursor, const Question& question) {
 }
 
 Result<void> show_bucket(BucketRows& rows, int key, const ShowValue& out) {
-  const SeriesValues& series = *rows.series;
+  const GroupBuckets& series = *rows.series;
   if ((key == kNode || key == kName) && series.log != nullptr)
     out(key == kNode ? series.log->node : series.log->name);
-  if (key == kTime && !rows.latest) out(rows.whole ? series.first_time : rows.bucket->first);
-  if (key == kTime && rows.latest) {
-    UtcMicros newest = ScanFilter::kLowest;
-    for (const Point& point : series.last)
-      newest = point.log ? std::max(newest, point.time) : newest;
-    out(newest);
-  }
+  if (key == kTime) out(rows.whole ? series.first_time : rows.bucket->first);
   if (key < kOfStream) return {};
   const auto index = static_cast<std::size_t>(key - kOfStream);
   if (const Catalog::Column& column = rows.fields.stream->columns[index]; column.is_tag) {
@@ -529,7 +543,7 @@ Result<void> show_bucket(BucketRows& rows, int key, const ShowValue& out) {
   if (found == chosen.end() || *found != index) return {};
   const std::size_t at = rows.bucket->second + static_cast<std::size_t>(found - chosen.begin());
   // A device may store this tag as a text field. One of its texts would mislabel the series.
-  const Value value = rows.scan.value(rows.aggregate, at);
+  const Value value = rows.value(at);
   const bool is_text = !rows.fields.stream->columns[index].has_numbers ||
                        (at < series.totals.size() ? series.totals[at].numbers == 0
                                                   : std::holds_alternative<std::string>(value));
@@ -696,64 +710,39 @@ void result_static(sqlite3_context* out, const std::string& text) {
   sqlite3_result_text(out, text.data(), static_cast<int>(text.size()), SQLITE_STATIC);
 }
 
-// Returns whether a field of the current reading shows in a column of numbers. `key` is that of the
-// SQL column.
-bool is_among_numbers(const ReadingsCursor& cursor, int key, std::size_t field) {
-  const Catalog::Shape& shape = *cursor.reading.part->columns->shape;
-  const auto is_numeric = [](const Catalog::Column& of) { return of.has_numbers && !of.is_tag; };
-  if (key >= kOfStream)
-    return is_numeric(shape.table->columns[static_cast<std::size_t>(key - kOfStream)]);
-  const std::vector<Catalog::Column>& columns = shape.stream->columns;
-  for (std::size_t i = 0; i < columns.size(); ++i) {
-    const std::size_t at = (field + i) % columns.size();  // the first try nearly always fits
-    if (shape.field_at(at) == static_cast<int>(field)) return is_numeric(columns[at]);
-  }
-  return shape.fields[field].type <= FieldType::decimal;
+void result_text(sqlite3_context* out, std::string_view text) {
+  sqlite3_result_text(out, text.empty() ? "" : text.data(), static_cast<int>(text.size()), SQLITE_TRANSIENT);
 }
 
-// SQLite sorts a text above all numbers, and sums it as 0. So among numbers, "9.5" becomes a number
-// and a word becomes NULL. An id stays text if a number would lose its digits or leading zeros.
-void result_text(sqlite3_context* out, std::string_view text, const Field& declared,
-                 bool among_numbers) {
-  const bool decimal = declared.type == FieldType::decimal;
-  const std::optional<double> number =
-      among_numbers || decimal ? number_in_text(text) : std::nullopt;
-  if (among_numbers && !number) return;
-  // A decimal with more digits than its field allows was stored as text.
-  if (number && (decimal || text.find_first_not_of("-0123456789") != text.npos))
-    return sqlite3_result_double(out, *number);
-  const auto whole = number ? number_from<std::int64_t>(text) : std::nullopt;
-  if (whole && (text.size() == 1 || text[0] != '0')) return sqlite3_result_int64(out, *whole);
-  sqlite3_result_text(out, text.data(), static_cast<int>(text.size()), SQLITE_TRANSIENT);
+// Returns the digits of a huge integer, such as an id, if SQLite would round it; else "".
+std::string digits_at_risk(const FieldColumn& column, std::size_t row, const Field& declared,
+                           const Datum& value, bool has_affinity) {
+  if (value.kind == Datum::Kind::integer)  // a column of doubles rounds it in GROUP BY
+    return has_affinity && declared.type == FieldType::float64 && column.tag(row) != CellTag::text
+               ? std::to_string(value.integer) : "";
+  if (column.tag(row) != CellTag::text || declared.type == FieldType::decimal) return "";
+  const std::string_view text = column.text(row);
+  return text.find_first_not_of("0123456789") == text.npos ? std::string(text) : "";
 }
 
-void result_cell(sqlite3_context* out, const ReadingsCursor& cursor, int key, std::size_t field) {
+void result_cell(sqlite3_context* out, ReadingsCursor& cursor, int key, std::size_t field) {
   const SegmentRows::Columns& columns = *cursor.reading.part->columns;
   const FieldColumn& column = columns.fields[field];
   const Field& declared = columns.shape->fields[field];
+  const Catalog::Shape::Traits traits = columns.shape->traits[field];
   const std::size_t row = cursor.reading.at;
   if (declared.type == FieldType::tag && column.tag_value(row).empty()) return;
-  switch (column.tag(row)) {
-    case CellTag::missing:
-      return;  // the result stays NULL
-    case CellTag::integer:
-      if (declared.type == FieldType::decimal) {
-        return sqlite3_result_double(out, decimal_value(column.integer(row), declared.decimals));
-      }
-      // In a column of doubles, SQLite would round a long id when it groups rows.
-      if (declared.type == FieldType::float64 && column.integer(row) > std::int64_t{1} << 53 &&
-          key >= kOfStream && !cursor.as_stored)
-        return result_text(out, std::to_string(column.integer(row)), declared, false);
-      return sqlite3_result_int64(out, column.integer(row));
-    case CellTag::real:
-      return sqlite3_result_double(out, column.real(row));
-    case CellTag::no:
-    case CellTag::yes:
-      return sqlite3_result_int(out, column.tag(row) == CellTag::yes ? 1 : 0);
-    case CellTag::text:
-      return result_text(out, column.text(row), declared,
-                         !cursor.as_stored && is_among_numbers(cursor, key, field));
+  const Datum value = meaning_of(column, row, declared, traits.numeric && !cursor.as_stored);
+  if (value.is_null()) return;
+  if (traits.several_units && cursor.noted_units.insert(&declared).second)
+    cursor.table().context->note_unit(*columns.shape, field);
+  if (value.kind == Datum::Kind::text) return result_text(out, value.text());
+  if (value.number() >= 0x1p53 && !cursor.as_stored) {
+    const std::string digits = digits_at_risk(column, row, declared, value, key >= kOfStream);
+    if (!digits.empty()) return result_text(out, digits);
   }
+  value.kind == Datum::Kind::real ? sqlite3_result_double(out, value.real)
+                                  : sqlite3_result_int64(out, value.integer);
 }
 
 int column(sqlite3_vtab_cursor* base, sqlite3_context* out, int number) {

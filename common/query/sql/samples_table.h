@@ -4,8 +4,7 @@
 #include <optional>
 #include <string>
 
-#include "common/series/catalog.h"
-#include "common/series/touched.h"
+#include "common/series/snapshot.h"
 
 namespace dunlin::query {
 
@@ -37,19 +36,6 @@ namespace dunlin::query {
 // The scan skips data using equality constraints on stream, node, name, epoch, seq, time and tags,
 // and range constraints on seq and time. Rows come in no particular order. A statement that reads
 // `row` makes a gateway rebuild its packed segments, which is slow.
-
-// State shared by a Reader and its virtual tables. Must outlive the SQLite connection.
-struct SamplesContext {
-  storage::Connection* db = nullptr;
-  const Catalog* catalog = nullptr;  // the catalog changes only between SQL statements
-  bool names = true;                 // whether tables of readings have a `name` column
-  std::size_t series_max = 0;        // if not 0, questions leave out further series, and set `cut`
-  bool cut = false;
-  std::uint64_t segments_decoded = 0;
-  Touched touched = {};           // each scan adds its question
-  std::optional<Error> failure;   // the error of a failed statement
-  std::function<bool()> expired;  // whether the statement has used up its time
-};
 
 // A column of a stream's table.
 struct TableColumn : Correction::Column {

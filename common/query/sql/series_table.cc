@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <bit>
 
-#include "common/query/bucket_scan.h"
+#include "common/query/aggregate_scan.h"
 #include "common/query/sql/constraints.h"
 #include "common/query/sql/table_function.h"
 
@@ -11,57 +11,50 @@ namespace dunlin::query {
 
 namespace {
 
-enum SeriesColumn : int {
+enum SeriesFunctionColumn : int {
   kBucketTime,
   kSeriesNode,
   kSeriesName,
   kSeriesField,
-  kCount,
-  kMean,
-  kMin,
-  kMax,
-  kSum,
-  kFirst,
-  kLast,
-  kSeriesTags,
+  kFirstShown,  // the columns of kShownAggregates
+  kSeriesTags = kFirstShown + 7,
   kStreamArgument,  // SQLite passes a function's arguments as hidden columns
   kFieldsArgument,
   kBucketArgument,
   kFirstOption,
-  // There are five kinds of options, so a sixth one is always refused.
-  kSeriesDevice = kFirstOption + 6,
-  kFirstComputed,  // the columns of kComputedColumns follow
-  kSeriesValue = kFirstComputed + 6,
+  // There are six kinds of options, so a seventh one is always refused.
+  kSeriesDevice = kFirstOption + 7,
+  kSeriesValue,  // a hidden column follows for each other aggregate without an argument
 };
-constexpr const char* kComputedColumns[] = {"increase", "rate",      "time_mean",
-                                            "integral", "durations", "median"};
-constexpr const char* kSeriesDeclaration =
-    "CREATE TABLE x(time INTEGER, node TEXT, name TEXT, field TEXT, count INTEGER, mean REAL,"
-    " min REAL, max REAL, sum REAL, first, last, tags TEXT,"
-    " stream HIDDEN, fields HIDDEN, bucket HIDDEN, fill HIDDEN, option_2 HIDDEN, option_3 HIDDEN,"
-    " option_4 HIDDEN, option_5 HIDDEN, option_6 HIDDEN, device TEXT HIDDEN,"
-    " increase REAL HIDDEN, rate REAL HIDDEN, time_mean REAL HIDDEN, integral REAL HIDDEN,"
-    " durations TEXT HIDDEN, median REAL HIDDEN, value HIDDEN)";
+constexpr std::string_view kShownAggregates[] = {"count", "mean", "min", "max", "sum", "first", "last"};
+
+// Returns the aggregates of the columns.
+const std::map<int, Aggregate>& aggregate_columns() {
+  static const std::map<int, Aggregate> columns = [] {
+    std::map<int, Aggregate> all;
+    int hidden = kSeriesValue;
+    for (const AggregateType& type : aggregate_types()) {
+      if (!type.argument.empty()) continue;
+      const auto* const shown = std::ranges::find(kShownAggregates, type.name);
+      const int column = kFirstShown + static_cast<int>(shown - kShownAggregates);
+      all.emplace(column < kSeriesTags ? column : ++hidden, Aggregate{&type});
+    }
+    return all;
+  }();
+  return columns;
+}
 
 struct SeriesLine {
   std::int64_t time = 0;
   const Catalog::Log* log = nullptr;  // identifies the device; null in a group that spans devices
   std::shared_ptr<const std::string> tags;
-  std::string_view field;  // the field's name; points into the Catalog
-  Totals totals = {};
-  // The request's `aggregates`, and then the first and the last value if it has `ends`.
-  std::vector<Value> values = {};
-  bool ends = false;
-  int computed = 0;  // has a bit for each column from kFirstComputed on that `values` has
+  std::string_view field;          // the field's name; points into the Catalog
+  std::vector<Value> values = {};  // of the request's `aggregates`
+  std::uint64_t computed = 0;      // has a bit for each column that `values` has
 
   Value column(int number) const {
-    if (number >= kCount && number <= kSum)
-      return value_of(totals, static_cast<Aggregate::Kind>(number - kCount));
-    if (number >= kFirstComputed) {
-      const int bit = 1 << (number - kFirstComputed);
-      const int index = std::popcount(static_cast<unsigned>(computed & (bit - 1)));
-      return (computed & bit) == 0 ? Value() : values[static_cast<std::size_t>(index)];
-    }
+    if (const std::uint64_t bit = std::uint64_t{1} << number; (computed & bit) != 0)
+      return values[static_cast<std::size_t>(std::popcount(computed & (bit - 1)))];
     switch (number) {
       case kBucketTime:
         return time;
@@ -72,10 +65,6 @@ struct SeriesLine {
         return log == nullptr ? Value() : log->name;
       case kSeriesField:
         return std::string(field);
-      case kFirst:
-        return ends ? values[values.size() - 2] : Value();
-      case kLast:
-        return ends ? values.back() : Value();
       case kSeriesTags:
         return *tags;
       default:  // the function's hidden argument columns read as NULL
@@ -84,49 +73,28 @@ struct SeriesLine {
   }
 };
 
-// Adds the rows of one field of the scan's current series.
-Result<void> add_lines(const SeriesRequest& request, const BucketScan& scan,
-                       const SeriesValues& series, std::size_t field, const SeriesLine& blank,
-                       std::size_t lines_max, std::vector<SeriesLine>& out) {
-  for (const auto& [start, index] : series.buckets) {
-    const std::size_t at = index + field;
-    if (!scan.has_row(at)) continue;
-    if (out.size() == lines_max) {
-      const std::string many =
-          lines_max == kSeriesLinesMax ? "a million" : std::to_string(lines_max);
-      return {Errc::too_large, "the result has more than " + many + " lines; use a longer bucket"};
-    }
-    SeriesLine& line = out.emplace_back(blank);
-    line.time = request.bucket > 0 ? start : series.first_time;
-    if (at < series.totals.size()) line.totals = series.totals[at];
-    line.values.reserve(request.aggregates.size() + (request.ends ? 2 : 0));
-    for (const Aggregate& aggregate : request.aggregates)
-      line.values.push_back(scan.value(aggregate, at));
-    if (!request.ends) continue;
-    line.values.push_back(series.first[at].value);
-    line.values.push_back(series.last[at].value);
-  }
-  return {};
-}
-
 Result<std::vector<SeriesLine>> series_lines(SamplesContext& context, SeriesRequest request,
-                                             std::size_t lines_max, int computed = 0) {
+                                             std::size_t lines_max, std::uint64_t computed = 0) {
   DUNLIN_ASSIGN(const ChosenFields fields,
                 choose_fields(*context.catalog, request.stream, request.fields));
   DUNLIN_TRY(resolve_tags(request, *fields.stream));
-  BucketScan scan(context, request, fields);
+  AggregateScan scan(context, request, fields);
   std::vector<SeriesLine> lines;
   while (true) {
-    DUNLIN_ASSIGN(SeriesValues* const series, scan.next());
-    if (series == nullptr) break;
-    SeriesLine blank{.log = series->log,
-                     .tags = std::make_shared<std::string>(std::move(series->tags)),
-                     .field = {},
-                     .ends = request.ends,
-                     .computed = computed};
-    for (std::size_t i = 0; i < fields.columns.size(); ++i) {
-      blank.field = fields.stream->columns[fields.columns[i]].name;
-      DUNLIN_TRY(add_lines(request, scan, *series, i, blank, lines_max, lines));
+    DUNLIN_ASSIGN(const GroupBuckets* const group, scan.next());
+    if (group == nullptr) break;
+    const auto tags = std::make_shared<const std::string>(group->tags);
+    for (const auto& [start, cell] : group->buckets) {
+      for (std::size_t i = 0; i < fields.columns.size(); ++i) {
+        if (!group->cells[cell + i].has_row) continue;
+        std::vector<Value> values(request.aggregates.size());
+        for (std::size_t n = 0; n < values.size(); ++n) values[n] = scan.value(n, cell + i);
+        lines.push_back({request.bucket > 0 ? start : group->first_time, group->log, tags,
+                         fields.column(i).name, std::move(values), computed});
+      }
+      if (lines.size() <= lines_max) continue;
+      const std::string many = lines_max == kSeriesLinesMax ? "a million" : std::to_string(lines_max);
+      return {Errc::too_large, "the result has more than " + many + " lines; use a longer bucket"};
     }
   }
   std::ranges::stable_sort(lines, {}, [](const SeriesLine& line) {
@@ -170,7 +138,6 @@ Result<std::optional<SeriesRequest>> query_of(const char* plan, sqlite3_value** 
 struct SeriesFunction {
   using Line = SeriesLine;
   static constexpr const char* kName = "series";
-  static constexpr const char* kDeclaration = kSeriesDeclaration;
   static constexpr CallShape kShape{.usage = "use series(stream, fields, bucket [, options])",
                                     .first_argument = kStreamArgument,
                                     .arguments_needed = 3,
@@ -180,24 +147,36 @@ struct SeriesFunction {
                                     .time = kBucketTime,
                                     .after_arguments = kSeriesDevice};
 
-  static Result<std::vector<Line>> lines(SamplesContext& context, int used, const char* plan,
+  static std::string declaration() {
+    std::string sql =
+        "CREATE TABLE x(time INTEGER, node TEXT, name TEXT, field TEXT, count INTEGER, mean REAL,"
+        " min REAL, max REAL, sum REAL, first, last, tags TEXT,"
+        " stream HIDDEN, fields HIDDEN, bucket HIDDEN, fill HIDDEN, option_2 HIDDEN, option_3 HIDDEN,"
+        " option_4 HIDDEN, option_5 HIDDEN, option_6 HIDDEN, option_7 HIDDEN, device TEXT HIDDEN,"
+        " value HIDDEN";
+    for (const auto& [column, aggregate] : aggregate_columns()) {
+      if (column > kSeriesValue) sql += ", \"" + aggregate.type->name + "\" REAL HIDDEN";
+    }
+    return sql + ")";
+  }
+
+  static Result<std::vector<Line>> lines(SamplesContext& context, std::uint64_t used, const char* plan,
                                          sqlite3_value** values) {
     DUNLIN_ASSIGN(std::optional<SeriesRequest> query, query_of(plan, values));
     if (!query) return std::vector<Line>();
-    const int computed = used >> kFirstComputed;
     const std::vector<Aggregate> named = std::exchange(query->aggregates, {});
-    if (!named.empty() && computed == 0) {
+    if (!named.empty() && used >> kSeriesValue == 0) {
       return {Errc::invalid_argument,
               "series() shows the aggregate of its arguments in the column value; select it"};
     }
-    for (std::size_t i = 0; i < std::size(kComputedColumns); ++i) {
-      if ((computed >> i & 1) != 0)
-        query->aggregates.push_back(*parse_aggregate(kComputedColumns[i]));
+    std::map<int, Aggregate> columns = aggregate_columns();
+    columns.emplace(kSeriesValue, named.empty() ? *parse_aggregate("mean") : named[0]);
+    std::uint64_t computed = 0;
+    for (const auto& [column, aggregate] : columns) {
+      if ((used >> column & 1) == 0) continue;
+      computed |= std::uint64_t{1} << column;
+      query->aggregates.push_back(aggregate);
     }
-    if ((used >> kSeriesValue & 1) != 0)
-      query->aggregates.push_back(named.empty() ? Aggregate() : named[0]);
-    query->ends = (used >> kFirst & 3) != 0;
-    query->totals = (used >> kCount & 31) != 0 || computed == 0;
     return series_lines(context, *query, kSeriesLinesMax, computed);
   }
 
@@ -212,16 +191,14 @@ Result<Table> series_table(SamplesContext& context, const SeriesRequest& request
                            std::size_t rows_max) {
   DUNLIN_ASSIGN(const std::vector<SeriesLine> lines,
                 series_lines(context, request, std::min(rows_max, kSeriesLinesMax)));
-  Table table{{"time", "node", "name", "field", "count", "mean", "min", "max", "sum", "first",
-               "last", "tags"},
-              {}};
-  table.columns.resize(table.columns.size() + request.aggregates.size(), "value");
+  Table table{{"time", "node", "name", "field", "tags"}, {}};
+  for (const Aggregate& aggregate : request.aggregates) table.columns.push_back(aggregate.type->name);
   for (const SeriesLine& line : lines) {
     std::vector<Value>& row = table.rows.emplace_back();
     row.reserve(table.columns.size());
-    for (int column = 0; column <= kSeriesTags; ++column) row.push_back(line.column(column));
-    row.insert(row.end(), line.values.begin(),
-               line.values.begin() + std::ssize(request.aggregates));
+    for (const int column : {kBucketTime, kSeriesNode, kSeriesName, kSeriesField, kSeriesTags})
+      row.push_back(line.column(column));
+    row.insert(row.end(), line.values.begin(), line.values.end());
   }
   return table;
 }

@@ -19,8 +19,8 @@ namespace dunlin::query {
 //
 // `count` counts non-NULL values. mean, min, max and sum cover numbers and booleans; decimals are
 // summed exactly. `first` and `last` are the earliest and latest value, of any type. Readings
-// without a UTC timestamp are ignored. The hidden columns increase, rate, time_mean, integral,
-// durations and median show these aggregates, and `value` shows the one that an option names.
+// without a UTC timestamp are ignored. Hidden columns such as increase and median show the other
+// aggregates, and `value` shows the one that an option names.
 //
 // There is a row for each series, bucket and field. `tags` is a JSON object, and the hidden column
 // `device` equals `name`. Rows are sorted by time, node, tags and field. A result has at most

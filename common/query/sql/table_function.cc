@@ -45,8 +45,7 @@ int plan_call(sqlite3_vtab* vtab, sqlite3_index_info* info, const CallShape& sha
   info->estimatedCost = 1e6;
   info->orderByConsumed = info->nOrderBy == 1 && shape.time >= 0 &&
                           info->aOrderBy[0].iColumn == shape.time && info->aOrderBy[0].desc == 0;
-  info->idxNum = static_cast<int>(info->colUsed & 0x7fffffff);
-  info->idxStr = sqlite3_mprintf("%s", plan.c_str());
+  info->idxStr = sqlite3_mprintf("%llu%s", info->colUsed, plan.c_str());
   info->needToFreeIdxStr = 1;
   return info->idxStr == nullptr ? SQLITE_NOMEM : SQLITE_OK;
 }

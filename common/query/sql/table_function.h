@@ -40,9 +40,9 @@ std::vector<std::string> field_names(const std::string& text);
 //
 //   Line          the type of one result row
 //   kName         the function's name in SQL
-//   kDeclaration  a CREATE TABLE statement with the result columns, and a hidden one per argument
+//   declaration() a CREATE TABLE statement with the result columns, and a hidden one per argument
 //   kShape        the function's CallShape
-//   static Result<std::vector<Line>> lines(SamplesContext&, int used, const char* plan,
+//   static Result<std::vector<Line>> lines(SamplesContext&, std::uint64_t used, const char* plan,
 //                                          sqlite3_value** values);
 //   static void show(const Line&, int column, const ShowValue& out);
 //
@@ -108,19 +108,21 @@ class FunctionTable {
   static int connect(sqlite3* db, void* context, int, const char* const*, sqlite3_vtab** out,
                      char**) {
     sqlite3_vtab_config(db, SQLITE_VTAB_INNOCUOUS);  // the function only reads this database
-    const int code = sqlite3_declare_vtab(db, Function::kDeclaration);
+    const int code = sqlite3_declare_vtab(db, Function::declaration().c_str());
     if (code != SQLITE_OK) return code;
     auto* table = new Table();
     table->context = static_cast<SamplesContext*>(context);
     *out = table;
     return SQLITE_OK;
   }
-  static int filter(sqlite3_vtab_cursor* base, int used, const char* plan, int,
+  static int filter(sqlite3_vtab_cursor* base, int, const char* text, int,
                     sqlite3_value** values) {
     auto& cursor = *static_cast<Cursor*>(base);
     SamplesContext& context = *static_cast<Table*>(base->pVtab)->context;
     cursor.at = 0;
     cursor.lines.clear();
+    char* plan = nullptr;
+    const std::uint64_t used = std::strtoull(text, &plan, 10);
     Result<std::vector<typename Function::Line>> lines =
         Function::lines(context, used, plan, values);
     if (!lines.ok()) return fail_table(base->pVtab, context, lines.error());

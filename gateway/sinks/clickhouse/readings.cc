@@ -5,7 +5,7 @@
 
 #include "common/base/wall_clock.h"
 #include "common/core/log/points.h"
-#include "common/series/aggregate.h"
+#include "common/series/totals.h"
 #include "gateway/sinks/clickhouse/cursors.h"
 
 namespace dunlin::gateway::clickhouse {
@@ -160,7 +160,7 @@ class ReadingsBlock {
       } else if (tag == CellTag::text) {
         column(place, true).at(row).add_text(values.text(at));
         // A decimal with more digits than its field allows was stored as text.
-        const query::Value value = query::value_of(values, at, field);
+        const query::Value value = query::stored_value(values, at, field);
         if (const double* number = std::get_if<double>(&value))
           column(place, false).at(row).add(*number);
       } else if (tag != CellTag::missing) {

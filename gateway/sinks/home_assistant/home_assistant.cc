@@ -10,7 +10,7 @@
 #include "common/base/wall_clock.h"
 #include "common/node/daemon/broker_access.h"
 #include "common/security/keys.h"
-#include "common/series/aggregate.h"
+#include "common/series/totals.h"
 #include "gateway/sinks/output.h"
 #include "gateway/sinks/series_limit.h"
 
@@ -327,7 +327,7 @@ class HomeAssistant final : public Output, private TransportEvents {
                                   ? Recency{time, block.nanos(at), block.write_order(at)}
                                   : Recency{time};
       if (recency <= newest) continue;
-      auto found = home_value(query::value_of(*block.values(index), at, field), field.type);
+      auto found = home_value(query::stored_value(*block.values(index), at, field), field.type);
       if (!found.is_null()) {
         value = std::move(found);
         newest = recency;

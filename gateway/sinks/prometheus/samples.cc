@@ -9,7 +9,7 @@
 #include "common/base/utf8.h"
 #include "common/core/codec/varint.h"
 #include "common/ingest/formats/format_table.h"
-#include "common/series/aggregate.h"
+#include "common/series/totals.h"
 #include "gateway/sinks/output.h"
 
 namespace dunlin::gateway::remote_write {
@@ -179,7 +179,7 @@ void Samples::add(const Block& block) {
     const std::size_t before = samples_.size();
     for (std::size_t i = 0; i < fields.size() && block.values(i) != nullptr; ++i) {
       if (!is_measured(fields[i])) continue;
-      const auto value = sample_value(query::value_of(*block.values(i), at, fields[i]));
+      const auto value = sample_value(query::stored_value(*block.values(i), at, fields[i]));
       if (!value) continue;
       if (const std::string* const series = labels_of(i)) {
         samples_.push_back({series, time / 1000, *value, reading});

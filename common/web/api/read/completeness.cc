@@ -60,7 +60,7 @@ nlohmann::json withheld_json(const query::Touched::Withheld& withheld) {
 
 bool Completeness::is_in_doubt(const MissingReadings& missing, const query::Touched& touched) {
   if (touched.empty()) return false;
-  return !missing.doubt.empty() || !touched.withheld.empty() || touched.expired ||
+  return !missing.doubt.empty() || !touched.warnings().empty() ||
          std::ranges::any_of(missing.gaps,
                              [&](const Gap& gap) { return is_touched(gap, touched); });
 }
@@ -136,8 +136,7 @@ std::string Completeness::note() const {
   if (const std::optional<UtcMicros> from = may_change_from())
     say(*from == kEver ? "Readings of any time may still arrive."
                        : "Readings after " + utc_second_text(*from) + " may still arrive.");
-  say(touched_.withheld.note());
-  if (touched_.expired) say(query::Touched::kExpiredNote);
+  for (const std::string& warning : touched_.warnings()) say(warning);
   return text;
 }
 
@@ -174,6 +173,7 @@ std::string Completeness::to_json() const {
               {"gaps", std::move(listed)},
               {"withheld", withheld_json(touched_.withheld)},
               {"expired", touched_.expired},
+              {"warnings", touched_.warnings()},
               {"note", note()},
               {"question", std::move(question)}}
       .dump(-1, ' ', false, json::error_handler_t::replace);

@@ -22,7 +22,7 @@ class Completeness {
   bool complete() const {
     return gaps_.empty() && doubt_.empty() && touched_.withheld.exact() && !touched_.expired;
   }
-  bool has_note() const { return !complete() || !touched_.withheld.empty(); }
+  bool has_note() const { return !complete() || !touched_.warnings().empty(); }
   // Returns some sentences for people, or "" if the answer is complete and has only raw readings.
   std::string note() const;
   std::string to_json() const;

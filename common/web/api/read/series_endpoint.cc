@@ -5,7 +5,6 @@
 
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
-#include "common/query/course.h"
 #include "common/web/api/status/replaced_nodes.h"
 
 namespace dunlin::api {
@@ -14,8 +13,6 @@ namespace {
 
 using query::SeriesRequest;
 
-// The columns of Reader::series(). Those from `count` on are in the order of Aggregate::Kind.
-constexpr std::size_t kCountColumn = 4, kTagsColumn = 11;
 constexpr std::int64_t kSummaryMicros = 3'600'000'000;
 // Times more than 73,000 years from 1970 are refused, so that their differences cannot overflow.
 constexpr std::int64_t kFarthest = std::int64_t{1} << 61;
@@ -81,32 +78,25 @@ Result<std::int64_t> bucket_for(const std::string& points, const query::Reader::
 // has.
 Result<std::vector<std::size_t>> ask_for(const std::vector<std::string>& values,
                                          SeriesRequest& question) {
-  using enum query::Aggregate::Kind;
+  using Of = query::SeriesColumn;
   constexpr std::size_t kValuesMax = 32;
   if (values.empty() || values.size() > kValuesMax)
     return {Errc::invalid_argument, "values names from 1 to 32 aggregates, such as count,mean"};
-  std::vector<std::size_t> columns{0, 1, 2, 3};
-  question.totals = false;
+  std::vector<std::size_t> columns{Of::time, Of::node, Of::name, Of::field};
   for (const std::string& name : values) {
-    DUNLIN_ASSIGN(const query::Aggregate aggregate, query::parse_aggregate(name));
-    if (aggregate.kind > last) {
-      question.aggregates.push_back(aggregate);
-      columns.push_back(kTagsColumn + question.aggregates.size());
-      continue;
-    }
-    (aggregate.kind >= first ? question.ends : question.totals) = true;
-    columns.push_back(kCountColumn + static_cast<std::size_t>(aggregate.kind));
+    columns.push_back(Of::values + question.aggregates.size());
+    DUNLIN_ASSIGN(question.aggregates.emplace_back(), query::parse_aggregate(name));
   }
-  columns.push_back(kTagsColumn);
+  columns.push_back(Of::tags);
   return columns;
 }
 
 Result<SeriesRequest> question_of(query::Reader& reader, const http::Request& request) {
   const auto bucket = request.parameter("bucket"), points = request.parameter("points");
-  SeriesRequest question{.stream = request.parameter("stream").value_or(""),
-                         .nodes = parameters_named(request, "node"),
-                         .names = parameters_named(request, "name"),
-                         .where = tag_conditions_of(request)};
+  SeriesRequest question{{.nodes = parameters_named(request, "node"),
+                          .names = parameters_named(request, "name"),
+                          .where = tag_conditions_of(request)},
+                         request.parameter("stream").value_or("")};
   if (question.stream.empty() || (bucket && points))
     return {Errc::invalid_argument, "name a stream; give bucket or points, not both"};
   if (const std::string fields = request.parameter("fields").value_or("*"); fields != "*") {
@@ -168,7 +158,7 @@ class SeriesAnswer {
     const bool is_open =
         query::is_open_end(question.time_min) && query::is_open_end(question.time_max);
     if (question.fill != SeriesRequest::Fill::none ||
-        (is_open && query::CourseNeeds(question).holds) ||
+        (is_open && std::ranges::any_of(question.aggregates, &query::Aggregate::holds)) ||
         question.time_max <= question.bucket_at(question.time_min).last)
       return table.error();
     DUNLIN_ASSIGN(const UtcMicros middle, middle_of(question));

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "common/query/history.h"
+#include "common/query/query.h"
 #include "common/web/api/read/result_stream.h"
 
 namespace dunlin::api {

@@ -9,7 +9,7 @@
 
 #include "common/base/random.h"
 #include "common/base/time_parser.h"
-#include "common/series/summary.h"
+#include "common/series/rollup_codec.h"
 #include "tests/support/packing.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 #include "tests/vectors/golden.h"

@@ -14,7 +14,7 @@ void expect_bucket(const char* length, const char* zone, const char* time, const
   SCOPED_TRACE(std::string(length) + " in " + zone + " at " + time);
   SeriesRequest request;
   ASSERT_TRUE(read_arguments(length, {zone}, request).ok());
-  const SeriesRequest::Bucket bucket = request.bucket_at(*TimeParser().parse(time));
+  const TimeSpan bucket = request.bucket_at(*TimeParser().parse(time));
   EXPECT_EQ(bucket.first, *TimeParser().parse(start));
   EXPECT_EQ(static_cast<double>(bucket.last + 1 - bucket.first) / 3600e6, hours);
   EXPECT_EQ(request.start_of(bucket.first), bucket.first);

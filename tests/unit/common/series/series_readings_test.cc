@@ -1,4 +1,4 @@
-#include "common/series/series_readings.h"
+#include "common/series/cursor.h"
 
 #include <gtest/gtest.h>
 

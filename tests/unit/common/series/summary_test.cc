@@ -1,4 +1,4 @@
-#include "common/series/summary.h"
+#include "common/series/rollup_codec.h"
 
 #include <gtest/gtest.h>
 

@@ -8,7 +8,7 @@
 
 #include "common/core/codec/log_state_codec.h"
 #include "common/query/query.h"
-#include "common/series/summary.h"
+#include "common/series/rollup_codec.h"
 #include "common/series/touched.h"
 #include "tests/support/generators.h"
 #include "tests/support/packing.h"

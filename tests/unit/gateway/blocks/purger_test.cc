@@ -6,7 +6,7 @@
 
 #include "common/base/wall_clock.h"
 #include "common/query/query.h"
-#include "common/series/summary.h"
+#include "common/series/rollup_codec.h"
 #include "tests/support/packing.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 

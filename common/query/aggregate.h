@@ -1,0 +1,84 @@
+#pragma once
+
+#include <memory>
+
+#include "common/series/totals.h"
+
+// The aggregates of SQL, InfluxQL, /v1/series, charts and export. Each file in aggregates/ defines
+// some. CONTRIBUTING.md, "Add an aggregate", shows how.
+namespace dunlin::query {
+
+// The most memory that the accumulators of a query take, which is 8 million numbers.
+inline constexpr std::size_t kAccumulatorBytesMax = 64'000'000;
+
+// Computes one aggregate of one field in one bucket, over all series of a group. It gets only the
+// calls that its AggregateType::Input names, and at least one of them.
+class Accumulator {
+ public:
+  // How much a counter has risen in the bucket.
+  struct Rise {
+    double amount = 0, micros = 0;
+    std::uint8_t decimals = 0;  // of the amount, or kNoDecimals
+  };
+
+  virtual ~Accumulator() = default;
+  virtual void add(std::span<const double> /*numbers*/) {}
+  virtual void hold(const Datum& /*value*/, double /*micros*/) {}
+  virtual void rise(const Rise& /*of_one_series*/) {}
+  virtual Value finish() = 0;  // runs once, last
+
+  std::size_t bytes = 0;  // what it has allocated
+};
+
+struct AggregateType {
+  // What the aggregate is computed from.
+  enum class Input {
+    totals,  // count, min, max and sum, which all rollups have
+    first,
+    last,
+    numbers,   // Accumulator::add() in any order; this also makes a function like SQL's avg()
+    weighted,  // Accumulator::hold(), which may get the weighted mean of an hour
+    states,    // Accumulator::hold() of each value
+    counter,   // Accumulator::rise()
+  };
+  // What a previous or linear fill shows in a bucket without readings.
+  enum class Filled { null, value, zero };
+  // Returns null for an invalid argument.
+  using Make = std::unique_ptr<Accumulator> (*)(const std::string& argument);
+
+  std::string name;
+  std::string title;  // in the menu of charts; "" leaves it out
+  Input input;
+  Make make = nullptr;                         // from Input::numbers on
+  Value (*of_totals)(const Totals&) = nullptr;  // for Input::totals
+  Filled filled = Filled::null;
+  bool linear = true;         // whether a straight line between two values makes sense for it
+  std::string argument = {};  // an example; "" if it takes none
+
+  std::string usage() const { return argument.empty() ? name : name + "(" + argument + ")"; }
+};
+using AggregateTypes = std::vector<AggregateType>;
+
+template <typename State>
+std::unique_ptr<Accumulator> make_accumulator(const std::string& /*argument*/) {
+  return std::make_unique<State>();
+}
+
+const AggregateTypes& aggregate_types();
+std::string aggregate_names();  // returns a list for people
+
+// An aggregate with its argument.
+struct Aggregate {
+  const AggregateType* type;
+  std::string argument = {};
+
+  std::unique_ptr<Accumulator> accumulator() const { return type->make(argument); }
+  // Returns whether it lets each value hold until the next one.
+  bool holds() const {
+    return type->input == AggregateType::Input::weighted || type->input == AggregateType::Input::states;
+  }
+};
+// Parses a name such as "increase", "median", "percentile(95)" or "duration(open)".
+Result<Aggregate> parse_aggregate(std::string_view text);
+
+}  // namespace dunlin::query

@@ -1,0 +1,295 @@
+#include "common/query/aggregate_scan.h"
+
+#include "common/base/wall_clock.h"
+#include "common/storage/row_values.h"
+
+namespace dunlin::query {
+
+namespace {
+
+// Turns `group_by` into labels. A label has the node, if devices stay apart, and the tags as JSON.
+SeriesRequest with_labels(SeriesRequest request) {
+  if (!request.group_by) return request;
+  request.label = [kept = *request.group_by, by_device = request.by_device](
+                      const SeriesName& series) -> Result<std::optional<std::string>> {
+    Result<Tags> tags = tags_from_json(series.tags);
+    if (!tags.ok()) return storage::as_corrupt(tags.error());
+    std::erase_if(*tags, [&](const auto& tag) { return std::ranges::count(kept, tag.first) == 0; });
+    return std::optional(std::string(by_device ? series.node : "") + tags_json(*tags));
+  };
+  return request;
+}
+
+}  // namespace
+
+AggregateScan::AggregateScan(SamplesContext& context, SeriesRequest request, ChosenFields fields)
+    : context_(context),
+      request_(with_labels(std::move(request))),
+      fields_(std::move(fields)),
+      layout_(request_, fields_.columns.size()),
+      shared_(layout_, context.touched) {
+  if (request_.stored) fields_.show_all_as_stored();
+}
+
+Result<void> AggregateScan::start() {
+  for (const Aggregate& aggregate : request_.aggregates) {
+    if (request_.fill == SeriesRequest::Fill::linear && !aggregate.type->linear)
+      return {Errc::invalid_argument, aggregate.type->name + " takes no linear fill"};
+  }
+  if (request_.hold > 0 && !layout_.holds() && !layout_.fills) {
+    return {Errc::invalid_argument,
+            "hold applies only to time_mean, integral, durations, and a previous or linear fill"};
+  }
+  if (layout_.inputs == bit_of(Input::totals) && !layout_.fills) {
+    open_totals();
+    return {};
+  }
+  by_key_.emplace();
+  open_ordered();
+  if (!layout_.needs(Input::totals) && !layout_.holds()) return {};
+  DUNLIN_TRY(cursor_->read_all());
+  const UtcMicros end = end_of_holding();
+  for (Member& each : std::exchange(members_, {})) finish(each, end);
+  if (layout_.needs(Input::totals)) {
+    open_totals();
+    DUNLIN_TRY(cursor_->read_all());
+  }
+  cursor_.reset();
+  return {};
+}
+
+AggregateScan::Member& AggregateScan::member(std::uint32_t series) {
+  if (series >= members_.size()) members_.resize(series + 1);
+  Member& found = members_[series];
+  if (found.group != nullptr) return found;
+  const Series& of = cursor_->series(series);
+  GroupBuckets*& group =
+      by_key_ ? (*by_key_)[request_.label ? of.label : of.log->node + of.tags] : found.group;
+  if (group == nullptr) {
+    group = &groups_.emplace_back(GroupBuckets{of.log, of.tags, of.label});
+    if (request_.group_by) group->tags = of.label.substr(of.label.find('{'));
+    if (request_.group_by && !request_.by_device) group->log = nullptr;
+    group->before.resize(layout_.fills ? layout_.fields : 0);
+    group->after.resize(layout_.fills ? layout_.fields : 0);
+  }
+  found.group = group;
+  return found;
+}
+
+// ---- totals ----
+
+void AggregateScan::open_totals() {
+  const auto accepts = [this](const Rollup& rollup) {
+    if (request_.range().overlaps(rollup.times)) return layout_.fits(rollup.times);
+    // Without buckets, the answer has the time of the first reading, which only a chunk's first
+    // rollup knows.
+    return request_.bucket > 0 || rollup.times.first > request_.time_max;
+  };
+  cursor_.emplace(context_, request_, fields_,
+                  SeriesCursor::Hints{.order = SeriesCursor::Order::any,
+                                      .early = std::bind_front(&AggregateScan::add_totals, this),
+                                      .accepts = accepts,
+                                      .hourly = request_.bucket == 0 || request_.bucket >= kHourMicros,
+                                      .expired = request_.has_hourly_buckets(),
+                                      .joined = true});
+}
+
+Result<void> AggregateScan::add_totals(const Batch& batch) {
+  for (std::size_t begin = 0, end = 0, of_series = 0; begin < batch.size(); begin = end) {
+    if (begin == of_series) of_series = batch.end_of_series(begin);
+    UtcMicros earliest = batch.times[begin];
+    const TimeSpan bucket = layout_.bucket_at(earliest);
+    for (end = begin + 1; end < of_series && bucket.contains(batch.times[end]); ++end)
+      earliest = std::min(earliest, batch.times[end]);
+    GroupBuckets& group = *member(batch.series_at(begin)).group;
+    const std::size_t cell = layout_.cell_at(group, earliest);
+    for (std::size_t i = 0; i < layout_.fields; ++i)
+      batch.fields[i].add_to(group.totals[cell + i], begin, end);
+  }
+  if (batch.rollups.empty()) return layout_.check_size();
+  GroupBuckets& group = *member(batch.series).group;
+  TimeSpan bucket;
+  std::size_t cell = 0;
+  for (const Rollup& rollup : batch.rollups) {
+    if (rollup.expired && !layout_.fits(rollup.times)) {
+      context_.touched.warn(
+          "Retention has left only hourly rollups, so the answer counts the whole of each hour that "
+          "the range or a bucket cuts, for", fields_.column(rollup.field).name);
+    }
+    const UtcMicros time = std::max(rollup.times.first, request_.time_min);
+    if (!bucket.contains(time) || time < group.first_time) {
+      bucket = layout_.bucket_at(time);
+      cell = layout_.cell_at(group, time);
+    }
+    group.totals[cell + rollup.field].add(rollup.totals);
+  }
+  return layout_.check_size();
+}
+
+// ---- in the order of time ----
+
+void AggregateScan::open_ordered() {
+  const bool carries = layout_.holds() || layout_.fills;
+  const bool linear = request_.fill == SeriesRequest::Fill::linear;
+  SeriesCursor::Hints hints{.order = SeriesCursor::Order::by_series,
+                            .early = std::bind_front(&AggregateScan::add_ordered, this),
+                            .accepts = [this](const Rollup& each) { return shared_.accepts(each); },
+                            .expired = true,
+                            .before = {carries ? 1U : 0U, shared_.hold},
+                            .after = {linear ? 1U : 0U, shared_.hold},
+                            .silent_series = carries};
+  Selector selector = request_;
+  if (layout_.needs(Input::counter)) {
+    // The step to a reading right after the range still counts. Whether a value is an outlier
+    // depends on its neighbours, which may be outliers too.
+    if (!is_open_end(selector.time_max)) selector.time_max += 1;
+    hints.before = {ReboundDetector::kLowValuesMax + 1};
+    hints.after = {linear ? 3U : 1U};
+  }
+  cursor_.emplace(context_, std::move(selector), fields_, std::move(hints));
+}
+
+Result<void> AggregateScan::add_ordered(const Batch& batch) {
+  Member& of_series = member(batch.series);
+  std::vector<WindowState>& states = of_series.states;
+  if (states.empty()) {
+    states_ += layout_.fields;
+    if (states_ > kSeriesLinesMax / 2)
+      return {Errc::too_large, "the result has too many series; select some, or fewer fields"};
+    states.reserve(layout_.fields);
+    for (std::size_t i = 0; i < layout_.fields; ++i)
+      states.emplace_back(shared_, *of_series.group, i, fields_.column(i).name);
+  }
+  batch.in_order(
+      [&](std::size_t begin, std::size_t end) {
+        for (WindowState& state : states) state.add(batch, begin, end);
+      },
+      [&](const Rollup& rollup) { states[rollup.field].add(rollup); });
+  return layout_.check_size();
+}
+
+// Returns until when the last value of each series holds.
+UtcMicros AggregateScan::end_of_holding() const {
+  if (!is_open_end(request_.time_min) || !is_open_end(request_.time_max) || request_.hold > 0)
+    return utc_now();
+  UtcMicros end = shared_.range.first;
+  for (const Member& each : members_) {
+    for (const WindowState& state : each.states) end = std::max(end, state.last_time().value_or(end));
+  }
+  return std::min(request_.bucket > 0 ? request_.bucket_at(end).last + 1 : end, utc_now());
+}
+
+void AggregateScan::finish(Member& of_series, UtcMicros end) {
+  states_ -= of_series.states.size();
+  for (WindowState& state : std::exchange(of_series.states, {})) state.finish(end);
+}
+
+// ---- results ----
+
+Result<GroupBuckets*> AggregateScan::read_group() {
+  if (!cursor_) return by_key_->empty() ? nullptr : by_key_->extract(by_key_->begin()).mapped();
+  DUNLIN_ASSIGN(const bool more, cursor_->next_group());
+  if (!more) return nullptr;
+  DUNLIN_TRY(cursor_->read_group());
+  for (const Series* const series : cursor_->group()) finish(member(series->id), 0);
+  return member(cursor_->group().front()->id).group;
+}
+
+Result<const GroupBuckets*> AggregateScan::next() {
+  if (!std::exchange(started_, true)) DUNLIN_TRY(start());
+  if (current_ != nullptr) layout_.release(*current_);
+  DUNLIN_ASSIGN(current_, read_group());
+  if (current_ == nullptr) return nullptr;
+  DUNLIN_TRY(layout_.check_size());
+  for (std::size_t cell = 0; cell < current_->cells.size(); ++cell) {
+    layout_.finish(*current_, cell, layout_.inputs);
+    if (layout_.needs(Input::totals) && current_->totals[cell].count > 0)
+      current_->cells[cell].has_row = true;
+  }
+  if (request_.bucket > 0 && request_.fill != SeriesRequest::Fill::none) {
+    DUNLIN_TRY(context_.check_time());
+    for (std::size_t field = 0; field < layout_.fields; ++field) DUNLIN_TRY(fill(field));
+  }
+  return static_cast<const GroupBuckets*>(current_);
+}
+
+Value AggregateScan::value(std::size_t aggregate, std::size_t cell) const {
+  const Aggregate& asked = request_.aggregates[aggregate];
+  const AggregateType& type = *asked.type;
+  if (type.input == Input::first) return current_->first[cell].value;
+  if (type.input == Input::last) return current_->last[cell].value;
+  if ((current_->cells[cell].unknown & bit_of(type.input)) != 0) return {};
+  const std::vector<const Aggregate*>& slots = layout_.accumulated;
+  const auto slot = static_cast<std::size_t>(std::ranges::find(slots, &asked) - slots.begin());
+  Value found = type.input == Input::totals ? type.of_totals(current_->totals[cell])
+                                            : current_->slots[cell * slots.size() + slot].result;
+  if (found.index() != 0 || !layout_.fills || current_->last[cell].exists()) return found;
+  const std::optional<double> filled = Datum::of(current_->last[cell].value).as_number();
+  if (filled && type.filled == AggregateType::Filled::value) return *filled;
+  const bool stands = filled && request_.fill == SeriesRequest::Fill::previous;
+  return stands && type.filled == AggregateType::Filled::zero ? 0.0 : Value();
+}
+
+// Gives a row to each bucket of the range up to the present. A range without a start begins with
+// the first row that the field has. If it has no end either, it ends with the last one.
+Result<void> AggregateScan::fill(std::size_t field) {
+  GroupBuckets& group = *current_;
+  TimeSpan rows;                  // the starts of the first and the last row
+  std::vector<std::size_t> read;  // the cells with readings; back() is next
+  for (const auto& [start, index] : group.buckets) {
+    if (group.cells[index + field].has_row) rows = {std::min(rows.first, start), start};
+    if (layout_.fills && group.last[index + field].exists()) read.push_back(index + field);
+  }
+  std::ranges::reverse(read);
+  Point before = layout_.fills ? group.before[field] : Point();
+  if (rows.empty() && !before.exists()) return {};
+  const bool is_open = is_open_end(request_.time_min);
+  const UtcMicros end = is_open && is_open_end(request_.time_max)
+                            ? rows.last
+                            : std::max(rows.last, std::min(request_.time_max, utc_now()));
+  for (UtcMicros start = is_open ? rows.first : request_.start_of(request_.time_min);
+       start <= end && !is_open_end(start); start = layout_.bucket_at(start).last + 1) {
+    const std::size_t cell = layout_.cell_at(group, start) + field;
+    DUNLIN_TRY(layout_.check_size());
+    group.cells[cell].has_row = true;
+    if (!read.empty() && read.back() == cell) {
+      before = group.last[cell];
+      read.pop_back();
+    } else if (layout_.fills) {
+      const Point& after = read.empty() ? group.after[field] : group.first[read.back()];
+      group.first[cell].value = group.last[cell].value = value_between(before, after, start);
+    }
+  }
+  return {};
+}
+
+Value AggregateScan::value_between(const Point& before, const Point& after, UtcMicros time) const {
+  if (!before.exists()) return {};
+  if (request_.fill == SeriesRequest::Fill::previous)
+    return time - before.time < shared_.hold ? before.value : Value();
+  const auto from = Datum::of(before.value).as_number(), to = Datum::of(after.value).as_number();
+  if (!from || !to || after.time - before.time > shared_.hold) return {};
+  return std::lerp(
+      *from, *to,
+      static_cast<double>(time - before.time) / static_cast<double>(after.time - before.time));
+}
+
+Result<void> resolve_tags(SeriesRequest& request, const Catalog::Stream& stream) {
+  const auto is_tag = [&stream](const std::string& name) {
+    return std::ranges::any_of(stream.columns, [&name](const Catalog::Column& column) {
+      return column.is_tag && (column.name == name || column.declared == name);
+    });
+  };
+  if (request.group_by && !is_tag("device") && std::erase(*request.group_by, "device") > 0)
+    request.by_device = true;
+  std::vector<std::string> tags = request.group_by.value_or(std::vector<std::string>());
+  for (const TagCondition& condition : request.where) tags.push_back(condition.key);
+  for (const std::string& tag : tags) {
+    if (is_tag(tag)) continue;
+    return Error{Errc::invalid_argument,
+                 "the stream '" + request.stream + "' has no tag '" + tag + "'", kNoSuchStream};
+  }
+  return {};
+}
+
+}  // namespace dunlin::query

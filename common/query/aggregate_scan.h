@@ -1,0 +1,68 @@
+#pragma once
+
+#include "common/query/window_state.h"
+#include "common/series/cursor.h"
+
+namespace dunlin::query {
+
+// Answers a SeriesRequest from a SeriesCursor, one series or group after the other.
+//
+// Totals take one pass in any order, and all else one pass in the order of time. If a request needs
+// both, all its buckets are in memory at once.
+//
+// Errors: those of SeriesCursor, `too_large`, and `invalid_argument` for settings that do not go
+// together.
+class AggregateScan {
+ public:
+  // `context` must outlive the scan. `fields` replaces the request's `stream` and `fields`.
+  AggregateScan(SamplesContext& context, SeriesRequest request, ChosenFields fields);
+  AggregateScan(const AggregateScan&) = delete;
+  AggregateScan& operator=(const AggregateScan&) = delete;
+
+  // Returns the next series or group, or null at the end. It is valid until the next call. With
+  // `group_by`, its `log` is null if it spans devices, and its `tags` are those of the group.
+  Result<const GroupBuckets*> next();
+  // Returns one of the request's `aggregates`, by its index, for a cell of the current group.
+  Value value(std::size_t aggregate, std::size_t cell) const;
+
+ private:
+  // What the scan has for one series of the cursor.
+  struct Member {
+    GroupBuckets* group = nullptr;
+    std::vector<WindowState> states = {};  // by field
+  };
+
+  Result<void> start();
+  void open_totals();
+  void open_ordered();
+  Member& member(std::uint32_t series);
+  Result<void> add_totals(const Batch& batch);
+  Result<void> add_ordered(const Batch& batch);
+  UtcMicros end_of_holding() const;
+  void finish(Member& of_series, UtcMicros end);
+  Result<GroupBuckets*> read_group();
+  Result<void> fill(std::size_t field);
+  Value value_between(const Point& before, const Point& after, UtcMicros time) const;
+
+  SamplesContext& context_;
+  const SeriesRequest request_;
+  ChosenFields fields_;
+  BucketLayout layout_;
+  WindowState::Shared shared_;
+
+  bool started_ = false;
+  std::optional<SeriesCursor> cursor_;  // empty once all groups are complete
+  std::deque<Member> members_;          // by the id of the series
+  std::size_t states_ = 0;
+  std::deque<GroupBuckets> groups_;
+  // Joins the series of a group, and those of two passes. A single pass for totals needs neither.
+  std::optional<std::map<std::string, GroupBuckets*>> by_key_;
+  GroupBuckets* current_ = nullptr;
+};
+
+// Checks that the tags of `where` and `group_by` exist, because a misspelt tag would match nothing,
+// or put all sensors into one group. Turns a group by `device`, if that is no tag, into
+// `by_device`.
+Result<void> resolve_tags(SeriesRequest& request, const Catalog::Stream& stream);
+
+}  // namespace dunlin::query

@@ -1,0 +1,331 @@
+#include "common/query/influxql/pass.h"
+
+#include <algorithm>
+
+#include "common/core/log/points.h"
+
+namespace dunlin::influxql {
+
+namespace {
+
+// A label has the values of the tags of GROUP BY, each followed by a zero byte. The bytes 0 and 1
+// within a value become two bytes, so that labels sort like their values.
+std::string label_of(const std::vector<std::string>& keys, const SeriesTags& tags) {
+  std::string label;
+  for (const std::string& key : keys) {
+    for (const char c : key == kDatabaseTag ? "" : tags.value(key)) {
+      if (c == 0 || c == 1) label += '\1';
+      label += c == 0 || c == 1 ? static_cast<char>(c + 1) : c;
+    }
+    label += '\0';
+  }
+  return label;
+}
+
+// Returns the time of a result that covers the whole range.
+std::int64_t start_of(TimeRange range) {
+  return range.min == TimeRange::kOpenMin ? 0 : range.min;
+}
+
+// Moves the current bucket of a track, if it has one, to the waiting ones.
+void park(Track& track) {
+  if (!track.bucket) return;
+  track.parked_bytes += track.reducer->bytes();
+  track.parked[track.bucket->start] = {track.bucket->end, std::move(track.reducer)};
+  track.bucket.reset();
+}
+
+bool has_fields(const Selection& selection) {
+  if (!selection.plan.where.rest) return false;
+  Expr condition = *selection.plan.where.rest;
+  Slots slots;
+  selection.measurement.bind(condition, slots);
+  return !slots.fields.columns.empty();
+}
+
+}  // namespace
+
+std::size_t Track::bytes() const {
+  std::size_t total = samples.capacity() * sizeof(Sample) + (reducer ? reducer->bytes() : 0);
+  total += parked_bytes;
+  for (const Transform& transform : transforms) total += transform.bytes();
+  return total;
+}
+
+Tags Selection::tags_of(std::string_view label) const {
+  Tags tags;
+  std::size_t at = 0;
+  for (const std::string& key : plan.group_by) {
+    std::string& value = tags.emplace_back(key, "").second;
+    for (; label[at] != 0; ++at)
+      value += label[at] == 1 ? static_cast<char>(label[++at] - 1) : label[at];
+    at += 1;
+  }
+  return tags;
+}
+
+Result<void> Selection::check_limits() const {
+  std::size_t bytes = store.bytes();
+  for (const Track& track : tracks) bytes += track.bytes();
+  if (bytes <= kHeldBytesMax) return session.check_time();
+  return {Errc::too_large,
+          "a series of the result needs more than 40 MB; use fewer functions, a shorter range, or "
+          "another interval in GROUP BY time()"};
+}
+
+Pass::Mode Pass::mode_for(const Selection& selection, const Track& track) {
+  constexpr std::int64_t kRecent = 600'000'000'000;
+  using enum Reduce;
+  const Plan& plan = selection.plan;
+  const Reduce reduce = track.call.reduce;
+  if (reduce == none)
+    return selection.statement.descending ? Mode::newest_first : Mode::oldest_first;
+  const bool plain =
+      !plan.reads_beside && track.call.input.cast <= Cast::tag && !has_fields(selection);
+  if (reduce == last && plan.interval == 0) {
+    // The index has the newest values without their nanoseconds, and booleans as integers.
+    const std::set<Type> types = selection.measurement.types_of(track.column);
+    const bool indexed = plain && !selection.measurement.has_nanos() &&
+                         !(types.contains(Type::boolean) && types.contains(Type::integer)) &&
+                         track.range.max >= selection.session.request.now - kRecent;
+    return indexed ? Mode::latest : Mode::newest_first;
+  }
+  const bool extreme = (reduce == min || reduce == max) && !plan.keeps_times();
+  const bool of_numbers = reduce == mean || reduce == sum || reduce == spread || extreme;
+  const bool summed = reduce == count || (of_numbers && track.type >= Type::integer);
+  return plain && summed ? Mode::totals : Mode::oldest_first;
+}
+
+Pass::Pass(Selection& selection, Mode mode, TimeRange range)
+    : selection_(selection),
+      mode_(mode),
+      range_(range),
+      slots_{{&selection.measurement.stream(), {}}},
+      condition_(selection.plan.where.rest) {
+  if (condition_) bind(*condition_);
+}
+
+void Pass::add(Track& track) {
+  bind(track.call.input);
+  for (Expr& name : track.call.among) bind(name);
+  tracks_.push_back(&track);
+}
+
+std::unique_ptr<Reducer> Pass::make_reducer(const Track& track) const {
+  const std::size_t fields = slots_.fields.columns.size();
+  return Reducer::make({track.call, track.type, selection_.store, selection_.session.expired, fields,
+                        fields + slots_.tags.size()});
+}
+
+// Returns whether all buckets of all tracks can be open at once.
+bool Pass::allows_any_order() const {
+  constexpr std::int64_t kOpenBucketsMax = 20'000;
+  const auto is_small = [](const Track* track) {
+    using enum Reduce;
+    const Reduce reduce = track->call.reduce;
+    return (reduce >= count && reduce <= stddev) || (reduce >= first && reduce != percentile);
+  };
+  if (tracks_.empty() || !std::ranges::all_of(tracks_, is_small)) return false;
+  const std::int64_t bucket = selection_.plan.buckets.bucket;
+  if (bucket == 0) return !can_end_early();
+  return (micros_of(range_.max) - micros_of(range_.min)) / bucket <
+         kOpenBucketsMax / std::ssize(tracks_);
+}
+
+// Returns whether all tracks are first() or last() of the whole range, and the scan begins there.
+bool Pass::can_end_early() const {
+  const Reduce ending = mode_ == Mode::newest_first ? Reduce::last : Reduce::first;
+  return !tracks_.empty() && selection_.plan.interval == 0 &&
+         std::ranges::all_of(tracks_,
+                             [ending](const Track* track) { return track->call.reduce == ending; });
+}
+
+void Pass::start() {
+  const Plan& plan = selection_.plan;
+  query::SeriesRequest request = selection_.measurement.request(
+      range_, condition_ ? &*condition_ : nullptr, slots_,
+      [&plan](const auto&, const SeriesTags& tags) { return label_of(plan.group_by, tags); });
+  request.reversed = selection_.statement.reverses_series();
+  for (Track* const track : tracks_) {
+    if (track->call.reduce != Reduce::none && mode_ != Mode::totals)
+      track->reducer = make_reducer(*track);
+  }
+  query::SamplesContext& context = selection_.session.context;
+  if (mode_ == Mode::totals) {
+    request.bucket = plan.buckets.bucket;
+    request.offset = plan.buckets.offset;
+    request.zone = plan.buckets.zone;
+    scan_.emplace(context, std::move(request), slots_.fields);
+    return;
+  }
+  using enum query::SeriesCursor::Order;
+  const auto order = mode_ == Mode::latest ? latest : mode_ == Mode::newest_first ? newest_first : oldest_first;
+  cursor_.emplace(context, std::move(request), slots_.fields, query::SeriesCursor::Hints{.order = order});
+}
+
+Result<void> Pass::next_group() {
+  if (!scan_ && !cursor_) start();
+  if (scan_) {
+    DUNLIN_ASSIGN(totals_, scan_->next());
+    label_ = totals_ == nullptr ? nullptr : &totals_->label;
+    return {};
+  }
+  series_.clear();
+  DUNLIN_ASSIGN(const bool more, cursor_->next_group());
+  label_ = more ? &cursor_->group().front()->label : nullptr;
+  any_order_ = mode_ != Mode::latest && cursor_->group().size() > 2 && allows_any_order();
+  if (any_order_) cursor_->allow_any_order();
+  return {};
+}
+
+void Pass::add_totals(Track& track) const {
+  const Reduce reduce = track.call.reduce;
+  track.samples.reserve(totals_->buckets.size());
+  for (const auto& [start, cell] : totals_->buckets) {
+    const query::Totals& totals = totals_->totals[cell + track.call.input.slot];
+    if ((reduce == Reduce::count ? totals.count : totals.numbers) == 0) continue;
+    track.samples.push_back({selection_.plan.interval > 0 ? nanos_of(start) : start_of(range_),
+                             reduce_totals(reduce, totals, track.type)});
+  }
+}
+
+// The series stay apart until here, because InfluxQL has its own rule for equal times.
+void Pass::add_latest() {
+  for (const query::Series* const series : cursor_->group()) {
+    const std::span<const query::NearValue> points = cursor_->latest(*series);
+    for (Track* const track : tracks_) {
+      if (points.empty() || !points[track->call.input.slot].exists()) continue;
+      const query::Point& point = points[track->call.input.slot];
+      reduce(*track,
+             {nanos_of(point.time), selection_.measurement.datum_of(point.value, track->column)});
+    }
+  }
+}
+
+void Pass::finish_bucket(Track& track, const Sample* next) const {
+  if (!track.bucket) return;
+  const std::size_t known = track.samples.size();
+  track.bucket->next = next;
+  track.reducer->finish(*track.bucket, track.samples);
+  const bool own_times = selection_.plan.keeps_times() || track.call.reduce >= Reduce::top;
+  for (std::size_t i = known; i < track.samples.size() && !own_times; ++i)
+    track.samples[i].time = track.bucket->start;
+  track.bucket.reset();
+}
+
+void Pass::finish_track(Track& track) const {
+  park(track);
+  for (auto& [start, parked] : track.parked) {
+    track.bucket = {start, parked.end};
+    track.reducer = std::move(parked.reducer);
+    finish_bucket(track, nullptr);
+  }
+  track.parked.clear();
+  track.parked_bytes = 0;
+}
+
+void Pass::enter_bucket(Track& track, const Sample& sample) const {
+  if (any_order_) {
+    park(track);
+  } else {
+    finish_bucket(track, &sample);
+  }
+  track.bucket = {start_of(range_), TimeRange::kOpenMax};
+  if (selection_.plan.interval > 0) {
+    const auto [first, last] = selection_.plan.buckets.bucket_at(micros_of(sample.time));
+    track.bucket = {nanos_of(first), nanos_of(last + 1)};
+  }
+  if (track.reducer) return;
+  track.reducer = std::move(track.parked[track.bucket->start].reducer);
+  if (track.reducer) track.parked_bytes -= track.reducer->bytes();
+  if (!track.reducer) track.reducer = make_reducer(track);
+}
+
+inline void Pass::reduce(Track& track, const Sample& sample) const {
+  if (!track.bucket || sample.time >= track.bucket->end ||
+      (sample.time < track.bucket->start && selection_.plan.interval > 0))
+    enter_bucket(track, sample);
+  track.reducer->add(sample);
+}
+
+Result<void> Pass::select_readings(const query::Batch& batch) {
+  const bool by_fields = condition_ && condition_->contains(Expr::Kind::field);
+  const bool with_tags = !slots_.tags.empty();
+  const std::size_t width = batch.fields.size();
+  const Datum* tags = nullptr;
+  readings_.reserve(batch.size());
+  fields_.resize(batch.size() * width);
+  for (std::size_t row = 0; row < batch.size(); ++row) {
+    const query::Provenance& from = batch.from[row];
+    const std::int64_t time = batch.times[row] * 1000 + from.nanos;
+    if (with_tags && (row == 0 || from.series != batch.from[row - 1].series)) {
+      const auto [known, fresh] = series_.try_emplace(from.series);
+      if (fresh) {
+        const query::Series& series = cursor_->series(from.series);
+        DUNLIN_TRY(known->second.tags.read({series.log->node, series.log->name, series.tags},
+                                           selection_.measurement.device_key()));
+        known->second.tags.select(slots_.tags, known->second.values);
+      }
+      tags = known->second.values.data();
+    }
+    Datum* const fields = fields_.data() + row * width;
+    for (std::size_t i = 0; i < width; ++i) fields[i] = batch.fields[i][row];
+    if (by_fields && row % 64 == 0) DUNLIN_TRY(selection_.session.check_time());
+    if (by_fields && !holds(*condition_, {selection_.session.expired, fields, tags})) continue;
+    readings_.push_back({time, fields, tags});
+  }
+  return {};
+}
+
+Result<void> Pass::add_readings(Track& track) {
+  const bool with_beside = selection_.plan.reads_beside || !track.call.among.empty();
+  const bool takes_text = track.call.takes(Type::text);
+  const bool takes_booleans = track.call.takes(Type::boolean);
+  const std::size_t known = track.samples.size();
+  for (const Reading& reading : readings_) {
+    Sample sample{reading.time,
+                  evaluate(track.call.input, {selection_.session.expired, reading.fields})};
+    if (sample.value.is_null() || (sample.value.kind == Type::text && !takes_text)) continue;
+    // The hourly summaries also count a boolean among numbers as 0 or 1.
+    if (sample.value.kind == Type::boolean && !takes_booleans) sample.value.kind = Type::integer;
+    if (!track.reducer) {
+      track.samples.push_back(sample);
+      continue;
+    }
+    if (with_beside) {
+      beside_.assign(reading.fields, reading.fields + slots_.fields.columns.size());
+      beside_.insert(beside_.end(), reading.tags, reading.tags + slots_.tags.size());
+      sample.beside = beside_.data();
+      if (selection_.store.bytes() > kHeldBytesMax) break;
+    }
+    reduce(track, sample);
+  }
+  if (!track.reducer) {
+    for (Transform& transform : track.transforms) transform.apply(track.samples, known);
+  }
+  return selection_.check_limits();
+}
+
+Result<bool> Pass::read_more() {
+  readings_.clear();
+  if (mode_ == Mode::totals) {
+    for (Track* const track : tracks_) {
+      add_totals(*track);
+      DUNLIN_TRY(selection_.check_limits());
+    }
+    return false;
+  }
+  if (mode_ == Mode::latest) add_latest();
+  const auto has_value = [](const Track* track) { return track->bucket.has_value(); };
+  const bool enough = can_end_early() && std::ranges::all_of(tracks_, has_value);
+  DUNLIN_ASSIGN(const query::Batch* const batch, enough ? Result<const query::Batch*>(nullptr) : cursor_->next());
+  if (batch == nullptr) {
+    for (Track* const track : tracks_) finish_track(*track);
+    return false;
+  }
+  DUNLIN_TRY(select_readings(*batch));
+  for (Track* const track : tracks_) DUNLIN_TRY(add_readings(*track));
+  return true;
+}
+
+}  // namespace dunlin::influxql

@@ -1,0 +1,314 @@
+#include "common/query/window_state.h"
+
+#include <charconv>
+
+#include "common/base/time_parser.h"
+
+namespace dunlin::query {
+
+namespace {
+
+constexpr int kHeldInputs = bit_of(Input::weighted) | bit_of(Input::states);
+// No rollup of several values serves these inputs.
+constexpr int kEachValueInputs = bit_of(Input::numbers) | bit_of(Input::states);
+
+// Returns the time at which the step of a counter counts. A reading at the very start of a bucket
+// ends the bucket before.
+UtcMicros time_of_step(UtcMicros from, UtcMicros to) {
+  return std::max(from, to - 1);
+}
+
+}  // namespace
+
+WindowState::Shared::Shared(BucketLayout& cells, Touched& said)
+    : layout(cells),
+      touched(said),
+      range(cells.request.range().intersection({-kAnyDistance, kAnyDistance})),
+      hold(cells.request.hold > 0 ? cells.request.hold : kAnyDistance) {}
+
+bool WindowState::Shared::accepts(const Rollup& rollup) const {
+  if (rollup.single) return true;
+  if (layout.needs(Input::counter) && rollup.resets < 0) return false;
+  if (!range.overlaps(rollup.times)) return true;
+  return (layout.inputs & kEachValueInputs) == 0 && (!layout.holds() || rollup.pause <= hold) &&
+         layout.fits(rollup.times);
+}
+
+// ---- cells ----
+
+inline std::size_t WindowState::cell_at(UtcMicros time) {
+  if (!place_.bucket.contains(time))
+    place_ = {layout_.bucket_at(time), layout_.cell_at(group_, time) + field_};
+  return place_.cell;
+}
+
+// Calls `visit(cell, from, to)` for each bucket's share of the time [from, to) in the range.
+template <typename Visit>
+void WindowState::for_each_share(UtcMicros from, UtcMicros to, Visit visit) {
+  to = std::min(to, shared_.range.last + 1);
+  for (from = std::max(from, shared_.range.first); from < to && !layout_.is_full();) {
+    const std::size_t cell = cell_at(from);
+    const UtcMicros end = std::min(to - 1, place_.bucket.last) + 1;
+    visit(cell, from, end);
+    from = end;
+  }
+}
+
+void WindowState::mark_unknown(TimeSpan times, int inputs) {
+  if ((inputs & layout_.inputs) == 0) return;
+  for_each_share(times.first, times.last + 1, [&](std::size_t cell, UtcMicros, UtcMicros) {
+    group_.cells[cell] = {true, static_cast<Inputs>(group_.cells[cell].unknown | inputs)};
+    shared_.touched.expired = true;
+  });
+}
+
+// ---- values ----
+
+void WindowState::add(const Batch& batch, std::size_t begin, std::size_t end) {
+  const ValueColumn& column = batch.fields[field_];
+  const auto sample = [&](std::size_t row) {
+    return Sample{batch.times[row], batch.from[row], column[row]};
+  };
+  if (layout_.holds() || layout_.needs(Input::counter)) {
+    for (std::size_t row = begin; row < end; ++row) {
+      if (column.has(row)) move_to(sample(row));
+    }
+    keep_text();
+  }
+  if (!layout_.ends && !layout_.needs(Input::numbers)) return;
+  while (begin < end) {
+    const std::size_t first = begin++;
+    if (!column.has(first)) continue;
+    const UtcMicros until = std::min(layout_.bucket_at(batch.times[first]).last, shared_.range.last);
+    std::size_t last = first;
+    for (; begin < end && batch.times[begin] <= until; ++begin) last = column.has(begin) ? begin : last;
+    add_end(sample(first));
+    add_end(sample(last));
+    shared_.numbers.clear();
+    for (std::size_t row = first; row <= last && layout_.needs(Input::numbers); ++row) {
+      if (const auto number = column[row].as_number()) shared_.numbers.push_back(*number);
+    }
+    add_numbers(batch.times[first], shared_.numbers);
+  }
+}
+
+void WindowState::add(const Rollup& rollup) {
+  const Sample first{rollup.times.first, rollup.from, rollup.first};
+  if (rollup.expired && layout_.needs(Input::totals) && !layout_.request.has_hourly_buckets())
+    mark_unknown(rollup.times, bit_of(Input::totals));
+  add_end(first);
+  if (rollup.single) {
+    move_to(first);
+    keep_text();
+    if (const auto number = first.value.as_number()) add_numbers(first.time, {&*number, 1});
+    return;
+  }
+  const bool whole = !first.value.is_null() && layout_.fits(rollup.times);
+  add_sequence(rollup, whole);
+  mark_unknown(rollup.times, kEachValueInputs |
+                                 (!whole || rollup.pause > shared_.hold ? kHeldInputs : 0) |
+                                 (!whole || rollup.resets < 0 ? bit_of(Input::counter) : 0));
+  if (!whole && layout_.ends) add_unknown_ends(rollup);
+  add_end({rollup.times.last, rollup.from, rollup.last});
+}
+
+void WindowState::finish(UtcMicros end) {
+  hold_until(end);
+  accept_pending();
+  flush_rise();
+  if (numbers_cell_ && !layout_.request.label)
+    layout_.finish(group_, *numbers_cell_, bit_of(Input::numbers));
+}
+
+// Makes the last value outlive its batch.
+void WindowState::keep_text() {
+  if (!last_ || last_->value.kind != Datum::Kind::text || last_->value.data == text_.data()) return;
+  text_.assign(last_->value.data, last_->value.data + last_->value.size);
+  last_->value.data = text_.data();
+}
+
+void WindowState::add_numbers(UtcMicros time, std::span<const double> numbers) {
+  if (!layout_.needs(Input::numbers) || numbers.empty() || !shared_.range.contains(time)) return;
+  const std::size_t cell = cell_at(time);
+  // Free the numbers of the last bucket, unless other series of a group may still add some.
+  if (numbers_cell_.value_or(cell) != cell && !layout_.request.label)
+    layout_.finish(group_, *numbers_cell_, bit_of(Input::numbers));
+  numbers_cell_ = cell;
+  layout_.feed(group_, cell, bit_of(Input::numbers), [&](Accumulator& each) { each.add(numbers); });
+}
+
+// Keeps a value if it is the first or the last of its bucket, or a neighbour of the range.
+inline void WindowState::add_end(const Sample& sample) {
+  if (!layout_.ends) return;
+  const auto keep = [&sample](Point& point, bool latest) {
+    if (!point.exists() || (sample.from.order(sample.time) < point.order()) != latest)
+      point = {sample.time, sample.from, sample.value.value()};
+  };
+  if (shared_.range.contains(sample.time)) {
+    const std::size_t cell = cell_at(sample.time);
+    group_.cells[cell].has_row = true;
+    keep(group_.first[cell], false);
+    keep(group_.last[cell], true);
+  } else if (layout_.fills) {
+    const bool before = sample.time < shared_.range.first;
+    keep((before ? group_.before : group_.after)[field_], before);
+  }
+  if (sample.value.is_null()) shared_.touched.expired = true;
+}
+
+// Notes that a rollup has unknown values on both sides of each edge that cuts it.
+void WindowState::add_unknown_ends(const Rollup& rollup) {
+  for_each_share(rollup.times.first, rollup.times.last + 1,
+                 [&](std::size_t, UtcMicros from, UtcMicros to) {
+                   if (from != rollup.times.first) add_end({from, rollup.from, {}});
+                   if (to - 1 != rollup.times.last) add_end({to - 1, rollup.from, {}});
+                 });
+}
+
+// ---- between the values ----
+
+inline bool WindowState::is_behind(const Sample& sample) const {
+  return last_ && sample.time <= last_->time &&
+         sample.from.order(sample.time) < last_->from.order(last_->time);
+}
+
+void WindowState::move_to(const Sample& sample) {
+  if (is_behind(sample)) return add_overlapping(sample, sample, sample.value.is_number());
+  hold_until(sample.time);
+  last_ = sample;
+  if (!layout_.needs(Input::counter)) return;
+  if (const auto number = sample.value.as_number())
+    count({sample.time, number, sample.value.decimals});
+}
+
+inline void WindowState::hold_until(UtcMicros until) {
+  if (!layout_.holds() || !last_) return;
+  until = std::min(until, last_->time + shared_.hold);
+  if (last_->value.is_null()) return mark_unknown({last_->time, until - 1}, kHeldInputs);
+  for_each_share(last_->time, until, [&](std::size_t cell, UtcMicros from, UtcMicros to) {
+    layout_.feed(group_, cell, kHeldInputs, [&](Accumulator& each) {
+      each.hold(last_->value, static_cast<double>(to - from));
+    });
+  });
+}
+
+// Moves over a rollup of several values. It is `whole` if it is known and lies in one bucket.
+void WindowState::add_sequence(const Rollup& rollup, bool whole) {
+  const Sample first{rollup.times.first, rollup.from, rollup.first};
+  const Sample last{rollup.times.last, rollup.from, rollup.last};
+  if (is_behind(first)) return add_overlapping(first, last, whole && rollup.resets == 0);
+  const auto micros = static_cast<double>(last.time - first.time);
+  hold_until(first.time);
+  last_ = last;
+  if (whole && micros > 0 && layout_.holds()) {
+    layout_.feed(group_, cell_at(first.time), bit_of(Input::weighted), [&](Accumulator& each) {
+      each.hold(Datum::of_real(rollup.area / micros), micros);
+    });
+  }
+  if (!layout_.needs(Input::counter)) return;
+  const auto counted = [&rollup](const Sample& end) {
+    return CounterValue{end.time, rollup.resets < 0 ? std::nullopt : end.value.as_number(),
+                        end.value.decimals};
+  };
+  count(counted(first));
+  accept_pending();
+  accepted_ = counted(last);
+  rebounds_ = {};
+  steady_.reset();
+  if (!whole || rollup.resets < 0) return;
+  const double from = first.value.number(), to = last.value.number();
+  if (rollup.resets == 0) steady_ = std::minmax(from, to);
+  add_rise(first.time, {to - from + rollup.resets, micros, first.value.decimals});
+}
+
+// Adds values that lie among those of a rollup, so that their order is lost. The increase does not
+// depend on that order if all values are too close to each other for a reset.
+void WindowState::add_overlapping(const Sample& first, const Sample& last, bool steady) {
+  if (steady && steady_) {
+    steady_ = std::pair(std::min({steady_->first, first.value.number(), last.value.number()}),
+                        std::max({steady_->second, first.value.number(), last.value.number()}));
+  }
+  if (!steady || (steady_ && is_reset(steady_->second, steady_->first))) steady_.reset();
+  mark_unknown({first.time, std::max(last.time, last_->time)},
+               kHeldInputs | (steady_ ? 0 : bit_of(Input::counter)));
+  if (is_behind(last)) return;
+  last_ = last;
+  accept_pending();
+  const CounterValue next{last.time, steady ? last.value.as_number() : std::nullopt,
+                          last.value.decimals};
+  if (steady_ && shared_.range.contains(last.time)) {
+    add_rise(last.time, {*next.number - *accepted_->number,
+                         static_cast<double>(last.time - accepted_->time), next.decimals});
+  }
+  accepted_ = next;
+}
+
+// ---- counters ----
+
+inline void WindowState::count(const CounterValue& next) {
+  if (!pending_ || !accepted_ || !accepted_->number || !next.number ||
+      !is_outlier(*accepted_->number, *pending_->number, *next.number)) {
+    accept_pending();
+  } else if (shared_.range.overlaps({time_of_step(accepted_->time, pending_->time),
+                                     time_of_step(pending_->time, next.time)})) {
+    warn("The answer has skipped single values after which a counter went on where it was:",
+         *pending_);
+  }
+  pending_ = next;
+}
+
+// Adds the step from the accepted value to the pending one.
+void WindowState::accept_pending() {
+  if (!pending_) return;
+  const std::optional<CounterValue> before = std::exchange(accepted_, pending_);
+  const CounterValue& next = *accepted_;
+  pending_.reset();
+  if (!before) return;
+  const std::int64_t pause = next.time - before->time;
+  const bool spreads =
+      layout_.request.fill == SeriesRequest::Fill::linear && pause > 0 && pause <= shared_.hold;
+  const UtcMicros time = time_of_step(before->time, next.time);
+  if (!before->number || !next.number)
+    return mark_unknown({spreads ? before->time : time, time}, bit_of(Input::counter));
+  const double from = *before->number, to = *next.number;
+  if (rebounds_.step(from, to) && shared_.range.contains(time)) {
+    warn("A counter stayed low for some readings and then jumped back. The answer counts that as a "
+         "reset, so delete these readings if they are wrong. They end with", *before);
+  }
+  const double amount = is_reset(from, to) ? to : to - from;
+  const std::uint8_t decimals = std::max(before->decimals, next.decimals);
+  if (!spreads) {
+    if (shared_.range.contains(time)) add_rise(time, {amount, static_cast<double>(pause), decimals});
+    return;
+  }
+  for_each_share(before->time, next.time, [&](std::size_t, UtcMicros begin, UtcMicros end) {
+    const auto micros = static_cast<double>(end - begin);
+    add_rise(begin, {amount * (micros / static_cast<double>(pause)), micros,
+                     end - begin == pause ? decimals : kNoDecimals});
+  });
+}
+
+inline void WindowState::add_rise(UtcMicros time, const Accumulator::Rise& rise) {
+  if (!rise_place_.bucket.contains(time)) {
+    flush_rise();
+    rise_place_ = {layout_.bucket_at(time), layout_.cell_at(group_, time) + field_};
+  }
+  rise_ = {rise_.amount + rise.amount, rise_.micros + rise.micros,
+           std::max(rise_.decimals, rise.decimals)};
+}
+
+void WindowState::flush_rise() {
+  if (rise_place_.bucket.empty()) return;
+  layout_.feed(group_, rise_place_.cell, bit_of(Input::counter),
+               [this](Accumulator& each) { each.rise(rise_); });
+  rise_ = {};
+}
+
+void WindowState::warn(const char* sentence, const CounterValue& value) {
+  if (!shared_.touched.has_room(sentence)) return;
+  char text[32];
+  const std::string number(text, std::to_chars(text, text + sizeof text, *value.number).ptr);
+  shared_.touched.warn(sentence, utc_second_text(value.time) + " " + name_ + " = " + number);
+}
+
+}  // namespace dunlin::query

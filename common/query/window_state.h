@@ -1,0 +1,92 @@
+#pragma once
+
+#include "common/query/buckets.h"
+#include "common/series/counter.h"
+#include "common/series/touched.h"
+
+namespace dunlin::query {
+
+// Follows one field of one series in the order of time, and feeds the cells of its group with the
+// values and with what happens between them. docs/guides/sql.md, "Aggregates", has the rules.
+class WindowState {
+ public:
+  // What the states of one request share.
+  struct Shared {
+    Shared(BucketLayout& cells, Touched& said);
+    bool accepts(const Rollup& rollup) const;  // whether it is as good as its readings
+
+    BucketLayout& layout;
+    Touched& touched;
+    const TimeSpan range;
+    const std::int64_t hold;
+    std::vector<double> numbers = {};  // room to work in
+  };
+  // All arguments must outlive the state.
+  WindowState(Shared& shared, GroupBuckets& group, std::size_t field, const std::string& name)
+      : shared_(shared), layout_(shared.layout), group_(group), field_(field), name_(name) {}
+
+  void add(const Batch& batch, std::size_t begin, std::size_t end);
+  void add(const Rollup& rollup);
+  std::optional<UtcMicros> last_time() const { return last_ ? std::optional(last_->time) : std::nullopt; }
+  // Ends the series. Its last value holds until `end`.
+  void finish(UtcMicros end);
+
+ private:
+  struct Sample {
+    UtcMicros time;
+    Provenance from;
+    Datum value;  // null if retention has deleted it
+  };
+  struct CounterValue {
+    UtcMicros time;
+    std::optional<double> number;  // nothing if it is unknown
+    std::uint8_t decimals;
+  };
+  // A cell, remembered for the next value.
+  struct Place {
+    TimeSpan bucket = {};
+    std::size_t cell = 0;
+  };
+
+  std::size_t cell_at(UtcMicros time);
+  template <typename Visit>
+  void for_each_share(UtcMicros from, UtcMicros to, Visit visit);
+  void mark_unknown(TimeSpan times, int inputs);
+  void keep_text();
+
+  void add_numbers(UtcMicros time, std::span<const double> numbers);
+  void add_end(const Sample& sample);
+  void add_unknown_ends(const Rollup& rollup);
+  bool is_behind(const Sample& sample) const;
+  void move_to(const Sample& sample);
+  void hold_until(UtcMicros until);
+  void add_sequence(const Rollup& rollup, bool whole);
+  void add_overlapping(const Sample& first, const Sample& last, bool steady);
+
+  void count(const CounterValue& next);
+  void accept_pending();
+  void add_rise(UtcMicros time, const Accumulator::Rise& rise);
+  void flush_rise();
+  void warn(const char* sentence, const CounterValue& value);
+
+  Shared& shared_;
+  BucketLayout& layout_;
+  GroupBuckets& group_;
+  const std::size_t field_;
+  const std::string& name_;
+
+  Place place_;
+  std::optional<std::size_t> numbers_cell_;
+  std::optional<Sample> last_;
+  std::vector<char> text_;  // of `last_`
+
+  // A value of a counter is pending until the next one tells whether it is an outlier.
+  std::optional<CounterValue> accepted_, pending_;
+  ReboundDetector rebounds_;
+  // The least and the greatest end of the last rollups, if these have no reset.
+  std::optional<std::pair<double, double>> steady_;
+  Place rise_place_;
+  Accumulator::Rise rise_;  // of this series at `rise_place_`
+};
+
+}  // namespace dunlin::query

@@ -1,0 +1,119 @@
+#pragma once
+
+#include "common/series/latest.h"
+#include "common/series/merger.h"
+
+namespace dunlin::query {
+
+struct PeriodSummary;
+
+// Reads series for SQL, InfluxQL, /v1/series, export and rules:
+//
+//   SeriesCursor cursor(context, selector, fields, {.order = SeriesCursor::Order::oldest_first});
+//   while (cursor.next_group() is true)
+//     while (cursor.next() is a batch) ...
+//
+// The readings are corrected, without replaced points, and as meaning_of() gives them. Those without
+// UTC are left out. The cursor adds its question and its warnings to SamplesContext::touched. Its
+// memory hardly depends on the range. Errors are those of SeriesSet.
+class SeriesCursor {
+ public:
+  enum class Order {
+    any,           // the fastest; batches of later groups may come early
+    by_series,     // a batch has one series, and each series comes in the order of time
+    oldest_first,  // the series of a group are merged; readings of one microsecond share a batch
+    newest_first,
+    latest,  // no batches; see latest()
+  };
+  struct Neighbours {
+    std::size_t count = 0;                 // for each field of each series
+    std::int64_t distance = kAnyDistance;  // from the range, in microseconds
+  };
+  using Take = std::function<Result<void>(const Batch&)>;
+  struct Hints {
+    Order order = Order::oldest_first;
+
+    // The next members serve the orders `any` and `by_series`.
+
+    // Takes batches of any group during the first next_group(). The head mixes all series, and this
+    // function spares it a pass for each group. These orders need it.
+    Take early = {};
+    // If set, rollups stand in for readings where it agrees, or where the node lacks the readings.
+    // In the order `any`, that includes the summaries of withheld readings.
+    AcceptRollup accepts = {};
+    bool hourly = true;  // false spares the rollups of chunks, which cover an hour of UTC
+    // Also deliver the rollups of deleted readings, whether or not `accepts` agrees. In the order
+    // `by_series`, they may overlap what follows them. Else the cursor warns of deleted readings.
+    bool expired = false;
+
+    // In the order `by_series`, the values next to the range come as rollups of one value.
+    Neighbours before = {}, after = {};
+    bool silent_series = false;  // also find the series that have only values before the range
+
+    bool joined = false;    // in the orders `any` and `latest`, treat a group as one series
+    bool raw_only = false;  // in the order `latest`, ignore the summaries of withheld readings
+    std::size_t bytes_max = 0;  // of sorted readings in memory; 0 chooses it
+  };
+
+  // `context` must outlive the cursor.
+  SeriesCursor(SamplesContext& context, Selector selector, ChosenFields fields, Hints hints);
+
+  // Moves to the first or the next group, and returns false at the end. A group may have no value.
+  // In the orders `any` and `by_series`, the previous group must be read to its end.
+  Result<bool> next_group();
+  std::span<Series* const> group() const { return ranked_.subspan(begin_, end_ - begin_); }
+  // Returns the next batch, or null if the group is complete. It is valid until the next call.
+  Result<const Batch*> next();
+  const Series& series(std::uint32_t id) { return set_.series()[id]; }
+  // These functions pass the batches of the current group, or of all groups, to Hints::early.
+  Result<void> read_group();
+  Result<void> read_all();
+
+  // In the order `latest`, returns one value for each field of a series of the group, of which some
+  // may not exist. The result is empty if the series has none.
+  std::span<const NearValue> latest(const Series& series) { return latest_->values().of(series); }
+  // Speeds up new cursors in the order `latest` that differ only in their streams and fields.
+  static Result<void> read_together(std::deque<SeriesCursor>& cursors);
+
+  // Lets the readings of a merged group come in any order, which is much faster if it has many
+  // series. Call it before the group's first next().
+  void allow_any_order();
+  // Makes the cursor look for no further series. The selector's `label` may call this function.
+  void stop() { set_.stop(); }
+
+ private:
+  Result<void> start();
+  Result<void> start_unordered();
+  Result<void> add_summary(const PeriodSummary& summary);
+  Result<void> start_by_series();
+  std::span<Series* const> next_page(std::size_t end_min);
+  Result<void> list_page();
+  // These functions fill `batch_`, perhaps with nothing, and return false at the group's end.
+  Result<bool> next_unordered();
+  Result<bool> next_by_series();
+
+  const Hints hints_;
+  SeriesSet set_;
+  std::optional<Merger> merger_;
+  std::optional<LatestValues> latest_;
+  std::optional<NearestValues> before_, after_;
+  std::map<const Catalog::Shape*, std::vector<Catalog::TotalsPlaces>> totals_places_;
+  Batch batch_;
+
+  bool started_ = false, unordered_ = false;
+  std::span<Series* const> ranked_;
+  std::size_t begin_ = 0, end_ = 0;  // the series of the current group
+
+  // One search lists the chunks of many series. A page is as many of them as fit into memory.
+  std::size_t page_begin_ = 0, page_end_ = 0;
+  std::size_t page_bytes_ = 0;
+  std::optional<BlockQueue> blocks_;
+  std::vector<SeriesChunk> chunks_;  // of the open block; back() is next
+  std::vector<std::vector<SeriesChunk>> page_chunks_;  // by series
+
+  // The series that the order `by_series` has reached, and its part that comes next.
+  std::size_t at_ = 0;
+  enum class Stage { before, within, done } stage_ = Stage::before;
+};
+
+}  // namespace dunlin::query

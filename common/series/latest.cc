@@ -1,0 +1,188 @@
+#include "common/series/latest.h"
+
+#include "common/core/log/points.h"
+#include "common/core/log/summary_stream.h"
+#include "common/series/rollup_codec.h"
+#include "common/series/withheld.h"
+
+namespace dunlin::query {
+
+namespace {
+
+// Returns the mean of a period, from the newest count, min, max and sum of a field.
+std::optional<Point> mean_of(std::span<const NearValue> totals) {
+  double numbers[4] = {};
+  for (std::size_t i = 0; i < totals.size(); ++i) {
+    const Datum total = Datum::of(totals[i].value);
+    if (!total.is_number()) return std::nullopt;
+    numbers[i] = total.number();
+  }
+  if (!(numbers[0] >= 1)) return std::nullopt;
+  // A constant value keeps its type.
+  return Point{totals[1].time, totals[1].from,
+               numbers[1] == numbers[2] ? totals[1].value : Value(numbers[3] / numbers[0])};
+}
+
+}  // namespace
+
+Result<void> LatestValues::start(bool summaries) {
+  summaries_ = summaries;
+  // Only without tags can a log's newest segments tell that no other series exists.
+  const bool has_tags = std::ranges::any_of(set_.fields().stream->columns, &Catalog::Column::is_tag);
+  DUNLIN_TRY(set_.open(has_tags ? SegmentScan::Enough()
+                                : std::bind_front(&LatestValues::knows_all, this)));
+  return read_head();
+}
+
+Result<void> LatestValues::read_head() {
+  DUNLIN_TRY(set_.read_head(set_.selector().range(), values_.head_reader()));
+  const ChosenFields& fields = set_.fields();
+  const Catalog::Stream* const summaries =
+      summaries_of(*set_.context().catalog, {.stream = fields.stream->name, .table = fields.table});
+  return summaries_ && summaries != nullptr ? add_means(*summaries) : Result<void>();
+}
+
+// Returns whether all fields of a log's only series have values after `up_to`.
+bool LatestValues::knows_all(const ChunkIndex::Log& log, UtcMicros up_to) {
+  const Result<Series*> series = set_.find(*log.log, "{}");
+  if (!series.ok()) return false;
+  return *series == nullptr || std::ranges::none_of(log.ids, [&](std::uint64_t id) {
+           return values_.may_improve(**series, {up_to, up_to}, log.log->definitions->at(id));
+         });
+}
+
+// Offers the newest values that the index has, and says from when on chunks must be read.
+Result<void> LatestValues::read_index(Series& series, Series::Indexed& indexed) {
+  indexed.needed_from = ScanFilter::kLowest;
+  if (indexed.newest.empty() || (merges_ && series.with_words != 0)) return {};
+  const Catalog::Log& log = *indexed.log->log;
+  Result<std::vector<Newest>> stored = decode_newest(indexed.newest, log);
+  if (!stored.ok()) return {};  // damaged
+  UtcMicros from = ScanFilter::kHighest;
+  for (const auto& [definition, field, point] : *stored) {
+    const auto found = log.definitions->find(definition);
+    for (std::size_t i = 0; i < set_.width() && found != log.definitions->end(); ++i) {
+      const Catalog::Shape& shape = *found->second;
+      if (set_.field_in(shape, i) != static_cast<int>(field)) continue;
+      if (point.time > set_.selector().time_max) return {};
+      if (point.time < set_.selector().time_min) continue;
+      Datum value = Datum::of(point.value);
+      const bool numeric = set_.is_numeric(shape, i);
+      if (value.kind == Datum::Kind::text) value = meaning_of(value.text(), shape.fields[field], numeric);
+      if (value.is_null()) {  // a word among numbers, or a text that is too long for the index
+        from = std::min(from, numeric ? ScanFilter::kLowest : point.time);
+        continue;
+      }
+      series.with_values |= std::uint64_t{1} << i % 64;
+      DUNLIN_TRY(values_.offer(series, i, {{point.time, point.from, value.value()}, &shape}));
+    }
+  }
+  indexed.needed_from = from;
+  return {};
+}
+
+Result<void> LatestValues::complete(std::span<Series* const> series) {
+  for (Series* const each : series) {
+    for (Series::Indexed& indexed : each->indexed) DUNLIN_TRY(read_index(*each, indexed));
+  }
+  DUNLIN_TRY(values_.search_chunks(series));
+  // The last write of a point wins without merging, unless it is a word, which counts as missing.
+  if (!merges_ && std::ranges::any_of(series, &Series::with_words) &&
+      std::ranges::count(set_.fields().stream->columns, kDatabaseTag, &Catalog::Column::name) > 0) {
+    merges_ = true;
+    set_.merge_points();
+    for (const Series& each : set_.series()) values_.forget(each);
+    DUNLIN_TRY(read_head());
+    return complete(series);
+  }
+  for (const Series* const each : series) {
+    const std::span<const NearValue> found = values_.of(*each);
+    for (std::size_t i = 0; i < found.size(); ++i) {
+      if (found[i].shape != nullptr) set_.note_unit(*found[i].shape, i);
+    }
+    if (const auto newest = summarised_.find(each); newest != summarised_.end())
+      DUNLIN_TRY(note_summaries(*each, newest->second));
+  }
+  return {};
+}
+
+// ---- withheld readings ----
+
+// Offers the mean of each field's newest period as its latest value. Newer raw readings replace it.
+Result<void> LatestValues::add_means(const Catalog::Stream& summaries) {
+  ChosenFields chosen{&summaries, {}, set_.fields().table};
+  const auto choose = [&](const std::string& name) {
+    const auto found = std::ranges::find(summaries.columns, name, &Catalog::Column::declared);
+    // The surplus column is in no schema, so it has no values.
+    chosen.columns.push_back(static_cast<std::size_t>(found - summaries.columns.begin()));
+  };
+  for (std::size_t i = 0; i < set_.width(); ++i) {
+    for (const char* const part : {kCountSuffix, kMinSuffix, kMaxSuffix, kSumSuffix})
+      choose(set_.fields().column(i).declared + part);
+  }
+  choose(kSummarySeconds);
+  const Selector& raw = set_.selector();
+  // A period of up to a day may begin before the range and reach into it.
+  const TimeSpan times{raw.time_min - (is_open_end(raw.time_min) ? 0 : kUtcDay), raw.time_max};
+  SeriesSet set(set_.context(), {raw.nodes, raw.names, raw.where, times.first, times.last}, chosen,
+                {.reach = times, .provenance = true, .latest = true});
+  LatestValues latest(set);
+  DUNLIN_TRY(latest.start(false));
+  for (Series* const& series : set.ranked()) {
+    DUNLIN_TRY(latest.complete({&series, 1}));
+    DUNLIN_TRY(add_means(*series, latest.values_.of(*series)));
+    latest.values_.forget(*series);
+  }
+  return {};
+}
+
+// `totals` has count, min, max and sum of each field, and then the length of the period.
+Result<void> LatestValues::add_means(const Series& of_summaries, std::span<const NearValue> totals) {
+  if (totals.empty() || !totals.back().exists()) return {};
+  const UtcMicros time_min = set_.selector().time_min;
+  const auto* const seconds = std::get_if<std::int64_t>(&totals.back().value);
+  const UtcMicros length = std::clamp<UtcMicros>(seconds ? *seconds : 1, 1, 86'400) * 1'000'000;
+  const auto end_of = [length](const Point& start) {
+    return std::min(start.time, ScanFilter::kHighest - length) + length - 1;
+  };
+  if (end_of(totals.back()) < time_min) return {};
+  DUNLIN_ASSIGN(Series* const series, set_.find(*of_summaries.log, of_summaries.tags));
+  if (series == nullptr) return {};
+  for (std::size_t i = 0; i < set_.width(); ++i) {
+    std::optional<Point> mean = mean_of(totals.subspan(4 * i, 4));
+    if (!mean || end_of(*mean) < time_min) continue;
+    mean->time = std::max(mean->time, time_min);
+    const std::span<const NearValue> known = values_.of(*series);
+    if (known.empty() || !known[i].exists() || known[i].time < mean->time)
+      DUNLIN_TRY(values_.offer(*series, i, {*mean}));
+  }
+  Summarised& newest = summarised_[series];
+  if (totals.back().time >= newest.period.first)
+    newest = {{totals.back().time, end_of(totals.back())}, of_summaries.log};
+  return {};
+}
+
+// Says whether the latest values of a series are means, or older than its summaries.
+Result<void> LatestValues::note_summaries(const Series& series, const Summarised& newest) {
+  const Catalog::Log& log = *newest.log;
+  Touched::Withheld& said = set_.context().touched.withheld;
+  bool means = false, older = false;
+  const Point* raw = nullptr;  // a raw reading of the period or after it
+  for (const Point& point : values_.of(series)) {
+    if (!point.exists()) continue;
+    const bool is_mean = point.from.log->log.track == kSummariesTrack;
+    means = means || is_mean;
+    older = older || point.time < newest.period.first;
+    if (raw == nullptr && !is_mean && point.time >= newest.period.first) raw = &point;
+  }
+  said.means = said.means || means;
+  if (means) Touched::Withheld::add(said.summarised, log.node, log.name);
+  if (raw == nullptr && (older || !means)) Touched::Withheld::add(said.lacking, log.node, log.name);
+  if (raw == nullptr || raw->time >= newest.period.last) return {};
+  // The rest of the raw reading's period may have newer readings that are withheld.
+  ScanFilter rest = set_.filter({raw->time, set_.selector().time_max});
+  rest.logs = [&log](const Catalog::Log& each) { return each.log.node == log.log.node; };
+  return note_withheld(set_.context(), rest);
+}
+
+}  // namespace dunlin::query

@@ -1,0 +1,160 @@
+#include "common/series/nearest.h"
+
+namespace dunlin::query {
+
+NearestValues::NearestValues(SeriesSet& set, TimeSpan times, bool newest, std::size_t count)
+    : set_(set), times_(times), newest_(newest), count_(count), batch_(set.new_batch()) {}
+
+std::span<const NearValue> NearestValues::of(const Series& series) const {
+  return series.id < values_.size() ? std::span(values_[series.id]) : std::span<const NearValue>();
+}
+
+void NearestValues::forget(const Series& series) {
+  if (series.id < values_.size()) held_ -= std::exchange(values_[series.id], {}).size();
+}
+
+bool NearestValues::may_improve(const Series& series, TimeSpan times,
+                                const Catalog::Shape* shape) const {
+  const std::span<const NearValue> known = of(series);
+  for (std::size_t i = 0; i < set_.width(); ++i) {
+    if (shape != nullptr && set_.field_in(*shape, i) < 0) continue;
+    if (known.empty()) return true;
+    const NearValue& farthest = known[(i + 1) * count_ - 1];
+    if (!farthest.exists() || (newest_ ? farthest.time <= times.last : farthest.time >= times.first))
+      return true;
+  }
+  return false;
+}
+
+Result<void> NearestValues::offer(const Series& series, std::size_t field, NearValue value) {
+  constexpr std::size_t kHeldMax = 1'000'000;
+  if (series.id >= values_.size()) values_.resize(series.id + 1);
+  if (values_[series.id].empty()) {
+    held_ += set_.width() * count_;
+    if (held_ > kHeldMax)
+      return {Errc::too_large, "the result has too many series; select some, or fewer fields"};
+    values_[series.id].resize(set_.width() * count_);
+  }
+  const std::span<NearValue> known = std::span(values_[series.id]).subspan(field * count_, count_);
+  // Of two values with the same order, the one that is offered later was written later.
+  const auto place = std::ranges::find_if(known, [&](const NearValue& other) {
+    if (!other.exists()) return true;
+    if (value.time != other.time) return (value.time > other.time) == newest_;
+    return (std::pair(value.order(), value.chunk) >= std::pair(other.order(), other.chunk)) == newest_;
+  });
+  if (place == known.end()) return {};
+  std::move_backward(place, known.end() - 1, known.end());
+  *place = std::move(value);
+  return {};
+}
+
+// Offers the nearest readings of `batch_`, and empties it.
+Result<void> NearestValues::offer_batch(std::int64_t chunk) {
+  const auto is_nearer = [this](std::size_t a, std::size_t b) {
+    if (batch_.times[a] != batch_.times[b]) return (batch_.times[a] > batch_.times[b]) == newest_;
+    return (std::pair(batch_.order(a), a) > std::pair(batch_.order(b), b)) == newest_;
+  };
+  for (std::size_t begin = 0, end = 0; begin < batch_.size(); begin = end) {
+    end = batch_.end_of_series(begin);
+    const Series& series = set_.series()[batch_.series_at(begin)];
+    for (std::size_t field = 0; field < set_.width(); ++field) {
+      best_.clear();
+      for (std::size_t i = 0; i < end - begin; ++i) {
+        const std::size_t row = newest_ ? end - 1 - i : begin + i;
+        if (!batch_.fields[field].has(row)) continue;
+        if (best_.size() == count_ && !is_nearer(row, best_.back())) continue;
+        if (best_.size() == count_) best_.pop_back();
+        best_.insert(std::ranges::upper_bound(best_, row, is_nearer), row);
+      }
+      if (newest_) std::ranges::reverse(best_);
+      for (const std::size_t row : best_) {
+        const Datum value = batch_.fields[field][row];
+        DUNLIN_TRY(offer(series, field,
+                         {{batch_.times[row], batch_.from[row], value.value()},
+                          &set_.last_schema(), chunk, value.decimals}));
+      }
+    }
+  }
+  batch_.clear();
+  return {};
+}
+
+// Offers the ends of the rollups of a chunk whose readings are deleted.
+Result<void> NearestValues::offer_rollups(const SeriesChunk& source) {
+  DUNLIN_TRY(set_.read_rollups(source, true, batch_.rollups));
+  for (const Rollup& rollup : batch_.rollups) {
+    const UtcMicros time = newest_ ? rollup.times.last : rollup.times.first;
+    const Datum& value = newest_ ? rollup.last : rollup.first;
+    if (!times_.contains(time)) continue;
+    DUNLIN_TRY(offer(*source.series, rollup.field,
+                     {{time, rollup.from, value.value()},
+                      source.chunk.shape, source.chunk.id, value.decimals, rollup.single,
+                      rollup.resets < 0}));
+  }
+  batch_.clear();
+  return {};
+}
+
+SeriesSet::HeadReader NearestValues::head_reader() {
+  return {batch_, [this] { return offer_batch(0); }};
+}
+
+Result<void> NearestValues::search_head() {
+  // Most series have values near the range, which spares us the other segments.
+  TimeSpan rest = times_;
+  for (const std::int64_t length : {kHourMicros, 8 * kDayMicros, kAnyDistance}) {
+    const auto is_open = [&](const Series& series) { return may_improve(series, rest); };
+    if (rest.empty() || (set_.has_all_series() && std::ranges::none_of(set_.series(), is_open)))
+      break;
+    const TimeSpan part = rest.intersection(newest_ ? TimeSpan{rest.last - length, rest.last}
+                                                    : TimeSpan{rest.first, rest.first + length});
+    DUNLIN_TRY(set_.read_head(part, head_reader()));
+    rest = newest_ ? TimeSpan{rest.first, part.first - 1} : TimeSpan{part.last + 1, rest.last};
+  }
+  return {};
+}
+
+Result<void> NearestValues::search_chunks(std::span<Series* const> series) {
+  if (times_.empty()) return {};
+  BlockQueue blocks(set_, series,
+                    {.times = times_,
+                     .newest_first = newest_,
+                     .rollups = true,
+                     .needs = [this](const Series& each, TimeSpan times) {
+                       return may_improve(each, times);
+                     }});
+  for (std::vector<SeriesChunk> chunks;;) {
+    DUNLIN_ASSIGN(const bool more, blocks.pop(chunks));
+    if (!more) return {};
+    if (newest_) std::ranges::reverse(chunks);
+    for (const SeriesChunk& source : chunks) {
+      if (!may_improve(*source.series, source.times(), source.chunk.shape)) continue;
+      if (!source.has_readings()) {
+        DUNLIN_TRY(offer_rollups(source));
+        continue;
+      }
+      DUNLIN_TRY(set_.read_chunk(source, times_, batch_));
+      DUNLIN_TRY(offer_batch(source.chunk.id));
+    }
+  }
+}
+
+void NearestValues::add_rollups(const Series& series, std::vector<Rollup>& out) const {
+  const std::span<const NearValue> known = of(series);
+  for (std::size_t n = 0; n < known.size(); ++n) {
+    const std::size_t i = newest_ ? known.size() - 1 - n : n;
+    const NearValue& near = known[i];
+    if (!near.exists()) continue;
+    if (i % count_ == 0) set_.note_unit(*near.shape, i / count_);
+    const Datum value = Datum::of(near.value, near.decimals);
+    out.push_back({.field = i / count_,
+                   .times = {near.time, near.time},
+                   .from = near.from,
+                   .first = value,
+                   .last = value,
+                   .single = near.single,
+                   .resets = near.irregular ? -1.0 : 0.0});
+  }
+}
+
+}  // namespace dunlin::query

@@ -1,0 +1,382 @@
+#include "common/series/rollup_codec.h"
+
+#include <bit>
+#include <cmath>
+#include <map>
+#include <set>
+
+#include "common/core/codec/int_column.h"
+#include "common/core/codec/wrapping.h"
+#include "common/storage/blocks.h"
+#include "common/storage/row_values.h"
+
+namespace dunlin::query {
+
+namespace {
+
+enum DayFlags : std::uint8_t {
+  // Set if the day's minima, maxima and sums are stored as doubles instead of scaled integers.
+  kReals = 1,
+  // Set if some of the day's values are not numbers, so that the numbers are counted separately.
+  kFewNumbers = 2,
+};
+
+struct DayColumns {
+  std::vector<std::int64_t> counts, numbers, min, max, sum;
+};
+
+// Adds the totals of an hour as scaled integers. Returns false if they have no exact integer form.
+bool add_exact(const Totals& hour, std::uint8_t decimals, DayColumns& out) {
+  const std::optional<std::int64_t> low = hour.numbers == 0 ? 0 : mantissa_of(hour.min, decimals);
+  const std::optional<std::int64_t> high = hour.numbers == 0 ? 0 : mantissa_of(hour.max, decimals);
+  const std::optional<std::int64_t> sum = hour.sum.mantissa(decimals);
+  if (!low || !high || !sum) return false;
+  out.min.push_back(*low);
+  out.max.push_back(*high);
+  out.sum.push_back(*sum);
+  return true;
+}
+
+void add_real(const Totals& hour, DayColumns& out) {
+  out.min.push_back(std::bit_cast<std::int64_t>(hour.min));
+  out.max.push_back(std::bit_cast<std::int64_t>(hour.max));
+  out.sum.push_back(std::bit_cast<std::int64_t>(hour.sum.value()));
+}
+
+}  // namespace
+
+Bytes encode_day(const DayTotals& day) {
+  std::uint64_t hours = 0;
+  std::uint8_t flags = 0, decimals = 0;
+  DayColumns columns;
+  for (std::size_t i = 0; i < day.size(); ++i) {
+    if (day[i].count == 0) continue;
+    hours |= std::uint64_t{1} << i;
+    columns.counts.push_back(to_signed(day[i].count));
+    columns.numbers.push_back(to_signed(day[i].numbers));
+    if (day[i].numbers != day[i].count) flags |= kFewNumbers;
+    decimals = std::max(decimals, day[i].sum.decimals());
+  }
+  for (const Totals& hour : day) {
+    if (hour.count > 0 && !add_exact(hour, decimals, columns)) flags |= kReals;
+  }
+  if ((flags & kReals) != 0) {
+    columns.min.clear();
+    columns.max.clear();
+    columns.sum.clear();
+    for (const Totals& hour : day) {
+      if (hour.count > 0) add_real(hour, columns);
+    }
+  }
+  Bytes out;
+  append_varint(out, hours);
+  out.push_back(flags);
+  if ((flags & kReals) == 0) out.push_back(decimals);
+  append_ints(columns.counts, out);
+  if ((flags & kFewNumbers) != 0) append_ints(columns.numbers, out);
+  append_ints(columns.min, out);
+  append_ints(columns.max, out);
+  append_ints(columns.sum, out);
+  return out;
+}
+
+Result<DayTotals> decode_day(ByteView bytes) {
+  PayloadReader in(bytes);
+  DUNLIN_ASSIGN(const std::uint64_t hours, in.varint());
+  DUNLIN_ASSIGN(const std::uint8_t flags, in.byte());
+  const bool reals = (flags & kReals) != 0;
+  std::uint8_t decimals = 0;
+  if (!reals) {
+    DUNLIN_ASSIGN(decimals, in.byte());
+  }
+  if (hours >> 24 != 0 || flags > (kReals | kFewNumbers) || decimals >= kPowersOfTen.size())
+    return in.error(Errc::malformed, "a day of another format");
+  const auto size = static_cast<std::size_t>(std::popcount(hours));
+  DayColumns columns;
+  for (auto* column :
+       {&columns.counts, &columns.numbers, &columns.min, &columns.max, &columns.sum}) {
+    if (column == &columns.numbers && (flags & kFewNumbers) == 0) {
+      *column = columns.counts;
+      continue;
+    }
+    column->resize(size);
+    DUNLIN_TRY(read_ints(in, *column));
+  }
+  if (!in.at_end()) return in.error(Errc::malformed, "bytes after a day");
+  DayTotals day;
+  std::size_t at = 0;
+  for (std::size_t i = 0; i < day.size(); ++i) {
+    if ((hours >> i & 1) == 0) continue;
+    Totals& hour = day[i];
+    hour.count = to_unsigned(columns.counts[at]);
+    hour.numbers = to_unsigned(columns.numbers[at]);
+    if (hour.numbers > 0) {
+      const auto number = [&](std::int64_t value) {
+        return reals ? std::bit_cast<double>(value) : decimal_value(value, decimals);
+      };
+      hour.min = number(columns.min[at]);
+      hour.max = number(columns.max[at]);
+      if (reals) {
+        hour.sum.add(number(columns.sum[at]));
+      } else {
+        hour.sum.add(columns.sum[at], decimals);
+      }
+    }
+    at += 1;
+  }
+  return day;
+}
+
+namespace {
+
+// The days that have an hour whose start can be expressed in microseconds.
+constexpr std::int64_t kDayMax = std::numeric_limits<UtcMicros>::max() / kDayMicros - 1;
+
+// The sequences of a field follow its days, under the field's number plus this one.
+constexpr std::size_t kSequencesNumber = 1 << 16;
+
+void append_sized(Bytes& out, ByteView bytes) {
+  append_varint(out, bytes.size());
+  out.insert(out.end(), bytes.begin(), bytes.end());
+}
+
+Result<ByteView> read_sized(PayloadReader& in) {
+  DUNLIN_ASSIGN(const std::uint64_t size, in.varint());
+  return in.bytes(size);
+}
+
+// Returns the days of one field, or no bytes if the field has no values.
+Result<ByteView> days_of_field(ByteView hours, std::size_t field) {
+  for (PayloadReader in(hours); !in.at_end();) {
+    DUNLIN_ASSIGN(const std::uint64_t number, in.varint());
+    DUNLIN_ASSIGN(const ByteView days, read_sized(in));
+    if (number == field) return days;
+  }
+  return ByteView();
+}
+
+Result<std::pair<std::int64_t, DayTotals>> read_day(PayloadReader& in) {
+  DUNLIN_ASSIGN(const std::uint64_t day, in.varint());
+  if (day / 2 > kDayMax) return in.error(Errc::malformed, "a day beyond all times");
+  DUNLIN_ASSIGN(const ByteView bytes, read_sized(in));
+  DUNLIN_ASSIGN(const DayTotals totals, decode_day(bytes));
+  return std::pair(unzigzag(day), totals);
+}
+
+// Returns the days of a field without the rejected hours, and adds the other hours to `kept`.
+Result<Bytes> filter_days(ByteView days, std::size_t field, const KeepHour& keep,
+                          std::set<UtcMicros>& kept) {
+  Bytes out;
+  for (PayloadReader in(days); !in.at_end();) {
+    DUNLIN_ASSIGN(auto day, read_day(in));
+    const std::size_t before = kept.size();
+    UtcMicros hour = day.first * kDayMicros;
+    for (Totals& totals : day.second) {
+      if (totals.count > 0 && keep(field, hour, totals)) {
+        kept.insert(hour);
+      } else {
+        totals = {};
+      }
+      hour += kHourMicros;
+    }
+    if (kept.size() == before) continue;
+    append_varint(out, zigzag(day.first));
+    append_sized(out, encode_day(day.second));
+  }
+  return out;
+}
+
+Result<Bytes> filter_fields(ByteView hours, const KeepHour& keep) {
+  Bytes out;
+  std::set<UtcMicros> kept;  // of the last field
+  for (PayloadReader in(hours); !in.at_end();) {
+    DUNLIN_ASSIGN(const std::uint64_t wide, in.varint());
+    DUNLIN_ASSIGN(const ByteView part, read_sized(in));
+    const auto number = static_cast<std::size_t>(wide);
+    const bool has_days = number < kSequencesNumber;
+    if (has_days) kept.clear();
+    DUNLIN_ASSIGN(const Bytes rest, has_days
+                                        ? filter_days(part, number, keep, kept)
+                                        : filter_sequences(part, number - kSequencesNumber, kept));
+    if (rest.empty()) continue;
+    append_varint(out, number);
+    append_sized(out, rest);
+  }
+  return out;
+}
+
+enum class NewestKind : std::uint8_t { integer, real, text, long_text };
+constexpr std::size_t kNewestTextBytesMax = 64;
+
+Result<Newest> read_newest(PayloadReader& in, Point point) {
+  std::uint64_t head[4];
+  for (std::uint64_t& number : head) {
+    DUNLIN_ASSIGN(number, in.varint());
+  }
+  point.time = wrapping_add(point.time, unzigzag(head[2]));
+  point.from.seq += to_unsigned(unzigzag(head[3]));
+  const auto kind = static_cast<NewestKind>(head[1] % 4);
+  if (kind == NewestKind::integer) {
+    DUNLIN_ASSIGN(const std::uint64_t value, in.varint());
+    point.value = unzigzag(value);
+  } else if (kind == NewestKind::real) {
+    DUNLIN_ASSIGN(const ByteView bits, in.bytes(8));
+    point.value = std::bit_cast<double>(load_le64(bits.data()));
+  } else if (kind == NewestKind::text) {
+    DUNLIN_ASSIGN(const ByteView text, read_sized(in));
+    point.value = std::string(as_text(text));
+  }
+  return Newest{head[0], static_cast<std::size_t>(head[1] / 4), std::move(point)};
+}
+
+}  // namespace
+
+Bytes encode_hours(const SegmentRows& chunk, Sequenced sequenced) {
+  struct Piece {
+    std::size_t hour, begin, end;
+  };
+  std::map<std::int64_t, std::vector<Piece>> days;
+  for (const SegmentRows::Part& part : chunk.parts()) {
+    for (std::size_t begin = part.begin, end = 0; begin < part.end; begin = end) {
+      end = begin + 1;
+      const std::optional<UtcMicros> time = part.time(begin);
+      if (!time || std::abs(day_of(*time)) > kDayMax) continue;
+      const std::int64_t day = day_of(*time);
+      const std::int64_t hour = (*time - day * kDayMicros) / kHourMicros;
+      const UtcMicros start = day * kDayMicros + hour * kHourMicros;
+      const auto within = [start](std::optional<UtcMicros> next) {
+        return next && *next >= start && *next < start + kHourMicros;
+      };
+      while (end < part.end && within(part.time(end))) ++end;
+      days[day].push_back({static_cast<std::size_t>(hour), begin, end});
+    }
+  }
+  Bytes out;
+  if (days.empty()) return out;
+  const SegmentRows::Columns& columns = *chunk.parts().front().columns;
+  for (std::size_t i = 0; i < std::min(columns.fields.size(), columns.shape->fields.size()); ++i) {
+    const Field& declared = columns.shape->fields[i];
+    if (declared.type == FieldType::tag || columns.fields[i].cells().only == CellTag::missing)
+      continue;
+    Bytes of_field;
+    for (const auto& [day, pieces] : days) {
+      DayTotals totals;
+      for (const Piece& piece : pieces)
+        totals[piece.hour].add(columns.fields[i], declared, piece.begin, piece.end);
+      append_varint(of_field, zigzag(day));
+      append_sized(of_field, encode_day(totals));
+    }
+    append_varint(out, i);
+    append_sized(out, of_field);
+    const Bytes sequences = encode_sequences(chunk, i, sequenced == Sequenced::counters);
+    if (sequences.empty()) continue;
+    append_varint(out, kSequencesNumber + i);
+    append_sized(out, sequences);
+  }
+  storage::append_short_checksum(out);
+  return out;
+}
+
+Result<void> read_hours(ByteView hours, std::size_t field, const TakeHour& take) {
+  const Result<ByteView> days = days_of_field(hours, field);
+  if (!days.ok()) return storage::as_corrupt(days.error());
+  for (PayloadReader in(*days); !in.at_end();) {
+    const auto day = read_day(in);
+    if (!day.ok()) return storage::as_corrupt(day.error());
+    UtcMicros hour = day->first * kDayMicros;
+    for (const Totals& totals : day->second) {
+      if (totals.count > 0) DUNLIN_TRY(take(hour, totals));
+      hour += kHourMicros;
+    }
+  }
+  return {};
+}
+
+ByteView without_checksum(ByteView hours) {
+  constexpr std::size_t kChecksumBytes = 4;
+  return hours.first(hours.size() - std::min(hours.size(), kChecksumBytes));
+}
+
+Result<void> read_sequences(ByteView hours, std::size_t field, const Field& declared,
+                            const Rollup& blank, std::vector<Rollup>& out) {
+  const Result<ByteView> bytes = days_of_field(hours, kSequencesNumber + field);
+  if (!bytes.ok()) return storage::as_corrupt(bytes.error());
+  if (bytes->empty()) return {};
+  const Result<void> decoded = decode_sequences(*bytes, field, declared, blank, out);
+  return decoded.ok() ? decoded : storage::as_corrupt(decoded.error());
+}
+
+Result<Bytes> filter_hours(ByteView hours, const KeepHour& keep) {
+  if (hours.empty()) return Bytes();
+  DUNLIN_ASSIGN(const ByteView contents, storage::short_checked(hours));
+  Result<Bytes> out = filter_fields(contents, keep);
+  if (!out.ok()) return storage::as_corrupt(out.error());
+  if (!out->empty()) storage::append_short_checksum(*out);
+  return out;
+}
+
+Point newest_in(const SegmentRows& chunk, const Catalog::Log& log, std::size_t field) {
+  Point newest;
+  // Going backwards copies few values, because the rows are sorted by time.
+  for (auto part = chunk.parts().rbegin(); part != chunk.parts().rend(); ++part) {
+    const SegmentRows::Columns& columns = *part->columns;
+    if (columns.fields[field].cells().only == CellTag::missing) break;
+    for (std::size_t row = part->end; row-- > part->begin;) {
+      const std::optional<UtcMicros> time = part->time(row);
+      if (!time || (newest.exists() && *time < newest.time)) continue;
+      const Provenance from{&log, part->seq_at(row), 0, static_cast<std::uint16_t>(columns.nanos(row))};
+      const Datum value = meaning_of(columns.fields[field], row, columns.shape->fields[field], false);
+      if (!value.is_null() && (!newest.exists() || from.order(*time) > newest.order()))
+        newest = {*time, from, value.value()};
+    }
+  }
+  return newest;
+}
+
+Bytes encode_newest(const std::vector<Newest>& values) {
+  Bytes out;
+  append_varint(out, values.size());
+  Point before;
+  for (const auto& [definition, field, point] : values) {
+    const auto* integer = std::get_if<std::int64_t>(&point.value);
+    const auto* real = std::get_if<double>(&point.value);
+    const auto* text = std::get_if<std::string>(&point.value);
+    const bool short_text = text != nullptr && text->size() <= kNewestTextBytesMax;
+    const NewestKind kind = integer != nullptr ? NewestKind::integer
+                            : real != nullptr  ? NewestKind::real
+                            : short_text       ? NewestKind::text
+                                               : NewestKind::long_text;
+    append_varint(out, definition);
+    append_varint(out, field * 4 + static_cast<std::size_t>(kind));
+    append_varint(out, zigzag(wrapping_sub(point.time, std::exchange(before.time, point.time))));
+    append_varint(out, zigzag(to_signed(point.from.seq - std::exchange(before.from.seq, point.from.seq))));
+    if (integer != nullptr) {
+      append_varint(out, zigzag(*integer));
+    } else if (real != nullptr) {
+      out.resize(out.size() + 8);
+      store_le64(out.data() + out.size() - 8, std::bit_cast<std::uint64_t>(*real));
+    } else if (short_text) {
+      append_sized(out, as_bytes(*text));
+    }
+  }
+  storage::append_short_checksum(out);
+  return out;
+}
+
+Result<std::vector<Newest>> decode_newest(ByteView bytes, const Catalog::Log& log) {
+  DUNLIN_ASSIGN(const ByteView contents, storage::short_checked(bytes));
+  PayloadReader in(contents);
+  const Result<std::uint64_t> count = in.varint();
+  if (!count.ok()) return storage::as_corrupt(count.error());
+  std::vector<Newest> values;
+  for (Point before{.from = {&log}}; values.size() < *count;) {
+    Result<Newest> newest = read_newest(in, before);
+    if (!newest.ok()) return storage::as_corrupt(newest.error());
+    before.time = newest->point.time;
+    before.from.seq = newest->point.from.seq;
+    values.push_back(*std::move(newest));
+  }
+  return values;
+}
+
+}  // namespace dunlin::query

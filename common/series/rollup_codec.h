@@ -1,0 +1,54 @@
+#pragma once
+
+#include <array>
+#include <functional>
+
+#include "common/series/totals.h"
+#include "common/series/sequence_codec.h"
+
+// What a gateway keeps beside the readings of a series: their totals by hour, and the newest
+// values. docs/reference/log_format.md, "Rollups", describes the bytes.
+namespace dunlin::query {
+
+// The hourly aggregates of one field for one UTC day. An hour without values has count 0.
+using DayTotals = std::array<Totals, 24>;
+
+Bytes encode_day(const DayTotals& day);
+// Inverse of encode_day(). Returns `malformed` or `truncated` for invalid input.
+Result<DayTotals> decode_day(ByteView bytes);
+
+// Says which fields get sequences. While a chunk has its readings, only counters are worth the
+// room.
+enum class Sequenced { counters, all };
+// Returns the column `hours` of a chunk whose fields are all decoded and whose UTC is known.
+Bytes encode_hours(const SegmentRows& chunk, Sequenced sequenced = Sequenced::all);
+// Calls `take` for each hour in which a field has values. `hours` is the column without its
+// checksum. Returns `corrupt` for invalid input.
+using TakeHour = std::function<Result<void>(UtcMicros hour, const Totals& totals)>;
+Result<void> read_hours(ByteView hours, std::size_t field, const TakeHour& take);
+// Appends the sequences of a field by time, as decode_sequences() does, if `hours` has any. The
+// caller need not have verified the checksum of `hours`. Returns `corrupt` for invalid input.
+Result<void> read_sequences(ByteView hours, std::size_t field, const Field& declared,
+                            const Rollup& blank, std::vector<Rollup>& out);
+ByteView without_checksum(ByteView hours);
+
+// Returns the column `hours` without the hours that `keep` rejects, or no bytes if none is left.
+// The argument and the result both end with their checksum, as ChunkIndex::Chunk::hours does.
+// `field` is the index in the chunk's shape. Returns `corrupt` for invalid input.
+using KeepHour = std::function<bool(std::size_t field, UtcMicros hour, const Totals& totals)>;
+Result<Bytes> filter_hours(ByteView hours, const KeepHour& keep);
+
+// The newest value of one field of a series. Of a long text only the time and the entry are kept,
+// so its value is NULL after decoding.
+struct Newest {
+  std::uint64_t definition = 0;
+  std::size_t field = 0;
+  Point point;
+};
+// Returns the newest value of a field of a decoded chunk, as it is stored.
+Point newest_in(const SegmentRows& chunk, const Catalog::Log& log, std::size_t field);
+Bytes encode_newest(const std::vector<Newest>& values);  // never empty
+// The points refer to `log`. Returns `corrupt` for invalid input.
+Result<std::vector<Newest>> decode_newest(ByteView bytes, const Catalog::Log& log);
+
+}  // namespace dunlin::query

@@ -1,0 +1,33 @@
+#pragma once
+
+#include <functional>
+
+#include "common/series/catalog.h"
+#include "common/series/touched.h"
+
+namespace dunlin::query {
+
+// A read transaction with its catalog and its limits. All scans of a query share it, on one thread.
+struct SamplesContext {
+  storage::Connection* db = nullptr;
+  const Catalog* catalog = nullptr;  // the catalog changes only between SQL statements
+  bool names = true;                 // whether tables of readings have a `name` column
+  std::size_t series_max = 0;        // if not 0, questions leave out further series, and set `cut`
+  bool cut = false;
+  std::uint64_t segments_decoded = 0;
+  Touched touched = {};           // each scan adds its question and its warnings
+  std::optional<Error> failure;   // the error of a failed statement
+  std::function<bool()> expired;  // whether the statement has used up its time
+
+  Result<void> check_time() const {
+    if (expired()) return {Errc::timeout, "the query took too long"};
+    return {};
+  }
+  // Records that the answer uses values of a field, which matters if it has several units.
+  void note_unit(const Catalog::Shape& shape, std::size_t field) {
+    if (!shape.traits[field].several_units) return;
+    touched.add_unit(shape.stream->name + "." + shape.fields[field].name, shape.fields[field].unit);
+  }
+};
+
+}  // namespace dunlin::query

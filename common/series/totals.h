@@ -1,0 +1,47 @@
+#pragma once
+
+#include <limits>
+#include <optional>
+
+#include "common/series/datum.h"
+
+namespace dunlin::query {
+
+// Accumulates a sum. Integers and fixed-point decimals are summed exactly until 64 bits overflow.
+class Sum {
+ public:
+  void add(std::int64_t mantissa, std::uint8_t decimals);
+  void add(double value) {
+    inexact_ += value;
+    has_inexact_ = true;
+  }
+  void add(const Sum& other);
+  double value() const;
+  // Returns the sum times 10^decimals, or nothing if that is not an exact integer.
+  std::optional<std::int64_t> mantissa(std::uint8_t decimals) const;
+  std::uint8_t decimals() const { return decimals_; }
+
+ private:
+  std::int64_t exact_ = 0;
+  std::uint8_t decimals_ = 0;  // decimal places of the fixed-point sum
+  double inexact_ = 0;
+  bool has_inexact_ = false;
+};
+
+// The count, minimum, maximum and sum of some values. SQL, InfluxQL and rollups all use it.
+struct Totals {
+  std::uint64_t count = 0;    // values that are not missing
+  std::uint64_t numbers = 0;  // values that Datum::as_number() takes
+  double min = std::numeric_limits<double>::infinity();
+  double max = -std::numeric_limits<double>::infinity();
+  Sum sum = {};
+
+  void add(const Datum& value);
+  void add(std::span<const std::int64_t> mantissas, std::uint8_t decimals);  // at least one
+  // Adds the cells in [begin, end) of a column, as they are stored.
+  void add(const FieldColumn& column, const Field& declared, std::size_t begin, std::size_t end);
+  void add(const Totals& other);
+  double mean() const { return sum.value() / static_cast<double>(numbers); }
+};
+
+}  // namespace dunlin::query
