@@ -1,7 +1,10 @@
 #include "gateway/feature.h"
 
+#include <unistd.h>
+
 #include <atomic>
 #include <condition_variable>
+#include <cstdlib>
 
 #include "common/base/background_thread.h"
 #include "common/base/telemetry/log.h"
@@ -12,9 +15,16 @@ namespace dunlin::gateway {
 
 namespace {
 
+// tests/queries names a file, to choose which readings are packed. The gateway then packs only when
+// that file appears, merges no blocks, and removes the file.
+const char* test_pack_file() {
+  return std::getenv("DUNLIN_TEST_PACK_FILE");
+}
+
 blocks::Limits limits_of(const DatabaseOptions& options) {
   constexpr int kAgeShare = 8;
   blocks::Limits limits;
+  if (test_pack_file() != nullptr) limits.block_bytes = 1;
   limits.bound_to(options.size_limit());
   for (const TrackOptions& track : options.tracks) {
     limits.bound_to(track.bytes_max);
@@ -41,7 +51,12 @@ class Packing {
                                                   std::bind_front(&node::Disk::use_store, &disk),
                                                   std::bind_front(&node::Disk::purge, &disk)));
     }
-    return packer_->tick(node::Node::now().mono, stop);
+    const char* const file = test_pack_file();
+    if (file == nullptr) return packer_->tick(node::Node::now().mono, stop);
+    if (::access(file, F_OK) != 0) return {};
+    DUNLIN_TRY(packer_->pack_everything());
+    ::unlink(file);
+    return {};
   }
 
   void run(const std::stop_token& stop) {

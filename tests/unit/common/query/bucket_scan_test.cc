@@ -481,29 +481,5 @@ TEST_F(KnownAggregates, SummariesLoseOnlyTheRejectedHours) {
   }
 }
 
-TEST_F(KnownAggregates, ASensorThatReportsChangesHoldsItsValue) {
-  write("door", {{at("2026-03-01 21:00"), {0}},
-                 {at("2026-03-02 09:00"), {10}},
-                 {at("2026-03-02 15:00"), {0}},
-                 {at("2026-03-03 03:00"), {30}}});
-  const auto on_day = [this](const std::string& select) {
-    return answer(select + " WHERE time >= time_of('2026-03-02') AND time < time_of('2026-03-03')");
-  };
-  EXPECT_EQ(on_day("SELECT time_mean, integral, durations, median FROM series('door', 'v', '1d')"),
-            R"(0.25 6 {"0":64800.0,"1":21600.0} 0.5 )");
-  EXPECT_EQ(on_day("SELECT v FROM door('all', 'duration(true)', 'hold=1h')"), "3600 ");
-  EXPECT_EQ(on_day("SELECT count, mean, sum FROM series('door', 'v', '6h', 'previous')"),
-            "0 0 - 1 1 1 1 0 0 0 0 - ");
-  EXPECT_EQ(on_day("SELECT v FROM door('6h', 'linear')"), "0.25 1 0 0.75 ");
-  EXPECT_EQ(on_day("SELECT v FROM door('6h', 'null')"), "- 1 0 - ");
-  EXPECT_EQ(answer("SELECT median(v), percentile(v, 100), median('x') FROM door"), "0.5 3 - ");
-  EXPECT_EQ(answer("SELECT value_at('door', 'v', time - 1) FROM door"), "- 0 1 0 ");
-  EXPECT_EQ(answer("SELECT since = time_of('2026-03-03 03:00') FROM gaps('door', '*', '13h')"),
-            "1 ");
-  EXPECT_THAT(on_day("SELECT v FROM door('1d', 'hold=1h')"), testing::HasSubstr("hold applies"));
-  EXPECT_THAT(on_day("SELECT v FROM door('1d', 'by=room')"), testing::HasSubstr("has no tag"));
-  EXPECT_THAT(answer("SELECT percentile(v, 101) FROM door"), testing::HasSubstr("0 to 100"));
-}
-
 }  // namespace
 }  // namespace dunlin::query

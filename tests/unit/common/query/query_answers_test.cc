@@ -239,76 +239,17 @@ TEST_P(QueryAnswers, SeriesMatchAPlainQuery) {
 
 INSTANTIATE_TEST_SUITE_P(Seeds, QueryAnswers, testing::Range(1, 9));
 
-class SeriesTest : public FleetTest {
- protected:
-  SeriesTest() {
-    Origin origin(*store_, 7);
-    origin.define(1, 1,
-                  {"air", {{"t", FieldType::decimal, "Cel", 1}, {"n", FieldType::int64, "", 0}}});
-    origin.append({integers(1, {{kHour, {10, 1}}, {kHour + 1, {20, 2}}, {4 * kHour, {35, 3}}})});
-    origin.flush();
-  }
-  std::string answer(const std::string& sql) {
-    Result<Reader> reader = Reader::open(path_);
-    const Result<Table> table = reader->query(sql);
-    if (!table.ok()) return table.error().context;
-    std::string out;
-    for (const auto& row : table->rows) {
-      for (const Value& value : row) {
-        if (const auto* integer = std::get_if<std::int64_t>(&value))
-          out += std::to_string(*integer);
-        if (const auto* real = std::get_if<double>(&value))
-          out += std::to_string(*real).substr(0, 4);
-        if (const auto* text = std::get_if<std::string>(&value)) out += *text;
-        out += ' ';
-      }
-      out += "| ";
-    }
-    return out;
-  }
-  static constexpr std::int64_t kHour = 3'600'000'000;
-};
+using SeriesTest = FleetTest;
 
-TEST_F(SeriesTest, FillsGaps) {
-  const std::string columns = "SELECT time / 3600000000, count, mean, last FROM ";
-  EXPECT_EQ(answer(columns + "series('air', 't', '1h')"), "1 2 1.50 2.00 | 4 1 3.50 3.50 | ");
-  EXPECT_EQ(answer(columns + "series('air', 't', '1h', 'null')"),
-            "1 2 1.50 2.00 | 2 0   | 3 0   | 4 1 3.50 3.50 | ");
-  EXPECT_EQ(answer(columns + "series('air', 't', '1h', 'previous')"),
-            "1 2 1.50 2.00 | 2 0 2.00 2.00 | 3 0 2.00 2.00 | 4 1 3.50 3.50 | ");
-}
-
-TEST_F(SeriesTest, TakesSeveralFields) {
-  EXPECT_EQ(answer("SELECT name, field, first FROM series('air', 't, n', '1d')"),
-            "node t 1.00 | node n 1 | ");
-  EXPECT_EQ(answer("SELECT field, sum FROM series('air', '*', '')"), "t 6.50 | n 6.00 | ");
-}
-
-TEST_F(SeriesTest, NamesEachError) {
-  EXPECT_EQ(answer("SELECT * FROM series('water', 't', '1h')"), "there is no stream 'water'");
-  EXPECT_EQ(answer("SELECT * FROM series('air', 'x', '1h')"), "the stream 'air' has no field 'x'");
-  EXPECT_EQ(answer("SELECT * FROM series('air', 't', 'hour')"),
-            "'hour' is not a bucket such as '15m', '1h', '1d' or '1mo'");
-  EXPECT_THAT(answer("SELECT * FROM series('air', 't', '1h', 'zero')"),
-              testing::StartsWith("'zero' is not an aggregate"));
-  EXPECT_EQ(answer("SELECT * FROM series('air', 't')"),
-            "use series(stream, fields, bucket [, options])");
-  EXPECT_EQ(answer("SELECT * FROM series('air', 't', '1ms', 'null')"),
-            "the result has more than a million lines; use a longer bucket");
-}
-
-TEST_F(SeriesTest, SqlFunctionsParseAndFormatTimes) {
-  EXPECT_EQ(answer("SELECT time_text(time_of('2026-07-01 10:30', 'CET-1CEST,M3.5.0,M10.5.0/3'))"),
-            "2026-07-01T08:30:00.000Z | ");
-  EXPECT_EQ(answer("SELECT time_text(time_of('2026-07-01T10:30:15.5-02:30'), '+01:00')"),
-            "2026-07-01T14:00:15.500+01:00 | ");
-  EXPECT_EQ(
-      answer("SELECT time_of('1970-01-02'), days(1), hours(0.5), minutes(2), time_text(NULL)"),
-      "86400000000 86400000000 1800000000 120000000  | ");
-  EXPECT_EQ(answer("SELECT now() - time_of('2026-01-01') > 0"), "1 | ");
-  EXPECT_EQ(answer("SELECT time_of('2026-02-30')"),
-            "'2026-02-30' is not a time such as '2026-11-22 10:30'");
-  EXPECT_THAT(answer("SELECT time_text(0, 'Atlantis')"), testing::HasSubstr("Atlantis"));
+TEST_F(SeriesTest, RefusesMoreThanAMillionLines) {
+  Origin origin(*store_, 7);
+  origin.define(1, 1, {"air", {{"t", FieldType::int64}}});
+  origin.append({integers(1, {{kStart, {1}}, {kStart + 180 * kMinute, {2}}})});
+  origin.flush();
+  const Result<Table> table =
+      Reader::open(path_)->query("SELECT * FROM series('air', 't', '1ms', 'null')");
+  ASSERT_FALSE(table.ok());
+  EXPECT_EQ(table.error().context, "the result has more than a million lines; use a longer bucket");
 }
 
 }  // namespace

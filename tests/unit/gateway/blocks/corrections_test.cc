@@ -401,16 +401,6 @@ TEST_F(CorrectedReadings, RefusesWhatWouldDeleteOtherReadingsThanItSeemsTo) {
   deliver();
   EXPECT_THAT(refusal("DELETE FROM air WHERE time < '2020-01-01'"), HasSubstr("time_of"));
   EXPECT_THAT(refusal("DELETE FROM air WHERE a > 1 OR time < date('now')"), HasSubstr("time_of"));
-  EXPECT_THAT(refusal("DELETE FROM air WHERE a > (SELECT avg(a) FROM air)"), HasSubstr("subquery"));
-  EXPECT_THAT(refusal("DELETE FROM air WHERE random() > a"), HasSubstr("same result"));
-  EXPECT_THAT(refusal("DELETE FROM air WHERE \"typo\" > 1"), HasSubstr("no such column"));
-  EXPECT_THAT(refusal("DELETE FROM air LIMIT 1"), HasSubstr("LIMIT"));
-  EXPECT_THAT(refusal("DELETE FROM air WHERE"), HasSubstr("write DELETE"));
-  EXPECT_THAT(refusal("DELETE FROM air WHERE a = ?"), HasSubstr("parameters"));
-  EXPECT_THAT(refusal("UPDATE air SET a = max(a)"), HasSubstr("aggregate"));
-  EXPECT_THAT(refusal("UPDATE air SET time = 0"), HasSubstr("neither"));
-  EXPECT_THAT(refusal("UPDATE air SET room = upper(room)"), HasSubstr("one text"));
-  EXPECT_THAT(refusal("ALTER TABLE air RENAME room TO a"), HasSubstr("cannot be joined"));
   EXPECT_THAT(refusal("DELETE FROM air.a"), HasSubstr("without a dot"));
   EXPECT_THAT(refusal("DELETE FROM air WHERE time BETWEEN 0 AND '2020-01-01'"),
               HasSubstr("time_of"));

@@ -107,36 +107,12 @@ TEST_F(InfluxQl, ListsTheDatabasesThatClientsLookFor) {
   EXPECT_EQ(created_.names().size(), 100U);
 }
 
-TEST_F(InfluxQl, DevicesShareASeriesUnlessTheQueryNamesThem) {
+TEST_F(InfluxQl, HidesTheOwnDeviceUnlessTheQueryNamesIt) {
   write(*own_, "air", {}, "t", {1});
   EXPECT_EQ(ask("SELECT * FROM air"), "name,tags,time,t\nair,,1,1\n");
   EXPECT_EQ(ask("SHOW TAG KEYS"), "");
   EXPECT_EQ(rows("SELECT t FROM air GROUP BY device"), "air,device=hub,1,1\n");
   EXPECT_EQ(rows("SHOW TAG VALUES WITH KEY = device"), "air,,device,hub\n");
-
-  write(*other_, "air", {}, "t", {5}, 2 * kSecond);
-  write(*other_, "disk", {{"device", "sda"}}, "used", {7});
-  EXPECT_EQ(rows("SELECT sum(t) FROM air"), "air,,0,6\n");
-  EXPECT_EQ(rows("SELECT sum(t) FROM air GROUP BY *"), "air,device=hub,0,1\nair,device=mast,0,5\n");
-  EXPECT_EQ(rows("SELECT * FROM air WHERE device =~ /^m/"), "air,,2,mast,5\n");
-  EXPECT_EQ(rows("SELECT t FROM air WHERE device = 'hub' OR t > 9"), "air,,1,1\n");
-  EXPECT_EQ(rows("SHOW TAG KEYS"), "air,,device\ndisk,,device\ndisk,,device_name\n");
-  EXPECT_EQ(rows("SELECT * FROM disk WHERE device_name = 'mast' AND device = 'sda'"),
-            "disk,,1,sda,mast,7\n");
-}
-
-TEST_F(InfluxQl, ReadingsOfInputsWithEqualTimesAllAppear) {
-  write(*own_, "air", {}, "t", {3, 1, 2}, kSecond, 0);
-  for (int packed = 0; packed < 2; ++packed) {
-    EXPECT_EQ(rows("SELECT t FROM air"), "air,,1,3\nair,,1,1\nair,,1,2\n");
-    EXPECT_EQ(rows("SELECT count(t), median(t) FROM air"), "air,,0,3,2\n");
-    ASSERT_TRUE(test::pack_everything(*store_).ok());
-  }
-}
-
-TEST_F(InfluxQl, FindsAMeasurementWhoseStreamHasAnotherName) {
-  write(*own_, "my_air", {}, "t", {1});
-  EXPECT_EQ(rows("SELECT t FROM \"my air\""), "my air,,1,1\n");
 }
 
 TEST_F(InfluxQl, UsesSummariesAndNewestValuesInPlaceOfReadings) {
@@ -158,13 +134,6 @@ TEST_F(InfluxQl, UsesSummariesAndNewestValuesInPlaceOfReadings) {
   // Days of India begin in the middle of an hour.
   EXPECT_THAT(rows("SELECT max(t)" + days + " tz('Asia/Kolkata')"), HasSubstr("1699900200,1109\n"));
   EXPECT_GT(decoded_, 0U);
-}
-
-TEST_F(InfluxQl, TheNewestValueCountsOnlyWithinTheRange) {
-  write(*own_, "air", {}, "t", {1, 2}, kStart, 60 * kDay);
-  ASSERT_TRUE(test::pack_everything(*store_).ok());
-  EXPECT_EQ(rows("SELECT last(t) FROM air WHERE time <= now()"), "air,,1700000000,1\n");
-  EXPECT_EQ(rows("SELECT last(t) FROM air WHERE time <= now() AND time > now() - 1d"), "");
 }
 
 TEST_F(InfluxQl, SaysWhenAResultWouldBeTooLargeOrTakeTooLong) {
@@ -197,22 +166,10 @@ TEST(InfluxQlWriter, WritesExtremeValuesAsValidJson) {
                               "\n");
 }
 
-TEST_F(InfluxQl, RefusesStatementsThatMakeNoSense) {
+TEST_F(InfluxQl, AnErrorStopsTheLaterStatements) {
   write(*own_, "air", {}, "t", {1});
-  for (const auto& [text, error] : std::map<std::string, std::string>{
-           {"SELECT mean(t), t FROM air", "mixing aggregate and non-aggregate"},
-           {"SELECT t FROM air GROUP BY time(1m)", "at least one aggregate"},
-           {"SELECT derivative(mean(t)) FROM air", "requires a GROUP BY interval"},
-           {"SELECT top(t, 2), max(t) FROM air", "cannot be combined"},
-           {"SELECT mean(*) * 2 FROM air", "a wildcard"},
-           {"SELECT holt_winters(t, 1, 1) FROM air", "/v1/sql"},
-           {"SELECT mean(t) FROM air GROUP BY time(10ns)", "whole microseconds"},
-           {"SELECT t FROM air WHERE time < 1s OR time > 2s", "OR cannot join"},
-           {"SELECT t FROM air WHERE time > 'noon'", "is not a time"},
-           {"SELECT t FROM air WHERE time > now() + 15000w", "1678 to 2261"},
-           {"SELECT t FROM air WHERE t", "invalid condition"},
-           {"SELECT 1 FROM air; SELECT t FROM air", "one variable\n\nerror\nnot executed"}})
-    EXPECT_THAT(ask(text), HasSubstr(error)) << text;
+  EXPECT_THAT(ask("SELECT 1 FROM air; SELECT t FROM air"),
+              HasSubstr("one variable\n\nerror\nnot executed"));
 }
 
 }  // namespace

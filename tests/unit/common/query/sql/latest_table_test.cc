@@ -238,13 +238,10 @@ TEST_F(LatestTest, RevokedEntriesDoNotCount) {
   EXPECT_EQ(answer("SELECT value FROM latest('air')"), "0.300000 | ");
 }
 
-TEST_F(LatestTest, NamesEachError) {
+TEST_F(LatestTest, AStreamWithoutReadingsHasNoRow) {
   Origin origin(*store_, 10);
   define_air(origin);
   EXPECT_EQ(answer("SELECT * FROM latest('air')"), "");
-  EXPECT_EQ(answer("SELECT * FROM latest('water')"), "there is no stream 'water'");
-  EXPECT_EQ(answer("SELECT * FROM latest('air', 'x')"), "the stream 'air' has no field 'x'");
-  EXPECT_EQ(answer("SELECT * FROM latest"), "use latest(stream [, fields])");
 }
 
 }  // namespace

@@ -82,7 +82,7 @@ TEST_F(SamplesTableTest, EveryTypeReadsAsItsSqlValue) {
   EXPECT_EQ(lines("SELECT count(*), count(value) FROM samples"), Lines{"10,5"});
 }
 
-TEST_F(SamplesTableTest, AWordAmongNumbersIsNullAndAStoredTextIsANumber) {
+TEST_F(SamplesTableTest, AnIdAmongNumbersKeepsItsDigits) {
   Origin origin(*store_, 0xabd);
   const auto append_texts = [&](std::uint64_t stream, const Lines& texts) {
     Samples samples{.stream = stream, .boot = {}, .base = kStart, .rows = Rows(1)};
@@ -92,27 +92,9 @@ TEST_F(SamplesTableTest, AWordAmongNumbersIsNullAndAStoredTextIsANumber) {
     }
     origin.append({samples});
   };
-  origin.define(1, 1, {"fan", {{"humidity", FieldType::text, "", 0}}});
-  append_texts(1, {"not available", "9.5", "48"});
-  origin.flush();
-  EXPECT_EQ(lines("SELECT max(humidity) FROM fan"), Lines{"not available"}) << "only texts so far";
-
-  origin.define(2, 2, {"fan", {{"humidity", FieldType::int64, "", 0}}});
-  origin.append({integers(2, {{kStart + 9, {52}}})});
-  append_texts(2, {"error"});
   origin.define(3, 1, {"radio", {{"id", FieldType::float64, "", 0}}});
   append_texts(3, {"16000000000000000125", "007", "8000000000000000123"});
   origin.flush();
-  EXPECT_EQ(
-      lines("SELECT min(humidity), max(humidity), avg(humidity), sum(humidity > 70) FROM fan"),
-      Lines{"9.5,52,36.5,0"});
-  EXPECT_EQ(lines("SELECT max(value), avg(value) FROM samples WHERE stream = 'fan'"),
-            Lines{"52,36.5"});
-  EXPECT_EQ(lines("SELECT mean, max FROM series('fan', 'humidity', '')"), Lines{"36.5,52.0"});
-  EXPECT_EQ(
-      lines("SELECT humidity FROM fan('stored') WHERE time < ? ORDER BY seq, time", {kStart + 2}),
-      (Lines{"not available", "9.5", "error"}));
-  EXPECT_EQ(lines("SELECT count(value) FROM samples('stored') WHERE stream = 'fan'"), Lines{"5"});
   EXPECT_EQ(lines("SELECT id FROM radio ORDER BY time"),
             (Lines{"16000000000000000125", "007", "8000000000000000123"}));
   origin.append({integers(3, {{kStart + 9, {8'000'000'000'000'000'124}}})});
@@ -172,39 +154,6 @@ TEST_F(SamplesTableTest, DecimalsAreRoundedOnce) {
             Lines{"1,1"});
   EXPECT_EQ(lines("SELECT a = -9.223372036854775808, b = 1.005, c FROM stream_d WHERE row = 2"),
             Lines{"1,1,0.0"});
-}
-
-TEST_F(SamplesTableTest, ColumnsAreTheUnionOfVersionsAndNodes) {
-  Origin first(*store_, 3);
-  first.define(1, 1, {"air", {kTemperature}});
-  first.append({integers(1, {{kStart, {2100}}})});
-  first.flush();
-  EXPECT_EQ(lines("SELECT temperature FROM stream_air"), Lines{"21.0"});
-
-  // Schema version 2 adds a field and more decimal places. A reader that is already open sees both.
-  Field finer = kTemperature;
-  finer.decimals = 3;
-  first.define(2, 2, {"air", {finer, {"humidity", FieldType::int64, "%", 0}}});
-  first.append({integers(2, {{kStart + 1, {21'001, 60}}})});
-  first.flush();
-  EXPECT_EQ(lines("SELECT temperature, humidity FROM stream_air ORDER BY time"),
-            (Lines{"21.0,", "21.001,60"}));
-
-  // Another node declares the same field as text, so the column is mixed.
-  Origin second(*store_, 4);
-  second.define(9, 1,
-                {"air", {{"humidity", FieldType::text, "", 0}, {"co2", FieldType::int64, "", 0}}});
-  Samples samples{.stream = 9, .boot = {}, .base = kStart, .rows = Rows(2)};
-  samples.rows.begin_row(kStart + 2);
-  samples.rows.add_text("damp");
-  samples.rows.add_integer(400);
-  second.append({samples});
-  second.flush();
-  EXPECT_EQ(lines("SELECT temperature, humidity, co2 FROM stream_air ORDER BY time"),
-            (Lines{"21.0,,", "21.001,60,", ",,400"}));
-  EXPECT_EQ(lines("SELECT type FROM pragma_table_info('stream_air') WHERE name = 'humidity'"),
-            Lines{"NUMERIC"});
-  EXPECT_EQ(lines("SELECT count(*) FROM samples WHERE stream = 'air'"), Lines{"5"});
 }
 
 // Stores a reading whose fields have these names, and the values 1, 2 and so on.

@@ -1,0 +1,1 @@
+dunlin_program(test-query-api SOURCES api.cc DEPS dunlin::dunlin)

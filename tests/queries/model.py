@@ -1,0 +1,129 @@
+"""Computes answers as docs/guides/sql.md defines them, without regard for speed.
+
+A series is a list of (time, value), by time and then in the order of writing.
+"""
+import math
+import statistics
+
+from times import SECOND
+
+
+def as_number(value):
+    """Returns what a stored value means in a field that has had numbers."""
+    try:
+        return float(value) if math.isfinite(float(value)) else None
+    except ValueError:
+        return None
+
+
+def is_outlier(a, b, c):
+    """Judges a counter's number b by the last accepted number a and the next number c."""
+    dip = b < 0.9 * a and c <= 2 * a
+    spike = c < 0.9 * b and (c <= 2 * a or b >= 100 * c)
+    return c > 0 and c >= 0.9 * a and (dip or spike)
+
+
+def without_outliers(series):
+    """Returns the accepted values of a counter, and the times of the others."""
+    accepted, skipped = [], []
+    for n, (at, value) in enumerate(series):
+        if 0 < n < len(series) - 1 and is_outlier(accepted[-1][1], value, series[n + 1][1]):
+            skipped.append(at)
+        else:
+            accepted.append((at, value))
+    return accepted, skipped
+
+
+def percentile(numbers, percent):
+    numbers, place = sorted(numbers), percent / 100 * (len(numbers) - 1)
+    low, high = numbers[math.floor(place)], numbers[math.ceil(place)]
+    return low + (high - low) * (place % 1)
+
+
+def circular_mean(degrees):
+    y, x = (statistics.fmean(part(math.radians(each)) for each in degrees)
+            for part in (math.sin, math.cos))
+    return round(math.degrees(math.atan2(y, x)), 10) % 360 if math.hypot(x, y) > 1e-9 else None
+
+
+OF_VALUES = {
+    "count": len, "mean": statistics.fmean, "min": min, "max": max, "sum": math.fsum,
+    "first": lambda values: values[0], "last": lambda values: values[-1],
+    "median": statistics.median, "percentile(90)": lambda numbers: percentile(numbers, 90),
+    "stddev": lambda numbers: statistics.stdev(numbers) if numbers[1:] else None,
+    "circular_mean": circular_mean,
+}
+
+
+def value_at(series, at, hold):
+    earlier = [each for each in series if each[0] <= at]
+    return earlier[-1][1] if earlier and at - earlier[-1][0] < hold else None
+
+
+def filled(series, at, fill, hold):
+    if fill == "previous":
+        return value_at(series, at, hold)
+    for (t0, v0), (t1, v1) in zip(series, series[1:]):
+        if fill == "linear" and t0 < at < t1 and t1 - t0 <= hold:
+            return v0 + (v1 - v0) * (at - t0) / (t1 - t0)
+    return None
+
+
+def counter(name, series, start, end, fill, hold):
+    """Returns the increase or the rate of accepted values."""
+    steps, seconds = [], 0
+    for (t0, v0), (t1, v1) in zip(series, series[1:]):
+        if t1 < start or t0 > end:
+            continue
+        share = start < t1 <= end if t0 < t1 else start <= t1 < end
+        if fill == "linear" and 0 < t1 - t0 <= hold:
+            share = (min(t1, end) - max(t0, start)) / (t1 - t0)
+        if share > 0:
+            steps.append(share * (v1 if v1 < v0 and v1 < 0.9 * v0 else v1 - v0))
+            seconds += share * (t1 - t0) / SECOND
+    if name == "rate":
+        return math.fsum(steps) / seconds if seconds else None
+    return math.fsum(steps) if steps else None
+
+
+def held(series, start, end, hold):
+    """Yields each value with the seconds for which it holds within a bucket."""
+    for (at, value), (following, _) in zip(series, series[1:] + [(end, None)]):
+        if at < end and (length := min(following, at + hold, end) - max(at, start)) > 0:
+            yield value, length / SECOND
+
+
+def episodes(instants, begins, ends):
+    """Returns the start and the end of each alert, given the new values of each instant."""
+    newest, found = {}, []
+    for at, values in instants:
+        newest.update(values)
+        firing = found and found[-1][1] is None
+        if not firing and begins(newest):
+            found.append([at, None])
+        elif firing and ends(newest) and not begins(newest):
+            found[-1][1] = at
+    return found
+
+
+def aggregate(name, group, start, end, fill, hold):
+    """Returns the aggregate of some series in one bucket, or None."""
+    if name in ("increase", "rate"):
+        parts = [counter(name, series, start, end, fill, hold) for series in group]
+        parts = [part for part in parts if part is not None]
+        return math.fsum(parts) if parts else None
+    if name in OF_VALUES:
+        joined = sorted(sum(group, []), key=lambda each: each[0])
+        if values := [value for at, value in joined if start <= at < end]:
+            return OF_VALUES[name](values)
+        if not fill or name == "sum":
+            return None
+        return 0 if name == "count" else filled(joined, start, fill, hold)
+    spans = [span for series in group for span in held(series, start, end, hold)]
+    if not spans:
+        return None
+    if name.startswith("duration"):
+        return math.fsum(seconds for value, seconds in spans
+                         if name in ("duration", f"duration({value})"))
+    area = math.fsum(value * seconds for value, seconds in spans)
+    return area / {"integral": 3600, "time_mean": math.fsum(each[1] for each in spans)}[name]
