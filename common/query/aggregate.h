@@ -49,7 +49,7 @@ struct AggregateType {
   std::string name;
   std::string title;  // in the menu of charts; "" leaves it out
   Input input;
-  Make make = nullptr;                         // from Input::numbers on
+  Make make = nullptr;                          // from Input::numbers on
   Value (*of_totals)(const Totals&) = nullptr;  // for Input::totals
   Filled filled = Filled::null;
   bool linear = true;         // whether a straight line between two values makes sense for it
@@ -75,7 +75,8 @@ struct Aggregate {
   std::unique_ptr<Accumulator> accumulator() const { return type->make(argument); }
   // Returns whether it lets each value hold until the next one.
   bool holds() const {
-    return type->input == AggregateType::Input::weighted || type->input == AggregateType::Input::states;
+    return type->input == AggregateType::Input::weighted ||
+           type->input == AggregateType::Input::states;
   }
 };
 // Parses a name such as "increase", "median", "percentile(95)" or "duration(open)".

@@ -85,13 +85,14 @@ void AggregateScan::open_totals() {
     // rollup knows.
     return request_.bucket > 0 || rollup.times.first > request_.time_max;
   };
-  cursor_.emplace(context_, request_, fields_,
-                  SeriesCursor::Hints{.order = SeriesCursor::Order::any,
-                                      .early = std::bind_front(&AggregateScan::add_totals, this),
-                                      .accepts = accepts,
-                                      .hourly = request_.bucket == 0 || request_.bucket >= kHourMicros,
-                                      .expired = request_.has_hourly_buckets(),
-                                      .joined = true});
+  cursor_.emplace(
+      context_, request_, fields_,
+      SeriesCursor::Hints{.order = SeriesCursor::Order::any,
+                          .early = std::bind_front(&AggregateScan::add_totals, this),
+                          .accepts = accepts,
+                          .hourly = request_.bucket == 0 || request_.bucket >= kHourMicros,
+                          .expired = request_.has_hourly_buckets(),
+                          .joined = true});
 }
 
 Result<void> AggregateScan::add_totals(const Batch& batch) {
@@ -113,8 +114,10 @@ Result<void> AggregateScan::add_totals(const Batch& batch) {
   for (const Rollup& rollup : batch.rollups) {
     if (rollup.expired && !layout_.fits(rollup.times)) {
       context_.touched.warn(
-          "Retention has left only hourly rollups, so the answer counts the whole of each hour that "
-          "the range or a bucket cuts, for", fields_.column(rollup.field).name);
+          "Retention has left only hourly rollups, so the answer counts the whole of each hour "
+          "that "
+          "the range or a bucket cuts, for",
+          fields_.column(rollup.field).name);
     }
     const UtcMicros time = std::max(rollup.times.first, request_.time_min);
     if (!bucket.contains(time) || time < group.first_time) {
@@ -174,7 +177,8 @@ UtcMicros AggregateScan::end_of_holding() const {
     return utc_now();
   UtcMicros end = shared_.range.first;
   for (const Member& each : members_) {
-    for (const WindowState& state : each.states) end = std::max(end, state.last_time().value_or(end));
+    for (const WindowState& state : each.states)
+      end = std::max(end, state.last_time().value_or(end));
   }
   return std::min(request_.bucket > 0 ? request_.bucket_at(end).last + 1 : end, utc_now());
 }
@@ -223,9 +227,10 @@ Value AggregateScan::value(std::size_t aggregate, std::size_t cell) const {
   const auto slot = static_cast<std::size_t>(std::ranges::find(slots, &asked) - slots.begin());
   Value found = type.input == Input::totals ? type.of_totals(current_->totals[cell])
                                             : current_->slots[cell * slots.size() + slot].result;
-  if (found.index() != 0 || !layout_.fills || current_->last[cell].exists()) return found;
+  if (found.index() != 0 || !layout_.fills) return found;
   const std::optional<double> filled = Datum::of(current_->last[cell].value).as_number();
-  if (filled && type.filled == AggregateType::Filled::value) return *filled;
+  if (filled && type.filled == AggregateType::Filled::value && !current_->last[cell].exists())
+    return *filled;
   const bool stands = filled && request_.fill == SeriesRequest::Fill::previous;
   return stands && type.filled == AggregateType::Filled::zero ? 0.0 : Value();
 }

@@ -48,7 +48,9 @@ class BucketLayout {
   bool holds() const { return needs(Input::weighted) || needs(Input::states); }
 
   // Returns the bucket of a time. Local buckets are slow to find, so it remembers them.
-  TimeSpan bucket_at(UtcMicros time) { return recent_.contains(time) ? recent_ : find_bucket(time); }
+  TimeSpan bucket_at(UtcMicros time) {
+    return recent_.contains(time) ? recent_ : find_bucket(time);
+  }
   // Returns whether some times lie in the range and in one bucket.
   bool fits(TimeSpan times) {
     return request.range().contains(times) && times.last <= bucket_at(times.first).last;

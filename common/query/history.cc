@@ -20,7 +20,7 @@ namespace {
 // gateway gave it to the output without tags.
 struct DeviceShare {
   std::uint64_t count = 0;
-  std::string name;  // of the device
+  std::string name;                       // of the device
   std::map<std::string, Totals> by_tags;  // the keys are JSON
 };
 using ShareKey = std::tuple<UtcMicros, std::string, std::string>;  // time, node, field
@@ -125,7 +125,8 @@ void append_shares(DeviceShares shares, const SeriesRequest& request, bool apart
   for (const auto& [key, share] : shares) {
     const auto& [time, node, field] = key;
     for (const auto& [tags, totals] : share.by_tags) {
-      table.rows.push_back({time, apart ? node : Value(), apart ? share.name : Value(), field, tags});
+      table.rows.push_back(
+          {time, apart ? node : Value(), apart ? share.name : Value(), field, tags});
       for (const Aggregate& aggregate : request.aggregates)
         table.rows.back().push_back(aggregate.type->of_totals(totals));
     }

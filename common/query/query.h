@@ -30,7 +30,8 @@ class Catalog;
 struct SamplesContext;
 struct Touched;
 
-// The columns of Reader::series(). From `values` on, there is one for each aggregate of the request.
+// The columns of Reader::series(). From `values` on, there is one for each aggregate of the
+// request.
 struct SeriesColumn {
   enum : std::size_t { time, node, name, field, tags, values };
 };

@@ -15,7 +15,7 @@ struct SeriesRequest : Selector {
 
   std::string stream = {};
   std::vector<std::string> fields = {};  // empty: all
-  bool stored = false;  // texts stay as they are stored, even among numbers
+  bool stored = false;                   // texts stay as they are stored, even among numbers
 
   std::int64_t bucket = 0;   // in microseconds, counted from 1970; 0: one bucket of all readings
   int months = 0;            // if not 0, a bucket has this many months, and `bucket` is its longest
@@ -33,7 +33,7 @@ struct SeriesRequest : Selector {
   std::optional<std::vector<std::string>> group_by = {};
   bool by_device = false;
 
-  TimeSpan bucket_at(UtcMicros time) const;  // needs `bucket`
+  TimeSpan bucket_at(UtcMicros time) const;     // needs `bucket`
   std::int64_t start_of(UtcMicros time) const;  // returns the start of the time's bucket
   // Returns whether the buckets around a time consist of whole hours of UTC.
   bool has_whole_hours(UtcMicros time) const;
@@ -55,7 +55,8 @@ Result<SeriesRequest::Fill> parse_fill(std::string_view text);
 
 // Reads the arguments that SQL gives for buckets. An empty `bucket` stands for a single bucket.
 // `options` has, in any order: an aggregate, which is appended to `aggregates`; a time zone; a kind
-// of fill; "hold=DURATION"; "by=TAG,..."; and "stored". Returns `invalid_argument` for anything else.
+// of fill; "hold=DURATION"; "by=TAG,..."; and "stored". Returns `invalid_argument` for anything
+// else.
 Result<void> read_arguments(std::string_view bucket, const std::vector<std::string>& options,
                             SeriesRequest& request);
 

@@ -79,9 +79,11 @@ void WindowState::add(const Batch& batch, std::size_t begin, std::size_t end) {
   while (begin < end) {
     const std::size_t first = begin++;
     if (!column.has(first)) continue;
-    const UtcMicros until = std::min(layout_.bucket_at(batch.times[first]).last, shared_.range.last);
+    const UtcMicros until =
+        std::min(layout_.bucket_at(batch.times[first]).last, shared_.range.last);
     std::size_t last = first;
-    for (; begin < end && batch.times[begin] <= until; ++begin) last = column.has(begin) ? begin : last;
+    for (; begin < end && batch.times[begin] <= until; ++begin)
+      last = column.has(begin) ? begin : last;
     add_end(sample(first));
     add_end(sample(last));
     shared_.numbers.clear();
@@ -272,13 +274,16 @@ void WindowState::accept_pending() {
     return mark_unknown({spreads ? before->time : time, time}, bit_of(Input::counter));
   const double from = *before->number, to = *next.number;
   if (rebounds_.step(from, to) && shared_.range.contains(time)) {
-    warn("A counter stayed low for some readings and then jumped back. The answer counts that as a "
-         "reset, so delete these readings if they are wrong. They end with", *before);
+    warn(
+        "A counter stayed low for some readings and then jumped back. The answer counts that as a "
+        "reset, so delete these readings if they are wrong. They end with",
+        *before);
   }
   const double amount = is_reset(from, to) ? to : to - from;
   const std::uint8_t decimals = std::max(before->decimals, next.decimals);
   if (!spreads) {
-    if (shared_.range.contains(time)) add_rise(time, {amount, static_cast<double>(pause), decimals});
+    if (shared_.range.contains(time))
+      add_rise(time, {amount, static_cast<double>(pause), decimals});
     return;
   }
   for_each_share(before->time, next.time, [&](std::size_t, UtcMicros begin, UtcMicros end) {

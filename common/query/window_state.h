@@ -27,7 +27,9 @@ class WindowState {
 
   void add(const Batch& batch, std::size_t begin, std::size_t end);
   void add(const Rollup& rollup);
-  std::optional<UtcMicros> last_time() const { return last_ ? std::optional(last_->time) : std::nullopt; }
+  std::optional<UtcMicros> last_time() const {
+    return last_ ? std::optional(last_->time) : std::nullopt;
+  }
   // Ends the series. Its last value holds until `end`.
   void finish(UtcMicros end);
 

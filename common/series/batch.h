@@ -110,7 +110,9 @@ struct Batch {
 
   std::size_t size() const { return times.size(); }
   bool empty() const { return times.empty() && rollups.empty(); }
-  std::uint32_t series_at(std::size_t row) const { return from.empty() ? series : from[row].series; }
+  std::uint32_t series_at(std::size_t row) const {
+    return from.empty() ? series : from[row].series;
+  }
   // Returns the next row that belongs to another series, or size().
   std::size_t end_of_series(std::size_t row) const;
   auto order(std::size_t row) const { return from[row].order(times[row]); }

@@ -8,8 +8,8 @@
 
 #include "common/base/owned.h"
 #include "common/core/log/interval_set.h"
-#include "common/series/selector.h"
 #include "common/series/segment_rows.h"
+#include "common/series/selector.h"
 
 namespace dunlin::query {
 

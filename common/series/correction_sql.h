@@ -3,8 +3,8 @@
 #include <functional>
 #include <span>
 
-#include "common/series/totals.h"
 #include "common/series/correction.h"
+#include "common/series/totals.h"
 
 namespace dunlin::query {
 

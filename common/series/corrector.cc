@@ -713,7 +713,8 @@ Result<bool> Corrector::keeps_newest(const Catalog::Log& log, std::int64_t serie
         if (std::ranges::none_of(*values, is_current)) return false;
       }
       if (!overlaps_time(correction, point.time, point.time)) continue;
-      DUNLIN_ASSIGN(const Reach reached, reach_in_log(correction, log, {point.from.seq, point.from.seq}));
+      DUNLIN_ASSIGN(const Reach reached,
+                    reach_in_log(correction, log, {point.from.seq, point.from.seq}));
       if (reached != Reach::none) return false;
     }
   }

@@ -66,7 +66,8 @@ class Corrector {
   };
   // Uses the chunk's `hours`, if it has any. A chunk without `id` stands for a whole series.
   Result<Verdict> verdict(const Chunk& chunk);
-  // Returns whether the newest values that the index has of a series (rollup_codec.h) are still right.
+  // Returns whether the newest values that the index has of a series (rollup_codec.h) are still
+  // right.
   Result<bool> keeps_newest(const Catalog::Log& log, std::int64_t series, ByteView newest,
                             UtcMicros time_max);
 

@@ -79,7 +79,8 @@ std::span<Series* const> SeriesCursor::next_page(std::size_t end_min) {
   constexpr std::size_t kPageBytes = 4 << 20, kFirstSize = 16, kSizeMax = 4096;
   const std::size_t last = page_end_ - page_begin_;
   const std::size_t size =
-      last == 0 ? kFirstSize : std::min({kPageBytes / (page_bytes_ / last + 1), 4 * last, kSizeMax});
+      last == 0 ? kFirstSize
+                : std::min({kPageBytes / (page_bytes_ / last + 1), 4 * last, kSizeMax});
   page_bytes_ = 0;
   page_begin_ = page_end_;
   page_end_ = std::clamp(page_begin_ + size, end_min, ranked_.size());
@@ -109,8 +110,9 @@ Result<bool> SeriesCursor::next_group() {
     page_bytes_ = page.size() * set_.width() * sizeof(NearValue);
     DUNLIN_TRY(latest_->complete(page));
   } else if (unordered_ && end_ > page_end_) {
-    blocks_.emplace(set_, next_page(end_),
-                    BlockQueue::Options{.times = range, .rollups = hints_.accepts && hints_.hourly});
+    blocks_.emplace(
+        set_, next_page(end_),
+        BlockQueue::Options{.times = range, .rollups = hints_.accepts && hints_.hourly});
   } else if (hints_.order == Order::oldest_first || hints_.order == Order::newest_first) {
     chunks_.clear();
     blocks_.emplace(set_, group(),
@@ -132,7 +134,8 @@ Result<const Batch*> SeriesCursor::next() {
   for (bool more = !latest_; more && batch_.empty();) {
     DUNLIN_ASSIGN(more, unordered_ ? next_unordered() : false);
     if (more || !merger_) continue;
-    DUNLIN_ASSIGN(more, hints_.order == Order::by_series ? next_by_series() : merger_->next(batch_));
+    DUNLIN_ASSIGN(more,
+                  hints_.order == Order::by_series ? next_by_series() : merger_->next(batch_));
   }
   return batch_.empty() ? nullptr : static_cast<const Batch*>(&batch_);
 }
@@ -195,7 +198,8 @@ Result<void> SeriesCursor::add_summary(const PeriodSummary& summary) {
       const auto min = static_cast<std::size_t>(places[i][1]);
       if (min < summary.shape.fields.size() && !summary.shape.fields[min].unit.empty()) {
         const std::string stream = summary.shape.stream->name.substr(kSummaryPrefix.size());
-        set_.context().touched.add_unit(stream + "." + column.declared, summary.shape.fields[min].unit);
+        set_.context().touched.add_unit(stream + "." + column.declared,
+                                        summary.shape.fields[min].unit);
       }
     }
     rollup.field = i;
@@ -256,8 +260,8 @@ Result<void> SeriesCursor::list_page() {
   const std::span<Series* const> page = next_page(at_ + 1);
   if (merger_->is_first_window()) DUNLIN_TRY(before_->search_chunks(page));
   if (merger_->is_last_window()) DUNLIN_TRY(after_->search_chunks(page));
-  page_bytes_ = page.size() * set_.width() * (hints_.before.count + hints_.after.count) *
-                sizeof(NearValue);
+  page_bytes_ =
+      page.size() * set_.width() * (hints_.before.count + hints_.after.count) * sizeof(NearValue);
   page_chunks_.assign(page.size(), {});
   BlockQueue blocks(set_, page, {.times = merger_->window(), .rollups = true});
   while (true) {

@@ -13,9 +13,9 @@ struct PeriodSummary;
 //   while (cursor.next_group() is true)
 //     while (cursor.next() is a batch) ...
 //
-// The readings are corrected, without replaced points, and as meaning_of() gives them. Those without
-// UTC are left out. The cursor adds its question and its warnings to SamplesContext::touched. Its
-// memory hardly depends on the range. Errors are those of SeriesSet.
+// The readings are corrected, without replaced points, and as meaning_of() gives them. Those
+// without UTC are left out. The cursor adds its question and its warnings to
+// SamplesContext::touched. Its memory hardly depends on the range. Errors are those of SeriesSet.
 class SeriesCursor {
  public:
   enum class Order {
@@ -50,8 +50,8 @@ class SeriesCursor {
     Neighbours before = {}, after = {};
     bool silent_series = false;  // also find the series that have only values before the range
 
-    bool joined = false;    // in the orders `any` and `latest`, treat a group as one series
-    bool raw_only = false;  // in the order `latest`, ignore the summaries of withheld readings
+    bool joined = false;        // in the orders `any` and `latest`, treat a group as one series
+    bool raw_only = false;      // in the order `latest`, ignore the summaries of withheld readings
     std::size_t bytes_max = 0;  // of sorted readings in memory; 0 chooses it
   };
 
@@ -108,7 +108,7 @@ class SeriesCursor {
   std::size_t page_begin_ = 0, page_end_ = 0;
   std::size_t page_bytes_ = 0;
   std::optional<BlockQueue> blocks_;
-  std::vector<SeriesChunk> chunks_;  // of the open block; back() is next
+  std::vector<SeriesChunk> chunks_;                    // of the open block; back() is next
   std::vector<std::vector<SeriesChunk>> page_chunks_;  // by series
 
   // The series that the order `by_series` has reached, and its part that comes next.

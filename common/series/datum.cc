@@ -28,7 +28,8 @@ Datum meaning_of(std::string_view text, const Field& declared, bool numeric) {
   const bool decimal = declared.type == FieldType::decimal;
   const std::optional<double> number = numeric || decimal ? number_in_text(text) : std::nullopt;
   if (!number) return numeric ? Datum() : Datum::of_text(text);
-  const std::optional<std::int64_t> whole = decimal ? std::nullopt : number_from<std::int64_t>(text);
+  const std::optional<std::int64_t> whole =
+      decimal ? std::nullopt : number_from<std::int64_t>(text);
   return whole ? Datum::of_integer(*whole) : Datum::of_real(*number);
 }
 

@@ -35,7 +35,8 @@ struct Datum {
     return of_real(decimal_value(mantissa, places), places);
   }
   static Datum of_text(std::string_view value) {
-    return {Kind::text, kNoDecimals, static_cast<std::uint32_t>(value.size()), {.data = value.data()}};
+    return {
+        Kind::text, kNoDecimals, static_cast<std::uint32_t>(value.size()), {.data = value.data()}};
   }
   static Datum of(const Value& value, std::uint8_t places = kNoDecimals);
 
@@ -44,7 +45,8 @@ struct Datum {
   // Converts a number or a boolean.
   double number() const { return kind == Kind::real ? real : static_cast<double>(integer); }
   std::string_view text() const { return {data, size}; }
-  // Returns what an aggregate of numbers takes: a number, a boolean, or a text that spells a number.
+  // Returns what an aggregate of numbers takes: a number, a boolean, or a text that spells a
+  // number.
   std::optional<double> as_number() const {
     if (kind == Kind::text) return number_in_text(text());
     return is_null() ? std::nullopt : std::optional(number());

@@ -28,7 +28,8 @@ std::optional<Point> mean_of(std::span<const NearValue> totals) {
 Result<void> LatestValues::start(bool summaries) {
   summaries_ = summaries;
   // Only without tags can a log's newest segments tell that no other series exists.
-  const bool has_tags = std::ranges::any_of(set_.fields().stream->columns, &Catalog::Column::is_tag);
+  const bool has_tags =
+      std::ranges::any_of(set_.fields().stream->columns, &Catalog::Column::is_tag);
   DUNLIN_TRY(set_.open(has_tags ? SegmentScan::Enough()
                                 : std::bind_front(&LatestValues::knows_all, this)));
   return read_head();
@@ -47,8 +48,8 @@ bool LatestValues::knows_all(const ChunkIndex::Log& log, UtcMicros up_to) {
   const Result<Series*> series = set_.find(*log.log, "{}");
   if (!series.ok()) return false;
   return *series == nullptr || std::ranges::none_of(log.ids, [&](std::uint64_t id) {
-           return values_.may_improve(**series, {up_to, up_to}, log.log->definitions->at(id));
-         });
+    return values_.may_improve(**series, {up_to, up_to}, log.log->definitions->at(id));
+  });
 }
 
 // Offers the newest values that the index has, and says from when on chunks must be read.
@@ -68,7 +69,8 @@ Result<void> LatestValues::read_index(Series& series, Series::Indexed& indexed) 
       if (point.time < set_.selector().time_min) continue;
       Datum value = Datum::of(point.value);
       const bool numeric = set_.is_numeric(shape, i);
-      if (value.kind == Datum::Kind::text) value = meaning_of(value.text(), shape.fields[field], numeric);
+      if (value.kind == Datum::Kind::text)
+        value = meaning_of(value.text(), shape.fields[field], numeric);
       if (value.is_null()) {  // a word among numbers, or a text that is too long for the index
         from = std::min(from, numeric ? ScanFilter::kLowest : point.time);
         continue;
@@ -137,7 +139,8 @@ Result<void> LatestValues::add_means(const Catalog::Stream& summaries) {
 }
 
 // `totals` has count, min, max and sum of each field, and then the length of the period.
-Result<void> LatestValues::add_means(const Series& of_summaries, std::span<const NearValue> totals) {
+Result<void> LatestValues::add_means(const Series& of_summaries,
+                                     std::span<const NearValue> totals) {
   if (totals.empty() || !totals.back().exists()) return {};
   const UtcMicros time_min = set_.selector().time_min;
   const auto* const seconds = std::get_if<std::int64_t>(&totals.back().value);

@@ -9,7 +9,8 @@ namespace dunlin::query {
 class LatestValues {
  public:
   // `set` must outlive this object, and have the option `latest`.
-  explicit LatestValues(SeriesSet& set) : set_(set), values_(set, set.selector().range(), true, 1) {}
+  explicit LatestValues(SeriesSet& set)
+      : set_(set), values_(set, set.selector().range(), true, 1) {}
 
   // Opens the set and reads its head. With `summaries`, means stand in for withheld readings.
   Result<void> start(bool summaries);

@@ -132,7 +132,8 @@ Result<void> Merger::reload_head(const Series& series, std::int64_t from) {
 }
 
 TimeSpan Merger::window() const {
-  return {head_from_ ? head_from_->key : all_keys_.first, head_to_ ? head_to_->key : all_keys_.last};
+  return {head_from_ ? head_from_->key : all_keys_.first,
+          head_to_ ? head_to_->key : all_keys_.last};
 }
 
 Result<void> Merger::next_window() {
@@ -223,7 +224,9 @@ Result<void> Merger::read_chunks(TimeSpan& keys, Batch& out) {
     if (end) keys.last = end->key;
   }
   const auto read = chunks_.begin() + static_cast<std::ptrdiff_t>(at);
-  const auto is_done = [&](const SeriesChunk& each) { return flip(each.times()).last <= keys.last; };
+  const auto is_done = [&](const SeriesChunk& each) {
+    return flip(each.times()).last <= keys.last;
+  };
   chunks_.erase(std::remove_if(chunks_.begin(), read, is_done), read);
   return {};
 }

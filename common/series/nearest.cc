@@ -20,7 +20,8 @@ bool NearestValues::may_improve(const Series& series, TimeSpan times,
     if (shape != nullptr && set_.field_in(*shape, i) < 0) continue;
     if (known.empty()) return true;
     const NearValue& farthest = known[(i + 1) * count_ - 1];
-    if (!farthest.exists() || (newest_ ? farthest.time <= times.last : farthest.time >= times.first))
+    if (!farthest.exists() ||
+        (newest_ ? farthest.time <= times.last : farthest.time >= times.first))
       return true;
   }
   return false;
@@ -40,7 +41,8 @@ Result<void> NearestValues::offer(const Series& series, std::size_t field, NearV
   const auto place = std::ranges::find_if(known, [&](const NearValue& other) {
     if (!other.exists()) return true;
     if (value.time != other.time) return (value.time > other.time) == newest_;
-    return (std::pair(value.order(), value.chunk) >= std::pair(other.order(), other.chunk)) == newest_;
+    return (std::pair(value.order(), value.chunk) >= std::pair(other.order(), other.chunk)) ==
+           newest_;
   });
   if (place == known.end()) return {};
   std::move_backward(place, known.end() - 1, known.end());
@@ -71,7 +73,9 @@ Result<void> NearestValues::offer_batch(std::int64_t chunk) {
         const Datum value = batch_.fields[field][row];
         DUNLIN_TRY(offer(series, field,
                          {{batch_.times[row], batch_.from[row], value.value()},
-                          &set_.last_schema(), chunk, value.decimals}));
+                          &set_.last_schema(),
+                          chunk,
+                          value.decimals}));
       }
     }
   }
@@ -88,7 +92,10 @@ Result<void> NearestValues::offer_rollups(const SeriesChunk& source) {
     if (!times_.contains(time)) continue;
     DUNLIN_TRY(offer(*source.series, rollup.field,
                      {{time, rollup.from, value.value()},
-                      source.chunk.shape, source.chunk.id, value.decimals, rollup.single,
+                      source.chunk.shape,
+                      source.chunk.id,
+                      value.decimals,
+                      rollup.single,
                       rollup.resets < 0}));
   }
   batch_.clear();
@@ -116,13 +123,12 @@ Result<void> NearestValues::search_head() {
 
 Result<void> NearestValues::search_chunks(std::span<Series* const> series) {
   if (times_.empty()) return {};
-  BlockQueue blocks(set_, series,
-                    {.times = times_,
-                     .newest_first = newest_,
-                     .rollups = true,
-                     .needs = [this](const Series& each, TimeSpan times) {
-                       return may_improve(each, times);
-                     }});
+  BlockQueue blocks(
+      set_, series,
+      {.times = times_,
+       .newest_first = newest_,
+       .rollups = true,
+       .needs = [this](const Series& each, TimeSpan times) { return may_improve(each, times); }});
   for (std::vector<SeriesChunk> chunks;;) {
     DUNLIN_ASSIGN(const bool more, blocks.pop(chunks));
     if (!more) return {};

@@ -9,7 +9,7 @@ struct NearValue : Point {
   const Catalog::Shape* shape = nullptr;  // null for the mean of withheld readings
   std::int64_t chunk = 0;                 // orders the values of one entry and time
   std::uint8_t decimals = kNoDecimals;
-  bool single = true;  // false for an end of a rollup of several values
+  bool single = true;      // false for an end of a rollup of several values
   bool irregular = false;  // the increase within that rollup is unknown
 };
 
@@ -32,7 +32,8 @@ class NearestValues {
   std::span<const NearValue> of(const Series& series) const;
   // Returns whether readings of some times can be nearer than the known values. With `shape`, only
   // the fields of that schema count.
-  bool may_improve(const Series& series, TimeSpan times, const Catalog::Shape* shape = nullptr) const;
+  bool may_improve(const Series& series, TimeSpan times,
+                   const Catalog::Shape* shape = nullptr) const;
   // Appends the values as rollups in the order of time. Their texts are valid until forget().
   void add_rollups(const Series& series, std::vector<Rollup>& out) const;
   void forget(const Series& series);

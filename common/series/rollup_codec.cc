@@ -324,8 +324,10 @@ Point newest_in(const SegmentRows& chunk, const Catalog::Log& log, std::size_t f
     for (std::size_t row = part->end; row-- > part->begin;) {
       const std::optional<UtcMicros> time = part->time(row);
       if (!time || (newest.exists() && *time < newest.time)) continue;
-      const Provenance from{&log, part->seq_at(row), 0, static_cast<std::uint16_t>(columns.nanos(row))};
-      const Datum value = meaning_of(columns.fields[field], row, columns.shape->fields[field], false);
+      const Provenance from{&log, part->seq_at(row), 0,
+                            static_cast<std::uint16_t>(columns.nanos(row))};
+      const Datum value =
+          meaning_of(columns.fields[field], row, columns.shape->fields[field], false);
       if (!value.is_null() && (!newest.exists() || from.order(*time) > newest.order()))
         newest = {*time, from, value.value()};
     }
@@ -349,7 +351,8 @@ Bytes encode_newest(const std::vector<Newest>& values) {
     append_varint(out, definition);
     append_varint(out, field * 4 + static_cast<std::size_t>(kind));
     append_varint(out, zigzag(wrapping_sub(point.time, std::exchange(before.time, point.time))));
-    append_varint(out, zigzag(to_signed(point.from.seq - std::exchange(before.from.seq, point.from.seq))));
+    append_varint(
+        out, zigzag(to_signed(point.from.seq - std::exchange(before.from.seq, point.from.seq))));
     if (integer != nullptr) {
       append_varint(out, zigzag(*integer));
     } else if (real != nullptr) {

@@ -3,8 +3,8 @@
 #include <array>
 #include <functional>
 
-#include "common/series/totals.h"
 #include "common/series/sequence_codec.h"
+#include "common/series/totals.h"
 
 // What a gateway keeps beside the readings of a series: their totals by hour, and the newest
 // values. docs/reference/log_format.md, "Rollups", describes the bytes.

@@ -33,7 +33,7 @@ struct TimedNumber {
   std::int64_t nanos;
   double value;
   std::optional<std::int64_t> mantissa;
-  bool alone = false;  // it needs a sequence of its own
+  bool alone = false;      // it needs a sequence of its own
   bool irregular = false;  // it would need one, but the field has too many such values
 };
 
@@ -52,7 +52,8 @@ std::vector<TimedNumber> numbers_of(const SegmentRows& chunk, std::size_t field,
       if (!time || is_open_end(*time) || value.is_null()) continue;
       numbers.push_back({*time, part.columns->nanos(row), value.number(), std::nullopt});
       if (value.decimals == decimals)
-        numbers.back().mantissa = value.kind == Datum::Kind::real ? column.integer(row) : value.integer;
+        numbers.back().mantissa =
+            value.kind == Datum::Kind::real ? column.integer(row) : value.integer;
     }
   }
   const auto order = [](const TimedNumber& number) { return std::pair(number.time, number.nanos); };
@@ -221,12 +222,14 @@ Result<void> decode_sequences(ByteView bytes, std::size_t field, const Field& de
     rollup.pause = in.at(Of::pause, i);
     rollup.area = value_in(in.at(Of::area, i)).number();
     if (in.decimals != kNoDecimals)
-      rollup.area += rollup.first.number() * static_cast<double>(rollup.times.last - rollup.times.first);
+      rollup.area +=
+          rollup.first.number() * static_cast<double>(rollup.times.last - rollup.times.first);
   }
   return {};
 }
 
-Result<Bytes> filter_sequences(ByteView bytes, std::size_t field, const std::set<UtcMicros>& hours) {
+Result<Bytes> filter_sequences(ByteView bytes, std::size_t field,
+                               const std::set<UtcMicros>& hours) {
   SequenceColumns columns;
   DUNLIN_TRY(read_columns(bytes, field, columns));
   std::vector<SequenceRow> rows;

@@ -153,9 +153,9 @@ Result<Series*> SeriesSet::find(const Catalog::Log& log, std::string_view tags) 
   }
   if (series_.size() == kSeriesMax)
     return {Errc::too_large, "the result has too many series; select some by their tags or time"};
-  Series& series = series_.emplace_back(Series{&log, std::string(joined ? "" : tags),
-                                               *std::move(label),
-                                               static_cast<std::uint32_t>(series_.size())});
+  Series& series =
+      series_.emplace_back(Series{&log, std::string(joined ? "" : tags), *std::move(label),
+                                  static_cast<std::uint32_t>(series_.size())});
   of_node.emplace(joined ? series.label : series.tags, &series);
   return &series;
 }
@@ -169,7 +169,8 @@ bool SeriesSet::has_all_series() {
 }
 
 int SeriesSet::compare(const Series& a, const Series& b) const {
-  if (selector_.label) return selector_.reversed ? b.label.compare(a.label) : a.label.compare(b.label);
+  if (selector_.label)
+    return selector_.reversed ? b.label.compare(a.label) : a.label.compare(b.label);
   const int by_node = a.log == b.log ? 0 : a.log->node.compare(b.log->node);
   return by_node != 0 ? by_node : a.tags.compare(b.tags);
 }
@@ -292,7 +293,8 @@ Result<void> SeriesSet::add_mixed(const Run& run, TimeSpan times, const HeadRead
   const std::size_t known = reader.out.size();
   for (std::size_t begin = run.begin, end = 0; begin < run.end; begin = end) {
     end = one_series ? run.end : begin + 1;
-    if (!one_series && !times.contains(run.part.time(begin).value_or(ScanFilter::kLowest))) continue;
+    if (!one_series && !times.contains(run.part.time(begin).value_or(ScanFilter::kLowest)))
+      continue;
     DUNLIN_ASSIGN(Series* const series, series_of(run, begin));
     if (series == nullptr) continue;
     add(*series, {run.log, run.part, begin, end},
@@ -338,11 +340,13 @@ void SeriesSet::append(Series& series, const Run& run, bool provenance, Batch& o
   const SegmentRows::Columns& columns = *run.part.columns;
   const std::size_t known = out.size();
   out.series = series.id;
-  out.times.insert(out.times.end(), columns.times.data() + run.begin, columns.times.data() + run.end);
+  out.times.insert(out.times.end(), columns.times.data() + run.begin,
+                   columns.times.data() + run.end);
   for (std::size_t i = known; *run.part.started != 0 && i < out.size(); ++i)
     out.times[i] += *run.part.started;
   for (std::size_t row = run.begin; provenance && row < run.end; ++row) {
-    const auto nanos = static_cast<std::uint16_t>(std::clamp<std::int64_t>(columns.nanos(row), 0, 999));
+    const auto nanos =
+        static_cast<std::uint16_t>(std::clamp<std::int64_t>(columns.nanos(row), 0, 999));
     out.from.push_back({&run.log, run.part.seq_at(row), series.id, nanos});
   }
   for (std::size_t i = 0; i < field_places_.size(); ++i) {
@@ -383,9 +387,9 @@ Result<bool> SeriesSet::read_rollups(const SeriesChunk& source, bool ordered,
   if (chunk.hours.empty()) return !source.has_readings();
   if (source.has_readings()) {
     const auto hidden = hidden_.find(chunk.log);
-    const bool is_cut = cuts_nanos_ &&
-                        ((selector_.nanos_min > 0 && source.times().contains(selector_.time_min)) ||
-                         (selector_.nanos_max < 999 && source.times().contains(selector_.time_max)));
+    const bool is_cut =
+        cuts_nanos_ && ((selector_.nanos_min > 0 && source.times().contains(selector_.time_min)) ||
+                        (selector_.nanos_max < 999 && source.times().contains(selector_.time_max)));
     if (chunk.cut || is_cut || (ordered && !fields_.stored.empty()) ||
         (hidden != hidden_.end() && hidden->second.intersects(chunk.entries)))
       return false;
@@ -399,7 +403,8 @@ Result<bool> SeriesSet::read_rollups(const SeriesChunk& source, bool ordered,
     if (const auto checked = storage::short_checked(chunk.hours); !checked.ok())
       read = checked.error();
   }
-  for (std::size_t i = 0; i < width() && read.ok(); ++i) read = add_rollups(source, i, ordered, out);
+  for (std::size_t i = 0; i < width() && read.ok(); ++i)
+    read = add_rollups(source, i, ordered, out);
   if (read.ok()) return true;
   out.resize(known);
   if (source.has_readings()) return false;

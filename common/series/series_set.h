@@ -93,7 +93,7 @@ class SeriesSet {
   ChunkIndex& index() { return scan_.index(); }
   // Finds or adds a series. Returns null if the selector's label leaves it out.
   Result<Series*> find(const Catalog::Log& log, std::string_view tags);
-  void close() { closed_ = true; }  // makes find() add no further series
+  void close() { closed_ = true; }            // makes find() add no further series
   void stop() { closed_ = stopped_ = true; }  // also ends read_head()
   bool is_stopped() const { return stopped_; }
   std::deque<Series>& series() { return series_; }  // by id

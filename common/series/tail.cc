@@ -21,7 +21,6 @@ Result<std::shared_ptr<Tail>> Tail::open_by_author(const std::string& path) {
   DUNLIN_ASSIGN(std::shared_ptr<Tail> tail, open(path, ""));
   tail->replaced_ = {};
   tail->summaries_ = true;
-  tail->as_stored_ = false;
   return tail;
 }
 
@@ -115,10 +114,9 @@ bool Tail::wants(const Catalog::Shape& shape) const {
                          : shape.stream->name == stream_;
 }
 
-Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog,
-                                                      const Catalog::Log& log,
-                                                      const FollowedSegment& segment,
-                                                      const std::vector<Entry>& entries) {
+Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Catalog::Log& log,
+                                               const FollowedSegment& segment,
+                                               const std::vector<Entry>& entries) {
   SegmentRows rows;
   DUNLIN_TRY(rows.decode(segment.body, log, segment.interval.first, segment.interval.last, {}));
   Corrector corrector(follower_.db(), catalog);
@@ -142,8 +140,7 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog,
                           log.log.track == kWithheldTrack});
       for (std::size_t i = 0; i < std::min(fields.size(), columns.fields.size()); ++i) {
         if (fields[i].type == FieldType::tag) continue;
-        const bool numeric = !as_stored_ && columns.shape->traits[i].numeric;
-        const Datum value = meaning_of(columns.fields[i], row, fields[i], numeric);
+        const Datum value = meaning_of(columns.fields[i], row, fields[i], false);
         if (!value.is_null()) readings.back().fields.emplace_back(fields[i].name, value.value());
       }
     }

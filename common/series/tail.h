@@ -42,15 +42,15 @@ class Tail {
   static bool is_defined(const Catalog::Log* log, const std::vector<Entry>& entries);
   bool wants(const Catalog::Shape& shape) const;
   Result<std::vector<Reading>> readings_of(const Catalog& catalog, const Catalog::Log& log,
-                                                  const FollowedSegment& segment,
-                                                  const std::vector<Entry>& entries);
+                                           const FollowedSegment& segment,
+                                           const std::vector<Entry>& entries);
 
   Follower follower_;
   CorrectionWatch watch_;
   std::shared_ptr<const Corrections> corrections_;
   std::string stream_;
   std::optional<Track> track_;
-  bool summaries_ = false, as_stored_ = true;
+  bool summaries_ = false;
   std::optional<std::set<NodeId>> selected_;  // nothing selects all nodes
   Replacements replaced_;                     // as they were at open()
   std::uint64_t catalog_version_ = 0;

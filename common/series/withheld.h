@@ -2,9 +2,9 @@
 
 #include <map>
 
+#include "common/series/segment_scan.h"
 #include "common/series/snapshot.h"
 #include "common/series/totals.h"
-#include "common/series/segment_scan.h"
 
 // Reads the summaries that agents send in place of withheld readings (log/summary_stream.h), and
 // decides for each batch which of its two forms counts (docs/internals/withheld.md).

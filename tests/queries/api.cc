@@ -43,10 +43,8 @@ dunlin::Result<void> answer_lines(Source& source) {
     if (result.ok()) {
       std::cout << R"({"rows":)";
       print(result->rows);
-      if constexpr (requires { result->warnings; }) {
-        std::cout << R"(,"warnings":)";
-        print(result->warnings);
-      }
+      std::cout << R"(,"warnings":)";
+      print(result->warnings);
     } else {
       std::cout << R"({"error":)";
       print(result.error().message());

@@ -158,7 +158,7 @@ Result<StreamMapping> map_stream(const StreamSchema& incoming, const Rows& rows,
       continue;
     }
     if (same->type == FieldType::tag) *same = field;
-    if (same->unit.empty()) same->unit = field.unit;
+    if (!field.unit.empty()) same->unit = field.unit;
     widen(*same, field.type, field.decimals);
     for (std::size_t row = 0; row < rows.size(); ++row) {
       widen(*same, rows.cell(row, i), field.decimals);

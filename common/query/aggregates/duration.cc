@@ -11,7 +11,10 @@ namespace {
 class SecondsHeld final : public Accumulator {
  public:
   explicit SecondsHeld(const std::string& state)
-      : state_(state), number_(state == "true" ? 1 : state == "false" ? 0 : number_in_text(state)) {}
+      : state_(state),
+        number_(state == "true"    ? 1
+                : state == "false" ? 0
+                                   : number_in_text(state)) {}
 
   void hold(const Datum& value, double micros) override {
     const bool is_text = value.kind == Datum::Kind::text;
@@ -59,9 +62,22 @@ class SecondsByState final : public Accumulator {
 
 AggregateTypes duration_aggregates() {
   using enum AggregateType::Input;
-  return {{.name = "duration", .title = "", .input = weighted, .make = make_seconds_held, .linear = false},
-          {.name = "duration", .title = "", .input = states, .make = make_seconds_held, .linear = false, .argument = "STATE"},
-          {.name = "durations", .title = "", .input = states, .make = make_accumulator<SecondsByState>, .linear = false}};
+  return {{.name = "duration",
+           .title = "",
+           .input = weighted,
+           .make = make_seconds_held,
+           .linear = false},
+          {.name = "duration",
+           .title = "",
+           .input = states,
+           .make = make_seconds_held,
+           .linear = false,
+           .argument = "STATE"},
+          {.name = "durations",
+           .title = "",
+           .input = states,
+           .make = make_accumulator<SecondsByState>,
+           .linear = false}};
 }
 
 }  // namespace dunlin::query

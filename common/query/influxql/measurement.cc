@@ -30,7 +30,8 @@ std::size_t slot_for(std::vector<Item>& items, const Item& item) {
 // Returns the slot of a field. With `stored`, its texts stay texts even among numbers.
 std::size_t field_slot(query::ChosenFields& fields, std::size_t column, bool stored) {
   std::size_t at = 0;
-  while (at < fields.columns.size() && (fields.columns[at] != column || fields.stored.contains(at) != stored))
+  while (at < fields.columns.size() &&
+         (fields.columns[at] != column || fields.stored.contains(at) != stored))
     ++at;
   if (at == fields.columns.size()) fields.columns.push_back(column);
   if (stored) fields.stored.insert(at);
@@ -215,9 +216,12 @@ Datum Measurement::datum_of(const query::Value& value, std::size_t column) const
 void Measurement::bind(Expr& expr, Slots& slots, bool only_tags) const {
   for (Expr& arg : expr.args) bind(arg, slots, only_tags);
   // A comparison with a string asks for the strings of a field.
-  const auto is_string = [](const Expr& arg) { return arg.kind == Expr::Kind::text || arg.pattern != nullptr; };
+  const auto is_string = [](const Expr& arg) {
+    return arg.kind == Expr::Kind::text || arg.pattern != nullptr;
+  };
   for (Expr& arg : expr.args) {
-    if (arg.kind == Expr::Kind::field && slots.fields.column(arg.slot).has_numbers && std::ranges::any_of(expr.args, is_string))
+    if (arg.kind == Expr::Kind::field && slots.fields.column(arg.slot).has_numbers &&
+        std::ranges::any_of(expr.args, is_string))
       arg.slot = field_slot(slots.fields, slots.fields.columns[arg.slot], true);
   }
   if (expr.kind != Expr::Kind::name) return;
@@ -234,7 +238,8 @@ void Measurement::bind(Expr& expr, Slots& slots, bool only_tags) const {
   // All unknown names share a slot, so that a hostile query cannot make each series large.
   if (!column && expr.text != device_key_) expr.text.clear();
   expr.kind = is_field ? Expr::Kind::field : Expr::Kind::tag;
-  expr.slot = is_field ? field_slot(slots.fields, *column, expr.cast == Cast::text) : slot_for(slots.tags, expr.text);
+  expr.slot = is_field ? field_slot(slots.fields, *column, expr.cast == Cast::text)
+                       : slot_for(slots.tags, expr.text);
 }
 
 bool Measurement::is_in_database(std::string_view database) const {
@@ -267,7 +272,8 @@ query::SeriesRequest Measurement::request(TimeRange range, const Expr* condition
   // Leave out the first and the last microsecond, so that every reading has a time in nanoseconds.
   range.min = std::max(range.min, nanos_of(micros_of(TimeRange::kOpenMin) + 1));
   range.max = std::min(range.max, nanos_of(micros_of(TimeRange::kOpenMax)) - 1);
-  query::SeriesRequest request{{.time_min = micros_of(range.min), .time_max = micros_of(range.max)}};
+  query::SeriesRequest request{
+      {.time_min = micros_of(range.min), .time_max = micros_of(range.max)}};
   request.nanos_min = (range.min % 1000 + 1000) % 1000;
   request.nanos_max = (range.max % 1000 + 1000) % 1000;
   if (!has_nanos() && std::exchange(request.nanos_min, 0) > 0) request.time_min += 1;
@@ -303,7 +309,9 @@ Result<void> Measurement::for_each_series_left(const Where& where, const Take& t
   const auto apart = [](const query::SeriesName& series, const SeriesTags&) {
     return std::string(series.node) + std::string(series.tags);
   };
-  query::SeriesCursor cursor(session_->context, request(where.range, condition ? &*condition : nullptr, slots, apart), slots.fields, {.order = query::SeriesCursor::Order::latest});
+  query::SeriesCursor cursor(session_->context,
+                             request(where.range, condition ? &*condition : nullptr, slots, apart),
+                             slots.fields, {.order = query::SeriesCursor::Order::latest});
   SeriesTags tags;
   while (true) {
     DUNLIN_ASSIGN(const bool more, cursor.next_group());
@@ -329,7 +337,8 @@ Result<void> Measurement::for_each_series(const Where& where, const Take& take) 
   };
   // No series is selected, so no batch comes. Rollups let the cursor find withheld series too.
   cursor.emplace(session_->context,
-                 request(where.range, condition ? &*condition : nullptr, slots, label), slots.fields,
+                 request(where.range, condition ? &*condition : nullptr, slots, label),
+                 slots.fields,
                  query::SeriesCursor::Hints{.order = query::SeriesCursor::Order::any,
                                             .accepts = [](const query::Rollup&) { return true; }});
   return cursor->read_all();
@@ -388,7 +397,8 @@ Result<std::map<std::string, Type>> Measurement::field_keys() const {
     if (stream_->columns[column].has_numbers) field_slot(slots.fields, column, true);
   }
   const query::Touched asked = session_->context.touched;
-  query::SeriesCursor cursor(session_->context, request({}, nullptr, slots, one_group), slots.fields,
+  query::SeriesCursor cursor(session_->context, request({}, nullptr, slots, one_group),
+                             slots.fields,
                              {.order = query::SeriesCursor::Order::latest, .joined = true});
   DUNLIN_ASSIGN(const bool found, cursor.next_group());
   session_->context.touched = asked;
@@ -396,7 +406,8 @@ Result<std::map<std::string, Type>> Measurement::field_keys() const {
   const std::span<const query::NearValue> all = cursor.latest(*cursor.group().front());
   for (std::size_t i = 0; i < all.size(); ++i) {
     const std::size_t column = slots.fields.columns[i];
-    if (all[i].exists()) keys.emplace(stream_->columns[column].name, datum_of(all[i].value, column).kind);
+    if (all[i].exists())
+      keys.emplace(stream_->columns[column].name, datum_of(all[i].value, column).kind);
   }
   return keys;
 }

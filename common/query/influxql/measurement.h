@@ -3,10 +3,10 @@
 #include <map>
 #include <set>
 
+#include "common/query/aggregate_scan.h"
 #include "common/query/influxql/expression.h"
 #include "common/query/influxql/session.h"
 #include "common/query/influxql/time_range.h"
-#include "common/query/aggregate_scan.h"
 
 namespace dunlin::influxql {
 

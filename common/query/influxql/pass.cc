@@ -35,6 +35,20 @@ void park(Track& track) {
   track.bucket.reset();
 }
 
+// Returns whether first() or last() takes another reading of the same series and time. Plain
+// readings may share both, and then count in the order of writing, as in SQL.
+bool is_outranked(std::span<const Pass::Reading> all, const Pass::Reading& reading,
+                  const Call& call) {
+  if (call.reduce != Reduce::first && call.reduce != Reduce::last) return false;
+  const std::size_t step = call.reduce == Reduce::last ? 1 : ~std::size_t{0};
+  for (auto i = static_cast<std::size_t>(&reading - all.data()) + step;
+       i < all.size() && all[i].time == reading.time && all[i].series == reading.series;
+       i += step) {
+    if (!all[i].fields[call.input.slot].is_null()) return true;
+  }
+  return false;
+}
+
 bool has_fields(const Selection& selection) {
   if (!selection.plan.where.rest) return false;
   Expr condition = *selection.plan.where.rest;
@@ -113,16 +127,17 @@ void Pass::add(Track& track) {
 
 std::unique_ptr<Reducer> Pass::make_reducer(const Track& track) const {
   const std::size_t fields = slots_.fields.columns.size();
-  return Reducer::make({track.call, track.type, selection_.store, selection_.session.expired, fields,
-                        fields + slots_.tags.size()});
+  return Reducer::make({track.call, track.type, selection_.store, selection_.session.expired,
+                        fields, fields + slots_.tags.size()});
 }
 
 // Returns whether all buckets of all tracks can be open at once.
 bool Pass::allows_any_order() const {
   constexpr std::int64_t kOpenBucketsMax = 20'000;
-  const auto is_small = [](const Track* track) {
+  const auto is_small = [this](const Track* track) {
     using enum Reduce;
     const Reduce reduce = track->call.reduce;
+    if (reduce == first || reduce == last) return selection_.measurement.has_points();
     return (reduce >= count && reduce <= stddev) || (reduce >= first && reduce != percentile);
   };
   if (tracks_.empty() || !std::ranges::all_of(tracks_, is_small)) return false;
@@ -159,8 +174,11 @@ void Pass::start() {
     return;
   }
   using enum query::SeriesCursor::Order;
-  const auto order = mode_ == Mode::latest ? latest : mode_ == Mode::newest_first ? newest_first : oldest_first;
-  cursor_.emplace(context, std::move(request), slots_.fields, query::SeriesCursor::Hints{.order = order});
+  const auto order = mode_ == Mode::latest         ? latest
+                     : mode_ == Mode::newest_first ? newest_first
+                                                   : oldest_first;
+  cursor_.emplace(context, std::move(request), slots_.fields,
+                  query::SeriesCursor::Hints{.order = order});
 }
 
 Result<void> Pass::next_group() {
@@ -272,7 +290,7 @@ Result<void> Pass::select_readings(const query::Batch& batch) {
     for (std::size_t i = 0; i < width; ++i) fields[i] = batch.fields[i][row];
     if (by_fields && row % 64 == 0) DUNLIN_TRY(selection_.session.check_time());
     if (by_fields && !holds(*condition_, {selection_.session.expired, fields, tags})) continue;
-    readings_.push_back({time, fields, tags});
+    readings_.push_back({time, fields, tags, from.series});
   }
   return {};
 }
@@ -286,6 +304,7 @@ Result<void> Pass::add_readings(Track& track) {
     Sample sample{reading.time,
                   evaluate(track.call.input, {selection_.session.expired, reading.fields})};
     if (sample.value.is_null() || (sample.value.kind == Type::text && !takes_text)) continue;
+    if (is_outranked(readings_, reading, track.call)) continue;
     // The hourly summaries also count a boolean among numbers as 0 or 1.
     if (sample.value.kind == Type::boolean && !takes_booleans) sample.value.kind = Type::integer;
     if (!track.reducer) {
@@ -318,7 +337,8 @@ Result<bool> Pass::read_more() {
   if (mode_ == Mode::latest) add_latest();
   const auto has_value = [](const Track* track) { return track->bucket.has_value(); };
   const bool enough = can_end_early() && std::ranges::all_of(tracks_, has_value);
-  DUNLIN_ASSIGN(const query::Batch* const batch, enough ? Result<const query::Batch*>(nullptr) : cursor_->next());
+  DUNLIN_ASSIGN(const query::Batch* const batch,
+                enough ? Result<const query::Batch*>(nullptr) : cursor_->next());
   if (batch == nullptr) {
     for (Track* const track : tracks_) finish_track(*track);
     return false;

@@ -53,6 +53,7 @@ class Pass {
   struct Reading {
     std::int64_t time;
     const Datum *fields, *tags;  // by slot
+    std::uint32_t series;
   };
 
   Pass(Selection& selection, Mode mode, TimeRange range);

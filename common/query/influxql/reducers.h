@@ -38,7 +38,7 @@ class Reducer {
  public:
   struct Setting {
     const Call& call;  // its names are bound
-    Type type;  // of its input
+    Type type;         // of its input
     SampleStore& store;
     const std::function<bool()>& expired;
     std::size_t fields = 0, width = 0;  // of Sample::beside: its fields, and its whole size

@@ -49,7 +49,8 @@ Result<void> add_latest(SeriesCursor& cursor, const ChosenFields& fields,
     for (std::size_t i = 0; i < points.size(); ++i) {
       const Point& point = points[i];
       if (point.exists())
-        out.push_back({point.time, point.from.log, tags, fields.stream, fields.columns[i], point.value});
+        out.push_back(
+            {point.time, point.from.log, tags, fields.stream, fields.columns[i], point.value});
     }
   }
   std::ranges::stable_sort(out.begin() + before, out.end(), {}, [](const LatestLine& line) {
@@ -85,7 +86,8 @@ Result<std::vector<LatestLine>> latest_lines(SamplesContext& context,
   std::deque<SeriesCursor> cursors;
   for (ChosenFields fields : streams) {
     if (request.stored) fields.show_all_as_stored();
-    cursors.emplace_back(context, request, std::move(fields), SeriesCursor::Hints{.order = SeriesCursor::Order::latest});
+    cursors.emplace_back(context, request, std::move(fields),
+                         SeriesCursor::Hints{.order = SeriesCursor::Order::latest});
   }
   DUNLIN_TRY(SeriesCursor::read_together(cursors));
   std::vector<LatestLine> lines;
@@ -100,10 +102,10 @@ struct LatestFunction {
   using Line = LatestLine;
   static constexpr const char* kName = "latest";
   static std::string declaration() {
-return 
-      "CREATE TABLE x(time INTEGER, node TEXT, name TEXT, field TEXT, value,"
-      " stream TEXT, tags TEXT, streams HIDDEN, fields HIDDEN, form HIDDEN, device TEXT HIDDEN)";
-}
+    return "CREATE TABLE x(time INTEGER, node TEXT, name TEXT, field TEXT, value,"
+           " stream TEXT, tags TEXT, streams HIDDEN, fields HIDDEN, form HIDDEN, device TEXT "
+           "HIDDEN)";
+  }
   static constexpr CallShape kShape{.usage = "use latest(stream [, fields [, 'stored']])",
                                     .first_argument = kLatestStreamArgument,
                                     .arguments_needed = 1,

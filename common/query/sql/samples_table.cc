@@ -74,13 +74,15 @@ struct BucketRows {
       : whole(request.bucket == 0), fields(std::move(chosen)) {
     if (request.stored) fields.show_all_as_stored();
     if (newest) {
-      latest.emplace(context, request, fields, SeriesCursor::Hints{.order = SeriesCursor::Order::latest});
+      latest.emplace(context, request, fields,
+                     SeriesCursor::Hints{.order = SeriesCursor::Order::latest});
     } else {
       scan.emplace(context, request, fields);
     }
   }
 
-  // Moves `series` to the next one, or to null. Latest values make one bucket, at their newest time.
+  // Moves `series` to the next one, or to null. Latest values make one bucket, at their newest
+  // time.
   Result<void> next_series() {
     if (scan) {
       DUNLIN_ASSIGN(series, scan->next());
@@ -469,7 +471,8 @@ Result<void> next_bucket(ReadingsCursor& cursor) {
 // Reads the arguments of a table, and the conditions on its tags.
 Result<SeriesRequest> request_of(const ReadingsTable& table, const Question& question) {
   const std::string bucket = question.bucket.value_or("");
-  if (bucket == "latest" && std::ranges::count(question.options, kAsStored) < std::ssize(question.options))
+  if (bucket == "latest" &&
+      std::ranges::count(question.options, kAsStored) < std::ssize(question.options))
     return {Errc::invalid_argument, "'latest' takes no aggregate"};
   SeriesRequest request;
   request.stream = table.stream->substr(kTablePrefix.size());
@@ -711,7 +714,8 @@ void result_static(sqlite3_context* out, const std::string& text) {
 }
 
 void result_text(sqlite3_context* out, std::string_view text) {
-  sqlite3_result_text(out, text.empty() ? "" : text.data(), static_cast<int>(text.size()), SQLITE_TRANSIENT);
+  sqlite3_result_text(out, text.empty() ? "" : text.data(), static_cast<int>(text.size()),
+                      SQLITE_TRANSIENT);
 }
 
 // Returns the digits of a huge integer, such as an id, if SQLite would round it; else "".
@@ -719,7 +723,8 @@ std::string digits_at_risk(const FieldColumn& column, std::size_t row, const Fie
                            const Datum& value, bool has_affinity) {
   if (value.kind == Datum::Kind::integer)  // a column of doubles rounds it in GROUP BY
     return has_affinity && declared.type == FieldType::float64 && column.tag(row) != CellTag::text
-               ? std::to_string(value.integer) : "";
+               ? std::to_string(value.integer)
+               : "";
   if (column.tag(row) != CellTag::text || declared.type == FieldType::decimal) return "";
   const std::string_view text = column.text(row);
   return text.find_first_not_of("0123456789") == text.npos ? std::string(text) : "";

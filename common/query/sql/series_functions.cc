@@ -37,8 +37,9 @@ void add_to_function(sqlite3_context* out, int given, sqlite3_value** values) {
     const std::string usage = type.name + "() takes one constant after the value: " + type.argument;
     return sqlite3_result_error(out, usage.c_str(), -1);
   }
-  const std::optional<double> number = is_sql_number(values[0]) ? sqlite3_value_double(values[0])
-                                                                : number_in_text(text_of(values[0]));
+  const std::optional<double> number = is_sql_number(values[0])
+                                           ? sqlite3_value_double(values[0])
+                                           : number_in_text(text_of(values[0]));
   if (!number) return;
   state->has_numbers = true;
   function_bytes -= state->accumulator->bytes;
@@ -77,7 +78,8 @@ class ValueWindow {
           if (!rollup.single) add(rollup.times.first, {});
           add(rollup.times.last, rollup.last);
         });
-    if (bytes > known && std::exchange(series_, batch.series).value_or(batch.series) != batch.series) {
+    if (bytes > known &&
+        std::exchange(series_, batch.series).value_or(batch.series) != batch.series) {
       return {Errc::invalid_argument,
               "value_at() finds several series; choose one with arguments such as"
               " 'device=' || device or 'room=' || room"};
@@ -285,7 +287,8 @@ class GapFinder {
           }
         },
         [&](const Rollup& rollup) {
-          if (rollup.pause > longer_than_ || rollup.first.is_null()) context_.touched.expired = true;
+          if (rollup.pause > longer_than_ || rollup.first.is_null())
+            context_.touched.expired = true;
           add(gap, rollup.times);
         });
     if (lines_.size() <= kSeriesLinesMax) return {};
@@ -311,11 +314,10 @@ struct GapsFunction {
   using Line = GapLine;
   static constexpr const char* kName = "gaps";
   static std::string declaration() {
-return 
-      "CREATE TABLE x(time INTEGER, since INTEGER, seconds REAL, ongoing INTEGER, node TEXT,"
-      " name TEXT, tags TEXT, stream HIDDEN, fields HIDDEN, longer_than HIDDEN,"
-      " device TEXT HIDDEN)";
-}
+    return "CREATE TABLE x(time INTEGER, since INTEGER, seconds REAL, ongoing INTEGER, node TEXT,"
+           " name TEXT, tags TEXT, stream HIDDEN, fields HIDDEN, longer_than HIDDEN,"
+           " device TEXT HIDDEN)";
+  }
   static constexpr CallShape kShape{.usage = "use gaps(stream, fields, longer_than)",
                                     .first_argument = kGapStreamArgument,
                                     .arguments_needed = 3,
@@ -382,8 +384,9 @@ Result<void> register_series_functions(SamplesContext& context) {
   const auto add_function = [db](const AggregateType& type) {
     return type.input != Input::numbers ||
            sqlite3_create_function(db, type.name.c_str(), type.argument.empty() ? 1 : 2,
-                                   SQLITE_UTF8 | SQLITE_INNOCUOUS, const_cast<AggregateType*>(&type),
-                                   nullptr, add_to_function, finish_function) == SQLITE_OK;
+                                   SQLITE_UTF8 | SQLITE_INNOCUOUS,
+                                   const_cast<AggregateType*>(&type), nullptr, add_to_function,
+                                   finish_function) == SQLITE_OK;
   };
   if (!std::ranges::all_of(aggregate_types(), add_function) ||
       sqlite3_create_function(db, "value_at", -1, SQLITE_UTF8 | SQLITE_INNOCUOUS, &context,

@@ -6,8 +6,8 @@ namespace dunlin::query {
 
 // Registers these SQL functions, which docs/guides/sql.md describes:
 //
-//   median(x), percentile(x, p), stddev(x) and all other aggregates of AggregateType::Input::numbers
-//   value_at(stream, field, time, options...)
+//   median(x), percentile(x, p), stddev(x) and all other aggregates of
+//   AggregateType::Input::numbers value_at(stream, field, time, options...)
 //       the last value of one series at or before `time`. The options are 'device=NAME', 'node=ID',
 //       'TAG=VALUE' or 'tag.TAG=VALUE', and 'hold=DURATION'. Several matching series are an error.
 //   gaps(stream, fields, longer_than) -> (time, since, seconds, ongoing, node, name, tags)

@@ -26,7 +26,8 @@ enum SeriesFunctionColumn : int {
   kSeriesDevice = kFirstOption + 7,
   kSeriesValue,  // a hidden column follows for each other aggregate without an argument
 };
-constexpr std::string_view kShownAggregates[] = {"count", "mean", "min", "max", "sum", "first", "last"};
+constexpr std::string_view kShownAggregates[] = {"count", "mean",  "min", "max",
+                                                 "sum",   "first", "last"};
 
 // Returns the aggregates of the columns.
 const std::map<int, Aggregate>& aggregate_columns() {
@@ -93,7 +94,8 @@ Result<std::vector<SeriesLine>> series_lines(SamplesContext& context, SeriesRequ
                          fields.column(i).name, std::move(values), computed});
       }
       if (lines.size() <= lines_max) continue;
-      const std::string many = lines_max == kSeriesLinesMax ? "a million" : std::to_string(lines_max);
+      const std::string many =
+          lines_max == kSeriesLinesMax ? "a million" : std::to_string(lines_max);
       return {Errc::too_large, "the result has more than " + many + " lines; use a longer bucket"};
     }
   }
@@ -151,7 +153,8 @@ struct SeriesFunction {
     std::string sql =
         "CREATE TABLE x(time INTEGER, node TEXT, name TEXT, field TEXT, count INTEGER, mean REAL,"
         " min REAL, max REAL, sum REAL, first, last, tags TEXT,"
-        " stream HIDDEN, fields HIDDEN, bucket HIDDEN, fill HIDDEN, option_2 HIDDEN, option_3 HIDDEN,"
+        " stream HIDDEN, fields HIDDEN, bucket HIDDEN, fill HIDDEN, option_2 HIDDEN, option_3 "
+        "HIDDEN,"
         " option_4 HIDDEN, option_5 HIDDEN, option_6 HIDDEN, option_7 HIDDEN, device TEXT HIDDEN,"
         " value HIDDEN";
     for (const auto& [column, aggregate] : aggregate_columns()) {
@@ -160,8 +163,8 @@ struct SeriesFunction {
     return sql + ")";
   }
 
-  static Result<std::vector<Line>> lines(SamplesContext& context, std::uint64_t used, const char* plan,
-                                         sqlite3_value** values) {
+  static Result<std::vector<Line>> lines(SamplesContext& context, std::uint64_t used,
+                                         const char* plan, sqlite3_value** values) {
     DUNLIN_ASSIGN(std::optional<SeriesRequest> query, query_of(plan, values));
     if (!query) return std::vector<Line>();
     const std::vector<Aggregate> named = std::exchange(query->aggregates, {});
@@ -192,7 +195,8 @@ Result<Table> series_table(SamplesContext& context, const SeriesRequest& request
   DUNLIN_ASSIGN(const std::vector<SeriesLine> lines,
                 series_lines(context, request, std::min(rows_max, kSeriesLinesMax)));
   Table table{{"time", "node", "name", "field", "tags"}, {}};
-  for (const Aggregate& aggregate : request.aggregates) table.columns.push_back(aggregate.type->name);
+  for (const Aggregate& aggregate : request.aggregates)
+    table.columns.push_back(aggregate.type->name);
   for (const SeriesLine& line : lines) {
     std::vector<Value>& row = table.rows.emplace_back();
     row.reserve(table.columns.size());

@@ -115,8 +115,7 @@ class FunctionTable {
     *out = table;
     return SQLITE_OK;
   }
-  static int filter(sqlite3_vtab_cursor* base, int, const char* text, int,
-                    sqlite3_value** values) {
+  static int filter(sqlite3_vtab_cursor* base, int, const char* text, int, sqlite3_value** values) {
     auto& cursor = *static_cast<Cursor*>(base);
     SamplesContext& context = *static_cast<Table*>(base->pVtab)->context;
     cursor.at = 0;

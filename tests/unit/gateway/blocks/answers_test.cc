@@ -291,15 +291,14 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
 
   void ask_for_groups(std::int64_t bucket, const std::string& start, std::int64_t from,
                       std::int64_t to) {
-    Result<query::Table> table = reader_->series({.stream = "air",
-                                                  .fields = {"t"},
-                                                  .where = {{"device", {"x", ""}}},
-                                                  .time_min = from,
-                                                  .time_max = to - 1,
-                                                  .bucket = bucket,
-                                                  .group_by = {{"room"}}});
+    query::SeriesRequest request{
+        {.where = {{"device", {"x", ""}}}, .time_min = from, .time_max = to - 1}, "air", {"t"}};
+    request.bucket = bucket;
+    request.aggregates = {*query::parse_aggregate("count"), *query::parse_aggregate("mean")};
+    request.group_by = {{"room"}};
+    Result<query::Table> table = reader_->series(request);
     ASSERT_TRUE(table.ok()) << table.error().message();
-    for (auto& row : table->rows) row = {row[0], row[4], row[5], row[11]};
+    for (auto& row : table->rows) row = {row[0], row[5], row[6], row[4]};
     EXPECT_THAT(
         lines_of(table),
         testing::UnorderedElementsAreArray(

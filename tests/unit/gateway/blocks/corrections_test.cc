@@ -236,13 +236,13 @@ class RandomCorrections : public CorrectedReadings, public testing::WithParamInt
       expect_same("SELECT printf('%s %.2f', room, " + field + ") FROM air('latest') WHERE " +
                       field + " NOT NULL",
                   "SELECT printf('%s %.2f', room, v), max(time) FROM " + known + " GROUP BY room");
-      expect_same("SELECT printf('%s %.2f', room, " + field +
-                      ") FROM air('all', 'increase') WHERE " + field + " > 0",
-                  "SELECT printf('%s %.2f', room, sum(iif(v < 0.9 * before, v, v - before)) ) FROM "
-                  "(SELECT *,"
-                  " lag(v) OVER (PARTITION BY room ORDER BY time) AS before FROM " +
-                      known +
-                      ") GROUP BY room HAVING sum(iif(v < 0.9 * before, v, v - before)) > 0");
+      // This aggregate depends on the order of all values, and uses the same rollups as counters.
+      expect_same(
+          "SELECT room, round(" + field +
+              " * 3600, 2) FROM air('all', 'integral', 'hold=1m') WHERE " + field + " NOT NULL",
+          "SELECT room, round(sum(v * min(60, ifnull(next - time, 60e6) / 1e6)), 2) FROM (SELECT *,"
+          " lead(time) OVER (PARTITION BY room ORDER BY time) AS next FROM " +
+              known + ") GROUP BY room");
     }
   }
 

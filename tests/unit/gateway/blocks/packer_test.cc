@@ -410,10 +410,11 @@ TEST_F(PackerTest, AConditionFindsANameAsTagAndAsField) {
 TEST_F(PackerTest, ATypedRequestNamesAnUnknownTag) {
   write_day(1);
   query::Reader reader = *query::Reader::open(path_);
-  EXPECT_EQ(reader.series({.stream = "air", .group_by = {{"rooms"}}}).error().context,
-            "the stream 'air' has no tag 'rooms'");
-  EXPECT_EQ(reader.series({.stream = "air", .bucket = kHourMicros}, {.rows_max = 23}).error().code,
-            Errc::too_large);
+  query::SeriesRequest grouped{{}, "air"}, hourly{{}, "air"};
+  grouped.group_by = {{"rooms"}};
+  hourly.bucket = kHourMicros;
+  EXPECT_EQ(reader.series(grouped).error().context, "the stream 'air' has no tag 'rooms'");
+  EXPECT_EQ(reader.series(hourly, {.rows_max = 23}).error().code, Errc::too_large);
 }
 
 TEST_F(PackerTest, ARevocationEndsInsideABlock) {

@@ -1,6 +1,6 @@
 // Each function that depends on the order of readings must agree with a plain implementation, on
 // random series with late readings, however these are split into logs, segments and chunks.
-#include "common/query/bucket_scan.h"
+#include "common/query/aggregate_scan.h"
 
 #include <gmock/gmock.h>
 
@@ -9,6 +9,7 @@
 
 #include "common/base/random.h"
 #include "common/base/time_parser.h"
+#include "common/query/query.h"
 #include "common/series/rollup_codec.h"
 #include "tests/support/packing.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
@@ -32,6 +33,20 @@ struct PlainBucket {
   std::int64_t hold;
   bool linear = false;
 };
+
+PlainSeries without_outliers(const PlainSeries& all) {
+  PlainSeries kept;
+  for (std::size_t i = 0; i < all.size(); ++i) {
+    if (i > 0 && i + 1 < all.size()) {
+      const double a = kept.back().number, b = all[i].number, c = all[i + 1].number;
+      const bool dip = b < 0.9 * a && c <= 2 * a;
+      const bool spike = c < 0.9 * b && (c <= 2 * a || b >= 100 * c);
+      if (c > 0 && c >= 0.9 * a && (dip || spike)) continue;
+    }
+    kept.push_back(all[i]);
+  }
+  return kept;
+}
 
 // Returns the increase and the microseconds that it took.
 std::optional<std::pair<double, double>> plain_increase(const PlainSeries& all, PlainBucket in) {
@@ -79,7 +94,7 @@ std::optional<double> plain_aggregate(const std::string& name,
   std::vector<double> numbers;
   for (const PlainSeries& series : group) {
     if (name == "increase" || name == "rate") {
-      const auto rise = plain_increase(series, in);
+      const auto rise = plain_increase(without_outliers(series), in);
       if (rise && name == "increase") sum = sum.value_or(0) + rise->first;
       if (rise && name == "rate" && rise->second > 0)
         sum = sum.value_or(0) + rise->first / rise->second * 1e6;
@@ -160,6 +175,7 @@ class OrderedAggregates : public FleetTest, public testing::WithParamInterface<i
     std::int64_t& hundredths = counters_[reading.node + reading.room];
     hundredths = below(300) == 0 ? below(20) : hundredths + below(50) - (hundredths > 500 ? 1 : 0);
     if (below(8) != 0) reading.values["energy"] = static_cast<double>(hundredths) / 100;
+    if (below(150) == 0) reading.values["energy"] = below(2) == 0 ? 0 : 65535;
     if (below(8) != 0) reading.values["power"] = static_cast<double>(below(9000)) / 7;
     if (below(30) == 0) reading.values["state"] = static_cast<double>(below(3));
     return reading;
@@ -452,6 +468,26 @@ TEST_F(KnownAggregates, ACounterGivesTheEnergyOfLocalDaysFromSummaries) {
   EXPECT_EQ(answer(days), "144 150 144 ");
 }
 
+TEST_F(KnownAggregates, OutliersAreSkippedAndNamedAfterRetention) {
+  std::vector<storage::fleet::IntegerRow> rows;
+  for (std::int64_t minute = 0; minute <= 240; ++minute)
+    rows.push_back({minute * 60 * kSecond, {50'000 + minute}});
+  // They lie within an hour, at its end and at its start.
+  rows[30] = {30 * 60 * kSecond, {0}};
+  rows[119] = {119 * 60 * kSecond, {900'000}};
+  rows[180] = {180 * 60 * kSecond, {0}};
+  write("meter", rows);
+  ASSERT_TRUE(test::pack_everything(*store_).ok());
+  for (auto old = *store_->first_arrived(1); !old.empty(); old = *store_->first_arrived(1))
+    ASSERT_TRUE(store_->commit({.releases = {old.at(0).release}}).ok());
+  ASSERT_TRUE(test::pack_everything(*store_).ok());
+  ASSERT_EQ(answer("SELECT count(*) FROM meter"), "0 ");
+  const std::string sql = "SELECT v FROM meter('2h', 'increase')";
+  EXPECT_EQ(answer(sql), "12 12 ");
+  EXPECT_THAT(Reader::open(path_)->query(sql)->warnings,
+              testing::ElementsAre(testing::ContainsRegex("skipped.*v = 0, .*v = 90000, .*v = 0")));
+}
+
 TEST_F(KnownAggregates, SummariesLoseOnlyTheRejectedHours) {
   std::vector<storage::fleet::IntegerRow> rows;
   for (std::int64_t i = 0; i < 360; ++i) rows.push_back({i * 30 * kSecond, {10 + i}});
@@ -466,18 +502,26 @@ TEST_F(KnownAggregates, SummariesLoseOnlyTheRejectedHours) {
   EXPECT_TRUE(filter_hours(hours, [](auto&&...) { return false; })->empty());
   const Bytes rest = *filter_hours(
       hours, [](std::size_t, UtcMicros hour, const Totals&) { return hour != kHourMicros; });
-  std::vector<Stretch> stretches;
-  ASSERT_TRUE(read_stretches(rest, 0, {}, stretches).ok());
-  ASSERT_EQ(stretches.size(), 2U);
-  EXPECT_EQ(stretches[1].first_time, 2 * kHourMicros);
-  EXPECT_EQ(stretches[1].last, 36.9);
-  EXPECT_EQ(stretches[1].pause, 30 * kSecond);
+  const auto sequences_in = [](ByteView bytes) {
+    std::vector<Rollup> found;
+    const Field declared{"v", FieldType::decimal, "", 1};
+    if (!read_sequences(without_checksum(bytes), 0, declared, {}, found).ok()) found.clear();
+    return found;
+  };
+  // The first and the last reading of the chunk have sequences of their own.
+  const std::vector<Rollup> left = sequences_in(rest);
+  ASSERT_EQ(left.size(), 4U);
+  EXPECT_EQ(left[2].times.first, 2 * kHourMicros);
+  EXPECT_EQ(left[2].last.real, 36.8);
+  EXPECT_EQ(left[2].pause, 30 * kSecond);
+  EXPECT_TRUE(left[3].single);
   for (std::size_t bit = 0; bit < hours.size() * 8; ++bit) {
     Bytes damaged = hours;
     damaged[bit / 8] = static_cast<std::uint8_t>(damaged[bit / 8] ^ 1 << bit % 8);
     EXPECT_FALSE(filter_hours(damaged, [](auto&&...) { return true; }).ok());
-    if (!read_stretches(damaged, 0, {}, stretches).ok() || stretches.empty()) continue;
-    EXPECT_EQ(stretches.at(2).last, 36.9);
+    const std::vector<Rollup> found = sequences_in(damaged);
+    if (found.empty()) continue;
+    EXPECT_EQ(found.at(4).last.real, 36.9);
   }
 }
 

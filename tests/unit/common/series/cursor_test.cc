@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/random.h"
+#include "common/query/query.h"
 #include "tests/support/packing.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
@@ -11,7 +12,7 @@ namespace {
 
 class OrderedReadings : public storage::fleet::FleetTest {
  protected:
-  using Order = SeriesReadings::Order;
+  using Order = SeriesCursor::Order;
   // The label, the time, and the two values of a reading.
   using Line = std::tuple<std::string, UtcMicros, std::int64_t, std::string>;
 
@@ -51,7 +52,7 @@ class OrderedReadings : public storage::fleet::FleetTest {
   }
 
   // Returns the readings by room, and stops after `limit` of them.
-  std::vector<Line> read(SeriesRequest request, Order order, std::size_t bytes_max,
+  std::vector<Line> read(Selector request, Order order, std::size_t bytes_max,
                          std::size_t limit = 1'000'000) {
     request.label = [](const SeriesName& series) {
       return std::optional(std::string(tag_value(*tags_from_json(series.tags), "room")));
@@ -59,17 +60,25 @@ class OrderedReadings : public storage::fleet::FleetTest {
     std::vector<Line> lines;
     Reader reader = *Reader::open(path_);
     const auto take = [&](SamplesContext& context) -> Result<void> {
-      SeriesReadings scan(context, request, *choose_fields(*context.catalog, "air", {"n", "s"}),
-                          order, bytes_max);
-      while (const std::string* const label = *scan.next_group()) {
-        if (any_order_) scan.allow_any_order();
-        while (const ReadingBuffer* const buffer = *scan.next_readings()) {
-          EXPECT_LE(buffer->bytes(), 4 * bytes_max);
-          for (const ReadingBuffer::Reading& reading : buffer->readings()) {
-            const Datum* const values = buffer->values(reading);
-            lines.emplace_back(*label, buffer->flip(reading.key), values[0].integer,
-                               values[1].text());
-          }
+      std::optional<SeriesCursor> cursor;
+      std::map<std::uint32_t, std::pair<UtcMicros, std::int64_t>> last_of_series;
+      const auto add = [&](const Batch& batch) {
+        EXPECT_LE(batch.bytes(), 4 * bytes_max);
+        for (std::size_t row = 0; row < batch.size(); ++row) {
+          const std::pair now(batch.times[row], batch.fields[0][row].integer);
+          lines.emplace_back(cursor->series(batch.series_at(row)).label, now.first, now.second,
+                             batch.fields[1][row].text());
+          if (order != Order::by_series) continue;
+          EXPECT_LT(std::exchange(last_of_series[batch.series], now), now);
+        }
+        return Result<void>();
+      };
+      cursor.emplace(context, request, *choose_fields(*context.catalog, "air", {"n", "s"}),
+                     SeriesCursor::Hints{.order = order, .early = add, .bytes_max = bytes_max});
+      while (*cursor->next_group()) {
+        if (any_order_) cursor->allow_any_order();
+        while (const Batch* const batch = *cursor->next()) {
+          DUNLIN_TRY(add(*batch));
           if (lines.size() >= limit) return {};
         }
       }
@@ -83,7 +92,7 @@ class OrderedReadings : public storage::fleet::FleetTest {
   void expect_all_in_order() {
     for (int round = 0; round < 8; ++round) {
       const bool newest_first = round % 2 == 1;
-      SeriesRequest request{.stream = "air", .reversed = round % 4 >= 2};
+      Selector request{.reversed = round % 4 >= 2};
       if (round >= 4) request.time_min = kStart + below(300) * kSecond;
       if (round >= 4) request.time_max = clock_ - below(300) * kSecond;
       std::vector<Line> expected = written_;
@@ -98,6 +107,9 @@ class OrderedReadings : public storage::fleet::FleetTest {
                          std::get<1>(line) * (newest_first ? -1 : 1));
       })) << round;
       std::ranges::sort(expected);
+      std::ranges::sort(lines);
+      EXPECT_TRUE(lines == expected) << round << ": " << lines.size() << " of " << expected.size();
+      lines = read(request, newest_first ? Order::any : Order::by_series, 6000);
       std::ranges::sort(lines);
       EXPECT_TRUE(lines == expected) << round << ": " << lines.size() << " of " << expected.size();
     }
@@ -129,7 +141,7 @@ TEST_F(OrderedReadings, InAnyOrderEachChunkIsDecodedOnce) {
   ASSERT_TRUE(test::pack_everything(*store_).ok());
   write(1);
   any_order_ = true;
-  std::vector<Line> lines = read({.stream = "air"}, Order::oldest_first, 6000);
+  std::vector<Line> lines = read({}, Order::oldest_first, 6000);
   EXPECT_EQ(decoded_, 2 * 9 + 1U);
   std::ranges::sort(lines);
   std::ranges::sort(written_);
@@ -142,7 +154,7 @@ TEST_F(OrderedReadings, ACallerThatStopsEarlySparesTheOtherChunks) {
     clock_ += 1000 * kSecond;
     ASSERT_TRUE(test::pack_everything(*store_, {.block_bytes = 1}).ok());
   }
-  const SeriesRequest one_room{.stream = "air", .where = {{"room", {"a"}}}};
+  const Selector one_room{.where = {{"room", {"a"}}}};
   read(one_room, Order::newest_first, 1 << 20);
   const std::uint64_t for_all = decoded_;
   EXPECT_FALSE(read(one_room, Order::newest_first, 1 << 20, 1).empty());
