@@ -27,12 +27,12 @@ void print_note(const std::string& note, const std::string& hint) {
 
 // Warns of each stream, field and tag of a condition that no device has sent, which may be a typing
 // mistake.
-void check_names(const NodeArguments& args, const manage::Condition& condition) {
+void check_names(const NodeArguments& args, const rules::Condition& condition) {
   const Result<SqlResult> fields = ask_gateway(args, "/v1/fields");
   if (!fields.ok()) return;  // skip the warning; the rule is already saved
   std::vector<std::string> known, tags;
   std::set<std::size_t> found;
-  if (condition.any_stream) tags.emplace_back(manage::kStreamTag);
+  if (condition.any_stream) tags.emplace_back(rules::kStreamTag);
   for (const SqlValues& row : fields->rows) {
     const std::string stream = query::plain_text(row.at(0)), field = query::plain_text(row.at(1));
     if (const auto subject = condition.subject_of(stream, field)) found.insert(*subject);
@@ -46,8 +46,8 @@ void check_names(const NodeArguments& args, const manage::Condition& condition) 
       print_note("The rule waits, because no device has sent " + subject + " yet",
                  config::did_you_mean(subject, known));
   }
-  for (const manage::Condition::Comparison& each : condition.comparisons) {
-    for (const manage::Condition::TagTest& test : each.selector) {
+  for (const rules::Condition::Comparison& each : condition.comparisons) {
+    for (const rules::Condition::TagTest& test : each.selector) {
       if (!found.contains(each.subject) || std::ranges::count(tags, test.key) > 0) continue;
       print_note("No reading of " + condition.subjects[each.subject] + " has had the tag " +
                      test.key + " yet",
@@ -71,7 +71,7 @@ void explain_change(const nlohmann::json& before, const std::string& condition) 
 Result<int> add_rule(const NodeArguments& args, const RuleArguments& given) {
   std::string notify;
   for (const std::string& channel : given.channels) notify += (notify.empty() ? "" : ",") + channel;
-  DUNLIN_ASSIGN(const manage::Condition condition, manage::Condition::parse(given.condition));
+  DUNLIN_ASSIGN(const rules::Condition condition, rules::Condition::parse(given.condition));
   std::string scope = given.scope.of_options();
   if (given.device.find(',') != std::string::npos)
     return {Errc::invalid_argument,
@@ -144,7 +144,12 @@ Result<int> test_rule(const NodeArguments& args, const RuleArguments& given) {
     DUNLIN_ASSIGN(const UtcMicros time, time_from(text));
     path += name + std::to_string(time);
   }
-  DUNLIN_ASSIGN(SqlResult table, ask_gateway(args, path));
+  DUNLIN_ASSIGN(nlohmann::json answer, call_gateway(args, "GET", path));
+  DUNLIN_ASSIGN(SqlResult table, rows_in(answer));
+  if (answer.is_object() && answer["completeness"].is_object() &&
+      answer["completeness"]["note"].is_string())
+    std::fprintf(stderr, "Note: %s\n",
+                 query::printable(answer["completeness"].value("note", "")).c_str());
   if (table.truncated) std::fputs("These are only the newest episodes.\n", stderr);
   if (args.format == "text") {
     if (table.rows.empty()) {
@@ -192,7 +197,7 @@ Result<bool> is_unknown_tag(const NodeArguments& args, const std::string& tag) {
   std::set<std::string> streams;
   for (const SqlValues& row : fields.rows) {
     const std::string stream = query::plain_text(row.at(0));
-    if (key == manage::kStreamTag && stream == value) return false;
+    if (key == rules::kStreamTag && stream == value) return false;
     if (query::plain_text(row.at(1)) == key && query::plain_text(row.at(2)) == "tag")
       streams.insert(stream);
   }

@@ -1,6 +1,6 @@
 dunlin_library(manage COLD
   SOURCES
-    desired_state.cc fleet_tables.cc input_states.cc link_commands.cc plan.cc problems.cc report.cc
-    rollout.cc
+    alert_report.cc desired_state.cc fleet_tables.cc input_states.cc link_commands.cc plan.cc
+    problems.cc report.cc rollout.cc
   DEPS dunlin::codec dunlin::config dunlin::rules dunlin::security dunlin::storage
   PRIVATE_DEPS nlohmann_json::nlohmann_json)

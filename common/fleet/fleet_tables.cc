@@ -91,7 +91,7 @@ Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before) {
       [&](const PlanRow& row) {
         plan.rules.push_back(
             {{row.text(0), row.text(1), row.text(2)}, row.text(3), row.text(4), row.time(5)});
-        const Result<Condition> condition = Condition::parse(row.text(1));
+        const Result<rules::Condition> condition = rules::Condition::parse(row.text(1));
         plan.rules.back().has_limits = condition.ok() && condition->has_limits();
       }));
   DUNLIN_TRY(for_each_row(
@@ -137,22 +137,25 @@ Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir) {
         const std::string node = row.text(2);
         const std::size_t tags = std::min(node.find('{'), node.size());
         notified[{row.text(0), row.text(1), node.substr(0, tags), node.substr(tags)}] = {
-            row.text(3),  row.text(4),
-            row.text(5),  {row.select.integer(6), row.time(7), row.time(8), row.time(9)},
-            row.text(10), row.time(11)};
+            rules::state_from(row.text(3)),
+            row.text(4),
+            row.text(5),
+            {row.select.integer(6), row.time(7), row.time(8), row.time(9)},
+            row.text(10),
+            row.time(11)};
       }));
   return notified;
 }
 
-Result<std::vector<Silence>> read_silences(const std::string& data_dir) {
+Result<std::vector<rules::Silence>> read_silences(const std::string& data_dir) {
   DUNLIN_ASSIGN(auto db, storage::Connection::open(tables_file_in(data_dir), SQLITE_OPEN_READONLY));
-  std::vector<Silence> silences;
+  std::vector<rules::Silence> silences;
   DUNLIN_TRY(for_each_row(
       db,
       "SELECT kind, rule, device, tags, expires, reason, requested_by, time FROM fleet_silences"
       " WHERE kind = 'silence' OR (kind = 'acknowledgement' AND expires IS NULL) ORDER BY time",
       [&](const PlanRow& row) {
-        Tags tags = tags_of_series(row.text(3));
+        Tags tags = rules::tags_of_series(row.text(3));
         // Damaged tags must not silence all series.
         if (tags.empty() && !row.text(3).empty()) return;
         silences.push_back({row.text(0) != "silence", row.text(1), row.text(2), std::move(tags),
@@ -161,15 +164,15 @@ Result<std::vector<Silence>> read_silences(const std::string& data_dir) {
   return silences;
 }
 
-Result<void> record_alert(SharedTables& tables, const AlertKey& key, const Alert& alert,
+Result<void> record_alert(SharedTables& tables, const AlertKey& key, const rules::Alert& alert,
                           const std::string& gateway) {
-  const Episode& episode = alert.episode;
+  const rules::Episode& episode = alert.episode;
   DUNLIN_TRY(tables.write(
       "REPLACE INTO fleet_alerts(channel, rule, node, state, condition, evaluator, episode, count,"
       " began, ended, value, gateway, time) VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-      {key.channel, key.rule, key.node + key.series, alert.state, alert.condition, alert.evaluator,
-       episode.id, episode.count, episode.began, episode.ended, alert.value, gateway,
-       alert.recorded}));
+      {key.channel, key.rule, key.node + key.series, rules::state_name(alert.state),
+       alert.condition, alert.evaluator, episode.id, episode.count, episode.began, episode.ended,
+       alert.value, gateway, alert.recorded}));
   return {};
 }
 
@@ -239,26 +242,26 @@ Result<Plan::ScopedRule> PlanWriter::remove_rule(const std::string& name) const 
   return before;
 }
 
-Result<void> PlanWriter::put_silence(const Silence& silence) const {
-  if (silence.rule != Silence::kAllRules) DUNLIN_TRY(existing_rule(tables, silence.rule));
+Result<void> PlanWriter::put_silence(const rules::Silence& silence) const {
+  if (silence.rule != rules::Silence::kAllRules) DUNLIN_TRY(existing_rule(tables, silence.rule));
   DUNLIN_TRY(
       tables.write_as(user,
                       "REPLACE INTO fleet_silences(rule, device, tags, kind, expires, reason, time)"
                       " VALUES(?, ?, ?, ?, nullif(?, 0), ?, ?)",
-                      {silence.rule, silence.device, series_key(silence.tags),
+                      {silence.rule, silence.device, rules::series_key(silence.tags),
                        std::string(silence.acknowledges ? "acknowledgement" : "silence"),
                        silence.until, silence.reason, now}));
   return {};
 }
 
-Result<std::size_t> PlanWriter::end_silences(const Silence& selection) const {
+Result<std::size_t> PlanWriter::end_silences(const rules::Silence& selection) const {
   DUNLIN_ASSIGN(
       const SharedTables::Written written,
       tables.write_as(user,
                       "UPDATE fleet_silences SET expires = ?4 WHERE rule = ?1"
                       " AND (?2 || ?3 = '' OR (device = ?2 AND tags = ?3))"
                       " AND ifnull(expires > ?4, kind = 'acknowledgement')",
-                      {selection.rule, selection.device, series_key(selection.tags), now}));
+                      {selection.rule, selection.device, rules::series_key(selection.tags), now}));
   if (written.rows > 0) return written.rows;
   return {Errc::not_found,
           "there is no such silence or acknowledgement; `dunlin rule list` shows all"};

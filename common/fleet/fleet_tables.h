@@ -19,17 +19,17 @@ Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before);
 struct AlertKey {
   std::string channel, rule, node;
   std::string series =
-      {};  // see series_key(); in the table, it follows the id in the column `node`
+      {};  // see rules::series_key(); in the table, it follows the id in the column `node`
   auto operator<=>(const AlertKey&) const = default;
 };
-using NotifiedAlerts = std::map<AlertKey, Alert>;
+using NotifiedAlerts = std::map<AlertKey, rules::Alert>;
 // Reads the table fleet_alerts. Call it only after read_plan() has succeeded.
 Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir);
 // Reads the table fleet_silences, including the silences that have expired.
-Result<std::vector<Silence>> read_silences(const std::string& data_dir);
+Result<std::vector<rules::Silence>> read_silences(const std::string& data_dir);
 
 // Records that `gateway` has delivered an alert.
-Result<void> record_alert(SharedTables& tables, const AlertKey& key, const Alert& alert,
+Result<void> record_alert(SharedTables& tables, const AlertKey& key, const rules::Alert& alert,
                           const std::string& gateway);
 // Deletes the row about a series that has ended.
 Result<void> forget_alert(SharedTables& tables, const AlertKey& key);
@@ -57,10 +57,10 @@ struct PlanWriter {
   Result<Plan::ScopedRule> remove_rule(const std::string& name) const;
   // Replaces the silence or acknowledgement with the same rule, device and tags. Returns
   // `not_found` for an unknown rule.
-  Result<void> put_silence(const Silence& silence) const;
+  Result<void> put_silence(const rules::Silence& silence) const;
   // Ends the silences of a rule, and takes back its acknowledgements. Ends only those with the
   // same device and tags if `selection` has any. Returns how many there were, or `not_found`.
-  Result<std::size_t> end_silences(const Silence& selection) const;
+  Result<std::size_t> end_silences(const rules::Silence& selection) const;
   Result<void> add_command(const std::vector<std::string>& scopes, const Command& command) const;
   // With `dry_run`, only checks that this node may write the row.
   Result<void> add_rollout(const Plan::Rollout& rollout, bool dry_run) const;

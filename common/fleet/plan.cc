@@ -21,8 +21,8 @@ bool is_outdated(UtcMicros logged, UtcMicros known, const Moment& now) {
 }
 
 std::size_t alert_cost(const KnownAlert& alert) {
-  const AlertState& state = alert.second.alert_state;
-  return sizeof alert + alert.first.first.size() + alert.first.second.size() + state.state.size() +
+  const rules::AlertState& state = alert.second.alert_state;
+  return sizeof alert + alert.first.first.size() + alert.first.second.size() +
          state.condition.size() + state.value.size() + state.problem.size();
 }
 
@@ -40,12 +40,12 @@ void forget_alerts(Device& device, Chosen chosen) {
 void forget_ended_alerts(Device& device) {
   std::vector<UtcMicros> ended;
   for (const auto& [key, alert] : device.alerts) {
-    if (alert.alert_state.state != "firing") ended.push_back(alert.logged);
+    if (alert.alert_state.state != rules::State::firing) ended.push_back(alert.logged);
   }
   if (ended.empty()) return;
   std::ranges::sort(ended);
   forget_alerts(device, [&](const KnownAlert& alert) {
-    return alert.second.alert_state.state != "firing" &&
+    return alert.second.alert_state.state != rules::State::firing &&
            alert.second.logged <= ended[ended.size() / 2];
   });
 }
@@ -60,7 +60,7 @@ void hear_alert(Device& device, const Report& report, UtcMicros logged, const Mo
     if (is_outdated(logged, known->second.logged, now)) return;
     device.alert_bytes -= alert_cost(*known);
     device.alerts.erase(known);
-    if (alert.second.alert_state.state != "firing") device.alerts_refused = false;
+    if (alert.second.alert_state.state != rules::State::firing) device.alerts_refused = false;
   }
   const auto fits = [&] { return device.alert_bytes + alert_cost(alert) <= kAlertBytesMax; };
   if (!fits() && !device.alerts_refused) forget_ended_alerts(device);
@@ -114,13 +114,13 @@ void Device::hear(Report report, std::uint64_t order, const Moment& now) {
   }));
 }
 
-SeriesStates Device::series_states(const Rule& rule) const {
-  SeriesStates states;
+rules::SeriesStates Device::series_states(const Rule& rule) const {
+  rules::SeriesStates states;
   const Heard* const whole = heard("rule", rule.name);
   if (whole == nullptr) return states;
   for (auto each = alerts.lower_bound({rule.name, ""});
        each != alerts.end() && each->first.first == rule.name; ++each) {
-    const AlertState& state = each->second.alert_state;
+    const rules::AlertState& state = each->second.alert_state;
     if (state.condition == rule.condition && state.episode.id >= whole->first_episode)
       states.emplace_hint(states.end(), each->first.second, state);
   }

@@ -4,9 +4,9 @@
 #include <string>
 #include <vector>
 
+#include "common/fleet/alert_report.h"
 #include "common/fleet/desired_state.h"
 #include "common/fleet/report.h"
-#include "common/rules/alert_state.h"
 
 namespace dunlin::manage {
 
@@ -36,7 +36,7 @@ struct Device {
   std::map<std::pair<std::string, std::string>, Heard> reports = {};
 
   struct SeriesAlert {
-    AlertState alert_state;
+    rules::AlertState alert_state;
     UtcMicros logged = 0;
   };
   // The newest report of the kind "alert" for each pair of rule and series_key(), in at most 8 MiB.
@@ -51,7 +51,7 @@ struct Device {
   void hear(Report report, std::uint64_t order, const Moment& now);
 
   // Returns the alert states that the device has reported for the series with tags of a rule.
-  SeriesStates series_states(const Rule& rule) const;
+  rules::SeriesStates series_states(const Rule& rule) const;
 
   // Returns the scopes that include this device, from the widest to the narrowest: "fleet",
   // "class:NAME", "cell:NAME", "device:NAME", the inherited scopes and "device:ID".
@@ -71,7 +71,7 @@ struct Plan {
     std::string scope;
     std::string notify;           // names of the gateways' channels, separated by commas
     UtcMicros time = 0;           // when the operator wrote the rule; 0 if unknown
-    bool has_limits = false;      // Condition::has_limits(); read_plan() sets it
+    bool has_limits = false;      // rules::Condition::has_limits(); read_plan() sets it
     bool renamed = false;         // the condition has a name that a correction gives or takes away
     bool series_renamed = false;  // a correction renames its series, so gateways raise the alerts
 

@@ -26,20 +26,21 @@ Problem signer_problem() {
           "those of its tables."};
 }
 
-std::optional<Problem> firing_problem(const std::string& rule, const SeriesStates& series) {
-  const AlertState* first = nullptr;
+std::optional<Problem> firing_problem(const std::string& rule, const rules::SeriesStates& series) {
+  const rules::AlertState* first = nullptr;
   std::size_t count = 0;
   std::string names;
   UtcMicros since = 0;
   for (const auto& [key, state] : series) {
-    if (state.state != "firing") continue;
+    if (state.state != rules::State::firing) continue;
     if (first == nullptr) first = &state;
     const UtcMicros began = state.episode.began;
     if (began != 0 && (since == 0 || began < since)) since = began;
     if (++count > kShownSeriesMax) continue;
     names += count == 1 ? " for " : ", ";
-    names += key.empty() ? "the readings without tags"
-                         : foreign_text(tags_text(tags_of_series(key)), kShownDetailBytesMax);
+    names += key.empty()
+                 ? "the readings without tags"
+                 : foreign_text(tags_text(rules::tags_of_series(key)), kShownDetailBytesMax);
   }
   if (first == nullptr) return std::nullopt;
   if (count > kShownSeriesMax)

@@ -13,7 +13,7 @@ std::optional<Problem> settings_problem(const std::string& state, const std::str
 // Returns the problem of a device whose desired state has a revoked signer.
 Problem signer_problem();
 // Returns a problem if the rule fires for any series of a device. It names the first few.
-std::optional<Problem> firing_problem(const std::string& rule, const SeriesStates& series);
+std::optional<Problem> firing_problem(const std::string& rule, const rules::SeriesStates& series);
 // Returns a warning if the rollout has stopped after failures, or a notice if it has stopped
 // without any or is paused.
 std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const RolloutStep& step);

@@ -1,9 +1,9 @@
 dunlin_library(rules COLD
-  SOURCES alert_state.cc condition.cc condition_parser.cc limit_tables.cc series_table.cc silence.cc
+  SOURCES alert_state.cc condition.cc condition_parser.cc limit_tables.cc silence.cc
   DEPS dunlin::config dunlin::storage
-  PRIVATE_DEPS dunlin::manage nlohmann_json::nlohmann_json)
+  PRIVATE_DEPS nlohmann_json::nlohmann_json)
 
-# Only programs that evaluate rules need the queries.
-dunlin_library(replay COLD
-  SOURCES replay.cc
-  DEPS dunlin::rules dunlin::query)
+# Only programs that evaluate rules need the engine and the queries.
+dunlin_library(rule_engine COLD
+  SOURCES backtest.cc catch_up.cc engine.cc state_file.cc stored_samples.cc
+  DEPS dunlin::codec dunlin::rules dunlin::query dunlin::security)

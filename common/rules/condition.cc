@@ -8,8 +8,9 @@
 #include "common/base/utf8.h"
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
+#include "common/series/datum.h"
 
-namespace dunlin::manage {
+namespace dunlin::rules {
 
 namespace {
 
@@ -46,7 +47,7 @@ bool is_true(const Condition::Formula& formula, std::uint32_t truths) {
   return (stack & 1U) != 0;
 }
 
-bool compares(const FieldValue& reading, Test test, const FieldValue& wanted) {
+bool compares(const SqlValue& reading, Test test, const SqlValue& wanted) {
   if (reading.index() != wanted.index()) return false;
   if (reading == wanted)
     return test == Test::equal || test == Test::less_or_equal || test == Test::greater_or_equal;
@@ -76,7 +77,7 @@ std::optional<std::string_view> after_stream(const Condition& condition, std::st
 
 }  // namespace
 
-std::string value_text(const FieldValue& value) {
+std::string value_text(const SqlValue& value) {
   if (const auto* const number = std::get_if<double>(&value)) {
     char digits[32];
     std::snprintf(digits, sizeof digits, "%.12g", *number);
@@ -98,12 +99,16 @@ bool merge_values(FieldValues& newest, const FieldValues& reading) {
   bool any = false;
   for (std::size_t i = 0; i < reading.size(); ++i) {
     if (!reading[i] || (newest[i] && reading[i]->time < newest[i]->time)) continue;
-    const auto* const text = std::get_if<std::string>(&reading[i]->value);
-    newest[i] = text == nullptr ? *reading[i]
-                                : TimedValue{reading[i]->time, text->substr(0, kKeptTextBytesMax)};
+    newest[i] = reading[i];
     any = true;
   }
   return any;
+}
+
+UtcMicros newest_time(const FieldValues& values) {
+  UtcMicros newest = 0;
+  for (const auto& value : values) newest = std::max(newest, value ? value->time : 0);
+  return newest;
 }
 
 bool Condition::has_limits() const {
@@ -161,13 +166,34 @@ std::string Condition::misuse_of(std::string_view stream, const std::string& nam
   return "";
 }
 
-bool Condition::can_compare(std::size_t subject, const FieldValue& value) const {
-  const auto* const number = std::get_if<double>(&value);
-  if (number != nullptr && std::isnan(*number)) return false;
-  return is_missing() || std::ranges::any_of(comparisons, [&](const Comparison& each) {
-           if (each.subject != subject) return false;
-           return number == nullptr ? takes_texts(each) : each.limit || !takes_texts(each);
+bool Condition::takes_words(std::size_t subject) const {
+  return is_missing() || std::ranges::any_of(comparisons, [subject](const Comparison& each) {
+           return each.subject == subject && takes_texts(each);
          });
+}
+
+bool Condition::put(FieldValues& values, std::size_t subject, TimedValue timed) const {
+  if (const auto* const spelled = std::get_if<std::string>(&timed.value)) {
+    const auto takes_numbers = [subject](const Comparison& each) {
+      return each.subject == subject && !takes_texts(each);
+    };
+    const std::optional<double> meant = query::number_in_text(*spelled);
+    if (meant && std::ranges::any_of(comparisons, takes_numbers)) timed.value = *meant;
+  }
+  if (const auto* const whole = std::get_if<std::int64_t>(&timed.value))
+    timed.value = static_cast<double>(*whole);
+  const auto* const number = std::get_if<double>(&timed.value);
+  const auto* const text = std::get_if<std::string>(&timed.value);
+  if (number != nullptr ? std::isnan(*number) : text == nullptr) return false;
+  const auto can_compare = [&](const Comparison& each) {
+    if (each.subject != subject) return false;
+    return number == nullptr ? takes_texts(each) : each.limit || !takes_texts(each);
+  };
+  if (!is_missing() && std::ranges::none_of(comparisons, can_compare)) return false;
+  values.resize(subjects.size());
+  values[subject] =
+      text == nullptr ? timed : TimedValue{timed.time, text->substr(0, kKeptTextBytesMax)};
+  return true;
 }
 
 Verdict Condition::verdict(const FieldValues& values, const Tags& tags,
@@ -178,9 +204,9 @@ Verdict Condition::verdict(const FieldValues& values, const Tags& tags,
     const Comparison& each = comparisons[i];
     if (each.subject >= values.size() || !values[each.subject]) continue;
     if (needs_tags() && !passes(each.selector, tags)) continue;
-    const FieldValue& reading = values[each.subject]->value;
-    const FieldValue* wanted = &each.value;
-    FieldValue moved;
+    const SqlValue& reading = values[each.subject]->value;
+    const SqlValue* wanted = &each.value;
+    SqlValue moved;
     if (each.limit) {
       wanted = find ? find(*each.limit, tags) : nullptr;
       if (wanted == nullptr || wanted->index() != reading.index()) return Verdict::no_limit;
@@ -208,33 +234,4 @@ std::string Condition::values_text(const FieldValues& values) const {
   return value_text(text);
 }
 
-Watch::Watch(const Condition& condition, std::int64_t now, bool firing)
-    : missing_(condition.is_missing()), hold_(condition.hold.count()), firing_(firing) {
-  if (missing_) since_ = now;
-}
-
-bool Watch::take(std::int64_t time, bool met, std::int64_t now) {
-  if (time < newest_.value_or(time)) return false;
-  newest_ = time;
-  if (!missing_) return revise(time, met);
-  if (time <= now - hold_) return false;
-  since_ = std::max(*since_, time);
-  return std::exchange(firing_, false);
-}
-
-bool Watch::revise(std::int64_t time, bool met) {
-  since_ = met ? std::optional(since_.value_or(time)) : std::nullopt;
-  return met ? pass(time) : std::exchange(firing_, false);
-}
-
-bool Watch::pass(std::int64_t now) {
-  const std::optional<std::int64_t> at = due();
-  if (!at || now < *at) return false;
-  return firing_ = true;
-}
-
-std::optional<std::int64_t> Watch::due() const {
-  return firing_ || !since_ ? std::nullopt : std::optional(*since_ + hold_);
-}
-
-}  // namespace dunlin::manage
+}  // namespace dunlin::rules

@@ -3,23 +3,21 @@
 #include <functional>
 #include <optional>
 #include <string>
-#include <variant>
 #include <vector>
 
 #include "common/base/time.h"
 #include "common/core/log/tags.h"
 #include "dunlin/result.h"
+#include "dunlin/sql.h"
 
-namespace dunlin::manage {
+namespace dunlin::rules {
 
-// The value of one field of a reading. `true` is the number 1, and `false` is 0.
-using FieldValue = std::variant<double, std::string>;
-// Formats a value for a message. Shortens long texts, and replaces their control characters.
-std::string value_text(const FieldValue& value);
+// Formats a real or a text for a message. Shortens long texts, and replaces control characters.
+std::string value_text(const SqlValue& value);
 
 struct TimedValue {
   std::int64_t time = 0;  // in microseconds, on a clock that the caller chooses
-  FieldValue value;
+  SqlValue value;         // a real or a text; `true` is 1, and `false` is 0
   bool operator==(const TimedValue&) const = default;
 };
 // The values of one reading, or the newest values of one series, in the order of
@@ -28,6 +26,8 @@ using FieldValues = std::vector<std::optional<TimedValue>>;
 // Adds the values of a reading to the newest values of its series. Returns false if all of them are
 // older than the known ones.
 bool merge_values(FieldValues& newest, const FieldValues& reading);
+// Returns the time of the newest value, or 0 if there is none.
+UtcMicros newest_time(const FieldValues& values);
 
 // A rule about all streams gives each series this further tag, whose value is the stream's name.
 inline constexpr std::string_view kStreamTag = "_stream";
@@ -55,7 +55,7 @@ struct Condition {
   struct Comparison {
     std::size_t subject = 0;  // an index into `subjects`
     Test test = Test::missing;
-    FieldValue value = {};
+    SqlValue value = {};
     std::optional<Limit> limit = {};     // replaces `value`
     std::vector<TagTest> selector = {};  // the comparison is false for series that fail a test
   };
@@ -90,55 +90,19 @@ struct Condition {
   // Checks one tag or field of a stream that the condition concerns. Returns advice if the
   // condition takes the tag for a field or the reverse, and "" otherwise.
   std::string misuse_of(std::string_view stream, const std::string& name, bool is_tag) const;
-  // Returns false if the rule has to ignore a value: it is NaN, or it is a text where the condition
-  // has only numbers, or the reverse.
-  bool can_compare(std::size_t subject, const FieldValue& value) const;
+  // Makes a value that of a subject in `values`. Returns false if the rule has to ignore it: it is
+  // NULL or NaN, or it is a text where the condition has only numbers, or the reverse.
+  bool put(FieldValues& values, std::size_t subject, TimedValue timed) const;
+  // Returns whether texts matter for a subject, even if its field also has numbers.
+  bool takes_words(std::size_t subject) const;
 
   // Returns the table's value for a series, or null.
-  using FindLimit = std::function<const FieldValue*(const Limit&, const Tags&)>;
+  using FindLimit = std::function<const SqlValue*(const Limit&, const Tags&)>;
   // Tests the newest values of a series that the rule selects. A comparison of a field without a
-  // value is false. `tags` matter only if the condition is `extended`.
+  // value is false. `tags` matter only if needs_tags() is true.
   Verdict verdict(const FieldValues& values, const Tags& tags, const FindLimit& find = {}) const;
   // Formats the values for a message, such as "-9" or "temperature=31, humidity=85".
   std::string values_text(const FieldValues& values) const;
 };
 
-// Tracks whether one condition has been met for long enough to fire its rule for one series. All
-// times are microseconds on one clock, which the caller chooses. take(), revise() and pass() return
-// whether the rule has begun or ceased to fire.
-class Watch {
- public:
-  // A `missing` condition counts the time without readings from `now`. Set `firing` if the rule was
-  // already firing before a restart.
-  Watch(const Condition& condition, std::int64_t now, bool firing = false);
-
-  // Returns whether a verdict counts as met. Between the limits of a hysteresis, it does so only
-  // while the rule fires.
-  bool is_met(Verdict verdict) const {
-    return verdict == Verdict::met || (firing_ && verdict == Verdict::between);
-  }
-  // Takes the time of a reading, and whether the reading meets the condition. Ignores a reading
-  // that is older than newest(). For a `missing` condition, a reading whose age exceeds the
-  // condition's duration does not count as a sign of life.
-  bool take(std::int64_t time, bool met, std::int64_t now);
-  // Takes a new verdict about the last reading of a comparison, which holds from `time` on.
-  bool revise(std::int64_t time, bool met);
-  // Advances the time to `now` without a new reading. Assumes that the last value still holds.
-  bool pass(std::int64_t now);
-
-  bool firing() const { return firing_; }
-  // Returns when the condition began to be met, or nothing if it is not met.
-  std::optional<std::int64_t> since() const { return since_; }
-  // Returns the time of the newest reading.
-  std::optional<std::int64_t> newest() const { return newest_; }
-  // Returns when pass() makes the rule fire, unless a reading comes first.
-  std::optional<std::int64_t> due() const;
-
- private:
-  bool missing_;
-  std::int64_t hold_;
-  bool firing_;
-  std::optional<std::int64_t> since_, newest_;
-};
-
-}  // namespace dunlin::manage
+}  // namespace dunlin::rules

@@ -8,7 +8,7 @@
 #include "common/base/utf8.h"
 #include "common/rules/condition.h"
 
-namespace dunlin::manage {
+namespace dunlin::rules {
 
 namespace {
 
@@ -263,17 +263,16 @@ class ConditionParser {
     return found;
   }
 
-  Result<FieldValue> value() {
+  Result<SqlValue> value() {
     if (starts_with_quote(rest_)) {
       DUNLIN_ASSIGN(std::string text, parse_quoted(rest_));
-      return FieldValue(std::move(text));
+      return SqlValue(std::move(text));
     }
     const std::string_view text = word();
     if (text.empty() || text == "for") return bad_condition("a value must follow the comparison");
-    if (text == "true" || text == "false") return FieldValue(text == "true" ? 1.0 : 0.0);
-    if (std::isalpha(static_cast<unsigned char>(text[0])) != 0)
-      return FieldValue(std::string(text));
-    if (const std::optional<double> number = number_in(text)) return FieldValue(*number);
+    if (text == "true" || text == "false") return SqlValue(text == "true" ? 1.0 : 0.0);
+    if (std::isalpha(static_cast<unsigned char>(text[0])) != 0) return SqlValue(std::string(text));
+    if (const std::optional<double> number = number_in(text)) return SqlValue(*number);
     return bad_condition("\"" + std::string(text) +
                          "\" is not a number; leave out the unit, or put a text in quotes");
   }
@@ -328,4 +327,4 @@ Result<Condition> Condition::parse(std::string_view text) {
   return ConditionParser(text).parse();
 }
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::rules

@@ -3,7 +3,7 @@
 #include "common/base/data_files.h"
 #include "common/storage/sqlite.h"
 
-namespace dunlin::manage {
+namespace dunlin::rules {
 
 namespace {
 
@@ -43,8 +43,8 @@ Result<LimitTables::Column> LimitTables::read_column(const std::string& data_dir
     if (type == SQLITE_NULL || type == SQLITE_BLOB) continue;
     std::vector<std::string> key;
     for (int i = 1; i <= std::ssize(column.key); ++i) key.emplace_back(rows.text(i));
-    column.rows[key] = type == SQLITE_TEXT ? FieldValue(std::string(rows.text(0)))
-                                           : FieldValue(sqlite3_column_double(rows.raw(), 0));
+    column.rows[key] = type == SQLITE_TEXT ? SqlValue(std::string(rows.text(0)))
+                                           : SqlValue(sqlite3_column_double(rows.raw(), 0));
   }
   return column;
 }
@@ -62,7 +62,7 @@ LimitTables LimitTables::read(const std::string& data_dir, const Condition& cond
 
 Condition::FindLimit LimitTables::for_device(std::string device) const {
   return [this, device = std::move(device)](const Condition::Limit& limit,
-                                            const Tags& tags) -> const FieldValue* {
+                                            const Tags& tags) -> const SqlValue* {
     const auto column = columns_.find({limit.table, limit.column});
     if (column == columns_.end()) return nullptr;
     std::vector<std::string> key;
@@ -75,4 +75,4 @@ Condition::FindLimit LimitTables::for_device(std::string device) const {
   };
 }
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::rules

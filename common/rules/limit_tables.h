@@ -4,7 +4,7 @@
 
 #include "common/rules/condition.h"
 
-namespace dunlin::manage {
+namespace dunlin::rules {
 
 // A copy of the columns of shared tables from which one condition takes its limits. The key columns
 // of a table are named after tags, and `device` is the device's name unless a series has that tag.
@@ -23,7 +23,7 @@ class LimitTables {
  private:
   struct Column {
     std::vector<std::string> key;
-    std::map<std::vector<std::string>, FieldValue> rows;  // without the rows whose value is NULL
+    std::map<std::vector<std::string>, SqlValue> rows;  // without the rows whose value is NULL
     bool operator==(const Column&) const = default;
   };
   static Result<Column> read_column(const std::string& data_dir, const Condition::Limit& limit);
@@ -32,4 +32,4 @@ class LimitTables {
   std::string error_;
 };
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::rules

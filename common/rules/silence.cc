@@ -5,7 +5,7 @@
 #include "common/base/wall_clock.h"
 #include "common/rules/alert_state.h"
 
-namespace dunlin::manage {
+namespace dunlin::rules {
 
 bool Silence::selects(const Target& target) const {
   if (rule != kAllRules && rule != target.rule) return false;
@@ -22,4 +22,4 @@ std::string Silence::describe() const {
   return reason.empty() ? text : text + ": " + reason;
 }
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::rules

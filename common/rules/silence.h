@@ -5,7 +5,7 @@
 #include "common/base/time.h"
 #include "common/core/log/tags.h"
 
-namespace dunlin::manage {
+namespace dunlin::rules {
 
 // A row of the table fleet_silences (docs/internals/rules.md, "Silences").
 struct Silence {
@@ -30,4 +30,4 @@ struct Silence {
   std::string describe() const;
 };
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::rules

@@ -8,16 +8,16 @@ namespace {
 
 using CorrectionAction = query::Correction::Action;
 
-bool selects_by(const manage::Condition& condition, std::string_view tag) {
+bool selects_by(const rules::Condition& condition, std::string_view tag) {
   return std::ranges::any_of(condition.comparisons, [&](const auto& each) {
-    return std::ranges::count(each.selector, tag, &manage::Condition::TagTest::key) > 0;
+    return std::ranges::count(each.selector, tag, &rules::Condition::TagTest::key) > 0;
   });
 }
 
 // Returns whether a device, which knows only the old names, would come to other results.
-bool changes_results(const manage::Condition& condition, const query::Correction& rename) {
+bool changes_results(const rules::Condition& condition, const query::Correction& rename) {
   if (rename.action == CorrectionAction::rename_stream)
-    return !condition.any_stream || selects_by(condition, manage::kStreamTag);
+    return !condition.any_stream || selects_by(condition, rules::kStreamTag);
   if (rename.action == CorrectionAction::rename_tag) {
     return std::ranges::any_of(rename.set, [&](const auto& each) {
       const query::Correction::Column* const column = rename.column(each.column);
@@ -36,7 +36,7 @@ bool changes_results(const manage::Condition& condition, const query::Correction
 
 }  // namespace
 
-bool concerns(const manage::Condition& condition, const query::Correction& correction) {
+bool concerns(const rules::Condition& condition, const query::Correction& correction) {
   if (correction.action == CorrectionAction::rename_stream &&
       condition.concerns(correction.new_name))
     return true;
@@ -46,7 +46,7 @@ bool concerns(const manage::Condition& condition, const query::Correction& corre
 
 void mark_renamed_rules(const query::Corrections& corrections, manage::Plan& plan) {
   for (manage::Plan::ScopedRule& rule : plan.rules) {
-    const Result<manage::Condition> condition = manage::Condition::parse(rule.rule.condition);
+    const Result<rules::Condition> condition = rules::Condition::parse(rule.rule.condition);
     for (const query::Correction& each : corrections) {
       if (!condition.ok() || each.undone || !each.is_standing() ||
           each.action == CorrectionAction::unknown || !concerns(*condition, each))

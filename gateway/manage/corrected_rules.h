@@ -9,7 +9,7 @@
 namespace dunlin::gateway {
 
 // Returns whether a correction is about a stream that the condition may test.
-bool concerns(const manage::Condition& condition, const query::Correction& correction);
+bool concerns(const rules::Condition& condition, const query::Correction& correction);
 
 // Sets `renamed` and `series_renamed` in each rule of the plan.
 void mark_renamed_rules(const query::Corrections& corrections, manage::Plan& plan);

@@ -11,12 +11,12 @@ namespace {
 constexpr std::size_t kFiringRowsMax = 10'000, kEndedAlertRowsMax = 1000;
 
 // Returns the subjects of a condition as JSON, with the stream of the series in place of "*".
-std::string subjects_json(const manage::Condition& condition, const std::string& series) {
+std::string subjects_json(const rules::Condition& condition, const std::string& series) {
   std::vector<std::string> subjects = condition.subjects;
   if (condition.any_stream) {
-    const Tags tags = manage::tags_of_series(series);
+    const Tags tags = rules::tags_of_series(series);
     for (std::string& subject : subjects)
-      subject = std::string(tag_value(tags, manage::kStreamTag)) + subject.substr(1);
+      subject = std::string(tag_value(tags, rules::kStreamTag)) + subject.substr(1);
   }
   return nlohmann::json(subjects).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
@@ -27,13 +27,13 @@ SqlValue time_or_null(UtcMicros time) {
 
 }  // namespace
 
-SqlValues Alerts::row_of(const Watched& watched, const manage::AlertState& state) const {
-  const bool fires = state.state == "firing";
-  const manage::Silence* const acknowledged =
+SqlValues Alerts::row_of(const Watched& watched, const rules::AlertState& state) const {
+  const bool fires = state.state == rules::State::firing;
+  const rules::Silence* const acknowledged =
       fires ? acknowledgement_of(watched, state.episode) : nullptr;
-  const manage::Silence* const silenced =
+  const rules::Silence* const silenced =
       fires ? silence_of(watched, manager_.nodes().now.utc) : nullptr;
-  return {watched.rule.rule.rule.name,
+  return {watched.rule.name(),
           watched.instance.device,
           watched.node.to_string(),
           subjects_json(*watched.rule.condition, watched.series),
@@ -62,14 +62,15 @@ Result<SqlResult> Alerts::list_series(const http::Request& request) {
     const NodeId* node;
     const AlertInstance* instance;
     const std::string* series;
-    const manage::AlertState* state;
+    const rules::AlertState* state;
   };
   std::vector<Found> found;
   for (const auto& [name, rule] : manager_.rules()) {
     if (only && *only != name) continue;
     for (const auto& [node, each] : rule.instances) {
       for (const auto& [series, state] : each.series) {
-        if (firing ? state.state == "firing" : state.state == "ok" && state.episode.count > 0)
+        if (firing ? state.state == rules::State::firing
+                   : state.state == rules::State::ok && state.episode.count > 0)
           found.push_back({&rule, &node, &each, &series, &state});
       }
     }

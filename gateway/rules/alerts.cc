@@ -3,6 +3,7 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/fleet/problems.h"
+#include "common/ingest/formats/format_table.h"
 
 namespace dunlin::gateway {
 
@@ -55,10 +56,10 @@ UtcMicros horizon_of(const node::NodeReport& report) {
 // it names another evaluator (device or gateway), or withdraws the device's present episode. Only a
 // gateway that hears the device may overrule such an alert. Otherwise two gateways would keep
 // overruling each other.
-bool contradicts(const AlertInstance& mine, const manage::AlertState& alert_state,
-                 const manage::Alert& notified) {
+bool contradicts(const AlertInstance& mine, const rules::AlertState& alert_state,
+                 const rules::Alert& notified) {
   return notified.evaluator != mine.evaluator ||
-         (notified.state == "withdrawn" && mine.evaluator == "device" &&
+         (notified.state == rules::State::withdrawn && mine.evaluator == "device" &&
           notified.episode.id >= alert_state.episode.id);
 }
 
@@ -138,6 +139,7 @@ void Alerts::run(const std::stop_token& stop) {
   lock.unlock();
   const std::lock_guard work(work_mutex_);
   for (auto& [name, notifier] : notifiers_) notifier.stop();
+  manager_.save(true);
   if (const Result<void> recorded = record(steady_now()); !recorded.ok())
     log::warn("alerts_not_recorded", {{"error", recorded.error().message()}});
 }
@@ -151,6 +153,7 @@ Result<void> Alerts::pass(const std::set<std::string>& changed) {
   // Go on even if the deliveries cannot be recorded, because a full disk must not stop alerts.
   const Result<void> recorded = record(steady_now());
   DUNLIN_TRY(manager_.update(rules_changed));
+  manager_.save(false);
   const node::NodeReport& report = manager_.nodes();
   const Instant now = report.now.mono;
   horizon_ = horizon_of(report);
@@ -205,7 +208,7 @@ void Alerts::reinstate_last_deliveries() {
 Result<void> Alerts::record(Instant now) {
   for (auto& [channel, notifier] : notifiers_) {
     for (const auto& [key, notification] : notifier.collect(now)) {
-      manage::Alert alert = notification.alert;
+      rules::Alert alert = notification.alert;
       // A delivery counts as later than the one that it follows, even if this clock is behind.
       const UtcMicros previous = notified_[key].recorded;
       alert.recorded = std::max(utc_now(), previous <= horizon_ ? previous + 1 : 0);
@@ -222,7 +225,7 @@ Result<void> Alerts::record(Instant now) {
 Result<void> Alerts::prune() {
   std::vector<std::pair<UtcMicros, manage::AlertKey>> ended;
   for (const auto& [key, notified] : notified_) {
-    if (key.series.empty() || notified.state == "firing") continue;
+    if (key.series.empty() || notified.state == rules::State::firing) continue;
     if (const auto rule = manager_.rules().find(key.rule); rule != manager_.rules().end()) {
       // Leave the row to a gateway that knows the device.
       const Result<NodeId> node = NodeId::from_string(key.node);
@@ -243,48 +246,47 @@ Result<void> Alerts::prune() {
   return {};
 }
 
-const manage::Silence* Alerts::silence_of(const Watched& watched, UtcMicros time) const {
-  const auto found = std::ranges::find_if(silences_, [&](const manage::Silence& each) {
+const rules::Silence* Alerts::silence_of(const Watched& watched, UtcMicros time) const {
+  const auto found = std::ranges::find_if(silences_, [&](const rules::Silence& each) {
     return !each.acknowledges && each.until > time &&
-           each.selects({watched.rule.rule.rule.name, watched.node.to_string(),
-                         watched.instance.device, watched.series});
+           each.selects({watched.rule.name(), watched.node.to_string(), watched.instance.device,
+                         watched.series});
   });
   return found == silences_.end() ? nullptr : &*found;
 }
 
-const manage::Silence* Alerts::acknowledgement_of(const Watched& watched,
-                                                  const manage::Episode& episode) const {
+const rules::Silence* Alerts::acknowledgement_of(const Watched& watched,
+                                                 const rules::Episode& episode) const {
   // A device without a clock knows no `began`, but its ids are about the time.
   const UtcMicros fired =
       episode.began == 0 ? episode.id : episode.began + watched.rule.condition->hold.count();
-  const auto found = std::ranges::find_if(silences_, [&](const manage::Silence& each) {
-    return each.acknowledges && each.time >= std::max(fired, watched.rule.rule.time) &&
-           each.selects({watched.rule.rule.rule.name, watched.node.to_string(),
-                         watched.instance.device, watched.series});
+  const auto found = std::ranges::find_if(silences_, [&](const rules::Silence& each) {
+    return each.acknowledges && each.time >= std::max(fired, watched.rule.row.time) &&
+           each.selects({watched.rule.name(), watched.node.to_string(), watched.instance.device,
+                         watched.series});
   });
   return found == silences_.end() ? nullptr : &*found;
 }
 
-bool Alerts::is_corrected(const Watched& watched, const manage::Alert& notified) const {
+bool Alerts::is_corrected(const Watched& watched, const rules::Alert& notified) const {
   return watched.instance.knows_stored &&
          manager_.is_corrected(*watched.rule.condition, watched.node, watched.series,
                                notified.episode.began);
 }
 
-std::optional<manage::Alert> Alerts::due_alert(const Watched& watched,
-                                               const manage::AlertState& state,
-                                               const manage::Alert* notified,
-                                               Duration repeat) const {
+std::optional<rules::Alert> Alerts::due_alert(const Watched& watched,
+                                              const rules::AlertState& state,
+                                              const rules::Alert* notified, Duration repeat) const {
   const AlertInstance& instance = watched.instance;
   if (notified != nullptr && !instance.heard && contradicts(instance, state, *notified)) return {};
   const UtcMicros now = manager_.nodes().now.utc;
-  const bool was_firing = notified != nullptr && notified->state == "firing";
-  const std::optional<manage::Alert> alert = manage::next_alert(
+  const bool was_firing = notified != nullptr && notified->state == rules::State::firing;
+  const std::optional<rules::Alert> alert = rules::next_alert(
       state, instance.evaluator, watched.rule.condition->hold, notified, horizon_);
   if (!alert) {
     if (!was_firing) return {};
-    if (state.state != "firing")
-      return is_corrected(watched, *notified) ? manage::withdrawal(notified) : std::nullopt;
+    if (state.state != rules::State::firing)
+      return is_corrected(watched, *notified) ? rules::withdrawal(notified) : std::nullopt;
     const bool repeats = repeat > Duration() && now >= notified->recorded + repeat.count() &&
                          silence_of(watched, now) == nullptr &&
                          acknowledgement_of(watched, notified->episode) == nullptr;
@@ -295,13 +297,13 @@ std::optional<manage::Alert> Alerts::due_alert(const Watched& watched,
   // Send a channel no first message about an episode that ended before the rule was last written,
   // for example to add this channel.
   const UtcMicros ended = alert->episode.ended;
-  if (notified == nullptr && ended != 0 && ended < watched.rule.rule.time) return {};
+  if (notified == nullptr && ended != 0 && ended < watched.rule.row.time) return {};
   return silence_of(watched, ended != 0 ? ended : now) == nullptr ? alert : std::nullopt;
 }
 
-bool Alerts::is_forgotten(const Watched& watched, const manage::Alert& notified) const {
+bool Alerts::is_forgotten(const Watched& watched, const rules::Alert& notified) const {
   const AlertInstance& instance = watched.instance;
-  if (notified.condition != watched.rule.rule.rule.condition) return true;
+  if (notified.condition != watched.rule.condition_text()) return true;
   if (notified.evaluator != instance.evaluator) return instance.heard;
   if (instance.evaluator == "device") return notified.episode.id < instance.first_episode;
   if (is_corrected(watched, notified)) return true;
@@ -313,7 +315,7 @@ bool Alerts::is_forgotten(const Watched& watched, const manage::Alert& notified)
 Notifier::Notifications Alerts::notifications_for(const std::string& channel) const {
   Notifier::Notifications notifications;
   const auto add = [&](const manage::AlertKey& key, const std::string& device,
-                       const manage::Alert& alert, const manage::Alert* notified) {
+                       const rules::Alert& alert, const rules::Alert* notified) {
     const Subject subject{options_.fleet, key.rule, key.node, device, key.series};
     notifications[key] = {alert, message_of(subject, alert, notified)};
   };
@@ -328,7 +330,7 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
       for (const auto& [series, alert_state] : each.series) {
         key.series = series;
         const auto found = notified_.find(key);
-        const manage::Alert* const notified = found == notified_.end() ? nullptr : &found->second;
+        const rules::Alert* const notified = found == notified_.end() ? nullptr : &found->second;
         const auto alert =
             due_alert({rule, node, each, series}, alert_state, notified, notifier.channel().repeat);
         if (alert) add(key, each.device, *alert, notified);
@@ -338,7 +340,7 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
   std::map<NodeId, const NodeStatus*> nodes;
   for (const NodeStatus& node : manager_.nodes().nodes) nodes[node.node] = &node;
   for (const auto& [key, notified] : notified_) {
-    const auto alert = key.channel == channel ? manage::withdrawal(&notified) : std::nullopt;
+    const auto alert = key.channel == channel ? rules::withdrawal(&notified) : std::nullopt;
     const Result<NodeId> node = NodeId::from_string(key.node);
     if (!alert || !node.ok()) continue;
     const auto rule = manager_.rules().find(key.rule);
@@ -365,13 +367,13 @@ std::vector<std::string> Alerts::problems_of(const ManagedRule& rule) const {
   if (!rule.condition.ok()) return {rule.condition.error().context};
   std::vector<std::string> problems;
   if (rule.instances.empty() && !rule.may_run_elsewhere)
-    problems.push_back("no device is in the scope " + rule.rule.scope);
+    problems.push_back("no device is in the scope " + rule.row.scope);
   std::vector<std::string> without_limit;
   bool matches = rule.instances.empty();
   for (const auto& [node, each] : rule.instances) {
     for (const auto& [series, state] : each.series) {
-      matches = matches || state.state != "waiting";
-      if (state.state == "withdrawn" && rule.condition->has_limits())
+      matches = matches || state.state != rules::State::waiting;
+      if (state.state == rules::State::withdrawn && rule.condition->has_limits())
         without_limit.push_back(sensor_name(each.device, series));
     }
   }
@@ -384,7 +386,7 @@ std::vector<std::string> Alerts::problems_of(const ManagedRule& rule) const {
   for (const std::string& channel : rule.channels) {
     const auto has_it = [&](const NodeStatus& node) { return has_channel(node, channel); };
     if (notifiers_.contains(channel)) {
-      problems.push_back(notifiers_.at(channel).problem(rule.rule.rule.name));
+      problems.push_back(notifiers_.at(channel).problem(rule.name()));
     } else if (std::ranges::none_of(manager_.nodes().nodes, has_it)) {
       const bool alone = !manager_.nodes().broker.configured;
       problems.push_back((alone ? "the configuration has no [[channel]] called "
@@ -410,6 +412,7 @@ void Alerts::show_problems(const Result<void>& last_pass) {
     shown.push_back({warning, "rule_problem",
                      "Dunlin cannot run the rules: " + last_pass.error().context,
                      "Check the disk of this machine."});
+  if (const auto unsaved = rules::saving_problem(manager_.last_save())) shown.push_back(*unsaved);
   for (const auto& [name, rule] : manager_.rules()) {
     for (const auto& [node, each] : rule.instances) {
       std::optional<Problem> firing = manage::firing_problem(name, each.series);
@@ -429,18 +432,18 @@ void Alerts::show_problems(const Result<void>& last_pass) {
 }
 
 SqlValues Alerts::row_of(const ManagedRule& rule) const {
-  const manage::Plan::ScopedRule& row = rule.rule;
+  const manage::Plan::ScopedRule& row = rule.row;
   const UtcMicros now = manager_.nodes().now.utc;
   std::vector<std::string> firing;
-  std::set<const manage::Silence*> acknowledgements;
+  std::set<const rules::Silence*> acknowledgements;
   std::int64_t watched = 0;
   for (const auto& [node, each] : rule.instances) {
     bool any = false;
     for (const auto& [series, alert_state] : each.series) {
-      any = any || alert_state.state != "waiting";
-      if (alert_state.state != "firing") continue;
+      any = any || alert_state.state != rules::State::waiting;
+      if (alert_state.state != rules::State::firing) continue;
       const Watched one{rule, node, each, series};
-      const manage::Silence* const acknowledgement = acknowledgement_of(one, alert_state.episode);
+      const rules::Silence* const acknowledgement = acknowledgement_of(one, alert_state.episode);
       acknowledgements.insert(acknowledgement);
       firing.push_back(query::printable(sensor_name(each.device, series)) +
                        (acknowledgement != nullptr        ? " [acknowledged]"
@@ -456,8 +459,8 @@ SqlValues Alerts::row_of(const ManagedRule& rule) const {
   std::string problems, silences;
   for (const std::string& problem : problems_of(rule))
     problems += (problems.empty() ? "" : "\n") + query::printable(problem);
-  for (const manage::Silence& each : silences_) {
-    const bool of_rule = each.rule == row.rule.name || each.rule == manage::Silence::kAllRules;
+  for (const rules::Silence& each : silences_) {
+    const bool of_rule = each.rule == row.rule.name || each.rule == rules::Silence::kAllRules;
     if (each.acknowledges ? acknowledgements.contains(&each) : of_rule && each.until > now)
       silences += (silences.empty() ? "" : "\n") + query::printable(each.describe());
   }
@@ -469,6 +472,7 @@ Result<SqlResult> Alerts::list() {
   const std::lock_guard lock(work_mutex_);
   manager_.note_changed_table("");
   DUNLIN_TRY(manager_.update(true));
+  manager_.save(false);
   DUNLIN_ASSIGN(silences_, manage::read_silences(options_.data_dir));
   SqlResult out{{"rule", "condition", "scope", "notify", "switch", "state", "devices", "firing",
                  "problems", "silences"},

@@ -52,20 +52,20 @@ class Alerts {
     const std::string& series;
   };
   // Returns the message that a channel has to get about a series. `notified` may be null.
-  std::optional<manage::Alert> due_alert(const Watched& watched, const manage::AlertState& state,
-                                         const manage::Alert* notified, Duration repeat) const;
+  std::optional<rules::Alert> due_alert(const Watched& watched, const rules::AlertState& state,
+                                        const rules::Alert* notified, Duration repeat) const;
   // Returns whether the evaluator has forgotten a series whose last message was `notified`.
-  bool is_forgotten(const Watched& watched, const manage::Alert& notified) const;
+  bool is_forgotten(const Watched& watched, const rules::Alert& notified) const;
   // Returns whether the evaluator has tested the stored series again after a correction that may
   // have voided the episode of `notified`.
-  bool is_corrected(const Watched& watched, const manage::Alert& notified) const;
+  bool is_corrected(const Watched& watched, const rules::Alert& notified) const;
   // These functions return the silence that lasts beyond a time, or the acknowledgement of an
   // episode, or null.
-  const manage::Silence* silence_of(const Watched& watched, UtcMicros time) const;
-  const manage::Silence* acknowledgement_of(const Watched& watched,
-                                            const manage::Episode& episode) const;
+  const rules::Silence* silence_of(const Watched& watched, UtcMicros time) const;
+  const rules::Silence* acknowledgement_of(const Watched& watched,
+                                           const rules::Episode& episode) const;
   SqlValues row_of(const ManagedRule& rule) const;
-  SqlValues row_of(const Watched& watched, const manage::AlertState& state) const;
+  SqlValues row_of(const Watched& watched, const rules::AlertState& state) const;
   std::vector<std::string> problems_of(const ManagedRule& rule) const;
   // Lists the firing rules, and the problems of rules, in the node's status.
   void show_problems(const Result<void>& last_pass);
@@ -82,7 +82,7 @@ class Alerts {
   manage::NotifiedAlerts unrecorded_;          // delivered alerts that are not in the table yet
   // The deliveries of this gateway, and the first rows that it read, until others replace them.
   manage::NotifiedAlerts own_deliveries_;
-  std::vector<manage::Silence> silences_;
+  std::vector<rules::Silence> silences_;
   Instant offered_at_{};   // the time of the manager's state that the notifiers were last offered
   UtcMicros horizon_ = 0;  // see horizon_of()
   std::uint64_t connects_ = 0;

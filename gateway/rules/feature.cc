@@ -27,9 +27,7 @@ Feature rules_feature(config::Table& root) {
                           [&alerts, &database = context.database()](const http::Request&) {
                             return respond(alerts.list_channels(database.node().report()));
                           });
-            PastEpisodes& past = context.keep(std::make_unique<PastEpisodes>(
-                context.log_path(), context.config().database.data_dir, *context.find<Controller>(),
-                context.stopping()));
+            PastEpisodes& past = context.keep(std::make_unique<PastEpisodes>(context));
             context.route("GET", "/v1/episodes", Permission::read,
                           std::bind_front(&PastEpisodes::answer, &past));
             return {};

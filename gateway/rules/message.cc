@@ -50,8 +50,8 @@ std::string meaning_of(const std::string& state, bool repeat) {
   return repeat ? " It still fires." : "";
 }
 
-std::string details_of(const manage::Alert& alert, std::int64_t unnotified) {
-  const manage::Episode& episode = alert.episode;
+std::string details_of(const rules::Alert& alert, std::int64_t unnotified) {
+  const rules::Episode& episode = alert.episode;
   std::string text;
   if (episode.began != 0) text += " It began at " + utc_second_text(episode.began) + ".";
   if (episode.ended != 0) text += " It ended at " + utc_second_text(episode.ended) + ".";
@@ -152,15 +152,15 @@ std::optional<TextTemplate> template_in(config::Table& table, const std::string&
 
 std::string sensor_name(const std::string& device, const std::string& series) {
   if (series.empty()) return device;
-  Tags tags = manage::tags_of_series(series);
-  std::string name(tag_value(tags, manage::kStreamTag));
-  std::erase_if(tags, [](const auto& tag) { return tag.first == manage::kStreamTag; });
+  Tags tags = rules::tags_of_series(series);
+  std::string name(tag_value(tags, rules::kStreamTag));
+  std::erase_if(tags, [](const auto& tag) { return tag.first == rules::kStreamTag; });
   name += (name.empty() || tags.empty() ? "" : ": ") + tags_text(tags);
   return device + " (" + cut_to(name, kSensorNameBytesMax) + ")";
 }
 
-Message message_of(const Subject& subject, const manage::Alert& alert,
-                   const manage::Alert* notified) {
+Message message_of(const Subject& subject, const rules::Alert& alert,
+                   const rules::Alert* notified) {
   using nlohmann::json;
   const std::int64_t unnotified =
       std::max<std::int64_t>(alert.episode.count - 1 - (notified ? notified->episode.count : 0), 0);
@@ -168,12 +168,14 @@ Message message_of(const Subject& subject, const manage::Alert& alert,
       short_hash(subject.rule + "\n" + subject.node + subject.series + "\n" + alert.condition +
                  "\n" + std::to_string(alert.episode.id));
   const bool same_episode = notified != nullptr && notified->episode.id == alert.episode.id;
-  const bool repeat = same_episode && notified->state == "firing" && alert.state == "firing";
+  const bool repeat = same_episode && notified->state == rules::State::firing &&
+                      alert.state == rules::State::firing;
   const std::string sensor = sensor_name(subject.device, subject.series);
-  const std::string title = heading_of(alert.state, subject.rule) + sensor;
-  Message message{episode + "-" + alert.state,
+  const std::string title = heading_of(rules::state_name(alert.state), subject.rule) + sensor;
+  Message message{episode + "-" + rules::state_name(alert.state),
                   query::printable(title + ": " + alert.condition + "." +
-                                   meaning_of(alert.state, repeat) + details_of(alert, unnotified)),
+                                   meaning_of(rules::state_name(alert.state), repeat) +
+                                   details_of(alert, unnotified)),
                   {},
                   query::printable(title)};
   // An episode can have one state in several messages: in a repeat, after a withdrawal, or after an
@@ -181,11 +183,11 @@ Message message_of(const Subject& subject, const manage::Alert& alert,
   if (notified != nullptr) message.id += "-" + std::to_string(notified->recorded);
   const auto time = [](UtcMicros utc) { return utc == 0 ? json() : json(utc_text(utc)); };
   json tags = json::object(), stream;
-  for (const auto& [key, value] : manage::tags_of_series(subject.series))
-    (key == manage::kStreamTag ? stream : tags[key]) = value;
+  for (const auto& [key, value] : rules::tags_of_series(subject.series))
+    (key == rules::kStreamTag ? stream : tags[key]) = value;
   message.json = json_line({{"id", message.id},
                             {"episode", episode},
-                            {"state", alert.state},
+                            {"state", rules::state_name(alert.state)},
                             {"repeat", repeat},
                             {"count", 1},
                             {"title", message.title},
@@ -249,9 +251,9 @@ void MessageFormat::read_headers(config::Table& table) {
 // quotes, through which a device could add members.
 void MessageFormat::check_json_body(config::Table& table) const {
   for (const char* state : {"firing", "ok", "withdrawn"}) {
-    const Message sample =
-        message_of({"fleet", "rule", "node", "device", R"({"tag":"text"})"},
-                   {state, "condition", "device", {1, 1, 1, 1}, "text"}, nullptr);
+    const Message sample = message_of(
+        {"fleet", "rule", "node", "device", R"({"tag":"text"})"},
+        {rules::state_from(state), "condition", "device", {1, 1, 1, 1}, "text"}, nullptr);
     for (const std::vector<Message>& alerts : {std::vector{sample}, std::vector{sample, sample}}) {
       const std::string body = compose(alerts).body;
       if (nlohmann::json::accept(body)) continue;

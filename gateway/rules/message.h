@@ -24,14 +24,13 @@ struct Message {
 
 struct Subject {
   std::string fleet, rule, node, device;
-  std::string series = {};  // see manage::series_key()
+  std::string series = {};  // see rules::series_key()
 };
 // Names a series for people: "pond", "pond (unit=a)", or "pond (air: unit=a)" in a rule about all
 // streams. Shortens long names.
 std::string sensor_name(const std::string& device, const std::string& series);
 // Formats an alert. `notified` is the channel's last message about this rule and series, or null.
-Message message_of(const Subject& subject, const manage::Alert& alert,
-                   const manage::Alert* notified);
+Message message_of(const Subject& subject, const rules::Alert& alert, const rules::Alert* notified);
 
 // Joins alerts into one message, and applies the templates of a channel. Thread-safe.
 class MessageFormat {

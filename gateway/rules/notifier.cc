@@ -61,7 +61,7 @@ std::vector<Notifier::Group> Notifier::due_groups(const Notifications& notificat
     Instant oldest = Instant::max(), newest{}, tried_at{};
   };
   std::vector<Gathered> all;
-  std::map<std::tuple<std::string, std::string, std::string, bool>, std::size_t> open;
+  std::map<std::tuple<std::string, std::string, rules::State, bool>, std::size_t> open;
   for (const Notifications::value_type& each : notifications) {
     const auto& [key, notification] = each;
     std::size_t& index = open.try_emplace({key.rule, notification.alert.condition,
@@ -87,7 +87,8 @@ std::vector<Notifier::Group> Notifier::due_groups(const Notifications& notificat
                                    group.oldest + kGroupWaitsMax * channel_.group_wait);
     // The message "withdrawn" waits one turn longer. The rule may only seem to be gone because this
     // gateway's tables are not complete yet.
-    const int turns = static_cast<int>(rank) + (first.alert.state == "withdrawn" ? 1 : 0);
+    const int turns =
+        static_cast<int>(rank) + (first.alert.state == rules::State::withdrawn ? 1 : 0);
     return now <
            std::clamp(other_at_, ready, ready + kYieldMax) + turns * (channel_.timeout * 3 / 2);
   });

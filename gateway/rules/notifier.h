@@ -19,7 +19,7 @@ class Notifier {
  public:
   using Key = manage::AlertKey;
   struct Notification {
-    manage::Alert alert;
+    rules::Alert alert;
     Message message;
     bool resends = false;  // it only refreshes a firing alert, so no gateway records it
   };

@@ -3,7 +3,8 @@
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
 #include "common/ingest/formats/format_table.h"
-#include "common/rules/replay.h"
+#include "common/rules/backtest.h"
+#include "common/web/api/read/result_stream.h"
 #include "gateway/rules/message.h"
 
 namespace dunlin::gateway {
@@ -57,37 +58,29 @@ void keep_newest(SqlResult& table) {
   table.truncated = true;
 }
 
-Result<SqlResult> episodes_of(query::Reader& reader, const manage::ReplayRequest& request) {
+Result<SqlResult> episodes_of(query::Reader& reader, const rules::Selection& selection,
+                              const rules::LimitTables& limits) {
   SqlResult table{{"time", "sensor", "state", "value", "seconds", "began", "ended", "node", "tags"},
                   {}};
-  const auto add = [&](const manage::StoredSeries& series, const char* state,
-                       const manage::PastEpisode& episode) {
-    const std::string key = manage::series_key(series.tags);
-    const UtcMicros end = episode.ended == 0 ? request.to : episode.ended;
+  const auto add = [&](const rules::SeriesId& series, const std::string& device,
+                       const rules::PastEpisode& episode) {
+    const std::string& key = series.key;
+    const char* const state = episode.began == 0   ? "no limit"
+                              : episode.ended == 0 ? "firing"
+                                                   : "ended";
+    const UtcMicros end = episode.ended == 0 ? selection.to : episode.ended;
     const auto known = [](UtcMicros time) { return time == 0 ? SqlValue() : SqlValue(time); };
     table.rows.push_back(
-        {episode.fired, sensor_name(series.device, key), state, episode.value,
+        {episode.fired, sensor_name(device, key), state, episode.value,
          episode.began == 0 ? SqlValue() : SqlValue((end - episode.fired) / 1'000'000),
          known(episode.began), known(episode.ended), series.node, key.empty() ? "{}" : key});
     if (table.rows.size() > 2 * kEpisodeRowsMax) keep_newest(table);
   };
-  bool matches = false;
-  const manage::ReplayListener listener{
-      .on_episode =
-          [&](const manage::StoredSeries& series, const manage::PastEpisode& episode) {
-            add(series, episode.ended == 0 ? "firing" : "ended", episode);
-          },
-      .on_series =
-          [&](const manage::StoredSeries& series) {
-            matches = true;
-            if (series.verdict == manage::Verdict::no_limit)
-              add(series, "no limit", {.fired = *series.watch.newest()});
-          }};
-  const Result<void> done = manage::replay(reader, request, listener);
+  const Result<bool> done = rules::backtest(reader, selection, limits, add);
   if (!done.ok() && done.error().code == Errc::timeout)
     return {Errc::timeout, "the test took too long; choose a shorter time or one device"};
   DUNLIN_TRY(done);
-  if (!matches)
+  if (!*done)
     return {Errc::not_found,
             "the condition matches no reading of that time; check its streams, fields and tags"};
   keep_newest(table);
@@ -96,21 +89,33 @@ Result<SqlResult> episodes_of(query::Reader& reader, const manage::ReplayRequest
 
 }  // namespace
 
-PastEpisodes::PastEpisodes(std::string log_path, std::string data_dir, Controller& controller,
-                           std::stop_token stop)
-    : data_dir_(std::move(data_dir)),
-      controller_(controller),
-      pool_(std::move(log_path), {.readers_max = 2, .readers_for_charts = 0}, std::move(stop)) {}
+PastEpisodes::PastEpisodes(feature::Context& context)
+    : data_dir_(context.config().database.data_dir),
+      controller_(*context.find<Controller>()),
+      queries_(context.log_path(), {}, 0, context.stopping(),
+               {.readers_max = 2, .readers_for_charts = 0}) {
+  queries_.watch_completeness(context.node(), Role::gateway);
+}
 
 http::Response PastEpisodes::answer(const http::Request& request) {
-  return pool_.submit(
-      api::QueryPool::Kind::other,
-      [this, request](query::Reader& reader, http::Deferred& out, const std::stop_token&) {
-        const Result<SqlResult> table = find(reader, request);
-        if (!table.ok()) return out.fail(http::problem(table.error()));
-        out.begin({});
-        out.end(query::format_json(*table) + "\n");
-      });
+  const auto work = [this, request](query::Reader& reader, http::Deferred& out,
+                                    const std::stop_token& stop) {
+    const api::AssessAnswer assess = queries_.begin_assessment(reader);
+    const Result<SqlResult> table = find(reader, request);
+    if (!table.ok()) {
+      Error error = table.error();
+      // The condition may match nothing because the readings are withheld or have expired.
+      if (error.code == Errc::not_found && !reader.touched().empty()) {
+        if (const auto completeness = assess()) error.context += ". " + completeness->note();
+      }
+      return out.fail(http::problem(error));
+    }
+    api::ResultStream result(query::RowWriter::Format::json, out, stop);
+    result.set_completeness(assess);
+    result.rows().begin(table->columns);
+    result.finish(result.rows().add_all(*table), table->truncated);
+  };
+  return queries_.submit(api::QueryPool::Kind::other, work);
 }
 
 Result<SqlResult> PastEpisodes::find(query::Reader& reader, const http::Request& request) const {
@@ -125,20 +130,19 @@ Result<SqlResult> PastEpisodes::find(query::Reader& reader, const http::Request&
   if (name) {
     DUNLIN_ASSIGN(rule, stored_rule(controller_, *name));
   }
-  DUNLIN_ASSIGN(const manage::Condition condition, manage::Condition::parse(rule.condition));
-  const manage::LimitTables limits = manage::LimitTables::read(data_dir_, condition);
+  DUNLIN_ASSIGN(const rules::Condition condition, rules::Condition::parse(rule.condition));
+  const rules::LimitTables limits = rules::LimitTables::read(data_dir_, condition);
   if (!limits.error().empty()) return {Errc::invalid_argument, limits.error()};
-  manage::ReplayRequest replayed{
-      .condition = condition, .nodes = rule.nodes, .limits = &limits, .time_max = kTestTimeMax};
+  rules::Selection selection{.condition = condition, .nodes = rule.nodes, .time_max = kTestTimeMax};
   const UtcMicros now = utc_now();
-  DUNLIN_ASSIGN(replayed.to, time_parameter(request, "to", now));
-  replayed.to = std::min(replayed.to, now);
-  DUNLIN_ASSIGN(replayed.from,
-                time_parameter(request, "from", replayed.to - kTestedByDefault.count()));
-  if (replayed.from >= replayed.to) return {Errc::invalid_argument, "from must be before to"};
+  DUNLIN_ASSIGN(selection.to, time_parameter(request, "to", now));
+  selection.to = std::min(selection.to, now);
+  DUNLIN_ASSIGN(selection.from,
+                time_parameter(request, "from", selection.to - kTestedByDefault.count()));
+  if (selection.from >= selection.to) return {Errc::invalid_argument, "from must be before to"};
   for (auto [each, end] = request.query.equal_range("device"); each != end; ++each)
-    replayed.names.push_back(each->second);
-  return episodes_of(reader, replayed);
+    selection.names.push_back(each->second);
+  return episodes_of(reader, selection, limits);
 }
 
 }  // namespace dunlin::gateway

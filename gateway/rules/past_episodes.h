@@ -1,6 +1,7 @@
 #pragma once
 
-#include "common/web/api/read/query_pool.h"
+#include "common/node/feature/context.h"
+#include "common/web/api/read/queries.h"
 #include "gateway/manage/controller.h"
 
 namespace dunlin::gateway {
@@ -9,9 +10,8 @@ namespace dunlin::gateway {
 // (docs/internals/rules.md, "Testing a rule"). Thread-safe.
 class PastEpisodes {
  public:
-  // `controller` must outlive this object. `stop` ends all running requests.
-  PastEpisodes(std::string log_path, std::string data_dir, Controller& controller,
-               std::stop_token stop);
+  // `context` must have the Controller, and outlive this object.
+  explicit PastEpisodes(feature::Context& context);
 
   // Returns a deferred response at once.
   http::Response answer(const http::Request& request);
@@ -21,7 +21,7 @@ class PastEpisodes {
 
   const std::string data_dir_;
   Controller& controller_;
-  api::QueryPool pool_;  // comes last, because its threads use the other members
+  api::Queries queries_;  // comes last, because its threads use the other members
 };
 
 }  // namespace dunlin::gateway

@@ -17,6 +17,11 @@ constexpr Duration kStreamsEvery = std::chrono::minutes(1);
 constexpr Duration kSkipEvery = std::chrono::seconds(30);
 // While a condition names an unknown field, the gateway looks for that field more often.
 constexpr Duration kStreamsSoon = std::chrono::seconds(5);
+// Values are saved seldom, to spare the disk. After a crash, the log has the newer ones.
+constexpr Duration kSaveValuesEvery = std::chrono::minutes(5);
+// Alerts are saved at once, but flapping ones write at most 100 kB a second.
+constexpr Duration kSavePausePerByte = std::chrono::microseconds(10);
+constexpr std::size_t kNodeHexDigits = 32;
 constexpr Duration kCheckVoidEvery = std::chrono::seconds(5);
 // The clock of a device may be off by this much.
 constexpr Duration kClockError = std::chrono::minutes(1);
@@ -35,14 +40,13 @@ std::vector<std::string> channels_in(const std::string& notify) {
 
 // Returns nothing if the rule does not apply to the device. Leaves a gateway's alert state open.
 std::optional<AlertInstance> instance_of(const ManagedRule& managed, const manage::Device& device) {
-  const manage::Rule& rule = managed.rule.rule;
+  const manage::Rule& rule = managed.row.rule;
   const manage::Device::Heard* const report = device.heard("rule", rule.name);
-  manage::AlertState said =
-      report ? manage::alert_state_from(report->report) : manage::AlertState();
+  rules::AlertState said = report ? manage::alert_state_from(report->report) : rules::AlertState();
   const bool runs = said.condition == rule.condition;
   if (!runs) said = {.condition = rule.condition};
-  std::string obstacle = managed.rule.obstacle();
-  if (said.state == "broken") obstacle = "the agent cannot read this condition";
+  std::string obstacle = managed.row.obstacle();
+  if (said.state == rules::State::broken) obstacle = "the agent cannot read this condition";
   if (!device.version.empty() && !device.managed) obstacle = "the device accepts no rules";
   AlertInstance out{
       .device = device.name, .evaluator = "gateway", .heard = !device.version.empty()};
@@ -53,12 +57,12 @@ std::optional<AlertInstance> instance_of(const ManagedRule& managed, const manag
   out.series[""] = std::move(said);
   if (device.alerts_refused && out.problem().empty())
     out.problem() = "rules fire for too many series, so Dunlin skips some";
-  if (!managed.condition->is_missing() && !managed.rule.series_renamed && obstacle.empty() &&
+  if (!managed.condition->is_missing() && !managed.row.series_renamed && obstacle.empty() &&
       (out.heard || runs))
     out.evaluator = "device";
   // A gateway knows neither cell nor class of a device that it does not hear, but gets its reports.
   const bool by_report = out.evaluator == "device" && !out.heard && !device.replaced;
-  if (!by_report && !device.is_in(managed.rule.scope)) return std::nullopt;
+  if (!by_report && !device.is_in(managed.row.scope)) return std::nullopt;
   if (out.evaluator == "device" && !runs)
     out.problem() = "the device has not confirmed the rule yet";
   if (!obstacle.empty())
@@ -67,7 +71,7 @@ std::optional<AlertInstance> instance_of(const ManagedRule& managed, const manag
 }
 
 // Returns why no series can have all fields of a condition, or "".
-std::string mismatch_of(const manage::Condition& condition, const query::Catalog& catalog) {
+std::string mismatch_of(const rules::Condition& condition, const query::Catalog& catalog) {
   std::vector<std::set<std::string>> tags(condition.subjects.size());
   std::vector<bool> found(tags.size());
   for (const auto& [name, stream] : catalog.streams()) {
@@ -89,7 +93,16 @@ std::string mismatch_of(const manage::Condition& condition, const query::Catalog
   return "";
 }
 
-bool names_table(const manage::Condition& condition, const std::string& table) {
+// Returns false if the stored readings show that a series has no episode.
+bool may_fire(rules::Engine& engine, const std::string& key) {
+  const auto found = engine.series().find(key);
+  if (found == engine.series().end() || found->second.values.empty()) return false;
+  const rules::Series& series = found->second;
+  return series.met_since || (series.alert.last_ok_at == 0 &&
+                              engine.verdict_of(key, series.values) != rules::Verdict::clear);
+}
+
+bool names_table(const rules::Condition& condition, const std::string& table) {
   return std::ranges::any_of(condition.comparisons, [&](const auto& each) {
     return each.limit &&
            (table.empty() || sqlite3_stricmp(each.limit->table.c_str(), table.c_str()) == 0);
@@ -102,8 +115,13 @@ RuleManager::RuleManager(Database& database, Controller& controller, const Datab
     : database_(database),
       controller_(controller),
       options_(options),
+      unclaimed_(rules::read_state_file(options.data_dir)),
+      saved_count_(unclaimed_.ok() ? unclaimed_->size() : 0),
       started_at_(steady_now()),
-      listening_since_(started_at_) {}
+      listening_since_(started_at_) {
+  if (!unclaimed_.ok())
+    log::error("stored_alert_states_ignored", {{"error", unclaimed_.error().message()}});
+}
 
 void RuleManager::note_changed_table(const std::string& table) {
   changed_tables_.insert(table);
@@ -114,7 +132,7 @@ void RuleManager::list_instances(const FleetView& view, const Moment& now) {
   view_version_ = view.version;
   replacements_ = view.replacements;
   for (const manage::Plan::ScopedRule& each : view.plan.rules) {
-    rules_.emplace(each.rule.name, ManagedRule{each, manage::Condition::parse(each.rule.condition),
+    rules_.emplace(each.rule.name, ManagedRule{each, rules::Condition::parse(each.rule.condition),
                                                channels_in(each.notify)});
   }
   std::erase_if(evaluators_, [&](const auto& each) {
@@ -127,12 +145,12 @@ void RuleManager::list_instances(const FleetView& view, const Moment& now) {
           rule.condition.ok() ? instance_of(rule, device) : std::nullopt;
       if (!found && (device.replaced || !device.version.empty())) rule.excluded.insert(node);
       if (!found && !rule.excluded.contains(node) && rule.condition.ok() &&
-          !rule.rule.scope.starts_with("device:")) {
-        rule.may_run_elsewhere = rule.condition->is_missing() || rule.rule.has_limits ||
-                                 rule.rule.renamed || rule.rule.series_renamed;
+          !rule.row.scope.starts_with("device:")) {
+        rule.may_run_elsewhere = rule.condition->is_missing() || rule.row.has_limits ||
+                                 rule.row.renamed || rule.row.series_renamed;
       }
       if (!found) continue;
-      if (found->evaluator == "gateway") conditions.insert(rule.rule.rule.condition);
+      if (found->evaluator == "gateway") conditions.insert(rule.condition_text());
       rule.instances.emplace(node, *std::move(found));
     }
     if (conditions.empty()) evaluators_.erase(node);
@@ -155,12 +173,12 @@ void RuleManager::follow_corrections(const std::shared_ptr<const query::Correcti
     if (each.undone) undone_at_[each.id] = now.utc;
     for (const auto& [name, rule] : rules_) {
       if (!rule.condition.ok() || !concerns(*rule.condition, each)) continue;
-      for (auto& [node, evaluator] : evaluators_) evaluator.restart(rule.rule.rule.condition, now);
+      for (auto& [node, evaluator] : evaluators_) evaluator.restart(rule.condition_text(), now);
     }
   }
 }
 
-bool RuleManager::is_corrected(const manage::Condition& condition, const NodeId& node,
+bool RuleManager::is_corrected(const rules::Condition& condition, const NodeId& node,
                                const std::string& series, UtcMicros began) const {
   return std::ranges::any_of(*corrections_, [&](const query::Correction& each) {
     if (!concerns(condition, each)) return false;
@@ -173,49 +191,46 @@ bool RuleManager::is_corrected(const manage::Condition& condition, const NodeId&
     if (each.time < began || !reaches ||
         (!each.nodes.empty() && std::ranges::none_of(each.nodes, is_node)))
       return false;
-    const query::Reading reading{.tags = manage::tags_of_series(series)};
+    const query::Reading reading{.tags = rules::tags_of_series(series)};
     return query::has_tags(reading, each.tags) &&
            (!condition.any_stream || series.empty() ||
-            std::ranges::count(each.streams, tag_value(reading.tags, manage::kStreamTag)) > 0);
+            std::ranges::count(each.streams, tag_value(reading.tags, rules::kStreamTag)) > 0);
   });
 }
 
 void RuleManager::check_reported_episodes(ManagedRule& rule, const Moment& now) {
   std::map<std::pair<NodeId, std::string>, Checked> suspects;
-  const auto& before = checked_[rule.rule.rule.name];
-  std::set<std::string> nodes;
+  const auto& before = checked_[rule.name()];
+  std::map<NodeId, rules::Engine> engines;
   for (const auto& [node, each] : rule.instances) {
     for (const auto& [series, state] : each.series) {
-      if (each.evaluator != "device" || state.state != "firing" ||
+      if (each.evaluator != "device" || state.state != rules::State::firing ||
           !is_corrected(*rule.condition, node, series, state.episode.began))
         continue;
       const auto known = before.find({node, series});
       const bool same = known != before.end() && known->second.episode == state.episode.id;
       suspects[{node, series}] = same ? known->second : Checked{state.episode.id};
       // New readings may meet the condition, while the device sees no new episode in them.
-      if (!same || (known->second.is_void && now.mono >= check_at_)) nodes.insert(node.to_string());
+      if (!same || (known->second.is_void && now.mono >= check_at_))
+        engines.try_emplace(node, *rule.condition, now.utc, rules::Engine::Options());
     }
   }
-  const auto read = [&]() -> Result<manage::StoredState> {
+  const auto read = [&]() -> Result<void> {
     DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(database_.path()));
-    return manage::read_stored_state(reader, {.condition = *rule.condition,
-                                              .to = now.utc + kClockError.count(),
-                                              .nodes = {nodes.begin(), nodes.end()}});
+    rules::CatchUp request{.now = now.utc + kClockError.count(), .oldest = 0};
+    for (auto& [node, engine] : engines) request.devices[node.to_string()] = {&engine};
+    return rules::catch_up(reader, request);
   };
-  const Result<manage::StoredState> stored = nodes.empty() ? manage::StoredState() : read();
+  const Result<void> stored = engines.empty() ? Result<void>() : read();
   if (!stored.ok() && warnings_.pass("corrected", now.mono))
-    log::warn("rule_series_not_read",
-              {{"rule", rule.rule.rule.name}, {"error", stored.error().message()}});
+    log::warn("rule_series_not_read", {{"rule", rule.name()}, {"error", stored.error().message()}});
   for (auto& [id, checked] : suspects) {
-    const std::string node = id.first.to_string();
-    if (nodes.contains(node) && stored.ok() && !stored->cut) {
-      const auto found = stored->series.find({node, id.second});
-      checked.is_void = found == stored->series.end() ||
-                        (!found->second.watch.since() && found->second.well_at != 0);
-    }
-    if (checked.is_void) rule.instances.at(id.first).series.at(id.second).state = "withdrawn";
+    if (engines.contains(id.first) && stored.ok())
+      checked.is_void = !may_fire(engines.at(id.first), id.second);
+    if (checked.is_void)
+      rule.instances.at(id.first).series.at(id.second).state = rules::State::withdrawn;
   }
-  checked_[rule.rule.rule.name] = std::move(suspects);
+  checked_[rule.name()] = std::move(suspects);
 }
 
 void RuleManager::follow_limits() {
@@ -223,15 +238,15 @@ void RuleManager::follow_limits() {
   const auto before = std::exchange(limits_, {});
   for (auto& [name, rule] : rules_) {
     if (!rule.condition.ok() || !rule.condition->has_limits()) continue;
-    const std::string& text = rule.rule.rule.condition;
+    const std::string& text = rule.condition_text();
     auto& limits = limits_[text];
     if (limits == nullptr) {
       if (before.contains(text)) limits = before.at(text);
       const auto is_named = std::bind_front(names_table, std::cref(*rule.condition));
       if (limits == nullptr || !limits->error().empty() || std::ranges::any_of(changed, is_named)) {
-        auto read = manage::LimitTables::read(options_.data_dir, *rule.condition);
+        auto read = rules::LimitTables::read(options_.data_dir, *rule.condition);
         if (limits == nullptr || read != *limits)
-          limits = std::make_shared<const manage::LimitTables>(std::move(read));
+          limits = std::make_shared<const rules::LimitTables>(std::move(read));
       }
     }
     rule.problems.push_back(limits->error());
@@ -279,6 +294,7 @@ Result<void> RuleManager::update(bool fresh) {
   if (fresh) streams_at_ = {};
   DUNLIN_TRY(
       controller_.read_view([&](const FleetView& view) { list_instances(view, now); }, fresh));
+  if (now.synchronised) restore(now);
   follow_limits();
   std::erase_if(checked_, [this](const auto& each) { return !rules_.contains(each.first); });
   if (rules_.empty()) {
@@ -287,21 +303,23 @@ Result<void> RuleManager::update(bool fresh) {
     return {};
   }
   if (const Result<void> evaluated = evaluate(now); !evaluated.ok()) {
-    // Readings may be lost to the evaluators, so they begin anew with the stored ones.
+    // Readings may be lost to the engines, so they catch up with the stored ones.
     readings_.reset();
-    evaluators_.clear();
+    for (auto& [node, evaluator] : evaluators_) {
+      for (auto& [text, hosted] : evaluator.hosted()) hosted.caught_up = false;
+    }
     return evaluated;
   }
   for (auto& [name, rule] : rules_) {
     if (!rule.condition.ok()) continue;
     if (!corrections_->empty()) check_reported_episodes(rule, now);
-    if (const auto found = unmatched_.find(rule.rule.rule.condition); found != unmatched_.end())
+    if (const auto found = unmatched_.find(rule.condition_text()); found != unmatched_.end())
       rule.problems.push_back(found->second);
     for (auto& [node, each] : rule.instances) {
       if (each.evaluator != "gateway") continue;
       const std::string of_device = each.problem();
-      each.series = evaluators_.at(node).alert_states(rule.rule.rule.condition);
-      each.knows_stored = evaluators_.at(node).knows_stored(rule.rule.rule.condition);
+      each.series = evaluators_.at(node).alert_states(rule.condition_text());
+      each.knows_stored = evaluators_.at(node).hosted().at(rule.condition_text()).knows_stored;
       if (!of_device.empty()) each.problem() = of_device;
     }
   }
@@ -312,9 +330,11 @@ Result<void> RuleManager::update(bool fresh) {
 Result<void> RuleManager::evaluate(const Moment& now) {
   DUNLIN_TRY(follow_evaluated(now.mono));
   limit_series();
-  const bool has_new = std::ranges::any_of(
-      evaluators_, [](const auto& each) { return each.second.has_new_conditions(); });
-  if (now.synchronised && (has_new || now.mono >= streams_at_)) DUNLIN_TRY(read_streams());
+  bool has_new = false;
+  for (auto& [node, evaluator] : evaluators_) {
+    for (const auto& [text, hosted] : evaluator.hosted()) has_new = has_new || !hosted.caught_up;
+  }
+  if (now.synchronised && (has_new || now.mono >= streams_at_)) DUNLIN_TRY(read_streams(has_new));
   // The report shows any gap before the readings so far. The second read then gets the backlog that
   // has closed a gap in the meantime.
   DUNLIN_TRY(read_readings());
@@ -327,17 +347,19 @@ Result<void> RuleManager::evaluate(const Moment& now) {
     buffered = std::max(buffered, track.flush_interval);
   for (const replication::NodeStatus& node : nodes_.nodes) {
     if (!evaluators_.contains(node.node)) continue;
-    skews_[node.node] = node.skew.value_or(Duration());
+    if (node.skew || node.state == replication::PeerState::up)
+      evaluators_.at(node.node).set_skew(node.skew.value_or(Duration()));
     // The gateway's own readings do not pass the broker. They only wait in a buffer.
     const bool local = node.node == nodes_.self;
-    RuleEvaluator::Observation observed{.now = node::Node::now(),
-                                        .up = local || node.state == replication::PeerState::up ||
-                                              node.state == replication::PeerState::asleep,
-                                        .listening = local || stayed_,
-                                        .read_all = read_all,
-                                        .local = local,
-                                        .silence_max = node.silence_max,
-                                        .summarises = node.link && node.link->summary_seconds > 0};
+    DeviceRules::Observation observed{.now = node::Node::now(),
+                                      .up = local || node.state == replication::PeerState::up ||
+                                            node.state == replication::PeerState::asleep,
+                                      .listening = local || stayed_,
+                                      .read_all = read_all,
+                                      .local = local,
+                                      .silence_max = node.silence_max,
+                                      .summarises = node.link && node.link->summary_seconds > 0,
+                                      .listening_since = local ? started_at_ : listening_since_};
     if (local) observed.delay = buffered + std::chrono::seconds(1);
     observed.behind = !read_all || std::ranges::any_of(node.logs, [](const auto& log) {
       return log.missing_entries > 0;
@@ -356,15 +378,14 @@ Result<bool> RuleManager::read_readings() {
     const auto evaluator = evaluators_.find(node);
     if (evaluator == evaluators_.end()) continue;
     const Moment now = node::Node::now();
-    for (const query::Reading& reading : readings)
-      evaluator->second.take(reading, skews_[node], now);
+    for (const query::Reading& reading : readings) evaluator->second.take(reading, now);
   } while (readings_->has_more() && steady_now() < until);
   return !readings_->has_more();
 }
 
 // Tells the evaluators which streams their devices have had, and gives new conditions their stored
 // series. A board inherits the streams of the boards that it replaces.
-Result<void> RuleManager::read_streams() {
+Result<void> RuleManager::read_streams(bool has_new) {
   streams_at_ = steady_now() + kStreamsEvery;
   unmatched_.clear();
   const auto has_several_fields = [](const auto& each) {
@@ -382,7 +403,7 @@ Result<void> RuleManager::read_streams() {
     for (const auto& each : rules_) {
       if (!has_several_fields(each)) continue;
       std::string mismatch = mismatch_of(*each.second.condition, *context.catalog);
-      if (!mismatch.empty()) unmatched_[each.second.rule.rule.condition] = std::move(mismatch);
+      if (!mismatch.empty()) unmatched_[each.second.condition_text()] = std::move(mismatch);
     }
     return Result<void>();
   }));
@@ -393,85 +414,134 @@ Result<void> RuleManager::read_streams() {
     if (each.action == query::Correction::Action::remove && !each.undone)
       deleted_from.insert(each.streams.begin(), each.streams.end());
   }
-  std::map<std::string, std::set<NodeId>> beginners;  // by condition
+  manage::NotifiedAlerts notified;
+  if (has_new) {
+    DUNLIN_ASSIGN(notified, manage::read_notified_alerts(options_.data_dir));
+    for (const replication::NodeStatus& node : database_.node().report().nodes) {
+      if (node.skew && evaluators_.contains(node.node))
+        evaluators_.at(node.node).set_skew(*node.skew);
+    }
+  }
+  const Moment now = node::Node::now();
+  std::map<std::string, rules::CatchUp> requests;  // by condition
   for (auto& [node, evaluator] : evaluators_) {
     for (const std::string& stream : streams[node]) {
-      if (!deleted_from.contains(stream)) evaluator.expect(stream);
+      if (!deleted_from.contains(stream)) evaluator.expect(stream, now);
     }
-    for (const std::string& condition : evaluator.begin(streams[node]))
-      beginners[condition].insert(node);
+    evaluator.request_stored(node.to_string(), streams[node], requests);
   }
-  if (beginners.empty()) return {};
-  DUNLIN_ASSIGN(const auto notified, manage::read_notified_alerts(options_.data_dir));
-  for (const replication::NodeStatus& node : database_.node().report().nodes)
-    skews_[node.node] = node.skew.value_or(Duration());
-  for (const auto& [condition, nodes] : beginners) read_stored(reader, condition, nodes, notified);
+  for (auto& [condition, request] : requests) read_stored(reader, condition, request, notified);
   return {};
 }
 
 void RuleManager::read_stored(query::Reader& reader, const std::string& text,
-                              const std::set<NodeId>& nodes,
-                              const manage::NotifiedAlerts& notified) {
-  const Moment now = node::Node::now();
-  const manage::Condition condition = manage::Condition::parse(text).value();
-  const UtcMicros recent = now.utc - (manage::kStoredValuesLast + condition.hold).count();
-  manage::ReplayRequest request{condition, recent, now.utc + kClockError.count()};
-  for (const NodeId& node : nodes) request.nodes.push_back(node.to_string());
-  if (limits_.contains(text)) request.limits = limits_.at(text).get();
-  // An alert goes on even if the last reading of its series is old. Only a silent series ends.
-  std::map<std::pair<std::string, std::string>, const manage::Alert*> firing;
-  for (const auto& [key, alert] : notified) {
-    if (alert.state != "firing" || alert.evaluator != "gateway" || alert.condition != text ||
-        (condition.is_missing() && !key.series.empty() && alert.episode.began < recent))
+                              rules::CatchUp& request, const manage::NotifiedAlerts& notified) {
+  request.now = utc_now();
+  // A new engine continues the alerts that channels know, even if their last readings are old.
+  std::vector<const manage::NotifiedAlerts::value_type*> firing;
+  for (const auto& each : notified) {
+    const auto& [key, alert] = each;
+    const auto device = request.devices.find(key.node);
+    if (alert.state != rules::State::firing || alert.evaluator != "gateway" ||
+        alert.condition != text || device == request.devices.end() ||
+        device->second.engine->seeded())
       continue;
-    firing[{key.node, key.series}] = &alert;
-    request.from = std::min(request.from, alert.episode.began - kUtcDay);
+    const rules::Condition& condition = device->second.engine->condition();
+    request.oldest = std::min(request.oldest, alert.episode.began - kUtcDay);
+    if (condition.is_missing() || !is_corrected(condition, NodeId::from_string(key.node).value(),
+                                                key.series, alert.episode.began))
+      firing.push_back(&each);
   }
-  const Result<manage::StoredState> stored = manage::read_stored_state(reader, request);
-  std::string problem;
-  if (!stored.ok() || stored->cut) {
-    // The rule still watches each series that reports, and a `missing` rule the stream as a whole.
-    const std::string error = stored.ok() ? "there are too many series" : stored.error().context;
-    log::warn("rule_series_not_read", {{"condition", text}, {"error", error}});
-    problem = "the rule has not tested all stored series: " + error;
+  const Result<void> read = rules::catch_up(reader, request);
+  if (!read.ok())
+    log::warn("rule_series_not_read", {{"condition", text}, {"error", read.error().context}});
+  for (const auto* const each : firing)
+    request.devices.at(each->first.node).engine->adopt(each->first.series, each->second);
+  for (const auto& [node, device] : request.devices) {
+    if (!device.inherits)
+      evaluators_.at(NodeId::from_string(node).value()).hosted().at(text).knows_stored = read.ok();
   }
-  std::vector<const manage::StoredSeries*> all;
-  if (stored.ok()) {
-    for (const auto& [id, series] : stored->series) all.push_back(&series);
+}
+
+// A key names the corrections that an engine has followed. After a further one, no key matches, and
+// the rule begins anew with the corrected readings.
+std::map<std::string, std::string> RuleManager::saved_keys() const {
+  std::map<std::string, std::string> keys;
+  for (const auto& [name, rule] : rules_) {
+    if (!rule.condition.ok()) continue;
+    std::size_t changes = 0;
+    for (const query::Correction& each : *corrections_) {
+      if (concerns(*rule.condition, each)) changes += each.undone ? 2U : 1U;
+    }
+    keys[rule.condition_text()] = " " + std::to_string(changes) + " " + rule.condition_text();
   }
-  // If room is short, the series with most readings get it. Those without tags come first.
-  std::ranges::stable_sort(all, std::greater<>(), [](const manage::StoredSeries* each) {
-    return std::pair(each->tags.empty(), each->readings);
+  return keys;
+}
+
+void RuleManager::restore(const Moment& now) {
+  if (unclaimed_.ok() && unclaimed_->empty()) return;
+  const bool damaged = !unclaimed_.ok();
+  if (damaged) unclaimed_ = rules::SavedStates();
+  const std::map<std::string, std::string> keys = saved_keys();
+  for (auto& [node, evaluator] : evaluators_) {
+    for (auto& [text, hosted] : evaluator.hosted()) {
+      if (hosted.engine.seeded()) continue;
+      const auto saved = unclaimed_->extract(node.to_string() + keys.at(text));
+      if (damaged || (saved && !evaluator.restore(text, saved.mapped(), now).ok()))
+        hosted.engine.warn(rules::kStateFileLost, now.utc);
+    }
+  }
+  // A restored gateway builds its tables anew, so it may not have all rules at its start.
+  if (now.mono < started_at_ + kStreamsEvery) return;
+  std::erase_if(*unclaimed_, [&](const auto& saved) {
+    const Result<NodeId> node = NodeId::from_string(saved.first.substr(0, kNodeHexDigits));
+    return !node.ok() || std::ranges::none_of(rules_, [&](const auto& each) {
+      const ManagedRule& rule = each.second;
+      return rule.condition.ok() && saved.first.ends_with(keys.at(rule.condition_text())) &&
+             !rule.instances.contains(*node) && !rule.excluded.contains(*node);
+    });
   });
-  std::map<std::string, UtcMicros> tagged_at;  // the newest reading with tags, by node
-  for (const manage::StoredSeries* series : all) {
-    UtcMicros& newest = tagged_at[series->node];
-    if (!series->tags.empty()) newest = std::max(newest, series->watch.newest().value_or(0));
+}
+
+void RuleManager::save(bool at_once) {
+  using Change = rules::Engine::Change;
+  if (!unclaimed_.ok()) return;
+  std::size_t count = unclaimed_->size();
+  for (auto& [node, evaluator] : evaluators_) {
+    for (auto& [text, hosted] : evaluator.hosted()) {
+      unsaved_ = std::max(unsaved_, hosted.engine.take_change());
+      if (hosted.engine.seeded()) ++count;
+    }
   }
-  for (const manage::StoredSeries* series : all) {
-    const NodeId node = NodeId::from_string(series->node).value();
-    const std::string key = manage::series_key(series->tags);
-    const auto found = firing.find({series->node, key});
-    const manage::Alert* alert = found == firing.end() ? nullptr : found->second;
-    // If a stream has gained tags, no reading would end a new episode without tags.
-    const bool has_ended = key.empty() && *series->watch.newest() < tagged_at[series->node];
-    if (alert == nullptr && (has_ended || *series->watch.newest() < recent)) continue;
-    if (alert != nullptr && !condition.is_missing() &&
-        is_corrected(condition, node, key, alert->episode.began))
-      alert = nullptr;
-    const bool local = series->node == database_.node_id();
-    evaluators_.at(node).take_stored(
-        text, *series, {now, local ? started_at_ : listening_since_, skews_[node], alert});
+  if (std::exchange(saved_count_, count) != count) unsaved_ = Change::alerts;
+  const Instant due = save_at_ + (unsaved_ == Change::alerts ? Duration() : kSaveValuesEvery);
+  if (unsaved_ == Change::none || (!at_once && steady_now() < due)) return;
+  rules::SavedStates states = *unclaimed_;
+  const std::map<std::string, std::string> keys = saved_keys();
+  for (auto& [node, evaluator] : evaluators_) {
+    for (const auto& [text, hosted] : evaluator.hosted()) {
+      if (hosted.engine.seeded()) states[node.to_string() + keys.at(text)] = evaluator.save(text);
+    }
   }
-  for (const NodeId& node : nodes) evaluators_.at(node).end_stored(text, problem, now.mono);
+  const Result<std::size_t> size = rules::write_state_file(options_.data_dir, std::move(states));
+  if (!size.ok() && last_save_.ok())
+    log::warn("alert_states_not_stored", {{"error", size.error().message()}});
+  last_save_ = size.ok() ? Result<void>() : size.error();
+  unsaved_ = size.ok() ? Change::none : Change::alerts;
+  save_at_ = steady_now() +
+             (size.ok() ? kSavePausePerByte * static_cast<std::int64_t>(*size) : kStreamsSoon);
 }
 
 void RuleManager::limit_series() {
   std::size_t bytes = 0;
-  for (const auto& [node, evaluator] : evaluators_) bytes += evaluator.series_bytes();
-  for (auto& [node, evaluator] : evaluators_)
-    evaluator.limit_series(bytes < kAllSeriesBytesMax ? RuleEvaluator::kSeriesBytesMax
-                                                      : kFewSeriesBytes);
+  for (auto& [node, evaluator] : evaluators_) {
+    for (const auto& [text, hosted] : evaluator.hosted()) bytes += hosted.engine.bytes();
+  }
+  const std::size_t bytes_max =
+      bytes < kAllSeriesBytesMax ? rules::Engine::Options().bytes_max : kFewSeriesBytes;
+  for (auto& [node, evaluator] : evaluators_) {
+    for (auto& [text, hosted] : evaluator.hosted()) hosted.engine.set_bytes_max(bytes_max);
+  }
 }
 
 }  // namespace dunlin::gateway

@@ -1,9 +1,10 @@
 #pragma once
 
 #include "common/fleet/fleet_tables.h"
+#include "common/rules/state_file.h"
 #include "common/series/tail.h"
 #include "gateway/manage/controller.h"
-#include "gateway/rules/rule_evaluator.h"
+#include "gateway/rules/device_rules.h"
 
 namespace dunlin::gateway {
 
@@ -12,7 +13,7 @@ struct AlertInstance {
   std::string device;     // the name
   std::string evaluator;  // "device" or "gateway"
   // The key "" is always there. It is about the readings without tags, and has the rule's problem.
-  manage::SeriesStates series = {};
+  rules::SeriesStates series = {};
   std::int64_t first_episode = 0;  // the device has forgotten all episodes with lower ids
   bool heard = false;  // this gateway hears the device itself, so it knows who has to evaluate
   bool knows_stored = false;  // the gateway evaluates, and has tested all stored series
@@ -22,13 +23,16 @@ struct AlertInstance {
 };
 
 struct ManagedRule {
-  manage::Plan::ScopedRule rule;
-  Result<manage::Condition> condition;
+  manage::Plan::ScopedRule row;
+  Result<rules::Condition> condition;
   std::vector<std::string> channels = {};
   std::map<NodeId, AlertInstance> instances = {};
   std::set<NodeId> excluded = {};          // devices to which the rule certainly does not apply
   std::vector<std::string> problems = {};  // with the tables and fields that the condition names
   bool may_run_elsewhere = false;  // another gateway may evaluate it for devices that only it hears
+
+  const std::string& name() const { return row.rule.name; }
+  const std::string& condition_text() const { return row.rule.condition; }
 };
 
 // Finds the state of every rule for every series. It takes a device's own alert state if the device
@@ -49,10 +53,14 @@ class RuleManager {
   std::string name_of(const replication::NodeStatus& board) const;
   // Returns whether a correction, or the undoing of one, may have voided an episode that began at
   // this time.
-  bool is_corrected(const manage::Condition& condition, const NodeId& node,
+  bool is_corrected(const rules::Condition& condition, const NodeId& node,
                     const std::string& series, UtcMicros began) const;
   // Returns whether update() can wait, because only devices evaluate rules and none has reported.
   bool is_current();
+  // Writes the engines to the file `alert_states` if that is due, or with `at_once` if they have
+  // changed. last_save() has the outcome.
+  void save(bool at_once);
+  const Result<void>& last_save() const { return last_save_; }
 
  private:
   struct Checked {
@@ -72,10 +80,13 @@ class RuleManager {
   Result<void> follow_evaluated(Instant now);
   // Returns whether it has read all stored readings.
   Result<bool> read_readings();
-  Result<void> read_streams();
-  // Gives the evaluators of these devices the stored series of a condition.
-  void read_stored(query::Reader& reader, const std::string& text, const std::set<NodeId>& nodes,
+  Result<void> read_streams(bool has_new);
+  // Gives the engines of a condition the stored readings, and the episodes that channels know.
+  void read_stored(query::Reader& reader, const std::string& text, rules::CatchUp& request,
                    const manage::NotifiedAlerts& notified);
+  // Returns the keys of the rules' engines in the file, without the node, by condition.
+  std::map<std::string, std::string> saved_keys() const;
+  void restore(const Moment& now);
   void limit_series();
   Result<void> evaluate(const Moment& now);
 
@@ -86,8 +97,13 @@ class RuleManager {
   std::uint64_t view_version_ = 0;
   node::NodeReport nodes_;
   query::Replacements replacements_;
-  std::map<NodeId, RuleEvaluator> evaluators_;
-  std::map<NodeId, Duration> skews_;
+  std::map<NodeId, DeviceRules> evaluators_;
+  // The saved engines whose devices the gateway has not listed since its start.
+  Result<rules::SavedStates> unclaimed_;
+  rules::Engine::Change unsaved_ = rules::Engine::Change::none;
+  std::size_t saved_count_ = 0;  // the number of engines in the file
+  Instant save_at_{};            // the earliest time to write the file again
+  Result<void> last_save_;
   // Null while the fleet has no rule. A device's first readings may arrive before its evaluator
   // exists.
   std::shared_ptr<query::Tail> readings_;
@@ -99,7 +115,7 @@ class RuleManager {
   bool stayed_ = false;      // the link has been up since the previous update
 
   // These two maps are by condition.
-  std::map<std::string, std::shared_ptr<const manage::LimitTables>> limits_;
+  std::map<std::string, std::shared_ptr<const rules::LimitTables>> limits_;
   std::map<std::string, std::string> unmatched_;  // why it names fields that no series has
   std::set<std::string> changed_tables_;
 

@@ -50,7 +50,7 @@ void describe_silence(const WrittenRow& row, TimelineEntry& out) {
   out.action = ends ? "ended" : row.text("kind") == "silence" ? "silenced" : "acknowledged";
   out.subject = row.text("rule");
   out.scope = prefixed("device:", row.text("device"));
-  out.detail = tags_text(manage::tags_of_series(row.text("tags")));
+  out.detail = tags_text(rules::tags_of_series(row.text("tags")));
   if (ends) return;
   if (expires != 0)
     out.detail += (out.detail.empty() ? "for " : " for ") + rounded_length(expires - row.time);

@@ -40,8 +40,7 @@ std::string severity_name(Problem::Severity severity) {
 // Returns a text such as "air.t > 5 (room=hall); the value was 7".
 std::string alert_detail(const std::string& condition, const std::string& series,
                          const std::string& value) {
-  return condition +
-         (series.empty() ? "" : " (" + tags_text(manage::tags_of_series(series)) + ")") +
+  return condition + (series.empty() ? "" : " (" + tags_text(rules::tags_of_series(series)) + ")") +
          (value.empty() ? "" : "; the value was " + value);
 }
 
@@ -166,11 +165,11 @@ void HappeningRecorder::note_problems(const Problems& problems) {
 }
 
 void HappeningRecorder::note_alert(const ManagedRule& managed, const NodeId& node,
-                                   const std::string& series, const manage::AlertState& state) {
-  const std::string& rule = managed.rule.rule.name;
-  const bool fires = state.state == "firing";
-  const manage::Episode& episode = state.episode;
-  if (!fires && (state.state != "ok" || episode.count == 0)) return;
+                                   const std::string& series, const rules::AlertState& state) {
+  const std::string& rule = managed.name();
+  const bool fires = state.state == rules::State::firing;
+  const rules::Episode& episode = state.episode;
+  if (!fires && (state.state != rules::State::ok || episode.count == 0)) return;
   const std::string id = node.to_string();
   const std::string key = std::string(kAlertKey) + id + rule + "\n" + series;
   const bool is_first_look = present_at_.insert_or_assign(key, now_.mono).second;

@@ -30,7 +30,7 @@ class HappeningRecorder {
   void note_problems(const Problems& problems);
   void note_reports(const FleetView& view);
   void note_alert(const ManagedRule& managed, const NodeId& node, const std::string& series,
-                  const manage::AlertState& state);
+                  const rules::AlertState& state);
   // Returns how many series the rules watch.
   std::size_t note_alerts();
   // Returns whether the problem or alert with this key has been absent for long enough to end.

@@ -15,13 +15,13 @@
 #include "common/base/openssl_sha256.h"
 #include "common/base/version.h"
 #include "common/base/wall_clock.h"
+#include "common/fleet/alert_report.h"
 #include "common/fleet/desired_state.h"
 #include "common/node/node.h"
 #include "common/node/replica_start.h"
 #include "common/node/topics.h"
 #include "common/node/transport/mqtt/liveness.h"
 #include "common/node/transport/mqtt/reconnect_delay.h"
-#include "common/rules/alert_state.h"
 #include "tests/crowd/connection.h"
 #include "tests/simulation/store/sim_store.h"
 
@@ -142,7 +142,7 @@ class Device final : public TransportEvents {
         report({"settings", "", state, "", is.settings_time, manage::settings_text(is.settings)});
     }
     for (const manage::Rule& rule : is.rules)
-      report(manage::report_of(rule.name, {"ok", rule.condition}));
+      report(manage::report_of(rule.name, {rules::State::ok, rule.condition}));
   }
 
   void report(const manage::Report& report) {

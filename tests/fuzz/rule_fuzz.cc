@@ -1,21 +1,26 @@
-// Parses the condition of a rule, and a device's report of its alert state.
-#include "common/rules/alert_state.h"
-#include "common/rules/condition.h"
+// Parses the condition of a rule, a saved engine, and a device's report of its alert state.
+#include "common/fleet/alert_report.h"
+#include "common/rules/engine.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace dunlin::fuzz {
 
 void take(ByteView input) {
   const std::string text(as_text(input));
-  if (const Result<manage::Condition> condition = manage::Condition::parse(text); condition.ok()) {
+  if (const Result<rules::Condition> condition = rules::Condition::parse(text); condition.ok()) {
     DUNLIN_CHECK(!condition->subjects.at(0).empty());
-    manage::Watch watch(*condition, 0);
-    const manage::FieldValues values(condition->subjects.size(), manage::TimedValue{0, 1.0});
-    watch.take(0, watch.is_met(condition->verdict(values, {})), 0);
-    watch.pass(kLatestUtc);
-    DUNLIN_CHECK(watch.firing() || !condition->is_missing());
+    rules::Engine engine(*condition, 0, {});
+    const rules::FieldValues values(condition->subjects.size(), rules::TimedValue{0, 1.0});
+    engine.apply("", {0, values}, 0);
+    engine.advance(condition->hold.count());
+    DUNLIN_CHECK(engine.series().at("").firing() || !condition->is_missing());
   }
-  const manage::AlertState alert_state =
+  rules::Engine restored(rules::Condition::parse("a.x > 1 and a.y > 1 for 1s").value(), 0, {});
+  if (CborReader reader(input); restored.restore(reader).ok()) {
+    restored.evaluate(kUtcDay, {});
+    restored.advance(kUtcDay);
+  }
+  const rules::AlertState alert_state =
       manage::alert_state_from({"rule", "name", "ok", "", 1, text});
   DUNLIN_CHECK(manage::alert_state_from(manage::report_of("name", alert_state)) == alert_state);
   if (const auto series = manage::series_state_from({"alert", "name", "ok", "", 1, text})) {

@@ -78,6 +78,29 @@ TEST_F(AlertsOfOneGateway, ANewRuleTestsStoredValuesOfAllStreamsAndOutlivesARest
   EXPECT_TRUE(prints({"rule", "list"}, "half: no device has sent door.opne"));
 }
 
+TEST_F(AlertsOfOneGateway, ACrashLosesNeitherAnOwedMessageNorAnOldValue) {
+  test::Webhook failing;
+  failing.status = 503;
+  start(failing.channel("ops"));
+  write("freezer on=true", 100 * 86'400);
+  write("freezer t=-20", -86'400);
+  run({"rule", "add", "warm", "freezer.t > -15 and freezer.on == true", "--notify", "ops"});
+  write("freezer t=4");
+  ASSERT_TRUE(prints({"rule", "list"}, "the server answered 503"));
+  write("freezer t=-20");
+  gateway_.kill();
+  DUNLIN_ASSERT_OK(gateway_.start());
+  ASSERT_TRUE(prints({"rule", "list", "-o", "csv"}, ",ok,1,"));
+  gateway_.kill();
+  failing.status = 200;
+  DUNLIN_ASSERT_OK(gateway_.start());
+  ASSERT_TRUE(test::eventually([&] { return failing.heard() == "warm ok on home; "; }));
+  write("freezer t=5");
+  EXPECT_TRUE(test::eventually([&] { return failing.heard().ends_with("warm firing on home; "); }));
+  EXPECT_THAT(gateway_.dunlin({"rule", "test", "warm"}).text,
+              testing::ContainsRegex("ended +t=4, on=1.*firing +t=5, on=1"));
+}
+
 TEST_F(AlertsOfOneGateway, LimitsComeFromATable) {
   start(webhook_.channel("ops"));
   run({"sql", "CREATE TABLE rooms(room TEXT PRIMARY KEY, high REAL)"});
@@ -192,6 +215,9 @@ TEST(Alerts, ADeviceTestsItsStoredValuesAndCombinesFields) {
   ASSERT_TRUE(desk.sees({"rule", "list"}, "pond (air: room=hall), pond (air: room=shed)"));
   ASSERT_TRUE(agent.say("air,room=hall t=20\n"));
   EXPECT_TRUE(desk.sees({"rule", "list"}, "firing,1,pond (air: room=shed),"));
+
+  agent.kill();
+  EXPECT_TRUE(desk.sees({"rule", "test", "muggy"}, "Note: ")) << "readings of pond may be late";
 }
 
 }  // namespace

@@ -376,7 +376,7 @@ TEST(Rules, AClockThatIsAheadCutsNoDurationShort) {
   EXPECT_TRUE(has_reported(agent, "firing"));
 }
 
-TEST(Rules, ADeviceMissesOnlyStreamsThatItHadAndToleratesJitter) {
+TEST(Rules, ADeviceMissesOnlyStreamsThatItHadAndTakesTheLastValueOfAnInstant) {
   DUNLIN_FLEET(fleet);
   const Desk desk(fleet);
   Member& agent = fleet.add_agent(
@@ -389,7 +389,7 @@ TEST(Rules, ADeviceMissesOnlyStreamsThatItHadAndToleratesJitter) {
   const UtcMicros time = utc_now();
   ASSERT_TRUE(agent.say("air t=0 " + std::to_string(time) + "\n"));
   ASSERT_TRUE(has_reported(agent, "firing"));
-  ASSERT_TRUE(agent.say("air t=9 " + std::to_string(time - 1000) + "\n"));
+  ASSERT_TRUE(agent.say("air t=9 " + std::to_string(time) + "\n"));
   const auto firings = [&](const std::string& rule) {
     return agent.sql_integer(
         "SELECT count(*) FROM 'stream_@reports' WHERE state = 'firing' AND subject = '" + rule +

@@ -4,7 +4,7 @@
 #include <set>
 
 #include "common/base/random.h"
-#include "common/rules/series_table.h"
+#include "common/rules/alert_state.h"
 
 namespace dunlin::inputs {
 
@@ -36,7 +36,7 @@ void SilentSeries::take(const StreamSchema& schema, const Rows& rows, Instant no
       known->second.last = now;
     } else if (id != stream && !full_) {
       Series series{schema.name, tags_json(tags_of(schema.fields, rows, row)), now, now};
-      if (series.tags.size() > manage::kSeriesKeyBytesMax) continue;
+      if (series.tags.size() > rules::kSeriesKeyBytesMax) continue;
       full_ = bytes_ + series.bytes() > kSilenceBytesMax;
       if (full_) continue;
       bytes_ += series.bytes();
@@ -90,7 +90,7 @@ std::optional<Problem> SilentSeries::silence(Instant now) const {
   for (; named < silent.size() && names.size() < kNamedBytes; ++named) {
     const Series& series = *silent[named];
     names += (named == 0 ? "" : ", ") + foreign_text(series.stream) + " with " +
-             foreign_text(tags_text(manage::tags_of_series(series.tags)), kTagsBytesShown);
+             foreign_text(tags_text(rules::tags_of_series(series.tags)), kTagsBytesShown);
   }
   if (named < silent.size()) names += " and others";
   return Problem{Problem::Severity::notice, "series_silent",
@@ -108,7 +108,7 @@ Problem SilentSeries::crowding() const {
   return {Problem::Severity::notice, "series_unwatched",
           "The stream " + foreign_text(std::string(stream)) +
               " has too many series to notice the silence of each. The tag " +
-              foreign_text(manage::busiest_tag(keys)) + " has the most values.",
+              foreign_text(rules::busiest_tag(keys)) + " has the most values.",
           "If that tag does not name a sensor, store it as a field."};
 }
 

@@ -68,7 +68,7 @@ Result<json> put_rule(const PlanWriter& plan, const http::Request& request) {
   body.require(is_rule_name(row.rule.name),
                "a rule's name has 1 to 64 letters, digits, '_', '.' or '-'");
   DUNLIN_TRY(body.check());
-  DUNLIN_ASSIGN(const auto condition, manage::Condition::parse(row.rule.condition));
+  DUNLIN_ASSIGN(const auto condition, rules::Condition::parse(row.rule.condition));
   if (condition.has_limits() && !row.rule.output.empty())
     return {Errc::invalid_argument,
             "only gateways take limits from tables, so this rule cannot switch an output; write "
@@ -83,10 +83,10 @@ Result<json> delete_rule(const PlanWriter& plan, const http::Request& request) {
 }
 
 // Reads the members that select the series of a silence or an acknowledgement.
-manage::Silence selection_in(Body& body) {
+rules::Silence selection_in(Body& body) {
   using TagMap = std::map<std::string, std::string>;
-  manage::Silence silence{.rule = body.get<std::string>("rule"),
-                          .device = body.get<std::string>("device", "")};
+  rules::Silence silence{.rule = body.get<std::string>("rule"),
+                         .device = body.get<std::string>("device", "")};
   for (const auto& [key, value] : body.get<TagMap>("tags", TagMap())) {
     body.require(!key.empty() && !value.empty(), "a tag needs a name and a value");
     silence.tags.emplace_back(key, value);
@@ -96,7 +96,7 @@ manage::Silence selection_in(Body& body) {
 
 Result<json> post_silence(const PlanWriter& plan, const http::Request& request) {
   Body body(request);
-  manage::Silence silence = selection_in(body);
+  rules::Silence silence = selection_in(body);
   silence.acknowledges = request.path == "/v1/acknowledgements";
   silence.reason = body.get<std::string>("reason", "");
   body.require(silence.reason.size() <= 500, "a reason has at most 500 bytes");
@@ -111,7 +111,7 @@ Result<json> post_silence(const PlanWriter& plan, const http::Request& request) 
 
 Result<json> end_silences(const PlanWriter& plan, const http::Request& request) {
   Body body(request);
-  const manage::Silence selection = selection_in(body);
+  const rules::Silence selection = selection_in(body);
   DUNLIN_TRY(body.check());
   DUNLIN_ASSIGN(const std::size_t ended, plan.end_silences(selection));
   return json{{"ended", ended}};

@@ -4,7 +4,7 @@
 #include <tuple>
 
 #include "common/base/telemetry/log.h"
-#include "common/rules/series_table.h"
+#include "common/rules/alert_state.h"
 
 namespace dunlin::api {
 
@@ -65,7 +65,7 @@ class Readings::Collection {
         leave_out("text", 1);
       } else if (time < oldest_) {
         leave_out("old", 1);
-      } else if (std::get<std::string>(row[5]).size() > manage::kSeriesKeyBytesMax) {
+      } else if (std::get<std::string>(row[5]).size() > rules::kSeriesKeyBytesMax) {
         leave_out("too_long", 1);
       } else {
         keep({.node = std::get<std::string>(row[1]),
@@ -89,7 +89,7 @@ class Readings::Collection {
     for (const Newest& reading : readings_) {
       if (reading.stream == stream) keys.push_back(reading.tags);
     }
-    const std::string tag = manage::busiest_tag(keys);
+    const std::string tag = rules::busiest_tag(keys);
     return {
         {Problem::Severity::warning, "metrics_cut",
          "/metrics shows only " + std::to_string(kShownMax) + " of the newest values. The stream " +
@@ -119,7 +119,7 @@ class Readings::Collection {
                                  {"field", reading.field},
                                  {"node", reading.node},
                                  {"name", reading.name}};
-      const Tags tags = manage::tags_of_series(reading.tags);
+      const Tags tags = rules::tags_of_series(reading.tags);
       for (const auto& [tag, value] : tags) labels.emplace_back(scraped_label_of(tag), value);
       if (!tags.empty()) labels.emplace_back("tags", tags_text(tags));
       values.add(reading.value, labels);

@@ -40,7 +40,7 @@ function line({ time, state, value, seconds, node, tags }: Episode) {
     muted([value, length].filter(Boolean).join(", ")));
 }
 
-function summary(rows: Episode[], truncated: boolean, listed: number): Child {
+function summary(rows: Episode[], truncated: boolean, listed: number, note = ""): Child {
   const episodes = rows.filter(each => each.state !== "no limit").reverse();
   const series = new Set(episodes.map(each => each.node + each.tags)).size;
   const times = (truncated ? "at least " : "") + count(episodes.length, "time");
@@ -52,6 +52,7 @@ function summary(rows: Episode[], truncated: boolean, listed: number): Child {
       : "It would not have fired in the past 30 days.")),
     truncated && muted("The test keeps only the newest 10,000 alerts."),
     unlimited > 0 && muted(`The table has no limit for ${count(unlimited, "sensor")}.`),
+    note !== "" && muted(note),
     timeline(episodes),
     episodes.length > 0 && h("ul", {}, episodes.slice(0, listed).map(line)),
     more > 0 && muted(`and ${count(more, "earlier alert")}`),
@@ -92,10 +93,11 @@ export class RulePreview {
     if (nodes?.length === 1) query.set("device", nameOf(nodes[0]));
     let result: Child;
     try {
-      const answer = await request<Rows>("GET", `v1/episodes?${query}`, undefined, signal);
+      const answer = await request<Rows & { completeness?: { note: string } }>(
+        "GET", `v1/episodes?${query}`, undefined, signal);
       const wanted = nodes && new Set(nodes);
       result = summary(records<Episode>(answer).filter(each => wanted?.has(each.node) ?? true),
-        answer.truncated, this.listed);
+        answer.truncated, this.listed, answer.completeness?.note);
     } catch (error) {
       const { status, message } = error as Refusal;
       result = h("p", { role: "status", class: status === 400 ? "error" : "rule-warning" },

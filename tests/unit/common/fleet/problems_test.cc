@@ -23,17 +23,17 @@ TEST(ManageProblems, ARuleFiresForTheReportedSeriesUntilTheDeviceBeginsAnew) {
   Device shop{{{1}}, "shop"};
   std::uint64_t order = 0;
   const auto fires = [&](const std::string& unit) {
-    const AlertState state{"firing", rule.condition, {20, 1}, "5"};
-    shop.hear(report_of("warm", series_key({{"unit", unit}}), state), ++order, now);
+    const rules::AlertState state{rules::State::firing, rule.condition, {20, 1}, "5"};
+    shop.hear(report_of("warm", rules::series_key({{"unit", unit}}), state), ++order, now);
   };
-  shop.hear(report_of("warm", {"ok", rule.condition, {10}}), ++order, now);
+  shop.hear(report_of("warm", {rules::State::ok, rule.condition, {10}}), ++order, now);
   fires("left");
   EXPECT_EQ(firing_problem("warm", shop.series_states(rule)).value().cause,
             "The rule warm fires for \"unit=left\": a.t > 1. The value was \"5\".");
   for (int i = 0; i < 3000; ++i) fires(std::string(4000, 'x') + std::to_string(i));
   EXPECT_TRUE(shop.alerts_refused);
   EXPECT_LT(shop.alerts.size(), 2100U);
-  shop.hear(report_of("warm", {"ok", rule.condition, {30}}), ++order, now);
+  shop.hear(report_of("warm", {rules::State::ok, rule.condition, {30}}), ++order, now);
   EXPECT_FALSE(firing_problem("warm", shop.series_states(rule)));
   EXPECT_EQ(shop.alert_bytes, 0U);
 }

@@ -4,20 +4,21 @@
 
 #include <cmath>
 
-namespace dunlin::manage {
+namespace dunlin::rules {
 namespace {
 
 Condition condition_of(const char* text) {
   return Condition::parse(text).value();
 }
 
-std::optional<bool> is_met(const Condition& condition, const FieldValue& value) {
-  if (!condition.can_compare(0, value)) return std::nullopt;
-  return condition.verdict({TimedValue{0, value}}, {}) == Verdict::met;
+std::optional<bool> is_met(const Condition& condition, const SqlValue& value) {
+  FieldValues values;
+  if (!condition.put(values, 0, {0, value})) return std::nullopt;
+  return condition.verdict(values, {}) == Verdict::met;
 }
 
 TEST(Condition, ComparesNumbersTruthAndTexts) {
-  const std::tuple<const char*, FieldValue, std::optional<bool>> instances[] = {
+  const std::tuple<const char*, SqlValue, std::optional<bool>> instances[] = {
       {"a.b > -15", -14.5, true},
       {"a.b>-15", -15.0, false},
       {"a.b >= 1e3", 1000.0, true},
@@ -123,8 +124,8 @@ TEST(Condition, ASelectorBelongsToItsComparison) {
 
 TEST(Condition, TakesLimitsWithAnOffset) {
   const Condition warm = condition_of("a.t > limit(rooms.high) until < limit(rooms.high) - 2");
-  const FieldValue high = 25.0, text = "25";
-  const auto verdict = [&](double value, const FieldValue* limit) {
+  const SqlValue high = 25.0, text = "25";
+  const auto verdict = [&](double value, const SqlValue* limit) {
     return warm.verdict({TimedValue{0, value}}, {},
                         [&](const auto&, const auto&) { return limit; });
   };
@@ -140,29 +141,5 @@ TEST(Condition, ShortensAValueBetweenCharacters) {
   EXPECT_EQ(value_text(start + "\u00e4"), start);
 }
 
-TEST(Watch, FiresOnlyAfterAnUnbrokenDuration) {
-  Watch watch(condition_of("a.b > 1 for 10us"), 0);
-  EXPECT_FALSE(watch.take(100, true, 100));
-  EXPECT_FALSE(watch.take(105, false, 105));
-  EXPECT_FALSE(watch.take(106, true, 106));
-  EXPECT_FALSE(watch.take(90, false, 107)) << "an older reading changes nothing";
-  EXPECT_FALSE(watch.pass(115));
-  EXPECT_TRUE(watch.pass(116));
-  EXPECT_EQ(watch.since(), 106);
-  EXPECT_FALSE(watch.take(120, true, 120));
-  EXPECT_TRUE(watch.take(121, false, 121));
-  EXPECT_FALSE(watch.firing());
-}
-
-TEST(Watch, EndsASilenceOnlyWithAFreshReading) {
-  constexpr std::int64_t kSecond = 1'000'000;
-  Watch watch(condition_of("a missing for 10s"), 0);
-  EXPECT_FALSE(watch.take(5 * kSecond, false, 5 * kSecond));
-  EXPECT_FALSE(watch.pass(14 * kSecond));
-  EXPECT_TRUE(watch.pass(15 * kSecond));
-  EXPECT_FALSE(watch.take(20 * kSecond, false, 60 * kSecond));
-  EXPECT_TRUE(watch.take(59 * kSecond, false, 60 * kSecond));
-}
-
 }  // namespace
-}  // namespace dunlin::manage
+}  // namespace dunlin::rules

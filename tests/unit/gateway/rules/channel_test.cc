@@ -46,7 +46,7 @@ TEST(Channel, AFailureNamesTheServerUnlessItsUrlIsASecret) {
 }
 
 TEST(Channel, AMessageKeepsItsIdAndHasOneLine) {
-  const manage::Alert alert{"firing", "a.b > 1", "device", {7}, "2"};
+  const rules::Alert alert{rules::State::firing, "a.b > 1", "device", {7}, "2"};
   const Message message = message_of({"f", "warm", "01", "pond\r\nBcc: x"}, alert, nullptr);
   EXPECT_EQ(message.id, message_of({"f", "warm", "01", "renamed"}, alert, nullptr).id);
   EXPECT_NE(message.id, message_of({"f", "warm", "02", "pond"}, alert, nullptr).id);
@@ -60,8 +60,8 @@ TEST(Channel, AMessageKeepsItsIdAndHasOneLine) {
 
 TEST(Channel, AnEpisodeThatFiresAgainAfterAWithdrawalGetsANewId) {
   const Subject subject{"f", "warm", "01", "pond"};
-  const manage::Alert firing{"firing", "c", "device", {7}};
-  const manage::Alert withdrawn{"withdrawn", "c", "device", {7}, "", 100};
+  const rules::Alert firing{rules::State::firing, "c", "device", {7}};
+  const rules::Alert withdrawn{rules::State::withdrawn, "c", "device", {7}, "", 100};
   EXPECT_NE(message_of(subject, firing, &withdrawn).id, message_of(subject, firing, nullptr).id);
 }
 
@@ -78,7 +78,8 @@ TEST(Notifier, ALaterGatewayBeginsWithTheLastNotificationAndReportsItsOutcome) {
   Notifier notifier("ops", {recorder, {}}, [&] { ended.set_value(); });
   Notifier::Notifications waiting;
   for (const char* device : {"a", "b"})
-    waiting[{"ops", "r", device}] = {{}, message_of({"f", "r", device, device}, {"ok"}, nullptr)};
+    waiting[{"ops", "r", device}] = {
+        {}, message_of({"f", "r", device, device}, {rules::State::ok}, nullptr)};
   notifier.offer(waiting, 1, {});
   ASSERT_EQ(ended.get_future().wait_for(std::chrono::minutes(1)), std::future_status::ready);
   EXPECT_THAT(recorder->ids, testing::StartsWith("OK r on b"));
@@ -100,7 +101,7 @@ TEST(Notifier, AGroupWaitsUntilNoFurtherAlertJoinsIt) {
   for (int second = 0; second <= 25; ++second) {
     const std::string device = std::to_string(second);
     if (second <= 20 && second % 4 == 0) {
-      const manage::Alert alert{"firing"};
+      const rules::Alert alert{rules::State::firing};
       waiting[{"ops", "r", device}] = {alert,
                                        message_of({"f", "r", device, device}, alert, nullptr)};
     }

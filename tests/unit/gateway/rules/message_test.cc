@@ -16,9 +16,9 @@ class MessageFormatTest : public testing::Test {
     return testing::PrintToString(document.errors());
   }
   void add(const std::string& unit, const std::string& value) {
-    const std::string series = manage::series_key({{"shop", "a"}, {"unit", unit}});
+    const std::string series = rules::series_key({{"shop", "a"}, {"unit", unit}});
     alerts_.push_back(message_of({"f", "warm", "01", "pond", series},
-                                 {"firing", "a.t > 1", "device", {7}, value}, nullptr));
+                                 {rules::State::firing, "a.t > 1", "device", {7}, value}, nullptr));
   }
   Message message() const { return format_.compose(alerts_); }
 

@@ -1,4 +1,4 @@
-#include "agent/manage/outputs.h"
+#include "agent/rules/outputs.h"
 
 #include "common/base/telemetry/log.h"
 #include "common/ingest/inputs/gpio/gpio_line.h"

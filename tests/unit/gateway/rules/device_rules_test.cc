@@ -1,11 +1,11 @@
-#include "gateway/rules/rule_evaluator.h"
+#include "gateway/rules/device_rules.h"
 
 #include <gtest/gtest.h>
 
 namespace dunlin::gateway {
 namespace {
 
-class RuleEvaluatorTest : public testing::Test {
+class GatewayRules : public testing::Test {
  protected:
   static Moment at(int minute) {
     const Duration time = std::chrono::minutes(minute);
@@ -16,80 +16,95 @@ class RuleEvaluatorTest : public testing::Test {
   // logged it `lag` minutes later.
   void arrives(int now, int made, double value, Duration skew = {}, int lag = 0) {
     const std::uint64_t logged = static_cast<std::uint64_t>(at(made + lag).utc / 1000) << 16;
-    evaluator_.take({at(made).utc, "air", "", "", {{"t", value}}, logged}, skew, at(now));
+    evaluator_.set_skew(skew);
+    evaluator_.take({at(made).utc, "air", "", "", {{"t", value}}, logged}, at(now));
   }
-  std::string state(int now,
-                    RuleEvaluator::Observation observed = {.up = true, .listening = true}) {
+  std::string state(int now, DeviceRules::Observation observed = {.up = true, .listening = true}) {
     observed.now = at(now);
     evaluator_.decide(observed);
-    return evaluator_.alert_states(condition_).at("").state;
+    return rules::state_name(evaluator_.alert_states(condition_).at("").state);
   }
-  manage::Episode episode() { return evaluator_.alert_states(condition_).at("").episode; }
+  rules::Episode episode() { return evaluator_.alert_states(condition_).at("").episode; }
 
   void arrives_from(const std::string& room, int now, double value) {
     const std::uint64_t logged = static_cast<std::uint64_t>(at(now).utc / 1000) << 16;
-    evaluator_.take({at(now).utc, "air", "", "", {{"t", value}}, logged, {{"room", room}}}, {},
+    evaluator_.take({at(now).utc, "air", "", "", {{"t", value}}, logged, {{"room", room}}},
                     at(now));
   }
   void point_arrives(int now, int made, double value) {
     const std::uint64_t logged = static_cast<std::uint64_t>(at(now).utc / 1000) << 16;
     evaluator_.take(
-        {at(made).utc, "air", "", "", {{"t", value}, {"_ns", 7.0}}, logged, {{"_db", "home"}}}, {},
+        {at(made).utc, "air", "", "", {{"t", value}, {"_ns", 7.0}}, logged, {{"_db", "home"}}},
         at(now));
+  }
+  void stored(const Tags& tags, int made) {
+    const UtcMicros time = at(made).utc;
+    evaluator_.hosted()
+        .at(condition_)
+        .engine.apply(rules::series_key(tags), {time, {rules::TimedValue{time, 0.0}}}, at(0).utc);
   }
   // Returns the rooms for which the rule fires, and "all" for the stream as a whole.
   std::string firing(int now) {
     state(now);
     std::string rooms;
     for (const auto& [key, each] : evaluator_.alert_states(condition_)) {
-      if (each.state == "firing")
-        rooms += key.empty() ? "all" : manage::tags_of_series(key)[0].second;
+      if (each.state == rules::State::firing)
+        rooms += key.empty() ? "all" : rules::tags_of_series(key)[0].second;
     }
     return rooms;
   }
 
-  RuleEvaluator evaluator_;
+  DeviceRules evaluator_;
   std::string condition_;
 };
 
-TEST_F(RuleEvaluatorTest, WaitsForTheBacklogBeforeItBridgesAnOutage) {
+TEST_F(GatewayRules, WaitsForTheBacklogBeforeItBridgesAnOutage) {
   follow("air.t > 5 for 10m");
   arrives(1, 1, 9);
   EXPECT_EQ(state(1), "ok");
   EXPECT_EQ(state(30, {.listening = true}), "ok") << "the device is off";
   arrives(60, 60, 9);
   EXPECT_EQ(state(60, {.up = true, .behind = true, .listening = true}), "ok");
-  arrives(60, 55, 0);
+  arrives(60, 5, 0);
   EXPECT_EQ(state(60), "ok");
   EXPECT_EQ(episode().count, 0);
   EXPECT_EQ(state(71), "firing") << "the last reading of a connected device still counts";
   EXPECT_EQ(episode().began, at(60).utc);
 }
 
-TEST_F(RuleEvaluatorTest, SummariesAndAScheduleDeferASilence) {
+TEST_F(GatewayRules, AValueOfAnOfflineDeviceHoldsUntilItsNextReading) {
+  follow("air.t > 5 for 10m");
+  arrives(1, 1, 9);
+  EXPECT_EQ(state(30, {.listening = true}), "ok");
+  arrives(60, 55, 0);
+  EXPECT_EQ(state(60), "ok");
+  EXPECT_EQ(episode(), (rules::Episode{at(1).utc, 1, at(1).utc, at(55).utc}));
+}
+
+TEST_F(GatewayRules, SummariesAndAScheduleDeferASilence) {
   follow("air.t missing for 10m");
-  const RuleEvaluator::Observation hourly{
+  const DeviceRules::Observation hourly{
       .up = true, .listening = true, .silence_max = std::chrono::minutes(65)};
   arrives(1, 1, 9);
   EXPECT_EQ(state(60, hourly), "ok");
   const std::uint64_t logged = static_cast<std::uint64_t>(at(61).utc / 1000) << 16;
-  evaluator_.take({at(2).utc, "@summary/air", "", "", {{"t.max", 9.0}}, logged}, {}, at(61));
+  evaluator_.take({at(2).utc, "@summary/air", "", "", {{"t.max", 9.0}}, logged}, at(61));
   EXPECT_EQ(state(135, hourly), "ok");
   EXPECT_EQ(state(137, hourly), "firing");
 }
 
-TEST_F(RuleEvaluatorTest, WithheldReadingsAreAProblemAndRaiseNoLateAlert) {
+TEST_F(GatewayRules, WithheldReadingsAreAProblemAndRaiseNoLateAlert) {
   follow("air.t > 5");
   arrives(1, 1, 0);
   state(2, {.up = true, .listening = true, .summarises = true});
   EXPECT_NE(evaluator_.alert_states(condition_).at("").problem, "");
   const std::uint64_t logged = static_cast<std::uint64_t>(at(5).utc / 1000) << 16;
-  evaluator_.take({at(5).utc, "air", "", "", {{"t", 9.0}}, logged, {}, true}, {}, at(30));
+  evaluator_.take({at(5).utc, "air", "", "", {{"t", 9.0}}, logged, {}, true}, at(30));
   EXPECT_EQ(state(30), "ok");
   EXPECT_EQ(evaluator_.alert_states(condition_).at("").problem, "");
 }
 
-TEST_F(RuleEvaluatorTest, EachSelectedSeriesHasItsOwnEpisode) {
+TEST_F(GatewayRules, EachSelectedSeriesHasItsOwnEpisode) {
   follow("air.t{room!=sauna} > 5 for 10m");
   for (const int minute : {1, 6, 11}) {
     arrives_from("hall", minute, 9);
@@ -101,7 +116,7 @@ TEST_F(RuleEvaluatorTest, EachSelectedSeriesHasItsOwnEpisode) {
   EXPECT_EQ(firing(12), "");
 }
 
-TEST_F(RuleEvaluatorTest, RepeatedAndReplacedPointsBeginNoEpisode) {
+TEST_F(GatewayRules, RepeatedAndReplacedPointsBeginNoEpisode) {
   follow("air.t > 5");
   for (const int now : {100, 101}) {
     point_arrives(now, 10, 9);
@@ -115,24 +130,24 @@ TEST_F(RuleEvaluatorTest, RepeatedAndReplacedPointsBeginNoEpisode) {
   EXPECT_EQ(firing(102), "home") << "a correction counts";
 }
 
-TEST_F(RuleEvaluatorTest, EachChangeOfAReplacedPointGivesOneMessage) {
+TEST_F(GatewayRules, EachChangeOfAReplacedPointGivesOneMessage) {
   follow("air.t < 20 until > 25");
-  std::optional<manage::Alert> notified;
+  std::optional<rules::Alert> notified;
   const auto next = [&] {
-    return manage::next_alert(evaluator_.alert_states(condition_).at(R"({"_db":"home"})"),
-                              "gateway", {}, notified ? &*notified : nullptr);
+    return rules::next_alert(evaluator_.alert_states(condition_).at(R"({"_db":"home"})"), "gateway",
+                             {}, notified ? &*notified : nullptr);
   };
   for (const double value : {5, 50, 6, 60}) {
     point_arrives(1, 1, value);
     state(1);
     notified = next();
     ASSERT_TRUE(notified) << value;
-    EXPECT_EQ(notified->state, value < 20 ? "firing" : "ok");
+    EXPECT_EQ(rules::state_name(notified->state), value < 20 ? "firing" : "ok");
     EXPECT_FALSE(next()) << value;
   }
 }
 
-TEST_F(RuleEvaluatorTest, DoesNotMissTheSeriesOfImportedHistory) {
+TEST_F(GatewayRules, DoesNotMissTheSeriesOfImportedHistory) {
   follow("air missing for 10m");
   arrives_from("hall", 1000, 0);
   point_arrives(1000, 1, 0);
@@ -140,24 +155,17 @@ TEST_F(RuleEvaluatorTest, DoesNotMissTheSeriesOfImportedHistory) {
   EXPECT_EQ(firing(1011), "");
 }
 
-TEST_F(RuleEvaluatorTest, RefusesToTestTheNanosecondsOfPoints) {
+TEST_F(GatewayRules, RefusesToTestTheNanosecondsOfPoints) {
   follow("air._ns > 5");
   point_arrives(1, 1, 0);
   EXPECT_EQ(firing(1), "");
   EXPECT_NE(evaluator_.alert_states(condition_).at("").problem, "");
 }
 
-TEST_F(RuleEvaluatorTest, MissesStoredSeriesAndRaisesNoSecondAlertForTheirStream) {
+TEST_F(GatewayRules, MissesStoredSeriesAndRaisesNoSecondAlertForTheirStream) {
   follow("air missing for 10m");
-  evaluator_.expect("air");
-  EXPECT_EQ(evaluator_.begin({"air"}), std::vector{condition_});
-  const manage::Watch watch(manage::Condition::parse(condition_).value(), 0);
-  evaluator_.take_stored(
-      condition_,
-      {.tags = {{"room", "attic"}}, .watch = watch, .well_at = at(-30).utc, .readings = 50},
-      {at(0), at(0).mono});
-  evaluator_.end_stored(condition_, "", at(0).mono);
-  EXPECT_TRUE(evaluator_.begin({"air"}).empty());
+  evaluator_.expect("air", at(0));
+  stored({{"room", "attic"}}, -30);
   arrives_from("hall", 5, 0);
   EXPECT_EQ(firing(5), "");
   EXPECT_EQ(firing(10), "attic");
@@ -166,37 +174,46 @@ TEST_F(RuleEvaluatorTest, MissesStoredSeriesAndRaisesNoSecondAlertForTheirStream
   EXPECT_EQ(firing(16), "hall");
 }
 
-TEST_F(RuleEvaluatorTest, AStoredSilenceCountsSinceTheGatewayListens) {
+TEST_F(GatewayRules, AStoredSilenceCountsSinceItsLastReading) {
   follow("* missing for 10m");
-  const manage::Watch watch(manage::Condition::parse(condition_).value(), 0);
-  for (const auto& [stream, last] : {std::pair("door", -30), {"air", -5}}) {
-    evaluator_.take_stored(
-        condition_,
-        {.tags = {{"_stream", stream}}, .watch = watch, .well_at = at(last).utc, .readings = 50},
-        {at(0), at(-20).mono});
-  }
-  EXPECT_EQ(firing(0), "door");
-  EXPECT_EQ(firing(5), "airdoor");
+  stored({{"_stream", "door"}}, -10);
+  stored({{"_stream", "air"}}, 15);
+  EXPECT_EQ(firing(20), "door");
+  EXPECT_EQ(firing(25), "airdoor");
 }
 
-TEST_F(RuleEvaluatorTest, ARuleAboutAFieldOfAnyStreamMissesNoDeviceWithoutIt) {
+TEST_F(GatewayRules, ASilenceOutlastsRestarts) {
+  follow("air missing for 2h");
+  arrives(1, 1, 0);
+  for (const int minute : {50, 100}) {
+    const Bytes saved = evaluator_.save(condition_);
+    evaluator_ = {};
+    evaluator_.follow({condition_}, at(minute));
+    ASSERT_TRUE(evaluator_.restore(condition_, saved, at(minute)).ok());
+    EXPECT_EQ(state(minute, {}), "ok");
+  }
+  EXPECT_EQ(state(120), "ok");
+  EXPECT_EQ(state(121), "firing");
+}
+
+TEST_F(GatewayRules, ARuleAboutAFieldOfAnyStreamMissesNoDeviceWithoutIt) {
   follow("*.battery missing for 10m");
-  evaluator_.expect("air");
+  evaluator_.expect("air", at(0));
   arrives(1, 1, 0);
   EXPECT_EQ(state(1), "waiting");
   EXPECT_EQ(state(30), "waiting");
 }
 
-TEST_F(RuleEvaluatorTest, SaysSoIfAnAgentSendsATagAsAField) {
+TEST_F(GatewayRules, SaysSoIfAnAgentSendsATagAsAField) {
   follow("air.x{t!=1} > 5");
   arrives(1, 1, 9);
   EXPECT_EQ(state(1), "waiting");
   EXPECT_NE(evaluator_.alert_states(condition_).at("").problem, "");
 }
 
-TEST_F(RuleEvaluatorTest, DoesNotBridgeAGapThatStays) {
+TEST_F(GatewayRules, DoesNotBridgeAGapThatStays) {
   follow("air.t > 5 for 10m");
-  const RuleEvaluator::Observation behind{.up = true, .behind = true, .listening = true};
+  const DeviceRules::Observation behind{.up = true, .behind = true, .listening = true};
   arrives(1, 1, 9);
   EXPECT_EQ(state(1, {.listening = true}), "ok");
   arrives(60, 60, 9);
@@ -206,7 +223,7 @@ TEST_F(RuleEvaluatorTest, DoesNotBridgeAGapThatStays) {
   EXPECT_EQ(state(70, behind), "firing");
 }
 
-TEST_F(RuleEvaluatorTest, FindsAnEpisodeInTheBacklog) {
+TEST_F(GatewayRules, FindsAnEpisodeInTheBacklog) {
   follow("air.t > 5 for 10m");
   arrives(60, 60, 0);
   EXPECT_EQ(state(60, {.up = true, .behind = true}), "waiting");
@@ -214,10 +231,10 @@ TEST_F(RuleEvaluatorTest, FindsAnEpisodeInTheBacklog) {
   arrives(60, 25, 9);
   arrives(60, 30, 0);
   EXPECT_EQ(state(60), "ok");
-  EXPECT_EQ(episode(), (manage::Episode{at(10).utc, 1, at(10).utc, at(30).utc}));
+  EXPECT_EQ(episode(), (rules::Episode{at(10).utc, 1, at(10).utc, at(30).utc}));
 }
 
-TEST_F(RuleEvaluatorTest, CountsSilenceOnlyWhileItListens) {
+TEST_F(GatewayRules, CountsSilenceOnlyWhileItListens) {
   follow("air missing for 10m");
   EXPECT_EQ(state(20), "waiting") << "the device never had this stream";
   arrives(21, 21, 0);
@@ -231,7 +248,7 @@ TEST_F(RuleEvaluatorTest, CountsSilenceOnlyWhileItListens) {
   EXPECT_EQ(state(72), "ok") << "the device's clock is an hour behind";
 }
 
-TEST_F(RuleEvaluatorTest, ASlowPassOnlyPostponesASilence) {
+TEST_F(GatewayRules, ASlowPassOnlyPostponesASilence) {
   follow("air missing for 10m");
   arrives(1, 1, 0);
   EXPECT_EQ(state(1), "ok");
@@ -239,13 +256,13 @@ TEST_F(RuleEvaluatorTest, ASlowPassOnlyPostponesASilence) {
   EXPECT_EQ(state(12), "firing");
 }
 
-TEST_F(RuleEvaluatorTest, AReadingWithAnOldTimestampIsNotMissing) {
+TEST_F(GatewayRules, AReadingWithAnOldTimestampIsNotMissing) {
   follow("air missing for 10m");
   arrives(200, 20, 0, {}, 180);
   EXPECT_EQ(state(200), "ok");
 }
 
-TEST_F(RuleEvaluatorTest, NeitherHistoryNorALaggingTimestampCutsADurationShort) {
+TEST_F(GatewayRules, NeitherHistoryNorALaggingTimestampCutsADurationShort) {
   follow("air.t > 5 for 10m");
   arrives(100, 1, 9, {}, 99);
   arrives(100, 20, 9, {}, 80);
@@ -255,14 +272,14 @@ TEST_F(RuleEvaluatorTest, NeitherHistoryNorALaggingTimestampCutsADurationShort) 
   EXPECT_EQ(state(113), "firing");
 }
 
-TEST_F(RuleEvaluatorTest, EvaluatesNothingWithoutAClockAndBeginsAnewWhenTheClockJumps) {
+TEST_F(GatewayRules, EvaluatesNothingWithoutAClockAndBeginsAnewWhenTheClockJumps) {
   follow("air missing for 10m");
-  evaluator_.expect("air");
+  evaluator_.expect("air", at(0));
   evaluator_.decide({.now = {at(20).mono, 0, false}, .listening = true});
-  EXPECT_EQ(evaluator_.alert_states(condition_).at("").state, "waiting");
+  EXPECT_EQ(rules::state_name(evaluator_.alert_states(condition_).at("").state), "waiting");
   EXPECT_EQ(state(20), "firing");
   evaluator_.follow({condition_}, {at(21).mono, at(5).utc});
-  EXPECT_EQ(evaluator_.alert_states(condition_).at("").state, "waiting");
+  EXPECT_EQ(rules::state_name(evaluator_.alert_states(condition_).at("").state), "waiting");
 }
 
 }  // namespace

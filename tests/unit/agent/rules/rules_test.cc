@@ -1,6 +1,7 @@
-#include "agent/manage/rules.h"
+#include "agent/rules/rules.h"
 
 #include "common/base/wall_clock.h"
+#include "common/fleet/alert_report.h"
 #include "common/security/private_file.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/agent/manage/managed_device.h"
@@ -75,18 +76,11 @@ TEST_F(DeviceRules, EachSeriesHasItsOwnDurationAndEpisodeAcrossRestarts) {
   EXPECT_TRUE(reports("firing firing ok", "alert")) << reported("alert");
 }
 
-TEST_F(DeviceRules, AnEpisodeFromBeforeTagsLoadsAndEndsWhenTheStreamGainsTags) {
-  // The file of an agent without tags: one rule, whose episode 7 is its first and still fires.
-  const std::string file(
-      "\x81\x84\x44warm\x66"
-      "firing\x07\x58\x18"
-      "1 5 0\n-3\nfreezer.t > -15");
-  ASSERT_TRUE(security::write_private_file(device_->file("alert_states"), file).ok());
+TEST_F(DeviceRules, BeginsAnewWithADamagedFile) {
+  ASSERT_TRUE(security::write_private_file(device_->file("alert_states"), "junk").ok());
   start("freezer.t > -15");
+  measure(-3);
   EXPECT_TRUE(reports("firing")) << reported("rule");
-  measure("left", -3);
-  EXPECT_TRUE(reports("firing ok")) << reported("rule");
-  EXPECT_EQ(reported("alert"), "firing");
 }
 
 TEST_F(DeviceRules, RepeatedAndReplacedPointsBeginNoEpisode) {

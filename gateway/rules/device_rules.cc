@@ -1,0 +1,197 @@
+#include "gateway/rules/device_rules.h"
+
+#include <algorithm>
+
+#include "common/core/log/summary_stream.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+// Comparisons wait at most this long for the backlog of a device.
+constexpr Duration kBacklogTimeout = std::chrono::minutes(2);
+// The clock of a device may be off by this much.
+constexpr Duration kSlack = std::chrono::minutes(1);
+
+}  // namespace
+
+void DeviceRules::follow(const std::set<std::string>& conditions, const Moment& now) {
+  const Duration offset = Duration(now.utc) - now.mono.time_since_epoch();
+  const Duration step = offset - std::exchange(clock_offset_, offset);
+  if (step < -kSlack) hosted_.clear();
+  // The machine was suspended, or had started with the time of its last shutdown.
+  if (step > kSlack && !hosted_.empty()) {
+    deaf_at_ = now.mono;
+    current_since_.reset();
+  }
+  std::erase_if(hosted_, [&](const auto& each) { return !conditions.contains(each.first); });
+  for (const std::string& text : conditions) {
+    if (!hosted_.contains(text)) start(text, now);
+  }
+}
+
+void DeviceRules::start(const std::string& condition, const Moment& now) {
+  const Result<rules::Condition> parsed = rules::Condition::parse(condition);
+  if (parsed.ok()) hosted_.insert_or_assign(condition, Hosted{{*parsed, now.utc, {}}});
+}
+
+void DeviceRules::restart(const std::string& condition, const Moment& now) {
+  if (hosted_.contains(condition)) start(condition, now);
+}
+
+void DeviceRules::set_skew(Duration skew) {
+  skew_ = skew;
+}
+
+Duration DeviceRules::correction() const {
+  return std::chrono::abs(skew_.value_or(Duration())) > kSlack ? *skew_ : Duration();
+}
+
+void DeviceRules::set_limits(const std::string& condition,
+                             std::shared_ptr<const rules::LimitTables> limits,
+                             const std::string& device) {
+  Hosted& hosted = hosted_.at(condition);
+  if (hosted.limits == limits) return;
+  hosted.engine.set_limits(limits->for_device(device));
+  hosted.limits = std::move(limits);
+}
+
+Bytes DeviceRules::save(const std::string& condition) const {
+  Bytes saved;
+  CborWriter writer(saved);
+  writer.integer(skew_.value_or(Duration()).count());
+  hosted_.at(condition).engine.save(writer);
+  return saved;
+}
+
+Result<void> DeviceRules::restore(const std::string& condition, ByteView saved, const Moment& now) {
+  CborReader reader(saved);
+  DUNLIN_ASSIGN(const std::int64_t skew, reader.integer());
+  rules::Engine engine = hosted_.at(condition).engine;
+  DUNLIN_TRY(engine.restore(reader));
+  const UtcMicros newest = engine.high_watermark();
+  if (newest > now.utc + kUtcDay) return {Errc::invalid_argument, "the clock has gone back"};
+  if (newest > now.utc) {
+    engine.shift({.since = newest, .from = newest, .to = now.utc});
+    hosted_.at(condition).clock_was = newest;
+  }
+  hosted_.at(condition).engine = std::move(engine);
+  if (!skew_) skew_ = Duration(std::clamp(skew, -kLatestUtc, kLatestUtc));
+  return {};
+}
+
+void DeviceRules::expect(std::string_view stream, const Moment& now) {
+  for (auto& [text, hosted] : hosted_) {
+    const rules::Condition& condition = hosted.engine.condition();
+    // A rule about a field of any stream must not miss the devices that have no such field.
+    const bool needs_field = condition.any_stream && !condition.subject_of(stream, "");
+    if (!condition.has_selector() && !needs_field && condition.concerns(stream))
+      hosted.engine.expect("", now.utc);
+  }
+}
+
+void DeviceRules::request_stored(const std::string& node, const std::set<std::string>& streams,
+                                 std::map<std::string, rules::CatchUp>& requests) {
+  for (auto& [text, hosted] : hosted_) {
+    const rules::Condition& condition = hosted.engine.condition();
+    bool needed = !hosted.caught_up;
+    for (const std::string& stream : streams) {
+      if (condition.is_missing() && condition.concerns(stream) &&
+          hosted.streams.insert(stream).second)
+        needed = true;
+    }
+    if (!needed) continue;
+    rules::CatchUp& request = requests[text];
+    request.devices[node] = {&hosted.engine, correction(), std::exchange(hosted.caught_up, true)};
+    request.clock_was = std::max(request.clock_was, hosted.clock_was);
+  }
+}
+
+void DeviceRules::take(const query::Reading& reading, const Moment& now) {
+  if (!now.synchronised || reading.withheld) return;
+  if (!reading.stream.starts_with(kSummaryPrefix)) return observe(reading, now, false);
+  query::Reading sign = reading;
+  sign.stream = summarised_stream(reading.stream);
+  sign.fields.clear();
+  for (const auto& [name, value] : reading.fields) {
+    if (name.ends_with(kMaxSuffix))
+      sign.fields.emplace_back(name.substr(0, name.rfind('.')), value);
+    // Summaries leave out texts, so this field stands for a stream that has nothing else.
+    if (name == kSummaryReadings) sign.fields.emplace_back(name, value);
+  }
+  observe(sign, now, true);
+}
+
+void DeviceRules::observe(const query::Reading& reading, const Moment& now, bool is_summary) {
+  expect(reading.stream, now);
+  // If the reading has no time, the device's logical clock is useless too.
+  rules::Engine::Input input{reading.stream, reading.tags, reading.fields, now.utc, now.utc};
+  if (const auto* const stamp = std::get_if<std::int64_t>(&reading.time)) {
+    const UtcMicros logged =
+        static_cast<UtcMicros>(reading.logged >> 16) * 1000 - skew_.value_or(Duration()).count();
+    input.time = std::clamp<UtcMicros>(*stamp, 0, kLatestUtc) - correction().count();
+    input.logged = std::min(logged, now.utc);
+    // A device whose clock is ahead by an unknown time makes no forecasts.
+    if (logged > now.utc + kSlack.count() && input.time <= logged + kSlack.count() &&
+        input.time >= logged - rules::kLagMax.count())
+      input.time = std::min(input.time, now.utc);
+  }
+  if (is_summary) input.time = input.logged;
+  for (auto& [text, hosted] : hosted_) {
+    const rules::Condition& condition = hosted.engine.condition();
+    if (condition.is_missing() && condition.has_selector() && !condition.any_stream &&
+        condition.concerns(reading.stream) && condition.selects(reading.tags))
+      hosted.engine.expect("", now.utc);
+    if (!is_summary || condition.is_missing()) hosted.engine.observe(input, now.utc);
+  }
+}
+
+void DeviceRules::decide(const Observation& observed) {
+  const Moment& now = observed.now;
+  const auto since = [&](std::optional<Instant>& time, bool holds) {
+    time = holds ? std::optional(time.value_or(now.mono)) : std::nullopt;
+  };
+  since(behind_since_, observed.behind);
+  since(current_since_,
+        observed.up && observed.listening && observed.read_all && !observed.summarises);
+  deaf_at_ = observed.listening ? std::max(deaf_at_, observed.listening_since) : now.mono;
+  summarises_ = observed.summarises;
+  has_clock_ = now.synchronised;
+  if (!has_clock_) return;
+  for (auto& [text, hosted] : hosted_) {
+    rules::Engine& engine = hosted.engine;
+    for (auto& [key, series] : engine.series()) series.unreported = false;
+    if (engine.condition().is_missing()) {
+      engine.evaluate(now.utc, {.delay = observed.silence_max});
+      if (!observed.read_all) continue;
+      engine.sweep(now.utc);
+      if (now.mono >= deaf_at_ + engine.listen_first() + observed.silence_max)
+        engine.advance(now.utc - observed.silence_max.count());
+      continue;
+    }
+    const Duration behind_for = now.mono - behind_since_.value_or(now.mono);
+    if (behind_since_ && behind_for < kBacklogTimeout) continue;
+    engine.evaluate(now.utc,
+                    {.gap_from = behind_since_ ? now.utc - (behind_for + kSlack).count() : 0});
+    engine.sweep(now.utc);
+    const Duration delay = observed.delay + observed.silence_max;
+    if (current_since_ && (observed.local || now.mono >= *current_since_ + delay))
+      engine.advance(now.utc - delay.count());
+  }
+}
+
+rules::SeriesStates DeviceRules::alert_states(const std::string& condition) const {
+  const rules::Engine& engine = hosted_.at(condition).engine;
+  rules::SeriesStates states;
+  for (const auto& [key, series] : engine.series()) {
+    if (series.alert.state != rules::State::removed)
+      states.emplace_hint(states.end(), key, series.alert)->second.condition = condition;
+  }
+  std::string& problem = states[""].problem = engine.problem();
+  if (summarises_ && !engine.condition().is_missing())
+    problem = "the device sends only summaries, so the gateway cannot test its readings";
+  if (!has_clock_) problem = "this machine cannot evaluate the rule until its clock is set";
+  return states;
+}
+
+}  // namespace dunlin::gateway

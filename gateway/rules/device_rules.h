@@ -1,0 +1,92 @@
+#pragma once
+
+#include <map>
+#include <set>
+
+#include "common/rules/catch_up.h"
+#include "common/rules/limit_tables.h"
+#include "common/series/reading.h"
+
+namespace dunlin::gateway {
+
+// Hosts the rule engines that a gateway runs for one device. It corrects the device's clock, and
+// decides up to which time the gateway has all readings. It does no I/O.
+//
+// After an outage, a device's newest readings arrive before its backlog. So the readings wait in
+// the engines while the device is behind.
+class DeviceRules {
+ public:
+  // What the gateway knows about the device at this moment.
+  struct Observation {
+    Moment now;
+    bool up = false;         // the device is connected
+    bool behind = false;     // the gateway knows of readings that it does not have yet
+    bool listening = false;  // the gateway has stayed connected to its broker since the last call
+    bool read_all = true;    // take() has got all readings that the gateway has stored
+    // A reading of a connected device may take this long to arrive.
+    Duration delay = std::chrono::minutes(1);
+    bool local = false;         // the device is this gateway, so no backlog can be on its way
+    Duration silence_max{};     // readings may wait this much longer for the device's schedule
+    bool summarises = false;    // the device withholds its readings, and sends only summaries
+    Instant listening_since{};  // since when the gateway could hear the device without a break
+  };
+
+  struct Hosted {
+    rules::Engine engine;
+    bool caught_up = false;              // the engine has been given the stored readings
+    bool knows_stored = false;           // it has got all of them
+    UtcMicros clock_was = 0;             // see rules::CatchUp
+    std::set<std::string> streams = {};  // those that request_stored() has seen
+    std::shared_ptr<const rules::LimitTables> limits = {};
+  };
+
+  // Sets the conditions to evaluate, as texts. Forgets all others, and ignores invalid ones. Starts
+  // all anew if the gateway's clock has jumped back. Nothing is tested while that clock is not set.
+  void follow(const std::set<std::string>& conditions, const Moment& now);
+  std::map<std::string, Hosted>& hosted() { return hosted_; }  // by condition
+  // Discards all that is known about a condition, so that it needs the stored readings again.
+  void restart(const std::string& condition, const Moment& now);
+  // Notes that the device has this stream. A `missing` condition fires only for such a stream.
+  void expect(std::string_view stream, const Moment& now);
+  // Sets the device's clock minus the gateway's.
+  void set_skew(Duration skew);
+  // Sets the tables of a condition with limits. If they differ from the last ones, the next
+  // decide() tests all series again.
+  void set_limits(const std::string& condition, std::shared_ptr<const rules::LimitTables> limits,
+                  const std::string& device);
+
+  // These two functions carry the engine of a condition over a restart.
+  Bytes save(const std::string& condition) const;
+  Result<void> restore(const std::string& condition, ByteView saved, const Moment& now);
+  // Adds the engines that need stored readings to the request of their condition: new and restored
+  // ones, and `missing` ones for which one of the device's `streams` is new.
+  void request_stored(const std::string& node, const std::set<std::string>& streams,
+                      std::map<std::string, rules::CatchUp>& requests);
+
+  // Takes a reading. A summary of withheld readings only ends a silence. Withheld readings are
+  // history when they arrive, and are ignored.
+  void take(const query::Reading& reading, const Moment& now);
+  // Brings the alert states up to date. Pass all stored readings to take() first.
+  void decide(const Observation& observed);
+  // Returns the alert states for a followed condition. The key "" is always there, and has the
+  // problem of the condition.
+  rules::SeriesStates alert_states(const std::string& condition) const;
+
+ private:
+  void start(const std::string& condition, const Moment& now);
+  // Returns the skew if it is large enough to correct the times of readings.
+  Duration correction() const;
+  void observe(const query::Reading& reading, const Moment& now, bool is_summary);
+
+  std::map<std::string, Hosted> hosted_;
+  Duration clock_offset_{};  // UTC minus monotonic time
+  std::optional<Duration> skew_;
+  bool summarises_ = false, has_clock_ = true;
+  Instant deaf_at_{};  // when the gateway last could not hear the device
+  std::optional<Instant> behind_since_;
+  // Since when the device and the gateway have both been connected to the broker, and take() has
+  // kept up with the stored readings.
+  std::optional<Instant> current_since_;
+};
+
+}  // namespace dunlin::gateway
