@@ -23,9 +23,9 @@ namespace dunlin::agent {
 
 namespace {
 
-void attach_inputs(feature::Context& context, inputs::Sampler& sampler,
+void attach_inputs(feature::Context& context, node::Node& node, inputs::Sampler& sampler,
                    const std::stop_token& stop) {
-  context.appender = feature::make_appender(context.database(), context.config().database,
+  context.appender = feature::make_appender(context.database(), node, context.config().database,
                                             sampler.on_readings(), stop);
   context.on_metrics(std::bind_front(&inputs::Sampler::add_metrics, &sampler));
   context.inputs = [&sampler] { return manage::inputs_text(sampler.states()); };
@@ -41,11 +41,11 @@ Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_r
   const std::stop_callback on_stop(stop, [&] { session.request_stop(); });
   std::unique_ptr<SharedTables> tables;
   if (config.database.tables) {
-    DUNLIN_ASSIGN(tables, load_tables(database.node(), config));
+    DUNLIN_ASSIGN(tables, load_tables(device.node(), config));
   }
-  feature::Context context({database.node(), config, database.path(), tables.get(), &database});
+  feature::Context context({device.node(), config, database.path(), tables.get(), &database});
   schema_reports.attach(context);
-  attach_inputs(context, device.sampler(), session.get_token());
+  attach_inputs(context, device.node(), device.sampler(), session.get_token());
   context.set_link_free = std::bind_front(&Database::set_link_free, &database);
   api::HttpApi* http = nullptr;
   const auto load_http = [&]() -> Result<void> {
@@ -79,7 +79,7 @@ Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_r
   drop_startup_pages();
   // A TLS handshake maps many pages of library code that are rarely needed later. Unmap them
   // whenever the agent connects, to keep its resident memory small.
-  database.node().on_connection(drop_startup_pages);
+  device.node().on_connection(drop_startup_pages);
   const auto work = [&] {
     const Duration pause = reconciler.work();
     if (pause == Handler::kIdle) drop_startup_pages();  // frees the pages of code that rarely runs
@@ -93,7 +93,7 @@ Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_r
     if (std::exchange(ticked, true)) input_reports.check();
     start_http();
   };
-  daemon::serve_until(session.get_token(), database, config,
+  daemon::serve_until(session.get_token(), device.node(), config,
                       {.http_port = http ? http->port() : 0,
                        .answer_commands = answer_commands,
                        .tick = tick,

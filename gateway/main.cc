@@ -74,14 +74,17 @@ Result<void> serve(Database& database, const daemon::NodeConfig& config, Gateway
                    const table::StartAgreement& agreement, inputs::Sampler& sampler,
                    const std::stop_token& stop, bool is_new) {
   const std::string& data_dir = config.database.data_dir;
-  const auto tables = table::TableService::start(database.node(), data_dir, agreement);
+  node::Node& node = node::Node::of(database);
+  const auto tables = table::TableService::start(node, data_dir, agreement);
   // A write waits until the built-in tables exist, which the first command may need at once.
   if (is_new) (void)tables->dry_run("DELETE FROM kv WHERE 0");
-  Context context({database.node(), config, database.path(), tables.get(), &database});
+  Context context({node, config, database.path(), tables.get(), &database, &node.control_channel(),
+                   &node.disk(), &node});
   for (const Feature& feature : own.features) DUNLIN_TRY(feature.start(context));
   context.on_metrics(std::bind_front(&inputs::Sampler::add_metrics, &sampler));
   context.inputs = [&sampler] { return manage::inputs_text(sampler.states()); };
-  context.appender = feature::make_appender(database, config.database, sampler.on_readings(), stop);
+  context.appender =
+      feature::make_appender(database, node, config.database, sampler.on_readings(), stop);
   DUNLIN_ASSIGN(api::HttpApi* const http, api::HttpApi::start(context));
   if (!config.http_listen.empty()) DUNLIN_TRY(http->listen(config.http_listen));
   for (const Feature& feature : own.features) {
@@ -94,7 +97,7 @@ Result<void> serve(Database& database, const daemon::NodeConfig& config, Gateway
     http->answer_commands(std::move(listener));
     return Result<void>();
   };
-  daemon::serve_until(stop, database, config,
+  daemon::serve_until(stop, node, config,
                       {http->port(), http->https_port(), answer_commands,
                        [&] { sampler.supervise(); }, HeapTrimmer()});
   return {};
@@ -108,7 +111,7 @@ Result<void> run(daemon::NodeConfig config, GatewayConfig& own, inputs::RunningI
   }
   const bool is_new = ::access(log_file_in(config.database.data_dir).c_str(), F_OK) != 0;
   DUNLIN_ASSIGN(const std::unique_ptr<Database> database, Database::open(config.database));
-  running.gate.open(*database);
+  running.gate.open(*database, node::Node::of(*database));
   const Result<void> served =
       serve(*database, config, own, setup.agreement, running.sampler, stop, is_new);
   // During a reload, the inputs go on and wait at the gate.

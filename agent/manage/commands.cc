@@ -130,9 +130,9 @@ Duration Commands::work() {
   // that answers would have withdrawn expired commands by now.
   gateway_is_there_ = gateway_is_there_ || device_.reports_delivered();
   if (!now || !gateway_is_there_)
-    return std::chrono::milliseconds(device_.database().node().broker().connected ? 200 : 5000);
+    return std::chrono::milliseconds(device_.node().broker().connected ? 200 : 5000);
   // A gateway that has just started answers before it withdraws anything, so use its clock, too.
-  const Duration lead = lead_of_gateways(device_.database().node().report());
+  const Duration lead = lead_of_gateways(device_.node().report());
   begin(waiting_.front(), std::max(*now + lead.count(), signed_at_));
   return Duration(0);
 }
@@ -152,7 +152,7 @@ Result<std::optional<manage::Report>> Commands::run(const manage::Command& comma
   const std::string& name = command.name;
   // Without an argument, these names may still be those of programs.
   if ((name == "fetch" || name == "free" || name == "allow") && !command.argument.empty()) {
-    node::Node& node = device_.database().node();
+    node::Node& node = device_.node();
     const node::NodeReport state = promised_.subtracted_from(node.report());
     DUNLIN_ASSIGN(LinkAnswer answer, answer_link_command(name, command.argument, state));
     promised_.add(answer.bytes, state);
@@ -187,7 +187,7 @@ Result<std::optional<manage::Report>> Commands::run(const manage::Command& comma
     DUNLIN_TRY(device_.restart_input(command.argument));
   } else if (name == "flush") {
     DUNLIN_TRY(device_.database().flush(std::chrono::seconds(5)));
-    device_.database().node().send_now();
+    device_.node().send_now();
   } else {
     return {Errc::not_found, "this device has only the commands " + known};
   }

@@ -65,9 +65,9 @@ Result<void> Device::open() {
   if (options.tables) options.capabilities.emplace_back(manage::kTablesCapability);
   DUNLIN_ASSIGN(database_, Database::open(std::move(options)));
   session_ = {};
-  gate_.open(*database_);
+  gate_.open(*database_, node());
   for (const auto& [filter, callback] : subscriptions_)
-    database_->node().control_channel().subscribe(filter, callback);
+    node().control_channel().subscribe(filter, callback);
   if (!inputs_applied_) apply_inputs();
   opened_before_ = true;
   return {};
@@ -113,9 +113,9 @@ Result<void> Device::restart_input(const std::string& id) {
 
 void Device::show(const std::string& source, std::optional<Problem> problem) {
   if (database_ == nullptr) return;
-  if (!problem) return database_->node().problems().clear(source);
+  if (!problem) return node().problems().clear(source);
   problem->node = NodeId::from_string(database_->node_id()).value();
-  database_->node().problems().set(source, *std::move(problem));
+  node().problems().set(source, *std::move(problem));
 }
 
 void Device::report(manage::Report report) {
@@ -144,7 +144,7 @@ void Device::report_all(std::vector<manage::Report> reports) {
 bool Device::store_reports() {
   if (database_ == nullptr) return false;
   for (; !unwritten_.empty(); unwritten_.pop_front()) {
-    if (!database_->node().disk_state().writable) return false;  // an append would block
+    if (!node().disk_state().writable) return false;  // an append would block
     const Moment now = node::Node::now();
     const StreamSchema& schema = manage::report_schema();
     Rows row = manage::report_row(unwritten_.front(),
@@ -164,7 +164,7 @@ bool Device::store_reports() {
 }
 
 bool Device::reports_delivered() {
-  return store_reports() && database_->node().delivered(replication::track_of(manage::kReports));
+  return store_reports() && node().delivered(replication::track_of(manage::kReports));
 }
 
 void Device::wake() const {
@@ -174,12 +174,12 @@ void Device::wake() const {
 void Device::subscribe(const std::string& topic, node::ControlChannel::OnMessage callback) {
   subscriptions_[topic_root_ + topic] = callback;
   if (database_ != nullptr)
-    database_->node().control_channel().subscribe(topic_root_ + topic, std::move(callback));
+    node().control_channel().subscribe(topic_root_ + topic, std::move(callback));
 }
 
 Result<void> Device::publish(const std::string& topic, ByteView payload) {
-  return gate_.try_use([&](Database& database) {
-    return database.node().control_channel().publish(topic_root_ + topic, payload, {});
+  return gate_.try_use([&](Database&, node::Node& running) {
+    return running.control_channel().publish(topic_root_ + topic, payload, {});
   });
 }
 

@@ -39,13 +39,14 @@ class Device {
   // Returns the inputs that the Hello lists, sorted by id; none if they do not fit into it.
   const manage::InputStates& announced_inputs() const { return announced_inputs_; }
   Database& database() { return *database_; }  // exists only between open() and close()
+  node::Node& node() { return node::Node::of(*database_); }  // likewise
   // Shows a problem in this agent's own status, or removes it if there is none. Gateways learn of
   // such a problem from the reports.
   void show(const std::string& source, std::optional<Problem> problem);
   // Returns the path of a file in the data directory.
   std::string file(const std::string& name) const;
   // Returns the present time if the system clock is set or a gateway has sent the time.
-  std::optional<UtcMicros> utc() { return database_->node().report().utc; }
+  std::optional<UtcMicros> utc() { return node().report().utc; }
 
   // Opens the database with the present configuration, and starts inputs that do not run yet.
   Result<void> open();

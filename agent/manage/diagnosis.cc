@@ -8,7 +8,7 @@
 namespace dunlin::agent {
 
 std::string diagnosis_of(Device& device) {
-  const node::NodeReport report = device.database().node().report();
+  const node::NodeReport report = device.node().report();
   std::string text;
   const auto line = [&](const std::string& name, const std::string& value) {
     text += name + ": " + value + "\n";

@@ -58,7 +58,7 @@ Duration InputReports::work() {
 }
 
 void InputReports::follow_epoch() {
-  const std::string present = epoch_text(device_.database().node().report().epoch) + "\n";
+  const std::string present = epoch_text(device_.node().report().epoch) + "\n";
   if (present == epoch_) return;
   epoch_ = present;
   reported_.reset();

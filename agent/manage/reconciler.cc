@@ -59,8 +59,7 @@ void Reconciler::tick() {
 }
 
 bool Reconciler::signer_newly_revoked() {
-  return desired_ && !disowned_ && self_->authority &&
-         device_.database().node().revoked(desired_->signer);
+  return desired_ && !disowned_ && self_->authority && device_.node().revoked(desired_->signer);
 }
 
 void Reconciler::disown_state() {
@@ -101,7 +100,7 @@ Result<void> Reconciler::begin() {
 
 Result<void> Reconciler::receive(ByteView bytes) {
   DUNLIN_ASSIGN(manage::DesiredMessage message, manage::open_message(bytes, *self_));
-  node::Node& node = device_.database().node();
+  node::Node& node = device_.node();
   if (self_->authority && node.revoked(message.signer))
     return {Errc::revoked, "the signer of the desired state was revoked"};
   if (message.revision > manage::highest_revision_after(desired_ ? desired_->revision : 0))

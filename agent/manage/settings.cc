@@ -88,7 +88,7 @@ Duration RemoteSettings::work() {
     stored_.good = stored_.wanted;
     settle("applied", "");
   } else if (steady_now() >= revert_at_) {
-    const node::BrokerState broker = device_.database().node().broker();
+    const node::BrokerState broker = device_.node().broker();
     const auto seconds = device_.config().rollback_after / std::chrono::seconds(1);
     revert("no gateway answered within " + std::to_string(seconds) + " s" +
            (broker.reason.empty() ? "" : ": " + broker.reason));

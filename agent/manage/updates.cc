@@ -155,7 +155,7 @@ Result<Duration> Updates::fetch(const update::Status& status) {
     return {Errc::storage_full, "the data directory has no room for a download of " +
                                     std::to_string(total) + " bytes above min_free_bytes"};
   if (next != nullptr) return can_afford(missing) ? download(*next) : kLookAtBudget;
-  if (device_.database().node().revoked(status.signer))
+  if (device_.node().revoked(status.signer))
     return {Errc::revoked, "the key that signed the release was revoked"};
   end_download();
   // Store the list of working inputs now, because the agent may restart before it learns that the
@@ -167,8 +167,7 @@ Result<Duration> Updates::fetch(const update::Status& status) {
 }
 
 bool Updates::can_afford(std::uint64_t bytes) {
-  const std::string obstacle =
-      download_obstacle(bytes, afforded_, device_.database().node().report());
+  const std::string obstacle = download_obstacle(bytes, afforded_, device_.node().report());
   afforded_ = obstacle.empty();
   if (afforded_ == (progress_.state == "downloading")) return afforded_;
   report(afforded_ ? "downloading" : manage::kOverBudget,
@@ -198,7 +197,7 @@ Result<Duration> Updates::download(const update::Blob& blob) {
   }
   if (blobs_.size(blob.hash)) return Duration();
   // An agent that sleeps stays connected only for seconds, so the request must not miss them.
-  if (!device_.database().node().broker().connected) return Duration(std::chrono::seconds(1));
+  if (!device_.node().broker().connected) return Duration(std::chrono::seconds(1));
   const Instant now = steady_now();
   // Ignore an error of publish(). The download repeats the request, as if it had been lost.
   if (const std::optional<update::Piece> request = download_.request(blob, now))
@@ -250,7 +249,7 @@ std::string Updates::ailment() {
       return "the input " + input.id + " delivers no readings";
   }
   if (working.empty()) return "no input delivers readings";
-  node::Node& node = device_.database().node();
+  node::Node& node = device_.node();
   if (!node.disk_state().writable) return "the agent cannot store readings";
   // An agent that sleeps between its sends proves its link with the report at the trial's end.
   if (!node.broker().connected && !device_.config().node.database.link.disconnect)

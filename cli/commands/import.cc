@@ -18,6 +18,7 @@
 #include "common/base/utf8.h"
 #include "common/ingest/formats/csv_layout.h"
 #include "common/ingest/formats/field_spec.h"
+#include "common/ingest/formats/text.h"
 #include "common/node/daemon/print_sql.h"
 
 namespace dunlin::cli {
@@ -87,7 +88,11 @@ Result<SqlValues> read_record(TableFile& file) {
   DUNLIN_TRY(split);
   if (!is_utf8(record)) return {Errc::malformed, "save the file with the encoding UTF-8"};
   for (std::size_t i = 0; i < row.cells().size(); ++i) {
-    const std::string text(unescape_formula(row.cells()[i]));
+    std::string text(unescape_formula(row.cells()[i]));
+    if (const std::string bare(without_blanks(text)); !row.is_quoted(i) &&
+                                                      !file.text_columns.contains(i) &&
+                                                      number_from<double>(with_decimal_point(bare)))
+      text = bare;
     const bool decimal_comma = file.delimiter == ';' && !file.text_columns.contains(i);
     if (decimal_comma && !row.is_quoted(i) && has_ambiguous_point(text))
       return {Errc::malformed, text +

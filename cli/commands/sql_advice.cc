@@ -97,18 +97,9 @@ Error with_sql_advice(Error error, const std::string& sql, const Target& node) {
   return error;
 }
 
-void warn_of_pitfalls(const std::string& sql, const Target& node) {
+void warn_of_pitfalls(const std::string& sql) {
   if (has_pattern(sql, R"(\bfrom\s+sqlite_(master|schema)\b)"))
     std::fputs("Warning: this lists the tables of the log. Yours are in dunlin_schema.\n", stderr);
-  const bool compared =
-      has_pattern(sql, R"(\btime\s*([<>=]+|between|like)\s*('[0-9]{4}-|date(time)?\())");
-  const bool formatted =
-      has_pattern(sql, R"(\b(date|datetime|strftime)\(('[^']*',)?\s*time\s*[,)])");
-  if ((compared || formatted) && reads_readings(sql, node))
-    std::fputs(
-        "Warning: time is a number of microseconds. Compare it with time_of('2026-11-22'), and "
-        "give time_text(time) to date functions.\n",
-        stderr);
 }
 
 }  // namespace dunlin::cli

@@ -142,7 +142,7 @@ Result<int> run_statement(const NodeArguments& args, SharedTables& tables, const
 Result<int> run_sql(const NodeArguments& args) {
   DUNLIN_ASSIGN(const std::string sql, text_or_input(args));
   DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
-  warn_of_pitfalls(sql, args.node);
+  warn_of_pitfalls(sql);
   const Result<int> code = run_statement(args, *tables, sql);
   if (code.ok()) return code;
   return with_sql_advice(code.error(), sql, args.node);

@@ -109,7 +109,7 @@ std::optional<TimeParser> TimeParser::with_pattern(std::string_view pattern, Tim
 }
 
 std::optional<UtcMicros> TimeParser::parse(std::string_view text,
-                                           std::optional<UtcMicros> previous) const {
+                                           std::optional<Duration>* repeats_after) const {
   if (text.size() > 256 || text.find('\0') != text.npos) return std::nullopt;
   std::string spelled(text);
   if (text.size() > 3 && (pattern_.empty() || has_offset_)) {
@@ -123,8 +123,7 @@ std::optional<UtcMicros> TimeParser::parse(std::string_view text,
   if (!time || *time < kYear1 || *time > kYear10000) return std::nullopt;
   if (has_offset) return time;
   const std::int64_t fraction = (*time - kYear1) % kSecondMicros;
-  if (previous) *previous = (*previous - fraction) / kSecondMicros;
-  return zone_.to_utc((*time - fraction) / kSecondMicros, previous) * kSecondMicros + fraction;
+  return zone_.to_utc((*time - fraction) / kSecondMicros, repeats_after) * kSecondMicros + fraction;
 }
 
 Result<UtcMicros> parse_time_argument(std::string_view text) {

@@ -21,10 +21,9 @@ class TimeParser {
   // pattern has another % part, or none.
   static std::optional<TimeParser> with_pattern(std::string_view pattern, TimeZone zone = {});
 
-  // Returns nothing if the text does not fit. For the hour that repeats when daylight saving ends,
-  // returns the first possible time after `previous`.
+  // Returns nothing if the text does not fit. TimeZone::to_utc() explains `repeats_after`.
   std::optional<UtcMicros> parse(std::string_view text,
-                                 std::optional<UtcMicros> previous = {}) const;
+                                 std::optional<Duration>* repeats_after = nullptr) const;
 
  private:
   TimeZone zone_;

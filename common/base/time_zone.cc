@@ -111,14 +111,15 @@ std::int64_t TimeZone::offset_at(std::int64_t utc) const {
   return rules_->named.lookup(cctz::time_point<cctz::seconds>(cctz::seconds(utc))).offset;
 }
 
-std::int64_t TimeZone::to_utc(std::int64_t local, std::optional<std::int64_t> previous) const {
+std::int64_t TimeZone::to_utc(std::int64_t local, std::optional<Duration>* repeats_after) const {
   // Assumes that a zone's UTC offset changes at most once in two days, by a few hours at most.
   const std::int64_t before = offset_at(local - kDaySeconds),
                      after = offset_at(local + kDaySeconds);
   const std::int64_t first = local - before, second = local - after;
   const bool first_fits = offset_at(first) == before, second_fits = offset_at(second) == after;
-  if (first_fits && second_fits) return previous && *previous >= first ? second : first;
-  return second_fits ? second : first;
+  if (repeats_after != nullptr && first < second)
+    *repeats_after = std::chrono::seconds(first_fits && second_fits ? second - first : 0);
+  return second_fits && !first_fits ? second : first;
 }
 
 Result<TimeZone> TimeZone::from(std::string_view name) {

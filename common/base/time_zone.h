@@ -5,6 +5,7 @@
 #include <optional>
 #include <string_view>
 
+#include "common/base/time.h"
 #include "dunlin/result.h"
 
 namespace dunlin {
@@ -21,9 +22,11 @@ class TimeZone {
   static Result<TimeZone> from(std::string_view name);
 
   // Converts local time to UTC, both in seconds since 1970. For a time that repeats when daylight
-  // saving ends, returns the first occurrence after `previous` (UTC), or else the first one. For a
-  // skipped time, uses the offset from before the change.
-  std::int64_t to_utc(std::int64_t local, std::optional<std::int64_t> previous = {}) const;
+  // saving ends, returns the first occurrence. For a skipped time, uses the earlier offset.
+  //
+  // Within a day of such an end, sets `*repeats_after`: to the distance of the second occurrence,
+  // or to zero if the time has none.
+  std::int64_t to_utc(std::int64_t local, std::optional<Duration>* repeats_after = nullptr) const;
   // Returns the offset in seconds at a UTC time in seconds; positive east of Greenwich.
   std::int64_t offset_at(std::int64_t utc) const;
 

@@ -483,8 +483,9 @@ std::string Database::path() const {
 void Database::close() {
   impl_->node->stop();
 }
-node::Node& Database::node() {
-  return *impl_->node;
+
+node::Node& node::Node::of(Database& database) {
+  return *database.impl_->node;
 }
 
 }  // namespace dunlin

@@ -121,8 +121,9 @@ Result<Readings> stored_readings(const std::string& path, const NodeId& node,
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(path));
   std::string name = stream;
   bool changed = false;
-  // Without tables there are no corrections. A damaged tables.db must not stop an import.
+  // Unknown corrections must not stop an input. Deleted readings then count as stored.
   const auto corrections = query::CorrectionWatch(path).get();
+  reader.show_originals(!corrections.ok());
   for (const query::Correction& each : corrections.ok() ? **corrections : query::Corrections()) {
     if (each.undone || each.action == query::Correction::Action::remove ||
         !std::ranges::binary_search(each.streams, name))

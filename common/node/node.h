@@ -22,6 +22,10 @@
 #include "common/node/read_ahead.h"
 #include "dunlin/transport.h"
 
+namespace dunlin {
+class Database;
+}
+
 namespace dunlin::node {
 
 struct NodeOptions {
@@ -53,6 +57,9 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
                                              Verifier& verifier,
                                              std::unique_ptr<Verifier> ahead = {});
   ~Node() override;
+  // Returns the node of a database. Only the code that assembles a program calls this, and passes
+  // on the parts that a feature needs.
+  static Node& of(Database& database);
 
   // Appends readings to the log. Returns once they are buffered in memory; flush() makes them
   // durable. Blocks if the disk cannot keep up. Returns the errors of replication::Append, or
@@ -91,6 +98,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   enum class Logs { all, with_gaps };
   NodeReport report(Logs logs);
   NodeReport report() override { return report(Logs::all); }
+  NodeReport gaps_report() override { return report(Logs::with_gaps); }
   NodeReport brief_report() override;
   bool revoked(const NodeId& who) override;
   bool keeps_other_cells() override;

@@ -57,6 +57,8 @@ class NodeView {
   virtual ~NodeView() = default;
   virtual NodeReport
   report() = 0;  // waits for the node's loop, several times if there are many nodes
+  // Returns a cheaper report, which may leave out the complete logs of agents.
+  virtual NodeReport gaps_report() { return report(); }
   // Returns a report without `nodes`, at a cost that does not depend on the fleet.
   virtual NodeReport brief_report() = 0;
   // Returns whether the certificate of this node or client is revoked. Blocks on the event loop.

@@ -10,7 +10,9 @@
 #include "common/base/utf8.h"
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
+#include "common/query/sql/case_check.h"
 #include "common/query/sql/samples_table.h"
+#include "common/query/sql/time_check.h"
 #include "common/series/corrector.h"
 #include "common/series/segment_scan.h"
 #include "common/storage/sql_words.h"
@@ -34,17 +36,6 @@ std::string text_between(const std::string& sql, const Words& words, std::size_t
                          std::size_t end) {
   return first >= end ? ""
                       : sql.substr(words[first].begin, words[end - 1].end - words[first].begin);
-}
-
-// Returns a name as it was written, without its quotes.
-std::string name_in(const std::string& sql, const storage::Word& word) {
-  std::string name = sql.substr(word.begin, word.end - word.begin);
-  if (!word.quoted || name.size() < 2) return name;
-  const char quote = name.back();
-  name = name.substr(1, name.size() - 2);
-  for (std::size_t at = 0; (at = name.find(std::string(2, quote), at)) != name.npos; ++at)
-    name.erase(at, 1);
-  return name;
 }
 
 // Splits the words from `first` up to `end` at the commas of the first word's level.
@@ -239,6 +230,7 @@ class Planner {
       present_nodes_.insert(log.node);
       for (const auto& [id, shape] : *log.definitions) {
         if (!found.contains(shape->stream->name) || !tables.insert(shape->table).second) continue;
+        tables_.push_back({shape->table->name, shape->table->columns});
         for (TableColumn& column : columns_of(*shape->table, prefixed_)) {
           const auto [known, fresh] = columns_.try_emplace(lower(column.name), column);
           TableColumn& first = known->second;
@@ -257,13 +249,14 @@ class Planner {
     const auto found = columns_.find(lower(name));
     return found == columns_.end() ? nullptr : &found->second;
   }
-  // Takes the name in the stream first, and then the name in SQL.
+  // Takes the name in the stream first, and then the name in SQL. The case must match.
   const TableColumn* find_stored(const std::string& name) const {
     for (const auto& [key, column] : columns_) {
       if (!name.empty() && column.declared == name) return &column;
     }
     const TableColumn* const column = find(name);
-    return column != nullptr && !column->declared.empty() ? column : nullptr;
+    return column != nullptr && column->name == name && !column->declared.empty() ? column
+                                                                                  : nullptr;
   }
 
   static Result<void> check_name(const std::string& name) {
@@ -312,6 +305,9 @@ class Planner {
     if (out_.time_min > out_.time_max) return refusal("the time range ends before it begins");
     for (TagCondition& condition : out_.tags) {
       const TableColumn* const tag = find_stored(condition.key);
+      if (const TableColumn* const similar = find(condition.key);
+          tag == nullptr && similar != nullptr && similar->kind == SqlColumn::Kind::tag)
+        return wrong_case(condition.key, {similar->declared});
       // Readings without a tag match the empty value, even if no reading has that tag.
       if (tag == nullptr && std::ranges::count(condition.values, "") > 0) continue;
       if (tag == nullptr || (tag->kind != SqlColumn::Kind::tag && !tag->mixed))
@@ -357,7 +353,8 @@ class Planner {
     constexpr double kFar = 9e18;
     const auto* const integer = value ? std::get_if<std::int64_t>(&*value) : nullptr;
     const auto* const real = value ? std::get_if<double>(&*value) : nullptr;
-    if (value && std::holds_alternative<std::string>(*value)) time_meets_text_ = true;
+    if (value && std::holds_alternative<std::string>(*value))
+      text_as_time_ = std::get<std::string>(*value);
     if (!integer && !real) return false;
     if (!(std::fabs(integer ? static_cast<double>(*integer) : *real) < kFar)) return false;
     const UtcMicros below = integer ? *integer : static_cast<UtcMicros>(std::floor(*real));
@@ -437,45 +434,21 @@ class Planner {
     return texts && (is_tag || !out_.nodes.empty());
   }
 
-  static Error time_is_no_text() {
-    return refusal(
-        "time is a number of microseconds, so compare it with time_of('2026-03-01 08:30') or "
-        "now() - days(7), and not with a text");
-  }
-
-  // In SQLite every number is less than every text, so `time < '2026-03-01'` holds for all
-  // readings.
-  Result<void> check_times(const std::string& sql) {
-    const Words words = storage::words_of(sql);
-    const auto is_time = [&](std::size_t i) {
-      return sql[words[i].begin] != '\'' && words[i].text == "time";
-    };
-    const auto is_text = [&](std::size_t i) {
-      const bool called =
-          is(words, i + 1, "(") &&
-          std::set<std::string>{"date", "datetime", "strftime", "time_text"}.contains(
-              words[i].text);
-      return called || sql[words[i].begin] == '\'';
-    };
-    for (std::size_t i = 0, next = 1; next < words.size(); next = ++i + 1) {
-      while (is(words, next, "<") || is(words, next, ">") || is(words, next, "=") ||
-             is(words, next, "!") || is(words, next, "between") || is(words, next, "not"))
-        ++next;
-      if (next > i + 1 && next < words.size() &&
-          ((is_time(i) && is_text(next)) || (sql[words[i].begin] == '\'' && is_time(next)))) {
-        return time_is_no_text();
-      }
-      if (!is_time(i) || !is(words, i + (is(words, i + 1, "not") ? 2 : 1), "between")) continue;
-      while (next < words.size() &&
-             !(is(words, next, "and") && words[next].depth == words[i].depth))
-        ++next;
-      if (next + 1 < words.size() && is_text(next + 1)) return time_is_no_text();
-    }
-    return {};
+  Result<void> check_expression(const std::string& sql) const {
+    using enum ReadColumn::Holds;
+    std::vector<ReadColumn> read;
+    for (const auto& [name, column] : columns_)
+      read.push_back({"", name,
+                      column.kind == SqlColumn::Kind::time ? time
+                      : column.type == "TEXT"              ? text
+                                                           : other});
+    const SqlOutline outline(sql);
+    for (const Catalog::Stream& table : tables_) DUNLIN_TRY(check_case(outline, table));
+    return check_times(outline, read);
   }
 
   Result<void> split_condition() {
-    DUNLIN_TRY(check_times(out_.condition));
+    DUNLIN_TRY(check_expression(out_.condition));
     for (const storage::Word& word : storage::words_of(out_.condition)) {
       if (word.depth < 0) return refusal("the condition closes a parenthesis that is not open");
     }
@@ -485,7 +458,7 @@ class Planner {
     for (const std::string& conjunct : all) {
       if (!takes(conjunct)) left.push_back(conjunct);
     }
-    if (time_meets_text_) return time_is_no_text();
+    if (text_as_time_) return text_is_no_time("'" + *text_as_time_ + "'");
     out_.condition.clear();
     for (const std::string& each : left)
       out_.condition +=
@@ -518,10 +491,9 @@ class Planner {
     const TableColumn* column = find(each.column);
     const TableColumn* const stored = find_stored(each.column);
     if (column == nullptr || column->declared.empty()) column = stored;
-    // SQL ignores case, so `t` may name the field T while the stream also has a field t.
-    if (column != stored && column->name != each.column) {
-      return refusal(each.column + " may mean the column " + column->name + " or " + stored->name +
-                     "; write one of these names");
+    if (column != nullptr && column->name != each.column) {
+      if (stored == nullptr) return wrong_case(each.column, {column->name});
+      column = stored;
     }
     const TableColumn fresh{{each.column, SqlColumn::Kind::tag, each.column, "TEXT"}};
     if (column == nullptr && out_.action == Correction::Action::rename_tag && !find(each.column)) {
@@ -548,6 +520,7 @@ class Planner {
 
   Result<void> resolve_assignments() {
     for (Correction::Assignment& each : out_.set) {
+      DUNLIN_TRY(check_expression(each.value));
       DUNLIN_TRY(resolve_assignment(each));
       if (std::ranges::count(out_.set, each.column, &Correction::Assignment::column) > 1)
         return refusal(each.column + " is set twice");
@@ -686,8 +659,9 @@ class Planner {
   Reader& reader_;
   Correction out_;
   const bool prefixed_;
-  bool time_meets_text_ = false;                // a limit of the time has turned out to be a text
-  std::map<std::string, TableColumn> columns_;  // by their names in lower case
+  std::optional<std::string> text_as_time_;  // a limit of the time that has turned out to be a text
+  std::vector<Catalog::Stream> tables_;
+  std::map<std::string, TableColumn> columns_;            // by their names in lower case
   std::map<std::string, std::set<std::string>> devices_;  // the authors for each name and id
   std::set<std::string> present_nodes_;                   // the values of the column `node`
 };
@@ -753,11 +727,17 @@ Result<std::optional<CorrectionRequest>> correction_in_sql(Reader& reader, const
   }
   CorrectionRequest out{{}, table.starts_with("stream_")};
   DUNLIN_TRY(reader.scan(kCountTimeMax, [&](SamplesContext& context) -> Result<void> {
+    if (!out.prefixed && !has_plain_table(table)) return {};
+    const std::string prefix = out.prefixed ? "stream_" : "";
+    const std::string written = name_in(sql, words[place]).substr(prefix.size());
+    std::set<std::string> similar;
     for (const auto& [stream, columns] : context.catalog->streams()) {
-      if ((out.prefixed ? "stream_" : "") + lower(stream) == table &&
-          (out.prefixed || has_plain_table(table)))
-        out.correction.streams.push_back(stream);
+      if (stream == written || Catalog::mark_capitals(stream) == written)
+        out.correction.streams = {stream};
+      if (prefix + lower(stream) == table) similar.insert(prefix + stream);
     }
+    if (out.correction.streams.empty() && !similar.empty())
+      return wrong_case(prefix + written, similar);
     return {};
   }));
   if (out.correction.streams.empty()) return {std::nullopt};

@@ -14,11 +14,13 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/summary_stream.h"
+#include "common/query/sql/case_check.h"
 #include "common/query/sql/latest_table.h"
 #include "common/query/sql/samples_table.h"
 #include "common/query/sql/series_functions.h"
 #include "common/query/sql/series_table.h"
 #include "common/query/sql/statement.h"
+#include "common/query/sql/time_check.h"
 #include "common/series/time_functions.h"
 #include "common/storage/log_file.h"
 #include "common/storage/sandbox.h"
@@ -63,6 +65,9 @@ struct Access {
   bool beyond_tables = false;  // the statement reads more than the replicated tables
   // If this is set, a statement may read only the tables of its streams.
   const Catalog* partial = nullptr;
+  // If this is set, it collects the schema, table and name of each column that a statement reads.
+  using Reads = std::set<std::array<std::string, 3>>;
+  Reads* reads = nullptr;
 };
 
 // Returns whether an action needs no more than a partial catalog. Functions such as value_at() look
@@ -88,7 +93,12 @@ int authorize(void* data, int action, const char* first, const char* second, con
                                      "encoding"};
   constexpr const char* kSchemaTables[] = {"sqlite_master", "sqlite_temp_master"};
   Access& access = *static_cast<Access*>(data);
-  if (!storage::sandbox_allows(action, second)) return SQLITE_DENY;
+  const auto is_called = [second](const AggregateType& type) {
+    return type.input == AggregateType::Input::numbers && type.name == second;
+  };
+  if (!storage::sandbox_allows(action, second) &&
+      !(action == SQLITE_FUNCTION && std::ranges::any_of(aggregate_types(), is_called)))
+    return SQLITE_DENY;
   if (access.trusted) return SQLITE_OK;
   if (access.partial != nullptr && !suffices(*access.partial, action, first, second))
     return SQLITE_DENY;
@@ -99,6 +109,8 @@ int authorize(void* data, int action, const char* first, const char* second, con
     access.beyond_tables = true;
   switch (action) {
     case SQLITE_READ:
+      if (access.reads != nullptr && schema != nullptr && second != nullptr)
+        access.reads->insert({schema, first, second});
       // Hide the internal merge state of the replicated tables from users.
       return std::string_view(first).starts_with("dunlin_") &&
                      std::string_view(first) != "dunlin_schema"
@@ -171,6 +183,35 @@ Result<UserStatement> prepare_one(sqlite3* db, const std::string& sql) {
   return statement;
 }
 
+// Says what the columns of tables hold. Leaves out views, whose text says more.
+std::vector<ReadColumn> read_columns_of(sqlite3* db, const Access::Reads& reads) {
+  std::vector<ReadColumn> columns;
+  for (const auto& [schema, table, name] : reads) {
+    if (schema == "temp") continue;
+    ReadColumn& column = columns.emplace_back(ReadColumn{lower(table), name});
+    if (schema == "main" && (name == "time" || (table == "gaps" && name == "since")))
+      column.holds = ReadColumn::Holds::time;
+    const char* type = nullptr;
+    if (schema == "tables" &&
+        sqlite3_table_column_metadata(db, "tables", table.c_str(), name.c_str(), &type, nullptr,
+                                      nullptr, nullptr, nullptr) == SQLITE_OK &&
+        sqlite3_stricmp(type, "TEXT") == 0)
+      column.holds = ReadColumn::Holds::text;
+  }
+  return columns;
+}
+
+// Returns whether a statement may read readings or the names of streams. No correction touches the
+// reports, so devices can be managed without them.
+bool needs_corrections(const SqlOutline& outline, const Catalog& catalog) {
+  static const std::set<std::string_view> kReaders = {
+      "samples", "series", "latest", "gaps", "value_at", "present_stream", "present_schema"};
+  return std::ranges::any_of(outline.words, [&](const storage::Word& word) {
+    return kReaders.contains(word.text) || catalog.tables().contains("stream_" + word.text) ||
+           (catalog.tables().contains(word.text) && word.text != "stream_@reports");
+  });
+}
+
 struct Binder {
   sqlite3_stmt* stmt;
   int index;
@@ -235,6 +276,8 @@ struct Reader::Impl {
   ino_t tables_file = 0;  // inode of the attached tables.db
   Replacements replacements;
   std::shared_ptr<const Corrections> corrections = std::make_shared<Corrections>();
+  std::optional<CorrectionWatch> watch;
+  Result<void> corrections_known;    // an error keeps the present statement from the readings
   bool originals = false;            // the catalog leaves out the corrections
   std::int64_t tables_version = -1;  // the data_version of tables.db when we read the replacements
   SamplesContext context;
@@ -252,17 +295,20 @@ struct Reader::Impl {
   // need the catalog of streams.
   std::map<std::string, UserStatement> table_queries;
 
-  std::vector<std::string> views;
+  std::map<std::string, std::string> views;  // the texts by name
   std::int64_t views_version = -1;  // the schema_version of tables.db when we created the views
   storage::Statement select_views_version;
 
   Result<void> update_views();
   bool hides_tables(const std::string& sql) const;
+  SqlOutline outline_of(const std::string& sql) const;
+  Result<UserStatement> prepare_checked(const std::string& sql, std::span<const Value> parameters);
   void start_clock(const QueryLimits& limits);
   bool expired();
   Result<void> configure();
   void attach_tables();
   Result<void> read_replacements();
+  Result<void> await_corrections(Duration wait);
   Result<Counts> count();
   Result<bool> catalog_is_current();
   Result<void> reload_catalog(const std::string* only_for);
@@ -359,11 +405,49 @@ Result<void> Reader::Impl::update_views() {
 bool Reader::Impl::hides_tables(const std::string& sql) const {
   const std::string text = lower(sql);
   const auto has = [&](const std::string& word) { return text.find(word) != text.npos; };
-  return has("using") || has("natural") || std::ranges::any_of(views, has);
+  return has("using") || has("natural") ||
+         std::ranges::any_of(views, [&](const auto& view) { return has(view.first); });
 }
 
-// Makes the next transaction reload the catalog if a device was replaced or readings were corrected
-// since the last query.
+// Returns the outline of a statement, with the views that it uses as subqueries before it.
+SqlOutline Reader::Impl::outline_of(const std::string& sql) const {
+  SqlOutline outline(sql);
+  for (std::set<std::string> added;;) {
+    std::string texts;
+    for (const std::size_t table : outline.tables) {
+      const auto view = views.find(outline.words[table].text);
+      if (view != views.end() && added.insert(view->first).second)
+        texts += "(" + double_quoted(view->first) + " " + view->second + "\n);";
+    }
+    if (texts.empty()) return outline;
+    outline = SqlOutline(texts + outline.sql);
+  }
+}
+
+// Compiles a user's statement, and refuses it if SQLite would answer another question than it asks.
+Result<UserStatement> Reader::Impl::prepare_checked(const std::string& sql,
+                                                    std::span<const Value> parameters) {
+  Access::Reads reads;
+  access.reads = &reads;
+  Result<UserStatement> statement = prepare_one(db.raw(), sql);
+  access.reads = nullptr;
+  if (statement.ok() ? !access.beyond_tables : statement.error().reason.empty()) return statement;
+  const SqlOutline outline = outline_of(sql);
+  // A correction may also be the rename that the statement needs to compile.
+  if (!corrections_known.ok() && (!statement.ok() || needs_corrections(outline, *catalog)))
+    return corrections_known.error();
+  const std::vector<ReadColumn> columns = read_columns_of(db.raw(), reads);
+  const auto is_ordinary = [this](const std::string& table) {
+    return sqlite3_table_column_metadata(db.raw(), nullptr, table.c_str(), nullptr, nullptr,
+                                         nullptr, nullptr, nullptr, nullptr) == SQLITE_OK ||
+           table == "nodes";
+  };
+  DUNLIN_TRY(check_case(outline, *catalog, is_ordinary));
+  if (statement.ok()) DUNLIN_TRY(check_times(outline, columns, parameters));
+  return statement;
+}
+
+// Makes the next transaction reload the catalog if a device was replaced since the last query.
 Result<void> Reader::Impl::read_replacements() {
   if (tables_file == 0) return {};
   if (!select_tables_version.prepared()) {
@@ -374,11 +458,19 @@ Result<void> Reader::Impl::read_replacements() {
   select_tables_version.reset();
   if (version == tables_version) return {};
   DUNLIN_ASSIGN(Replacements fresh, Replacements::read(db, "tables"));
-  DUNLIN_ASSIGN(Corrections corrected, read_corrections(db, "tables"));
   tables_version = version;
-  if (fresh == replacements && corrected == *corrections) return {};
-  corrections = std::make_shared<Corrections>(std::move(corrected));
+  if (fresh == replacements) return {};
   replacements = std::move(fresh);
+  data_version = -1;
+  counts.fill(-1);
+  return {};
+}
+
+// Does the same if readings were corrected. Returns the errors of CorrectionWatch::get().
+Result<void> Reader::Impl::await_corrections(Duration wait) {
+  if (originals) return {};
+  DUNLIN_ASSIGN(const auto present, watch->get(wait));
+  if (present == corrections || *std::exchange(corrections, present) == *present) return {};
   data_version = -1;
   counts.fill(-1);
   return {};
@@ -522,7 +614,7 @@ Result<Table> Reader::Impl::run(const std::string& sql, std::span<const Value> p
   constexpr int kCachedBytesMax = 16 << 10;  // size limit for one cached statement
   // We cache only statements that read nothing but replicated tables.
   access.beyond_tables = hides_tables(sql);
-  DUNLIN_ASSIGN(UserStatement statement, prepare_one(db.raw(), sql));
+  DUNLIN_ASSIGN(UserStatement statement, prepare_checked(sql, parameters));
   const auto has_readings = [this](const std::string& table) {
     return table == "samples" || catalog->tables().contains(table) ||
            catalog->tables().contains("stream_" + table);
@@ -575,6 +667,7 @@ Result<Reader> Reader::open(const std::string& path, const std::string& tables) 
   auto impl = std::make_unique<Impl>();
   DUNLIN_ASSIGN(impl->db, storage::open_log_file(path));
   impl->path = path;
+  impl->watch.emplace(path, tables);
   impl->tables_path =
       tables.empty() ? std::filesystem::path(path).replace_filename(kTablesFile).string() : tables;
   DUNLIN_TRY(impl->configure());
@@ -595,11 +688,16 @@ Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value>
   }
   // A damaged tables.db must not hide the readings. The next query tries again.
   (void)read_replacements();
+  corrections_known = await_corrections({});
   DUNLIN_TRY(begin_for(sql));
   access.trusted = false;
   Result<Table> table = run(sql, parameters, limits, take);
   access.trusted = true;
   end();
+  if (!table.ok() && table.error().reason == kCorrectionsPending) {
+    DUNLIN_TRY(await_corrections(std::min<Duration>(limits.time_max, CorrectionWatch::kUsualWait)));
+    return query(sql, parameters, limits, take);
+  }
   // The tables of readings and the table `nodes` both have a column `name`. If SQLite finds that
   // ambiguous in a join, hide the column in the tables of readings and run the query again.
   const bool twice = !table.ok() && table.error().reason == kAmbiguousName;
@@ -682,6 +780,7 @@ Result<Table> Reader::series(const SeriesRequest& request, const QueryLimits& li
 
 Result<void> Reader::scan(std::chrono::milliseconds time_max,
                           const std::function<Result<void>(SamplesContext&)>& read) {
+  DUNLIN_TRY(impl_->await_corrections(std::min<Duration>(time_max, CorrectionWatch::kUsualWait)));
   impl_->attach_tables();
   (void)impl_->read_replacements();  // as in query()
   DUNLIN_TRY(impl_->begin_current(kScanCacheKibibytes));

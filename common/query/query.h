@@ -69,7 +69,8 @@ class Reader {
 
   // Runs exactly one statement. Binds parameters by position; all must be given. Errors:
   // `invalid_argument` for SQL that is invalid, forbidden or too large; `timeout` after time_max;
-  // `corrupt` when the database or a needed segment cannot be decoded.
+  // `corrupt` when the database or a needed segment cannot be decoded; `backpressure` while the
+  // node has not applied its corrections (CorrectionWatch).
   Result<Table> query(const std::string& sql, std::span<const Value> parameters = {},
                       const QueryLimits& limits = {});
 

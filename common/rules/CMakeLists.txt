@@ -1,6 +1,6 @@
 dunlin_library(rules COLD
   SOURCES alert_state.cc condition.cc condition_parser.cc limit_tables.cc silence.cc
-  DEPS dunlin::config dunlin::storage
+  DEPS dunlin::config dunlin::series
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 
 # Only programs that evaluate rules need the engine and the queries.

@@ -32,19 +32,38 @@ std::string sql_name_of(std::string name) {
   return name.empty() ? "_" : name;
 }
 
+// Finds the names that differ from another one only in case.
+class NameSpellings {
+ public:
+  void add(std::string_view name) {
+    const auto [first, fresh] = first_.try_emplace(lower(name), name);
+    if (!fresh && first->second != name) ambiguous_.insert(first->first);
+  }
+  // Returns a name that SQL can tell from all others.
+  std::string distinct(std::string_view name) const {
+    return !ambiguous_.empty() && ambiguous_.contains(lower(name)) ? Catalog::mark_capitals(name)
+                                                                   : std::string(name);
+  }
+
+ private:
+  std::map<std::string, std::string> first_;
+  std::set<std::string> ambiguous_;
+};
+
 // Returns the SQL column of each field. A field whose name is taken, by a fixed column or by an
-// earlier field in another case, gets a suffix such as _2.
-std::vector<std::string> sql_columns_of(const std::vector<Field>& fields) {
+// earlier field, gets a suffix such as _2.
+std::vector<std::string> sql_columns_of(const std::vector<Field>& fields,
+                                        const NameSpellings& spellings) {
   std::set<std::string> taken(std::begin(kFixedColumns), std::end(kFixedColumns));
   std::vector<std::string> columns;
   for (const Field& field : fields) {
-    std::string name = sql_name_of(field.name);
+    std::string name = sql_name_of(spellings.distinct(field.name));
     columns.push_back(taken.insert(lower(name)).second ? std::move(name) : "");
   }
   std::map<std::string, int> suffixes;
   for (std::size_t i = 0; i < fields.size(); ++i) {
     if (!columns[i].empty()) continue;
-    const std::string name = sql_name_of(fields[i].name);
+    const std::string name = sql_name_of(spellings.distinct(fields[i].name));
     int& suffix = suffixes.try_emplace(lower(name), 1).first->second;
     do {
       columns[i] = name + "_" + std::to_string(++suffix);
@@ -109,12 +128,15 @@ class ColumnLayout {
   void build(bool table, Catalog::Stream& out, std::set<NodeId>& crowded) const {
     std::map<const Catalog::Shape*, Names> names;
     std::set<std::string> keys;
+    NameSpellings spellings;
     for (const auto& [node, shape] : declared_) {
-      const auto [at, fresh] = names.try_emplace(shape);
-      if (!fresh) continue;
-      at->second = names_of(*shape, table);
-      for (std::size_t i = 0; i < at->second.size(); ++i) {
-        if (shape->shows(i)) keys.insert(at->second[i].key);
+      if (!names.try_emplace(shape).second || !table) continue;
+      for (const Field& field : shape->fields) spellings.add(field.name);
+    }
+    for (auto& [shape, own] : names) {
+      own = names_of(*shape, table, spellings);
+      for (std::size_t i = 0; i < own.size(); ++i) {
+        if (shape->shows(i)) keys.insert(own[i].key);
       }
     }
     if (keys.size() > Catalog::kColumnsMax) keys = fair_share(names, crowded);
@@ -131,7 +153,7 @@ class ColumnLayout {
         column.same_name = column.same_name && column.declared == field.name;
         (field.type == FieldType::tag ? column.is_tag : column.is_field) = true;
         column.has_numbers = column.has_numbers || field.type <= FieldType::decimal;
-        column.name = std::max(column.name, own[i].shown);  // prefers lower case
+        if (fresh) column.marked = spellings.distinct(field.name) != field.name;
         // Two nodes or schema versions give this field different types. Declare the SQL column as
         // NUMERIC, so that its numbers still compare as numbers.
         if (column.type != type) column.type = "NUMERIC";
@@ -171,10 +193,10 @@ class ColumnLayout {
   };
   using Names = std::vector<Name>;
 
-  static Names names_of(const Catalog::Shape& shape, bool table) {
+  static Names names_of(const Catalog::Shape& shape, bool table, const NameSpellings& spellings) {
     Names names;
     if (table) {
-      for (const std::string& column : sql_columns_of(shape.fields))
+      for (const std::string& column : sql_columns_of(shape.fields, spellings))
         names.push_back({column, lower(column)});
     } else {
       for (const Field& field : shape.fields) names.push_back({field.name, field.name});
@@ -289,6 +311,15 @@ CorrectionCache& Catalog::correction_cache() const {
   return *correction_cache_;
 }
 
+std::string Catalog::mark_capitals(std::string_view name) {
+  std::string marked;
+  for (const char c : name) {
+    if (c >= 'A' && c <= 'Z') marked += '^';
+    marked += c;
+  }
+  return marked;
+}
+
 Catalog::TotalsPlaces Catalog::totals_places(const std::vector<Field>& summary,
                                              const std::string& field) {
   TotalsPlaces places;
@@ -342,6 +373,7 @@ class Catalog::Builder {
     DUNLIN_TRY(select.step());
     catalog_.partial_ = select.integer(0) != 0;
     mentions_ = lower(sql);
+    if (std::string plain = mentions_; std::erase(plain, '^') > 0) mentions_ += " " + plain;
     for (const Correction& correction : *catalog_.corrections_) {
       if (correction.action != Correction::Action::rename_stream) continue;
       for (const std::string& former : correction.streams) mentions_ += " " + lower(former);
@@ -355,6 +387,7 @@ class Catalog::Builder {
                             "SELECT node, epoch, id, definition, name FROM streams WHERE node > ?1"
                             " ORDER BY node, epoch, id",
                             std::bind_front(&Builder::read_definition, this)));
+    name_tables();
     for (const auto& [name, layout] : stream_layouts_)
       layout.build(false, catalog_.streams_.at(name), catalog_.over_quota_);
     for (const auto& [name, layout] : table_layouts_)
@@ -497,10 +530,30 @@ class Catalog::Builder {
     if (shape == nullptr) shape = add_shape(define->schema);
     if (account_.shapes.insert(shape).second) {
       stream_layouts_[shape->stream->name].add(node, *shape);
-      table_layouts_[shape->table->name].add(node, *shape);
+      declarations_.emplace_back(node, shape);
     }
     catalog_.definitions_[origin][define->id] = shape;
     return true;
+  }
+
+  // Gives each stream a table. The summaries of a stream follow its name.
+  void name_tables() {
+    NameSpellings spellings;
+    for (const auto& [name, stream] : catalog_.streams_) {
+      spellings.add(summarised_stream(name));
+      if (name.starts_with('@')) spellings.add(lower(name));  // our own names are always taken
+    }
+    for (Shape& shape : catalog_.shapes_) {
+      const std::string& name = shape.stream->name;
+      const std::string_view own = summarised_stream(name);
+      const std::string distinct =
+          name.substr(0, name.size() - own.size()) + spellings.distinct(own);
+      const std::string key = lower(sql_name_of("stream_" + distinct));
+      const Stream table{key, {}, shape.stream->dropped, {}, name};
+      shape.table = &catalog_.tables_.try_emplace(key, table).first->second;
+    }
+    for (const auto& [node, shape] : declarations_)
+      table_layouts_[shape->table->name].add(node, *shape);
   }
 
   Seq last_that_counts(const LogId& log) const {
@@ -529,13 +582,10 @@ class Catalog::Builder {
       }
     }
     if (shape.summary) name = summary_stream_of(name);
-    const auto named = [dropped](std::map<std::string, Stream>& all, const std::string& key) {
-      Stream& stream = all.try_emplace(key, Stream{key, {}}).first->second;
-      stream.dropped = stream.dropped || dropped;
-      return &stream;
-    };
-    shape.stream = named(catalog_.streams_, name);
-    shape.table = named(catalog_.tables_, lower(sql_name_of("stream_" + name)));
+    Stream& stream = catalog_.streams_[name];
+    stream.name = stream.declared = name;
+    stream.dropped = stream.dropped || dropped;
+    shape.stream = &stream;
     for (int i = 0; const Field& field : schema.fields) {
       if (field.name == kDatabaseTag && field.type == FieldType::tag) shape.database_tag = i;
       if (field.name == kNanosField && field.type == FieldType::int64) shape.nanos_field = i;
@@ -552,6 +602,7 @@ class Catalog::Builder {
   // stream definition without its id and version.
   std::map<Hash, Shape*> shapes_;
   std::map<std::string, ColumnLayout> stream_layouts_, table_layouts_;
+  std::vector<std::pair<NodeId, Shape*>> declarations_;
   std::string mentions_;  // the SQL of a partial catalog, in lower case
   Account account_;
   std::set<NodeId> cut_off_;   // the nodes whose further definitions were not read

@@ -28,17 +28,18 @@ class Catalog {
   struct Column {
     std::string name;
     std::string type;  // SQL type; NUMERIC when versions or nodes disagree
-    // The name in the first schema. In a table, `name` may have a suffix or another case.
+    // The name in the first schema. In a table, `name` may have a suffix or marked capitals.
     std::string declared = {};
     bool same_name = true;  // all schemas have declared it under that name
     // A column is both if versions or nodes disagree.
     bool is_tag = false, is_field = false;
     bool has_numbers = false;  // some version or node declares it as int64, double or decimal
+    bool marked = false;       // `name` has marked capitals
   };
 
   // The readings of all nodes under one name. Either a stream, whose columns are its fields, or a
-  // table `stream_<name>`. SQL ignores case, so streams that differ only in case share a table, and
-  // such fields share a column. Which column a field gets depends only on its own definition.
+  // table `stream_<name>`. SQL ignores case, so tables and columns whose names would differ only in
+  // case get the names of mark_capitals().
   struct Stream {
     std::string name;
     // In the order of their declarations: by node, then by log, then by stream version.
@@ -46,7 +47,10 @@ class Catalog {
     bool dropped = false;  // a correction has deleted all readings, but later ones may exist
     // Its definitions in ascending order: the index of a log in logs(), and the definition's id.
     std::vector<std::pair<std::size_t, std::uint64_t>> definitions = {};
+    std::string declared = {};  // the name of the stream, also in a table
   };
+  // Puts ^ before each capital, as in "^Temp". A name in lower case stays as it is.
+  static std::string mark_capitals(std::string_view name);
 
   // Says which field of a schema each column shows. Its size depends only on the schema.
   class Placement {

@@ -1,13 +1,9 @@
 #include "common/series/correction.h"
 
-#include <sys/stat.h>
-
 #include <algorithm>
-#include <filesystem>
 #include <nlohmann/json.hpp>
 #include <set>
 
-#include "common/base/data_files.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/limits.h"
 
@@ -232,25 +228,6 @@ Result<Corrections> read_corrections(storage::Connection& db, const std::string&
     each.undone = !each.purged && undone.contains(each.id);
   }
   return all;
-}
-
-CorrectionWatch::CorrectionWatch(const std::string& log_path)
-    : path_(std::filesystem::path(log_path).replace_filename(kTablesFile)) {}
-
-Result<std::shared_ptr<const Corrections>> CorrectionWatch::get() {
-  struct stat info {};
-  if (::stat(path_.c_str(), &info) != 0 || info.st_size == 0) return corrections_;
-  if (info.st_ino != file_) {
-    DUNLIN_ASSIGN(db_, storage::Connection::open(path_, SQLITE_OPEN_READONLY));
-    file_ = info.st_ino;
-    version_ = -1;
-  }
-  DUNLIN_ASSIGN(const std::int64_t version, db_.query_integer("PRAGMA data_version"));
-  if (version == version_) return corrections_;
-  DUNLIN_ASSIGN(Corrections fresh, read_corrections(db_, "main"));
-  version_ = version;
-  if (fresh != *corrections_) corrections_ = std::make_shared<const Corrections>(std::move(fresh));
-  return corrections_;
 }
 
 }  // namespace dunlin::query

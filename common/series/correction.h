@@ -98,21 +98,32 @@ using Corrections = std::vector<Correction>;
 // Reads the table in the schema `schema`. A database without the table has no corrections.
 Result<Corrections> read_corrections(storage::Connection& db, const std::string& schema);
 
-// Reads the corrections from the file tables.db beside a log, whenever that file has changed. Not
-// thread-safe.
+// The reason of the error `backpressure` while the log has a correction that tables.db lacks.
+inline constexpr char kCorrectionsPending[] = "corrections_pending";
+
+// Reads the corrections from the file tables.db beside a log, whenever that file has changed. All
+// readers of readings get their corrections here. Not thread-safe.
 class CorrectionWatch {
  public:
-  explicit CorrectionWatch(const std::string& log_path);
-  // Returns the present corrections, and the same pointer while they stay the same. It is never
-  // null. Errors are those of SQLite.
-  Result<std::shared_ptr<const Corrections>> get();
+  static constexpr Duration kUsualWait = std::chrono::seconds(3);
+
+  // `tables_path` names a copy of tables.db from an earlier time, which may lack corrections.
+  explicit CorrectionWatch(const std::string& log_path, const std::string& tables_path = {});
+  CorrectionWatch(CorrectionWatch&&) noexcept;
+  CorrectionWatch& operator=(CorrectionWatch&&) noexcept;
+  ~CorrectionWatch();
+
+  // Returns all corrections that the log has, and the same pointer while they stay the same. It is
+  // never null. If tables.db lacks one of them after `wait`, fails with kCorrectionsPending. A
+  // missing, damaged or outdated tables.db is no error otherwise.
+  Result<std::shared_ptr<const Corrections>> get(Duration wait = kUsualWait);
+  // Returns the corrections that tables.db has so far. Do not show or delete readings by them.
+  // Errors are those of SQLite.
+  Result<std::shared_ptr<const Corrections>> applied();
 
  private:
-  std::string path_;
-  std::uint64_t file_ = 0;  // the inode that `db_` has open
-  storage::Connection db_;
-  std::int64_t version_ = -1;
-  std::shared_ptr<const Corrections> corrections_ = std::make_shared<const Corrections>();
+  class Impl;
+  std::unique_ptr<Impl> impl_;
 };
 
 }  // namespace dunlin::query

@@ -79,9 +79,11 @@ Result<std::vector<Reading>> Tail::next() {
     DUNLIN_ASSIGN(const auto segment, follower_.next(log, taken_[log.log]));
     if (!segment) continue;
     DUNLIN_ASSIGN(const std::vector<Entry> entries, segment->entries());
-    // No correction touches a track of reports. A damaged tables.db must not stop the readings.
+    // No correction touches a track of reports.
     if (!track_) {
-      if (const auto present = watch_.get(); present.ok()) corrections_ = *present;
+      const auto present = watch_.get();
+      if (!present.ok()) changed_.push_front(log);
+      DUNLIN_ASSIGN(corrections_, present);
     }
     DUNLIN_ASSIGN(const auto catalog, follower_.catalog(replaced_, corrections_));
     const Catalog::Log* const known = catalog->find(log.log);

@@ -44,6 +44,8 @@ void time_text_function(sqlite3_context* out, int given, sqlite3_value** values)
   if (sqlite3_value_type(values[0]) == SQLITE_NULL) return;
   const Result<TimeZone> zone = zone_of(2, given, values);
   if (!zone.ok()) return refuse(out, zone.error().context);
+  if (sqlite3_value_numeric_type(values[0]) == SQLITE_TEXT)
+    return refuse(out, "time_text() takes microseconds; time_of() reads a text");
   const std::int64_t time = sqlite3_value_int64(values[0]);
   const std::int64_t offset = zone->offset_at(time / kMicrosPerSecond);
   std::int64_t local = 0;

@@ -43,15 +43,15 @@ auto open_readable(const std::string& path, Open open) -> decltype(open(path)) {
                              " user of the daemon, or root"};
 }
 
-Result<Connection> open_connection(const std::string& path) {
+}  // namespace
+
+Result<Connection> open_for_reading(const std::string& path) {
   return open_readable(path, [](const std::string& uri) -> Result<Connection> {
     DUNLIN_ASSIGN(Connection db, Connection::open(uri, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI));
     DUNLIN_TRY(db.query_integer("SELECT count(*) FROM sqlite_schema"));
     return db;
   });
 }
-
-}  // namespace
 
 Result<void> attach(Connection& db, const std::string& path, const std::string& schema) {
   return open_readable(path, [&](const std::string& uri) -> Result<void> {
@@ -66,7 +66,7 @@ Result<void> attach(Connection& db, const std::string& path, const std::string& 
 
 Result<Connection> open_log_file(const std::string& path) {
   DUNLIN_TRY(refuse_older_file(path, kLogFormat));
-  DUNLIN_ASSIGN(Connection db, open_connection(path));
+  DUNLIN_ASSIGN(Connection db, open_for_reading(path));
   DUNLIN_TRY(check_schema(db, path));
   // The view `nodes` shows ids as hex text, to allow joins with the tables of readings.
   DUNLIN_TRY(

@@ -13,4 +13,7 @@ Result<Connection> open_log_file(const std::string& path);
 // Attaches another SQLite file to the connection, read-only, under the name `schema`.
 Result<void> attach(Connection& db, const std::string& path, const std::string& schema);
 
+// Opens any SQLite file read-only, also on a read-only file system.
+Result<Connection> open_for_reading(const std::string& path);
+
 }  // namespace dunlin::storage

@@ -33,7 +33,7 @@ constexpr std::string_view kAllowedFunctions =
     // Dunlin's own
     " days hours minutes now present_definition present_name present_node present_schema"
     " present_stream time_of time_text"
-    " median percentile value_at"
+    " value_at"
     " dunlin_cell dunlin_expect dunlin_id dunlin_null_id dunlin_touch ";
 
 constexpr std::string_view kLogTables =

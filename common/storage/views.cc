@@ -4,20 +4,19 @@
 
 namespace dunlin::storage {
 
-Result<std::vector<std::string>> create_views(Connection& db, const std::string& schema) {
-  std::vector<std::string> names, texts;
+Result<std::map<std::string, std::string>> create_views(Connection& db, const std::string& schema) {
+  std::map<std::string, std::string> views;
   // The node may still be creating the file.
   if (sqlite3_table_column_metadata(db.raw(), schema.c_str(), "dunlin_views", nullptr, nullptr,
                                     nullptr, nullptr, nullptr, nullptr) != SQLITE_OK)
-    return names;
+    return views;
   DUNLIN_ASSIGN(Statement select, db.prepare("SELECT name, text FROM " + schema + ".dunlin_views"));
   DUNLIN_FOR_EACH_ROW(select) {
-    names.emplace_back(select.text(0));
-    texts.emplace_back(select.text(1));
+    views.emplace(select.text(0), select.text(1));
   }
-  for (std::size_t i = 0; i < names.size(); ++i)
-    DUNLIN_TRY(db.run("CREATE TEMP VIEW " + double_quoted(names[i]) + " " + texts[i]));
-  return names;
+  for (const auto& [name, text] : views)
+    DUNLIN_TRY(db.run("CREATE TEMP VIEW " + double_quoted(name) + " " + text));
+  return views;
 }
 
 Result<void> drop_views(Connection& db) {

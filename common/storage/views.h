@@ -1,7 +1,7 @@
 #pragma once
 
+#include <map>
 #include <string>
-#include <vector>
 
 #include "common/storage/sqlite.h"
 
@@ -10,8 +10,8 @@
 
 namespace dunlin::storage {
 
-// Creates the views of the tables.db that is attached as `schema`, and returns their names.
-Result<std::vector<std::string>> create_views(Connection& db, const std::string& schema);
+// Creates the views of the tables.db that is attached as `schema`. Returns their texts by name.
+Result<std::map<std::string, std::string>> create_views(Connection& db, const std::string& schema);
 // Drops all temporary views.
 Result<void> drop_views(Connection& db);
 

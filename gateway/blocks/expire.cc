@@ -173,8 +173,8 @@ Result<bool> forget_newest(Job& job, Connection& db, std::int64_t block, std::in
     after = std::max(after, select.integer(0));
     Result<std::vector<query::Newest>> values = query::decode_newest(select.blob(1), job.log);
     const auto released = [&select](const query::Newest& value) {
-      return value.point.seq >= loaded(select.integer(2)) &&
-             value.point.seq <= loaded(select.integer(3));
+      return value.point.from.seq >= loaded(select.integer(2)) &&
+             value.point.from.seq <= loaded(select.integer(3));
     };
     if (!values.ok() || std::erase_if(*values, released) == 0) continue;
     // Later blocks may have values of the same fields with earlier times.

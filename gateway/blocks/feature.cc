@@ -46,7 +46,7 @@ class Packing {
  private:
   Result<void> tick(const std::stop_token& stop) {
     if (!packer_) {
-      node::Disk& disk = context_.database().node().disk();
+      node::Disk& disk = context_.disk();
       DUNLIN_ASSIGN(packer_, blocks::Packer::open(context_.log_path(), limits_,
                                                   std::bind_front(&node::Disk::use_store, &disk),
                                                   std::bind_front(&node::Disk::purge, &disk)));

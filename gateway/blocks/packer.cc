@@ -111,8 +111,9 @@ Result<Packer> Packer::open(const std::string& path, Limits limits, UseStore use
 // Loads the catalog with corrections, if there are any, and notes where in the logs they end.
 Result<void> Packer::follow_corrections() {
   constexpr Duration kNoteEvery = std::chrono::minutes(1);
-  // A damaged tables.db must not stop the packing.
-  const Result<std::shared_ptr<const query::Corrections>> present = watch_.get();
+  // Packing needs no corrections. Only summaries and purges wait for them, because they are final.
+  const Result<std::shared_ptr<const query::Corrections>> present = watch_.get({});
+  knows_corrections_ = present.ok();
   const bool changed = present.ok() && std::exchange(corrections_, *present) != *present;
   if (corrections_ == nullptr || corrections_->empty()) {
     corrected_ = catalog_;
@@ -336,7 +337,7 @@ Result<void> Packer::pack_everything() {
 }
 
 Result<void> Packer::purge() {
-  if (purger_ == nullptr || now_ < next_purge_) return {};
+  if (purger_ == nullptr || !knows_corrections_ || now_ < next_purge_) return {};
   const auto run_job = [this](const LogId& log, const std::function<Result<void>(Job&)>& run) {
     const Catalog::Log* const known = catalog_->find(log);
     return known != nullptr ? with_job(*known, run) : log_changed();
@@ -366,7 +367,8 @@ Result<void> Packer::clean_up() {
         Statement next,
         db.prepare("SELECT b.id, b.state, l.id, l.node, l.epoch, l.track FROM log_blocks b"
                    " CROSS JOIN logs l ON l.id = b.log"
-                   " WHERE b.state > 0 AND b.state IN (1, 3) ORDER BY b.log, b.first LIMIT 1"));
+                   " WHERE b.state > 0 AND b.state IN (?1, 3) ORDER BY b.log, b.first LIMIT 1",
+                   std::int64_t{knows_corrections_ ? 1 : 3}));
     DUNLIN_ASSIGN(bool found, next.step());
     const bool trims = !found && std::exchange(expired_, false);
     if (trims) {

@@ -69,6 +69,7 @@ class Packer {
   std::shared_ptr<const query::Corrections> corrections_;
   std::shared_ptr<const query::Catalog> corrected_;      // like `catalog_`, but with `corrections_`
   std::weak_ptr<const query::Catalog> corrected_after_;  // `corrected_` is no older than this one
+  bool knows_corrections_ = false;
   Instant noted_{};  // when the ends of the corrections were last noted
   Limits limits_;
   UseStore use_store_;

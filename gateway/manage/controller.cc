@@ -1,6 +1,7 @@
 #include "gateway/manage/controller.h"
 
 #include "common/base/backoff.h"
+#include "common/base/data_files.h"
 #include "common/base/telemetry/log.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/fleet/problems.h"
@@ -119,15 +120,20 @@ std::vector<Problem> FleetView::problems(const Moment& now) const {
   return all;
 }
 
-Controller::Controller(Database& database, SharedTables& tables, const daemon::NodeConfig& config)
-    : database_(database),
+Controller::Controller(node::NodeView& node, node::ControlChannel& channel, SharedTables& tables,
+                       const daemon::NodeConfig& config)
+    : node_(node),
+      channel_(channel),
+      log_path_(log_file_in(config.database.data_dir)),
       tables_(tables),
       options_(config.database),
-      corrections_(database.path()) {}
+      corrections_(log_path_) {}
 
-Result<std::unique_ptr<Controller>> Controller::start(Database& database, SharedTables& tables,
+Result<std::unique_ptr<Controller>> Controller::start(node::NodeView& node,
+                                                      node::ControlChannel& channel,
+                                                      SharedTables& tables,
                                                       const daemon::NodeConfig& config) {
-  std::unique_ptr<Controller> self(new Controller(database, tables, config));
+  std::unique_ptr<Controller> self(new Controller(node, channel, tables, config));
   const std::string& data_dir = config.database.data_dir;
   DUNLIN_ASSIGN(const auto membership, security::load_membership(data_dir));
   DUNLIN_ASSIGN(const auto key, security::NodeKey::load_or_create(security::key_file(data_dir)));
@@ -187,12 +193,11 @@ void Controller::run(const std::stop_token& stop) {
     if (!passes && warnings_.pass("controller", now.mono))
       log::warn("devices_not_managed", {{"error", done.error().message()}});
     if (passes) {
-      database_.node().problems().clear("controller");
+      node_.problems().clear("controller");
     } else {
-      database_.node().problems().set("controller",
-                                      {Problem::Severity::warning, "not_managed",
-                                       "Dunlin cannot manage devices: " + done.error().context,
-                                       "Check the disk of this machine."});
+      node_.problems().set("controller", {Problem::Severity::warning, "not_managed",
+                                          "Dunlin cannot manage devices: " + done.error().context,
+                                          "Check the disk of this machine."});
     }
     view.unlock();
     // Lengthen the pause by four times the duration of this pass. In a large fleet a pass is slow,
@@ -217,8 +222,8 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
       plan_changed_ = true;
       return read.error();
     }
-    Result<query::Replacements> replacements = query::Replacements::beside(database_.path());
-    const auto corrections = corrections_.get();
+    Result<query::Replacements> replacements = query::Replacements::beside(log_path_);
+    const auto corrections = corrections_.applied();
     if (!replacements.ok() || !corrections.ok()) {
       lock.lock();
       plan_changed_ = true;
@@ -231,8 +236,8 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
     view_.replacements = *std::move(replacements);
   }
   if (reports_ == nullptr) {
-    DUNLIN_ASSIGN(reports_, query::Tail::open_track(database_.path(),
-                                                    replication::track_of(manage::kReports)));
+    DUNLIN_ASSIGN(reports_,
+                  query::Tail::open_track(log_path_, replication::track_of(manage::kReports)));
   }
   const std::size_t known = view_.devices.size();
   const bool reports = read_reports(now);
@@ -246,12 +251,12 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
   if (!nodes && !reports) return false;
   view_.version += 1;
   view_.plan_rollouts(now);
-  database_.node().problems().set("devices", view_.problems(now));
+  node_.problems().set("devices", view_.problems(now));
   return true;
 }
 
 void Controller::read_nodes(const Moment& now) {
-  const node::NodeReport report = database_.node().report(node::Node::Logs::with_gaps);
+  const node::NodeReport report = node_.gaps_report();
   nodes_at_ = now.mono;
   tables_behind_ = table_wait_.lasts(report);
   view_.gateways.clear();
@@ -300,7 +305,7 @@ Result<void> Controller::stop_rollouts() {
 }
 
 Result<void> Controller::publish_all(const Moment& now) {
-  const node::BrokerState broker = database_.node().broker();
+  const node::BrokerState broker = node_.broker();
   if (std::exchange(connects_, broker.connects) != broker.connects) {
     // After a reconnect, publish everything again. The broker may have restarted and lost its
     // retained messages.
@@ -362,8 +367,7 @@ Result<void> Controller::publish(const manage::Device& device, manage::DesiredSt
                                      *signer_, certificate_));
   const std::string topic = node::topic_root(options_.fleet, device.cell) + manage::kDesiredTopic +
                             device.node.to_string();
-  DUNLIN_TRY(
-      database_.node().control_channel().publish(topic, message, {.qos = 1, .retain = true}));
+  DUNLIN_TRY(channel_.publish(topic, message, {.qos = 1, .retain = true}));
   published_[device.node] = std::move(next);
   return {};
 }

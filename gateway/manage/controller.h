@@ -52,8 +52,10 @@ class TableWait {
 // state. The controller has one thread.
 class Controller {
  public:
-  // `database` and `tables` must outlive the controller.
-  static Result<std::unique_ptr<Controller>> start(Database& database, SharedTables& tables,
+  // `node`, `channel` and `tables` must outlive the controller.
+  static Result<std::unique_ptr<Controller>> start(node::NodeView& node,
+                                                   node::ControlChannel& channel,
+                                                   SharedTables& tables,
                                                    const daemon::NodeConfig& config);
 
   // Takes the node's events, to learn of changed tables and of peers. Any thread may call it.
@@ -70,7 +72,8 @@ class Controller {
     Instant at{};
     Duration timeout{};  // how long to wait for the device's confirmation
   };
-  Controller(Database& database, SharedTables& tables, const daemon::NodeConfig& config);
+  Controller(node::NodeView& node, node::ControlChannel& channel, SharedTables& tables,
+             const daemon::NodeConfig& config);
 
   void reread_plan();
   void run(const std::stop_token& stop);
@@ -84,7 +87,9 @@ class Controller {
   bool is_due(const manage::Device& device, const manage::DesiredState& state, const Moment& now);
   Result<void> publish(const manage::Device& device, manage::DesiredState state, const Moment& now);
 
-  Database& database_;
+  node::NodeView& node_;
+  node::ControlChannel& channel_;
+  const std::string log_path_;
   SharedTables& tables_;
   const DatabaseOptions options_;
   std::unique_ptr<Signer> signer_;

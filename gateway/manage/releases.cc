@@ -42,13 +42,14 @@ Result<void> check_room(const std::filesystem::path& folder, std::uint64_t free_
 
 }  // namespace
 
-Releases::Releases(Database& database, const daemon::NodeConfig& config)
-    : database_(database), options_(config.database), blobs_(options_.data_dir + "/releases") {}
+Releases::Releases(node::ControlChannel& channel, const daemon::NodeConfig& config)
+    : channel_(channel), options_(config.database), blobs_(options_.data_dir + "/releases") {}
 
-Result<std::unique_ptr<Releases>> Releases::start(Database& database,
+Result<std::unique_ptr<Releases>> Releases::start(const std::string& node_id,
+                                                  node::ControlChannel& channel,
                                                   const daemon::NodeConfig& config) {
-  std::unique_ptr<Releases> self(new Releases(database, config));
-  DUNLIN_ASSIGN(self->self_, NodeId::from_string(database.node_id()));
+  std::unique_ptr<Releases> self(new Releases(channel, config));
+  DUNLIN_ASSIGN(self->self_, NodeId::from_string(node_id));
   DUNLIN_ASSIGN(const auto membership, security::load_membership(config.database.data_dir));
   if (!membership) return self;
   self->authority_ = membership->authority.node();
@@ -58,8 +59,7 @@ Result<std::unique_ptr<Releases>> Releases::start(Database& database,
 
 Releases::~Releases() {
   thread_ = {};
-  for (const std::string& filter : filters_)
-    database_.node().control_channel().subscribe(filter, {});
+  for (const std::string& filter : filters_) channel_.subscribe(filter, {});
 }
 
 void Releases::reread_rollouts() {
@@ -102,16 +102,15 @@ Result<void> Releases::take_stock() {
       filters_.push_back(node::topic_root(options_.fleet, cell) + update::kWantTopic + "+");
     for (const std::string& filter : filters_) {
       const std::size_t most = filter == filters_[0] ? update::kTransferBytesMax : kRequestBytesMax;
-      database_.node().control_channel().subscribe(
-          filter, [this, most](auto topic, ByteView payload) {
-            const std::lock_guard lock(mutex_);
-            if (payload.size() > most || arrived_.size() >= kAskingNodesMax) return;
-            Bytes& kept = arrived_[std::string(topic)];
-            // Keep the longer message. Another gateway's late answer without data must not replace
-            // a piece.
-            if (payload.size() >= kept.size()) kept.assign(payload.begin(), payload.end());
-            wake_.notify_all();
-          });
+      channel_.subscribe(filter, [this, most](auto topic, ByteView payload) {
+        const std::lock_guard lock(mutex_);
+        if (payload.size() > most || arrived_.size() >= kAskingNodesMax) return;
+        Bytes& kept = arrived_[std::string(topic)];
+        // Keep the longer message. Another gateway's late answer without data must not replace
+        // a piece.
+        if (payload.size() >= kept.size()) kept.assign(payload.begin(), payload.end());
+        wake_.notify_all();
+      });
     }
   }
   const std::lock_guard lock(blobs_mutex_);
@@ -157,7 +156,7 @@ Result<void> Releases::take(const std::string& topic, ByteView payload) {
   std::string to = topic;
   to.replace(to.rfind(update::kWantTopic), sizeof update::kWantTopic - 1, update::kPieceTopic);
   // Ignore an error of publish(). The node repeats its request if it gets no answer.
-  (void)database_.node().control_channel().publish(to, update::write_piece(*reply), {});
+  (void)channel_.publish(to, update::write_piece(*reply), {});
   std::this_thread::sleep_for(kPauseAfterAnswer);
   return {};
 }
@@ -180,7 +179,7 @@ Instant Releases::ask(Instant now) {
     unanswered_ += 1;
     const std::string topic =
         node::topic_root(options_.fleet, kBackboneName) + update::kWantTopic + self_.to_string();
-    (void)database_.node().control_channel().publish(topic, update::write_piece(*request), {});
+    (void)channel_.publish(topic, update::write_piece(*request), {});
   }
   return download_.due();
 }

@@ -17,8 +17,9 @@ namespace dunlin::gateway {
 // the rollout. One thread does this work, and sleeps while there is none.
 class Releases {
  public:
-  // `database` must outlive the result.
-  static Result<std::unique_ptr<Releases>> start(Database& database,
+  // `channel` must outlive the result.
+  static Result<std::unique_ptr<Releases>> start(const std::string& node_id,
+                                                 node::ControlChannel& channel,
                                                  const daemon::NodeConfig& config);
   ~Releases();
 
@@ -26,7 +27,7 @@ class Releases {
   void attach(Context& context);
 
  private:
-  Releases(Database& database, const daemon::NodeConfig& config);
+  Releases(node::ControlChannel& channel, const daemon::NodeConfig& config);
 
   void reread_rollouts();
   void run(const std::stop_token& stop);
@@ -38,7 +39,7 @@ class Releases {
   Instant ask(Instant now);
   Result<std::string> upload(const http::Request& request);
 
-  Database& database_;
+  node::ControlChannel& channel_;
   const DatabaseOptions options_;
   NodeId self_;
   std::optional<NodeId> authority_;  // nothing in a fleet without certificates

@@ -75,13 +75,13 @@ std::string some_of(std::vector<std::string> names) {
 
 }  // namespace
 
-Alerts::Alerts(Database& database, SharedTables& tables, Controller& controller,
-               const daemon::NodeConfig& config, const Channels& channels)
-    : problems_(database.node().problems()),
+Alerts::Alerts(Database& database, node::NodeView& node, SharedTables& tables,
+               Controller& controller, const daemon::NodeConfig& config, const Channels& channels)
+    : problems_(node.problems()),
       tables_(tables),
       options_(config.database),
       self_(database.node_id()),
-      manager_(database, controller, config.database) {
+      manager_(database, node, controller, config.database) {
   connected_at_ = steady_now();
   const auto wake = [this] {
     const std::lock_guard lock(mutex_);

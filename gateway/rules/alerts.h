@@ -13,7 +13,7 @@ namespace dunlin::gateway {
 class Alerts {
  public:
   // All arguments but `channels` must outlive this object.
-  Alerts(Database& database, SharedTables& tables, Controller& controller,
+  Alerts(Database& database, node::NodeView& node, SharedTables& tables, Controller& controller,
          const daemon::NodeConfig& config, const Channels& channels);
 
   // Takes the node's events, to learn of changed tables. Any thread may call it.

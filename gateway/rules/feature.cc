@@ -14,7 +14,7 @@ Feature rules_feature(config::Table& root) {
               },
           .start = [=](Context& context) -> Result<void> {
             Alerts& alerts = context.keep(
-                std::make_unique<Alerts>(context.database(), *context.tables(),
+                std::make_unique<Alerts>(context.database(), context.node(), *context.tables(),
                                          *context.find<Controller>(), context.config(), channels));
             context.on_event(std::bind_front(&Alerts::on_event, &alerts));
             context.route("GET", "/v1/rules", Permission::read,
@@ -24,8 +24,8 @@ Feature rules_feature(config::Table& root) {
                             return respond(alerts.list_series(request));
                           });
             context.route("GET", "/v1/channels", Permission::read,
-                          [&alerts, &database = context.database()](const http::Request&) {
-                            return respond(alerts.list_channels(database.node().report()));
+                          [&alerts, &node = context.node()](const http::Request&) {
+                            return respond(alerts.list_channels(node.report()));
                           });
             PastEpisodes& past = context.keep(std::make_unique<PastEpisodes>(context));
             context.route("GET", "/v1/episodes", Permission::read,

@@ -111,8 +111,10 @@ bool names_table(const rules::Condition& condition, const std::string& table) {
 
 }  // namespace
 
-RuleManager::RuleManager(Database& database, Controller& controller, const DatabaseOptions& options)
+RuleManager::RuleManager(Database& database, node::NodeView& node, Controller& controller,
+                         const DatabaseOptions& options)
     : database_(database),
+      node_(node),
       controller_(controller),
       options_(options),
       unclaimed_(rules::read_state_file(options.data_dir)),
@@ -257,7 +259,7 @@ void RuleManager::follow_limits() {
 
 void RuleManager::observe_broker() {
   nodes_ = node::NodeReport();  // frees the memory first
-  nodes_ = database_.node().report(node::Node::Logs::with_gaps);
+  nodes_ = node_.gaps_report();
   const node::BrokerState& broker = nodes_.broker;
   stayed_ = std::exchange(connects_, broker.connects) == broker.connects && broker.connected;
   if (!stayed_) listening_since_ = nodes_.now.mono;
@@ -417,7 +419,7 @@ Result<void> RuleManager::read_streams(bool has_new) {
   manage::NotifiedAlerts notified;
   if (has_new) {
     DUNLIN_ASSIGN(notified, manage::read_notified_alerts(options_.data_dir));
-    for (const replication::NodeStatus& node : database_.node().report().nodes) {
+    for (const replication::NodeStatus& node : node_.report().nodes) {
       if (node.skew && evaluators_.contains(node.node))
         evaluators_.at(node.node).set_skew(*node.skew);
     }

@@ -40,7 +40,8 @@ struct ManagedRule {
 class RuleManager {
  public:
   // All arguments must outlive this object.
-  RuleManager(Database& database, Controller& controller, const DatabaseOptions& options);
+  RuleManager(Database& database, node::NodeView& node, Controller& controller,
+              const DatabaseOptions& options);
 
   // Makes the next update() read the limits of this table again; "" stands for all tables.
   void note_changed_table(const std::string& table);
@@ -91,6 +92,7 @@ class RuleManager {
   Result<void> evaluate(const Moment& now);
 
   Database& database_;
+  node::NodeView& node_;
   Controller& controller_;
   const DatabaseOptions& options_;
   std::map<std::string, ManagedRule> rules_;

@@ -8,11 +8,11 @@ namespace dunlin::gateway {
 
 namespace {
 
-Result<bool> import_posted(node::Node& node, const http::Request& request) {
+Result<bool> import_posted(node::ChangeLog& log, const http::Request& request) {
   const auto body = nlohmann::json::parse(request.body, nullptr, false);
   DUNLIN_ASSIGN(Bytes segment, from_hex(text_of(body, "segment")));
   DUNLIN_ASSIGN(Bytes certificate, from_hex(text_of(body, "certificate")));
-  const Result<bool> stored = node.import_segment(std::move(segment), std::move(certificate));
+  const Result<bool> stored = log.import_segment(std::move(segment), std::move(certificate));
   if (stored.ok() || stored.error().code == Errc::closed ||
       stored.error().code == Errc::storage_full)
     return stored;
@@ -28,7 +28,7 @@ Feature segment_import_feature(config::Table&) {
         "POST", "/v1/segments", Permission::write,
         [&context, one_at_a_time](const http::Request& request) {
           const std::lock_guard lock(*one_at_a_time);
-          const Result<bool> stored = import_posted(context.database().node(), request);
+          const Result<bool> stored = import_posted(context.change_log(), request);
           if (!stored.ok()) return http::problem(stored.error());
           return http::Response{.body = nlohmann::json{{"stored", *stored}}.dump() + "\n"};
         });

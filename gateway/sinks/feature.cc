@@ -96,9 +96,8 @@ Result<void> Sinks::start(Context& context) {
       if (event.kind == Event::Kind::conflict) sink->table_changed("conflicts");
       if (event.kind == Event::Kind::schema) sink->table_changed("");
     });
-    threads.emplace_back([sink, &gateway = context.database()](const std::stop_token& stop) {
-      sink->run(gateway.node_id(), stop, &gateway.node());
-    });
+    threads.emplace_back([sink, id = context.database().node_id(), &node = context.node()](
+                             const std::stop_token& stop) { sink->run(id, stop, &node); });
   }
   return {};
 }

@@ -59,7 +59,7 @@ Sink::Sink(SinkConfig config, const DatabaseOptions& gateway)
   }
 }
 
-void Sink::run(const std::string& gateway, const std::stop_token& stop, node::Node* node) {
+void Sink::run(const std::string& gateway, const std::stop_token& stop, node::NodeView* node) {
   node_ = node;
   std::unique_lock lock(mutex_);
   writer_ = gateway + "/" + config_.name;
@@ -260,7 +260,7 @@ void Sink::refresh_gateways(const std::vector<Output::Writer>& others) {
   if (node_ == nullptr || !config_.output.takes_tables) return;
   std::set<std::string> absent;
   if (!others.empty()) {
-    const node::NodeReport report = node_->report(node::Node::Logs::with_gaps);
+    const node::NodeReport report = node_->gaps_report();
     for (const Output::Writer& other : others) {
       const auto is_its_gateway = [&](const replication::NodeStatus& node) {
         return node.role == Role::gateway && node.state == replication::PeerState::up &&

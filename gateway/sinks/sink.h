@@ -33,7 +33,7 @@ class Sink {
 
   // Feeds the output until `stop` is requested. Logs errors and tries again. `node`, if given,
   // lists the sink's problems and tells which other gateways are connected.
-  void run(const std::string& gateway, const std::stop_token& stop, node::Node* node = nullptr);
+  void run(const std::string& gateway, const std::stop_token& stop, node::NodeView* node = nullptr);
   void readings_stored();
   void table_changed(const std::string& table) { tables_.changed(table); }
 
@@ -100,7 +100,7 @@ class Sink {
   Duration lag_at_start_{0};   // how long entries had waited before this run
   RateLimit warnings_;
   RateLimit failures_{std::chrono::minutes(1), 8};  // by cause, so that a new cause is logged
-  node::Node* node_ = nullptr;
+  node::NodeView* node_ = nullptr;
   std::optional<Quota> quota_;
   struct QuotaReached {
     const char* key;

@@ -99,7 +99,7 @@ class LocalNode {
         database_,
         Database::open(
             {.name = "bench", .role = Role::gateway, .data_dir = data_dir_, .bytes_max = 0}));
-    tables_ = table::TableService::start(database_->node(), data_dir_);
+    tables_ = table::TableService::start(node::Node::of(*database_), data_dir_);
     return {};
   }
   Result<void> write(const std::string& sql, std::int64_t parameter) {

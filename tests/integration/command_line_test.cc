@@ -416,11 +416,12 @@ TEST_F(CommandLine, ExplainsCommonErrorsInSql) {
   EXPECT_THAT(sql("SELECT avg(\"typo\") FROM stream_air"), HasSubstr("no such column"));
   EXPECT_THAT(sql("SELECT * FROM stream_bed-room"), HasSubstr("brackets"));
   EXPECT_THAT(sql("DELETE FROM stream_air"), HasSubstr("on a gateway"));
-  EXPECT_THAT(sql("SELECT t FROM stream_air WHERE time > '2026-01-01'"), HasSubstr("Warning"));
-  EXPECT_THAT(sql("SELECT strftime('%H', time) FROM stream_air"), HasSubstr("Warning"));
+  EXPECT_THAT(sql("SELECT t FROM stream_air WHERE time > '2026-01-01'"),
+              HasSubstr("time_of('2026-01-01')"));
+  EXPECT_THAT(sql("SELECT strftime('%H', time) FROM stream_air"), HasSubstr("time_text(time)"));
   EXPECT_THAT(
       sql("SELECT date(time_text(time)) FROM stream_air WHERE time > time_of('2026-01-01')"),
-      Not(HasSubstr("Warning")));
+      Not(HasSubstr("microseconds")));
 }
 
 }  // namespace

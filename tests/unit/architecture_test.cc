@@ -65,8 +65,7 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
     // Verifier.
     {"common/security", {"common/base", "common/core/log"}},
     {"common/storage", {"common/base", "common/core/log", "common/core/codec"}},
-    {"common/series",
-     {"common/base", "common/core/log", "common/core/codec", "common/storage", "common/query"}},
+    {"common/series", {"common/base", "common/core/log", "common/core/codec", "common/storage"}},
     {"common/rules",
      {"common/base", "common/base/config", "common/core/log", "common/storage", "common/series",
       "common/query", "common/core/codec", "common/security"}},
@@ -180,6 +179,19 @@ TEST(Architecture, IncludesPointInOneDirection) {
     }
   }
   EXPECT_GT(seen, 200U);
+}
+
+TEST(Architecture, FeaturesDoNotTakeTheNodeOutOfADatabase) {
+  std::set<std::string> users;
+  for (const Source& source : sources()) {
+    for (const std::string& line : source.lines) {
+      if (line.find("Node::of(") != line.npos) users.insert(source.path);
+    }
+  }
+  const std::set<std::string> assemblers = {"agent/manage/device.h", "common/node/database.cc",
+                                            "common/tables/service/open_tables.cc",
+                                            "gateway/main.cc"};
+  EXPECT_EQ(users, assemblers) << "take the part that you need from feature::Context";
 }
 
 // ---- errors ----

@@ -148,10 +148,8 @@ class Database {
   // Flushes the buffered readings and stops the node. A second call does nothing.
   void close();
 
-  // Internal API, for Dunlin's own executables only.
-  node::Node& node();
-
  private:
+  friend class node::Node;
   struct Impl;
   explicit Database(std::unique_ptr<Impl> impl);
   std::unique_ptr<Impl> impl_;

@@ -132,19 +132,20 @@ bool CsvReader::is_units_row() {
   return has_units_ = true;
 }
 
-Result<std::int64_t> CsvReader::time_of_row() {
+Result<std::int64_t> CsvReader::time_of_row(std::optional<Duration>* repeats_after) {
   time_text_.clear();
   for (const std::size_t at : time_cells_) {
     if (!time_text_.empty()) time_text_ += ' ';
     time_text_ += cell(at);
   }
-  return format_.time_format.parse(time_text_, last_us_);
+  return format_.time_format.parse(time_text_, repeats_after);
 }
 
 // Converts "1.021,5" to "1021.5" if the format has decimal commas.
 std::string_view CsvReader::number(std::string_view text) {
   if (!decimal_comma_ || std::count(text.begin(), text.end(), ',') != 1) return text;
-  if (text.find_first_not_of("0123456789.,+-eE") != std::string_view::npos) return text;
+  if (without_blanks(text).find_first_not_of("0123456789.,+-eE") != std::string_view::npos)
+    return text;
   const std::size_t comma = text.find(',');
   if (text.find('.', comma) != std::string_view::npos) return text;
   number_.assign(text.substr(0, comma));
@@ -156,6 +157,7 @@ std::string_view CsvReader::number(std::string_view text) {
 
 Result<bool> CsvReader::read(std::string_view line, Reading& out) {
   out.time_us.reset();
+  out.repeats_after.reset();
   out.complaint.reset();
   if (lines_++ == 0) {
     if (line.starts_with("\xff\xfe") || line.starts_with("\xfe\xff"))
@@ -188,8 +190,7 @@ Result<bool> CsvReader::read(std::string_view line, Reading& out) {
   }
   if (below_header_ && is_units_row()) return false;
   if (!time_cells_.empty()) {
-    DUNLIN_ASSIGN(out.time_us, time_of_row());
-    last_us_ = out.time_us;
+    DUNLIN_ASSIGN(out.time_us, time_of_row(&out.repeats_after));
   }
   below_header_ = false;
   read_values(out);

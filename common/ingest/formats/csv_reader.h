@@ -49,7 +49,7 @@ class CsvReader {
   std::vector<std::string> time_names(const std::vector<std::string>& names) const;
   Error missing_columns() const;
   bool is_units_row();
-  Result<std::int64_t> time_of_row();
+  Result<std::int64_t> time_of_row(std::optional<Duration>* repeats_after = nullptr);
   std::string_view cell(std::size_t at) const;
   std::string_view number(std::string_view text);
   void read_values(Reading& out);
@@ -68,7 +68,6 @@ class CsvReader {
   std::vector<std::size_t> time_cells_;
   std::vector<Column> columns_;
   bool below_header_ = false, has_units_ = false;
-  std::optional<std::int64_t> last_us_;
 };
 
 }  // namespace dunlin

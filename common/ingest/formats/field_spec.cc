@@ -159,6 +159,7 @@ Result<void> read_value(std::string_view text, NamedValue& value) {
   value.cell = Cell();
   value.text.clear();
   const Field& field = value.field;
+  if (field.type != FieldType::text && !value.is_tag()) text = without_blanks(text);
   if (value.is_tag() ? text.empty() : is_missing(text)) return {};
   const auto wrong = [&](const char* what) -> Error {
     const Error error{Errc::malformed, field.name + ": " + excerpt(text) + " is not " + what};
@@ -204,7 +205,8 @@ Result<void> read_value(std::string_view text, NamedValue& value) {
   return wrong("of a known type");
 }
 
-void guess_value(std::string_view text, NamedValue& value) {
+void guess_value(std::string_view spelled, NamedValue& value) {
+  const std::string_view text = without_blanks(spelled);
   // A number with more digits after the point becomes a double instead of an exact decimal.
   constexpr std::uint8_t kDecimalsMax = 9;
   value.cell = Cell();
@@ -227,11 +229,12 @@ void guess_value(std::string_view text, NamedValue& value) {
   } else {
     value.cell.kind = Cell::Kind::text;
   }
-  value.text = text;
+  value.text = value.cell.kind == Cell::Kind::text ? spelled : text;
 }
 
-void guess_quoted_value(std::string_view text, NamedValue& value) {
-  guess_value(text, value);
+void guess_quoted_value(std::string_view spelled, NamedValue& value) {
+  const std::string_view text = without_blanks(spelled);
+  guess_value(spelled, value);
   if (value.cell.kind != Cell::Kind::integer && value.cell.kind != Cell::Kind::real) return;
   const std::string_view digits = text.substr(text[0] == '-' || text[0] == '+' ? 1 : 0);
   const bool padded = digits.size() > 1 && digits[0] == '0' && digits[1] >= '0' && digits[1] <= '9';
@@ -241,6 +244,7 @@ void guess_quoted_value(std::string_view text, NamedValue& value) {
       value.cell.kind == Cell::Kind::real &&
       significant_digits(digits) != significant_digits(shortest_text(value.cell.real));
   if (!padded && !is_id && !rounded) return;
+  value.text = spelled;
   value.field.type = FieldType::text;
   value.cell = Cell();
   value.cell.kind = Cell::Kind::text;

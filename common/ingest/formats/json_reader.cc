@@ -351,10 +351,12 @@ struct JsonReader::Access {
     if (!time->is_string() && !time->is_number()) {
       return to.complain({Errc::malformed, "the time is neither a text nor a number"});
     }
-    const Result<std::int64_t> read =
-        reader.time_format_.parse(time->is_string() ? time->get<std::string>() : time->dump());
+    std::optional<Duration> repeats_after;
+    const Result<std::int64_t> read = reader.time_format_.parse(
+        time->is_string() ? time->get<std::string>() : time->dump(), &repeats_after);
     if (!read.ok()) return to.complain(read.error());
     to.time_us = *read;
+    to.repeats_after = repeats_after;
   }
 
   // Reads the stream's name, which may be a text or a number.

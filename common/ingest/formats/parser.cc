@@ -23,11 +23,6 @@ auto parsers_of(auto... arguments) {
   return [=] { return std::make_unique<Kind>(arguments...); };
 }
 
-std::string_view without_blanks(std::string_view line) {
-  line.remove_prefix(std::min(line.find_first_not_of(" \t"), line.size()));
-  return line.substr(0, line.find_last_not_of(" \t") + 1);
-}
-
 class LineProtocolParser final : public Parser {
  public:
   LineProtocolParser(TimeUnit precision, std::uint8_t decimals)

@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "common/base/time.h"
 #include "dunlin/result.h"
 #include "dunlin/stream.h"
 
@@ -30,10 +31,14 @@ struct Reading {
   // Why a value or the time could not be used as received. The rest of the reading is stored. The
   // caller, who knows the line or topic, reports the complaint.
   std::optional<Error> complaint;
+  // Set for a local time near the end of daylight saving, until inputs::RepeatedHour has chosen its
+  // occurrence. See TimeZone::to_utc().
+  std::optional<Duration> repeats_after = {};
 
   void clear() {
     stream.clear();
     time_us.reset();
+    repeats_after.reset();
     values.clear();
     reached.reset();
     complaint.reset();

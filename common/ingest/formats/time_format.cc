@@ -102,17 +102,18 @@ Result<TimeFormat> TimeFormat::from(std::string_view text, TimeZone zone) {
 }
 
 Result<std::int64_t> TimeFormat::parse(std::string_view text,
-                                       std::optional<std::int64_t> previous_us) const {
+                                       std::optional<Duration>* repeats_after) const {
+  text = without_blanks(text);
   const std::string iso = kind_ == Kind::automatic ? iso_from_compact(text) : "";
   if (!iso.empty()) {
-    if (const auto time = parser_.parse(iso, previous_us)) return *time;
+    if (const auto time = parser_.parse(iso, repeats_after)) return *time;
   }
   if (kind_ != Kind::text) {
     // Do not use a double, which cannot hold 1700000000.123456 exactly.
     if (const auto number = parse_decimal(text)) return micros_from(*number, unit_);
   }
   if (kind_ != Kind::number) {
-    if (const auto time = parser_.parse(text, previous_us)) return *time;
+    if (const auto time = parser_.parse(text, repeats_after)) return *time;
   }
   return {Errc::malformed, excerpt(text) + " is not a time in the expected format"};
 }

@@ -38,11 +38,10 @@ class TimeFormat {
   // Reports these keys as errors. Call it if the input has no `time`.
   static void refuse_keys(config::Table& table);
 
-  // Returns `malformed` when `text` does not follow the format or is beyond the year 9999. For the
-  // hour that repeats when daylight saving ends, returns the first possible time after
-  // `previous_us`.
+  // Returns `malformed` when `text` does not follow the format or is beyond the year 9999.
+  // TimeZone::to_utc() explains `repeats_after`.
   Result<std::int64_t> parse(std::string_view text,
-                             std::optional<std::int64_t> previous_us = {}) const;
+                             std::optional<Duration>* repeats_after = nullptr) const;
 
  private:
   enum class Kind : std::uint8_t { automatic, number, text };

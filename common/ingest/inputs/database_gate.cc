@@ -2,9 +2,10 @@
 
 namespace dunlin::inputs {
 
-void DatabaseGate::open(Database& database) {
+void DatabaseGate::open(Database& database, node::Node& node) {
   const std::lock_guard lock(mutex_);
   database_ = &database;
+  node_ = &node;
   changed_.notify_all();
 }
 
@@ -35,9 +36,10 @@ Result<void> DatabaseGate::try_use(const Use& use) {
 Result<void> DatabaseGate::lend(std::unique_lock<std::mutex>& lock, const Use& use) {
   Database* const database = database_;
   if (database == nullptr) return {Errc::closed, "the database is closed"};
+  node::Node& node = *node_;
   ++users_;
   lock.unlock();
-  Result<void> result = use(*database);
+  Result<void> result = use(*database, node);
   lock.lock();
   if (--users_ == 0) changed_.notify_all();
   return result;

@@ -52,6 +52,11 @@ class Intake {
   // `tags`, unless they have a tag of that name themselves.
   Result<void> take_message(std::string_view bytes, const Stamp& arrival, Tags tags = {});
 
+  // Sets a function that sees the first reading with its own time. If it returns false, the intake
+  // drops all such readings, because their message was delivered before.
+  using IsNew = std::function<Result<bool>(const Reading&)>;
+  void drop_unless(IsNew is_new) { is_new_ = std::move(is_new); }
+
   // Skips the first line, which may be incomplete.
   void begin_in_the_middle() { skip_ = true; }
 
@@ -80,6 +85,8 @@ class Intake {
   InputSink& sink_;
   std::optional<Stamp> arrival_;
   Tags tags_;
+  IsNew is_new_;
+  std::optional<bool> new_;  // the answer of `is_new_`
   bool skip_ = false;
   LineSplitter lines_{kLineBytesMax, std::bind_front(&Parser::csv_delimiter, parser_.get())};
 };

@@ -182,7 +182,7 @@ Stamp Sampler::Runner::now() {
 }
 
 Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool since_boot) {
-  return store(schema, rows.size(), [&](Database& database) {
+  return store(schema, rows.size(), [&](Database& database, node::Node&) {
     books_->on_readings(schema, rows, since_boot);
     return since_boot ? database.append_since_boot(schema, std::move(rows), stop_.get_token())
                       : database.append(schema, std::move(rows), stop_.get_token());
@@ -190,7 +190,7 @@ Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool
 }
 
 Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) {
-  return store(schema, rows.size(), [&](Database& database) -> Result<void> {
+  return store(schema, rows.size(), [&](Database& database, node::Node&) -> Result<void> {
     books_->on_readings(schema, rows, false);
     DUNLIN_TRY(database.append_new(schema, std::move(rows), stop_.get_token()));
     return {};
@@ -204,14 +204,15 @@ Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t read
     if (cut_off_) return {Errc::closed, "the program has stopped"};
     storing_ = true;
   }
-  Result<void> result = gate_.use(stop_.get_token(), [&](Database& database) -> Result<void> {
-    DUNLIN_TRY(append(database));
-    // Flush the first reading at once, so that the person who installs the device sees that it
-    // works. Do not wait for the flush: while this thread blocks, it could miss the sensor's next
-    // readings.
-    if (std::exchange(first_, false)) (void)database.flush(std::chrono::milliseconds(0));
-    return {};
-  });
+  Result<void> result =
+      gate_.use(stop_.get_token(), [&](Database& database, node::Node& node) -> Result<void> {
+        DUNLIN_TRY(append(database, node));
+        // Flush the first reading at once, so that the person who installs the device sees that it
+        // works. Do not wait for the flush: while this thread blocks, it could miss the sensor's
+        // next readings.
+        if (std::exchange(first_, false)) (void)database.flush(std::chrono::milliseconds(0));
+        return {};
+      });
   // Inputs end for good on `closed`. But if only the database reopens, this input must go on.
   if (!result.ok() && result.error().code == Errc::closed && !stop_.stop_requested())
     result = {Errc::io, "the database closed while these readings waited for the disk"};
@@ -235,7 +236,7 @@ Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t read
 // the position covers all readings that the input has already appended.
 Result<SourcePosition> Sampler::Runner::position(const std::string& source) {
   SourcePosition reached;
-  const auto read = [&](Database& database) -> Result<void> {
+  const auto read = [&](Database& database, node::Node&) -> Result<void> {
     DUNLIN_TRY(database.flush(kStoredWithin));
     DUNLIN_ASSIGN(reached, database.position(source));
     return {};
@@ -246,7 +247,7 @@ Result<SourcePosition> Sampler::Runner::position(const std::string& source) {
 
 Result<InputSink::Home> Sampler::Runner::home() {
   Home home;
-  DUNLIN_TRY(gate_.use(stop_.get_token(), [&](Database& database) -> Result<void> {
+  DUNLIN_TRY(gate_.use(stop_.get_token(), [&](Database& database, node::Node&) -> Result<void> {
     const std::string path = database.path();
     home = {database.node_id(), path.substr(0, path.rfind('/'))};
     return {};
@@ -280,8 +281,8 @@ bool Sampler::Runner::admits(const std::string& stream, bool quota_left) {
     if (cut_off_) return quota_left;
   }
   bool admitted = quota_left;
-  (void)gate_.use(stop_.get_token(), [&](Database& database) -> Result<void> {
-    admitted = database.node().admits(stream, quota_left);
+  (void)gate_.use(stop_.get_token(), [&](Database&, node::Node& node) -> Result<void> {
+    admitted = node.admits(stream, quota_left);
     return {};
   });
   return admitted;
@@ -314,8 +315,8 @@ void Sampler::Runner::report(const std::string& where, const Error& error, std::
   {
     const std::lock_guard lock(mutex_);
     crowded_ = crowded_ || crowded;
-    const auto count = [&](Database& database) {
-      database.node().count_refused(times);
+    const auto count = [&](Database&, node::Node& node) {
+      node.count_refused(times);
       return Result<void>();
     };
     if (!cut_off_) (void)gate_.try_use(count);
@@ -546,9 +547,9 @@ void Sampler::supervise() {
   }
   if (std::optional<Problem> problem = books_->mixed.problem())
     problems.push_back(*std::move(problem));
-  (void)gate_.try_use([&](Database& database) -> Result<void> {
-    database.node().problems().set("inputs", std::move(problems));
-    database.node().set_failing(std::move(failing));
+  (void)gate_.try_use([&](Database&, node::Node& node) -> Result<void> {
+    node.problems().set("inputs", std::move(problems));
+    node.set_failing(std::move(failing));
     return {};
   });
 }

@@ -171,13 +171,18 @@ Result<void> SelfDefiningStreams::charge(const Stream& stream, const Changes& ch
   return {};
 }
 
-void SelfDefiningStreams::check_time(Reading& reading, const Stamp& stamp) const {
+bool SelfDefiningStreams::has_own_time(const Reading& reading, const Stamp& stamp) const {
   constexpr std::int64_t kYear2000 = 10'957 * kUtcDay;
-  if (!reading.time_us || times_ == Times::believed) return;
+  if (!reading.time_us || times_ == Times::believed) return reading.time_us.has_value();
   const std::int64_t said = *reading.time_us;
   const bool unset =
       times_ == Times::live ? said < kYear2000 + kUtcDay : said >= 0 && said < kUtcDay;
-  if (!unset && (stamp.since_boot || said < stamp.time_us + kUtcDay)) return;
+  return !unset && (stamp.since_boot || said < stamp.time_us + kUtcDay);
+}
+
+void SelfDefiningStreams::check_time(Reading& reading, const Stamp& stamp) const {
+  if (!reading.time_us || has_own_time(reading, stamp)) return;
+  const std::int64_t said = *reading.time_us;
   reading.time_us.reset();
   reading.add_integer("device_time", said);
   reading.complain({Errc::malformed, "the clock of the device is not set and says " +
@@ -222,6 +227,7 @@ void SelfDefiningStreams::append_row(Stream& stream, const Reading& reading, std
 }
 
 Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, InputSink& sink) {
+  repeated_hour_.resolve(reading, stamp.since_boot ? std::nullopt : std::optional(stamp.time_us));
   if (!sink.cleans()) return add_clean(reading, stamp, sink);
   Reading copy = reading;  // parsers use the fields of their reading again
   Result<void> added;

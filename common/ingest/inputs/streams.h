@@ -7,6 +7,7 @@
 
 #include "common/ingest/formats/reading.h"
 #include "common/ingest/inputs/input.h"
+#include "common/ingest/inputs/repeated_hour.h"
 
 namespace dunlin::inputs {
 
@@ -15,8 +16,7 @@ inline constexpr char kTooManyStreams[] = "too_many_streams";
 
 // Derives the schemas of streams from their readings, and collects the readings in one batch per
 // stream until flush(). New fields are added at the end, omitted fields get a missing value, and a
-// field may change its type. The same holds for tags, in any order. Keeps nothing for each series.
-// For one thread.
+// field may change its type. The same holds for tags, in any order. For one thread.
 //
 // A tag keeps its name. Once a stream has had the tag `x`, a field `x` is stored as `x_1`. In a
 // point (log/points.h) that happens only beside such a tag, so that it does not depend on batches.
@@ -47,6 +47,9 @@ class SelfDefiningStreams {
   // Returns `too_large` or `malformed` if no field is left, if a tag would be dropped, or if the
   // stream is refused.
   Result<void> add(Reading& reading, const Stamp& stamp, InputSink& sink);
+
+  // Returns whether add() would keep the time that the source has given to a reading.
+  bool has_own_time(const Reading& reading, const Stamp& stamp) const;
 
   // Passes all batches to the sink. Logs and drops any batch that the sink refuses. The only error
   // it returns is `closed`.
@@ -85,6 +88,7 @@ class SelfDefiningStreams {
   const Times times_;
   std::string source_;
   bool repeated_ = false;
+  RepeatedHour repeated_hour_;
   std::size_t defined_ = 0;  // the definition_cost() of all versions of all streams
   std::unordered_map<std::string, Stream> streams_;
   std::vector<Stream*> pending_;  // streams with unflushed rows, in order of arrival

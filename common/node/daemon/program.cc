@@ -263,12 +263,12 @@ int print_logs(const std::string& data_dir, const std::string& format) {
   return done.ok() ? kOk : fail(done.error());
 }
 
-void announce(Database& database, const NodeConfig& config, int http_port, int https_port) {
-  log::info("started", {{"node", database.node_id()},
+void announce(node::NodeView& node, const NodeConfig& config, int http_port, int https_port) {
+  log::info("started", {{"node", node.brief_report().self.to_string()},
                         {"name", config.database.name},
                         {"version", kVersion},
                         {"revision", kRevision},
-                        {"database", database.path()},
+                        {"database", log_file_in(config.database.data_dir)},
                         {"http_port", http_port},
                         {"https_port", https_port}});
   const Result<void> notified = ServiceManager::from_environment().ready();
@@ -288,9 +288,8 @@ bool hand_over(const node::LocalSocket& socket, const Hooks& hooks) {
 
 }  // namespace
 
-void serve_until(const std::stop_token& stop, Database& database, const NodeConfig& config,
+void serve_until(const std::stop_token& stop, node::NodeView& node, const NodeConfig& config,
                  const Hooks& hooks) {
-  node::NodeView& node = database.node();
   const std::string& data_dir = config.database.data_dir;
   using Clock = std::chrono::steady_clock;
   struct Chore {
@@ -308,7 +307,7 @@ void serve_until(const std::stop_token& stop, Database& database, const NodeConf
                       }});
   }
   AckWatch acks;
-  ProblemList& problems = database.node().problems();
+  ProblemList& problems = node.problems();
   chores.push_back({kAcksEvery, [&] {
                       if (config.database.role == Role::agent) acks.check(node.report());
                       problems.set("acks", acks.problems());
@@ -325,7 +324,7 @@ void serve_until(const std::stop_token& stop, Database& database, const NodeConf
   const Result<node::LocalSocket> commands = node::listen_for_commands(data_dir);
   if (!commands.ok()) log::warn("no_command_socket", {{"error", commands.error().message()}});
   int unanswered = commands.ok() ? commands->fd() : -1;
-  announce(database, config, hooks.http_port, hooks.https_port);
+  announce(node, config, hooks.http_port, hooks.https_port);
   const StopEvent event(stop);
   while (!stop.stop_requested()) {
     int wait_ms = event.timeout_ms();

@@ -10,6 +10,10 @@
 #include "common/node/daemon/node_config.h"
 #include "common/node/node_view.h"
 
+namespace dunlin::node {
+class NodeView;
+}
+
 namespace dunlin::daemon {
 
 // The options of the command `test`.
@@ -53,7 +57,7 @@ struct Hooks {
 // Logs that the program is ready, notifies systemd, and blocks until a stop request. Meanwhile, as
 // long as the node's event loop is responsive, resets the systemd watchdog and serves
 // `healthcheck`.
-void serve_until(const std::stop_token& stop, Database& database, const NodeConfig& config,
+void serve_until(const std::stop_token& stop, node::NodeView& node, const NodeConfig& config,
                  const Hooks& hooks);
 
 // Logs why the program cannot start and returns its exit code.

@@ -15,9 +15,10 @@ namespace {
 
 class OwnLog final : public Appender {
  public:
-  OwnLog(Database& database, const DatabaseOptions& options, OnPosted on_readings,
+  OwnLog(Database& database, node::Node& node, const DatabaseOptions& options, OnPosted on_readings,
          std::stop_token stop)
       : database_(database),
+        node_(node),
         options_(options),
         on_readings_(std::move(on_readings)),
         stop_(std::move(stop)) {}
@@ -42,7 +43,7 @@ class OwnLog final : public Appender {
   Result<void> check_room() override {
     if (options_.role == Role::gateway) return {};
     DUNLIN_TRY(flush());
-    const node::NodeReport report = database_.node().report();
+    const node::NodeReport report = node_.report();
     const std::uint64_t used = report.disk.database_bytes, free = report.disk.disk_free;
     std::uint64_t room = used + free - std::min(free, options_.disk_free_min);
     if (options_.size_limit() > 0) room = std::min(room, options_.size_limit());
@@ -108,8 +109,7 @@ class OwnLog final : public Appender {
     if (count == 0) return count;
     if (std::ranges::count(posted.schema.fields, FieldType::tag, &Field::type) > 0)
       use_openssl_sha256();
-    DUNLIN_TRY(database_.node().append(posted.schema, std::move(posted.rows), false, stop_,
-                                       posted.import));
+    DUNLIN_TRY(node_.append(posted.schema, std::move(posted.rows), false, stop_, posted.import));
     return count;
   }
 
@@ -121,14 +121,15 @@ class OwnLog final : public Appender {
     const std::uint64_t free = std::filesystem::space(database_.path(), unknown).available;
     if (!unknown && free > options_.disk_free_min + kMarginBytes) return true;
     const auto nothing = [](storage::LogStore&) { return Result<void>(); };
-    return database_.node().disk().use_store(nothing, /*grows=*/true).ok();
+    return node_.disk().use_store(nothing, /*grows=*/true).ok();
   }
-  bool writable() const { return database_.node().disk_state().writable; }
+  bool writable() const { return node_.disk_state().writable; }
   static Error no_room() {
     return {Errc::storage_full, "the disk is full up to min_free_bytes, or cannot be written"};
   }
 
   Database& database_;
+  node::Node& node_;
   const DatabaseOptions& options_;
   const OnPosted on_readings_;
   const std::stop_token stop_;
@@ -139,9 +140,10 @@ class OwnLog final : public Appender {
 
 }  // namespace
 
-std::unique_ptr<Appender> make_appender(Database& database, const DatabaseOptions& options,
-                                        OnPosted on_readings, std::stop_token stop) {
-  return std::make_unique<OwnLog>(database, options, std::move(on_readings), std::move(stop));
+std::unique_ptr<Appender> make_appender(Database& database, node::Node& node,
+                                        const DatabaseOptions& options, OnPosted on_readings,
+                                        std::stop_token stop) {
+  return std::make_unique<OwnLog>(database, node, options, std::move(on_readings), std::move(stop));
 }
 
 }  // namespace dunlin::feature

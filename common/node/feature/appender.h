@@ -45,10 +45,11 @@ class Appender {
   virtual Result<void> flush() = 0;
 };
 
-// `on_readings` may be empty. It sees the readings before they are stored. `database` and `options`
+// `on_readings` may be empty. It sees the readings before they are stored. All references
 // must outlive the result.
 using OnPosted = std::function<void(const StreamSchema&, const Rows&, bool since_boot)>;
-std::unique_ptr<Appender> make_appender(Database& database, const DatabaseOptions& options,
-                                        OnPosted on_readings, std::stop_token stop);
+std::unique_ptr<Appender> make_appender(Database& database, node::Node& node,
+                                        const DatabaseOptions& options, OnPosted on_readings,
+                                        std::stop_token stop);
 
 }  // namespace dunlin::feature

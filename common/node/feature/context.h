@@ -18,6 +18,12 @@
 #include "common/web/http/router.h"
 #include "dunlin/tables.h"
 
+namespace dunlin::node {
+class ChangeLog;
+class ControlChannel;
+class Disk;
+}  // namespace dunlin::node
+
 namespace dunlin::feature {
 
 // What a client needs to use a route. The HTTP API checks it before the handler runs.
@@ -56,6 +62,10 @@ class Context {
     std::string log_path;            // the SQLite file with the logs
     SharedTables* tables = nullptr;  // null on an agent without [tables]
     Database* database = nullptr;    // null only in tests
+    // Only a gateway has the remaining parts.
+    node::ControlChannel* control_channel = nullptr;
+    node::Disk* disk = nullptr;
+    node::ChangeLog* change_log = nullptr;
   };
   explicit Context(Parts parts) : parts_(std::move(parts)) {}
   ~Context();
@@ -65,6 +75,9 @@ class Context {
   const std::string& log_path() const { return parts_.log_path; }
   SharedTables* tables() const { return parts_.tables; }
   Database& database() const { return *parts_.database; }
+  node::ControlChannel& control_channel() const { return *parts_.control_channel; }
+  node::Disk& disk() const { return *parts_.disk; }
+  node::ChangeLog& change_log() const { return *parts_.change_log; }
   // Signals that the context ends. Slow handlers must then return.
   std::stop_token stopping() const { return stopping_.get_token(); }
 

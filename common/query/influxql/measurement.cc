@@ -220,7 +220,7 @@ void Measurement::bind(Expr& expr, Slots& slots, bool only_tags) const {
     return arg.kind == Expr::Kind::text || arg.pattern != nullptr;
   };
   for (Expr& arg : expr.args) {
-    if (arg.kind == Expr::Kind::field && slots.fields.column(arg.slot).has_numbers &&
+    if (arg.kind == Expr::Kind::field && stream_->columns[slots.fields.columns[arg.slot]].has_numbers &&
         std::ranges::any_of(expr.args, is_string))
       arg.slot = field_slot(slots.fields, slots.fields.columns[arg.slot], true);
   }

@@ -9,6 +9,7 @@
 #include "common/query/aggregate_scan.h"
 #include "common/query/sql/constraints.h"
 #include "common/query/sql/table_function.h"
+#include "common/query/sql/time_check.h"
 #include "common/series/datum.h"
 #include "common/series/time_scan.h"
 #include "common/series/withheld.h"
@@ -197,7 +198,9 @@ std::vector<std::string> plain_names(const Catalog::Stream& stream, std::set<std
   for (std::size_t i = 0; i < names.size(); ++i) {
     const Catalog::Column& column = stream.columns[i];
     const std::string& own = column.declared;
-    if (!names[i].empty() && (!column.same_name || lower(own) == lower(column.name))) continue;
+    if (!names[i].empty() &&
+        (!column.same_name || column.marked || lower(own) == lower(column.name)))
+      continue;
     if (own.empty() || own.find('\0') != std::string::npos) continue;
     for (const std::string& name : {own, column.is_tag ? own + "_tag" : own}) {
       if (!taken.insert(lower(name)).second) continue;
@@ -385,6 +388,7 @@ struct Question {
   std::vector<std::string> options;  // the further arguments
   std::vector<bool> used;            // by Key
   bool possible = true;              // false if no row can match
+  Result<void> valid;
 };
 
 void constrain(const ReadingsTable& table, int key, char op, sqlite3_value* value, Question& out) {
@@ -403,6 +407,7 @@ void constrain(const ReadingsTable& table, int key, char op, sqlite3_value* valu
     possible = narrow(filter.seq_min, filter.seq_max, op, value);
   } else if (key == kTime) {
     filter.timed = true;
+    if (out.valid.ok()) out.valid = check_time_bound(value);
     possible = narrow(filter.time_min, filter.time_max, op, value);
   } else {
     possible = equal_text(key == kStream ? filter.wanted.stream
@@ -475,7 +480,7 @@ Result<SeriesRequest> request_of(const ReadingsTable& table, const Question& que
       std::ranges::count(question.options, kAsStored) < std::ssize(question.options))
     return {Errc::invalid_argument, "'latest' takes no aggregate"};
   SeriesRequest request;
-  request.stream = table.stream->substr(kTablePrefix.size());
+  request.stream = table.columns().declared;
   const bool whole = bucket == "latest" || bucket == "all";
   if (const Result<void> set = whole ? Result<void>() : request.set_buckets(bucket); !set.ok())
     return {Errc::invalid_argument, set.error().context + "; or use 'latest' or 'all'"};
@@ -535,7 +540,7 @@ Result<void> show_bucket(BucketRows& rows, int key, const ShowValue& out) {
       DUNLIN_ASSIGN(rows.tags, tags_from_json(series.tags));
     }
     for (const auto& [name, value] : *rows.tags) {
-      if (name == column.declared || (!column.same_name && lower(name) == lower(column.declared))) {
+      if (name == column.declared) {
         out(value);
         return {};
       }
@@ -629,6 +634,7 @@ Result<void> next_line(ReadingsCursor& cursor) {
 }
 
 Result<void> start(ReadingsCursor& cursor, int order, Question question) {
+  DUNLIN_TRY(question.valid);
   cursor.as_stored = question.bucket == kAsStored && question.options.empty();
   if (cursor.as_stored) question.bucket.reset();
   if (question.bucket && cursor.table().is_samples())

@@ -1,6 +1,7 @@
 #include "common/query/sql/statement.h"
 
 #include <algorithm>
+#include <cctype>
 
 #include "common/storage/sql_words.h"
 
@@ -67,6 +68,74 @@ std::optional<std::string> from_both_ends(
          "(SELECT (SELECT time FROM all_times WHERE time >= -9223372036854775807 ORDER BY time "
          "LIMIT 1) AS time"
          " UNION ALL SELECT max(time) FROM all_times)";
+}
+
+std::string name_in(const std::string& sql, const storage::Word& word) {
+  std::string name = sql.substr(word.begin, word.end - word.begin);
+  if (!word.quoted || name.size() < 2) return name;
+  const char quote = name.back();
+  name = name.substr(1, name.size() - 2);
+  for (std::size_t at = 0; (at = name.find(std::string(2, quote), at)) != name.npos; ++at)
+    name.erase(at, 1);
+  return name;
+}
+
+SqlOutline::SqlOutline(std::string text) : sql(std::move(text)), words(storage::words_of(sql)) {
+  struct Level {
+    std::size_t open = 0;
+    bool in_from = false;
+  };
+  std::vector<Level> levels(1);
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    after.push_back(i + 1);
+    const bool source = levels.back().in_from && is_any(i - 1, {"from", "join", ",", "("});
+    if (source && is_name(i)) tables.insert(is(i + 1, ".") && is_name(i + 2) ? i + 2 : i);
+    if (is_any(i, {"from", "select", "where", "group", "order", "limit", "values", "with",
+                   "window"}) &&
+        !is(i - 1, "distinct"))
+      levels.back().in_from = is(i, "from");
+    if (is(i, "(")) levels.push_back({i, source});
+    if (!is(i, ")") || levels.size() == 1) continue;
+    after[levels.back().open] = i + 1;
+    levels.pop_back();
+  }
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    const std::size_t as = is(i + 1, "(") ? after[i + 1] : i + 1;
+    if (is(as, "as") && is_any(as + 1, {"(", "not", "materialized", "select", "with"}))
+      subqueries.insert(words[i].text);
+  }
+  for (const std::size_t table : tables) {
+    std::size_t alias = is(table + 1, "(") ? after[table + 1] : table + 1;
+    if (is(alias, "as")) ++alias;
+    const auto [known, fresh] =
+        aliases.emplace(words[is_name(alias) ? alias : table].text, words[table].text);
+    if (!fresh && known->second != words[table].text) known->second.clear();
+  }
+}
+
+bool SqlOutline::is_any(std::size_t at, std::initializer_list<std::string_view> texts) const {
+  return at < words.size() && !words[at].quoted && std::ranges::count(texts, words[at].text) > 0;
+}
+
+bool SqlOutline::is_name(std::size_t at) const {
+  static const std::set<std::string_view> kSyntax = {
+      "all",    "and",     "as",       "asc",   "between",   "by",     "case",  "collate",
+      "cross",  "desc",    "distinct", "else",  "except",    "exists", "from",  "glob",
+      "group",  "having",  "in",       "inner", "intersect", "is",     "join",  "like",
+      "limit",  "natural", "not",      "null",  "on",        "or",     "order", "regexp",
+      "select", "then",    "union",    "using", "values",    "when",   "where", "with"};
+  if (at >= words.size()) return false;
+  const auto first = static_cast<unsigned char>(sql[words[at].begin]);
+  if (words[at].quoted) return first != '\'';
+  return (std::isalpha(first) != 0 || first == '_' || first >= 0x80) &&
+         !kSyntax.contains(words[at].text) &&
+         !(is(at, "left") && is_any(at + 1, {"join", "outer"}));
+}
+
+std::string SqlOutline::table_of(std::size_t at) const {
+  const auto found =
+      is(at - 1, ".") && is_name(at - 2) ? aliases.find(words[at - 2].text) : aliases.end();
+  return found == aliases.end() ? "" : found->second;
 }
 
 }  // namespace dunlin::query

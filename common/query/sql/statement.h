@@ -1,9 +1,14 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
+#include <vector>
+
+#include "common/storage/sql_words.h"
 
 namespace dunlin::query {
 
@@ -22,5 +27,35 @@ StatementKind kind_of_statement(std::string_view sql);
 // valid, does not match this pattern.
 std::optional<std::string> from_both_ends(
     std::string_view sql, const std::function<bool(const std::string& table)>& has_readings);
+
+// A column that a statement reads.
+struct ReadColumn {
+  enum class Holds { other, time, text };
+  std::string table, name;  // the table is in lower case
+  Holds holds = Holds::other;
+};
+
+// The tokens of a statement or an expression, for the checks of mistakes that SQLite accepts.
+struct SqlOutline {
+  explicit SqlOutline(std::string text);
+
+  // All of these take the index of a word, which may be out of range.
+  bool is(std::size_t at, std::string_view text) const { return storage::is(words, at, text); }
+  bool is_any(std::size_t at, std::initializer_list<std::string_view> texts) const;
+  bool is_name(std::size_t at) const;  // of a table, a column or a function
+  // Returns the table of a column such as `a.time`, or "" if the statement does not name it.
+  std::string table_of(std::size_t at) const;
+
+  std::string sql;
+  std::vector<storage::Word> words;
+  // For each word, the index of the next one. An opening parenthesis skips to after its partner.
+  std::vector<std::size_t> after;
+  std::set<std::size_t> tables;                // the words that name a table after FROM or JOIN
+  std::set<std::string> subqueries;            // the names of common tables and views
+  std::map<std::string, std::string> aliases;  // the table for each of its names
+};
+
+// Returns a name or a text as it was written, without its quotes.
+std::string name_in(const std::string& sql, const storage::Word& word);
 
 }  // namespace dunlin::query

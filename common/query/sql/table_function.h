@@ -6,6 +6,7 @@
 
 #include "common/query/query.h"
 #include "common/query/sql/samples_table.h"
+#include "common/query/sql/time_check.h"
 
 namespace dunlin::query {
 
@@ -122,6 +123,11 @@ class FunctionTable {
     cursor.lines.clear();
     char* plan = nullptr;
     const std::uint64_t used = std::strtoull(text, &plan, 10);
+    for (std::size_t i = 0; plan[2 * i] != 0; ++i) {
+      if (plan[2 * i] != 'A' + Function::kShape.time) continue;
+      if (const Result<void> valid = check_time_bound(values[i]); !valid.ok())
+        return fail_table(base->pVtab, context, valid.error());
+    }
     Result<std::vector<typename Function::Line>> lines =
         Function::lines(context, used, plan, values);
     if (!lines.ok()) return fail_table(base->pVtab, context, lines.error());

@@ -8,11 +8,11 @@
 namespace dunlin {
 
 Result<std::unique_ptr<SharedTables>> SharedTables::open(Database& database) {
-  if (!database.node().keeps_tables())
+  node::Node& node = node::Node::of(database);
+  if (!node.keeps_tables())
     return {Errc::invalid_argument, "an agent keeps tables only with DatabaseOptions::tables"};
   const std::string data_dir = std::filesystem::path(database.path()).parent_path();
-  std::unique_ptr<table::TableService> service =
-      table::TableService::start(database.node(), data_dir);
+  std::unique_ptr<table::TableService> service = table::TableService::start(node, data_dir);
   const Result<void> served = table::serve_locally(*service, data_dir);
   if (!served.ok()) log::warn("no_command_socket", {{"error", served.error().message()}});
   std::unique_ptr<SharedTables> tables = std::move(service);

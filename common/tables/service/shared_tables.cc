@@ -65,6 +65,7 @@ Result<SqlResult> SharedTables::query(const std::string& sql, const SqlValues& v
   if (!readers_->rows) {
     DUNLIN_ASSIGN(readers_->rows, query::Reader::open(log_file_in(data_dir_)));
   }
+  readers_->rows->touched() = {};
   return readers_->rows->query(sql, values);
 }
 

@@ -112,6 +112,7 @@ class Replay {
     pass_ = pass;
     first_of_pass_ = first_line_ = true;
     other_file_ = identified_ = false;
+    if (!options_.follow || pass == Pass::afresh) repeated_hour_ = {};
     skip_to_.reset();
     check_ = options_.meaning;
     Result<void> state;
@@ -138,6 +139,7 @@ class Replay {
       lines.release_overdue(steady_now(), kFileQuoteTimeout, on_line);
       DUNLIN_TRY(streams_.flush(sink_));
       streams_.set_repeated(false);
+      caught_up_ = true;
       const Place place = place_of(file.get(), size);
       truncated = place == Place::truncated;
       rotated_ = truncated || (place == Place::renamed && ++last_polls > kLastPolls);
@@ -180,6 +182,9 @@ class Replay {
     const Result<std::span<Reading>> read =
         line.ok() ? parser_->parse(*line, {options_.format.stream, now_.time_us}) : line.error();
     const std::optional<Error> dropped = parser_->take_dropped();
+    for (Reading& reading : read.ok() ? *read : std::span<Reading>())
+      repeated_hour_.resolve(
+          reading, caught_up_ && !now_.since_boot ? std::optional(now_.time_us) : std::nullopt);
     if (was_read(offset)) return {};
     if (!read.ok() && read.error().code == Errc::config && pass_ == Pass::rest) {
       other_file_ = true;
@@ -299,6 +304,8 @@ class Replay {
   const Stamp start_;
   Stamp now_;
   SelfDefiningStreams streams_;
+  RepeatedHour repeated_hour_;  // also sees the rows before the saved position
+  bool caught_up_ = false;      // the input reads rows as soon as they are written
   std::unique_ptr<Parser> parser_;
   std::string last_stream_;
   bool rotated_;  // unread rows may remain in a rotated file

@@ -5,17 +5,10 @@
 #include <fstream>
 #include <utility>
 
-#include "common/base/sha256.h"
+#include "common/ingest/inputs/recent_messages.h"
 #include "common/security/private_file.h"
 
 namespace dunlin::inputs {
-
-std::uint64_t short_hash(std::string_view text) {
-  const auto digest = sha256(as_bytes(text));
-  std::uint64_t hash = 0;
-  for (std::size_t i = 0; i < sizeof hash; ++i) hash = hash << 8 | digest[i];
-  return hash;
-}
 
 void LastPayloads::take_from(const std::string& path) {
   std::ifstream file(path);

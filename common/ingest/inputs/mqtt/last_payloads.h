@@ -27,7 +27,4 @@ class LastPayloads {
   std::unordered_map<std::uint64_t, std::uint64_t> hashes_;  // by the hash of the topic
 };
 
-// Returns 64 bits of the SHA-256 of a text.
-std::uint64_t short_hash(std::string_view text);
-
 }  // namespace dunlin::inputs

@@ -15,6 +15,7 @@
 #include "common/ingest/formats/text.h"
 #include "common/ingest/inputs/intake.h"
 #include "common/ingest/inputs/mqtt/last_payloads.h"
+#include "common/ingest/inputs/recent_messages.h"
 #include "common/ingest/inputs/schedule.h"
 #include "common/node/daemon/broker_access.h"
 #include "dunlin/transport.h"
@@ -27,6 +28,8 @@ constexpr std::size_t kPayloadBytesMax = 64 * 1024;
 constexpr std::size_t kQueueMessagesMax = 10'000;
 constexpr std::size_t kQueueBytesMax = 4 << 20;
 constexpr std::chrono::days kSessionExpiry{7};
+// After a start, the broker first repeats its unacknowledged messages; mosquitto has at most 20.
+constexpr int kInFlightMax = 100;
 
 struct Message {
   std::string topic, payload;
@@ -162,6 +165,9 @@ class MqttInput final : public Input {
       if (home.trial && filter.starts_with("$share/")) filter.erase(0, filter.find('/', 7) + 1);
       subscriptions.push_back({std::move(filter), 1});
     }
+    started_ = sink.now();
+    in_flight_ = kInFlightMax;
+    flushed_ = false;
     Mailbox mailbox(sink, options_.retained);
     DUNLIN_TRY(transport->start(mailbox, std::move(subscriptions), Will{}));
     Result<void> state = drain(mailbox, sink, stop);
@@ -235,6 +241,7 @@ class MqttInput final : public Input {
       if (pattern == nullptr) continue;
       const bool is_new = !options_.retained || last_payloads_.note(message.topic, message.payload);
       if (message.retained && !is_new) continue;
+      if (!message.retained && in_flight_ > 0) --in_flight_;
       DUNLIN_TRY(set_repeated(message.retained, sink));
       Result<void> taken = take(message, *pattern, sink);
       if (taken.ok()) continue;
@@ -244,12 +251,13 @@ class MqttInput final : public Input {
     return streams_.flush(sink);
   }
 
-  // Switches the deduplication of readings against the log on or off. With it, a retained message
+  // Switches the deduplication of readings against the log on or off. With it, a message
   // that has its own timestamp is stored only once, even after a crash.
   Result<void> set_repeated(bool repeated, InputSink& sink) {
     if (std::exchange(repeated_, repeated) == repeated) return {};
     DUNLIN_TRY(streams_.flush(sink));
-    if (repeated) (void)sink.position(options_.transport.url);  // flushes the log
+    // position() flushes the log. During a run, `recent_` knows the messages that are not flushed.
+    if (repeated && !std::exchange(flushed_, true)) (void)sink.position(options_.transport.url);
     streams_.set_repeated(repeated);
     return {};
   }
@@ -265,13 +273,26 @@ class MqttInput final : public Input {
     DUNLIN_ASSIGN(const std::string stream,
                   options_.stream.name(message.topic, parts.rest.empty() ? "mqtt" : parts.rest));
     Intake intake({options_.format, stream}, "topic " + excerpt(message.topic), streams_, sink);
+    intake.drop_unless([&](const Reading& timed) -> Result<bool> {
+      using enum RecentMessages::Kind;
+      const auto kind =
+          recent_.note({message.topic, message.payload, message.stamp.time_us}, timed);
+      if (kind == redelivered) return false;
+      // Only the log knows the messages of earlier runs.
+      const bool old = started_.since_boot || *timed.time_us <= started_.time_us;
+      DUNLIN_TRY(set_repeated(message.retained || (kind == unseen && old && in_flight_ > 0), sink));
+      return true;
+    });
     return intake.take_message(message.payload, message.stamp, std::move(parts.tags));
   }
 
   Options options_;
   SelfDefiningStreams streams_;
   LastPayloads last_payloads_;
-  bool repeated_ = false;
+  RecentMessages recent_;
+  Stamp started_;
+  int in_flight_ = 0;  // so many further messages may have reached an earlier run
+  bool repeated_ = false, flushed_ = false;
 };
 
 std::vector<std::string_view> levels_of(std::string_view topic) {

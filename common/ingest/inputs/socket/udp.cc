@@ -13,6 +13,7 @@
 #include "common/base/files.h"
 #include "common/base/host_port.h"
 #include "common/base/stop_event.h"
+#include "common/ingest/inputs/recent_messages.h"
 #include "common/ingest/inputs/schedule.h"
 
 namespace dunlin::inputs {
@@ -127,7 +128,13 @@ class UdpInput final : public Input {
 
     const std::string place = sender.text() + " datagram " + std::to_string(++datagrams_);
     Intake intake(options_.format, place, streams, sink);
-    DUNLIN_TRY(intake.take_message({buffer_.data(), static_cast<std::size_t>(size)}, sink.now()));
+    const std::string_view payload(buffer_.data(), static_cast<std::size_t>(size));
+    const Stamp arrival = sink.now();
+    intake.drop_unless([&](const Reading& timed) -> Result<bool> {
+      return recent_.note({sender.text(), payload, arrival.time_us}, timed) !=
+             RecentMessages::Kind::redelivered;
+    });
+    DUNLIN_TRY(intake.take_message(payload, arrival));
     DUNLIN_TRY(streams.flush(sink));
     return true;
   }
@@ -150,6 +157,7 @@ class UdpInput final : public Input {
   }
 
   Options options_;
+  RecentMessages recent_;
   std::uint64_t datagrams_ = 0;
   std::uint32_t drops_seen_ = 0;
   std::string buffer_ = std::string(kLineBytesMax, '\0');  // longer than any datagram

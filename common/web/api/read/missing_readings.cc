@@ -43,6 +43,19 @@ std::string doubt_of_gateway(const node::NodeReport& report, Duration uptime) {
   return "";
 }
 
+// Names a gateway of whose changes to the tables this node lacks some. They may be corrections.
+std::string doubt_of_corrections(const node::NodeReport& report) {
+  for (const NodeStatus& node : report.nodes) {
+    if (node.role != Role::gateway || node.revoked) continue;
+    for (const LogStatus& log : node.logs) {
+      if (log.log.track == kTablesTrack && !log.missing.empty())
+        return "Changes of tables from " + (node.name.empty() ? node.node.to_string() : node.name) +
+               " have not all arrived, so the answer may lack corrections.";
+    }
+  }
+  return "";
+}
+
 // Returns a query for the times of one segment of the log ?1, ?2, ?3.
 std::string times_of_segment(const std::string& condition_and_order) {
   return "SELECT iif(time_min <= time_max, time_min,"
@@ -77,6 +90,7 @@ std::shared_ptr<const MissingReadings> MissingReadingsWatch::get() {
   const node::NodeReport report = node_.report();
   MissingReadings state;
   if (role_ == Role::gateway) state.doubt = doubt_of_gateway(report, began - started_);
+  if (state.doubt.empty()) state.doubt = doubt_of_corrections(report);
   if (const Result<void> added = add_gaps(report, state.gaps); !added.ok())
     state.doubt = "The node cannot tell which readings it lacks: " + added.error().context + ".";
   db_.reset();

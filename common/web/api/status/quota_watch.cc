@@ -24,8 +24,15 @@ void QuotaWatch::add_to(node::NodeReport& report) {
              "NAME --invalidate-all`.",
          .node = node});
   }
-  const auto corrections = query::CorrectionWatch(database_).get();
-  if (!corrections.ok()) return;  // the tables report their own damage
+  const auto corrections = query::CorrectionWatch(database_).applied();
+  if (!corrections.ok() && corrections.error().code == Errc::corrupt) {
+    report.problems.push_back(
+        {.severity = Problem::Severity::warning,
+         .code = "correction_broken",
+         .cause = "The node cannot read its corrections: " + corrections.error().context,
+         .advice = "Stop the node, delete tables.db and start it. The node rebuilds that file."});
+  }
+  if (!corrections.ok()) return;
   for (const query::Correction& each : **corrections) {
     if (each.undone || each.action != query::Correction::Action::unknown) continue;
     report.problems.push_back(

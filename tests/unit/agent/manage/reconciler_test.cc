@@ -26,10 +26,9 @@ class ReconcilerTest : public ManagedDevice, public Handler {
     const manage::DesiredMessage message{
         addressee, revision, 1, {.settings = {{"log.level", level}}}};
     const DatabaseOptions& options = device_->config().node.database;
-    device_->database().node().control_channel().deliver(
-        node::topic_root(options.fleet, options.cells[0]) + manage::kDesiredTopic +
-            self().to_string(),
-        manage::sign_message(message, *key_, {}).value());
+    device_->node().control_channel().deliver(node::topic_root(options.fleet, options.cells[0]) +
+                                                  manage::kDesiredTopic + self().to_string(),
+                                              manage::sign_message(message, *key_, {}).value());
     reconciler_->work();
   }
 

@@ -212,13 +212,13 @@ TEST_F(DatabaseTest, ReadingsSinceBootGetTheirUtcAndKeepTheirOrder) {
 TEST_F(DatabaseTest, ADeletedDatabaseKeepsTheNodeAndOpensANewEpoch) {
   auto database = open();
   const std::string node = (*database)->node_id();
-  const Epoch epoch = (*database)->node().report().epoch;
+  const Epoch epoch = node::Node::of(**database).report().epoch;
   database->reset();
   for (const char* suffix : {"", "-wal", "-shm"})
     std::filesystem::remove(folder_.file("data") + "/log.db" + suffix);
   database = open();
   EXPECT_EQ((*database)->node_id(), node);
-  EXPECT_NE((*database)->node().report().epoch, epoch);
+  EXPECT_NE(node::Node::of(**database).report().epoch, epoch);
 }
 
 TEST_F(DatabaseTest, TheDiskBoundDropsTheOldestAndSaysSo) {

@@ -31,7 +31,8 @@ TEST(Condition, ComparesNumbersTruthAndTexts) {
       {"a.b == open for 1m", "open", true},
       {"a.b != 'x > for 1m'", "x", true},
       {"a.b == \"\"", "", true},
-      {"a.b > 1", "2", std::nullopt},
+      {"a.b > 1", "2", true},
+      {"a.b > 1", "two", std::nullopt},
       {"a.b != 1", std::nan(""), std::nullopt}};
   for (const auto& [text, value, met] : instances)
     EXPECT_EQ(is_met(condition_of(text), value), met) << text;

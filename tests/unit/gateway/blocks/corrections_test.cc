@@ -382,7 +382,7 @@ TEST_F(CorrectedReadings, QueriesDecodeOnlyTheChunksThatACorrectionTouches) {
   EXPECT_LE(reader().segments_decoded() - before, 2);
 }
 
-TEST_F(CorrectedReadings, RefusesToSetAFieldThatDiffersFromAnotherOnlyInCase) {
+TEST_F(CorrectedReadings, KeepsNamesApartThatDifferOnlyInCase) {
   origin_.define(2, 1,
                  {"air",
                   {{"site", FieldType::tag},
@@ -391,8 +391,12 @@ TEST_F(CorrectedReadings, RefusesToSetAFieldThatDiffersFromAnotherOnlyInCase) {
                    {"a", FieldType::decimal, "", 1}}});
   write({{kStart, "hall", 20, 30}});
   deliver();
-  EXPECT_THAT(refusal("UPDATE air SET a = NULL"), HasSubstr("may mean the column A or"));
-  EXPECT_EQ(correct("UPDATE air SET A = NULL"), 1);
+  EXPECT_THAT(refusal("DELETE FROM air WHERE A > 25"), HasSubstr("^A"));
+  EXPECT_THAT(refusal("DROP TABLE AIR"), HasSubstr("wrong case"));
+  origin_.define(3, 1, {"AIR", {{"a", FieldType::int64}}});
+  EXPECT_EQ(correct("DROP TABLE AIR"), 0);
+  EXPECT_EQ(correct("UPDATE air SET A = [^A] + 1 WHERE a = 30"), 1);
+  EXPECT_EQ(correct("DELETE FROM air WHERE [^A] = 21 AND a = 30"), 1);
 }
 
 TEST_F(CorrectedReadings, RefusesWhatWouldDeleteOtherReadingsThanItSeemsTo) {
@@ -404,6 +408,11 @@ TEST_F(CorrectedReadings, RefusesWhatWouldDeleteOtherReadingsThanItSeemsTo) {
   EXPECT_THAT(refusal("DELETE FROM air.a"), HasSubstr("without a dot"));
   EXPECT_THAT(refusal("DELETE FROM air WHERE time BETWEEN 0 AND '2020-01-01'"),
               HasSubstr("time_of"));
+  for (const std::string condition :
+       {"time + 1 < '2020-01-01'", "time NOT IN ('2020-01-01')", "date('2020-01-01') > (time)",
+        "time > unixepoch('2030-01-01')"})
+    EXPECT_THAT(refusal("DELETE FROM air WHERE " + condition), HasSubstr("time_of")) << condition;
+  EXPECT_THAT(refusal("UPDATE air SET a = iif(time < '2020-01-01', 0, a)"), HasSubstr("time_of"));
   EXPECT_THAT(refusal("DELETE FROM air WHERE time > 5) + (1"), HasSubstr("not open"));
   EXPECT_EQ(correct("DELETE FROM air WHERE device = 'nobody'"), 0);
   EXPECT_THAT(values(), ElementsAre("hall 20 -"));

@@ -273,11 +273,11 @@ TEST_F(PackerTest, SeriesThatHaveEndedExpire) {
   write_day(1, {"hall", "car"});
   pack({.block_bytes = 1});
   write_blocks(2, 3);
-  EXPECT_EQ(answer("SELECT room FROM air('latest')"), "hall car");
+  EXPECT_EQ(answer("SELECT room FROM air('latest')"), "car hall");
   release();
   pack({.block_bytes = 1});
   EXPECT_EQ(answer("SELECT room FROM air('latest')"), "hall");
-  EXPECT_EQ(answer("SELECT DISTINCT room FROM air('1d')"), "hall car");
+  EXPECT_EQ(answer("SELECT DISTINCT room FROM air('1d')"), "car hall");
   pack({.block_bytes = 1, .summary_bytes = 1});
   EXPECT_EQ(days(), "2:24:2 3:24:3");
   EXPECT_EQ(answer("SELECT tags FROM series_index"), R"({"room":"hall"})");
@@ -462,7 +462,7 @@ TEST_F(PackerTest, AnyEntriesComeBackBitForBit) {
               origin_.hash_of(segment.interval.last));
   }
   EXPECT_EQ(answer("SELECT coalesce(sum(t), 0) FROM air('1h', 'count')"),
-            answer("SELECT count(t) FROM air('stored') WHERE time IS NOT NULL"));
+            answer("SELECT count(t) FROM air WHERE time IS NOT NULL"));
 }
 
 TEST_F(PackerTest, ADamagedSegmentStaysLoose) {

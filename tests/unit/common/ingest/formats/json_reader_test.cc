@@ -140,13 +140,14 @@ TEST(JsonReader, NumbersInQuotesAreNumbersUnlessTheyWouldChange) {
       {"9.5", "double=9.5000"},
       {"-41", "double=-41.00"},
       {"0", "double=0.0000"},
+      {" 1", "double=1.0000"},
       {"+0.25", "double=0.2500"},
       {"1.5e3", "double=1500.0"},
       {"0.30000000000000004", "double=0.3000"},
       {"8000000000000000123", "int64=8000000000000000123"}};
   for (const auto& [text, wanted] : kCases)
     EXPECT_EQ(shown(reader(""), "{\"v\":\"" + text + "\"}"), "s v:" + wanted);
-  for (const std::string text : {"007", "-01", "09.5", "+4930123", "12e3", "0x1f", " 1", "1,5",
+  for (const std::string text : {"007", "-01", "09.5", "+4930123", "12e3", "0x1f", " 01", "1,5",
                                  "89000000000000000011", "3.14159265358979323846"})
     EXPECT_EQ(shown(reader(""), "{\"v\":\"" + text + "\"}"), "s v:text=" + text);
 }

@@ -67,18 +67,10 @@ TEST(TimeFormat, TimesWithoutAnOffsetUseTheConfiguredZone) {
   constexpr std::int64_t kTwice = 1'729'989'000'000'000;  // 2024-10-27T00:30:00Z
   constexpr std::int64_t kHour = 3'600'000'000;
   EXPECT_EQ(berlin.parse("2024-10-27 02:30").value(), kTwice);
-  EXPECT_EQ(berlin.parse("2024-10-27 02:30", kTwice - kHour).value(), kTwice);
-  EXPECT_EQ(berlin.parse("2024-10-27 02:30", kTwice).value(), kTwice + kHour);
+  std::optional<Duration> repeats_after;
+  EXPECT_EQ(berlin.parse(" 2024-10-27 02:30 ", &repeats_after).value(), kTwice);
+  EXPECT_EQ(repeats_after, Duration(kHour));
   EXPECT_EQ(berlin.parse("2024-10-27 02:30 UTC").value(), kTwice + 2 * kHour);
-}
-
-// Sub-second timestamps stay in order during the repeated hour when daylight saving time ends.
-TEST(TimeFormat, FractionsDoNotJumpInAnHourThatCameTwice) {
-  const TimeFormat format =
-      TimeFormat::from("auto", TimeZone::from("CET-1CEST,M3.5.0,M10.5.0/3").value()).value();
-  const std::int64_t first = format.parse("2024-10-27 02:30:00.1").value();
-  EXPECT_EQ(format.parse("2024-10-27 02:30:00.2", first).value(), first + 100'000);
-  EXPECT_EQ(format.parse("2024-10-27 02:10:00.2", first).value(), first + 2'400'100'000);
 }
 
 TEST(TimeFormat, ParsesTimesByAPattern) {

@@ -97,7 +97,7 @@ class SamplerTest : public ::testing::Test {
     auto opened = Database::open({.name = "test", .data_dir = folder_.file("data")});
     EXPECT_TRUE(opened.ok());
     database_ = *std::move(opened);
-    gate_.open(*database_);
+    gate_.open(*database_, node::Node::of(*database_));
     EXPECT_EQ(::mkfifo(pipe_.c_str(), 0600), 0);
   }
   // Unblocks one driver that is waiting to open the pipe.
@@ -170,7 +170,7 @@ TEST_F(SamplerTest, AnInputOutlivesADatabaseThatClosesUnderIt) {
   sampler.start("host", std::make_unique<Once>());
   ASSERT_TRUE(test::eventually([&] { return sampler.counts().down.at("host") == 1; }));
   const auto other = Database::open({.name = "test", .data_dir = folder_.file("other")}).value();
-  gate_.open(*other);
+  gate_.open(*other, node::Node::of(*other));
   EXPECT_TRUE(test::eventually([&] { return other->query("SELECT * FROM stream_numbers").ok(); }));
   sampler.stop();
 }
@@ -241,7 +241,8 @@ TEST_F(SamplerTest, TheStatusSaysWhatTheCleaningNeeds) {
   EXPECT_TRUE(stored("SELECT 1 FROM air WHERE wind = 3"));
   sampler.supervise();
   std::vector<std::string> codes;
-  for (const Problem& problem : database_->node().problems().all()) codes.push_back(problem.code);
+  for (const Problem& problem : node::Node::of(*database_).problems().all())
+    codes.push_back(problem.code);
   EXPECT_THAT(codes, ::testing::IsSupersetOf({"step_unmatched", "too_many_streams",
                                               "values_out_of_range", "texts_among_numbers"}));
   EXPECT_THAT(sampler.counts().out_of_range, ElementsAre(Pair("file", 1)));
@@ -275,7 +276,7 @@ TEST(SamplerFlushTest, TheFirstReadingOfAnInputIsFlushedAtOnce) {
   options.tracks[0].flush_interval = std::chrono::hours(1);
   const auto database = Database::open(std::move(options)).value();
   DatabaseGate gate;
-  gate.open(*database);
+  gate.open(*database, node::Node::of(*database));
   Sampler sampler(gate);
   sampler.start("talker", std::make_unique<Talker>(3));
   const auto stored = [&] {

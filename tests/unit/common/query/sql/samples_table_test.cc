@@ -39,6 +39,13 @@ class SamplesTableTest : public FleetTest {
     return out;
   }
   using Lines = std::vector<std::string>;
+  // Expects that a query fails, and that its error has the `advice`.
+  void expect_refusal(const std::string& sql, const std::string& advice,
+                      const std::vector<Value>& parameters = {}) {
+    const Result<Table> table = Reader::open(path_)->query(sql, parameters);
+    const std::string said = table.ok() ? "accepted" : table.error().context;
+    EXPECT_NE(said.find(advice), said.npos) << sql << ": " << said;
+  }
 
   std::unique_ptr<Reader> reader_;
   std::uint64_t decoded_ = 0;  // segments that the last query decoded
@@ -96,7 +103,7 @@ TEST_F(SamplesTableTest, AnIdAmongNumbersKeepsItsDigits) {
   append_texts(3, {"16000000000000000125", "007", "8000000000000000123"});
   origin.flush();
   EXPECT_EQ(lines("SELECT id FROM radio ORDER BY time"),
-            (Lines{"16000000000000000125", "007", "8000000000000000123"}));
+            (Lines{"16000000000000000125", "7", "8000000000000000123"}));
   origin.append({integers(3, {{kStart + 9, {8'000'000'000'000'000'124}}})});
   origin.flush();
   EXPECT_EQ(lines("SELECT id, count(*) FROM radio WHERE id = 8000000000000000124 GROUP BY +id"),
@@ -203,6 +210,76 @@ TEST_F(SamplesTableTest, NoNodeChangesWhatTheNamesOfAnotherMean) {
   EXPECT_TRUE(Catalog::load(db).value()->over_quota().empty());
 }
 
+TEST_F(SamplesTableTest, RefusesToCompareATimeWithAText) {
+  Origin origin(*store_, 1);
+  store_one(origin, 1, "air", {"t"});
+  auto tables = storage::Connection::open(folder_.file("tables.db"),
+                                          SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE);
+  ASSERT_TRUE(tables
+                  ->execute(R"sql(
+CREATE TABLE shifts(time TEXT, start TEXT); INSERT INTO shifts VALUES('2017-01-01', '1970-01-01');
+CREATE TABLE dunlin_views(name, text);
+INSERT INTO dunlin_views VALUES('renamed', '(at) AS SELECT max(time) FROM air'),
+  ('wrong', 'AS SELECT time < ''2016-01-01'' FROM air'))sql")
+                  .ok());
+  for (const std::string rest :
+       {"air WHERE time >= '2016-01-01'",
+        "air a WHERE t OR '2016-01-01' <> (a.\"time\")",
+        "air WHERE time NOT BETWEEN 0 AND '2016-01-01'",
+        "samples WHERE time NOT IN (1, '2016-01-01')",
+        "air('1h') WHERE time + hours(1) > '2016'",
+        "latest('air') WHERE time > datetime('now', '-1 day')",
+        "air WHERE time > strftime('%s', 'now') - 60",
+        "air WHERE time > unixepoch()",
+        "air WHERE time > 2016-01-01",
+        "air WHERE time > now() - '1 day'",
+        "air WHERE time > CAST('2016-01-01' AS TIMESTAMP)",
+        "air GROUP BY t HAVING max(time) < current_date",
+        "(SELECT max(time) / 10 * 10 last FROM air) WHERE last > '2016-01-01'",
+        "(WITH a(x) AS (VALUES('2016-01-01')) SELECT time > x FROM air, a)",
+        "(SELECT time_text(time) AS time FROM air WHERE t OR time > '2016-01-01')",
+        "air, shifts WHERE t OR air.time > start",
+        "air WHERE time > '[\"2016-01-01\"]' ->> 0",
+        "series('air', 't', '1h') WHERE time > printf('%d-01-01', 2016)",
+        "air WHERE value_at('air', 't', '2016-01-01')",
+        "renamed WHERE at > '2016-01-01'",
+        "wrong"})
+    expect_refusal("SELECT count(*) FROM " + rest, "time_of(");
+  expect_refusal("SELECT t = ? OR time > :a FROM air", "time_of(:a)", {1.0, "2016-01-01"});
+  expect_refusal("SELECT strftime('%H', time) FROM air", "time_text(time)");
+  expect_refusal("SELECT t FROM air WHERE time LIKE '2016%'", "time_text(time)");
+  for (const std::string rest :
+       {"air WHERE time < time_of('2016-01-01') AND time = '1'",
+        "air WHERE date(time / 1000000, 'unixepoch') = '1970-01-01'",
+        "air WHERE time / 1e6 < unixepoch() AND time < strftime('%s') * 1000000",
+        "(SELECT time_text(time) AS time FROM air) WHERE time < '2016-01-01'",
+        "air a JOIN shifts s ON a.time > time_of(start) WHERE s.time > '2016-01-01'",
+        "air WHERE time < now() AND EXISTS (SELECT time_text(time) AS time FROM air)",
+        "air WHERE iif(time > 0, 'a', 'b') = 'a' AND typeof(time) = 'integer'"})
+    EXPECT_EQ(lines("SELECT count(*) FROM " + rest), Lines{"1"}) << rest;
+}
+
+TEST_F(SamplesTableTest, NamesThatDifferInCaseNeverMix) {
+  Origin one(*store_, 1), two(*store_, 1);
+  store_one(one, 1, "Air", {"Temp", "Count"});
+  store_one(one, 2, "soil", {"Temp"});
+  EXPECT_EQ(lines("SELECT max(Temp) AS temp, count(Count) FROM Air ORDER BY temp"), Lines{"1,1"});
+  // The next device would change the meaning of these queries.
+  expect_refusal("SELECT count(*) FROM air", R"(write "Air")");
+  expect_refusal("SELECT avg(temp) AS temp FROM Air", R"(write "Temp")");
+
+  store_one(two, 1, "air", {"x", "y", "Temp"});
+  store_one(two, 2, "soil", {"x", "temp"});
+  expect_refusal("SELECT count(*) FROM Air", R"("^Air" for Air, or "air" for air)");
+  expect_refusal("SELECT Temp FROM stream_soil", R"("^Temp" for Temp)");
+  expect_refusal("WITH s AS (SELECT * FROM soil) SELECT s.Temp FROM s", R"("^Temp" for Temp)");
+  EXPECT_EQ(lines("SELECT Temp FROM air"), Lines{"3"});
+  EXPECT_EQ(lines("SELECT Temp FROM [^Air]('latest')"), Lines{"1"});
+  EXPECT_EQ(lines("SELECT sum([^Temp]), sum(temp) FROM soil"), Lines{"1,2"});
+  EXPECT_EQ(lines("SELECT sum([^Temp]), sum(temp) FROM soil('1h')"), Lines{"1.0,2.0"});
+  EXPECT_EQ(lines("SELECT max(a.Temp), max(s.temp) FROM air a, soil s"), Lines{"3,2"});
+}
+
 TEST_F(SamplesTableTest, DefinitionsBeyondTheQuotaOfANodeAreIgnored) {
   Origin evil(*store_, 1), good(*store_, 1);
   store_one(good, 1, "air", {"t"});
@@ -234,10 +311,10 @@ TEST_F(SamplesTableTest, AwkwardNamesGetUniqueColumnsAndTables) {
   origin.append({integers(1, {{kStart, {1, 2, 3, 4, 5}}}), integers(2, {{kStart, {6}}}),
                  integers(3, {{kStart, {7}}})});
   origin.flush();
-  EXPECT_EQ(lines("SELECT time, time_2, TIME_3, \"x\"\"y\", \"_\", \"a,b)\" FROM \"stream_a/b\" "
-                  "WHERE v IS NULL"),
-            Lines{"1700000000000000,1,2,3,4,5"});
-  EXPECT_EQ(lines("SELECT v FROM \"stream_A/B\""), (Lines{"", "6"}));
+  EXPECT_EQ(
+      lines("SELECT time, time_2, \"^T^I^M^E\", \"x\"\"y\", \"_\", \"a,b)\" FROM \"stream_a/b\""),
+      Lines{"1700000000000000,1,2,3,4,5"});
+  EXPECT_EQ(lines("SELECT v FROM \"stream_^A/^B\""), Lines{"6"});
   EXPECT_EQ(lines("SELECT \"_\" FROM \"stream_n_l; DROP\""), Lines{"7"});
   EXPECT_EQ(lines("SELECT field, value FROM samples WHERE stream = 'a/b' AND field = 'TIME'"),
             Lines{"TIME,2"});

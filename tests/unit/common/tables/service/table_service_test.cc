@@ -7,6 +7,7 @@
 #include <fstream>
 
 #include "common/query/query.h"
+#include "common/series/correction.h"
 #include "common/tables/service/history.h"
 #include "tests/support/event_list.h"
 #include "tests/support/eventually.h"
@@ -467,6 +468,37 @@ TEST(EventThread, TellsASlowReceiverOfDroppedEvents) {
     for (int i = 0; i < 5000; ++i) events.push({Event::Kind::change, "kv"});
   }
   EXPECT_TRUE(eventually([&] { return told.load(); }));
+}
+
+TEST_F(TableServiceTest, NoQueryOfReadingsAnswersBeforeTheCorrectionsAreKnown) {
+  const std::string file = folder_.file("tables.db"), former = folder_.file("former.db");
+  query::Reader reader = query::Reader::open(folder_.file("log.db")).value();
+  const auto refuses = [&] {
+    const auto table = reader.query("SELECT count(*) FROM samples", {}, {.time_max = 1ms});
+    const auto scanned = reader.scan(1ms, [](query::SamplesContext&) { return Result<void>(); });
+    const bool refused = !table.ok() && table.error().reason == query::kCorrectionsPending;
+    EXPECT_EQ(scanned.ok(), !refused);
+    return refused;
+  };
+  write("CREATE TABLE stock(item TEXT PRIMARY KEY)");
+  stop();
+  std::filesystem::rename(file, former);
+  EXPECT_FALSE(refuses()) << "the log has no correction";
+  start();
+  write(R"(INSERT INTO fleet_corrections(id, time, action, streams, details)
+           VALUES('a', 1, 'delete', '["air"]', '{}'))");
+  EXPECT_FALSE(refuses());
+  stop();
+  remove_tables();
+  EXPECT_TRUE(refuses()) << "missing";
+  EXPECT_TRUE(reader.query("SELECT count(*) FROM logs").ok());
+  std::ofstream(file) << std::string(5000, 'x');
+  EXPECT_TRUE(refuses()) << "damaged";
+  std::filesystem::rename(former, file);
+  EXPECT_TRUE(refuses()) << "behind";
+  start();
+  EXPECT_EQ(query::CorrectionWatch(folder_.file("log.db")).get(1min).value()->size(), 1U);
+  EXPECT_FALSE(refuses());
 }
 
 }  // namespace

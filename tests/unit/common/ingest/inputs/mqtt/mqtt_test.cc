@@ -212,5 +212,43 @@ TEST(TopicPattern, ATagTakesAWholeLevelAndANameOfItsOwn) {
     EXPECT_FALSE(TopicPattern::from(text).ok()) << text;
 }
 
+TEST_F(MqttInputTest, ARedeliveredMessageWithItsOwnTimeCountsOnce) {
+  // Runs a new input, and returns how many of the messages it has stored.
+  const auto stored = [&](const std::vector<std::pair<std::string, int>>& messages) {
+    const std::size_t before = sink_.rows();
+    test::InputRun run(sink_, input("time = 'at'\ntimezone = 'CET-1CEST,M3.5.0,M10.5.0/3'\n"));
+    connected();
+    for (const auto& [time, on] : messages)
+      bus_.publish("tele/x/SENSOR", R"({"at":")" + time + R"(","on":)" + std::to_string(on) + "}");
+    EXPECT_TRUE(run.stop().ok());
+    return sink_.rows() - before;
+  };
+  const std::string a = "2023-01-01", b = "2023-01-02", c = "2023-01-03";
+  EXPECT_EQ(stored({{a, 1}, {a, 1}, {b, 1}, {a, 1}, {b, 1}}), 2U);
+  EXPECT_EQ(stored({{a, 1}, {b, 1}, {b, 2}}), 1U) << "after a restart";
+  EXPECT_EQ(stored({{c, 1}, {c, 0}, {c, 1}}), 3U);
+  EXPECT_EQ(stored({{"1970-01-01", 1}, {"1970-01-01", 1}}), 2U) << "the clock is not set";
+  const std::string early = "2023-10-29 02:10", late = "2023-10-29 02:40";
+  EXPECT_EQ(stored({{early, 1}, {early, 1}, {late, 1}, {early, 1}, {late, 1}}), 4U);
+}
+
+TEST_F(MqttInputTest, ANumberMayHaveBlanksAroundIt) {
+  const auto take = [&](const std::string& keys, const std::string& message) {
+    Input::Sample sample;
+    sample.topic = "tele/x/SENSOR";
+    sample.message = message;
+    EXPECT_TRUE(input("stream = 's'\n" + keys)->take_sample(sample, sink_).ok());
+    return sink_.lines().back().substr(19);
+  };
+  const std::string csv = "format = 'csv'\nheader = true\n";
+  EXPECT_EQ(take(csv,
+                 "a;b;c;d;e\n"
+                 R"("  50";" 1,5 ";" 007";" x";"  ")"),
+            "a=50 b=1.5 c=' 007' d=' x'");
+  EXPECT_EQ(take(csv + "columns = {a = 'a:int64'}\n", "a\n\" 50\""), "a=50");
+  EXPECT_EQ(take("", R"({"a":"  50"})"), "a=50");
+  EXPECT_THAT(sink_.reports(), IsEmpty());
+}
+
 }  // namespace
 }  // namespace dunlin::inputs

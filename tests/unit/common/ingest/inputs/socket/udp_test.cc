@@ -84,10 +84,10 @@ TEST_F(LineUdpTest, CountsDatagramsThatTheKernelDrops) {
   });
   test::InputRun run(sink_, input("buffer_bytes = \"4KiB\"\n"));
   wait_for_listener();
-  send("a x=1 1600000001");
+  send("a x=1");
   waiting.wait(false);  // waits until the driver is blocked in an append
   constexpr std::size_t kSent = 200;
-  for (std::size_t i = 1; i < kSent; ++i) send("a x=1 1600000001");
+  for (std::size_t i = 1; i < kSent; ++i) send("a x=1");
   open = true;
   open.notify_all();
   const auto dropped = [&] {
@@ -99,7 +99,7 @@ TEST_F(LineUdpTest, CountsDatagramsThatTheKernelDrops) {
   std::size_t more = 0;
   ASSERT_TRUE(test::eventually([&] {
     if (sink_.rows() + dropped() == kSent + more) return true;
-    send("a x=1 1600000001");
+    send("a x=1");
     ++more;
     return false;
   }));

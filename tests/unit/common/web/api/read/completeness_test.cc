@@ -123,5 +123,14 @@ TEST_F(AnswerCompleteness, ListsOnlyAFewOfManyDevices) {
             "silent. 9996 more devices are silent. Readings of any time may still arrive.");
 }
 
+TEST_F(AnswerCompleteness, MissingChangesOfAGatewayMayBeCorrections) {
+  device().logs.push_back({.log = {device().node, Epoch{1}, kTablesTrack}});
+  device().logs.back().missing.insert(Interval{1, 1});
+  EXPECT_EQ(between(0, 60)["complete"], true);
+  device().role = Role::gateway;
+  device().state = State::down;
+  EXPECT_NE(between(0, 5)["note"].dump().find("may lack corrections"), std::string::npos);
+}
+
 }  // namespace
 }  // namespace dunlin::api

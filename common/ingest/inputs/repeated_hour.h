@@ -1,0 +1,33 @@
+#pragma once
+
+#include <optional>
+#include <unordered_map>
+
+#include "common/ingest/formats/reading.h"
+
+namespace dunlin::inputs {
+
+// Chooses between the two occurrences of a local time in the hour that repeats when daylight saving
+// ends. The time of arrival decides for a prompt reading, and else the order within its series.
+// Keeps state only for readings within a day of that hour. For one thread.
+class RepeatedHour {
+ public:
+  // Moves the reading to the second occurrence if it belongs there, and clears its `repeats_after`.
+  // Pass all readings in the order of their source. A recording has no `arrival`.
+  void resolve(Reading& reading, std::optional<UtcMicros> arrival);
+
+ private:
+  struct Series {
+    UtcMicros last = 0;
+    std::optional<UtcMicros> arrival = {};  // of the last reading
+    std::int64_t step = 0;                  // from the time before `last`; 0 if there was none
+    std::size_t rows = 0, rows_before = 1;  // the readings at `last`, and at the time before it
+    bool in_hour = false;                   // the last reading had a local time that repeats
+    bool descending = false;                // the source has the newest reading first
+
+    bool takes_second(UtcMicros first, std::int64_t shift, std::optional<UtcMicros> now) const;
+  };
+  std::unordered_map<std::size_t, Series> series_;  // by the hash of stream and tags
+};
+
+}  // namespace dunlin::inputs
