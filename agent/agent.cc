@@ -28,7 +28,7 @@ void attach_inputs(feature::Context& context, node::Node& node, inputs::Sampler&
   context.appender = feature::make_appender(context.database(), node, context.config().database,
                                             sampler.on_readings(), stop);
   context.on_metrics(std::bind_front(&inputs::Sampler::add_metrics, &sampler));
-  context.inputs = [&sampler] { return manage::inputs_text(sampler.states()); };
+  context.inputs = [&sampler] { return fleet::inputs_text(sampler.states()); };
 }
 
 // Serves HTTP, tables and the desired state while the database is open. Returns when the program
@@ -133,7 +133,7 @@ Result<bool> test_inputs(const daemon::NodeConfig& node, const daemon::TestOptio
                          const daemon::Program::Print& print) {
   DUNLIN_ASSIGN(AgentConfig config, load_agent_config(node.file, {}));
   if (config.managed) {
-    const Result<manage::Settings> settings = RemoteSettings::in_force(node.database.data_dir);
+    const Result<fleet::Settings> settings = RemoteSettings::in_force(node.database.data_dir);
     Result<AgentConfig> managed =
         settings.ok() ? load_agent_config(node.file, *settings) : settings.error();
     if (!managed.ok())

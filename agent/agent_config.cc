@@ -51,9 +51,9 @@ AgentConfig read_agent_config(config::Table& root) {
   return out;
 }
 
-Result<AgentConfig> load_agent_config(const std::string& file, const manage::Settings& settings) {
+Result<AgentConfig> load_agent_config(const std::string& file, const fleet::Settings& settings) {
   for (const auto& [key, value] : settings) {
-    DUNLIN_TRY(manage::check_setting_key(key));
+    DUNLIN_TRY(fleet::check_setting_key(key));
     if (std::ranges::any_of(value, [](unsigned char c) { return c < ' ' && c != '\t'; }))
       return {Errc::invalid_argument, "cannot set " + key + ": the value has a control character"};
   }

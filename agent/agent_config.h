@@ -39,6 +39,6 @@ AgentConfig read_agent_config(config::Table& root);
 
 // Reads the configuration file with `settings` on top, and checks all as `dunlin-agent check` does.
 // Returns `config` or `invalid_argument` with the errors.
-Result<AgentConfig> load_agent_config(const std::string& file, const manage::Settings& settings);
+Result<AgentConfig> load_agent_config(const std::string& file, const fleet::Settings& settings);
 
 }  // namespace dunlin::agent

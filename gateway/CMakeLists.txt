@@ -13,7 +13,7 @@ set(features
 
 dunlin_library(gateway COLD
   SOURCES feature.cc remote_server.cc
-  DEPS dunlin::api dunlin::appender dunlin::manage dunlin::rule_engine dunlin::daemon dunlin::shared_tables dunlin::update
+  DEPS dunlin::api dunlin::appender dunlin::fleet dunlin::rule_engine dunlin::daemon dunlin::shared_tables dunlin::update
   PRIVATE_DEPS CURL::libcurl nlohmann_json::nlohmann_json)
 
 # Each folder becomes the library dunlin::gateway_NAME, and may use the features before it.

@@ -82,7 +82,7 @@ Result<void> serve(Database& database, const daemon::NodeConfig& config, Gateway
                    &node.disk(), &node});
   for (const Feature& feature : own.features) DUNLIN_TRY(feature.start(context));
   context.on_metrics(std::bind_front(&inputs::Sampler::add_metrics, &sampler));
-  context.inputs = [&sampler] { return manage::inputs_text(sampler.states()); };
+  context.inputs = [&sampler] { return fleet::inputs_text(sampler.states()); };
   context.appender =
       feature::make_appender(database, node, config.database, sampler.on_readings(), stop);
   DUNLIN_ASSIGN(api::HttpApi* const http, api::HttpApi::start(context));

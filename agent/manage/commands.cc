@@ -18,7 +18,7 @@ namespace {
 
 constexpr char kCommandsFile[] = "commands";
 
-manage::Report outcome(std::string state, std::string detail = {}, std::string output = {}) {
+fleet::Report outcome(std::string state, std::string detail = {}, std::string output = {}) {
   return {"command", "", std::move(state), std::move(detail), 0, std::move(output)};
 }
 
@@ -35,13 +35,13 @@ bool drain(int pipe, std::string& output) {
     const ssize_t size = ::read(pipe, buffer, sizeof buffer);
     if (size <= 0) return size < 0;
     output.append(buffer, static_cast<std::size_t>(size));
-    output.erase(0, output.size() - std::min(output.size(), manage::kDataBytesMax));
+    output.erase(0, output.size() - std::min(output.size(), fleet::kDataBytesMax));
   }
   return true;
 }
 
-manage::Report run_to_its_end(const AgentConfig::AllowedProgram& allowed,
-                              const std::stop_token& stop) {
+fleet::Report run_to_its_end(const AgentConfig::AllowedProgram& allowed,
+                             const std::stop_token& stop) {
   Result<ChildProgram> program = ChildProgram::start(allowed.command);
   if (!program.ok()) return outcome("failed", program.error().context);
   const Instant deadline = steady_now() + allowed.timeout;
@@ -83,12 +83,12 @@ Commands::Commands(Device& device) : device_(device) {
   }
 }
 
-void Commands::desire(const manage::DesiredMessage& desired) {
-  const std::vector<manage::Command>& commands = desired.state.commands;
+void Commands::desire(const fleet::DesiredMessage& desired) {
+  const std::vector<fleet::Command>& commands = desired.state.commands;
   waiting_.assign(commands.begin(), commands.end());
   gateway_is_there_ = false;
   signed_at_ = desired.time;
-  for (const manage::Command& command : commands) {
+  for (const fleet::Command& command : commands) {
     // If a finished command reappears in the desired state, the gateway never got its result or has
     // deleted it. So report the result again, but only once in this process.
     const auto begun = begun_.find(command.id);
@@ -98,7 +98,7 @@ void Commands::desire(const manage::DesiredMessage& desired) {
     report(command, outcome(begun->second.state, begun->second.detail));
   }
   listed_.clear();
-  for (const manage::Command& command : commands) listed_.insert(command.id);
+  for (const fleet::Command& command : commands) listed_.insert(command.id);
   // Forget a finished command only when the desired state was signed over a day after the command
   // expired. No later desired state can list the command, so it cannot run again.
   std::erase_if(begun_, [&](const auto& each) {
@@ -106,13 +106,13 @@ void Commands::desire(const manage::DesiredMessage& desired) {
            !listed_.contains(each.first);
   });
   if (!std::exchange(list_lost_, false)) return;
-  for (const manage::Command& command : commands)
+  for (const fleet::Command& command : commands)
     report(command, outcome("interrupted",
                             "the device lost its list of commands; the command may have run"));
 }
 
 Duration Commands::work() {
-  for (const manage::Command& command : std::exchange(cut_short_, {})) {
+  for (const fleet::Command& command : std::exchange(cut_short_, {})) {
     const bool ends_agent = command.name == "restart" || command.name == "reboot";
     report(command, ends_agent ? outcome("done", "the agent has started again")
                                : outcome("interrupted", "the agent ended while the command ran"));
@@ -122,7 +122,7 @@ Duration Commands::work() {
     report(each.command, each.result.get());
     return true;
   });
-  std::erase_if(waiting_, [&](const manage::Command& each) { return begun_.contains(each.id); });
+  std::erase_if(waiting_, [&](const fleet::Command& each) { return begun_.contains(each.id); });
   if (waiting_.empty() || device_.reopening()) return kIdle;
   const std::optional<UtcMicros> now = device_.utc();
   // Run no command until a gateway has acknowledged our reports. The broker may have kept the
@@ -137,18 +137,18 @@ Duration Commands::work() {
   return Duration(0);
 }
 
-void Commands::begin(const manage::Command& command, UtcMicros now) {
+void Commands::begin(const fleet::Command& command, UtcMicros now) {
   if (now >= command.expires) return report(command, outcome("expired"));
   begun_[command.id] = {command};
   if (const Result<void> listed = write(); !listed.ok())
     return report(command, outcome("failed", "it did not run: " + listed.error().context));
-  const Result<std::optional<manage::Report>> result = run(command);
+  const Result<std::optional<fleet::Report>> result = run(command);
   report(command, result.ok() ? result->value_or(outcome("running"))
                               : outcome("failed", result.error().context));
 }
 
-Result<std::optional<manage::Report>> Commands::run(const manage::Command& command) {
-  using Answer = std::optional<manage::Report>;
+Result<std::optional<fleet::Report>> Commands::run(const fleet::Command& command) {
+  using Answer = std::optional<fleet::Report>;
   const std::string& name = command.name;
   // Without an argument, these names may still be those of programs.
   if ((name == "fetch" || name == "free" || name == "allow") && !command.argument.empty()) {
@@ -194,9 +194,9 @@ Result<std::optional<manage::Report>> Commands::run(const manage::Command& comma
   return Answer(outcome("done"));
 }
 
-void Commands::start_program(const manage::Command& command,
+void Commands::start_program(const fleet::Command& command,
                              const AgentConfig::AllowedProgram& program) {
-  std::promise<manage::Report> result;
+  std::promise<fleet::Report> result;
   Running& running = running_.emplace_back(Running{command, result.get_future(), {}});
   running.thread = std::jthread(
       [this, program, result = std::move(result)](const std::stop_token& stop) mutable {
@@ -206,11 +206,11 @@ void Commands::start_program(const manage::Command& command,
 }
 
 // Reports the state of a command. The report's data begins with the request, for the audit trail.
-void Commands::report(const manage::Command& command, manage::Report result) {
+void Commands::report(const fleet::Command& command, fleet::Report result) {
   const bool ended = result.state != "running";
   const std::string request = command.name + (command.argument.empty() ? "" : " ") +
                               command.argument + ", asked by " + command.requested_by + "\n";
-  const std::size_t room = manage::kDataBytesMax - std::min(manage::kDataBytesMax, request.size());
+  const std::size_t room = fleet::kDataBytesMax - std::min(fleet::kDataBytesMax, request.size());
   result.data =
       request + result.data.substr(result.data.size() - std::min(result.data.size(), room));
   result.subject = command.id;
@@ -228,7 +228,7 @@ Result<void> Commands::read() {
   DUNLIN_ASSIGN(const std::uint64_t count, r.array());
   for (std::uint64_t i = 0; i < count; ++i) {
     Begun begun;
-    DUNLIN_ASSIGN(begun.command, manage::read_command(r));
+    DUNLIN_ASSIGN(begun.command, fleet::read_command(r));
     DUNLIN_ASSIGN(begun.state, r.text());
     DUNLIN_ASSIGN(const ByteView detail, r.bytes());
     begun.detail = as_text(detail);
@@ -242,7 +242,7 @@ Result<void> Commands::write() const {
   CborWriter w(bytes);
   w.array(begun_.size());
   for (const auto& [id, begun] : begun_) {
-    manage::write_command(w, begun.command);
+    fleet::write_command(w, begun.command);
     w.text(begun.state);
     w.bytes(as_bytes(begun.detail));
   }

@@ -19,35 +19,35 @@ class Commands final : public Handler {
  public:
   explicit Commands(Device& device);
 
-  void desire(const manage::DesiredMessage& desired) override;
+  void desire(const fleet::DesiredMessage& desired) override;
   Duration work() override;
 
  private:
   struct Begun {
-    manage::Command command;
+    fleet::Command command;
     std::string state = {}, detail = {};  // the result; empty until the command has ended
     bool repeated = false;                // this process has already resent the result
   };
   struct Running {
-    manage::Command command;
-    std::future<manage::Report> result;
+    fleet::Command command;
+    std::future<fleet::Report> result;
     std::jthread thread;
   };
 
   Result<void> read();
   Result<void> write() const;
-  void begin(const manage::Command& command, UtcMicros now);
+  void begin(const fleet::Command& command, UtcMicros now);
   // Runs a command and returns its result. Returns nothing for a program, a restart or a reboot,
   // because work() reports their results later.
-  Result<std::optional<manage::Report>> run(const manage::Command& command);
-  void start_program(const manage::Command& command, const AgentConfig::AllowedProgram& program);
-  void report(const manage::Command& command, manage::Report result);
+  Result<std::optional<fleet::Report>> run(const fleet::Command& command);
+  void start_program(const fleet::Command& command, const AgentConfig::AllowedProgram& program);
+  void report(const fleet::Command& command, fleet::Report result);
 
   Device& device_;
-  std::map<std::string, Begun> begun_;      // by id
-  std::vector<manage::Command> cut_short_;  // commands that were running when the agent stopped
-  bool list_lost_ = false;                  // the file was damaged, so any command may have run
-  std::deque<manage::Command> waiting_;
+  std::map<std::string, Begun> begun_;     // by id
+  std::vector<fleet::Command> cut_short_;  // commands that were running when the agent stopped
+  bool list_lost_ = false;                 // the file was damaged, so any command may have run
+  std::deque<fleet::Command> waiting_;
   std::set<std::string> listed_;   // ids of the commands in the desired state
   bool gateway_is_there_ = false;  // a gateway has answered since the desired state arrived
   // When the desired state was signed. The present time cannot be earlier, whatever our clock says.

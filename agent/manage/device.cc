@@ -16,7 +16,7 @@ constexpr std::size_t kUnwrittenReportsMax = 256;
 constexpr auto kReportStoredWithin = std::chrono::seconds(2);
 
 // Returns the keys that have different values in the two sets of settings.
-std::set<std::string> changed_keys(const manage::Settings& a, const manage::Settings& b) {
+std::set<std::string> changed_keys(const fleet::Settings& a, const fleet::Settings& b) {
   std::vector<std::pair<std::string, std::string>> different;
   std::set_symmetric_difference(a.begin(), a.end(), b.begin(), b.end(),
                                 std::back_inserter(different));
@@ -47,22 +47,22 @@ Result<void> Device::open() {
       return each.overflow == Overflow::refuse_new;
     };
     const bool keeps = std::ranges::any_of(options.tracks, refuses);
-    options.tracks.push_back({.name = manage::kReports,
+    options.tracks.push_back({.name = fleet::kReports,
                               .overflow = keeps ? Overflow::refuse_new : Overflow::drop_oldest,
                               .urgent = true});
-    options.stream_tracks[manage::kReports] = manage::kReports;
-    options.capabilities = {manage::kManagedCapability};
+    options.stream_tracks[fleet::kReports] = fleet::kReports;
+    options.capabilities = {fleet::kManagedCapability};
     if (!config_.device_class.empty())
-      options.capabilities.push_back(manage::kClassCapability + config_.device_class);
+      options.capabilities.push_back(fleet::kClassCapability + config_.device_class);
     announced_inputs_.clear();
     for (const inputs::ConfiguredInput& each : config_.inputs)
       announced_inputs_.push_back({each.id, each.type});
-    std::ranges::stable_sort(announced_inputs_, {}, &manage::InputState::id);
-    const std::optional<std::string> listed = manage::inputs_capability(announced_inputs_);
+    std::ranges::stable_sort(announced_inputs_, {}, &fleet::InputState::id);
+    const std::optional<std::string> listed = fleet::inputs_capability(announced_inputs_);
     if (listed) options.capabilities.push_back(*listed);
     if (!listed) announced_inputs_.clear();
   }
-  if (options.tables) options.capabilities.emplace_back(manage::kTablesCapability);
+  if (options.tables) options.capabilities.emplace_back(fleet::kTablesCapability);
   DUNLIN_ASSIGN(database_, Database::open(std::move(options)));
   session_ = {};
   gate_.open(*database_, node());
@@ -84,7 +84,7 @@ void Device::apply_inputs() {
   inputs_applied_ = true;
 }
 
-void Device::configure(AgentConfig next, const manage::Settings& settings) {
+void Device::configure(AgentConfig next, const fleet::Settings& settings) {
   for (const std::string& key : changed_keys(std::exchange(settings_, settings), settings)) {
     if (!key.starts_with("input.") && !key.starts_with("log.")) session_.request_stop();
   }
@@ -118,12 +118,12 @@ void Device::show(const std::string& source, std::optional<Problem> problem) {
   node().problems().set(source, *std::move(problem));
 }
 
-void Device::report(manage::Report report) {
+void Device::report(fleet::Report report) {
   report_all({std::move(report)});
 }
 
-void Device::report_all(std::vector<manage::Report> reports) {
-  for (manage::Report& each : reports) {
+void Device::report_all(std::vector<fleet::Report> reports) {
+  for (fleet::Report& each : reports) {
     const bool bad = each.state == "failed" || each.state == "refused" ||
                      each.state == "reverted" || each.state == "interrupted";
     log::event(bad ? log::Level::warn : log::Level::info, "reported",
@@ -146,9 +146,9 @@ bool Device::store_reports() {
   for (; !unwritten_.empty(); unwritten_.pop_front()) {
     if (!node().disk_state().writable) return false;  // an append would block
     const Moment now = node::Node::now();
-    const StreamSchema& schema = manage::report_schema();
-    Rows row = manage::report_row(unwritten_.front(),
-                                  now.synchronised ? now.utc : now.mono.time_since_epoch().count());
+    const StreamSchema& schema = fleet::report_schema();
+    Rows row = fleet::report_row(unwritten_.front(),
+                                 now.synchronised ? now.utc : now.mono.time_since_epoch().count());
     const std::stop_token stop = session_.get_token();
     const Result<void> done = now.synchronised
                                   ? database_->append(schema, std::move(row), stop)
@@ -164,7 +164,7 @@ bool Device::store_reports() {
 }
 
 bool Device::reports_delivered() {
-  return store_reports() && node().delivered(replication::track_of(manage::kReports));
+  return store_reports() && node().delivered(replication::track_of(fleet::kReports));
 }
 
 void Device::wake() const {

@@ -20,7 +20,7 @@ class Handler {
 
   // Receives the desired state. The agent calls it with the stored state at the start, and then
   // with each new one.
-  virtual void desire(const manage::DesiredMessage& desired) = 0;
+  virtual void desire(const fleet::DesiredMessage& desired) = 0;
   // Does what is due, and returns the pause until the next call. Device::wake() ends the pause.
   virtual Duration work() = 0;
   // Reports the present state again, because retention deletes old reports. Called once a day, at
@@ -37,7 +37,7 @@ class Device {
   const AgentConfig& config() const { return config_; }
   inputs::Sampler& sampler() { return sampler_; }
   // Returns the inputs that the Hello lists, sorted by id; none if they do not fit into it.
-  const manage::InputStates& announced_inputs() const { return announced_inputs_; }
+  const fleet::InputStates& announced_inputs() const { return announced_inputs_; }
   Database& database() { return *database_; }  // exists only between open() and close()
   node::Node& node() { return node::Node::of(*database_); }  // likewise
   // Shows a problem in this agent's own status, or removes it if there is none. Gateways learn of
@@ -56,7 +56,7 @@ class Device {
   // Switches to the configuration `next`, which was loaded from the device's files plus the remote
   // `settings`. Restarts only the inputs whose settings have changed. A setting of neither an
   // input nor the log makes the database reopen, and reopening() becomes true.
-  void configure(AgentConfig next, const manage::Settings& settings);
+  void configure(AgentConfig next, const fleet::Settings& settings);
   // Stops an input and starts it anew. Returns `not_found` for an unknown id.
   Result<void> restart_input(const std::string& id);
   // Returns whether the agent is about to close and open the database, or to restart.
@@ -71,9 +71,9 @@ class Device {
   bool restarts() const { return restarts_; }
 
   // Writes a report to the log and waits for the disk. If that fails, keeps the report for later.
-  void report(manage::Report report);
+  void report(fleet::Report report);
   // Does the same for several reports, and waits for the disk once.
-  void report_all(std::vector<manage::Report> reports);
+  void report_all(std::vector<fleet::Report> reports);
   // Tries again to write waiting reports. Returns whether all reports are on the disk.
   bool store_reports();
   // Returns whether a gateway has acknowledged all reports. After a new report, this proves that
@@ -94,17 +94,17 @@ class Device {
   void apply_inputs();
 
   AgentConfig config_;
-  manage::Settings settings_;
+  fleet::Settings settings_;
   const std::string topic_root_;
   std::unique_ptr<Database> database_;
   inputs::DatabaseGate& gate_;
   inputs::Sampler& sampler_;
-  manage::InputStates announced_inputs_;
+  fleet::InputStates announced_inputs_;
   bool inputs_applied_ = false;  // the sampler runs the inputs of `config_`
   bool opened_before_ = false;
   std::stop_source session_;
   bool restarts_ = false;
-  std::deque<manage::Report> unwritten_;
+  std::deque<fleet::Report> unwritten_;
   bool flushed_ = true;
   FileDescriptor wake_;
   std::map<std::string, node::ControlChannel::OnMessage> subscriptions_;

@@ -22,9 +22,9 @@ constexpr Duration kInputsRepeatAfter = std::chrono::hours(24);
 
 }  // namespace
 
-bool InputReportPolicy::take(const manage::InputStates& known, bool announced,
-                             const manage::InputStates& present, Instant now) {
-  using manage::InputState;
+bool InputReportPolicy::take(const fleet::InputStates& known, bool announced,
+                             const fleet::InputStates& present, Instant now) {
+  using fleet::InputState;
   const auto same_state = [&](const InputState& a, const InputState& b) {
     // An input that has read its file to the end is not worth a first report.
     const bool same = a.state == b.state || (announced && b.state == "ended");
@@ -63,15 +63,15 @@ void InputReports::follow_epoch() {
   epoch_ = present;
   reported_.reset();
   const Result<std::string> stored = read_small_file(device_.file(kInputsFile));
-  if (stored.ok() && stored->starts_with(epoch_)) reported_ = manage::inputs_from(*stored);
+  if (stored.ok() && stored->starts_with(epoch_)) reported_ = fleet::inputs_from(*stored);
 }
 
 void InputReports::check() {
   if (!device_.config().managed || device_.reopening()) return;
   if (epoch_.empty() || reported_) follow_epoch();
-  const std::string text = manage::inputs_text(device_.sampler().states());
-  manage::InputStates present = manage::inputs_from(text);
-  const manage::InputStates& known = reported_ ? *reported_ : device_.announced_inputs();
+  const std::string text = fleet::inputs_text(device_.sampler().states());
+  fleet::InputStates present = fleet::inputs_from(text);
+  const fleet::InputStates& known = reported_ ? *reported_ : device_.announced_inputs();
   if (!policy_.take(known, !reported_, present, steady_now())) return;
   device_.report({"inputs", "", "changed", "", 0, text});
   reported_ = std::move(present);

@@ -10,7 +10,7 @@ class InputReportPolicy {
  public:
   // Returns whether to report `present` now, given what the gateways know. If so, it counts the
   // report as sent. `announced` says that they know it only from the Hello.
-  bool take(const manage::InputStates& known, bool announced, const manage::InputStates& present,
+  bool take(const fleet::InputStates& known, bool announced, const fleet::InputStates& present,
             Instant now);
 
  private:
@@ -24,7 +24,7 @@ class InputReports final : public Handler {
  public:
   explicit InputReports(Device& device) : device_(device) {}
 
-  void desire(const manage::DesiredMessage&) override {}
+  void desire(const fleet::DesiredMessage&) override {}
   // Calls check() a second later, because a setting or a command may have restarted an input.
   Duration work() override;
   // Reports the inputs if that is due. Call it every few seconds while the database is open.
@@ -37,8 +37,8 @@ class InputReports final : public Handler {
   Device& device_;
   InputReportPolicy policy_;
   std::optional<Instant> check_at_;
-  std::string epoch_;                            // the first line of the file; empty before check()
-  std::optional<manage::InputStates> reported_;  // the latest report in this epoch
+  std::string epoch_;                           // the first line of the file; empty before check()
+  std::optional<fleet::InputStates> reported_;  // the latest report in this epoch
 };
 
 }  // namespace dunlin::agent

@@ -12,7 +12,7 @@ const replication::NodeStatus& own_status(const node::NodeReport& report) {
   return own == report.nodes.end() ? none : *own;
 }
 
-Result<LinkAnswer> answer_fetch(const manage::FetchOrder& asked, const node::NodeReport& report) {
+Result<LinkAnswer> answer_fetch(const fleet::FetchOrder& asked, const node::NodeReport& report) {
   LinkAnswer answer;
   double all = 0, held = 0;
   for (const auto& [epoch, entries] : asked.entries) {
@@ -74,16 +74,16 @@ node::NodeReport PromisedBytes::subtracted_from(node::NodeReport report) const {
 Result<LinkAnswer> answer_link_command(const std::string& name, const std::string& argument,
                                        const node::NodeReport& report) {
   if (name == "fetch") {
-    DUNLIN_ASSIGN(const manage::FetchOrder asked, manage::parse_fetch_argument(argument));
+    DUNLIN_ASSIGN(const fleet::FetchOrder asked, fleet::parse_fetch_argument(argument));
     return answer_fetch(asked, report);
   }
   if (name == "free") {
-    DUNLIN_ASSIGN(const Duration length, manage::parse_free_argument(argument));
+    DUNLIN_ASSIGN(const Duration length, fleet::parse_free_argument(argument));
     return LinkAnswer{
         {.free_for = length},
         length == Duration() ? "the link is no longer free" : "the link is free for " + argument};
   }
-  DUNLIN_ASSIGN(const std::uint64_t bytes, manage::parse_allow_argument(argument));
+  DUNLIN_ASSIGN(const std::uint64_t bytes, fleet::parse_allow_argument(argument));
   const std::optional<replication::LinkReport>& link = own_status(report).link;
   if (!link || link->budget_bytes == 0) return {Errc::invalid_argument, "the device has no budget"};
   return LinkAnswer{{.extra_bytes = bytes},

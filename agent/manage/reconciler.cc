@@ -49,7 +49,7 @@ Duration Reconciler::work() {
   }
   // Only work() starts a command or an update, so check the signer right before it.
   if (signer_newly_revoked()) disown_state();
-  device_.show("signer", disowned_ ? std::optional(manage::signer_problem()) : std::nullopt);
+  device_.show("signer", disowned_ ? std::optional(fleet::signer_problem()) : std::nullopt);
   for (Handler* const handler : handlers_) pause = std::min(pause, handler->work());
   return pause;
 }
@@ -64,7 +64,7 @@ bool Reconciler::signer_newly_revoked() {
 
 void Reconciler::disown_state() {
   disowned_ = true;
-  manage::DesiredMessage rest = *desired_;
+  fleet::DesiredMessage rest = *desired_;
   rest.state.commands.clear();
   rest.state.update.reset();
   for (Handler* const handler : handlers_) handler->desire(rest);
@@ -79,8 +79,8 @@ Result<void> Reconciler::begin() {
   self_ = {node, options.cells[0], {}};
   if (membership) self_->authority = membership->authority;
   const Result<std::string> stored = read_small_file(device_.file(kDesiredFile));
-  const Result<manage::DesiredMessage> desired =
-      stored.ok() ? manage::open_message(as_bytes(*stored), *self_) : stored.error();
+  const Result<fleet::DesiredMessage> desired =
+      stored.ok() ? fleet::open_message(as_bytes(*stored), *self_) : stored.error();
   if (desired.ok()) {
     desired_ = *desired;
     for (Handler* const handler : handlers_) handler->desire(*desired_);
@@ -88,22 +88,22 @@ Result<void> Reconciler::begin() {
     log::warn("stored_desired_state_ignored", {{"error", desired.error().message()}});
   }
   const auto take = [this](std::string_view, ByteView payload) {
-    if (payload.empty() || payload.size() > manage::kDesiredBytesMax) return;
+    if (payload.empty() || payload.size() > fleet::kDesiredBytesMax) return;
     const std::lock_guard lock(mutex_);
     if (arrived_.size() == kArrivedMax) arrived_.pop_front();
     arrived_.emplace_back(payload.begin(), payload.end());
     device_.wake();
   };
-  device_.subscribe(manage::kDesiredTopic + node.to_string(), take);
+  device_.subscribe(fleet::kDesiredTopic + node.to_string(), take);
   return {};
 }
 
 Result<void> Reconciler::receive(ByteView bytes) {
-  DUNLIN_ASSIGN(manage::DesiredMessage message, manage::open_message(bytes, *self_));
+  DUNLIN_ASSIGN(fleet::DesiredMessage message, fleet::open_message(bytes, *self_));
   node::Node& node = device_.node();
   if (self_->authority && node.revoked(message.signer))
     return {Errc::revoked, "the signer of the desired state was revoked"};
-  if (message.revision > manage::highest_revision_after(desired_ ? desired_->revision : 0))
+  if (message.revision > fleet::highest_revision_after(desired_ ? desired_->revision : 0))
     return {Errc::malformed, "the revision of the desired state is too far ahead"};
   const bool differs = !desired_ || disowned_ || desired_->state != message.state;
   // Ignore a message whose revision is not above the stored one, unless the signer of the stored
@@ -129,7 +129,7 @@ void Reconciler::report_received(const std::string& refusal) {
   if (disowned_) return device_.report({"received", "", "revoked", refusal, desired_->revision});
   device_.report({"received", "", refusal.empty() ? "ok" : "refused", refusal,
                   desired_ ? desired_->revision : 0,
-                  manage::digest_of(desired_ ? desired_->state : manage::DesiredState())});
+                  fleet::digest_of(desired_ ? desired_->state : fleet::DesiredState())});
 }
 
 }  // namespace dunlin::agent

@@ -35,8 +35,8 @@ class Reconciler {
 
   Device& device_;
   const std::vector<Handler*> handlers_;
-  std::optional<manage::Recipient> self_;
-  std::optional<manage::DesiredMessage> desired_;
+  std::optional<fleet::Recipient> self_;
+  std::optional<fleet::DesiredMessage> desired_;
   bool disowned_ = false;  // the signer of `desired_` was revoked, and the handlers know it
   Instant repeat_at_{};    // when the device repeats its reports
   bool knew_time_ = false;

@@ -15,7 +15,7 @@ class SchemaReports final : public Handler {
   // Follows the tables of a new context, if it has any. Call it before work(), after each open().
   void attach(feature::Context& context);
 
-  void desire(const manage::DesiredMessage&) override {}
+  void desire(const fleet::DesiredMessage&) override {}
   Duration work() override;
 
  private:

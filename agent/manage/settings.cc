@@ -13,7 +13,7 @@ namespace {
 constexpr char kSettingsFile[] = "settings";
 constexpr std::uint64_t kTrialStartsMax = 3;
 
-manage::Settings of_broker(manage::Settings settings) {
+fleet::Settings of_broker(fleet::Settings settings) {
   std::erase_if(settings, [](const auto& each) { return !each.first.starts_with("broker."); });
   return settings;
 }
@@ -43,15 +43,15 @@ RemoteSettings::RemoteSettings(Device& device) : device_(device) {
   }
 }
 
-Result<manage::Settings> RemoteSettings::in_force(const std::string& data_dir) {
+Result<fleet::Settings> RemoteSettings::in_force(const std::string& data_dir) {
   const Result<Stored> stored = read(data_dir + "/" + kSettingsFile);
-  if (!stored.ok() && stored.error().code == Errc::not_found) return manage::Settings();
+  if (!stored.ok() && stored.error().code == Errc::not_found) return fleet::Settings();
   if (!stored.ok()) return stored.error();
   return stored->state == "trying" ? stored->wanted : stored->good;
 }
 
-void RemoteSettings::desire(const manage::DesiredMessage& desired) {
-  const manage::DesiredState& state = desired.state;
+void RemoteSettings::desire(const fleet::DesiredMessage& desired) {
+  const fleet::DesiredState& state = desired.state;
   if (state.settings == stored_.wanted && state.settings_time == stored_.wanted_time) return;
   // If the new settings keep the broker settings that were just reverted, do not try them. They
   // would cut the device off a second time.
@@ -81,7 +81,7 @@ Duration RemoteSettings::work() {
   // that the new settings work.
   if (device_.reopening()) return kIdle;
   if (unreported_) repeat_reports();
-  device_.show("settings", manage::settings_problem(stored_.state, stored_.detail));
+  device_.show("settings", fleet::settings_problem(stored_.state, stored_.detail));
   if (!trying() && stuck_) return_to_good();
   if (!trying()) return stuck_ ? std::chrono::seconds(10) : kIdle;
   if (device_.reports_delivered()) {
@@ -100,7 +100,7 @@ void RemoteSettings::repeat_reports() {
   if (device_.reopening()) return (void)(unreported_ = true);
   unreported_ = false;
   device_.report({"settings", "", stored_.state, stored_.detail, stored_.wanted_time,
-                  manage::settings_text(running_)});
+                  fleet::settings_text(running_)});
 }
 
 bool RemoteSettings::revert(const std::string& reason) {
@@ -122,8 +122,8 @@ void RemoteSettings::return_to_good() {
   // If the device's own files have changed, the good settings may no longer fit them. Then keep at
   // least the settings that lead to the broker, so that the operator can correct the others.
   stuck_ = false;
-  for (const manage::Settings& settings :
-       {stored_.good, of_broker(stored_.good), manage::Settings()}) {
+  for (const fleet::Settings& settings :
+       {stored_.good, of_broker(stored_.good), fleet::Settings()}) {
     if (running_ == settings) return;
     Result<AgentConfig> next = load_agent_config(device_.config().node.file, settings);
     if (next.ok()) return device_.configure(*std::move(next), running_ = settings);
@@ -138,8 +138,8 @@ Result<RemoteSettings::Stored> RemoteSettings::read(const std::string& path) {
   CborReader r(as_bytes(bytes));
   Stored stored;
   DUNLIN_TRY(r.array());  // a later version may append items
-  DUNLIN_ASSIGN(stored.good, manage::read_settings(r));
-  DUNLIN_ASSIGN(stored.wanted, manage::read_settings(r));
+  DUNLIN_ASSIGN(stored.good, fleet::read_settings(r));
+  DUNLIN_ASSIGN(stored.wanted, fleet::read_settings(r));
   DUNLIN_ASSIGN(stored.wanted_time, r.integer());
   DUNLIN_ASSIGN(stored.state, r.text());
   DUNLIN_ASSIGN(const ByteView detail, r.bytes());
@@ -152,8 +152,8 @@ Result<void> RemoteSettings::write(const Stored& stored) const {
   Bytes bytes;
   CborWriter w(bytes);
   w.array(6);
-  manage::write_settings(w, stored.good);
-  manage::write_settings(w, stored.wanted);
+  fleet::write_settings(w, stored.good);
+  fleet::write_settings(w, stored.wanted);
   w.integer(stored.wanted_time);
   w.text(stored.state);
   w.bytes(as_bytes(stored.detail));

@@ -15,9 +15,9 @@ class RemoteSettings final : public Handler {
   explicit RemoteSettings(Device& device);
 
   // Returns the settings with which an agent runs in this data directory. Changes nothing.
-  static Result<manage::Settings> in_force(const std::string& data_dir);
+  static Result<fleet::Settings> in_force(const std::string& data_dir);
 
-  void desire(const manage::DesiredMessage& desired) override;
+  void desire(const fleet::DesiredMessage& desired) override;
   Duration work() override;
   void repeat_reports() override;
 
@@ -26,7 +26,7 @@ class RemoteSettings final : public Handler {
 
  private:
   struct Stored {
-    manage::Settings good, wanted;
+    fleet::Settings good, wanted;
     UtcMicros wanted_time = 0;
     std::string state = "applied";  // the state of `wanted`: applied, trying, refused or reverted
     std::string detail;
@@ -41,7 +41,7 @@ class RemoteSettings final : public Handler {
 
   Device& device_;
   Stored stored_;
-  manage::Settings running_;
+  fleet::Settings running_;
   bool unreported_ = false;
   // True if the good settings cannot be restored, because the device's own configuration is broken.
   bool stuck_ = false;

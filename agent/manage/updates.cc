@@ -38,7 +38,7 @@ Updates::Updates(Device& device)
       updater_(environment_variable("DUNLIN_UPDATER")),
       status_file_(environment_variable("DUNLIN_UPDATE_STATUS")),
       blobs_(device.file(update::kDownloadFolder)) {
-  manage::Settings lines = manage::settings_from(text_or_nothing(blobs_.folder() + kProgressFile));
+  fleet::Settings lines = fleet::settings_from(text_or_nothing(blobs_.folder() + kProgressFile));
   progress_ = {lines["rollout"],
                lines["state"],
                lines["detail"],
@@ -47,7 +47,7 @@ Updates::Updates(Device& device)
                lines["inputs"]};
 }
 
-void Updates::desire(const manage::DesiredMessage& desired) {
+void Updates::desire(const fleet::DesiredMessage& desired) {
   wanted_ = desired.state.update;
   signed_at_ = desired.time;
   active_ = true;
@@ -70,12 +70,12 @@ void Updates::report(const std::string& state, const std::string& detail) {
   (void)::mkdir(blobs_.folder().c_str(), 0750);
   const Result<void> stored =
       update::replace_file(blobs_.folder() + kProgressFile,
-                           manage::settings_text({{"rollout", progress_.rollout},
-                                                  {"state", state},
-                                                  {"detail", detail},
-                                                  {"began", std::to_string(progress_.began)},
-                                                  {"took", std::to_string(progress_.took)},
-                                                  {"inputs", progress_.inputs}}));
+                           fleet::settings_text({{"rollout", progress_.rollout},
+                                                 {"state", state},
+                                                 {"detail", detail},
+                                                 {"began", std::to_string(progress_.began)},
+                                                 {"took", std::to_string(progress_.took)},
+                                                 {"inputs", progress_.inputs}}));
   if (!stored.ok()) log::warn("update_not_noted", {{"error", stored.error().message()}});
   repeat_reports();
 }
@@ -170,7 +170,7 @@ bool Updates::can_afford(std::uint64_t bytes) {
   const std::string obstacle = download_obstacle(bytes, afforded_, device_.node().report());
   afforded_ = obstacle.empty();
   if (afforded_ == (progress_.state == "downloading")) return afforded_;
-  report(afforded_ ? "downloading" : manage::kOverBudget,
+  report(afforded_ ? "downloading" : fleet::kOverBudget,
          afforded_ ? std::to_string(bytes) + " bytes" : obstacle);
   return afforded_;
 }

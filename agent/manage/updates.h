@@ -20,7 +20,7 @@ class Updates final : public Handler {
  public:
   explicit Updates(Device& device);
 
-  void desire(const manage::DesiredMessage& desired) override;
+  void desire(const fleet::DesiredMessage& desired) override;
   Duration work() override;
   void repeat_reports() override;
 
@@ -35,7 +35,7 @@ class Updates final : public Handler {
   };
   bool has_ended() const { return progress_.state == "kept" || progress_.state == "failed"; }
   bool is_fetching() const {
-    return progress_.state == "downloading" || progress_.state == manage::kOverBudget;
+    return progress_.state == "downloading" || progress_.state == fleet::kOverBudget;
   }
   void report(const std::string& state, const std::string& detail = {});
 
@@ -62,7 +62,7 @@ class Updates final : public Handler {
   const std::string updater_, status_file_;
   update::Blobs blobs_;
   update::Download download_{blobs_};
-  std::optional<manage::Update> wanted_;
+  std::optional<fleet::Update> wanted_;
   // When the desired state was signed. Serves as the present time until the device knows the time.
   UtcMicros signed_at_ = 0;
   Progress progress_;

@@ -117,7 +117,7 @@ std::int64_t Rules::new_id() {
   return last_id_ = std::max(clock_().utc, last_id_ + 1);
 }
 
-Rules::Running Rules::start(const manage::Rule& rule) {
+Rules::Running Rules::start(const fleet::Rule& rule) {
   const Result<rules::Condition> parsed = rules::Condition::parse(rule.condition);
   // The engine starts with a new episode id. If the device has forgotten an episode, the higher id
   // tells the gateways that the episode is over.
@@ -161,7 +161,7 @@ Result<void> Rules::restore() {
   states.erase("");
   for (const auto& [key, state] : states) {
     CborReader reader(state);
-    manage::Rule rule;
+    fleet::Rule rule;
     for (std::string* const text : {&rule.name, &rule.condition, &rule.output}) {
       DUNLIN_ASSIGN(const ByteView saved, reader.bytes());
       *text = as_text(saved);
@@ -173,7 +173,7 @@ Result<void> Rules::restore() {
   return {};
 }
 
-void Rules::desire(const manage::DesiredMessage& desired) {
+void Rules::desire(const fleet::DesiredMessage& desired) {
   const std::lock_guard lock(mutex_);
   const Result<void> restored = std::exchange(desired_, true) ? Result<void>() : restore();
   if (!restored.ok())
@@ -182,7 +182,7 @@ void Rules::desire(const manage::DesiredMessage& desired) {
   last_id_ = std::max(last_id_, desired.revision);
   std::vector<Running> before = std::exchange(running_, {});
   for (const Running& each : before) removed_.push_back(each.rule.name);
-  for (const manage::Rule& rule : desired.state.rules) {
+  for (const fleet::Rule& rule : desired.state.rules) {
     Running running = start(rule);
     const auto same = std::ranges::find_if(before, [&](const Running& each) {
       return each.rule.name == rule.name && each.rule.condition == rule.condition &&
@@ -310,10 +310,10 @@ rules::AlertState Rules::state_of(const Running& running, const rules::Series& s
 }
 
 bool Rules::save_and_report() {
-  std::vector<manage::Report> reports;
+  std::vector<fleet::Report> reports;
   std::map<std::string, std::optional<Problem>> shown;  // by source
   for (const std::string& name : std::exchange(removed_, {})) {
-    reports.push_back(manage::report_of(name, {rules::State::removed}));
+    reports.push_back(fleet::report_of(name, {rules::State::removed}));
     shown["rule " + name] = shown["series of rule " + name] = std::nullopt;
   }
   // While the log takes no reports, the states of series wait here, where none gets lost.
@@ -336,21 +336,21 @@ bool Rules::save_and_report() {
     if (whole.problem.empty() && !running.rule.output.empty())
       whole.problem = outputs_.problem(running.rule.output);
     if (whole.problem.empty()) whole.problem = engine.problem();
-    const manage::Report report = manage::report_of(name, whole);
+    const fleet::Report report = fleet::report_of(name, whole);
     if (std::exchange(running.reported, report) != report) reports.push_back(report);
     rules::SeriesStates firing{{"", whole}};
     for (auto& [key, series] : engine.series()) {
       // The report above covers the key "", and gateways raise the alerts about silent series.
       if (key.empty() || engine.condition().is_missing()) series.unreported = false;
       if (series.unreported && room > 0) {
-        reports.push_back(manage::report_of(name, key, state_of(running, series)));
+        reports.push_back(fleet::report_of(name, key, state_of(running, series)));
         series.unreported = false;
         --room;
       }
       complete = complete && !series.unreported;
       if (series.firing()) firing.emplace(key, state_of(running, series));
     }
-    shown["rule " + name] = manage::firing_problem(name, firing);
+    shown["rule " + name] = fleet::firing_problem(name, firing);
     shown["series of rule " + name] = cardinality_problem(name, engine.cardinality_problem());
   }
   lock.unlock();

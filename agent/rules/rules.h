@@ -21,18 +21,18 @@ class Rules final : public Handler {
   explicit Rules(Device& device, std::function<Moment()> clock = node::Node::now);
   ~Rules() override;
 
-  void desire(const manage::DesiredMessage& desired) override;
+  void desire(const fleet::DesiredMessage& desired) override;
   Duration work() override;
   void repeat_reports() override;
 
  private:
   struct Running {
-    manage::Rule rule;
+    fleet::Rule rule;
     rules::Engine engine;
     std::string error = {};  // why the condition is broken
     bool evaluated = false;  // false if the condition is broken, or only gateways evaluate it
     bool caught_up = false;  // the engine has got the stored readings
-    std::optional<manage::Report> reported = {};
+    std::optional<fleet::Report> reported = {};
   };
 
   // The next seven functions need `mutex_`.
@@ -41,7 +41,7 @@ class Rules final : public Handler {
   void set_clock(UtcMicros utc, Instant mono);
   // Returns an episode id that is higher than all earlier ones, even those that the device forgot.
   std::int64_t new_id();
-  Running start(const manage::Rule& rule);
+  Running start(const fleet::Rule& rule);
   Result<void> restore();
   rules::SavedStates encode();
   rules::AlertState state_of(const Running& running, const rules::Series& series) const;

@@ -1,6 +1,6 @@
 dunlin_library(broker COLD
   SOURCES broker.cc
-  DEPS dunlin::manage dunlin::daemon dunlin::security)
+  DEPS dunlin::fleet dunlin::daemon dunlin::security)
 
 add_library(dunlin-mosquitto MODULE mosquitto_plugin.cc ${PROJECT_SOURCE_DIR}/common/node/transport/topic_filter.cc)
 target_link_libraries(dunlin-mosquitto PRIVATE dunlin_options)

@@ -43,7 +43,7 @@ std::string management_rights(const std::string& fleet, const std::string& cell,
                               const security::Certificate& certificate) {
   const security::Member& member = *certificate.member();
   const auto desired = [&](const std::string& device) {
-    return node::topic_root(fleet, cell) + manage::kDesiredTopic + device + "\n";
+    return node::topic_root(fleet, cell) + fleet::kDesiredTopic + device + "\n";
   };
   if (member.is_agent()) return "topic read " + desired(certificate.node().to_string());
   return member.may_manage() ? "topic write " + desired("+") : "";

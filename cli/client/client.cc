@@ -15,7 +15,7 @@
 #include "common/query/query.h"
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
-#include "common/series/touched.h"
+#include "common/series/read_set.h"
 
 namespace dunlin::cli {
 
@@ -193,9 +193,9 @@ Result<RowSource> open_rows(const Target& target, bool original) {
     opened.show_originals(original);
     return RowSource([say, reader = std::make_shared<query::Reader>(std::move(opened))](
                          const std::string& sql, const SqlValues& values, query::RowSink& sink) {
-      reader->touched() = {};
+      reader->read_set() = {};
       const Result<void> done = reader->stream_rows(sql, values, sink, kLocalQueryMax);
-      std::ranges::for_each(reader->touched().warnings(), say);
+      std::ranges::for_each(reader->read_set().warnings(), say);
       return done;
     });
   }

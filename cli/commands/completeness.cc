@@ -23,7 +23,7 @@ constexpr Duration kSnapshotTimeout = std::chrono::seconds(5);
 
 }  // namespace
 
-std::string completeness_target(const query::Touched& question) {
+std::string completeness_target(const query::ReadSet& question) {
   std::string target = "/v1/completeness?from=" + std::to_string(question.time_min) +
                        "&to=" + std::to_string(question.time_max);
   for (const std::string& name : question.streams.listed())
@@ -71,7 +71,7 @@ Result<void> CompletenessCheck::take_snapshot() {
   return {};
 }
 
-Result<void> CompletenessCheck::ask(const query::Touched& question) {
+Result<void> CompletenessCheck::ask(const query::ReadSet& question) {
   DUNLIN_ASSIGN(const bool peers, has_peers());
   if (question.empty() || !peers) return {};
   DUNLIN_ASSIGN(const Duration patience, parse_duration(waits() ? args_.wait_complete : "0s"));
@@ -108,15 +108,15 @@ void CompletenessCheck::take(const nlohmann::json& completeness) {
   note_ = completeness.is_object() ? completeness.value("note", "") : "";
 }
 
-query::Touched CompletenessCheck::question_in(const nlohmann::json& completeness) {
-  query::Touched touched;
-  if (!completeness.is_object() || !completeness.at("question").is_object()) return touched;
+query::ReadSet CompletenessCheck::question_in(const nlohmann::json& completeness) {
+  query::ReadSet read_set;
+  if (!completeness.is_object() || !completeness.at("question").is_object()) return read_set;
   const nlohmann::json& question = completeness.at("question");
   const auto streams = question.at("stream").get<std::vector<std::string>>();
   const auto devices = question.at("device").get<std::vector<std::string>>();
-  touched.add(
+  read_set.add(
       {streams, devices, question.at("from").get<UtcMicros>(), question.at("to").get<UtcMicros>()});
-  return touched;
+  return read_set;
 }
 
 int CompletenessCheck::finish() const {

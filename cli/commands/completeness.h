@@ -1,12 +1,12 @@
 #pragma once
 
 #include "cli/commands/node_command.h"
-#include "common/series/touched.h"
+#include "common/series/read_set.h"
 
 namespace dunlin::cli {
 
 // Returns the path and the parameters with which to ask a node about a question.
-std::string completeness_target(const query::Touched& question);
+std::string completeness_target(const query::ReadSet& question);
 
 // Adds the option --wait-complete[=LENGTH].
 void add_wait_complete(NodeCommand& command);
@@ -24,11 +24,11 @@ class CompletenessCheck {
   Result<void> take_snapshot();
   // Asks the node about a question. While waits(), asks again until no more readings can arrive or
   // the time is up.
-  Result<void> ask(const query::Touched& question);
+  Result<void> ask(const query::ReadSet& question);
   // Takes the member `completeness` of a node's answer, which may be null.
   void take(const nlohmann::json& completeness);
   // Returns the question that such a member is about.
-  static query::Touched question_in(const nlohmann::json& completeness);
+  static query::ReadSet question_in(const nlohmann::json& completeness);
 
   // Prints the note to standard error, if there is one. Returns the exit code of the command.
   int finish() const;

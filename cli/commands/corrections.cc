@@ -110,11 +110,11 @@ class ImportedEntries final : public query::RowSink {
     return all;
   }
   // Returns a question whose answer is incomplete while the import may still be on its way.
-  query::Touched question() const {
+  query::ReadSet question() const {
     const std::vector<std::string> streams{kImportMarks}, nodes(nodes_.begin(), nodes_.end());
-    query::Touched touched;
-    touched.add({streams, nodes, INT64_MIN, INT64_MAX});
-    return touched;
+    query::ReadSet read_set;
+    read_set.add({streams, nodes, INT64_MIN, INT64_MAX});
+    return read_set;
   }
 
  private:

@@ -47,7 +47,7 @@ Result<StreamReader::Selection> selection_of(const ExportOptions& options, const
   return selection;
 }
 
-query::Touched question_of(const std::string& stream, const StreamReader::Selection& selection,
+query::ReadSet question_of(const std::string& stream, const StreamReader::Selection& selection,
                            const std::optional<TimeZone>& zone) {
   UtcMicros first = query::is_open_end(selection.from) ? INT64_MIN : selection.from;
   UtcMicros last = query::is_open_end(selection.to) ? INT64_MAX : selection.to - 1;
@@ -57,7 +57,7 @@ query::Touched question_of(const std::string& stream, const StreamReader::Select
     if (first != INT64_MIN) first = periods.bucket_at(first).first;
     if (last != INT64_MAX) last = periods.bucket_at(last).last;
   }
-  query::Touched question;
+  query::ReadSet question;
   question.add({std::span(&stream, 1), selection.devices, first, last});
   return question;
 }

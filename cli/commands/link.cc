@@ -113,7 +113,7 @@ Result<int> fetch_readings(const NodeArguments& args, const FetchOptions& option
 }
 
 Result<int> mark_link_free(const NodeArguments& args) {
-  DUNLIN_ASSIGN(const Duration length, manage::parse_free_argument(args.key));
+  DUNLIN_ASSIGN(const Duration length, fleet::parse_free_argument(args.key));
   DUNLIN_ASSIGN(const auto agent, open_node(args.node));
   const json body{{"seconds", std::chrono::duration<double>(length).count()}};
   DUNLIN_TRY(agent->send({"POST", "/v1/link/free", body.dump()}));

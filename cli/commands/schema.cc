@@ -169,7 +169,7 @@ Result<nlohmann::json> devices_behind(const Target& target, SharedTables& tables
     // The gateway may lack the capabilities of an agent. Its reports and logs then tell.
     bool has_tables = node.at("capabilities").is_null() && reported.contains(id);
     for (const nlohmann::json& each : node.at("capabilities"))
-      has_tables |= each == manage::kTablesCapability;
+      has_tables |= each == fleet::kTablesCapability;
     for (const nlohmann::json& log : node.at("logs"))
       has_tables |= log.at("track") == kTablesTrack.value && log.at("sealed") == false;
     const auto its = reported.find(id);

@@ -33,7 +33,7 @@ void note_empty_scope(const NodeArguments& args, const ScopeArguments& scope) {
     if (each.at("role") != "agent") continue;
     known.push_back("cell:" + each.at("cell").get<std::string>());
     for (const nlohmann::json& capability : each.at("capabilities")) {
-      if (const std::string name = capability; name.starts_with(manage::kClassCapability))
+      if (const std::string name = capability; name.starts_with(fleet::kClassCapability))
         known.push_back("class:" + name.substr(name.find('/') + 1));
     }
   }

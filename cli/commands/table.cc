@@ -61,12 +61,12 @@ Result<int> query_files(const NodeArguments& args, const std::string& sql) {
   if (check.waits()) {
     NoRows ignored;
     DUNLIN_TRY(reader.stream_rows(sql, {}, ignored, std::chrono::minutes(10)));
-    DUNLIN_TRY(check.ask(reader.touched()));
+    DUNLIN_TRY(check.ask(reader.read_set()));
   } else {
     DUNLIN_TRY(check.take_snapshot());
   }
   DUNLIN_TRY(daemon::print_query(reader, database, sql, args.format));
-  if (!check.waits()) DUNLIN_TRY(check.ask(reader.touched()));
+  if (!check.waits()) DUNLIN_TRY(check.ask(reader.read_set()));
   return check.finish();
 }
 

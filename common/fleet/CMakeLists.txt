@@ -1,4 +1,4 @@
-dunlin_library(manage COLD
+dunlin_library(fleet COLD
   SOURCES
     alert_report.cc desired_state.cc fleet_tables.cc input_states.cc link_commands.cc plan.cc
     problems.cc report.cc rollout.cc

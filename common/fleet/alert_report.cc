@@ -5,7 +5,7 @@
 
 #include "common/rules/condition.h"
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 
 Report report_of(const std::string& rule, const rules::AlertState& alert_state) {
   const rules::Episode& episode = alert_state.episode;
@@ -50,4 +50,4 @@ std::optional<std::pair<std::string, rules::AlertState>> series_state_from(Repor
   return std::pair(std::move(key), alert_state_from(report));
 }
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

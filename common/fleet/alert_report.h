@@ -3,7 +3,7 @@
 #include "common/fleet/report.h"
 #include "common/rules/alert_state.h"
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 
 // These two convert between a device's alert state and its report of the kind "rule". Such a report
 // is about the rule as a whole, and about the readings without tags.
@@ -16,4 +16,4 @@ Report report_of(const std::string& rule, const std::string& series,
                  const rules::AlertState& alert_state);
 std::optional<std::pair<std::string, rules::AlertState>> series_state_from(Report report);
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

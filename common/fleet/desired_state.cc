@@ -4,7 +4,7 @@
 
 #include "common/base/sha256.h"
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 
 namespace {
 
@@ -252,4 +252,4 @@ Result<Command> read_command(CborReader& r) {
   return command;
 }
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

@@ -9,7 +9,7 @@
 #include "common/core/codec/cbor.h"
 #include "common/security/certificate.h"
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 
 // The desired state of a device is everything that the operator wants from it. A gateway computes
 // it from the fleet's tables and publishes it as one signed, retained MQTT message
@@ -103,4 +103,4 @@ Result<Command> read_command(CborReader& reader);
 void write_settings(CborWriter& writer, const Settings& settings);
 Result<Settings> read_settings(CborReader& reader);
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

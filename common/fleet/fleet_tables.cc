@@ -8,7 +8,7 @@
 #include "common/rules/condition.h"
 #include "common/storage/sqlite.h"
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 
 namespace {
 
@@ -345,4 +345,4 @@ Result<std::string> PlanWriter::undo_replacement(const NodeId& board) const {
   return {Errc::not_found, "the board " + board.to_string() + " has no replacement to undo"};
 }
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

@@ -10,7 +10,7 @@
 // Reads and writes the tables of fleet_schema.h. No other code has SQL for them, except that
 // queries read fleet_replacements (query::Replacements).
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 
 // Reads the fleet's plan from tables.db in one transaction. Leaves out commands that expired before
 // `expired_before`. Returns `backpressure` while the file is still being built from the logs.
@@ -74,4 +74,4 @@ struct PlanWriter {
   Result<std::string> undo_replacement(const NodeId& board) const;
 };
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

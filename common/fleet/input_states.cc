@@ -5,7 +5,7 @@
 #include "common/base/text.h"
 #include "common/base/utf8.h"
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 
 namespace {
 
@@ -85,4 +85,4 @@ std::optional<InputStates> inputs_announced(std::string_view capability) {
   return inputs;
 }
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

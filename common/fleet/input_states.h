@@ -7,7 +7,7 @@
 
 #include "common/base/time.h"
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 
 // How one [[input]] of a node is doing (docs/internals/management.md, "Inputs").
 struct InputState {
@@ -31,4 +31,4 @@ std::optional<std::string> inputs_capability(const InputStates& inputs);
 // Reads the inputs from a capability. Returns nothing for a capability of another kind.
 std::optional<InputStates> inputs_announced(std::string_view capability);
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

@@ -6,7 +6,7 @@
 #include "common/base/units.h"
 #include "common/core/log/limits.h"
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 
 namespace {
 
@@ -79,4 +79,4 @@ Result<void> check_command_argument(const std::string& name, const std::string& 
   return {};
 }
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

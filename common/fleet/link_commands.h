@@ -9,7 +9,7 @@
 
 // The arguments of the commands about a paid link: fetch, free and allow
 // (docs/guides/paid-links.md).
-namespace dunlin::manage {
+namespace dunlin::fleet {
 
 // Asks an agent to send withheld entries.
 struct FetchOrder {
@@ -29,4 +29,4 @@ Result<std::uint64_t> parse_allow_argument(const std::string& text);
 // Checks that a command has an argument if it needs one, and none otherwise.
 Result<void> check_command_argument(const std::string& name, const std::string& argument);
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 
 namespace {
 
@@ -193,4 +193,4 @@ DesiredState Plan::desired_for(const Device& device, UtcMicros now) const {
   return state;
 }
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

@@ -8,7 +8,7 @@
 #include "common/fleet/desired_state.h"
 #include "common/fleet/report.h"
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 
 // What a gateway knows about one agent.
 struct Device {
@@ -105,4 +105,4 @@ struct Plan {
   DesiredState desired_for(const Device& device, UtcMicros now) const;
 };
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

@@ -1,6 +1,6 @@
 #include "common/fleet/problems.h"
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 
 namespace {
 
@@ -101,4 +101,4 @@ std::vector<Problem> device_problems(const Plan& plan, const Device& device, con
   return problems;
 }
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

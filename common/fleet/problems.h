@@ -4,7 +4,7 @@
 #include "common/fleet/rollout.h"
 #include "common/rules/alert_state.h"
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 
 // These functions describe what needs a person, for the status of agents and gateways.
 
@@ -20,4 +20,4 @@ std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const Rollo
 // Returns the parts of the plan that a device has not carried out. Each problem names the device.
 std::vector<Problem> device_problems(const Plan& plan, const Device& device, const Moment& now);
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

@@ -2,7 +2,7 @@
 
 #include "common/base/utf8.h"
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 
 const StreamSchema& report_schema() {
   static const StreamSchema schema{kReports,
@@ -41,4 +41,4 @@ Report report_from(const std::vector<std::pair<std::string, SqlValue>>& fields) 
   return report;
 }
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

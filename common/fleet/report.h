@@ -7,7 +7,7 @@
 #include "dunlin/sql.h"
 #include "dunlin/stream.h"
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 
 // A device answers its desired state with reports. A report is a reading in the device's own log,
 // so it is signed, survives outages, and SQL can read it. docs/internals/management.md lists the
@@ -35,4 +35,4 @@ Rows report_row(const Report& report, std::int64_t time_us);
 // Reads a report from the fields of a reading. Ignores fields with an unknown name or type.
 Report report_from(const std::vector<std::pair<std::string, SqlValue>>& fields);
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

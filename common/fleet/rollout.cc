@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 
 namespace {
 
@@ -92,4 +92,4 @@ RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
   return step;
 }
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

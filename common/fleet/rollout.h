@@ -5,7 +5,7 @@
 
 #include "common/fleet/plan.h"
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 
 // The progress of one device in a rollout. Devices report the states "downloading", "trying",
 // "kept" and "failed" under the kind "update"; any other state counts as waiting.
@@ -40,4 +40,4 @@ struct RolloutStep {
 RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
                          const std::map<NodeId, Device>& devices, const Moment& now);
 
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

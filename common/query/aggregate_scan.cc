@@ -22,12 +22,12 @@ SeriesRequest with_labels(SeriesRequest request) {
 
 }  // namespace
 
-AggregateScan::AggregateScan(SamplesContext& context, SeriesRequest request, ChosenFields fields)
+AggregateScan::AggregateScan(Snapshot& context, SeriesRequest request, ChosenFields fields)
     : context_(context),
       request_(with_labels(std::move(request))),
       fields_(std::move(fields)),
       layout_(request_, fields_.columns.size()),
-      shared_(layout_, context.touched) {
+      shared_(layout_, context.read_set) {
   if (request_.stored) fields_.show_all_as_stored();
 }
 
@@ -113,7 +113,7 @@ Result<void> AggregateScan::add_totals(const Batch& batch) {
   std::size_t cell = 0;
   for (const Rollup& rollup : batch.rollups) {
     if (rollup.expired && !layout_.fits(rollup.times)) {
-      context_.touched.warn(
+      context_.read_set.warn(
           "Retention has left only hourly rollups, so the answer counts the whole of each hour "
           "that "
           "the range or a bucket cuts, for",

@@ -15,7 +15,7 @@ namespace dunlin::query {
 class AggregateScan {
  public:
   // `context` must outlive the scan. `fields` replaces the request's `stream` and `fields`.
-  AggregateScan(SamplesContext& context, SeriesRequest request, ChosenFields fields);
+  AggregateScan(Snapshot& context, SeriesRequest request, ChosenFields fields);
   AggregateScan(const AggregateScan&) = delete;
   AggregateScan& operator=(const AggregateScan&) = delete;
 
@@ -44,7 +44,7 @@ class AggregateScan {
   Result<void> fill(std::size_t field);
   Value value_between(const Point& before, const Point& after, UtcMicros time) const;
 
-  SamplesContext& context_;
+  Snapshot& context_;
   const SeriesRequest request_;
   ChosenFields fields_;
   BucketLayout layout_;

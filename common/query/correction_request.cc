@@ -174,7 +174,7 @@ class Planner {
     DUNLIN_TRY(resolve_assignments());
     DUNLIN_TRY(use_columns(out_.condition));
     Preview preview;
-    const auto count_all = [&](SamplesContext& context) -> Result<void> {
+    const auto count_all = [&](Snapshot& context) -> Result<void> {
       // The catalog's cache must not see a correction that ends before the catalog does.
       CorrectionSql sql;
       DUNLIN_TRY(sql.compile(out_));
@@ -199,7 +199,7 @@ class Planner {
   }
 
   // Finds the streams, their columns and the devices.
-  Result<void> read_names(SamplesContext& context) {
+  Result<void> read_names(Snapshot& context) {
     const auto& all = context.catalog->streams();
     std::set<std::string> found;
     for (const std::string& pattern : out_.streams) {
@@ -333,12 +333,12 @@ class Planner {
   std::optional<Value> constant(const std::string& sql, const Words& words, std::size_t first,
                                 std::size_t end, const char* type = nullptr) {
     // These operators bind less tightly than the comparison before the expression.
-    static const std::set<std::string_view> kLoose = {
+    static const std::set<std::string_view> kWeakOperators = {
         "<",    ">",  "=",      "!",     "is",      "in",     "not",     "like",   "and",
         "glob", "or", "regexp", "match", "between", "isnull", "notnull", "collate"};
     for (std::size_t i = first; i < end; ++i) {
       if (words[i].depth == words[first].depth && !words[i].quoted &&
-          kLoose.contains(words[i].text))
+          kWeakOperators.contains(words[i].text))
         return std::nullopt;
     }
     const std::string value = "(" + text_between(sql, words, first, end) + ")";
@@ -576,7 +576,7 @@ class Planner {
     return step;
   }
 
-  Result<void> count(SamplesContext& context, Corrector& corrector, Preview& preview) {
+  Result<void> count(Snapshot& context, Corrector& corrector, Preview& preview) {
     // Streams share segments, so one scan of all is faster than a scan for each of very many.
     constexpr std::size_t kFewStreams = 64;
     const bool few = out_.streams.size() <= kFewStreams;
@@ -615,8 +615,8 @@ class Planner {
     return {};
   }
 
-  Result<void> count_readings(SamplesContext& context, Corrector& corrector,
-                              const ScanFilter& filter, Preview& preview) {
+  Result<void> count_readings(Snapshot& context, Corrector& corrector, const ScanFilter& filter,
+                              Preview& preview) {
     SegmentScan scan(*context.db, context.segments_decoded);
     DUNLIN_TRY(scan.start(*context.catalog, filter));
     while (preview.counted_all) {
@@ -726,7 +726,7 @@ Result<std::optional<CorrectionRequest>> correction_in_sql(Reader& reader, const
     if (!found->rows.empty()) return {std::nullopt};
   }
   CorrectionRequest out{{}, table.starts_with("stream_")};
-  DUNLIN_TRY(reader.scan(kCountTimeMax, [&](SamplesContext& context) -> Result<void> {
+  DUNLIN_TRY(reader.scan(kCountTimeMax, [&](Snapshot& context) -> Result<void> {
     if (!out.prefixed && !has_plain_table(table)) return {};
     const std::string prefix = out.prefixed ? "stream_" : "";
     const std::string written = name_in(sql, words[place]).substr(prefix.size());

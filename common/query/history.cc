@@ -55,7 +55,7 @@ struct DeclaredNames {
 // Returns the names in all versions of a stream, because old readings have old versions.
 Result<DeclaredNames> declared_names(Reader& reader, const std::string& stream) {
   DeclaredNames names;
-  DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&](SamplesContext& context) -> Result<void> {
+  DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&](Snapshot& context) -> Result<void> {
     std::set<const Catalog::Shape*> seen;
     for (const Catalog::Log& log : context.catalog->logs()) {
       for (const auto& [id, shape] : *log.definitions) {
@@ -75,7 +75,7 @@ Result<DeclaredNames> declared_names(Reader& reader, const std::string& stream) 
 // Returns what the database itself has.
 Result<DeviceShares> own_shares(Reader& reader, SeriesRequest request) {
   DeviceShares shares;
-  DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&](SamplesContext& context) -> Result<void> {
+  DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&](Snapshot& context) -> Result<void> {
     DUNLIN_ASSIGN(const ChosenFields fields,
                   choose_fields(*context.catalog, request.stream, request.fields));
     request.by_device = true;
@@ -203,7 +203,7 @@ Result<void> add_history(Table& table, Reader& reader, const History& history,
     return {Errc::unsupported,
             "outputs answer only with buckets of count, mean, min, max and sum, without fill"};
   SeriesRequest past = request;
-  DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&past](SamplesContext& context) -> Result<void> {
+  DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&past](Snapshot& context) -> Result<void> {
     DUNLIN_ASSIGN(const ChosenFields all, choose_fields(*context.catalog, past.stream, {}));
     return resolve_tags(past, *all.stream);
   }));
@@ -229,7 +229,7 @@ Result<void> add_history(Table& table, Reader& reader, const History& history,
       return std::tie(row[SeriesColumn::time], row[SeriesColumn::node], row[SeriesColumn::tags]);
     });
   }
-  if (!answer.outputs.empty()) reader.touched().expired = false;
+  if (!answer.outputs.empty()) reader.read_set().expired = false;
   return answer.failure.empty() ? Result<void>() : Error{Errc::not_connected, answer.failure};
 }
 

@@ -141,7 +141,7 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
       if (listed.insert(line).second) out.rows.push_back(std::move(line));
     }
   };
-  DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&](SamplesContext& context) -> Result<void> {
+  DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&](Snapshot& context) -> Result<void> {
     StreamsLeft left(context);
     for (const std::vector<Value>& row : latest.rows) {
       NodeId author;

@@ -28,7 +28,7 @@ bool has_deletions(const Catalog::Shape& shape);
 class StreamsLeft {
  public:
   // `context` must outlive this object.
-  explicit StreamsLeft(SamplesContext& context) : context_(context) {}
+  explicit StreamsLeft(Snapshot& context) : context_(context) {}
   // Once the context has expired, returns true for all further streams. Errors are those of
   // SegmentScan.
   Result<bool> has(const Catalog::Stream& stream);
@@ -37,7 +37,7 @@ class StreamsLeft {
   Result<bool> has_unindexed(const Catalog::Stream& stream);
   Result<bool> has_indexed(const Catalog::Stream& stream);
 
-  SamplesContext& context_;
+  Snapshot& context_;
   std::map<const Catalog::Stream*, bool> known_;
   std::size_t empty_ = 0;  // how many streams we have searched for unindexed readings in vain
   std::optional<std::set<const Catalog::Stream*>> unindexed_;  // all that have such readings

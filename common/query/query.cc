@@ -280,7 +280,7 @@ struct Reader::Impl {
   Result<void> corrections_known;    // an error keeps the present statement from the readings
   bool originals = false;            // the catalog leaves out the corrections
   std::int64_t tables_version = -1;  // the data_version of tables.db when we read the replacements
-  SamplesContext context;
+  Snapshot context;
   // Member order matters: the connection must close after the statements below are destroyed, and
   // before the members above, which its virtual tables use.
   storage::Connection db;
@@ -711,7 +711,7 @@ Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value>
 Result<Table> Reader::query(const std::string& sql, std::span<const Value> parameters,
                             const QueryLimits& limits) {
   Result<Table> table = impl_->query(sql, parameters, limits, {});
-  if (table.ok()) table->warnings = touched().warnings();
+  if (table.ok()) table->warnings = read_set().warnings();
   return table;
 }
 
@@ -743,10 +743,10 @@ Result<std::optional<Reader::Span>> Reader::span_of(const std::string& stream) {
 Result<std::optional<Reader::Span>> Reader::span_of_one(const std::string& stream) {
   const Value value[] = {stream};
   std::optional<Span> span;
-  const Touched asked = touched();
+  const ReadSet asked = read_set();
   DUNLIN_ASSIGN(const Table readings,
                 query("SELECT min(time), max(time) FROM samples WHERE stream = ?", value));
-  touched() = asked;
+  read_set() = asked;
   if (const auto* first = std::get_if<std::int64_t>(&readings.rows[0][0]))
     span = {*first, std::get<std::int64_t>(readings.rows[0][1])};
   if (!impl_->catalog->has_blocks()) return span;
@@ -771,7 +771,7 @@ SELECT min(time_min), max(time_max) FROM log_blocks b WHERE state > 0 AND state 
 
 Result<Table> Reader::series(const SeriesRequest& request, const QueryLimits& limits) {
   Table table;
-  DUNLIN_TRY(scan(limits.time_max, [&](SamplesContext& context) -> Result<void> {
+  DUNLIN_TRY(scan(limits.time_max, [&](Snapshot& context) -> Result<void> {
     DUNLIN_ASSIGN(table, series_table(context, request, limits.rows_max));
     return {};
   }));
@@ -779,7 +779,7 @@ Result<Table> Reader::series(const SeriesRequest& request, const QueryLimits& li
 }
 
 Result<void> Reader::scan(std::chrono::milliseconds time_max,
-                          const std::function<Result<void>(SamplesContext&)>& read) {
+                          const std::function<Result<void>(Snapshot&)>& read) {
   DUNLIN_TRY(impl_->await_corrections(std::min<Duration>(time_max, CorrectionWatch::kUsualWait)));
   impl_->attach_tables();
   (void)impl_->read_replacements();  // as in query()
@@ -814,8 +814,8 @@ void Reader::stop_at(std::stop_token stop) {
   impl_->stop = std::move(stop);
 }
 
-Touched& Reader::touched() {
-  return impl_->context.touched;
+ReadSet& Reader::read_set() {
+  return impl_->context.read_set;
 }
 
 const Catalog& Reader::catalog() const {

@@ -27,8 +27,8 @@ inline constexpr const char* kSyntaxError = "syntax_error";
 using Table = SqlResult;
 
 class Catalog;
-struct SamplesContext;
-struct Touched;
+struct Snapshot;
+struct ReadSet;
 
 // The columns of Reader::series(). From `values` on, there is one for each aggregate of the
 // request.
@@ -96,7 +96,7 @@ class Reader {
   // Calls `read` with a snapshot, on which it may run any number of cursors (cursor.h). They fail
   // with `timeout` after `time_max`, which restart_clock() grants anew.
   Result<void> scan(std::chrono::milliseconds time_max,
-                    const std::function<Result<void>(SamplesContext&)>& read);
+                    const std::function<Result<void>(Snapshot&)>& read);
   void restart_clock();
 
   // Makes later queries show the readings as they were written, without corrections.
@@ -118,7 +118,7 @@ class Reader {
   Result<std::optional<Span>> span_of(const std::string& stream);
 
   // Returns what the queries have asked for, since the caller last cleared this record.
-  Touched& touched();
+  ReadSet& read_set();
   // Returns the catalog of the running or last query. It is valid until the next query.
   const Catalog& catalog() const;
 

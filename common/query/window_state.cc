@@ -20,9 +20,9 @@ UtcMicros time_of_step(UtcMicros from, UtcMicros to) {
 
 }  // namespace
 
-WindowState::Shared::Shared(BucketLayout& cells, Touched& said)
+WindowState::Shared::Shared(BucketLayout& cells, ReadSet& said)
     : layout(cells),
-      touched(said),
+      read_set(said),
       range(cells.request.range().intersection({-kAnyDistance, kAnyDistance})),
       hold(cells.request.hold > 0 ? cells.request.hold : kAnyDistance) {}
 
@@ -58,7 +58,7 @@ void WindowState::mark_unknown(TimeSpan times, int inputs) {
   if ((inputs & layout_.inputs) == 0) return;
   for_each_share(times.first, times.last + 1, [&](std::size_t cell, UtcMicros, UtcMicros) {
     group_.cells[cell] = {true, static_cast<Inputs>(group_.cells[cell].unknown | inputs)};
-    shared_.touched.expired = true;
+    shared_.read_set.expired = true;
   });
 }
 
@@ -155,7 +155,7 @@ inline void WindowState::add_end(const Sample& sample) {
     const bool before = sample.time < shared_.range.first;
     keep((before ? group_.before : group_.after)[field_], before);
   }
-  if (sample.value.is_null()) shared_.touched.expired = true;
+  if (sample.value.is_null()) shared_.read_set.expired = true;
 }
 
 // Notes that a rollup has unknown values on both sides of each edge that cuts it.
@@ -310,10 +310,10 @@ void WindowState::flush_rise() {
 }
 
 void WindowState::warn(const char* sentence, const CounterValue& value) {
-  if (!shared_.touched.has_room(sentence)) return;
+  if (!shared_.read_set.has_room(sentence)) return;
   char text[32];
   const std::string number(text, std::to_chars(text, text + sizeof text, *value.number).ptr);
-  shared_.touched.warn(sentence, utc_second_text(value.time) + " " + name_ + " = " + number);
+  shared_.read_set.warn(sentence, utc_second_text(value.time) + " " + name_ + " = " + number);
 }
 
 }  // namespace dunlin::query

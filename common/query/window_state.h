@@ -2,7 +2,7 @@
 
 #include "common/query/buckets.h"
 #include "common/series/counter.h"
-#include "common/series/touched.h"
+#include "common/series/read_set.h"
 
 namespace dunlin::query {
 
@@ -12,11 +12,11 @@ class WindowState {
  public:
   // What the states of one request share.
   struct Shared {
-    Shared(BucketLayout& cells, Touched& said);
+    Shared(BucketLayout& cells, ReadSet& said);
     bool accepts(const Rollup& rollup) const;  // whether it is as good as its readings
 
     BucketLayout& layout;
-    Touched& touched;
+    ReadSet& read_set;
     const TimeSpan range;
     const std::int64_t hold;
     std::vector<double> numbers = {};  // room to work in

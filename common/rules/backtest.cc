@@ -1,6 +1,6 @@
 #include "common/rules/backtest.h"
 
-#include "common/series/touched.h"
+#include "common/series/read_set.h"
 
 namespace dunlin::rules {
 
@@ -67,7 +67,7 @@ Result<bool> backtest(query::Reader& reader, const Selection& selection, const L
   DUNLIN_ASSIGN(LastValues earlier, read_last_values(reader, before));
   if (earlier.truncated)
     return {Errc::too_large, "the condition selects too many series; choose one device"};
-  reader.touched() = {};
+  reader.read_set() = {};
   bool tested = false;
   std::optional<SeriesBacktest> current;
   const auto finish = [&] { tested = (current && current->finish(selection.to)) || tested; };

@@ -15,7 +15,7 @@ using VisitEpisode =
     std::function<void(const SeriesId&, const std::string& device, const PastEpisode&)>;
 
 // Runs an Engine over the stored readings of a range, beginning with the last values before it.
-// Returns whether it has tested any series. Reader::touched() then has the warnings of the range.
+// Returns whether it has tested any series. Reader::read_set() then has the warnings of the range.
 Result<bool> backtest(query::Reader& reader, const Selection& selection, const LimitTables& limits,
                       const VisitEpisode& visit);
 

@@ -3,8 +3,8 @@
 #include <deque>
 
 #include "common/core/log/points.h"
-#include "common/rules/alert_state.h"
 #include "common/query/aggregate_scan.h"
+#include "common/rules/alert_state.h"
 
 namespace dunlin::rules {
 
@@ -64,11 +64,9 @@ query::SeriesRequest series_request(const Selection& request, const TestedFields
 // Reads the readings of one stream, one at a time.
 class StreamCursor {
  public:
-  StreamCursor(query::SamplesContext& context, query::SeriesRequest request,
-               const TestedFields& tested)
+  StreamCursor(query::Snapshot& context, query::SeriesRequest request, const TestedFields& tested)
       : tested_(tested),
-        readings_(context, std::move(request), tested.chosen,
-{.bytes_max = kCursorBytesMax}) {}
+        readings_(context, std::move(request), tested.chosen, {.bytes_max = kCursorBytesMax}) {}
 
   // Moves to the next reading, which may belong to the next series.
   Result<void> advance() {
@@ -103,7 +101,7 @@ class StreamCursor {
 };
 
 // Merges streams whose series with equal tags count as one.
-Result<void> read_together(query::SamplesContext& context, const Selection& request,
+Result<void> read_together(query::Snapshot& context, const Selection& request,
                            std::span<const TestedFields> streams, const VisitSample& visit) {
   std::deque<StreamCursor> cursors;
   for (const TestedFields& each : streams) {
@@ -137,7 +135,7 @@ Result<void> read_together(query::SamplesContext& context, const Selection& requ
   }
 }
 
-Result<void> read_newest(query::SamplesContext& context, const Selection& request,
+Result<void> read_newest(query::Snapshot& context, const Selection& request,
                          const TestedFields& tested, LastValues& state) {
   std::size_t found = state.series.size();
   const auto has_room = [&](const SeriesId& id) {
@@ -148,8 +146,9 @@ Result<void> read_newest(query::SamplesContext& context, const Selection& reques
     return fits;
   };
   // The mean of withheld readings says nothing about a limit.
-  query::SeriesCursor cursor(context, series_request(request, tested, has_room), tested.chosen,
-                             {.order = query::SeriesCursor::Order::latest, .joined = true, .raw_only = true});
+  query::SeriesCursor cursor(
+      context, series_request(request, tested, has_room), tested.chosen,
+      {.order = query::SeriesCursor::Order::latest, .joined = true, .raw_only = true});
   while (true) {
     DUNLIN_ASSIGN(const bool more, cursor.next_group());
     if (!more) return {};
@@ -171,7 +170,7 @@ Result<void> read_newest(query::SamplesContext& context, const Selection& reques
   }
 }
 
-Result<void> count_readings(query::SamplesContext& context, const Selection& request,
+Result<void> count_readings(query::Snapshot& context, const Selection& request,
                             const TestedFields& tested, LastValues& state) {
   query::SeriesRequest counting = series_request(
       request, tested, [&](const SeriesId& id) { return state.series.contains(id); });
@@ -189,8 +188,8 @@ Result<void> count_readings(query::SamplesContext& context, const Selection& req
 }
 
 // Calls `read` with a catalog that treats a replaced board and its successor as two devices.
-Result<void> with_boards_apart(query::SamplesContext& context,
-                               const std::function<Result<void>(query::SamplesContext&)>& read) {
+Result<void> with_boards_apart(query::Snapshot& context,
+                               const std::function<Result<void>(query::Snapshot&)>& read) {
   query::Replacements only_names;
   for (const query::Catalog::Log& log : context.catalog->logs()) {
     if (log.node != log.log.node.to_string()) only_names.names[log.node] = log.name;
@@ -198,15 +197,15 @@ Result<void> with_boards_apart(query::SamplesContext& context,
   if (only_names.names.empty()) return read(context);
   const auto corrections = std::make_shared<query::Corrections>(context.catalog->corrections());
   DUNLIN_ASSIGN(const auto catalog, query::Catalog::load(*context.db, only_names, corrections));
-  query::SamplesContext apart = context;
+  query::Snapshot apart = context;
   apart.catalog = catalog.get();
   return read(apart);
 }
 
 Result<void> scan_selection(query::Reader& reader, const Selection& selection,
-                            const std::function<Result<void>(query::SamplesContext&)>& read) {
+                            const std::function<Result<void>(query::Snapshot&)>& read) {
   if (selection.from > selection.to) return {};
-  return reader.scan(selection.time_max, [&](query::SamplesContext& context) {
+  return reader.scan(selection.time_max, [&](query::Snapshot& context) {
     return selection.boards_apart ? with_boards_apart(context, read) : read(context);
   });
 }
@@ -215,7 +214,7 @@ Result<void> scan_selection(query::Reader& reader, const Selection& selection,
 
 Result<LastValues> read_last_values(query::Reader& reader, const Selection& selection) {
   LastValues last;
-  const auto read = [&](query::SamplesContext& context) -> Result<void> {
+  const auto read = [&](query::Snapshot& context) -> Result<void> {
     for (const TestedFields& tested : tested_fields(*context.catalog, selection.condition)) {
       DUNLIN_TRY(read_newest(context, selection, tested, last));
       if (selection.counts) DUNLIN_TRY(count_readings(context, selection, tested, last));
@@ -228,7 +227,7 @@ Result<LastValues> read_last_values(query::Reader& reader, const Selection& sele
 
 Result<void> read_samples(query::Reader& reader, const Selection& selection,
                           const VisitSample& visit) {
-  return scan_selection(reader, selection, [&](query::SamplesContext& context) -> Result<void> {
+  return scan_selection(reader, selection, [&](query::Snapshot& context) -> Result<void> {
     const std::vector<TestedFields> streams = tested_fields(*context.catalog, selection.condition);
     if (!selection.condition.any_stream) return read_together(context, selection, streams, visit);
     for (const TestedFields& each : streams)

@@ -3,6 +3,6 @@ dunlin_library(series CORE
     batch.cc catalog.cc chunk_index.cc correction.cc correction_sql.cc correction_watch.cc
     corrector.cc cursor.cc datum.cc follower.cc latest.cc merger.cc nearest.cc point_merger.cc replacements.cc
     rollup_codec.cc segment_rows.cc segment_scan.cc sequence_codec.cc series_set.cc summary_head.cc
-    tail.cc time_functions.cc time_scan.cc totals.cc touched.cc withheld.cc
+    tail.cc time_functions.cc time_scan.cc totals.cc read_set.cc withheld.cc
   DEPS dunlin::storage
   PRIVATE_DEPS nlohmann_json::nlohmann_json)

@@ -88,7 +88,7 @@ Result<void> ChunkIndex::start(const Catalog& catalog, ScanFilter filter) {
   for (Log& log : logs_) by_id_.emplace_back(log.log->id, &log);
   std::ranges::sort(by_id_);
   if (!packed_) return {};
-  DUNLIN_TRY(find_loose());
+  DUNLIN_TRY(find_heads());
   // Readings of a boot whose time is unknown are never indexed.
   filter_.only_unindexed = filter_.only_unindexed || filter_.untimed;
   if (filter_.tags.empty() || filter_.only_unindexed) return {};
@@ -111,12 +111,12 @@ ChunkIndex::Log* ChunkIndex::find(std::int64_t log) {
 }
 
 // In a large fleet, two statements for all logs are cheaper than two for each log.
-Result<void> ChunkIndex::find_loose() {
+Result<void> ChunkIndex::find_heads() {
   constexpr std::size_t kFewLogs = 16;
   if (logs_.size() <= kFewLogs) return {};
   for (const auto& [flag, sql] :
-       {std::pair(&Log::loose,
-                  "SELECT DISTINCT log FROM segments INDEXED BY segments_loose"
+       {std::pair(&Log::has_head,
+                  "SELECT DISTINCT log FROM segments INDEXED BY segments_head"
                   " WHERE streams <> x''"),
         std::pair(&Log::unindexed,
                   "SELECT DISTINCT log FROM log_blocks INDEXED BY log_blocks_unindexed"
@@ -420,13 +420,13 @@ Result<void> ChunkIndex::add_corrected(Chunk chunk, std::span<const std::int64_t
                                        std::vector<Chunk>& out) {
   DUNLIN_ASSIGN(const Corrector::Verdict verdict, corrector().verdict(chunk));
   // Points also get values from their duplicates, of which the verdict knows nothing.
-  DUNLIN_ASSIGN(const bool has_rivals,
+  DUNLIN_ASSIGN(const bool has_overlaps,
                 chunk.shape->has_points() && chunk.part != 0 && (verdict.touched || !parts.empty())
-                    ? points().has_rivals(chunk)
+                    ? points().has_overlaps(chunk)
                     : false);
-  chunk.corrected = verdict.touched || has_rivals;
-  chunk.mixed = verdict.mixed || has_rivals;
-  if (verdict.gone && !has_rivals) return {};
+  chunk.corrected = verdict.touched || has_overlaps;
+  chunk.mixed = verdict.mixed || has_overlaps;
+  if (verdict.gone && !has_overlaps) return {};
   std::vector<Tags> outcomes;
   Tags tags = verdict.tags;
   if (!parts.empty()) {
@@ -461,10 +461,10 @@ PointMerger& ChunkIndex::points() {
 
 Result<bool> ChunkIndex::has_stale_hours(const Chunk& chunk) {
   if (chunk.part == 0) return false;
-  // add_corrected() has looked for the rivals of a corrected chunk.
+  // add_corrected() has looked for the overlaps of a corrected chunk.
   if (chunk.mixed || chunk.corrected || !chunk.shape->has_points()) return chunk.mixed;
   if (chunk.series != stored_id(chunk.series)) return false;  // and for those of a split series
-  return points().has_rivals(chunk);
+  return points().has_overlaps(chunk);
 }
 
 Result<void> ChunkIndex::decode(SegmentLoader& loader, std::int64_t segment,

@@ -62,7 +62,7 @@ class ChunkIndex {
     std::optional<std::vector<std::int64_t>> series = {};
     // The definitions in which one of those tags is a field, so that any series can match.
     StreamIds untagged = {};
-    bool loose = true;      // false if the log is known to have no loose segments
+    bool has_head = true;   // false if the log is known to have no head segments
     bool unindexed = true;  // false if it is known to have no unindexed readings
   };
   struct Series {
@@ -106,11 +106,11 @@ class ChunkIndex {
   std::vector<Log>& logs() { return logs_; }  // in the catalog's order
   Log* find(std::int64_t log);                // by row id; null if the filter excludes the log
 
-  // Returns whether the scan reads chunks. If so, it reads only the segments that are loose.
+  // Returns whether the scan reads chunks. If so, it reads only the segments that are in the head.
   bool packed() const { return packed_; }
   // Returns the condition of SQL for the segments that the scan reads.
-  std::string loose() const { return packed_ ? "streams <> x''" : "1"; }
-  // Returns the entries of a loose segment that blocks have too.
+  std::string head_condition() const { return packed_ ? "streams <> x''" : "1"; }
+  // Returns the entries of a head segment that blocks have too.
   Result<IntervalSet> packed_entries(const Catalog::Log& log, Interval segment);
 
   // Calls `take` for each indexed series that matches the filter. The views end with the call.
@@ -146,7 +146,7 @@ class ChunkIndex {
                               const std::function<Result<void>(const Series&)>& take);
   Result<void> add_corrected(Chunk chunk, std::span<const std::int64_t> parts,
                              std::vector<Chunk>& out);
-  Result<void> find_loose();
+  Result<void> find_heads();
   Result<const TagCondition*> best_condition(const std::vector<const Catalog::Shape*>& streams);
   Result<void> add_chunks(const Block& block, std::span<const std::int64_t> series, bool hours,
                           std::vector<Chunk>& out);

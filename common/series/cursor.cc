@@ -31,8 +31,7 @@ SeriesSet::Options options_for(TimeSpan range, const SeriesCursor::Hints& hints)
 
 }  // namespace
 
-SeriesCursor::SeriesCursor(SamplesContext& context, Selector selector, ChosenFields fields,
-                           Hints hints)
+SeriesCursor::SeriesCursor(Snapshot& context, Selector selector, ChosenFields fields, Hints hints)
     : hints_(std::move(hints)),
       set_(context, selector, std::move(fields), options_for(selector.range(), hints_)),
       batch_(set_.new_batch()) {
@@ -48,10 +47,10 @@ Result<void> SeriesCursor::read_together(std::deque<SeriesCursor>& cursors) {
 
 Result<void> SeriesCursor::start() {
   const Selector& selector = set_.selector();
-  Touched& touched = set_.context().touched;
-  touched.add({std::span(&set_.fields().stream->name, 1),
-               selector.nodes.empty() ? selector.names : selector.nodes,
-               latest_ ? selector.time_max : selector.time_min, selector.time_max});
+  ReadSet& read_set = set_.context().read_set;
+  read_set.add({std::span(&set_.fields().stream->name, 1),
+                selector.nodes.empty() ? selector.names : selector.nodes,
+                latest_ ? selector.time_max : selector.time_min, selector.time_max});
   if (latest_) return latest_->start(!hints_.raw_only);
 
   const ScanFilter raw = set_.filter(selector.range());
@@ -63,8 +62,8 @@ Result<void> SeriesCursor::start() {
                  ? SummaryScan(set_.context()).run(raw, true, take_summary)
                  : note_withheld(set_.context(), raw));
   DUNLIN_TRY(set_.open());
-  if (!hints_.expired && !touched.expired) {
-    DUNLIN_ASSIGN(touched.expired, set_.index().has_released());
+  if (!hints_.expired && !read_set.expired) {
+    DUNLIN_ASSIGN(read_set.expired, set_.index().has_released());
   }
   if (hints_.order == Order::any) return start_unordered();
   if (hints_.order == Order::by_series) return start_by_series();
@@ -173,9 +172,9 @@ Result<void> SeriesCursor::add_summary(const PeriodSummary& summary) {
   if (summary.form == PeriodSummary::Form::raw) return {};
   DUNLIN_ASSIGN(const Series* const found, set_.find(summary.log, tags_json(summary.tags)));
   if (found == nullptr) return {};
-  Touched::Withheld& said = set_.context().touched.withheld;
-  const auto name_in = [&summary](Touched::Withheld::Devices& devices) {
-    Touched::Withheld::add(devices, summary.log.node, summary.log.name);
+  ReadSet::Withheld& said = set_.context().read_set.withheld;
+  const auto name_in = [&summary](ReadSet::Withheld::Devices& devices) {
+    ReadSet::Withheld::add(devices, summary.log.node, summary.log.name);
   };
   const bool counts = summary.form == PeriodSummary::Form::summary;
   if (!counts || summary.corrected) name_in(said.lacking);
@@ -198,8 +197,8 @@ Result<void> SeriesCursor::add_summary(const PeriodSummary& summary) {
       const auto min = static_cast<std::size_t>(places[i][1]);
       if (min < summary.shape.fields.size() && !summary.shape.fields[min].unit.empty()) {
         const std::string stream = summary.shape.stream->name.substr(kSummaryPrefix.size());
-        set_.context().touched.add_unit(stream + "." + column.declared,
-                                        summary.shape.fields[min].unit);
+        set_.context().read_set.add_unit(stream + "." + column.declared,
+                                         summary.shape.fields[min].unit);
       }
     }
     rollup.field = i;

@@ -15,7 +15,7 @@ struct PeriodSummary;
 //
 // The readings are corrected, without replaced points, and as meaning_of() gives them. Those
 // without UTC are left out. The cursor adds its question and its warnings to
-// SamplesContext::touched. Its memory hardly depends on the range. Errors are those of SeriesSet.
+// Snapshot::read_set. Its memory hardly depends on the range. Errors are those of SeriesSet.
 class SeriesCursor {
  public:
   enum class Order {
@@ -56,7 +56,7 @@ class SeriesCursor {
   };
 
   // `context` must outlive the cursor.
-  SeriesCursor(SamplesContext& context, Selector selector, ChosenFields fields, Hints hints);
+  SeriesCursor(Snapshot& context, Selector selector, ChosenFields fields, Hints hints);
 
   // Moves to the first or the next group, and returns false at the end. A group may have no value.
   // In the orders `any` and `by_series`, the previous group must be read to its end.

@@ -168,7 +168,7 @@ Result<void> LatestValues::add_means(const Series& of_summaries,
 // Says whether the latest values of a series are means, or older than its summaries.
 Result<void> LatestValues::note_summaries(const Series& series, const Summarised& newest) {
   const Catalog::Log& log = *newest.log;
-  Touched::Withheld& said = set_.context().touched.withheld;
+  ReadSet::Withheld& said = set_.context().read_set.withheld;
   bool means = false, older = false;
   const Point* raw = nullptr;  // a raw reading of the period or after it
   for (const Point& point : values_.of(series)) {
@@ -179,8 +179,8 @@ Result<void> LatestValues::note_summaries(const Series& series, const Summarised
     if (raw == nullptr && !is_mean && point.time >= newest.period.first) raw = &point;
   }
   said.means = said.means || means;
-  if (means) Touched::Withheld::add(said.summarised, log.node, log.name);
-  if (raw == nullptr && (older || !means)) Touched::Withheld::add(said.lacking, log.node, log.name);
+  if (means) ReadSet::Withheld::add(said.summarised, log.node, log.name);
+  if (raw == nullptr && (older || !means)) ReadSet::Withheld::add(said.lacking, log.node, log.name);
   if (raw == nullptr || raw->time >= newest.period.last) return {};
   // The rest of the raw reading's period may have newer readings that are withheld.
   ScanFilter rest = set_.filter({raw->time, set_.selector().time_max});

@@ -164,8 +164,8 @@ class Duplicates {
 
   bool has_survivors() const { return gone_ < own_.size(); }
 
-  void compare(const SegmentRows& rival, const Origin& from) {
-    compare(writes_in(rival, *from.log, &times_), from);
+  void compare(const SegmentRows& neighbour, const Origin& from) {
+    compare(writes_in(neighbour, *from.log, &times_), from);
   }
 
   // `rows` are the same readings as those of the constructor, but may lack fields.
@@ -321,7 +321,7 @@ Result<void> PointMerger::list_segments(const Catalog::Log& log, Device& out) {
   DUNLIN_ASSIGN(storage::Statement select,
                 db_.cached("SELECT id, first, last, streams, " + anchored("min") + ", " +
                            anchored("max") + " FROM segments s INDEXED BY " +
-                           (catalog_.has_blocks() ? "segments_loose WHERE streams <> x'' AND"
+                           (catalog_.has_blocks() ? "segments_head WHERE streams <> x'' AND"
                                                   : "segments_by_log WHERE") +
                            " log = ?1 AND first <= ?2"));
   select.with(log.id, log.last);
@@ -471,12 +471,12 @@ Result<void> PointMerger::add_chunks(const Source& own, Block& block, std::vecto
 }
 
 // Returns the other sources that overlap one in series and time, roughly the latest first.
-Result<std::vector<PointMerger::Source>> PointMerger::rivals_of(const Source& own) {
+Result<std::vector<PointMerger::Source>> PointMerger::overlaps_of(const Source& own) {
   DUNLIN_ASSIGN(Device* const device, device_of(*own.chunk.log));
-  std::vector<Source> rivals;
+  std::vector<Source> overlapping;
   for (Block& block : device->blocks) {
     if (overlap(block, own.chunk) && (own.chunk.released || !block.released))
-      DUNLIN_TRY(add_chunks(own, block, rivals));
+      DUNLIN_TRY(add_chunks(own, block, overlapping));
   }
   for (const Source& other : device->mixed) {
     if (other.key() == own.key() || !overlap(other.chunk, own.chunk)) continue;
@@ -488,18 +488,18 @@ Result<std::vector<PointMerger::Source>> PointMerger::rivals_of(const Source& ow
       return same != theirs->extents.end() && same->series == extent.series &&
              overlap(*same, extent);
     };
-    if (std::ranges::any_of(ours->extents, is_shared)) rivals.push_back(other);
+    if (std::ranges::any_of(ours->extents, is_shared)) overlapping.push_back(other);
   }
-  std::ranges::reverse(rivals);
-  return rivals;
+  std::ranges::reverse(overlapping);
+  return overlapping;
 }
 
 // ---- merging readings ----
 
-Result<bool> PointMerger::has_rivals(const ChunkIndex::Chunk& chunk) {
+Result<bool> PointMerger::has_overlaps(const ChunkIndex::Chunk& chunk) {
   limit_caches();
-  DUNLIN_ASSIGN(const std::vector<Source> rivals, rivals_of({chunk}));
-  return !rivals.empty();
+  DUNLIN_ASSIGN(const std::vector<Source> overlapping, overlaps_of({chunk}));
+  return !overlapping.empty();
 }
 
 Result<bool> PointMerger::merge(const ChunkIndex::Chunk& chunk, SegmentRows& rows) {
@@ -536,18 +536,18 @@ void PointMerger::limit_caches() {
 }
 
 Result<bool> PointMerger::merge(const Source& own, bool repeats, SegmentRows& rows) {
-  DUNLIN_ASSIGN(const std::vector<Source> rivals, rivals_of(own));
-  if (rivals.empty() && !repeats) return false;
+  DUNLIN_ASSIGN(const std::vector<Source> overlapping, overlaps_of(own));
+  if (overlapping.empty() && !repeats) return false;
   const auto origin_of = [](const Source& source) {
     return Duplicates::Origin{source.chunk.log, source.chunk.definition, source.key(),
                               source.chunk.released};
   };
   SegmentRows whole, other;
-  const auto compare_rivals = [&](Duplicates& duplicates) -> Result<void> {
-    for (const Source& rival : rivals) {
+  const auto compare_overlapping = [&](Duplicates& duplicates) -> Result<void> {
+    for (const Source& neighbour : overlapping) {
       if (!duplicates.has_survivors()) break;
-      DUNLIN_TRY(decode(rival, all_, other));
-      duplicates.compare(other, origin_of(rival));
+      DUNLIN_TRY(decode(neighbour, all_, other));
+      duplicates.compare(other, origin_of(neighbour));
     }
     return {};
   };
@@ -573,7 +573,7 @@ Result<bool> PointMerger::merge(const Source& own, bool repeats, SegmentRows& ro
     return separated(ours, theirs, from) && !is_withdrawn(theirs, *from.log);
   };
   Duplicates together(whole, origin_of(own), corrects ? separated : nullptr);
-  DUNLIN_TRY(compare_rivals(together));
+  DUNLIN_TRY(compare_overlapping(together));
   if (corrects) DUNLIN_TRY(decode(own, all_, rows));
   together.apply(rows);
   if (!corrects) return false;
@@ -581,7 +581,7 @@ Result<bool> PointMerger::merge(const Source& own, bool repeats, SegmentRows& ro
   Duplicates across(rows, origin_of(own), replaces, true);
   DUNLIN_TRY(corrector_.apply(log, rows));
   across.compare(whole, origin_of(own));
-  DUNLIN_TRY(compare_rivals(across));
+  DUNLIN_TRY(compare_overlapping(across));
   across.apply(rows);
   return failure ? Result<bool>(*failure) : true;
 }

@@ -26,7 +26,7 @@ class PointMerger {
   bool serves(const Catalog& catalog, const WantedFields& wanted) const;
 
   // Returns whether other chunks or segments may have duplicates of the chunk's points.
-  Result<bool> has_rivals(const ChunkIndex::Chunk& chunk);
+  Result<bool> has_overlaps(const ChunkIndex::Chunk& chunk);
   // Corrects the decoded readings of a chunk, whose times must be decoded. In a released chunk no
   // values move: it only loses those that a later duplicate has, or one that outlives it.
   Result<bool> merge(const ChunkIndex::Chunk& chunk, SegmentRows& rows);
@@ -56,7 +56,7 @@ class PointMerger {
     std::vector<const Catalog::Log*> logs;
     bool listed = false;
     std::vector<Block> blocks = {};
-    std::vector<Source> mixed = {};  // loose segments and unindexed chunks
+    std::vector<Source> mixed = {};  // head segments and unindexed chunks
   };
   // The times of one series in a source.
   struct Extent {
@@ -79,7 +79,7 @@ class PointMerger {
   Result<void> list_chunks(Block& block, std::int64_t series);
   Result<std::int64_t> id_in(const Catalog::Log& log, std::uint64_t series);
   Result<const Digest*> digest_of(const Source& source);
-  Result<std::vector<Source>> rivals_of(const Source& own);
+  Result<std::vector<Source>> overlaps_of(const Source& own);
   Result<void> add_chunks(const Source& own, Block& block, std::vector<Source>& out);
   Result<void> decode(const Source& source, const WantedFields& wanted, SegmentRows& out);
   void limit_caches();

@@ -65,8 +65,8 @@ Result<void> SegmentScan::prepare() {
       " WHERE a.segment = s.id), time_max))";
   DUNLIN_ASSIGN(segments_, db_->cached("SELECT id, first, last, streams" + (enough_ ? newest : "") +
                                        " FROM segments s INDEXED BY " +
-                                       (index_.packed() ? "segments_loose" : "segments_by_log") +
-                                       " WHERE " + index_.loose() + R"sql(
+                                       (index_.packed() ? "segments_head" : "segments_by_log") +
+                                       " WHERE " + index_.head_condition() + R"sql(
   AND log = ?1 AND first BETWEEN ?2 AND ?3 AND last >= ?4
   AND (NOT ?5 OR (time_min <= time_max AND time_max >= ?6 AND time_min <= ?7) OR EXISTS
     (SELECT 1 FROM anchored_spans a WHERE a.segment = s.id AND a.time_max >= ?6 AND a.time_min <= ?7))
@@ -82,7 +82,7 @@ Result<bool> SegmentScan::next() {
       if (!more) return false;
     }
     DUNLIN_ASSIGN(bool found, next_chunk());
-    if (!found && log_->loose) {
+    if (!found && log_->has_head) {
       DUNLIN_ASSIGN(found, next_segment());
     }
     next_part_ = 0;
@@ -134,7 +134,7 @@ Result<bool> SegmentScan::next_log() {
     DUNLIN_ASSIGN(blocks_, index_.blocks(*log_));
     std::ranges::sort(blocks_, std::greater<>(), &ChunkIndex::Block::entries);
   }
-  if (!log_->loose) return true;
+  if (!log_->has_head) return true;
   const ScanFilter& filter = index_.filter();
   const auto longest = static_cast<std::int64_t>(kSegmentEntriesMax);
   if (enough_) segments_ = {};  // the statement depends on the log

@@ -30,7 +30,7 @@ class SegmentLoader {
 };
 
 // Iterates over stored readings, one log at a time. A log's chunks come first, by block and series,
-// and then its loose segments in the order of their entries. Skips by their metadata those that
+// and then its head segments in the order of their entries. Skips by their metadata those that
 // cannot match.
 //
 // Segments of a log may overlap each other and blocks. An entry that occurs in several is returned
@@ -43,7 +43,7 @@ class SegmentScan {
 
   // Says whether a log's readings up to a time are of no more use.
   using Enough = std::function<bool(const ChunkIndex::Log& log, UtcMicros up_to)>;
-  // Starts or restarts the scan. `catalog` must outlive it. With `enough`, loose segments come
+  // Starts or restarts the scan. `catalog` must outlive it. With `enough`, head segments come
   // newest first until it returns true, and entries may come twice.
   Result<void> start(const Catalog& catalog, ScanFilter filter, Enough enough = {});
   // Moves to the next batch of readings (a SegmentRows::Part) that may match the filter. Returns

@@ -64,8 +64,7 @@ Result<ChosenFields> choose_fields(const Catalog& catalog, const std::string& st
   return chosen;
 }
 
-SeriesSet::SeriesSet(SamplesContext& context, Selector selector, ChosenFields fields,
-                     Options options)
+SeriesSet::SeriesSet(Snapshot& context, Selector selector, ChosenFields fields, Options options)
     : context_(context),
       selector_(std::move(selector)),
       fields_(std::move(fields)),
@@ -117,7 +116,7 @@ Result<void> SeriesSet::open(SegmentScan::Enough enough) {
   DUNLIN_TRY(scan_.start(*context_.catalog, filter(options_.reach), std::move(enough)));
   for (ChunkIndex::Log& log : index().logs()) {
     if (read_together_ && has_many_streams(*context_.catalog, *log.log))
-      log.loose = log.unindexed = false;
+      log.has_head = log.unindexed = false;
   }
   of_chunks_ = index().filter().wanted;
   of_chunks_.tags = false;
@@ -238,7 +237,7 @@ Result<void> SeriesSet::read_together(std::span<const std::pair<SeriesSet*, Head
     each.first->read_together_ = true;
   }
   const SeriesSet& first = *sets.front().first;
-  SamplesContext& context = first.context_;
+  Snapshot& context = first.context_;
   ScanFilter all = first.filter(first.options_.reach);
   all.wanted.stream.reset();
   all.wanted.columns.clear();
@@ -457,7 +456,7 @@ void SeriesSet::note_words(const Series& series) {
   const std::uint64_t only_words = series.with_words & ~series.with_values;
   for (std::size_t i = 0; i < width() && only_words != 0; ++i) {
     if ((only_words >> i % 64 & 1) == 0) continue;
-    context_.touched.warn(
+    context_.read_set.warn(
         "The answer leaves out series that have only words in a field of numbers. The argument "
         "'stored' of SQL, or ::string in InfluxQL, shows the words of",
         fields_.column(i).name);

@@ -72,11 +72,11 @@ class SeriesSet {
     bool latest = false;
   };
   // `context` must outlive the set.
-  SeriesSet(SamplesContext& context, Selector selector, ChosenFields fields, Options options);
+  SeriesSet(Snapshot& context, Selector selector, ChosenFields fields, Options options);
   SeriesSet(const SeriesSet&) = delete;
   SeriesSet& operator=(const SeriesSet&) = delete;
 
-  SamplesContext& context() const { return context_; }
+  Snapshot& context() const { return context_; }
   const Selector& selector() const { return selector_; }
   const ChosenFields& fields() const { return fields_; }
   std::size_t width() const { return fields_.columns.size(); }
@@ -152,7 +152,7 @@ class SeriesSet {
   Result<void> add_rollups(const SeriesChunk& source, std::size_t chosen, bool ordered,
                            std::vector<Rollup>& out);
 
-  SamplesContext& context_;
+  Snapshot& context_;
   const Selector selector_;
   const ChosenFields fields_;
   const Options options_;

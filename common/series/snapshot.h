@@ -3,19 +3,19 @@
 #include <functional>
 
 #include "common/series/catalog.h"
-#include "common/series/touched.h"
+#include "common/series/read_set.h"
 
 namespace dunlin::query {
 
 // A read transaction with its catalog and its limits. All scans of a query share it, on one thread.
-struct SamplesContext {
+struct Snapshot {
   storage::Connection* db = nullptr;
   const Catalog* catalog = nullptr;  // the catalog changes only between SQL statements
   bool names = true;                 // whether tables of readings have a `name` column
   std::size_t series_max = 0;        // if not 0, questions leave out further series, and set `cut`
   bool cut = false;
   std::uint64_t segments_decoded = 0;
-  Touched touched = {};           // each scan adds its question and its warnings
+  ReadSet read_set = {};          // each scan adds its question and its warnings
   std::optional<Error> failure;   // the error of a failed statement
   std::function<bool()> expired;  // whether the statement has used up its time
 
@@ -26,7 +26,8 @@ struct SamplesContext {
   // Records that the answer uses values of a field, which matters if it has several units.
   void note_unit(const Catalog::Shape& shape, std::size_t field) {
     if (!shape.traits[field].several_units) return;
-    touched.add_unit(shape.stream->name + "." + shape.fields[field].name, shape.fields[field].unit);
+    read_set.add_unit(shape.stream->name + "." + shape.fields[field].name,
+                      shape.fields[field].unit);
   }
 };
 

@@ -23,13 +23,13 @@ Result<void> TimeScan::start(const Catalog& catalog, ScanFilter filter, Order or
   in_part_ = false;
   DUNLIN_TRY(index_.start(catalog, filter));
   // Only if we know the UTC time of some boot can we order readings that are timed since boot.
-  bool anchored = false, loose = false;
+  bool anchored = false, has_head = false;
   for (const ChunkIndex::Log& log : index_.logs()) {
     anchored = anchored || !log.log->boots->empty();
-    loose = loose || log.loose;
+    has_head = has_head || log.has_head;
     if (index_.has_chunks(log)) DUNLIN_TRY(add_blocks(log, nullptr));
   }
-  if (loose) DUNLIN_TRY(add_sources(anchored));
+  if (has_head) DUNLIN_TRY(add_sources(anchored));
   filter.untimed = true;
   return filter.timed ? Result<void>() : untimed_.start(catalog, std::move(filter));
 }
@@ -43,10 +43,10 @@ Result<void> TimeScan::add_sources(bool anchored) {
   const std::string columns = "SELECT s.id, s.log, s.first, s.last, s.streams, ";
   for (const std::string& sql :
        {columns + (newest ? "s.time_max" : "s.time_min") + " FROM segments s" + in_range +
-            " AND time_min <= time_max AND " + index_.loose() + order,
+            " AND time_min <= time_max AND " + index_.head_condition() + order,
         columns + (newest ? "max(a.time_max)" : "min(a.time_min)") +
             " FROM (SELECT * FROM anchored_spans" + in_range +
-            ") a CROSS JOIN segments s ON s.id = a.segment WHERE " + index_.loose() +
+            ") a CROSS JOIN segments s ON s.id = a.segment WHERE " + index_.head_condition() +
             " GROUP BY s.id" + order}) {
     Source& source = sources_.emplace_back();
     DUNLIN_ASSIGN(source.segments, db_->prepare(sql));
@@ -64,7 +64,7 @@ Result<void> TimeScan::add_sources(bool anchored) {
       db_->prepare(
           "SELECT ifnull(max(last), 0) FROM segments WHERE log = ?1 AND first BETWEEN ?2 AND ?3"
           " AND (first < ?3 OR last < ?4) AND " +
-          index_.loose()));
+          index_.head_condition()));
   return {};
 }
 
@@ -88,7 +88,7 @@ Result<void> TimeScan::list_logs(Source& source) {
                    (newest ? "time_max" : "time_min") +
                    " FROM segments INDEXED BY segments_by_log WHERE log IN (" + ids +
                    ") AND time_max >= ?1 AND time_min <= ?2 AND time_min <= time_max AND " +
-                   index_.loose() + " ORDER BY 6" + (newest ? " DESC" : "")));
+                   index_.head_condition() + " ORDER BY 6" + (newest ? " DESC" : "")));
   source.segments.with(index_.filter().time_min, index_.filter().time_max);
   source.passed_max = ScanFilter::kHighest;
   return {};

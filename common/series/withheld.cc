@@ -51,7 +51,7 @@ std::string listed_devices(const std::map<std::string, std::string>& devices) {
 
 }  // namespace
 
-std::string Touched::Withheld::note() const {
+std::string ReadSet::Withheld::note() const {
   std::string text;
   if (!summarised.empty()) {
     text += " The answer uses summaries of " + listed_devices(summarised) +
@@ -235,22 +235,22 @@ Result<const WithheldLog*> SummaryScan::withheld_log(const LogId& id) {
   return &logs_.emplace(id, std::move(out)).first->second;
 }
 
-Result<void> note_withheld(SamplesContext& context, const ScanFilter& raw) {
+Result<void> note_withheld(Snapshot& context, const ScanFilter& raw) {
   if (raw.untimed || all_summaries_of(*context.catalog, raw.wanted).empty()) return {};
-  auto& lacking = context.touched.withheld.lacking;
+  auto& lacking = context.read_set.withheld.lacking;
   ScanFilter unnoted = raw;
   unnoted.logs = [&](const Catalog::Log& log) {
-    return lacking.size() < Touched::Withheld::kDevicesMax && !lacking.contains(log.node) &&
+    return lacking.size() < ReadSet::Withheld::kDevicesMax && !lacking.contains(log.node) &&
            (!raw.logs || raw.logs(log));
   };
   return SummaryScan(context).run(unnoted, false, [&](const PeriodSummary& summary) {
     if (summary.form != Form::raw)
-      Touched::Withheld::add(lacking, summary.log.node, summary.log.name);
+      ReadSet::Withheld::add(lacking, summary.log.node, summary.log.name);
     return Result<bool>(summary.form == Form::raw);
   });
 }
 
-Result<FetchEstimate> estimate_fetch(SamplesContext& context, const NodeId& node, UtcMicros first,
+Result<FetchEstimate> estimate_fetch(Snapshot& context, const NodeId& node, UtcMicros first,
                                      UtcMicros last) {
   ScanFilter filter;
   filter.logs = [&node](const Catalog::Log& log) { return log.log.node == node; };

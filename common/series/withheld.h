@@ -51,7 +51,7 @@ class SummaryScan {
  public:
   // The callback returns false to skip the other summaries of the same log.
   using Take = std::function<Result<bool>(const PeriodSummary&)>;
-  explicit SummaryScan(SamplesContext& context) : context_(context) {}
+  explicit SummaryScan(Snapshot& context) : context_(context) {}
   // Without `values`, PeriodSummary::totals() must not be called.
   Result<void> run(const ScanFilter& raw, bool values, const Take& take);
 
@@ -63,15 +63,15 @@ class SummaryScan {
   Result<bool> offer(PeriodSummary& summary, bool divisible);
   Result<const WithheldLog*> withheld_log(const LogId& id);
 
-  SamplesContext& context_;
+  Snapshot& context_;
   const ScanFilter* raw_ = nullptr;
   const Take* take_ = nullptr;
   std::map<LogId, WithheldLog> logs_;
 };
 
-// Notes in `context.touched` which devices have withheld readings that a scan of raw readings
+// Notes in `context.read_set` which devices have withheld readings that a scan of raw readings
 // lacks.
-Result<void> note_withheld(SamplesContext& context, const ScanFilter& raw);
+Result<void> note_withheld(Snapshot& context, const ScanFilter& raw);
 
 // What a fetch of one device's withheld readings would get. Only whole batches can be fetched.
 struct FetchEstimate {
@@ -80,7 +80,7 @@ struct FetchEstimate {
   std::uint64_t present_entries = 0, reduced_entries = 0;
 };
 // `node` is the author. Both ends belong to the range.
-Result<FetchEstimate> estimate_fetch(SamplesContext& context, const NodeId& node, UtcMicros first,
+Result<FetchEstimate> estimate_fetch(Snapshot& context, const NodeId& node, UtcMicros first,
                                      UtcMicros last);
 
 }  // namespace dunlin::query

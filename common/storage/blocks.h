@@ -10,7 +10,7 @@
 
 // A gateway packs consecutive segments of a log into a block, whose chunks hold the readings by
 // series and time (docs/reference/log_format.md, "Blocks"). The row of a packed segment stays, with
-// a skeleton as its `body` and with empty `streams`. All other segments are loose.
+// a skeleton as its `body` and with empty `streams`. All other segments are in the head.
 //
 // gateway/blocks writes the blocks. This header has what the store and all readers need.
 namespace dunlin::storage {
@@ -60,7 +60,7 @@ struct Block {
 // Returns the live block with an entry of a log, or `corrupt` if there is none.
 Result<Block> block_with(Connection& db, std::int64_t log, Seq seq);
 
-// Reads the header of a loose or packed segment from the columns `body, streams` of its row.
+// Reads the header of a head or packed segment from the columns `body, streams` of its row.
 Result<SegmentHeader> header_in(const Statement& row, int body_column);
 
 // Returns stored segments as they are sent, and rebuilds the packed ones. That takes a pass over

@@ -657,7 +657,7 @@ Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, cons
   std::uint64_t total = 0;
   select_oldest_.with(row.id, earliest_with(what.from), what.from);
   DUNLIN_FOR_EACH_ROW(select_oldest_) {
-    // Treat a loose segment like a block of its own.
+    // Treat a head segment like a block of its own.
     Result<Block> block =
         Block{.entries = {loaded(select_oldest_.integer(0)), loaded(select_oldest_.integer(1))},
               .readings = loaded(select_oldest_.integer(2)),

@@ -116,11 +116,11 @@ class Salvager {
   };
 
   // Returns a segment, or nothing if it cannot be read. Control segments are never packed.
-  std::optional<Bytes> read(Connection& db, Statement& select, std::int64_t id, bool only_loose) {
+  std::optional<Bytes> read(Connection& db, Statement& select, std::int64_t id, bool only_head) {
     const Result<bool> row = select.with(id).step();
     if (!row.ok() || !*row) return std::nullopt;
     std::optional<Bytes> bytes;
-    if (!only_loose || !select.blob(1).empty()) {
+    if (!only_head || !select.blob(1).empty()) {
       const Result<ByteView> body = unpacker_.body(db, select, 0);
       if (body.ok()) bytes.emplace(body->begin(), body->end());
       report_.refused += body.ok() ? 0U : 1U;

@@ -82,7 +82,7 @@ CREATE TABLE series_tags(key INTEGER, series INTEGER, PRIMARY KEY(key, series)) 
 CREATE INDEX segments_by_time ON segments(time_max) WHERE streams <> x'';
 CREATE INDEX segments_by_arrival ON segments(id) WHERE streams <> x'';
 CREATE INDEX segments_newest ON segments(log, time_max) WHERE streams <> x'';
-CREATE INDEX segments_loose ON segments(log, first, last) WHERE streams <> x'';
+CREATE INDEX segments_head ON segments(log, first, last) WHERE streams <> x'';
 )sql",
 };
 static_assert(std::ssize(kSteps) == kLogFormat.newest - kLogFormat.oldest + 1);

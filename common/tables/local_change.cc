@@ -255,7 +255,7 @@ Result<void> LocalChange::keep_filled(Row& row, Change::Row& out) {
 
 Result<void> LocalChange::record_user(const std::string& user) {
   for (Row& row : rows_) {
-    std::optional<std::size_t> column = row.table->column(manage::kRequestedByColumn);
+    std::optional<std::size_t> column = row.table->column(fleet::kRequestedByColumn);
     if (user.empty() || row.action == SQLITE_DELETE || !row.table->built_in() || !column) continue;
     Value value(user);
     // A rollout keeps the name of the user who started it, so its reason names who stopped it.

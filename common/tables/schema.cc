@@ -19,8 +19,8 @@ using Kind = Alteration::Kind;
 constexpr std::size_t kColumnsMax = 1900;
 
 // Returns null unless the table is one of those that manage the fleet.
-const manage::FleetTable* as_fleet_table(const Table& table) {
-  for (const manage::FleetTable& each : manage::kFleetTables) {
+const fleet::FleetTable* as_fleet_table(const Table& table) {
+  for (const fleet::FleetTable& each : fleet::kFleetTables) {
     if (table.built_in() && each.name == table.definition.name) return &each;
   }
   return nullptr;
@@ -62,12 +62,12 @@ Table* find_in(const TableList& tables, const Matches& matches) {
 }  // namespace
 
 bool Table::is_register() const {
-  if (const manage::FleetTable* const fleet = as_fleet_table(*this)) return fleet->replaces_rows;
+  if (const fleet::FleetTable* const fleet = as_fleet_table(*this)) return fleet->replaces_rows;
   return built_in() && name == "kv" && columns.size() == 1;
 }
 
 Track Table::track() const {
-  const manage::FleetTable* const fleet = as_fleet_table(*this);
+  const fleet::FleetTable* const fleet = as_fleet_table(*this);
   return fleet != nullptr && !fleet->reaches_devices ? kManagementTrack : kTablesTrack;
 }
 

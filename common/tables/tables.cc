@@ -55,7 +55,7 @@ Result<void> Tables::prepare() {
   for (const Track track : {kTablesTrack, kManagementTrack})
     DUNLIN_TRY(store_->number_of({self_.log.node, self_.log.epoch, track}));
   std::vector<std::string_view> built_in{kKeyValueTable};
-  for (const manage::FleetTable& table : manage::kFleetTables) built_in.push_back(table.definition);
+  for (const fleet::FleetTable& table : fleet::kFleetTables) built_in.push_back(table.definition);
   for (const std::string_view sql : built_in) {
     DUNLIN_ASSIGN(const std::vector<Definition> definitions,
                   parse_definitions(sql, Schema(store_->db())));

@@ -143,7 +143,8 @@ Result<void> add_hours(Job& job, std::int64_t block) {
         // A damaged chunk keeps its summary, unless that is stale.
         if (hours.empty() && select.integer(8) > 0) {
           if (!chunk.shape->has_points()) continue;
-          if (const Result<bool> stale = points.has_rivals(chunk); !stale.ok() || !*stale) continue;
+          if (const Result<bool> stale = points.has_overlaps(chunk); !stale.ok() || !*stale)
+            continue;
         }
         fresh.emplace_back(chunk.id, std::move(hours));
       }

@@ -69,17 +69,17 @@ struct Crowded {
 struct Packed {
   std::optional<Seq> next;  // where to go on; nothing if no segments are left
   std::vector<Crowded> crowded = {};
-  std::optional<Error> failure = {};  // why some segments stay loose
+  std::optional<Error> failure = {};  // why some segments stay in the head
 };
-struct Loose {
+struct HeadRange {
   Seq from = 1;
   std::int64_t arrived_by = 0;      // leave segments with greater ids
   std::uint64_t readings_min = 0;   // leave the last segments if they have fewer readings
   std::uint64_t readings_full = 0;  // this many readings make a block, even if it takes much memory
 };
-// Packs the next consecutive loose segments into one block. Rebuilds them from the block and checks
+// Packs the next consecutive head segments into one block. Rebuilds them from the block and checks
 // their hashes before anything is written.
-Result<Packed> pack_segments(Job& job, const Loose& loose);
+Result<Packed> pack_segments(Job& job, const HeadRange& range);
 
 // ---- merge.cc ----
 

@@ -1,4 +1,4 @@
-// Turns loose segments into a block.
+// Turns head segments into a block.
 #include <algorithm>
 #include <numeric>
 #include <set>
@@ -27,7 +27,7 @@ constexpr std::size_t kPackSegmentsMax = 1024;
 constexpr std::uint64_t kSafePayloadBytes = 48 * 1024;
 constexpr std::size_t kIndexedTagsBytesMax = 4096;
 
-// A loose segment, and what will replace it.
+// A head segment, and what will replace it.
 struct Source {
   std::int64_t id = 0;
   Interval entries;
@@ -37,14 +37,14 @@ struct Source {
 };
 
 // Returns the next consecutive segments that overlap no other segment and no block.
-Result<std::vector<Source>> next_run(Job& job, const Loose& loose) {
+Result<std::vector<Source>> next_run(Job& job, const HeadRange& range) {
   DUNLIN_ASSIGN(Statement select, job.db.prepare(R"sql(
-SELECT id, first, last, length(body), readings FROM segments s INDEXED BY segments_loose
+SELECT id, first, last, length(body), readings FROM segments s INDEXED BY segments_head
 WHERE log = ?1 AND first >= ?2 AND streams <> x'' AND id <= ?3 AND first > ifnull(
   (SELECT last FROM log_blocks WHERE log = ?1 AND first <= s.last AND state < 3
    ORDER BY first DESC LIMIT 1), 0)
 ORDER BY first, last)sql",
-                                                 job.log.id, loose.from, loose.arrived_by));
+                                                 job.log.id, range.from, range.arrived_by));
   std::vector<Source> run;
   std::uint64_t bytes = 0, readings = 0;
   DUNLIN_FOR_EACH_ROW(select) {
@@ -61,7 +61,7 @@ ORDER BY first, last)sql",
     readings += next.readings;
     run.push_back(next);
   }
-  if (readings < loose.readings_min) run.clear();
+  if (readings < range.readings_min) run.clear();
   return run;
 }
 
@@ -472,14 +472,14 @@ Result<void> pack_run(Job& job, std::vector<Source>& run, std::uint64_t full, st
 
 }  // namespace
 
-Result<Packed> pack_segments(Job& job, const Loose& loose) {
-  DUNLIN_ASSIGN(std::vector<Source> run, next_run(job, loose));
+Result<Packed> pack_segments(Job& job, const HeadRange& range) {
+  DUNLIN_ASSIGN(std::vector<Source> run, next_run(job, range));
   Packed packed;
   if (!run.empty()) packed.next = run.front().entries.last + 1;
-  // A damaged segment stays loose. The segments before it get another try without it.
+  // A damaged segment stays in the head. The segments before it get another try without it.
   for (std::size_t sound = 0; !run.empty(); run.resize(std::min(sound, run.size() - 1))) {
     sound = 0;
-    const Result<void> done = pack_run(job, run, loose.readings_full, sound, packed);
+    const Result<void> done = pack_run(job, run, range.readings_full, sound, packed);
     if (done.ok()) {
       if (!run.empty()) packed.next = run.back().entries.last + 1;
       break;

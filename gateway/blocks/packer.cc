@@ -22,13 +22,13 @@ using storage::loaded;
 using storage::LogStore;
 using storage::Statement;
 
-// A segment stays loose this long, so that rules and sinks can read it without rebuilding it.
+// A segment stays in the head this long, so that rules and sinks can read it without rebuilding it.
 constexpr Duration kSettle = seconds(5);
 // A log that has been quiet this long after that is tidied: packed to its end, and merged.
 constexpr Duration kQuiet = seconds(5);
 constexpr Duration kTidyAgain = hours(1);
 constexpr std::uint64_t kTidiedReadingsMin = 256;
-constexpr Duration kLooseMax = hours(24);
+constexpr Duration kHeadReadingsMax = hours(24);
 constexpr Duration kRetryAfterFailure = minutes(1);
 constexpr Duration kCrowdedShown = hours(24);
 constexpr int kPeriodsMax = 16;
@@ -81,7 +81,7 @@ Result<std::uint64_t> release_within(const Packer::UseStore& use_store,
 
 }  // namespace
 
-// Loose readings make queries slow, and short chunks make packing slow.
+// Head readings make queries slow, and short chunks make packing slow.
 std::uint64_t Packer::Log::threshold() const {
   return std::clamp<std::uint64_t>(16 * series, 1024, 500'000);
 }
@@ -167,8 +167,8 @@ Result<void> Packer::count_arrivals(std::int64_t up_to) {
           counted_, up_to));
   DUNLIN_FOR_EACH_ROW(select) {
     Log& log = logs_[select.integer(0)];
-    if (log.loose == 0) log.oldest = select.integer(2);
-    log.loose += loaded(select.integer(1));
+    if (log.head_readings == 0) log.oldest = select.integer(2);
+    log.head_readings += loaded(select.integer(1));
     log.since_tidied += loaded(select.integer(1));
     log.arrived = now_;
   }
@@ -209,8 +209,8 @@ Result<void> Packer::with_job(const Catalog::Log& log,
 bool Packer::is_overdue(const Catalog::Log& known, const Log& log) const {
   const auto span = limits_.span.find(known.log.track);
   const Duration age =
-      span == limits_.span.end() ? kLooseMax : std::min(kLooseMax, span->second / 2);
-  return log.loose > 0 && log.oldest <= std::max(arrivals_.held_for(age), pressed_);
+      span == limits_.span.end() ? kHeadReadingsMax : std::min(kHeadReadingsMax, span->second / 2);
+  return log.head_readings > 0 && log.oldest <= std::max(arrivals_.held_for(age), pressed_);
 }
 
 Result<void> Packer::work_on(const Catalog::Log& known, Log& log, bool all, bool eagerly) {
@@ -223,15 +223,15 @@ Result<void> Packer::work_on(const Catalog::Log& known, Log& log, bool all, bool
   }
   std::optional<Error> failure;
   const auto pack_and_merge = [&](Job& job) -> Result<void> {
-    for (Loose loose{.arrived_by = counted_};;) {
+    for (HeadRange range{.arrived_by = counted_};;) {
       DUNLIN_ASSIGN(Statement count,
                     job.db.prepare("SELECT count(*) FROM series_index WHERE log = ?1", known.id));
       DUNLIN_TRY(count.step());
       log.series = loaded(count.integer(0));
       count.reset();
-      loose.readings_min = all ? 0 : log.threshold();
-      loose.readings_full = 5 * log.series;
-      DUNLIN_ASSIGN(const Packed packed, pack_segments(job, loose));
+      range.readings_min = all ? 0 : log.threshold();
+      range.readings_full = 5 * log.series;
+      DUNLIN_ASSIGN(const Packed packed, pack_segments(job, range));
       if (packed.failure) failure = packed.failure;
       for (const auto& [stream, tag] : packed.crowded) {
         log.crowded[stream] = {
@@ -245,7 +245,7 @@ Result<void> Packer::work_on(const Catalog::Log& known, Log& log, bool all, bool
              0, known.log.node}};
       }
       if (!packed.next) break;
-      loose.from = *packed.next;
+      range.from = *packed.next;
       DUNLIN_TRY(clean_up());  // retention counts on it, and a first packing takes long
     }
     for (bool merged = true; merged;) {
@@ -261,7 +261,8 @@ Result<void> Packer::work_on(const Catalog::Log& known, Log& log, bool all, bool
                                        " WHERE log = ?1 AND streams <> x'' AND id <= ?2",
                                        known.id, counted_));
   DUNLIN_TRY(left.step());
-  log.loose = all || loaded(left.integer(0)) >= log.threshold() ? 0 : loaded(left.integer(0));
+  log.head_readings =
+      all || loaded(left.integer(0)) >= log.threshold() ? 0 : loaded(left.integer(0));
   log.oldest = left.integer(1);
   return failure ? Result<void>(*failure) : Result<void>();
 }
@@ -272,7 +273,7 @@ void Packer::note_failure(const Catalog::Log& known, Log& log, const Error& erro
   if (error.code == Errc::storage_full) {
     // Make the log overdue. Only a further job ends the warning, and a slow log needs none for
     // long.
-    log.loose = std::max<std::uint64_t>(log.loose, 1);
+    log.head_readings = std::max<std::uint64_t>(log.head_readings, 1);
     log.oldest = 0;
   }
   if (!log.failure)
@@ -303,7 +304,7 @@ Result<void> Packer::tick(Instant now, const std::stop_token& stop) {
                   [now](const auto& each) { return each.second.first + kCrowdedShown < now; });
     const bool tidy = log.wants_tidying(now) && log.arrived + kQuiet <= now;
     const bool all = tidy || is_overdue(known, log);
-    if (now < log.not_before || (!all && log.loose < log.threshold())) continue;
+    if (now < log.not_before || (!all && log.head_readings < log.threshold())) continue;
     log.not_before = now + kSettle;
     const Result<void> done = work_on(known, log, all, all);
     if (!done.ok()) {
@@ -423,7 +424,7 @@ Result<void> Packer::shrink() {
 std::size_t Packer::pending() const {
   const bool unsettled = !newest_.empty() && newest_.back().second > counted_;
   const auto waiting = std::ranges::count_if(logs_, [this](const auto& each) {
-    return each.second.wants_tidying(now_) || each.second.loose >= each.second.threshold();
+    return each.second.wants_tidying(now_) || each.second.head_readings >= each.second.threshold();
   });
   return std::max<std::size_t>(static_cast<std::size_t>(waiting),
                                unsettled || freed_ || (purger_ && purger_->is_busy()) ? 1 : 0);

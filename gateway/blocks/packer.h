@@ -8,7 +8,7 @@
 
 namespace dunlin::gateway::blocks {
 
-// Decides when a gateway packs loose segments into blocks, merges blocks, and deletes them
+// Decides when a gateway packs head segments into blocks, merges blocks, and deletes them
 // (docs/reference/log_format.md, "Blocks"). It keeps nothing that a restart would miss. Not
 // thread-safe; one packer for each database.
 class Packer {
@@ -38,7 +38,7 @@ class Packer {
 
  private:
   struct Log {
-    std::uint64_t loose = 0;          // readings that wait to be packed
+    std::uint64_t head_readings = 0;  // readings that wait to be packed
     std::uint64_t since_tidied = 0;   // readings that have come since everything was packed
     std::uint64_t series = 0;         // of the last count
     std::int64_t oldest = 0;          // the id of the earliest segment that waits

@@ -19,8 +19,8 @@ class Purger {
   // Runs a job on a log, as the packer does.
   using WithJob =
       std::function<Result<void>(const LogId&, const std::function<Result<void>(Job&)>&)>;
-  // Releases the loose segments and blocks that lie within some entries, and waits for that.
-  // Returns the bytes of the released blocks and loose segments.
+  // Releases the head segments and blocks that lie within some entries, and waits for that.
+  // Returns the bytes of the released blocks and head segments.
   using Release = std::function<Result<std::uint64_t>(const LogId&, const IntervalSet&)>;
 
   Purger(const std::string& path, Release release)

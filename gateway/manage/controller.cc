@@ -28,7 +28,7 @@ constexpr Backoff kConfirmTimeout{seconds(5), std::chrono::hours(1)};
 // can still list the devices that never answered.
 constexpr UtcMicros kResultsFor = 30 * kUtcDay;
 
-void describe(const replication::NodeStatus& status, manage::Device& device) {
+void describe(const replication::NodeStatus& status, fleet::Device& device) {
   device.node = status.node;
   device.name = status.name;
   device.cell = status.cell;
@@ -43,15 +43,15 @@ void describe(const replication::NodeStatus& status, manage::Device& device) {
   device.device_class.clear();
   for (const std::string& capability : status.speaks->capabilities) {
     const std::string value = capability.substr(capability.find('/') + 1);
-    if (capability == manage::kManagedCapability) device.managed = true;
-    if (capability.starts_with(manage::kClassCapability)) device.device_class = value;
+    if (capability == fleet::kManagedCapability) device.managed = true;
+    if (capability.starts_with(fleet::kClassCapability)) device.device_class = value;
     if (capability.starts_with("dunlin/")) device.version = value;
   }
 }
 
 // Marks the devices whose hardware was replaced, and gives their names and scopes to the
 // successors.
-void hand_over(const query::Replacements& replacements, std::map<NodeId, manage::Device>& devices) {
+void hand_over(const query::Replacements& replacements, std::map<NodeId, fleet::Device>& devices) {
   if (replacements.successors.empty()) return;
   for (auto& [node, device] : devices) {
     const std::string id = node.to_string();
@@ -80,9 +80,9 @@ bool TableWait::lasts(const node::NodeReport& report) {
   return since_ && now < *since_ + kCatchUpMax;
 }
 
-manage::DesiredState FleetView::desired_for(const manage::Device& device, UtcMicros now) const {
-  manage::DesiredState state = plan.desired_for(device, now);
-  const manage::Plan::Rollout* const rollout = plan.rollout_for(device);
+fleet::DesiredState FleetView::desired_for(const fleet::Device& device, UtcMicros now) const {
+  fleet::DesiredState state = plan.desired_for(device, now);
+  const fleet::Plan::Rollout* const rollout = plan.rollout_for(device);
   const auto step = rollout == nullptr ? rollouts.end() : rollouts.find(rollout->update.rollout);
   if (step != rollouts.end() && step->second.offered.contains(device.node))
     state.update = rollout->update;
@@ -92,25 +92,25 @@ manage::DesiredState FleetView::desired_for(const manage::Device& device, UtcMic
 void FleetView::plan_rollouts(const Moment& now) {
   rollouts.clear();
   std::set<std::pair<std::string, std::string>> taken;  // a newer rollout replaces older ones
-  for (const manage::Plan::Rollout& rollout : plan.rollouts) {
+  for (const fleet::Plan::Rollout& rollout : plan.rollouts) {
     if (taken.emplace(rollout.scope, rollout.device_class).second)
-      rollouts[rollout.update.rollout] = manage::plan_rollout(plan, rollout, devices, now);
+      rollouts[rollout.update.rollout] = fleet::plan_rollout(plan, rollout, devices, now);
   }
 }
 
 std::vector<Problem> FleetView::problems(const Moment& now) const {
   std::vector<Problem> all;
-  for (const manage::Plan::Rollout& rollout : plan.rollouts) {
+  for (const fleet::Plan::Rollout& rollout : plan.rollouts) {
     const auto step = rollouts.find(rollout.update.rollout);
     if (step == rollouts.end()) continue;  // a newer rollout has replaced this one
-    if (auto stopped = manage::rollout_problem(rollout, step->second)) all.push_back(*stopped);
+    if (auto stopped = fleet::rollout_problem(rollout, step->second)) all.push_back(*stopped);
   }
   for (const auto& [node, device] : devices) {
-    std::ranges::move(manage::device_problems(plan, device, now), std::back_inserter(all));
-    const manage::Device::Heard* const received = device.heard("received");
+    std::ranges::move(fleet::device_problems(plan, device, now), std::back_inserter(all));
+    const fleet::Device::Heard* const received = device.heard("received");
     const bool refuses = device.managed && received != nullptr &&
                          received->report.state == "refused" &&
-                         received->report.data != manage::digest_of(desired_for(device, now.utc));
+                         received->report.data != fleet::digest_of(desired_for(device, now.utc));
     if (!refuses && !unsent.contains(node)) continue;
     all.push_back({Problem::Severity::warning, "not_managed",
                    "New settings, rules and commands do not reach the device: " +
@@ -216,7 +216,7 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
   const bool peers = std::exchange(peers_changed_, false);
   lock.unlock();
   if (plan) {
-    Result<manage::Plan> read = manage::read_plan(options_.data_dir, now.utc - kResultsFor);
+    Result<fleet::Plan> read = fleet::read_plan(options_.data_dir, now.utc - kResultsFor);
     if (!read.ok()) {
       lock.lock();
       plan_changed_ = true;
@@ -237,7 +237,7 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
   }
   if (reports_ == nullptr) {
     DUNLIN_ASSIGN(reports_,
-                  query::Tail::open_track(log_path_, replication::track_of(manage::kReports)));
+                  query::Tail::open_track(log_path_, replication::track_of(fleet::kReports)));
   }
   const std::size_t known = view_.devices.size();
   const bool reports = read_reports(now);
@@ -264,7 +264,7 @@ void Controller::read_nodes(const Moment& now) {
     if (status.role == Role::gateway && status.is_device() && !status.revoked)
       describe(status, view_.gateways[status.node]);
     if (status.role == Role::agent && !status.authority && !status.revoked) {
-      manage::Device& device = view_.devices[status.node];
+      fleet::Device& device = view_.devices[status.node];
       describe(status, device);
       // The gateways of its own cell manage a device.
       if (std::ranges::count(options_.cells, device.cell) == 0) device.cell.clear();
@@ -285,8 +285,8 @@ bool Controller::read_reports(const Moment& now) {
     if (!readings.ok()) continue;
     for (const query::Reading& reading : *readings) {
       const NodeId node = NodeId::from_string(reading.node).value();
-      manage::Device& device = view_.devices.try_emplace(node, manage::Device{node}).first->second;
-      device.hear(manage::report_from(reading.fields), reading.logged, now);
+      fleet::Device& device = view_.devices.try_emplace(node, fleet::Device{node}).first->second;
+      device.hear(fleet::report_from(reading.fields), reading.logged, now);
       any = true;
     }
   } while (reports_->has_more());
@@ -298,7 +298,7 @@ bool Controller::read_reports(const Moment& now) {
 Result<void> Controller::stop_rollouts() {
   for (const auto& [id, step] : view_.rollouts) {
     if (step.stop.empty()) continue;
-    DUNLIN_ASSIGN(const bool was_running, manage::halt_rollout(tables_, id, step.stop));
+    DUNLIN_ASSIGN(const bool was_running, fleet::halt_rollout(tables_, id, step.stop));
     if (was_running) log::warn("rollout_stopped", {{"rollout", id}, {"reason", step.stop}});
   }
   return {};
@@ -317,7 +317,7 @@ Result<void> Controller::publish_all(const Moment& now) {
   for (auto each = view_.devices.lower_bound(first); each != view_.devices.end(); ++each) {
     const auto& [node, device] = *each;
     if (!device.managed || std::ranges::count(options_.cells, device.cell) == 0) continue;
-    manage::DesiredState state = view_.desired_for(device, now.utc);
+    fleet::DesiredState state = view_.desired_for(device, now.utc);
     if (!is_due(device, state, now)) continue;
     const Result<void> sent = publish(device, std::move(state), now);
     view_.unsent.erase(node);
@@ -331,41 +331,41 @@ Result<void> Controller::publish_all(const Moment& now) {
   return {};
 }
 
-bool Controller::is_due(const manage::Device& device, const manage::DesiredState& state,
+bool Controller::is_due(const fleet::Device& device, const fleet::DesiredState& state,
                         const Moment& now) {
   // Hold back for up to kCatchUpMax if the device reports newer settings than ours. This gateway
   // has then not received the latest table changes yet.
-  const manage::Device::Heard* const settings = device.heard("settings");
+  const fleet::Device::Heard* const settings = device.heard("settings");
   if (settings != nullptr && settings->report.number > state.settings_time &&
       now.mono < std::max(connected_at_, settings->at) + kCatchUpMax)
     return false;
-  const manage::Device::Heard* const received = device.heard("received");
+  const fleet::Device::Heard* const received = device.heard("received");
   // A new gateway with empty tables must not take the devices' settings away, unless their signer
   // was revoked.
   if (!had_plan_ && (received == nullptr || received->report.state != "revoked")) return false;
   const auto published = published_.find(device.node);
-  if (published == published_.end()) return received != nullptr || state != manage::DesiredState();
-  const std::string digest = manage::digest_of(state);
+  if (published == published_.end()) return received != nullptr || state != fleet::DesiredState();
+  const std::string digest = fleet::digest_of(state);
   if (published->second.digest != digest) return true;
   const bool confirmed = received != nullptr && received->report.data == digest;
   return !confirmed && device.up && now.mono >= published->second.at + published->second.timeout;
 }
 
-Result<void> Controller::publish(const manage::Device& device, manage::DesiredState state,
+Result<void> Controller::publish(const fleet::Device& device, fleet::DesiredState state,
                                  const Moment& now) {
-  const manage::Device::Heard* const received = device.heard("received");
+  const fleet::Device::Heard* const received = device.heard("received");
   const auto found = published_.find(device.node);
   const Published before = found == published_.end() ? Published() : found->second;
   const std::int64_t reported = received == nullptr ? 0 : received->report.number;
-  const std::int64_t highest = manage::highest_revision_after(reported);
+  const std::int64_t highest = fleet::highest_revision_after(reported);
   const std::int64_t known = std::min(std::max(before.revision, reported), highest - 1);
-  Published next{manage::digest_of(state), std::max(now.utc, known + 1), now.mono,
+  Published next{fleet::digest_of(state), std::max(now.utc, known + 1), now.mono,
                  kConfirmTimeout.first};
   if (next.digest == before.digest) next.timeout = kConfirmTimeout.after(before.timeout);
   DUNLIN_ASSIGN(const Bytes message,
-                manage::sign_message({device.node, next.revision, now.utc, std::move(state)},
-                                     *signer_, certificate_));
-  const std::string topic = node::topic_root(options_.fleet, device.cell) + manage::kDesiredTopic +
+                fleet::sign_message({device.node, next.revision, now.utc, std::move(state)},
+                                    *signer_, certificate_));
+  const std::string topic = node::topic_root(options_.fleet, device.cell) + fleet::kDesiredTopic +
                             device.node.to_string();
   DUNLIN_TRY(channel_.publish(topic, message, {.qos = 1, .retain = true}));
   published_[device.node] = std::move(next);

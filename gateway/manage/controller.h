@@ -17,17 +17,17 @@ namespace dunlin::gateway {
 struct FleetView {
   bool manages = false;       // this gateway has the right to publish desired states
   std::uint64_t version = 0;  // grows whenever the view may have changed
-  manage::Plan plan;
+  fleet::Plan plan;
   query::Replacements replacements;
   std::shared_ptr<const query::Corrections> corrections =
       std::make_shared<const query::Corrections>();
-  std::map<NodeId, manage::Device> devices;   // all agents that are not revoked
-  std::map<NodeId, manage::Device> gateways;  // those with readings of their own, for rules
-  std::map<std::string, manage::RolloutStep> rollouts;  // by id
-  std::map<NodeId, std::string> unsent;                 // why a desired state cannot be published
+  std::map<NodeId, fleet::Device> devices;   // all agents that are not revoked
+  std::map<NodeId, fleet::Device> gateways;  // those with readings of their own, for rules
+  std::map<std::string, fleet::RolloutStep> rollouts;  // by id
+  std::map<NodeId, std::string> unsent;                // why a desired state cannot be published
 
   void plan_rollouts(const Moment& now);  // computes `rollouts` anew
-  manage::DesiredState desired_for(const manage::Device& device, UtcMicros now) const;
+  fleet::DesiredState desired_for(const fleet::Device& device, UtcMicros now) const;
   // Returns what needs a person: refused settings, failed updates and stopped rollouts.
   std::vector<Problem> problems(const Moment& now) const;
 };
@@ -84,8 +84,8 @@ class Controller {
   bool read_reports(const Moment& now);
   Result<void> stop_rollouts();
   Result<void> publish_all(const Moment& now);
-  bool is_due(const manage::Device& device, const manage::DesiredState& state, const Moment& now);
-  Result<void> publish(const manage::Device& device, manage::DesiredState state, const Moment& now);
+  bool is_due(const fleet::Device& device, const fleet::DesiredState& state, const Moment& now);
+  Result<void> publish(const fleet::Device& device, fleet::DesiredState state, const Moment& now);
 
   node::NodeView& node_;
   node::ControlChannel& channel_;

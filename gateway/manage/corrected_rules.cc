@@ -44,8 +44,8 @@ bool concerns(const rules::Condition& condition, const query::Correction& correc
                              [&](const std::string& stream) { return condition.concerns(stream); });
 }
 
-void mark_renamed_rules(const query::Corrections& corrections, manage::Plan& plan) {
-  for (manage::Plan::ScopedRule& rule : plan.rules) {
+void mark_renamed_rules(const query::Corrections& corrections, fleet::Plan& plan) {
+  for (fleet::Plan::ScopedRule& rule : plan.rules) {
     const Result<rules::Condition> condition = rules::Condition::parse(rule.rule.condition);
     for (const query::Correction& each : corrections) {
       if (!condition.ok() || each.undone || !each.is_standing() ||

@@ -12,6 +12,6 @@ namespace dunlin::gateway {
 bool concerns(const rules::Condition& condition, const query::Correction& correction);
 
 // Sets `renamed` and `series_renamed` in each rule of the plan.
-void mark_renamed_rules(const query::Corrections& corrections, manage::Plan& plan);
+void mark_renamed_rules(const query::Corrections& corrections, fleet::Plan& plan);
 
 }  // namespace dunlin::gateway

@@ -6,7 +6,7 @@ namespace dunlin::gateway {
 
 namespace {
 
-using manage::Device;
+using fleet::Device;
 using Answer = Result<SqlResult>;
 
 // Explains why a device has not confirmed its desired state.
@@ -24,15 +24,15 @@ std::string why_waiting(const FleetView& view, const Device& device) {
          "broker's ACL";
 }
 
-SqlValue value_in(const manage::Settings& settings, const std::string& key) {
+SqlValue value_in(const fleet::Settings& settings, const std::string& key) {
   return settings.contains(key) ? SqlValue(settings.at(key)) : SqlValue();
 }
 
 void add_settings(const FleetView& view, const Device& device, UtcMicros now, SqlResult& out) {
-  const manage::DesiredState wanted = view.plan.desired_for(device, now);
+  const fleet::DesiredState wanted = view.plan.desired_for(device, now);
   const Device::Heard* const heard = device.heard("settings");
-  const manage::Report report = heard == nullptr ? manage::Report() : heard->report;
-  const manage::Settings running = manage::settings_from(report.data);
+  const fleet::Report report = heard == nullptr ? fleet::Report() : heard->report;
+  const fleet::Settings running = fleet::settings_from(report.data);
   std::map<std::string, std::string> scopes = view.plan.scopes_of_settings(device);
   for (const auto& [key, value] : running) scopes.try_emplace(key);
   const bool answered = report.number == wanted.settings_time &&
@@ -112,15 +112,15 @@ Answer results_of(const FleetView& view, const http::Request& request, const Mom
 }
 
 Answer rollouts_of(const FleetView& view, const http::Request& request, const Moment& now) {
-  using manage::Phase;
+  using fleet::Phase;
   SqlResult out{{"rollout", "time", "version", "class", "scope", "state", "kept", "failed", "busy",
                  "waiting", "why", "requested_by", "manifest"},
                 {}};
   const std::optional<std::string> id = request.parameter("id");
-  for (const manage::Plan::Rollout& rollout : view.plan.rollouts) {
+  for (const fleet::Plan::Rollout& rollout : view.plan.rollouts) {
     if (id == rollout.update.rollout) return rollout_report(view, rollout, now);
     if (id) continue;
-    auto counts = manage::plan_rollout(view.plan, rollout, view.devices, now).counts;
+    auto counts = fleet::plan_rollout(view.plan, rollout, view.devices, now).counts;
     const auto count = [&](Phase phase) { return static_cast<std::int64_t>(counts[phase]); };
     const std::int64_t busy = count(Phase::downloading) + count(Phase::trying);
     const char* const state = !rollout.stopped.empty()                        ? "stopped"
@@ -139,17 +139,17 @@ Answer rollouts_of(const FleetView& view, const http::Request& request, const Mo
 
 }  // namespace
 
-SqlResult rollout_report(const FleetView& view, const manage::Plan::Rollout& rollout,
+SqlResult rollout_report(const FleetView& view, const fleet::Plan::Rollout& rollout,
                          const Moment& now) {
   SqlResult out{{"device", "state", "seconds", "why", "node"}, {}};
-  const manage::RolloutStep step = manage::plan_rollout(view.plan, rollout, view.devices, now);
+  const fleet::RolloutStep step = fleet::plan_rollout(view.plan, rollout, view.devices, now);
   for (const auto& [node, device] : view.devices) {
     const bool took_part = device.heard("update", rollout.update.rollout) != nullptr;
     if (!took_part && view.plan.rollout_for(device) != &rollout) continue;
-    manage::Progress progress = manage::progress_of(rollout, device, now.mono);
+    fleet::Progress progress = fleet::progress_of(rollout, device, now.mono);
     const bool is_next = step.offered.contains(node) || !device.up;
     const bool needs_consent = progress.over_budget && step.offered.contains(node);
-    if (progress.phase == manage::Phase::waiting && !needs_consent) {
+    if (progress.phase == fleet::Phase::waiting && !needs_consent) {
       progress.detail = !device.managed            ? why_waiting(view, device)
                         : !rollout.stopped.empty() ? "the rollout has stopped"
                         : !rollout.paused.empty()  ? "the rollout is paused"

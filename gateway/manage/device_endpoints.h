@@ -6,7 +6,7 @@
 namespace dunlin::gateway {
 
 // Lists the devices of a rollout with their states, the time that each took, and the reasons.
-SqlResult rollout_report(const FleetView& view, const manage::Plan::Rollout& rollout,
+SqlResult rollout_report(const FleetView& view, const fleet::Plan::Rollout& rollout,
                          const Moment& now);
 
 // Adds /v1/settings, /v1/results and /v1/rollouts (docs/internals/management.md, "HTTP"). The

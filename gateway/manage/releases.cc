@@ -93,7 +93,7 @@ void Releases::run(const std::stop_token& stop) {
 }
 
 Result<void> Releases::take_stock() {
-  DUNLIN_ASSIGN(const manage::Plan plan, manage::read_plan(options_.data_dir, utc_now()));
+  DUNLIN_ASSIGN(const fleet::Plan plan, fleet::read_plan(options_.data_dir, utc_now()));
   if (filters_.empty() && !plan.rollouts.empty()) {
     const std::string backbone = node::topic_root(options_.fleet, kBackboneName);
     filters_ = {backbone + update::kPieceTopic + self_.to_string(),
@@ -120,7 +120,7 @@ Result<void> Releases::take_stock() {
   std::map<std::pair<std::string, bool>, int> of_class;
   std::set<std::pair<std::string, std::string>> scopes;
   missing_.clear();
-  for (const manage::Plan::Rollout& rollout : plan.rollouts) {
+  for (const fleet::Plan::Rollout& rollout : plan.rollouts) {
     const bool offered =
         scopes.emplace(rollout.scope, rollout.device_class).second && rollout.stopped.empty();
     const Result<Hash> hash = update::hash_from(rollout.update.manifest);

@@ -55,7 +55,7 @@ Result<SqlResult> Alerts::list_series(const http::Request& request) {
   const std::lock_guard lock(work_mutex_);
   // A client that has just acknowledged an alert must see that, so read the table again.
   if (!manager_.rules().empty()) {
-    DUNLIN_ASSIGN(silences_, manage::read_silences(options_.data_dir));
+    DUNLIN_ASSIGN(silences_, fleet::read_silences(options_.data_dir));
   }
   struct Found {
     const ManagedRule* rule;

@@ -159,7 +159,7 @@ Result<void> Alerts::pass(const std::set<std::string>& changed) {
   horizon_ = horizon_of(report);
   if (has("fleet_alerts")) DUNLIN_TRY(reread_notified(now));
   if (has("fleet_silences")) {
-    DUNLIN_ASSIGN(silences_, manage::read_silences(options_.data_dir));
+    DUNLIN_ASSIGN(silences_, fleet::read_silences(options_.data_dir));
   }
   for (const auto& [name, rule] : manager_.rules()) {
     if (rules_changed && !rule.condition.ok() && warnings_.pass("rule " + name, now))
@@ -181,7 +181,7 @@ Result<void> Alerts::pass(const std::set<std::string>& changed) {
 }
 
 Result<void> Alerts::reread_notified(Instant now) {
-  DUNLIN_ASSIGN(manage::NotifiedAlerts fresh, manage::read_notified_alerts(options_.data_dir));
+  DUNLIN_ASSIGN(fleet::NotifiedAlerts fresh, fleet::read_notified_alerts(options_.data_dir));
   for (const auto& [key, alert] : unrecorded_) fresh[key] = alert;
   for (const auto& [key, alert] : fresh) {
     const auto known = notified_.find(key);
@@ -217,13 +217,13 @@ Result<void> Alerts::record(Instant now) {
   }
   for (; !unrecorded_.empty(); unrecorded_.erase(unrecorded_.begin())) {
     const auto& [key, alert] = *unrecorded_.begin();
-    DUNLIN_TRY(manage::record_alert(tables_, key, alert, self_));
+    DUNLIN_TRY(fleet::record_alert(tables_, key, alert, self_));
   }
   return {};
 }
 
 Result<void> Alerts::prune() {
-  std::vector<std::pair<UtcMicros, manage::AlertKey>> ended;
+  std::vector<std::pair<UtcMicros, fleet::AlertKey>> ended;
   for (const auto& [key, notified] : notified_) {
     if (key.series.empty() || notified.state == rules::State::firing) continue;
     if (const auto rule = manager_.rules().find(key.rule); rule != manager_.rules().end()) {
@@ -240,7 +240,7 @@ Result<void> Alerts::prune() {
   ended.resize(std::min(ended.size() - kEndedRowsMax, kPrunedAtOnceMax));
   for (const auto& [recorded, key] : ended) {
     if (recorded > utc_now() - kUtcDay) break;
-    DUNLIN_TRY(manage::forget_alert(tables_, key));
+    DUNLIN_TRY(fleet::forget_alert(tables_, key));
     notified_.erase(key);
   }
   return {};
@@ -314,7 +314,7 @@ bool Alerts::is_forgotten(const Watched& watched, const rules::Alert& notified) 
 
 Notifier::Notifications Alerts::notifications_for(const std::string& channel) const {
   Notifier::Notifications notifications;
-  const auto add = [&](const manage::AlertKey& key, const std::string& device,
+  const auto add = [&](const fleet::AlertKey& key, const std::string& device,
                        const rules::Alert& alert, const rules::Alert* notified) {
     const Subject subject{options_.fleet, key.rule, key.node, device, key.series};
     notifications[key] = {alert, message_of(subject, alert, notified)};
@@ -326,7 +326,7 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
   for (const auto& [name, rule] : manager_.rules()) {
     if (!notifies(rule)) continue;
     for (const auto& [node, each] : rule.instances) {
-      manage::AlertKey key{channel, name, node.to_string()};
+      fleet::AlertKey key{channel, name, node.to_string()};
       for (const auto& [series, alert_state] : each.series) {
         key.series = series;
         const auto found = notified_.find(key);
@@ -415,7 +415,7 @@ void Alerts::show_problems(const Result<void>& last_pass) {
   if (const auto unsaved = rules::saving_problem(manager_.last_save())) shown.push_back(*unsaved);
   for (const auto& [name, rule] : manager_.rules()) {
     for (const auto& [node, each] : rule.instances) {
-      std::optional<Problem> firing = manage::firing_problem(name, each.series);
+      std::optional<Problem> firing = fleet::firing_problem(name, each.series);
       if (!firing) continue;
       firing->node = node;
       shown.push_back(*std::move(firing));
@@ -432,7 +432,7 @@ void Alerts::show_problems(const Result<void>& last_pass) {
 }
 
 SqlValues Alerts::row_of(const ManagedRule& rule) const {
-  const manage::Plan::ScopedRule& row = rule.row;
+  const fleet::Plan::ScopedRule& row = rule.row;
   const UtcMicros now = manager_.nodes().now.utc;
   std::vector<std::string> firing;
   std::set<const rules::Silence*> acknowledgements;
@@ -473,7 +473,7 @@ Result<SqlResult> Alerts::list() {
   manager_.note_changed_table("");
   DUNLIN_TRY(manager_.update(true));
   manager_.save(false);
-  DUNLIN_ASSIGN(silences_, manage::read_silences(options_.data_dir));
+  DUNLIN_ASSIGN(silences_, fleet::read_silences(options_.data_dir));
   SqlResult out{{"rule", "condition", "scope", "notify", "switch", "state", "devices", "firing",
                  "problems", "silences"},
                 {}};

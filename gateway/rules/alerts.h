@@ -78,10 +78,10 @@ class Alerts {
   std::mutex work_mutex_;  // guards the members up to `mutex_`
   RuleManager manager_;
   std::map<std::string, Notifier> notifiers_;  // by channel
-  manage::NotifiedAlerts notified_;            // the last delivered alerts, including `unrecorded_`
-  manage::NotifiedAlerts unrecorded_;          // delivered alerts that are not in the table yet
+  fleet::NotifiedAlerts notified_;             // the last delivered alerts, including `unrecorded_`
+  fleet::NotifiedAlerts unrecorded_;           // delivered alerts that are not in the table yet
   // The deliveries of this gateway, and the first rows that it read, until others replace them.
-  manage::NotifiedAlerts own_deliveries_;
+  fleet::NotifiedAlerts own_deliveries_;
   std::vector<rules::Silence> silences_;
   Instant offered_at_{};   // the time of the manager's state that the notifiers were last offered
   UtcMicros horizon_ = 0;  // see horizon_of()

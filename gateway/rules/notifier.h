@@ -17,7 +17,7 @@ namespace dunlin::gateway {
 // waiting message (a Notification) when another gateway records that it has delivered the message.
 class Notifier {
  public:
-  using Key = manage::AlertKey;
+  using Key = fleet::AlertKey;
   struct Notification {
     rules::Alert alert;
     Message message;

@@ -23,7 +23,7 @@ struct TestedRule {
 Result<TestedRule> stored_rule(Controller& controller, const std::string& name) {
   Result<TestedRule> found = Error{Errc::not_found, "no rule is called " + name};
   const auto look = [&](const FleetView& view) {
-    for (const manage::Plan::ScopedRule& each : view.plan.rules) {
+    for (const fleet::Plan::ScopedRule& each : view.plan.rules) {
       if (each.rule.name != name) continue;
       TestedRule rule{each.rule.condition};
       for (const auto* devices : {&view.devices, &view.gateways}) {
@@ -105,7 +105,7 @@ http::Response PastEpisodes::answer(const http::Request& request) {
     if (!table.ok()) {
       Error error = table.error();
       // The condition may match nothing because the readings are withheld or have expired.
-      if (error.code == Errc::not_found && !reader.touched().empty()) {
+      if (error.code == Errc::not_found && !reader.read_set().empty()) {
         if (const auto completeness = assess()) error.context += ". " + completeness->note();
       }
       return out.fail(http::problem(error));

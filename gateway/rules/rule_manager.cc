@@ -39,10 +39,10 @@ std::vector<std::string> channels_in(const std::string& notify) {
 }
 
 // Returns nothing if the rule does not apply to the device. Leaves a gateway's alert state open.
-std::optional<AlertInstance> instance_of(const ManagedRule& managed, const manage::Device& device) {
-  const manage::Rule& rule = managed.row.rule;
-  const manage::Device::Heard* const report = device.heard("rule", rule.name);
-  rules::AlertState said = report ? manage::alert_state_from(report->report) : rules::AlertState();
+std::optional<AlertInstance> instance_of(const ManagedRule& managed, const fleet::Device& device) {
+  const fleet::Rule& rule = managed.row.rule;
+  const fleet::Device::Heard* const report = device.heard("rule", rule.name);
+  rules::AlertState said = report ? fleet::alert_state_from(report->report) : rules::AlertState();
   const bool runs = said.condition == rule.condition;
   if (!runs) said = {.condition = rule.condition};
   std::string obstacle = managed.row.obstacle();
@@ -133,14 +133,14 @@ void RuleManager::list_instances(const FleetView& view, const Moment& now) {
   rules_.clear();
   view_version_ = view.version;
   replacements_ = view.replacements;
-  for (const manage::Plan::ScopedRule& each : view.plan.rules) {
+  for (const fleet::Plan::ScopedRule& each : view.plan.rules) {
     rules_.emplace(each.rule.name, ManagedRule{each, rules::Condition::parse(each.rule.condition),
                                                channels_in(each.notify)});
   }
   std::erase_if(evaluators_, [&](const auto& each) {
     return !view.devices.contains(each.first) && !view.gateways.contains(each.first);
   });
-  const auto add = [&](const NodeId& node, const manage::Device& device) {
+  const auto add = [&](const NodeId& node, const fleet::Device& device) {
     std::set<std::string> conditions;
     for (auto& [name, rule] : rules_) {
       std::optional<AlertInstance> found =
@@ -396,7 +396,7 @@ Result<void> RuleManager::read_streams(bool has_new) {
   if (evaluators_.empty() && std::ranges::none_of(rules_, has_several_fields)) return {};
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(database_.path()));
   std::map<NodeId, std::set<std::string>> streams;
-  DUNLIN_TRY(reader.scan(std::chrono::seconds(10), [&](query::SamplesContext& context) {
+  DUNLIN_TRY(reader.scan(std::chrono::seconds(10), [&](query::Snapshot& context) {
     for (const query::Catalog::Log& log : context.catalog->logs()) {
       const Result<NodeId> node = NodeId::from_string(log.node);
       if (!node.ok() || !evaluators_.contains(*node)) continue;
@@ -416,9 +416,9 @@ Result<void> RuleManager::read_streams(bool has_new) {
     if (each.action == query::Correction::Action::remove && !each.undone)
       deleted_from.insert(each.streams.begin(), each.streams.end());
   }
-  manage::NotifiedAlerts notified;
+  fleet::NotifiedAlerts notified;
   if (has_new) {
-    DUNLIN_ASSIGN(notified, manage::read_notified_alerts(options_.data_dir));
+    DUNLIN_ASSIGN(notified, fleet::read_notified_alerts(options_.data_dir));
     for (const replication::NodeStatus& node : node_.report().nodes) {
       if (node.skew && evaluators_.contains(node.node))
         evaluators_.at(node.node).set_skew(*node.skew);
@@ -437,10 +437,10 @@ Result<void> RuleManager::read_streams(bool has_new) {
 }
 
 void RuleManager::read_stored(query::Reader& reader, const std::string& text,
-                              rules::CatchUp& request, const manage::NotifiedAlerts& notified) {
+                              rules::CatchUp& request, const fleet::NotifiedAlerts& notified) {
   request.now = utc_now();
   // A new engine continues the alerts that channels know, even if their last readings are old.
-  std::vector<const manage::NotifiedAlerts::value_type*> firing;
+  std::vector<const fleet::NotifiedAlerts::value_type*> firing;
   for (const auto& each : notified) {
     const auto& [key, alert] = each;
     const auto device = request.devices.find(key.node);

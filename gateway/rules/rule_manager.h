@@ -23,7 +23,7 @@ struct AlertInstance {
 };
 
 struct ManagedRule {
-  manage::Plan::ScopedRule row;
+  fleet::Plan::ScopedRule row;
   Result<rules::Condition> condition;
   std::vector<std::string> channels = {};
   std::map<NodeId, AlertInstance> instances = {};
@@ -84,7 +84,7 @@ class RuleManager {
   Result<void> read_streams(bool has_new);
   // Gives the engines of a condition the stored readings, and the episodes that channels know.
   void read_stored(query::Reader& reader, const std::string& text, rules::CatchUp& request,
-                   const manage::NotifiedAlerts& notified);
+                   const fleet::NotifiedAlerts& notified);
   // Returns the keys of the rules' engines in the file, without the node, by condition.
   std::map<std::string, std::string> saved_keys() const;
   void restore(const Moment& now);

@@ -222,7 +222,7 @@ void HappeningRecorder::note_reports(const FleetView& view) {
   for (const auto& [node, device] : view.devices) {
     for (const auto& [key, heard] : device.reports) {
       if (heard.at < from) continue;
-      const manage::Report& report = heard.report;
+      const fleet::Report& report = heard.report;
       const std::string& state = report.state;
       TimelineEntry entry{heard.logged,     report.kind, state,          "warning",
                           node.to_string(), "",          report.subject, report.detail};

@@ -1,3 +1,3 @@
 dunlin_program(dunlin-swarm
   SOURCES connection.cc swarm.cc
-  DEPS dunlin_simulation dunlin::manage OpenSSL::SSL)
+  DEPS dunlin_simulation dunlin::fleet OpenSSL::SSL)

@@ -47,15 +47,15 @@ ReplicaOptions options_of(const security::Membership& membership, Swarm& swarm) 
   const security::Member& member = *membership.certificate.member();
   ReplicaOptions options{.cells = {member.cell}, .origin = {.name = member.name}};
   options.origin.tracks.push_back(
-      {.name = manage::kReports, .track = track_of(manage::kReports), .urgent = true});
-  options.origin.stream_tracks[manage::kReports] = manage::kReports;
+      {.name = fleet::kReports, .track = track_of(fleet::kReports), .urgent = true});
+  options.origin.stream_tracks[fleet::kReports] = fleet::kReports;
   options.uplink.pushes = true;
   options.receiver.archives = false;
   options.admission = security::make_admission(membership.authority, swarm.verifier.get());
   options.certificate = membership.certificate.der();
   options.seed = swarm.random.next();
   options.version = kVersion;
-  options.capabilities = {manage::kManagedCapability};
+  options.capabilities = {fleet::kManagedCapability};
   return options;
 }
 
@@ -106,7 +106,7 @@ class Device final : public TransportEvents {
     const auto& [fleet, cell, role, name, manages] = member_;
     auto filters = node::subscriptions(fleet, {cell}, Role::agent, key_->node());
     filters.push_back(
-        {node::topic_root(fleet, cell) + manage::kDesiredTopic + key_->node().to_string(), 1});
+        {node::topic_root(fleet, cell) + fleet::kDesiredTopic + key_->node().to_string(), 1});
     const Will will{node::will_topic(fleet, {cell}, TopicClass::hello, key_->node()),
                     replica_.will()};
     epoll_event event{EPOLLIN | EPOLLOUT | EPOLLET, {this}};
@@ -132,21 +132,21 @@ class Device final : public TransportEvents {
     if (const auto parsed = node::parse_topic(member_.fleet, topic))
       return step(
           Received{parsed->topic, parsed->node, {payload.begin(), payload.end()}, retained});
-    const auto message = manage::open_message(payload, {key_->node(), member_.cell, {}}).value();
+    const auto message = fleet::open_message(payload, {key_->node(), member_.cell, {}}).value();
     if (message.revision <= desired_.revision) return;
-    const manage::DesiredState was = std::exchange(desired_, message).state, &is = message.state;
+    const fleet::DesiredState was = std::exchange(desired_, message).state, &is = message.state;
     if (is == was) return;
-    report({"received", "", "ok", "", message.revision, manage::digest_of(is)});
+    report({"received", "", "ok", "", message.revision, fleet::digest_of(is)});
     for (const char* state : {"trying", "applied"}) {
       if (is.settings != was.settings)
-        report({"settings", "", state, "", is.settings_time, manage::settings_text(is.settings)});
+        report({"settings", "", state, "", is.settings_time, fleet::settings_text(is.settings)});
     }
-    for (const manage::Rule& rule : is.rules)
-      report(manage::report_of(rule.name, {rules::State::ok, rule.condition}));
+    for (const fleet::Rule& rule : is.rules)
+      report(fleet::report_of(rule.name, {rules::State::ok, rule.condition}));
   }
 
-  void report(const manage::Report& report) {
-    step(Append{manage::report_schema(), manage::report_row(report, utc_now()), false, ++ticket_});
+  void report(const fleet::Report& report) {
+    step(Append{fleet::report_schema(), fleet::report_row(report, utc_now()), false, ++ticket_});
     step(Flush{});
   }
 
@@ -200,7 +200,7 @@ class Device final : public TransportEvents {
   std::optional<Instant> up_;  // when the present connection began
   Instant link_at_{};          // when to connect, to give up connecting, or to ping
   Instant sample_at_{}, due_{};
-  manage::DesiredMessage desired_;
+  fleet::DesiredMessage desired_;
   Ticket ticket_ = 0;
   std::int64_t taken_ = 0, values_[3] = {2150, 480, 3300};
 };

@@ -5,10 +5,10 @@
 
 void dunlin::fuzz::take(ByteView input) {
   static const auto key = security::NodeKey::generate().value();
-  const manage::Recipient recipient{{{7}}, "north", {}};
-  const Result<manage::DesiredMessage> opened = manage::open_message(input, recipient);
+  const fleet::Recipient recipient{{{7}}, "north", {}};
+  const Result<fleet::DesiredMessage> opened = fleet::open_message(input, recipient);
   if (!opened.ok()) return;
-  for (const auto& [name, value] : opened->state.settings) (void)manage::check_setting_key(name);
-  const Result<Bytes> again = manage::sign_message(*opened, *key, {});
-  DUNLIN_CHECK(again.ok() && *manage::open_message(*again, recipient) == *opened);
+  for (const auto& [name, value] : opened->state.settings) (void)fleet::check_setting_key(name);
+  const Result<Bytes> again = fleet::sign_message(*opened, *key, {});
+  DUNLIN_CHECK(again.ok() && *fleet::open_message(*again, recipient) == *opened);
 }

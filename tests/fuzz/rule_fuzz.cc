@@ -21,11 +21,11 @@ void take(ByteView input) {
     restored.advance(kUtcDay);
   }
   const rules::AlertState alert_state =
-      manage::alert_state_from({"rule", "name", "ok", "", 1, text});
-  DUNLIN_CHECK(manage::alert_state_from(manage::report_of("name", alert_state)) == alert_state);
-  if (const auto series = manage::series_state_from({"alert", "name", "ok", "", 1, text})) {
-    const manage::Report report = manage::report_of("name", series->first, series->second);
-    DUNLIN_CHECK(manage::series_state_from(report) == series);
+      fleet::alert_state_from({"rule", "name", "ok", "", 1, text});
+  DUNLIN_CHECK(fleet::alert_state_from(fleet::report_of("name", alert_state)) == alert_state);
+  if (const auto series = fleet::series_state_from({"alert", "name", "ok", "", 1, text})) {
+    const fleet::Report report = fleet::report_of("name", series->first, series->second);
+    DUNLIN_CHECK(fleet::series_state_from(report) == series);
   }
 }
 

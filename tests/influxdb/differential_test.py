@@ -546,7 +546,7 @@ class Differential(unittest.TestCase):
         eventually(lambda: packed() >= 0.9 * sum(m.count for m in self.measurements), "all is packed")
         self.assertGreater(self.ours.count("SELECT count(*) FROM log_chunks WHERE length(hours)"), 0)
         self.compare(QUERIES // 3)
-        self.write(0.1)  # These few points stay loose, and some replace packed ones.
+        self.write(0.1)  # These few points stay in the head, and some replace packed ones.
         self.compare(QUERIES - QUERIES // 6 - QUERIES // 3)
         self.compare_formats()
         self.compare_deletions()

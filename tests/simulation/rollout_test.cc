@@ -10,7 +10,7 @@ namespace dunlin::test {
 namespace {
 
 using namespace std::chrono_literals;
-using manage::Phase;
+using fleet::Phase;
 
 class SimulatedRollout {
  public:
@@ -36,7 +36,7 @@ class SimulatedRollout {
   void run() {
     for (Instant end(24h); now_ < end; now_ += 1min) {
       view_.plan_rollouts(moment());
-      manage::RolloutStep step = view_.rollouts.at("r1");
+      fleet::RolloutStep step = view_.rollouts.at("r1");
       if (!step.stop.empty()) {
         rollout().stopped = step.stop;
         end = now_ + 1h;
@@ -48,7 +48,7 @@ class SimulatedRollout {
     }
   }
 
-  manage::Plan::Rollout& rollout() { return view_.plan.rollouts[0]; }
+  fleet::Plan::Rollout& rollout() { return view_.plan.rollouts[0]; }
   std::size_t touched() const {
     return static_cast<std::size_t>(std::ranges::count_if(
         boards_, [](const auto& each) { return each.second.phase > Phase::downloading; }));
@@ -83,13 +83,13 @@ class SimulatedRollout {
     Phase phase = Phase::waiting;
     bool wanted = false;  // the latest desired state that the board received has the update
     Instant began{}, next{};
-    std::optional<manage::Report> unsent = {};
+    std::optional<fleet::Report> unsent = {};
   };
 
   Moment moment() const { return {now_, now_.time_since_epoch().count()}; }
   bool arrives() { return random_.below(100) >= 5; }
 
-  void live(Board& board, manage::Device& device, bool offered) {
+  void live(Board& board, fleet::Device& device, bool offered) {
     const bool dead = board.fails && board.dies && board.phase == Phase::trying && !board.unsent;
     device.up = now_ >= board.off_until && !dead;
     if (!device.up) return;
@@ -135,7 +135,7 @@ TEST(LargeRollout, StopsInTheFirstGroupWhenMoreFail) {
   SimulatedRollout fleet(2, 1);
   fleet.run();
   EXPECT_THAT(fleet.rollout().stopped, testing::StartsWith("the update failed on "));
-  EXPECT_LE(fleet.touched(), 500U);
+  EXPECT_LE(fleet.read_set(), 500U);
   EXPECT_GE(fleet.checked_report()["waiting"], 9'500U);
 }
 

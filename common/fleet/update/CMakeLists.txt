@@ -1,6 +1,6 @@
 dunlin_library(update COLD
   SOURCES blobs.cc files.cc handover.cc release.cc transfer.cc
-  DEPS dunlin::codec dunlin::manage dunlin::security)
+  DEPS dunlin::codec dunlin::fleet dunlin::security)
 # A library of its own keeps zstd's code for patches out of agents and gateways.
 dunlin_library(patch COLD
   SOURCES patch.cc

@@ -38,16 +38,16 @@ bool is_rollout_id(const std::string& id) {
 }
 
 std::string write_request(const Request& request) {
-  return manage::settings_text({{"step", request.step},
-                                {"rollout", one_line(request.rollout, kIdBytesMax)},
-                                {"manifest", to_hex(request.manifest)},
-                                {"healthy_for", seconds_text(request.healthy_for)},
-                                {"return_after", seconds_text(request.rollback_after)},
-                                {"detail", one_line(request.detail, kReasonBytesMax)}});
+  return fleet::settings_text({{"step", request.step},
+                               {"rollout", one_line(request.rollout, kIdBytesMax)},
+                               {"manifest", to_hex(request.manifest)},
+                               {"healthy_for", seconds_text(request.healthy_for)},
+                               {"return_after", seconds_text(request.rollback_after)},
+                               {"detail", one_line(request.detail, kReasonBytesMax)}});
 }
 
 Result<Request> read_request(std::string_view text) {
-  manage::Settings lines = manage::settings_from(text);
+  fleet::Settings lines = fleet::settings_from(text);
   if (!is_rollout_id(lines["rollout"])) return {Errc::malformed, "the request names no rollout"};
   DUNLIN_ASSIGN(const Hash manifest, hash_from(lines["manifest"]));
   return Request{lines["step"],
@@ -59,19 +59,19 @@ Result<Request> read_request(std::string_view text) {
 }
 
 std::string write_status(const Status& status) {
-  manage::Settings lines{{"state", status.state},
-                         {"rollout", one_line(status.rollout, kIdBytesMax)},
-                         {"slot", status.slot},
-                         {"healthy_for", seconds_text(status.healthy_for)},
-                         {"return_after", seconds_text(status.rollback_after)},
-                         {"detail", one_line(status.detail, kReasonBytesMax)}};
+  fleet::Settings lines{{"state", status.state},
+                        {"rollout", one_line(status.rollout, kIdBytesMax)},
+                        {"slot", status.slot},
+                        {"healthy_for", seconds_text(status.healthy_for)},
+                        {"return_after", seconds_text(status.rollback_after)},
+                        {"detail", one_line(status.detail, kReasonBytesMax)}};
   if (status.signer != NodeId()) lines["signer"] = status.signer.to_string();
   for (const Blob& blob : status.needs) lines[to_hex(blob.hash)] = std::to_string(blob.size);
-  return manage::settings_text(lines);
+  return fleet::settings_text(lines);
 }
 
 Status read_status(std::string_view text) {
-  manage::Settings lines = manage::settings_from(text);
+  fleet::Settings lines = fleet::settings_from(text);
   Status status{lines["state"],
                 lines["rollout"],
                 lines["slot"],

@@ -103,7 +103,7 @@ class Sampler::Runner final : public InputSink {
   bool down();
   // Returns what a person should know about this input, for the node's status.
   std::optional<Problem> problem();
-  manage::InputState state();
+  fleet::InputState state();
   void add_cleaning_problems(std::vector<Problem>& problems);
   std::optional<Clock::time_point> stored_at();
 
@@ -387,7 +387,7 @@ std::optional<Problem> Sampler::Runner::problem() {
       input + " could not read or store everything. Its first error was: " + first_error_, advice};
 }
 
-manage::InputState Sampler::Runner::state() {
+fleet::InputState Sampler::Runner::state() {
   const std::lock_guard lock(mutex_);
   const Clock::time_point present = Clock::now();
   const auto age = [&](Clock::time_point time) {
@@ -586,11 +586,11 @@ std::map<std::string, std::chrono::microseconds> Sampler::working() const {
   return ages;
 }
 
-manage::InputStates Sampler::states() const {
-  manage::InputStates all;
+fleet::InputStates Sampler::states() const {
+  fleet::InputStates all;
   const std::lock_guard lock(mutex_);
   for (const auto& runner : runners_) all.push_back(runner->state());
-  std::ranges::stable_sort(all, {}, &manage::InputState::id);
+  std::ranges::stable_sort(all, {}, &fleet::InputState::id);
   return all;
 }
 

@@ -66,7 +66,7 @@ class Sampler {
   std::map<std::string, std::chrono::microseconds> working() const;
 
   // Any thread may call these three functions.
-  manage::InputStates states() const;  // sorted by id
+  fleet::InputStates states() const;  // sorted by id
   InputCounts counts() const;
   void add_metrics(telemetry::MetricsPage& page) const;
 

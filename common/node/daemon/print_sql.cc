@@ -11,7 +11,7 @@
 
 #include "common/base/text.h"
 #include "common/ingest/formats/format_table.h"
-#include "common/series/touched.h"
+#include "common/series/read_set.h"
 
 namespace dunlin::daemon {
 
@@ -98,11 +98,11 @@ Result<void> print_query(const std::string& database, const std::string& sql,
 Result<void> print_query(query::Reader& reader, const std::string& database, const std::string& sql,
                          const std::string& format) {
   const auto deadline = std::chrono::steady_clock::now() + kExportMax;
-  reader.touched() = {};
+  reader.read_set() = {};
   DUNLIN_TRY(print_streamed(
       format, [&](query::RowSink& sink) { return reader.stream_rows(sql, {}, sink, kExportMax); },
       [&](std::string_view text) { return print(for_stdout(text), deadline, database); }));
-  for (const std::string& warning : reader.touched().warnings())
+  for (const std::string& warning : reader.read_set().warnings())
     std::fprintf(stderr, "Note: %s\n", query::printable(warning).c_str());
   return {};
 }

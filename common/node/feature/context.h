@@ -117,7 +117,7 @@ class Context {
   query::History history;              // lets /v1/series ask a sink for older readings
   std::unique_ptr<Appender> appender;  // stores what clients post; null only in tests
   std::size_t agreed_writes_max = 0;  // this many writes may wait for etcd, on threads of their own
-  std::function<std::string()> inputs;  // describes the own inputs, as manage::inputs_text() does
+  std::function<std::string()> inputs;  // describes the own inputs, as fleet::inputs_text() does
   std::function<void(std::chrono::seconds)> set_link_free;  // only an agent has it
 
   // The HTTP API calls these functions.

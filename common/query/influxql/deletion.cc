@@ -103,7 +103,7 @@ Result<std::set<std::string>> databases_in(const Measurement& measurement, const
 }  // namespace
 
 Result<Deletion> plan_deletion(const Statement& statement, const Request& request,
-                               query::SamplesContext& context) {
+                               query::Snapshot& context) {
   Writer unused({});
   bool expired = false;
   Session session{request, context, unused, [&] {

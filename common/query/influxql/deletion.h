@@ -16,6 +16,6 @@ struct Deletion {
 // `invalid_argument` for a condition on a field, and if the statement could match only readings of
 // inputs.
 Result<Deletion> plan_deletion(const Statement& statement, const Request& request,
-                               query::SamplesContext& context);
+                               query::Snapshot& context);
 
 }  // namespace dunlin::influxql

@@ -41,8 +41,8 @@ std::vector<std::string> CreatedDatabases::names() const {
   return names_;
 }
 
-bool run(std::span<const Statement> statements, const Request& request,
-         query::SamplesContext& context, Writer& out, bool failed) {
+bool run(std::span<const Statement> statements, const Request& request, query::Snapshot& context,
+         Writer& out, bool failed) {
   bool expired = false;
   Session session{request, context, out, [&] {
                     expired = expired || context.expired();
@@ -50,7 +50,7 @@ bool run(std::span<const Statement> statements, const Request& request,
                   }};
   for (const Statement& statement : statements) {
     out.begin_statement(statement.zone);
-    context.touched = {};
+    context.read_set = {};
     const Result<void> done = failed ? invalid("not executed") : run_statement(statement, session);
     failed = !done.ok();
     const bool warns = !failed && request.warning && statement.kind == Statement::Kind::select;

@@ -29,7 +29,7 @@ struct Request {
   std::int64_t now = 0;                    // in nanoseconds
   std::string self = {};                   // the id of the answering node, in hex
   CreatedDatabases* created = nullptr;     // may be null
-  // If set, it returns the warning for a SELECT, whose scans are in SamplesContext::touched.
+  // If set, it returns the warning for a SELECT, whose scans are in Snapshot::read_set.
   std::function<std::string()> warning = {};
 };
 
@@ -37,7 +37,7 @@ struct Request {
 // statement becomes a part of its result, and the later statements do not run. The caller finishes
 // `out`. Returns whether a statement has failed, or `failed` was set. For deletions, see
 // deletion.h.
-bool run(std::span<const Statement> statements, const Request& request,
-         query::SamplesContext& context, Writer& out, bool failed = false);
+bool run(std::span<const Statement> statements, const Request& request, query::Snapshot& context,
+         Writer& out, bool failed = false);
 
 }  // namespace dunlin::influxql

@@ -220,7 +220,8 @@ void Measurement::bind(Expr& expr, Slots& slots, bool only_tags) const {
     return arg.kind == Expr::Kind::text || arg.pattern != nullptr;
   };
   for (Expr& arg : expr.args) {
-    if (arg.kind == Expr::Kind::field && stream_->columns[slots.fields.columns[arg.slot]].has_numbers &&
+    if (arg.kind == Expr::Kind::field &&
+        stream_->columns[slots.fields.columns[arg.slot]].has_numbers &&
         std::ranges::any_of(expr.args, is_string))
       arg.slot = field_slot(slots.fields, slots.fields.columns[arg.slot], true);
   }
@@ -396,12 +397,12 @@ Result<std::map<std::string, Type>> Measurement::field_keys() const {
   for (const std::size_t column : std::vector(slots.fields.columns)) {
     if (stream_->columns[column].has_numbers) field_slot(slots.fields, column, true);
   }
-  const query::Touched asked = session_->context.touched;
+  const query::ReadSet asked = session_->context.read_set;
   query::SeriesCursor cursor(session_->context, request({}, nullptr, slots, one_group),
                              slots.fields,
                              {.order = query::SeriesCursor::Order::latest, .joined = true});
   DUNLIN_ASSIGN(const bool found, cursor.next_group());
-  session_->context.touched = asked;
+  session_->context.read_set = asked;
   if (!found) return keys;
   const std::span<const query::NearValue> all = cursor.latest(*cursor.group().front());
   for (std::size_t i = 0; i < all.size(); ++i) {

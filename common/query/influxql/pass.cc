@@ -165,7 +165,7 @@ void Pass::start() {
     if (track->call.reduce != Reduce::none && mode_ != Mode::totals)
       track->reducer = make_reducer(*track);
   }
-  query::SamplesContext& context = selection_.session.context;
+  query::Snapshot& context = selection_.session.context;
   if (mode_ == Mode::totals) {
     request.bucket = plan.buckets.bucket;
     request.offset = plan.buckets.offset;

@@ -79,8 +79,7 @@ Result<std::vector<ChosenFields>> requested_streams(const Catalog& catalog,
   return chosen;
 }
 
-Result<std::vector<LatestLine>> latest_lines(SamplesContext& context,
-                                             const SeriesRequest& request) {
+Result<std::vector<LatestLine>> latest_lines(Snapshot& context, const SeriesRequest& request) {
   DUNLIN_ASSIGN(const std::vector<ChosenFields> streams,
                 requested_streams(*context.catalog, request));
   std::deque<SeriesCursor> cursors;
@@ -113,7 +112,7 @@ struct LatestFunction {
                                     .name = kLatestName,
                                     .device = kLatestDevice};
 
-  static Result<std::vector<Line>> lines(SamplesContext& context, std::uint64_t, const char* plan,
+  static Result<std::vector<Line>> lines(Snapshot& context, std::uint64_t, const char* plan,
                                          sqlite3_value** values) {
     SeriesRequest query;
     std::optional<std::string> node, name;
@@ -160,7 +159,7 @@ struct LatestFunction {
 
 }  // namespace
 
-Result<void> register_latest(SamplesContext& context) {
+Result<void> register_latest(Snapshot& context) {
   return register_function<LatestFunction>(context);
 }
 

@@ -18,6 +18,6 @@ namespace dunlin::query {
 // Readings without a UTC timestamp are ignored.
 
 // Registers the SQL function latest().
-Result<void> register_latest(SamplesContext& context);
+Result<void> register_latest(Snapshot& context);
 
 }  // namespace dunlin::query

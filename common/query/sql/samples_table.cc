@@ -40,7 +40,7 @@ constexpr std::string_view kTablePrefix = "stream_";
 constexpr std::string_view kAsStored = "stored";  // the argument that shows words among numbers
 
 struct ReadingsTable : sqlite3_vtab {
-  SamplesContext* context = nullptr;
+  Snapshot* context = nullptr;
   std::optional<std::string> stream = {};  // a key of Catalog::tables(); empty for `samples`
   std::vector<int> keys = {};              // the Key of each column
   std::vector<std::string> names = {};
@@ -70,8 +70,7 @@ struct ReadingsTable : sqlite3_vtab {
 
 // The state of a cursor over a table with arguments.
 struct BucketRows {
-  BucketRows(SamplesContext& context, const SeriesRequest& request, ChosenFields chosen,
-             bool newest)
+  BucketRows(Snapshot& context, const SeriesRequest& request, ChosenFields chosen, bool newest)
       : whole(request.bucket == 0), fields(std::move(chosen)) {
     if (request.stored) fields.show_all_as_stored();
     if (newest) {
@@ -116,7 +115,7 @@ struct BucketRows {
 };
 
 struct ReadingsCursor : sqlite3_vtab_cursor {
-  explicit ReadingsCursor(SamplesContext& context)
+  explicit ReadingsCursor(Snapshot& context)
       : scan(*context.db, context.segments_decoded),
         by_time(*context.db, context.segments_decoded) {}
 
@@ -176,7 +175,7 @@ void add_places(ReadingsTable& table, bool hidden, const std::set<std::string>& 
 
 int connect_samples(sqlite3* db, void* context, int, const char* const*, sqlite3_vtab** out,
                     char**) {
-  ReadingsTable table{{}, static_cast<SamplesContext*>(context)};
+  ReadingsTable table{{}, static_cast<Snapshot*>(context)};
   table.add(kBucket, "$form", "", true);
   table.add(kStream, "stream", "TEXT");
   add_places(table, false);
@@ -259,7 +258,7 @@ int connect_stream(sqlite3* db, void* context, int, const char* const* arguments
                    sqlite3_vtab** out, char**) {
   const std::string name = arguments[0];
   const bool plain = !name.starts_with(kTablePrefix);
-  ReadingsTable table{{}, static_cast<SamplesContext*>(context)};
+  ReadingsTable table{{}, static_cast<Snapshot*>(context)};
   table.stream = plain ? std::string(kTablePrefix) + name : name;
   if (!table.context->catalog->tables().contains(*table.stream)) return SQLITE_ERROR;
   add_stream_columns(table, table.columns(), plain);
@@ -614,7 +613,7 @@ bool finds_field(ReadingsCursor& cursor) {
 }
 
 Result<void> note_expired(ReadingsCursor& cursor) {
-  bool& expired = cursor.table().context->touched.expired;
+  bool& expired = cursor.table().context->read_set.expired;
   if (expired) return {};
   ChunkIndex& index = cursor.ordered ? cursor.by_time.index() : cursor.scan.index();
   DUNLIN_ASSIGN(expired, index.has_released());
@@ -645,9 +644,9 @@ Result<void> start(ReadingsCursor& cursor, int order, Question question) {
   const auto listed = [](const std::optional<std::string>& name) {
     return name ? std::span(&*name, 1) : std::span<const std::string>();
   };
-  cursor.table().context->touched.add({listed(filter.wanted.stream),
-                                       listed(question.node ? question.node : question.name),
-                                       filter.time_min, filter.time_max});
+  cursor.table().context->read_set.add({listed(filter.wanted.stream),
+                                        listed(question.node ? question.node : question.name),
+                                        filter.time_min, filter.time_max});
   const std::tuple asked(filter.wanted.stream, question.node ? question.node : question.name,
                          filter.time_min, filter.time_max);
   if (!filter.tags.empty() || std::exchange(cursor.noted, asked) != asked)
@@ -813,7 +812,7 @@ int column(sqlite3_vtab_cursor* base, sqlite3_context* out, int number) {
 
 // Returns the schema for the arguments node, epoch and id, or null.
 const Catalog::Shape* shape_in(sqlite3_context* out, sqlite3_value** values) {
-  const Catalog& catalog = *static_cast<SamplesContext*>(sqlite3_user_data(out))->catalog;
+  const Catalog& catalog = *static_cast<Snapshot*>(sqlite3_user_data(out))->catalog;
   NodeId node;
   const void* const bytes = sqlite3_value_blob(values[0]);
   if (bytes == nullptr || sqlite3_value_bytes(values[0]) != std::ssize(node.bytes)) return nullptr;
@@ -883,7 +882,7 @@ std::vector<TableColumn> columns_of(const Catalog::Stream& table, bool prefixed)
                                 {kEpoch, Of::epoch},
                                 {kSeq, Of::seq},
                                 {kTime, Of::time}};
-  SamplesContext context;
+  Snapshot context;
   ReadingsTable declared{{}, &context};
   add_stream_columns(declared, table, !prefixed);
   std::vector<TableColumn> out;
@@ -902,7 +901,7 @@ std::vector<TableColumn> columns_of(const Catalog::Stream& table, bool prefixed)
   return out;
 }
 
-int fail_table(sqlite3_vtab* table, SamplesContext& context, const Error& error) {
+int fail_table(sqlite3_vtab* table, Snapshot& context, const Error& error) {
   context.failure = error;
   sqlite3_free(table->zErrMsg);
   table->zErrMsg = sqlite3_mprintf("%s", error.message().c_str());
@@ -916,7 +915,7 @@ int fail_table(sqlite3_vtab* table, SamplesContext& context, const Error& error)
   }
 }
 
-Result<void> register_samples(SamplesContext& context) {
+Result<void> register_samples(Snapshot& context) {
   static const sqlite3_module samples = module_of(connect_samples);
   sqlite3* db = context.db->raw();
   const auto add = [&](const char* name, auto function) {
@@ -930,7 +929,7 @@ Result<void> register_samples(SamplesContext& context) {
   return {};
 }
 
-Result<void> use_catalog(SamplesContext& context, const Catalog& catalog) {
+Result<void> use_catalog(Snapshot& context, const Catalog& catalog) {
   static const sqlite3_module streams = module_of(connect_stream);
   sqlite3* db = context.db->raw();
   const auto register_all = [&](const Catalog& of, const sqlite3_module* module) {

@@ -106,7 +106,7 @@ class ValueWindow {
 // Keeps the windows that one call of value_at() in a statement has loaded.
 class ValueCache {
  public:
-  Result<Value> value_at(SamplesContext& context, const std::vector<std::string>& arguments,
+  Result<Value> value_at(Snapshot& context, const std::vector<std::string>& arguments,
                          UtcMicros time) {
     if (bytes_ > 4 * ValueWindow::kBytesMax) {
       sources_.clear();
@@ -129,7 +129,7 @@ class ValueCache {
     const auto after =
         std::ranges::upper_bound(changes, time, {}, &std::pair<UtcMicros, Value>::first);
     if (after == changes.begin() || time - after[-1].first >= source.hold) return Value();
-    if (after[-1].second.index() == 0) context.touched.expired = true;
+    if (after[-1].second.index() == 0) context.read_set.expired = true;
     return after[-1].second;
   }
 
@@ -143,8 +143,7 @@ class ValueCache {
   };
 
   // `arguments` has the stream, the field and the options.
-  static Result<Source> source_of(SamplesContext& context,
-                                  const std::vector<std::string>& arguments) {
+  static Result<Source> source_of(Snapshot& context, const std::vector<std::string>& arguments) {
     Source source;
     source.request.stream = arguments[0];
     DUNLIN_ASSIGN(source.fields, choose_fields(*context.catalog, arguments[0], {arguments[1]}));
@@ -169,7 +168,7 @@ class ValueCache {
   }
 
   // Loads a window around a time. Windows grow while they are small.
-  static Result<ValueWindow> load(SamplesContext& context, Source& source, UtcMicros time) {
+  static Result<ValueWindow> load(Snapshot& context, Source& source, UtcMicros time) {
     constexpr std::int64_t kGrowth = 8, kLengthMax = 4096 * kDayMicros;
     while (true) {
       source.request.bucket = source.length;
@@ -199,7 +198,7 @@ class ValueCache {
 };
 
 void value_at_function(sqlite3_context* out, int given, sqlite3_value** values) {
-  SamplesContext& context = *static_cast<SamplesContext*>(sqlite3_user_data(out));
+  Snapshot& context = *static_cast<Snapshot*>(sqlite3_user_data(out));
   if (given < 3 || (!is_sql_number(values[2]) && sqlite3_value_type(values[2]) != SQLITE_NULL))
     return sqlite3_result_error(out, "use value_at(stream, field, time [, 'TAG=VALUE' ...])", -1);
   std::vector<std::string> arguments;
@@ -246,7 +245,7 @@ struct GapLine {
 
 class GapFinder {
  public:
-  GapFinder(SamplesContext& context, const Selector& selector, const ChosenFields& fields,
+  GapFinder(Snapshot& context, const Selector& selector, const ChosenFields& fields,
             std::int64_t longer_than)
       : context_(context),
         range_(selector.range()),
@@ -288,7 +287,7 @@ class GapFinder {
         },
         [&](const Rollup& rollup) {
           if (rollup.pause > longer_than_ || rollup.first.is_null())
-            context_.touched.expired = true;
+            context_.read_set.expired = true;
           add(gap, rollup.times);
         });
     if (lines_.size() <= kSeriesLinesMax) return {};
@@ -302,7 +301,7 @@ class GapFinder {
     gap.since = std::max(gap.since, values.last);
   }
 
-  SamplesContext& context_;
+  Snapshot& context_;
   const TimeSpan range_;
   const std::int64_t longer_than_;
   SeriesCursor cursor_;
@@ -326,7 +325,7 @@ struct GapsFunction {
                                     .device = kGapDevice,
                                     .time = kGapTime};
 
-  static Result<std::vector<Line>> lines(SamplesContext& context, std::uint64_t, const char* plan,
+  static Result<std::vector<Line>> lines(Snapshot& context, std::uint64_t, const char* plan,
                                          sqlite3_value** values) {
     SeriesRequest request;
     std::int64_t length = 0;
@@ -379,7 +378,7 @@ struct GapsFunction {
 
 }  // namespace
 
-Result<void> register_series_functions(SamplesContext& context) {
+Result<void> register_series_functions(Snapshot& context) {
   sqlite3* const db = context.db->raw();
   const auto add_function = [db](const AggregateType& type) {
     return type.input != Input::numbers ||

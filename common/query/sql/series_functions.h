@@ -13,6 +13,6 @@ namespace dunlin::query {
 //   gaps(stream, fields, longer_than) -> (time, since, seconds, ongoing, node, name, tags)
 //       the pauses in which a series has no value of these fields. A pause lasts from `since` to
 //       `time`, which is the present if the pause is `ongoing`.
-Result<void> register_series_functions(SamplesContext& context);
+Result<void> register_series_functions(Snapshot& context);
 
 }  // namespace dunlin::query

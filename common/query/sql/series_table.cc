@@ -74,7 +74,7 @@ struct SeriesLine {
   }
 };
 
-Result<std::vector<SeriesLine>> series_lines(SamplesContext& context, SeriesRequest request,
+Result<std::vector<SeriesLine>> series_lines(Snapshot& context, SeriesRequest request,
                                              std::size_t lines_max, std::uint64_t computed = 0) {
   DUNLIN_ASSIGN(const ChosenFields fields,
                 choose_fields(*context.catalog, request.stream, request.fields));
@@ -163,8 +163,8 @@ struct SeriesFunction {
     return sql + ")";
   }
 
-  static Result<std::vector<Line>> lines(SamplesContext& context, std::uint64_t used,
-                                         const char* plan, sqlite3_value** values) {
+  static Result<std::vector<Line>> lines(Snapshot& context, std::uint64_t used, const char* plan,
+                                         sqlite3_value** values) {
     DUNLIN_ASSIGN(std::optional<SeriesRequest> query, query_of(plan, values));
     if (!query) return std::vector<Line>();
     const std::vector<Aggregate> named = std::exchange(query->aggregates, {});
@@ -190,8 +190,7 @@ struct SeriesFunction {
 
 }  // namespace
 
-Result<Table> series_table(SamplesContext& context, const SeriesRequest& request,
-                           std::size_t rows_max) {
+Result<Table> series_table(Snapshot& context, const SeriesRequest& request, std::size_t rows_max) {
   DUNLIN_ASSIGN(const std::vector<SeriesLine> lines,
                 series_lines(context, request, std::min(rows_max, kSeriesLinesMax)));
   Table table{{"time", "node", "name", "field", "tags"}, {}};
@@ -207,7 +206,7 @@ Result<Table> series_table(SamplesContext& context, const SeriesRequest& request
   return table;
 }
 
-Result<void> register_series(SamplesContext& context) {
+Result<void> register_series(Snapshot& context) {
   return register_function<SeriesFunction>(context);
 }
 

@@ -27,10 +27,9 @@ namespace dunlin::query {
 // kSeriesLinesMax rows.
 
 // Returns the same rows for a typed request; see Reader::series().
-Result<Table> series_table(SamplesContext& context, const SeriesRequest& request,
-                           std::size_t rows_max);
+Result<Table> series_table(Snapshot& context, const SeriesRequest& request, std::size_t rows_max);
 
 // Registers the SQL function series().
-Result<void> register_series(SamplesContext& context);
+Result<void> register_series(Snapshot& context);
 
 }  // namespace dunlin::query

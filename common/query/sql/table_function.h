@@ -43,7 +43,7 @@ std::vector<std::string> field_names(const std::string& text);
 //   kName         the function's name in SQL
 //   declaration() a CREATE TABLE statement with the result columns, and a hidden one per argument
 //   kShape        the function's CallShape
-//   static Result<std::vector<Line>> lines(SamplesContext&, std::uint64_t used, const char* plan,
+//   static Result<std::vector<Line>> lines(Snapshot&, std::uint64_t used, const char* plan,
 //                                          sqlite3_value** values);
 //   static void show(const Line&, int column, const ShowValue& out);
 //
@@ -99,7 +99,7 @@ class FunctionTable {
 
  private:
   struct Table : sqlite3_vtab {
-    SamplesContext* context = nullptr;
+    Snapshot* context = nullptr;
   };
   struct Cursor : sqlite3_vtab_cursor {
     std::vector<typename Function::Line> lines;
@@ -112,13 +112,13 @@ class FunctionTable {
     const int code = sqlite3_declare_vtab(db, Function::declaration().c_str());
     if (code != SQLITE_OK) return code;
     auto* table = new Table();
-    table->context = static_cast<SamplesContext*>(context);
+    table->context = static_cast<Snapshot*>(context);
     *out = table;
     return SQLITE_OK;
   }
   static int filter(sqlite3_vtab_cursor* base, int, const char* text, int, sqlite3_value** values) {
     auto& cursor = *static_cast<Cursor*>(base);
-    SamplesContext& context = *static_cast<Table*>(base->pVtab)->context;
+    Snapshot& context = *static_cast<Table*>(base->pVtab)->context;
     cursor.at = 0;
     cursor.lines.clear();
     char* plan = nullptr;
@@ -137,7 +137,7 @@ class FunctionTable {
 };
 
 template <typename Function>
-Result<void> register_function(SamplesContext& context) {
+Result<void> register_function(Snapshot& context) {
   sqlite3* db = context.db->raw();
   const sqlite3_module* module = FunctionTable<Function>::module();
   if (sqlite3_create_module(db, Function::kName, module, &context) == SQLITE_OK) return {};

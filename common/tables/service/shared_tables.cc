@@ -7,6 +7,7 @@
 #include "common/base/data_files.h"
 #include "common/base/utf8.h"
 #include "common/query/query.h"
+#include "common/series/read_set.h"
 #include "common/tables/service/change_reader.h"
 
 namespace dunlin {
@@ -65,7 +66,7 @@ Result<SqlResult> SharedTables::query(const std::string& sql, const SqlValues& v
   if (!readers_->rows) {
     DUNLIN_ASSIGN(readers_->rows, query::Reader::open(log_file_in(data_dir_)));
   }
-  readers_->rows->touched() = {};
+  readers_->rows->read_set() = {};
   return readers_->rows->query(sql, values);
 }
 

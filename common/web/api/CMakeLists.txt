@@ -11,7 +11,7 @@ dunlin_library(api COLD
     write/correction_endpoints.cc write/posted_body.cc write/posted_columns.cc
     write/write_endpoints.cc
   DEPS dunlin::feature dunlin::http dunlin::input_streams dunlin::replication
-  PRIVATE_DEPS dunlin::formats dunlin::manage dunlin::security dunlin::query dunlin::table_reading
+  PRIVATE_DEPS dunlin::formats dunlin::fleet dunlin::security dunlin::query dunlin::table_reading
     dunlin::gunzip dunlin::influxql dunlin_console dunlin_mbedcrypto nlohmann_json::nlohmann_json
     prometheus-cpp::core)
 dunlin_hot_sources(write/posted_body.cc)

@@ -12,7 +12,7 @@ using testing::HasSubstr;
 
 class RemoteSettingsTest : public ::testing::Test {
  protected:
-  std::string error_of(const manage::Settings& settings) const {
+  std::string error_of(const fleet::Settings& settings) const {
     const Result<AgentConfig> loaded = load_agent_config(file_, settings);
     return loaded.ok() ? "none" : loaded.error().context;
   }

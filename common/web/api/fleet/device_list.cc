@@ -32,7 +32,7 @@ SqlValue sql_count(std::uint64_t count) {
 SqlValue is_managed(const NodeStatus& node) {
   if (node.speaks == nullptr) return {};
   const std::vector<std::string>& all = node.speaks->capabilities;
-  return sql_count(std::ranges::count(all, std::string(manage::kManagedCapability)) > 0 ? 1U : 0U);
+  return sql_count(std::ranges::count(all, std::string(fleet::kManagedCapability)) > 0 ? 1U : 0U);
 }
 
 // Reads the URL parameter `node`. Returns nothing if it is absent.
@@ -60,7 +60,7 @@ http::Response list_devices(const feature::Context& context, const http::Request
     };
     out.rows.push_back(
         {node.node.to_string(), node.name, node.cell,
-         capability_after(node, manage::kClassCapability), std::string(name_of(node.role)),
+         capability_after(node, fleet::kClassCapability), std::string(name_of(node.role)),
          std::string(name_of(node.state)), is_managed(node), capability_after(node, "dunlin/"),
          std::int64_t{node.last_seen}, sql_count(lag.entries),
          std::int64_t{lag.age / std::chrono::seconds(1)},
@@ -73,10 +73,10 @@ http::Response list_devices(const feature::Context& context, const http::Request
 }
 
 // `time` is when the node described its inputs; 0 if unknown.
-SqlResult input_rows(const manage::InputStates& inputs, UtcMicros time) {
+SqlResult input_rows(const fleet::InputStates& inputs, UtcMicros time) {
   SqlResult out{{"input", "type", "state", "error", "error_us", "reported_us"}, {}};
   const bool dated = time >= kEarliestPlausibleUtc;
-  for (const manage::InputState& input : inputs) {
+  for (const fleet::InputState& input : inputs) {
     const bool erred = !input.error.empty();
     out.rows.push_back(
         {input.id, input.type, input.state, erred ? SqlValue(input.error) : SqlValue(),
@@ -89,7 +89,7 @@ SqlResult input_rows(const manage::InputStates& inputs, UtcMicros time) {
 // Returns the rows from the newest report of the node's present epoch, or else from its Hello.
 Result<SqlResult> reported_inputs(query::Reader& reader, const NodeStatus& node) {
   for (const replication::LogStatus& log : node.logs) {
-    if (log.sealed || log.log.track != replication::track_of(manage::kReports)) continue;
+    if (log.sealed || log.log.track != replication::track_of(fleet::kReports)) continue;
     const SqlValues values{node.node.to_string(), epoch_text(log.log.epoch)};
     const Result<SqlResult> found = reader.query(
         "SELECT time, data FROM \"stream_@reports\" WHERE node = ?1 AND epoch = ?2"
@@ -100,12 +100,12 @@ Result<SqlResult> reported_inputs(query::Reader& reader, const NodeStatus& node)
     if (!found.ok() || found->rows.empty()) continue;
     const auto* const time = std::get_if<std::int64_t>(&found->rows[0][0]);
     const auto* const text = std::get_if<std::string>(&found->rows[0][1]);
-    return input_rows(manage::inputs_from(text == nullptr ? "" : *text),
+    return input_rows(fleet::inputs_from(text == nullptr ? "" : *text),
                       time == nullptr ? 0 : *time);
   }
   if (node.speaks != nullptr) {
     for (const std::string& capability : node.speaks->capabilities) {
-      if (const auto inputs = manage::inputs_announced(capability)) return input_rows(*inputs, 0);
+      if (const auto inputs = fleet::inputs_announced(capability)) return input_rows(*inputs, 0);
     }
   }
   return {Errc::not_found, "the node has not described its inputs"};
@@ -118,7 +118,7 @@ http::Response list_inputs(const feature::Context& context, Queries& queries,
   const node::NodeReport report = context.node().report();
   const NodeId id = only->value_or(report.self);
   if (id == report.self && context.inputs) {
-    const SqlResult own = input_rows(manage::inputs_from(context.inputs()), report.now.utc);
+    const SqlResult own = input_rows(fleet::inputs_from(context.inputs()), report.now.utc);
     return {.body = query::format_json(own) + "\n"};
   }
   const auto found = std::ranges::find(report.nodes, id, &NodeStatus::node);

@@ -67,12 +67,12 @@ Result<std::string> order_fetch(const feature::Context& context, const FetchQues
     return {Errc::not_found, "the device has no withheld readings in this time that are not here"};
   std::size_t ranges = 0;
   for (const auto& [epoch, wanted] : estimate.wanted) ranges += wanted.intervals().size();
-  if (ranges > manage::kFetchRangesMax)
+  if (ranges > fleet::kFetchRangesMax)
     return {Errc::invalid_argument, "the readings are in too many pieces; fetch a shorter time"};
-  const manage::PlanWriter plan{*context.tables(), question.user, utc_now()};
-  const manage::Command command{
+  const fleet::PlanWriter plan{*context.tables(), question.user, utc_now()};
+  const fleet::Command command{
       new_id(plan.now), "fetch",
-      manage::fetch_argument({estimate.wanted, estimate.bytes, question.exceed_budget}), plan.user,
+      fleet::fetch_argument({estimate.wanted, estimate.bytes, question.exceed_budget}), plan.user,
       plan.now + kUtcDay + silence_max.count()};
   DUNLIN_TRY(plan.add_command({"device:" + question.node.to_string()}, command));
   return command.id;

@@ -15,7 +15,7 @@ namespace dunlin::api {
 
 namespace {
 
-using manage::PlanWriter;
+using fleet::PlanWriter;
 using nlohmann::json;
 
 constexpr int kDaySeconds = 24 * 3600;
@@ -32,7 +32,7 @@ bool is_rule_name(const std::string& name) {
   return !name.empty() && name.size() <= 64 && std::ranges::all_of(name, fits);
 }
 
-json describe_rule(const manage::Plan::ScopedRule& row) {
+json describe_rule(const fleet::Plan::ScopedRule& row) {
   return {{"condition", row.rule.condition},
           {"scope", row.scope},
           {"notify", row.notify},
@@ -50,7 +50,7 @@ Result<json> post_settings(const PlanWriter& plan, const http::Request& request)
   for (const auto& [key, value] : settings.items()) {
     changes[key] = std::nullopt;
     if (value.is_null()) continue;
-    DUNLIN_TRY(manage::check_setting_key(key));
+    DUNLIN_TRY(fleet::check_setting_key(key));
     if (!value.is_string() || (key + value.get<std::string>()).find('\n') != std::string::npos)
       return {Errc::invalid_argument, "the value of " + key + " must be one line of text, or null"};
     changes[key] = value.get<std::string>();
@@ -61,7 +61,7 @@ Result<json> post_settings(const PlanWriter& plan, const http::Request& request)
 
 Result<json> put_rule(const PlanWriter& plan, const http::Request& request) {
   Body body(request);
-  const manage::Plan::ScopedRule row{
+  const fleet::Plan::ScopedRule row{
       {name_in(request), body.get<std::string>("condition"), body.get<std::string>("switch", "")},
       body.scope(),
       body.get<std::string>("notify", "")};
@@ -78,7 +78,7 @@ Result<json> put_rule(const PlanWriter& plan, const http::Request& request) {
 }
 
 Result<json> delete_rule(const PlanWriter& plan, const http::Request& request) {
-  DUNLIN_ASSIGN(const manage::Plan::ScopedRule before, plan.remove_rule(name_in(request)));
+  DUNLIN_ASSIGN(const fleet::Plan::ScopedRule before, plan.remove_rule(name_in(request)));
   return json{{"removed", describe_rule(before)}};
 }
 
@@ -120,12 +120,12 @@ Result<json> end_silences(const PlanWriter& plan, const http::Request& request) 
 Result<json> post_command(const PlanWriter& plan, const http::Request& request) {
   Body body(request);
   const std::vector<std::string> scopes = body.scopes();
-  const manage::Command command{
+  const fleet::Command command{
       new_id(plan.now), body.get<std::string>("name"), body.get<std::string>("argument", ""),
       plan.user, plan.now + body.seconds("expires_seconds", 3600, 3650 * kDaySeconds).count()};
   body.require(!command.name.empty(), "name a command");
   DUNLIN_TRY(body.check());
-  DUNLIN_TRY(manage::check_command_argument(command.name, command.argument));
+  DUNLIN_TRY(fleet::check_command_argument(command.name, command.argument));
   DUNLIN_TRY(plan.add_command(scopes, command));
   return json{{"id", command.id}};
 }
@@ -133,15 +133,14 @@ Result<json> post_command(const PlanWriter& plan, const http::Request& request) 
 Result<json> post_rollout(const PlanWriter& plan, const http::Request& request) {
   Body body(request);
   const bool dry_run = body.get<bool>("dry_run", false);
-  const manage::Plan::Rollout rollout{
-      {new_id(plan.now), body.get<std::string>("manifest", ""),
-       body.seconds("healthy_for_seconds", 120, 7 * kDaySeconds),
-       body.seconds("rollback_after_seconds", 600, 7 * kDaySeconds)},
-      body.scope(),
-      body.get<std::string>("class", ""),
-      body.get<std::string>("version", ""),
-      body.number("first_percent", 5, 100),
-      body.number("failures_percent", 10, 100)};
+  const fleet::Plan::Rollout rollout{{new_id(plan.now), body.get<std::string>("manifest", ""),
+                                      body.seconds("healthy_for_seconds", 120, 7 * kDaySeconds),
+                                      body.seconds("rollback_after_seconds", 600, 7 * kDaySeconds)},
+                                     body.scope(),
+                                     body.get<std::string>("class", ""),
+                                     body.get<std::string>("version", ""),
+                                     body.number("first_percent", 5, 100),
+                                     body.number("failures_percent", 10, 100)};
   body.require(rollout.update.rollback_after > rollout.update.healthy_for,
                "rollback_after_seconds must exceed healthy_for_seconds by the time of a boot");
   const Result<Bytes> hash = from_hex(rollout.update.manifest);
@@ -240,8 +239,8 @@ void add_plan_endpoints(std::vector<feature::Route>& routes,
     };
     routes.push_back({"GET", path, feature::Permission::read, handler});
   };
-  reads("/v1/commands", manage::list_commands);
-  reads("/v1/outputs", manage::list_outputs);
+  reads("/v1/commands", fleet::list_commands);
+  reads("/v1/outputs", fleet::list_outputs);
 }
 
 }  // namespace dunlin::api

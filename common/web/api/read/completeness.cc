@@ -16,28 +16,28 @@ constexpr UtcMicros kEver = MissingReadings::kEver, kOpen = MissingReadings::kOp
 constexpr const char* kGapKinds[] = {"behind", "silent", "lost", "scheduled"};
 constexpr std::size_t kListedOfKind = 20, kNamedOfKind = 3;
 
-bool is_touched(const MissingReadings::Gap& gap, const query::Touched& touched) {
-  return gap.after < touched.time_max && (gap.before > touched.time_min || gap.before == kOpen) &&
-         (touched.devices.has(gap.node) || touched.devices.has(gap.name));
+bool is_touched(const MissingReadings::Gap& gap, const query::ReadSet& read_set) {
+  return gap.after < read_set.time_max && (gap.before > read_set.time_min || gap.before == kOpen) &&
+         (read_set.devices.has(gap.node) || read_set.devices.has(gap.name));
 }
 
 // Returns the ids of the selected devices that have declared one of the selected streams.
 std::unordered_set<std::string_view> devices_of(const query::Catalog& catalog,
-                                                const query::Touched& touched) {
+                                                const query::ReadSet& read_set) {
   std::unordered_set<const query::Catalog::Stream*> streams;
   for (const auto* known : {&catalog.streams(), &catalog.tables()}) {
-    for (const std::string& name : touched.streams.listed()) {
+    for (const std::string& name : read_set.streams.listed()) {
       if (const auto found = known->find(name); found != known->end())
         streams.insert(&found->second);
     }
   }
   const auto is_selected = [&](const auto& definition) {
-    return touched.streams.has_all() || streams.contains(definition.second->stream) ||
+    return read_set.streams.has_all() || streams.contains(definition.second->stream) ||
            streams.contains(definition.second->table);
   };
   std::unordered_set<std::string_view> devices;
   for (const query::Catalog::Log& log : catalog.logs()) {
-    if ((touched.devices.has(log.node) || touched.devices.has(log.name)) &&
+    if ((read_set.devices.has(log.node) || read_set.devices.has(log.name)) &&
         std::ranges::any_of(*log.definitions, is_selected))
       devices.insert(log.node);
   }
@@ -48,7 +48,7 @@ nlohmann::json time_or_null(UtcMicros time) {
   return time == kEver || time == kOpen ? nlohmann::json() : nlohmann::json(time);
 }
 
-nlohmann::json withheld_json(const query::Touched::Withheld& withheld) {
+nlohmann::json withheld_json(const query::ReadSet::Withheld& withheld) {
   if (withheld.empty()) return nullptr;
   return {{"summarised", withheld.summarised},
           {"lacking", withheld.lacking},
@@ -58,22 +58,22 @@ nlohmann::json withheld_json(const query::Touched::Withheld& withheld) {
 
 }  // namespace
 
-bool Completeness::is_in_doubt(const MissingReadings& missing, const query::Touched& touched) {
-  if (touched.empty()) return false;
-  return !missing.doubt.empty() || !touched.warnings().empty() ||
+bool Completeness::is_in_doubt(const MissingReadings& missing, const query::ReadSet& read_set) {
+  if (read_set.empty()) return false;
+  return !missing.doubt.empty() || !read_set.warnings().empty() ||
          std::ranges::any_of(missing.gaps,
-                             [&](const Gap& gap) { return is_touched(gap, touched); });
+                             [&](const Gap& gap) { return is_touched(gap, read_set); });
 }
 
 Completeness::Completeness(const MissingReadings& missing, const query::Catalog& catalog,
-                           query::Touched touched)
-    : touched_(std::move(touched)) {
-  if (touched_.empty()) return;
+                           query::ReadSet read_set)
+    : read_set_(std::move(read_set)) {
+  if (read_set_.empty()) return;
   doubt_ = missing.doubt;
-  std::unordered_set<std::string_view> devices = devices_of(catalog, touched_), affected;
+  std::unordered_set<std::string_view> devices = devices_of(catalog, read_set_), affected;
   std::unordered_map<std::string_view, std::size_t> places[std::size(kGapKinds)];
   for (const Gap& gap : missing.gaps) {
-    if (!is_touched(gap, touched_) || !(gap.any_stream || devices.contains(gap.node))) continue;
+    if (!is_touched(gap, read_set_) || !(gap.any_stream || devices.contains(gap.node))) continue;
     devices.insert(gap.node);
     affected.insert(gap.node);
     const auto [place, first] =
@@ -106,7 +106,7 @@ std::string Completeness::describe(const Gap& gap) const {
   if (gap.kind != GapKind::lost)
     return gap.name + " is " + kGapKinds[static_cast<std::size_t>(gap.kind)] +
            (bounded ? " since " + after : "") + ".";
-  const bool within = touched_.time_min <= gap.after && gap.before <= touched_.time_max;
+  const bool within = read_set_.time_min <= gap.after && gap.before <= read_set_.time_max;
   return gap.name + " lost " + (within ? "" : "up to ") + count_of(gap.readings, "reading") +
          (bounded ? " between " + after + " and " : " before ") + utc_second_text(gap.before) + ".";
 }
@@ -136,7 +136,7 @@ std::string Completeness::note() const {
   if (const std::optional<UtcMicros> from = may_change_from())
     say(*from == kEver ? "Readings of any time may still arrive."
                        : "Readings after " + utc_second_text(*from) + " may still arrive.");
-  for (const std::string& warning : touched_.warnings()) say(warning);
+  for (const std::string& warning : read_set_.warnings()) say(warning);
   return text;
 }
 
@@ -158,11 +158,11 @@ std::string Completeness::to_json() const {
   }
   const std::optional<UtcMicros> from = may_change_from();
   json question;
-  if (!touched_.empty())
-    question = {{"stream", touched_.streams.listed()},
-                {"device", touched_.devices.listed()},
-                {"from", touched_.time_min},
-                {"to", touched_.time_max}};
+  if (!read_set_.empty())
+    question = {{"stream", read_set_.streams.listed()},
+                {"device", read_set_.devices.listed()},
+                {"from", read_set_.time_min},
+                {"to", read_set_.time_max}};
   return json{{"complete", complete()},
               {"devices", devices_},
               {"covered", devices_ - affected_},
@@ -171,15 +171,15 @@ std::string Completeness::to_json() const {
               {"lost_readings", lost},
               {"may_change_from_us", from ? json(std::max<UtcMicros>(*from, 0)) : json()},
               {"gaps", std::move(listed)},
-              {"withheld", withheld_json(touched_.withheld)},
-              {"expired", touched_.expired},
-              {"warnings", touched_.warnings()},
+              {"withheld", withheld_json(read_set_.withheld)},
+              {"expired", read_set_.expired},
+              {"warnings", read_set_.warnings()},
               {"note", note()},
               {"question", std::move(question)}}
       .dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
-Result<query::Touched> touched_of(const http::Request& request) {
+Result<query::ReadSet> read_set_of(const http::Request& request) {
   std::vector<std::string> streams, devices;
   UtcMicros from = kEver, to = kOpen;
   for (const auto& [name, value] : request.query) {
@@ -191,9 +191,9 @@ Result<query::Touched> touched_of(const http::Request& request) {
     DUNLIN_ASSIGN(end, micros ? Result<UtcMicros>(*micros) : parse_time_argument(value));
   }
   if (from > to) return {Errc::invalid_argument, "from is later than to"};
-  query::Touched touched;
-  touched.add({streams, devices, from, to});
-  return touched;
+  query::ReadSet read_set;
+  read_set.add({streams, devices, from, to});
+  return read_set;
 }
 
 }  // namespace dunlin::api

@@ -4,7 +4,7 @@
 #include <optional>
 
 #include "common/series/catalog.h"
-#include "common/series/touched.h"
+#include "common/series/read_set.h"
 #include "common/web/api/read/missing_readings.h"
 #include "common/web/http/message.h"
 
@@ -15,14 +15,14 @@ class Completeness {
  public:
   // The cost grows with the number of logs.
   Completeness(const MissingReadings& missing, const query::Catalog& catalog,
-               query::Touched touched);
+               query::ReadSet read_set);
   // Returns false if the answer surely has no note. This is cheap while few devices have gaps.
-  static bool is_in_doubt(const MissingReadings& missing, const query::Touched& touched);
+  static bool is_in_doubt(const MissingReadings& missing, const query::ReadSet& read_set);
 
   bool complete() const {
-    return gaps_.empty() && doubt_.empty() && touched_.withheld.exact() && !touched_.expired;
+    return gaps_.empty() && doubt_.empty() && read_set_.withheld.exact() && !read_set_.expired;
   }
-  bool has_note() const { return !complete() || !touched_.warnings().empty(); }
+  bool has_note() const { return !complete() || !read_set_.warnings().empty(); }
   // Returns some sentences for people, or "" if the answer is complete and has only raw readings.
   std::string note() const;
   std::string to_json() const;
@@ -32,7 +32,7 @@ class Completeness {
   std::string describe(const Gap& gap) const;
   std::optional<UtcMicros> may_change_from() const;
 
-  query::Touched touched_;
+  query::ReadSet read_set_;
   std::string doubt_;
   std::vector<Gap> gaps_;  // at most one for each device and kind, in the order of MissingReadings
   std::size_t devices_ = 0, affected_ = 0;
@@ -42,6 +42,6 @@ class Completeness {
 using AssessAnswer = std::function<std::optional<Completeness>()>;
 
 // Returns the question of GET /v1/completeness.
-Result<query::Touched> touched_of(const http::Request& request);
+Result<query::ReadSet> read_set_of(const http::Request& request);
 
 }  // namespace dunlin::api

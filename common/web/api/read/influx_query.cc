@@ -119,7 +119,7 @@ Result<InfluxQuery> read_influx_query(const http::Request& request) {
 Result<std::string> delete_points(const influxql::Statement& statement, const InfluxQuery& query,
                                   query::Reader& reader) {
   influxql::Deletion deletion;
-  DUNLIN_TRY(reader.scan(kInfluxQlTimeMax, [&](query::SamplesContext& context) -> Result<void> {
+  DUNLIN_TRY(reader.scan(kInfluxQlTimeMax, [&](query::Snapshot& context) -> Result<void> {
     DUNLIN_ASSIGN(deletion, influxql::plan_deletion(statement, query.request, context));
     return {};
   }));
@@ -164,7 +164,7 @@ void answer_influx_query(const InfluxQuery& query, const AssessAnswer& assess,
     const auto end = std::find_if(next + 1, query.statements.end(),
                                   [](const influxql::Statement& each) { return each.deletes(); });
     const Result<void> done =
-        reader.scan(kInfluxQlTimeMax, [&](query::SamplesContext& context) -> Result<void> {
+        reader.scan(kInfluxQlTimeMax, [&](query::Snapshot& context) -> Result<void> {
           failed = influxql::run({next, end}, request, context, writer, failed);
           return {};
         });

@@ -21,19 +21,19 @@ bool wants_originals(const http::Request& request) {
 }  // namespace
 
 AssessAnswer Queries::begin_assessment(query::Reader& reader, bool always) {
-  reader.touched() = {};
+  reader.read_set() = {};
   return [&reader, always,
           missing = missing_ ? missing_->get() : std::make_shared<const MissingReadings>()] {
     std::optional<Completeness> assessed;
-    if (always || Completeness::is_in_doubt(*missing, reader.touched()))
-      assessed.emplace(*missing, reader.catalog(), reader.touched());
+    if (always || Completeness::is_in_doubt(*missing, reader.read_set()))
+      assessed.emplace(*missing, reader.catalog(), reader.read_set());
     if (!always && assessed && !assessed->has_note()) assessed.reset();
     return assessed;
   };
 }
 
 http::Response Queries::completeness(const http::Request& request) {
-  const Result<query::Touched> question = touched_of(request);
+  const Result<query::ReadSet> question = read_set_of(request);
   if (!question.ok()) return http::problem(question.error());
   return pool_.submit(
       QueryPool::Kind::chart,
@@ -42,13 +42,13 @@ http::Response Queries::completeness(const http::Request& request) {
         auto missing = std::make_shared<const MissingReadings>();
         if (missing_) missing = id ? missing_->snapshot(*id) : missing_->get();
         const Result<void> current =
-            reader.scan(query::QueryLimits().time_max, [&](query::SamplesContext& context) {
-              context.touched = asked;
+            reader.scan(query::QueryLimits().time_max, [&](query::Snapshot& context) {
+              context.read_set = asked;
               return Result<void>();
             });
         if (!current.ok()) return out.fail(http::problem(current.error()));
         out.begin({});
-        out.end(Completeness(*missing, reader.catalog(), reader.touched()).to_json() + "\n");
+        out.end(Completeness(*missing, reader.catalog(), reader.read_set()).to_json() + "\n");
       });
 }
 

@@ -111,11 +111,11 @@ Result<json> post_correction(query::Reader& reader, const CorrectionWriter& writ
 
 Result<query::Corrections> corrections_of(query::Reader& reader) {
   query::Corrections all;
-  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max,
-                         [&all](query::SamplesContext& context) -> Result<void> {
-                           all = context.catalog->corrections();
-                           return {};
-                         }));
+  DUNLIN_TRY(
+      reader.scan(query::QueryLimits().time_max, [&all](query::Snapshot& context) -> Result<void> {
+        all = context.catalog->corrections();
+        return {};
+      }));
   return all;
 }
 

@@ -6,12 +6,12 @@ namespace dunlin::agent {
 namespace {
 
 // Returns the number of reports in a day, if the input has the state `at(tick)` every ten seconds.
-int input_reports_in_a_day(const std::function<manage::InputState(int)>& at) {
+int input_reports_in_a_day(const std::function<fleet::InputState(int)>& at) {
   InputReportPolicy policy;
-  manage::InputStates known{{"a", "csv"}};
+  fleet::InputStates known{{"a", "csv"}};
   int reports = 0;
   for (int tick = 0; tick < 8640; ++tick) {
-    const manage::InputStates present{at(tick)};
+    const fleet::InputStates present{at(tick)};
     if (!policy.take(known, reports == 0, present, Instant() + tick * std::chrono::seconds(10)))
       continue;
     known = present;
@@ -21,7 +21,7 @@ int input_reports_in_a_day(const std::function<manage::InputState(int)>& at) {
 }
 
 TEST(InputReportPolicyTest, ReportsOnlyChangesAndLimitsTheirRate) {
-  using manage::InputState;
+  using fleet::InputState;
   const auto works = [](int) { return InputState{"a", "csv"}; };
   const auto ends = [](int) { return InputState{"a", "csv", "ended"}; };
   const auto fails = [](int) { return InputState{"a", "csv", "failing", "no file"}; };

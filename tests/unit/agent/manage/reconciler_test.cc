@@ -12,7 +12,7 @@ class ReconcilerTest : public ManagedDevice, public Handler {
   ReconcilerTest() { start(); }
   ~ReconcilerTest() override { device_->close(); }
 
-  void desire(const manage::DesiredMessage& desired) override {
+  void desire(const fleet::DesiredMessage& desired) override {
     revisions_.push_back(desired.revision);
   }
   Duration work() override { return kIdle; }
@@ -23,12 +23,12 @@ class ReconcilerTest : public ManagedDevice, public Handler {
   }
   NodeId self() { return NodeId::from_string(device_->database().node_id()).value(); }
   void receive(const NodeId& addressee, std::int64_t revision, const std::string& level) {
-    const manage::DesiredMessage message{
+    const fleet::DesiredMessage message{
         addressee, revision, 1, {.settings = {{"log.level", level}}}};
     const DatabaseOptions& options = device_->config().node.database;
     device_->node().control_channel().deliver(node::topic_root(options.fleet, options.cells[0]) +
-                                                  manage::kDesiredTopic + self().to_string(),
-                                              manage::sign_message(message, *key_, {}).value());
+                                                  fleet::kDesiredTopic + self().to_string(),
+                                              fleet::sign_message(message, *key_, {}).value());
     reconciler_->work();
   }
 
@@ -49,7 +49,7 @@ TEST_F(ReconcilerTest, PassesOnOnlyNewerStatesThatDiffer) {
 TEST_F(ReconcilerTest, RefusesAStateForAnotherDeviceOrFromTheFarFuture) {
   receive(NodeId{{9}}, 5, "warn");
   EXPECT_EQ(reported("received"), "refused");
-  receive(self(), manage::kRevisionMax, "warn");
+  receive(self(), fleet::kRevisionMax, "warn");
   EXPECT_TRUE(revisions_.empty());
 }
 

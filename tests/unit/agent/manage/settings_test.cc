@@ -17,7 +17,7 @@ class SettingsTrial : public ManagedDevice {
     settings_.emplace(*device_);
     open();
   }
-  void want(const manage::Settings& settings) {
+  void want(const fleet::Settings& settings) {
     settings_->desire({.state = {.settings = settings, .settings_time = ++time_}});
     settings_->work();
   }

@@ -91,7 +91,7 @@ TEST_F(DeviceRules, RepeatedAndReplacedPointsBeginNoEpisode) {
         R"(SELECT data FROM "stream_@reports" WHERE kind = 'alert' ORDER BY time DESC LIMIT 1)",
         {});
     const std::string data = query::plain_text(rows.value().rows.at(0).at(0));
-    return manage::series_state_from({.data = data})->second.episode.count;
+    return fleet::series_state_from({.data = data})->second.episode.count;
   };
   start("freezer.t > -15");
   for (int i = 0; i < 2; ++i) write({{time, -3}, {time + 1000, -2}, {time + 1000, -20}});

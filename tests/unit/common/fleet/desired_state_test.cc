@@ -6,7 +6,7 @@
 #include "common/fleet/report.h"
 #include "tests/vectors/golden.h"
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 namespace {
 
 using security::Authority;
@@ -123,4 +123,4 @@ TEST(ReportTest, ARowHoldsOnlyShortUtf8) {
 }
 
 }  // namespace
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 namespace {
 
 TEST(InputStatesTest, SurviveTheirTextAndTheirCapability) {
@@ -27,4 +27,4 @@ TEST(InputStatesTest, KeepSecretsAndLineBreaksOutOfErrors) {
 }
 
 }  // namespace
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

@@ -5,7 +5,7 @@
 
 #include "common/fleet/rollout.h"
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 namespace {
 
 using namespace std::chrono_literals;
@@ -193,4 +193,4 @@ TEST(PlanRules, ADeviceGetsNoRuleThatItCannotRun) {
 }
 
 }  // namespace
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 namespace {
 
 TEST(ManageProblems, ARefusalCountsUntilTheOperatorChangesTheSettings) {
@@ -56,4 +56,4 @@ TEST(ManageProblems, AFailedUpdateStopsTheRolloutWithAWarning) {
 }
 
 }  // namespace
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

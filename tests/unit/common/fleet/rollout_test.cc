@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace dunlin::manage {
+namespace dunlin::fleet {
 namespace {
 
 class RolloutOnPaidLinks : public testing::Test {
@@ -44,4 +44,4 @@ TEST_F(RolloutOnPaidLinks, AnOfferWaitsForASleepingDeviceAndHoldsNobodyUp) {
 }
 
 }  // namespace
-}  // namespace dunlin::manage
+}  // namespace dunlin::fleet

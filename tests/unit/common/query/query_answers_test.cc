@@ -21,7 +21,7 @@ constexpr std::int64_t kMinute = 60'000'000;
 
 class QueryAnswers : public FleetTest, public testing::WithParamInterface<int> {
  protected:
-  // A gateway packs only now and then here, so some segments stay loose.
+  // A gateway packs only now and then here, so some segments stay in the head.
   static bool is_gateway() { return GetParam() % 2 == 0; }
 
   void SetUp() override {

@@ -15,16 +15,16 @@ std::string news(const AlertState& alert_state, const Alert& notified) {
 
 TEST(AlertState, SurvivesItsReport) {
   const AlertState alert_state{State::ok, "a.b > 1", {7, 2, 100, 200}, "0.5", "no output"};
-  EXPECT_EQ(manage::alert_state_from(manage::report_of("warm", alert_state)), alert_state);
-  EXPECT_EQ(manage::alert_state_from({"rule", "warm", "ok", "", -1, "-5 x"}).episode, Episode());
+  EXPECT_EQ(fleet::alert_state_from(fleet::report_of("warm", alert_state)), alert_state);
+  EXPECT_EQ(fleet::alert_state_from({"rule", "warm", "ok", "", -1, "-5 x"}).episode, Episode());
 }
 
 TEST(AlertState, OfASeriesSurvivesItsReportAndIsWithdrawnWhenTheSeriesEnds) {
   const std::pair<std::string, AlertState> series{series_key({{"unit", "a\n\"b"}}),
                                                   {State::removed, "c", {7, 1}}};
-  EXPECT_EQ(manage::series_state_from(manage::report_of("warm", series.first, series.second)),
+  EXPECT_EQ(fleet::series_state_from(fleet::report_of("warm", series.first, series.second)),
             series);
-  EXPECT_FALSE(manage::series_state_from(manage::report_of("warm", "{junk}", series.second)));
+  EXPECT_FALSE(fleet::series_state_from(fleet::report_of("warm", "{junk}", series.second)));
   EXPECT_EQ(news(series.second, {State::firing, "c", "device", {7}}), "withdrawn 7");
   EXPECT_EQ(news(series.second, {State::firing, "c", "device", {8}}), "");
 }

@@ -186,7 +186,7 @@ class RandomRules : public agent::ManagedDevice, public testing::WithParamInterf
             .value();
     for (const SqlValues& row : reports.rows) {
       const auto [key, state] =
-          manage::series_state_from({.data = query::plain_text(row[0])}).value();
+          fleet::series_state_from({.data = query::plain_text(row[0])}).value();
       Spans& spans = all[state.condition][key];
       spans.resize(static_cast<std::size_t>(state.episode.count));
       spans.back() = {state.episode.began, state.episode.ended};
@@ -197,7 +197,7 @@ class RandomRules : public agent::ManagedDevice, public testing::WithParamInterf
   std::mt19937 random_{GetParam()};
   std::map<std::string, Modelled> rules_;           // by condition
   std::map<std::pair<int, int>, Values> readings_;  // by room and second
-  manage::DesiredMessage desired_{.revision = 1};
+  fleet::DesiredMessage desired_{.revision = 1};
   Moment now_;
   std::optional<agent::Rules> agent_;
   gateway::DeviceRules gateway_;

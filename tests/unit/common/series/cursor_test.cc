@@ -59,7 +59,7 @@ class OrderedReadings : public storage::fleet::FleetTest {
     };
     std::vector<Line> lines;
     Reader reader = *Reader::open(path_);
-    const auto take = [&](SamplesContext& context) -> Result<void> {
+    const auto take = [&](Snapshot& context) -> Result<void> {
       std::optional<SeriesCursor> cursor;
       std::map<std::uint32_t, std::pair<UtcMicros, std::int64_t>> last_of_series;
       const auto add = [&](const Batch& batch) {

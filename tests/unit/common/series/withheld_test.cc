@@ -130,7 +130,7 @@ class WithheldReadings : public storage::fleet::FleetTest {
   }
   // Returns the first column of each row.
   Lines ask(const std::string& sql) {
-    reader_of().touched() = {};
+    reader_of().read_set() = {};
     const auto table = reader_of().query(sql, {}, {.time_max = std::chrono::minutes(1)});
     if (!table.ok()) return {table.error().message()};
     Lines lines;
@@ -154,10 +154,10 @@ class WithheldReadings : public storage::fleet::FleetTest {
     }
     return lines;
   }
-  const Touched::Withheld& said() { return reader_of().touched().withheld; }
+  const ReadSet::Withheld& said() { return reader_of().read_set().withheld; }
   FetchEstimate estimate(std::int64_t first, std::int64_t last) {
     FetchEstimate found;
-    const auto read = [&](SamplesContext& context) -> Result<void> {
+    const auto read = [&](Snapshot& context) -> Result<void> {
       DUNLIN_ASSIGN(found, estimate_fetch(context, origin_.log().node, first, last));
       return {};
     };

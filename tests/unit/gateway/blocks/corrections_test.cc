@@ -1,5 +1,5 @@
 // Random readings and corrections go into a gateway's store, and into an ordinary table of SQLite.
-// Both must give the same answers while the readings are late, loose, packed, and summarised.
+// Both must give the same answers while the readings are late, fresh, packed, and summarised.
 #include <gmock/gmock.h>
 
 #include "common/base/random.h"

@@ -8,8 +8,8 @@
 
 #include "common/core/codec/log_state_codec.h"
 #include "common/query/query.h"
+#include "common/series/read_set.h"
 #include "common/series/rollup_codec.h"
-#include "common/series/touched.h"
 #include "tests/support/generators.h"
 #include "tests/support/packing.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
@@ -186,7 +186,7 @@ TEST_F(PackerTest, AnAnswerSaysThatRetentionHasCutIt) {
   const auto is_cut = [this](const std::string& sql) {
     Result<query::Reader> reader = query::Reader::open(path_);
     EXPECT_TRUE(reader->query(sql).ok()) << sql;
-    return reader->touched().expired;
+    return reader->read_set().expired;
   };
   write_blocks(1, 3);
   EXPECT_FALSE(is_cut("SELECT t FROM air"));

@@ -1,5 +1,5 @@
 // Random points go into a gateway's store, and into a map that applies InfluxDB's rule. Both must
-// give the same answers while the points are loose, packed, and reduced to summaries.
+// give the same answers while the points are in the head, packed, and reduced to summaries.
 #include <gmock/gmock.h>
 
 #include <cmath>

@@ -39,8 +39,9 @@ class PurgerTest : public storage::fleet::FleetTest {
     packer_.emplace(*Packer::open(
         path_, {}, [this](const Packer::Task& task, bool) { return task(*store_); }, retire));
   }
-  // Stores a segment with an entry for each room, and makes a block of it unless it stays `loose`.
-  void write(const std::vector<std::string>& rooms, bool loose = false) {
+  // Stores a segment with an entry for each room, and makes a block of it unless it stays
+  // `in_head`.
+  void write(const std::vector<std::string>& rooms, bool in_head = false) {
     for (const std::string& room : rooms) {
       Samples samples{.stream = 1, .boot = {}, .base = ++time_, .rows = Rows(2)};
       samples.rows.begin_row(time_);
@@ -49,7 +50,7 @@ class PurgerTest : public storage::fleet::FleetTest {
       origin_.append({samples});
     }
     origin_.flush();
-    ASSERT_TRUE(loose || test::pack_everything(*store_).ok());
+    ASSERT_TRUE(in_head || test::pack_everything(*store_).ok());
   }
   void add_row(const std::string& id, std::string_view action, const std::string& details) {
     ASSERT_TRUE(

@@ -475,7 +475,7 @@ TEST_F(TableServiceTest, NoQueryOfReadingsAnswersBeforeTheCorrectionsAreKnown) {
   query::Reader reader = query::Reader::open(folder_.file("log.db")).value();
   const auto refuses = [&] {
     const auto table = reader.query("SELECT count(*) FROM samples", {}, {.time_max = 1ms});
-    const auto scanned = reader.scan(1ms, [](query::SamplesContext&) { return Result<void>(); });
+    const auto scanned = reader.scan(1ms, [](query::Snapshot&) { return Result<void>(); });
     const bool refused = !table.ok() && table.error().reason == query::kCorrectionsPending;
     EXPECT_EQ(scanned.ok(), !refused);
     return refused;

@@ -41,7 +41,7 @@ class AnswerCompleteness : public storage::fleet::FleetTest {
     EXPECT_TRUE(reader.query("SELECT t FROM air WHERE time BETWEEN ? AND ?", range).ok());
     const auto missing = MissingReadingsWatch(node_, path_, Role::gateway).get();
     return nlohmann::json::parse(
-        Completeness(*missing, reader.catalog(), reader.touched()).to_json());
+        Completeness(*missing, reader.catalog(), reader.read_set()).to_json());
   }
 
   storage::fleet::Origin origin_;

@@ -1,4 +1,4 @@
-#include "common/series/touched.h"
+#include "common/series/read_set.h"
 
 namespace dunlin::query {
 
@@ -18,21 +18,21 @@ std::string listed_examples(const std::set<std::string>& examples) {
 
 }  // namespace
 
-bool Touched::has_room(std::string_view sentence) const {
+bool ReadSet::has_room(std::string_view sentence) const {
   const auto known = examples_.find(sentence);
   return known == examples_.end() || known->second.size() <= kExamplesMax;
 }
 
-void Touched::warn(const std::string& sentence, std::string example) {
+void ReadSet::warn(const std::string& sentence, std::string example) {
   if (has_room(sentence)) examples_[sentence].insert(std::move(example));
 }
 
-void Touched::add_unit(const std::string& field, const std::string& unit) {
+void ReadSet::add_unit(const std::string& field, const std::string& unit) {
   std::set<std::string>& known = units_[field];
   if (known.size() <= kExamplesMax) known.insert(unit);
 }
 
-std::vector<std::string> Touched::warnings() const {
+std::vector<std::string> ReadSet::warnings() const {
   std::vector<std::string> all;
   if (!withheld.empty()) all.push_back(withheld.note());
   if (expired) {

@@ -14,7 +14,7 @@ namespace dunlin::query {
 
 // The streams, devices and times that some scans have asked for. It may cover more than they did,
 // because it keeps one range of time, and a bounded number of names.
-struct Touched {
+struct ReadSet {
   class Names {
    public:
     // Adds the names that a scan selects. An empty list selects everything.
