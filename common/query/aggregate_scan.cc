@@ -146,7 +146,7 @@ void AggregateScan::open_ordered() {
     // The step to a reading right after the range still counts. Whether a value is an outlier
     // depends on its neighbours, which may be outliers too.
     if (!is_open_end(selector.time_max)) selector.time_max += 1;
-    hints.before = {ReboundDetector::kLowValuesMax + 1};
+    hints.before = {ReboundDetector::kValuesMax + 1};
     hints.after = {linear ? 3U : 1U};
   }
   cursor_.emplace(context_, std::move(selector), fields_, std::move(hints));

@@ -439,9 +439,10 @@ class Planner {
     std::vector<ReadColumn> read;
     for (const auto& [name, column] : columns_)
       read.push_back({"", name,
-                      column.kind == SqlColumn::Kind::time ? time
-                      : column.type == "TEXT"              ? text
-                                                           : other});
+                      column.kind == SqlColumn::Kind::time                             ? time
+                      : column.type == "TEXT" && column.kind == SqlColumn::Kind::field ? text_field
+                      : column.type == "TEXT"                                          ? text
+                                                                                       : other});
     const SqlOutline outline(sql);
     for (const Catalog::Stream& table : tables_) DUNLIN_TRY(check_case(outline, table));
     return check_times(outline, read);

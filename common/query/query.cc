@@ -184,13 +184,28 @@ Result<UserStatement> prepare_one(sqlite3* db, const std::string& sql) {
 }
 
 // Says what the columns of tables hold. Leaves out views, whose text says more.
-std::vector<ReadColumn> read_columns_of(sqlite3* db, const Access::Reads& reads) {
+std::vector<ReadColumn> read_columns_of(sqlite3* db, const Catalog& catalog,
+                                        const SqlOutline& outline, const Access::Reads& reads) {
+  const auto has_arguments = [&outline](const std::string& table) {
+    return std::ranges::any_of(outline.tables, [&](std::size_t at) {
+      return outline.words[at].text == table && outline.is(at + 1, "(");
+    });
+  };
   std::vector<ReadColumn> columns;
   for (const auto& [schema, table, name] : reads) {
     if (schema == "temp") continue;
     ReadColumn& column = columns.emplace_back(ReadColumn{lower(table), name});
     if (schema == "main" && (name == "time" || (table == "gaps" && name == "since")))
       column.holds = ReadColumn::Holds::time;
+    const auto stream = catalog.tables().find(
+        column.table.starts_with("stream_") ? column.table : "stream_" + column.table);
+    const auto is_text_field = [&column](const Catalog::Column& each) {
+      return each.name == column.name && !each.is_tag && each.type == "TEXT";
+    };
+    // With arguments, a table shows aggregates in place of the texts.
+    if (schema == "main" && stream != catalog.tables().end() && !has_arguments(column.table) &&
+        std::ranges::any_of(stream->second.columns, is_text_field))
+      column.holds = ReadColumn::Holds::text_field;
     const char* type = nullptr;
     if (schema == "tables" &&
         sqlite3_table_column_metadata(db, "tables", table.c_str(), name.c_str(), &type, nullptr,
@@ -436,7 +451,7 @@ Result<UserStatement> Reader::Impl::prepare_checked(const std::string& sql,
   // A correction may also be the rename that the statement needs to compile.
   if (!corrections_known.ok() && (!statement.ok() || needs_corrections(outline, *catalog)))
     return corrections_known.error();
-  const std::vector<ReadColumn> columns = read_columns_of(db.raw(), reads);
+  const std::vector<ReadColumn> columns = read_columns_of(db.raw(), *catalog, outline, reads);
   const auto is_ordinary = [this](const std::string& table) {
     return sqlite3_table_column_metadata(db.raw(), nullptr, table.c_str(), nullptr, nullptr,
                                          nullptr, nullptr, nullptr, nullptr) == SQLITE_OK ||

@@ -273,9 +273,9 @@ void WindowState::accept_pending() {
   if (!before->number || !next.number)
     return mark_unknown({spreads ? before->time : time, time}, bit_of(Input::counter));
   const double from = *before->number, to = *next.number;
-  if (rebounds_.step(from, to) && shared_.range.contains(time)) {
+  if (rebounds_.step(from, to) > 0 && shared_.range.contains(time)) {
     warn(
-        "A counter stayed low for some readings and then jumped back. The answer counts that as a "
+        "A counter was far off for some readings and then jumped back. The answer counts that as a "
         "reset, so delete these readings if they are wrong. They end with",
         *before);
   }

@@ -179,11 +179,13 @@ class ColumnLayout {
         as.tag = as.tag || field.type == FieldType::tag;
         if (!field.unit.empty()) as.units.insert(field.unit);
       }
+      for (const auto& [place, unit] : shape->joined_units)
+        by_name[shape->fields[static_cast<std::size_t>(place)].name].units.insert(unit);
     }
     for (Catalog::Shape* const shape : all) {
       for (const Field& field : shape->fields) {
         const Declared& as = by_name[field.name];
-        shape->traits.push_back({as.number && !as.tag, !field.unit.empty() && as.units.size() > 1});
+        shape->traits.push_back({as.number && !as.tag, as.units.size() > 1});
       }
     }
   }
@@ -292,7 +294,11 @@ void add_step(const Correction& correction, Catalog::Shape& shape) {
   if (correction.action == Correction::Action::rename_field && from >= 0 && from != to) {
     Field& field = fields[static_cast<std::size_t>(from)];
     field.name = to < 0 ? correction.new_name : "";
-    if (to >= 0) step.fields = {from, to};
+    if (to >= 0) {
+      step.fields = {from, to};
+      for (auto& [place, unit] : shape.joined_units) place = place == from ? to : place;
+      if (!field.unit.empty()) shape.joined_units.emplace_back(to, field.unit);
+    }
   }
   shape.corrected.resize(fields.size());
   for (const int field : step.fields) {

@@ -99,7 +99,7 @@ class Catalog {
     // What all schemas of the stream together say about each field.
     struct Traits {
       bool numeric = false;        // some declare it as a number, and none as a tag
-      bool several_units = false;  // it has a unit here, and another one elsewhere
+      bool several_units = false;  // they disagree on its unit
     };
     std::vector<Traits> traits = {};
     // Set in a schema of summaries. It gets the corrections of the summarised stream.
@@ -110,7 +110,9 @@ class Catalog {
     std::string written = {};
     std::vector<Field> written_fields = {};  // empty unless a correction names the stream
     std::vector<Step> steps = {};            // the same corrections for all schemas of `written`
-    std::vector<bool> corrected = {};        // flags the fields that the steps read or set
+    // The units of the fields that renames have joined into the field at some place.
+    std::vector<std::pair<int, std::string>> joined_units = {};
+    std::vector<bool> corrected = {};  // flags the fields that the steps read or set
 
     const std::vector<Field>& as_written() const {
       return written_fields.empty() ? fields : written_fields;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <utility>
 
 // How the values of a counter become its increase. docs/guides/sql.md, "Counters", has the rules
 // for users. Queries and the writer of rollups share them.
@@ -21,26 +22,30 @@ inline bool is_outlier(double before, double value, double after) {
   return after < 0.9 * value && (resumes || value >= 100 * after);
 }
 
-// Recognises a counter that stays low for a few values and then jumps back. That may be a fault of
-// the sensor, or a reset before a burst as in a rain gauge. So it counts, with a warning.
+// Recognises a counter that stays far off for a few values and then jumps back. That may be a fault
+// of the sensor, or a reset beside a burst as in a rain gauge. So it counts, with a warning.
 class ReboundDetector {
  public:
-  static constexpr std::size_t kLowValuesMax = 5;
+  static constexpr std::size_t kValuesMax = 5;
 
-  // Takes the next step of the counter, and returns whether it is such a jump.
-  bool step(double from, double to) {
+  // Takes the next step of the counter. If it is such a jump, returns how many values were off.
+  std::size_t step(double from, double to) {
+    constexpr double kLeapMin = 1000;
+    low_ += 1;
+    high_ += 1;
     if (is_reset(from, to)) {
       fell_from_ = from;
-      low_values_ = 0;
-      return false;
+      low_ = 0;
+      return high_ <= kValuesMax ? std::exchange(high_, kValuesMax) : 0;
     }
-    return ++low_values_ <= kLowValuesMax && fell_from_ > 0 && from <= fell_from_ / 10 &&
-           to >= 0.9 * fell_from_ && to <= 2 * fell_from_;
+    if (to >= 2 * from && to - from >= kLeapMin) high_ = 0;
+    const bool returns = from <= fell_from_ / 10 && to >= 0.9 * fell_from_ && to <= 2 * fell_from_;
+    return low_ <= kValuesMax && returns ? low_ : 0;
   }
 
  private:
   double fell_from_ = 0;
-  std::size_t low_values_ = 0;
+  std::size_t low_ = kValuesMax, high_ = kValuesMax;  // the steps since the last reset, and leap
 };
 
 }  // namespace dunlin::query

@@ -29,7 +29,7 @@ void ReadSet::warn(const std::string& sentence, std::string example) {
 
 void ReadSet::add_unit(const std::string& field, const std::string& unit) {
   std::set<std::string>& known = units_[field];
-  if (known.size() <= kExamplesMax) known.insert(unit);
+  if (!unit.empty() && known.size() <= kExamplesMax) known.insert(unit);
 }
 
 std::vector<std::string> ReadSet::warnings() const {

@@ -75,17 +75,13 @@ bool mostly_rises(const std::vector<TimedNumber>& numbers) {
 void mark_irregular(std::vector<TimedNumber>& numbers) {
   std::vector<std::size_t> found;
   ReboundDetector rebounds;
-  std::size_t reset = 0;
   for (std::size_t i = 1, before = 0; i < numbers.size(); ++i) {
     const double from = numbers[before].value, to = numbers[i].value;
     if (i + 1 < numbers.size() && is_outlier(from, to, numbers[i + 1].value)) {
       found.push_back(i);
       continue;
     }
-    if (is_reset(from, to)) reset = i;
-    if (rebounds.step(from, to)) {
-      for (; reset < i; ++reset) found.push_back(reset);
-    }
+    for (std::size_t off = rebounds.step(from, to); off > 0; --off) found.push_back(i - off);
     before = i;
   }
   // A noisy field is no counter, and its rollups must stay small.

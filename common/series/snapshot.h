@@ -26,8 +26,11 @@ struct Snapshot {
   // Records that the answer uses values of a field, which matters if it has several units.
   void note_unit(const Catalog::Shape& shape, std::size_t field) {
     if (!shape.traits[field].several_units) return;
-    read_set.add_unit(shape.stream->name + "." + shape.fields[field].name,
-                      shape.fields[field].unit);
+    const std::string name = shape.stream->name + "." + shape.fields[field].name;
+    read_set.add_unit(name, shape.fields[field].unit);
+    for (const auto& [place, unit] : shape.joined_units) {
+      if (place == static_cast<int>(field)) read_set.add_unit(name, unit);
+    }
   }
 };
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "common/series/datum.h"
 
 namespace dunlin::query {
 
@@ -17,9 +18,10 @@ class TimeCheck {
       : sql_(outline), size_(outline.words.size()) {
     for (const ReadColumn& column : columns) {
       columns_[lower(column.name)][column.table] =
-          column.holds == ReadColumn::Holds::time   ? Type::time
-          : column.holds == ReadColumn::Holds::text ? Type::text
-                                                    : Type::unknown;
+          column.holds == ReadColumn::Holds::time         ? Type::time
+          : column.holds == ReadColumn::Holds::text       ? Type::text
+          : column.holds == ReadColumn::Holds::text_field ? Type::text_field
+                                                          : Type::unknown;
     }
     read_parameters(parameters);
     std::vector<std::size_t> selects{size_};
@@ -54,6 +56,8 @@ class TimeCheck {
     text,
     digits,   // a text that SQLite turns into a number, but only beside a plain column
     seconds,  // a date as a number of seconds, days or years
+    stamp,    // a number that is a time of these decades in seconds, milliseconds or nanoseconds
+    text_field,
   };
   struct Operand {
     Type type = Type::unknown;
@@ -69,7 +73,13 @@ class TimeCheck {
   static bool is_time(Type type) { return type == Type::time || type == Type::scaled; }
   static Type type_of_text(const std::string& text) {
     const bool date = (text.size() == 4 || text.size() == 8) && text >= "19" && text < "21";
-    return !date && number_from<double>(text) ? Type::digits : Type::text;
+    const std::optional<double> number = date ? std::nullopt : number_from<double>(text);
+    return !number ? Type::text : is_stamp(*number) ? Type::stamp : Type::digits;
+  }
+  static bool is_stamp(double number) {
+    return std::ranges::any_of(std::array{1.0, 1e3, 1e9}, [number](double unit) {
+      return number >= 1.2e9 * unit && number < 2.2e9 * unit;
+    });
   }
 
   Operand operand(std::size_t at) const { return at < size_ ? sums_[at] : Operand{{}, size_}; }
@@ -119,6 +129,9 @@ class TimeCheck {
       const auto* const text =
           number - 1 < values.size() ? std::get_if<std::string>(&values[number - 1]) : nullptr;
       parameters_[i] = {text != nullptr ? type_of_text(*text) : Type::unknown, i + (bare ? 1 : 2)};
+      if (number - 1 < values.size() &&
+          is_stamp(Datum::of(values[number - 1]).as_number().value_or(0)))
+        parameters_[i].type = Type::stamp;
     }
   }
 
@@ -146,7 +159,8 @@ class TimeCheck {
   // Returns the type that arithmetic or a cast gives an operand. A column of texts may hold
   // microseconds, whereas '2016-01-01' becomes 2016.
   Type as_number(std::size_t at, const Operand& of) const {
-    if (of.type != Type::text) return of.type == Type::digits ? Type::unknown : of.type;
+    if (of.type != Type::text)
+      return of.type == Type::digits || of.type == Type::text_field ? Type::unknown : of.type;
     return is_column(at, of.end) ? Type::unknown : Type::seconds;
   }
 
@@ -180,6 +194,9 @@ class TimeCheck {
     if (is_number(at) && word.text.size() == 4 && sql_.is(at + 1, "-") && sql_.is(at + 3, "-") &&
         is_number(at + 4))
       return {Type::seconds, at + 5};  // a date without quotes
+    if (!word.quoted && is_stamp(number_in_text(word.text).value_or(0)))
+      return {Type::stamp, at + (sql_.is(at + 1, ".") && is_number(at + 2) ? 3 : 1)};
+    if (sql_.is(at, "+")) return products_[at + 1];
     if (is_number(at) && sql_.is(at + 1, ".") && is_number(at + 2)) return {{}, at + 3};
     if (!sql_.is_name(at)) return {{}, at + 1};
     if (!sql_.is(at + 1, "(")) {
@@ -257,13 +274,21 @@ class TimeCheck {
   Result<void> compare(std::size_t left, std::size_t right) const {
     if (!is_time(operand(left).type)) std::swap(left, right);
     const Operand time = operand(left);
-    const Type other = operand(right).type;
+    const Type other = operand(right).type == Type::text_field ? Type::text : operand(right).type;
     if (!is_time(time.type)) return {};
+    if (other == Type::text && time.type == Type::scaled) {
+      return {Errc::invalid_argument,
+              spelled(left) + " is a number and not a text, so compare time itself with time_of(" +
+                  spelled(right) + ")"};
+    }
     if (other == Type::text) return text_is_no_time(spelled(right));
     if (other == Type::digits && !is_column(left, time.end))
       return {Errc::invalid_argument,
               "time is a number of microseconds, so write CAST(" + spelled(right) + " AS INTEGER)"};
-    if (other != Type::seconds || time.type != Type::time) return {};
+    // Beside anything but the column itself, such a number may be a duration.
+    const bool is_stamped = other == Type::stamp && is_column(left, time.end) &&
+                            sql_.words[time.end - 1].text == "time";
+    if ((other != Type::seconds && !is_stamped) || time.type != Type::time) return {};
     return {Errc::invalid_argument,
             "time is a number of microseconds, and " + spelled(right) +
                 " is not; write time_of('2026-03-01 08:30') or now() - days(7)"};
@@ -275,10 +300,23 @@ class TimeCheck {
                                         name_in(sql_.sql, sql_.words[user])};
   }
 
+  // SQLite would sum a word as 0, and sort '9' above 100.
+  Error needs_number(std::size_t field) const {
+    return {Errc::invalid_argument,
+            "the field " + spelled(field) + " has only texts; write CAST(" + spelled(field) +
+                " AS REAL), in which a word is 0, or give the field a numeric type"};
+  }
+
   Result<void> check_call(std::size_t at) const {
     const std::vector<std::size_t> arguments = items(at + 2);
     if (sql_.is(at, "value_at") && arguments.size() > 2 && type_of_item(arguments[2]) == Type::text)
       return text_is_no_time(spelled(arguments[2]));
+    if (sql_.is(at, "value_at") && arguments.size() > 2 &&
+        (type_of_item(arguments[2]) == Type::seconds || type_of_item(arguments[2]) == Type::stamp))
+      return {Errc::invalid_argument,
+              "value_at() takes microseconds; write now() or time_of('2026-03-01')"};
+    if (sql_.is_any(at, {"avg", "sum", "total"}) && type_of_item(arguments[0]) == Type::text_field)
+      return needs_number(arguments[0]);
     for (const std::size_t argument : arguments) {
       if (sql_.is_any(at, {"min", "max"})) DUNLIN_TRY(compare(arguments.front(), argument));
       if (sql_.is_any(at, {"date", "datetime", "time", "strftime", "julianday", "unixepoch"}) &&
@@ -302,6 +340,7 @@ class TimeCheck {
     if (sql_.is_any(at, {"like", "glob", "regexp"}) && operand(left).type == Type::time)
       return needs_text(left, at);
     if (sql_.is(at, "between")) {
+      if (operand(left).type == Type::text_field && is_number(at + 1)) return needs_number(left);
       DUNLIN_TRY(compare(left, at + 1));
       while (at < size_ && !sql_.is(at, "and")) at = sql_.after[at];
       return compare(left, at + 1);
@@ -310,7 +349,12 @@ class TimeCheck {
       for (const std::size_t item : items(at + 2)) DUNLIN_TRY(compare(left, item));
     }
     if (!sql_.is_any(at, {"<", ">", "=", "!", "is"})) return {};
+    const bool orders = sql_.is_any(at, {"<", ">"}) && !sql_.is(at + 1, ">");
     while (sql_.is_any(at, {"<", ">", "=", "!", "is", "not", "distinct", "from"})) ++at;
+    if (orders && operand(left).type == Type::text_field &&
+        is_number(at + (sql_.is(at, "-") ? 1 : 0)))
+      return needs_number(left);
+    if (orders && operand(at).type == Type::text_field && is_number(left)) return needs_number(at);
     return compare(left, at);
   }
 

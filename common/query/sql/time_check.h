@@ -15,7 +15,8 @@
 namespace dunlin::query {
 
 // Refuses SQL that compares a time with a text or with seconds, or passes it to a date function of
-// SQLite. Follows aliases, subqueries and parameters. Accepts an operand whose type it cannot tell.
+// SQLite, or that takes a field of texts for numbers.
+// Follows aliases, subqueries and parameters. Accepts an operand whose type it cannot tell.
 Result<void> check_times(const SqlOutline& outline, std::span<const ReadColumn> columns,
                          std::span<const SqlValue> parameters = {});
 
