@@ -5,14 +5,14 @@ import { Point, Range } from "./series";
 import { inOrder } from "./tags";
 
 export const LANES_MAX = 16;
-interface Stretch { from: number; to: number; state: string }
+interface Span { from: number; to: number; state: string }
 
-// Turns the seconds of each state in each bucket into stretches of time. They are exact unless a
+// Turns the seconds of each state in each bucket into spans of time. They are exact unless a
 // bucket has several changes; then only the share of each state is.
-function stretchesOf(points: Point[], bucket: number, label: (state: string) => string) {
-  const stretches: Stretch[] = [];
+function spansOf(points: Point[], bucket: number, label: (state: string) => string) {
+  const spans: Span[] = [];
   for (const { time, states = [] } of points) {
-    const previous = stretches[stretches.length - 1];
+    const previous = spans[spans.length - 1];
     const goesOn = ([state]: [string, number]) => Number(label(state) === previous?.state);
     // If the bucket begins and ends in the same state, that state surrounds the others.
     const parts = [...states], last = parts[parts.length - 1];
@@ -25,13 +25,13 @@ function stretchesOf(points: Point[], bucket: number, label: (state: string) => 
     let from = !previous && points.length > 1 ? time + bucket - length : time;
     for (const [value, seconds] of parts) {
       const to = from + seconds * 1000, state = label(value);
-      const open = stretches[stretches.length - 1];
+      const open = spans[spans.length - 1];
       if (open?.state === state && from - open.to < 1) open.to = to;
-      else stretches.push({ from, to, state });
+      else spans.push({ from, to, state });
       from = to;
     }
   }
-  return stretches;
+  return spans;
 }
 
 // Draws the first LANES_MAX lines, whose points have `states` for buckets of this length.
@@ -40,36 +40,36 @@ export function timelineDrawing(all: Line[], range: Range, bucket: number,
   const label = (state: string) =>
     (!isSwitch ? state || "(empty)" : state === "0" || state === "false" ? "off" : "on");
   const lanes = all.slice(0, LANES_MAX).map(line => ({
-    ...line, stretches: stretchesOf(line.points, bucket, label).filter(({ to }) => to > range[0]),
+    ...line, spans: spansOf(line.points, bucket, label).filter(({ to }) => to > range[0]),
   }));
-  const totals = (stretches: Stretch[]) => {
+  const totals = (spans: Span[]) => {
     const sums = new Map<string, number>();
-    for (const { from, to, state } of stretches) {
+    for (const { from, to, state } of spans) {
       sums.set(state, (sums.get(state) ?? 0) + Math.min(to, range[1]) - Math.max(from, range[0]));
     }
     return [...sums].sort((a, b) => b[1] - a[1]);
   };
-  const states = totals(lanes.flatMap(lane => lane.stretches)).map(([state]) => state);
+  const states = totals(lanes.flatMap(lane => lane.spans)).map(([state]) => state);
   const coloured = isSwitch ? ["on"] : states.slice(0, LINES_MAX).sort(inOrder);
   const swatch = (state: string) =>
     (coloured.includes(state) ? `line-${coloured.indexOf(state)}` : "state-off");
-  const stateAt = (stretches: Stretch[], time?: number) => (time === undefined
-    ? stretches[stretches.length - 1]
-    : stretches.find(({ from, to }) => time >= from && time < to));
-  const describe = ({ name, stretches }: typeof lanes[0]) => {
-    const parts = totals(stretches).slice(0, LINES_MAX)
+  const stateAt = (spans: Span[], time?: number) => (time === undefined
+    ? spans[spans.length - 1]
+    : spans.find(({ from, to }) => time >= from && time < to));
+  const describe = ({ name, spans }: typeof lanes[0]) => {
+    const parts = totals(spans).slice(0, LINES_MAX)
       .map(([state, length]) => `${state} for ${duration(Math.round(length))}`);
     return `${name}: ${parts.join(", ")}.`;
   };
   return {
     range, lines: [], lanes: Math.max(1, lanes.length), scale: [0, Math.max(1, lanes.length)],
-    paint: ({ context, x, y, colour }) => lanes.forEach(({ name, stretches }, index) => {
+    paint: ({ context, x, y, colour }) => lanes.forEach(({ name, spans }, index) => {
       const top = y(lanes.length - index);
       context.font = "12px Inter, system-ui, sans-serif";
       context.fillStyle = colour("--muted");
       context.fillText(name, x(range[0]) + 4, top + 13);
-      // Short stretches come last and get a whole pixel, so that no change is hidden.
-      const longestFirst = [...stretches].sort((a, b) => (b.to - b.from) - (a.to - a.from));
+      // Short spans come last and get a whole pixel, so that no change is hidden.
+      const longestFirst = [...spans].sort((a, b) => (b.to - b.from) - (a.to - a.from));
       for (const { from, to, state } of longestFirst) {
         const left = Math.max(x(from), x(range[0])), width = Math.max(1, x(to) - left);
         context.fillStyle = colour(`--${swatch(state)}`);
@@ -83,8 +83,8 @@ export function timelineDrawing(all: Line[], range: Range, bucket: number,
       ...(isSwitch ? ["on", "off"] : coloured)
         .map(name => ({ name, swatch: swatch(name), value: "" })),
       ...(states.length > LINES_MAX ? [{ name: "others", swatch: "state-off", value: "" }] : []),
-      ...lanes.map(({ name, href, stretches }) =>
-        ({ name, href, swatch: "state-none", value: stateAt(stretches, time)?.state ?? "–" }))],
+      ...lanes.map(({ name, href, spans }) =>
+        ({ name, href, swatch: "state-none", value: stateAt(spans, time)?.state ?? "–" }))],
     description: states.length ? lanes.map(describe).join(" ") : "",
   };
 }
