@@ -1,16 +1,11 @@
 #include "cli/commands/completeness.h"
 
-#include <unistd.h>
-
 #include <cstdio>
-#include <future>
+#include <thread>
 
-#include "common/base/data_files.h"
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
 #include "common/ingest/formats/format_table.h"
-#include "common/storage/blocks.h"
-#include "common/storage/log_file.h"
 
 namespace dunlin::cli {
 
@@ -18,20 +13,8 @@ namespace {
 
 // By default, an agent sends a reading within five seconds.
 constexpr Duration kInTransit = std::chrono::seconds(10);
-// A local query reads the database files, so a hanging node must not block it.
-constexpr Duration kSnapshotTimeout = std::chrono::seconds(5);
 
 }  // namespace
-
-std::string completeness_target(const query::ReadSet& question) {
-  std::string target = "/v1/completeness?from=" + std::to_string(question.time_min) +
-                       "&to=" + std::to_string(question.time_max);
-  for (const std::string& name : question.streams.listed())
-    target += "&stream=" + client::escaped(name);
-  for (const std::string& name : question.devices.listed())
-    target += "&device=" + client::escaped(name);
-  return target;
-}
 
 void add_wait_complete(NodeCommand& command) {
   command.app
@@ -45,29 +28,14 @@ void add_wait_complete(NodeCommand& command) {
 
 Result<bool> CompletenessCheck::has_peers() const {
   if (!args_.node.has_files()) return true;
-  DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(log_file_in(args_.node.data_dir)));
-  DUNLIN_ASSIGN(const bool gateway, storage::has_blocks(db));
-  DUNLIN_ASSIGN(const std::int64_t nodes,
-                db.query_integer(gateway ? "SELECT count(*) FROM nodes"
-                                         : "SELECT count(DISTINCT node) FROM streams"));
-  // A running gateway may have heard of nodes that it has not stored yet.
-  return nodes > 1 || (gateway && ::access(args_.node.socket().c_str(), W_OK) == 0);
+  return node::has_peers(args_.node.data_dir);
 }
 
 Result<void> CompletenessCheck::take_snapshot() {
   DUNLIN_ASSIGN(const bool peers, has_peers());
   const Result<std::shared_ptr<NodeClient>> node = open_node(args_.node);
   snapshot_ = "&snapshot=none";  // the node treats an unknown snapshot as incomplete
-  if (!peers || !node.ok()) return {};
-  std::stop_source stop;
-  auto asked = std::async(std::launch::async, [&] {
-    return (*node)->send(
-        {.method = "GET", .target = "/v1/completeness/snapshot", .stop = stop.get_token()});
-  });
-  if (asked.wait_for(kSnapshotTimeout) == std::future_status::timeout) stop.request_stop();
-  const Result<client::Answer> answer = asked.get();
-  const auto body = nlohmann::json::parse(answer.ok() ? answer->body : "", nullptr, false);
-  if (body.is_object()) snapshot_ = "&snapshot=" + client::escaped(body.value("snapshot", "none"));
+  if (peers && node.ok()) snapshot_ = client::snapshot_parameter(**node);
   return {};
 }
 
@@ -88,10 +56,8 @@ Result<void> CompletenessCheck::ask(const query::ReadSet& question) {
     } else if (waits() && answer.error().reason != client::kNotRunning &&
                answer.error().reason != client::kNoAnswer && answer.error().code != Errc::timeout) {
       return {answer.error().code, "cannot wait for readings: " + answer.error().context};
-    } else if (answer.error().reason == client::kNotRunning) {
-      note_ = "The node is not running, so newer readings of other devices are missing.";
     } else {
-      note_ = "The node did not say how complete the answer is: " + answer.error().context + ".";
+      note_ = client::unanswered_note(answer.error());
     }
     if (!waits()) return {};
     if (answer.ok() && answer->at("may_change_from_us").is_null() && !early) return {};

@@ -2,11 +2,11 @@
 
 #include "cli/commands/node_command.h"
 #include "common/series/read_set.h"
+#include "common/web/client/lateness.h"
 
 namespace dunlin::cli {
 
-// Returns the path and the parameters with which to ask a node about a question.
-std::string completeness_target(const query::ReadSet& question);
+using client::completeness_target;
 
 // Adds the option --wait-complete[=LENGTH].
 void add_wait_complete(NodeCommand& command);

@@ -26,26 +26,6 @@ Result<int> print_rows(const Result<SqlResult>& rows, const NodeArguments& args)
   return kOk;
 }
 
-// Rebuilds the tables as they were at --as-of in a temporary folder, and queries them.
-Result<void> query_as_of(const NodeArguments& args, const std::string& sql) {
-  DUNLIN_TRY(find_node(args.named, Needs::files));
-  const bool number = args.as_of.find_first_not_of("0123456789") == std::string::npos;
-  DUNLIN_ASSIGN(const UtcMicros time, time_from(args.as_of));
-  // The user may have copied the time from `dunlin history`, which prints only milliseconds. So
-  // include all changes up to the end of that millisecond.
-  const UtcMicros until = time + (number ? 0 : 999);
-  std::error_code ignored;
-  std::string folder = std::filesystem::temp_directory_path(ignored) / "dunlin-XXXXXX";
-  if (::mkdtemp(folder.data()) == nullptr)
-    return {Errc::io, "cannot make a folder in TMPDIR: " + last_os_error()};
-  const std::string file = tables_file_in(folder);
-  Result<void> done = table::build_tables_as_of(args.node.data_dir, until, file);
-  if (done.ok())
-    done = daemon::print_query(log_file_in(args.node.data_dir), sql, args.format, file);
-  std::filesystem::remove_all(folder, ignored);
-  return done;
-}
-
 class NoRows final : public query::RowSink {
  public:
   void begin(const std::vector<std::string>&) override {}
@@ -53,9 +33,10 @@ class NoRows final : public query::RowSink {
 };
 
 // Only a run of the query tells what it reads, so --wait-complete runs it twice.
-Result<int> query_files(const NodeArguments& args, const std::string& sql) {
+Result<int> query_files(const NodeArguments& args, const std::string& sql,
+                        const std::string& tables = {}) {
   const std::string database = log_file_in(args.node.data_dir);
-  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(database));
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(database, tables));
   reader.show_originals(args.original);
   CompletenessCheck check(args);
   if (check.waits()) {
@@ -68,6 +49,25 @@ Result<int> query_files(const NodeArguments& args, const std::string& sql) {
   DUNLIN_TRY(daemon::print_query(reader, database, sql, args.format));
   if (!check.waits()) DUNLIN_TRY(check.ask(reader.read_set()));
   return check.finish();
+}
+
+// Rebuilds the tables as they were at --as-of in a temporary folder, and queries them.
+Result<int> query_as_of(const NodeArguments& args, const std::string& sql) {
+  DUNLIN_TRY(find_node(args.named, Needs::files));
+  const bool number = args.as_of.find_first_not_of("0123456789") == std::string::npos;
+  DUNLIN_ASSIGN(const UtcMicros time, time_from(args.as_of));
+  // The user may have copied the time from `dunlin history`, which prints only milliseconds. So
+  // include all changes up to the end of that millisecond.
+  const UtcMicros until = time + (number ? 0 : 999);
+  std::error_code ignored;
+  std::string folder = std::filesystem::temp_directory_path(ignored) / "dunlin-XXXXXX";
+  if (::mkdtemp(folder.data()) == nullptr)
+    return {Errc::io, "cannot make a folder in TMPDIR: " + last_os_error()};
+  const std::string file = tables_file_in(folder);
+  const Result<void> built = table::build_tables_as_of(args.node.data_dir, until, file);
+  Result<int> done = built.ok() ? query_files(args, sql, file) : built.error();
+  std::filesystem::remove_all(folder, ignored);
+  return done;
 }
 
 Result<int> query_remotely(const NodeArguments& args, const std::string& sql) {
@@ -126,10 +126,7 @@ Result<int> run_statement(const NodeArguments& args, SharedTables& tables, const
     return {Errc::invalid_argument, "--reason is for statements that correct readings"};
   if (reads && args.as_of.empty())
     return args.node.has_files() ? query_files(args, sql) : query_remotely(args, sql);
-  if (reads) {
-    DUNLIN_TRY(query_as_of(args, sql));
-    return kOk;
-  }
+  if (reads) return query_as_of(args, sql);
   if (!args.as_of.empty()) return {Errc::invalid_argument, "--as-of works only with SELECT"};
   if (query::may_correct(sql)) return change_rows_or_readings(args, sql);
   if (args.dry_run) return print_rows(tables.dry_run(sql), args);

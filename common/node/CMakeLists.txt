@@ -1,6 +1,12 @@
+# A library of its own, because the agent's HTTP module does without the rest.
+dunlin_library(completeness COLD
+  SOURCES assessed_reader.cc completeness.cc missing_readings.cc
+  DEPS dunlin::replication dunlin::query
+  PRIVATE_DEPS nlohmann_json::nlohmann_json)
+
 dunlin_library(node COLD
   SOURCES
     broker_link.cc database.cc disk.cc disk_queue.cc control_channel.cc interest.cc link_problems.cc
     local_socket.cc mailbox.cc muted.cc new_rows.cc node.cc read_ahead.cc topics.cc
   DEPS dunlin::replication dunlin::query dunlin::transport dunlin::security dunlin::telemetry
-       Threads::Threads)
+       dunlin::completeness Threads::Threads)

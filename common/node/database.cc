@@ -18,6 +18,7 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/version.h"
 #include "common/core/log/limits.h"
+#include "common/node/assessed_reader.h"
 #include "common/node/interest.h"
 #include "common/node/new_rows.h"
 #include "common/node/node.h"
@@ -338,8 +339,9 @@ struct Database::Impl {
   FileDescriptor lock;  // declared first, so that the lock is released last
   std::unique_ptr<Signer> key;
   std::unique_ptr<Verifier> verifier;
-  std::string path;
+  std::string data_dir, path;
   std::unique_ptr<node::Node> node;
+  std::optional<node::MissingReadingsWatch> missing;
 };
 
 Database::Database(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
@@ -367,6 +369,7 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
     impl->key = std::move(key);
     impl->verifier = security::make_mbedtls_verifier();
   }
+  impl->data_dir = options.data_dir;
   impl->path = log_file_in(options.data_dir);
   const NodeId self = impl->key->node();
 
@@ -399,6 +402,7 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   DUNLIN_ASSIGN(impl->node,
                 node::Node::start(std::move(node), std::move(store), std::move(transport),
                                   *impl->key, *impl->verifier, std::move(ahead)));
+  impl->missing.emplace(*impl->node, impl->path, options.role);
   impl->node->problems().set("salvage", problems_of(salvage));
   return std::unique_ptr<Database>(new Database(std::move(impl)));
 }
@@ -436,7 +440,8 @@ Result<SourcePosition> Database::position(const std::string& source) const {
 
 Result<SqlResult> Database::query(const std::string& sql, const SqlValues& values) const {
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(impl_->path));
-  return reader.query(sql, values);
+  return node::assessed_query(reader, node::local_lateness(*impl_->missing, impl_->data_dir), sql,
+                              values);
 }
 
 Result<void> Database::flush(std::chrono::milliseconds timeout) {

@@ -329,6 +329,19 @@ void Engine::adopt(const std::string& key, const Alert& notified) {
   change_ = Change::alerts;
 }
 
+void Engine::adopt_ended(const std::string& key, const AlertState& ended, UtcMicros now) {
+  const auto [entry, is_new] =
+      series_.try_emplace(key, Series{.first_seen = now, .last_seen = now});
+  if (is_new) bytes_ += series_bytes(key);
+  AlertState& alert = entry->second.alert;
+  if (entry->second.firing() || alert.episode.ended > ended.episode.ended) return;
+  if (alert.state == State::waiting) alert.state = State::ok;
+  alert.episode = ended.episode;
+  alert.value = ended.value;
+  alert.last_ok_at = std::max(alert.last_ok_at, ended.episode.ended);
+  change_ = Change::alerts;
+}
+
 void Engine::shift(const ClockStep& step) {
   const auto move = [&, by = step.to - step.from](UtcMicros& time) {
     time = time > step.since ? time + by : std::min(time, step.since + by);

@@ -96,6 +96,8 @@ class Engine {
   void expect(const std::string& key, UtcMicros now);
   // Continues an episode that a channel knows to be firing, unless the values have ended it.
   void adopt(const std::string& key, const Alert& notified);
+  // Takes over an ended episode from an earlier engine, unless the series has a newer one.
+  void adopt_ended(const std::string& key, const AlertState& ended, UtcMicros now);
   struct ClockStep {
     UtcMicros since = 0;  // the clock was wrong for all later times
     UtcMicros from = 0, to = 0;

@@ -82,9 +82,7 @@ paths:
         - name: values
           in: query
           explode: false
-          description: >-
-            Any of count, mean, min, max, sum, first, last, increase, rate, time_mean, integral,
-            median, percentile(P), duration, duration(STATE) and durations.
+          description: Any aggregates that /v1/aggregates lists, such as mean or percentile(95).
           schema: {$ref: "#/components/schemas/Texts"}
         - $ref: "#/components/parameters/from"
         - {name: to, in: query, schema: {$ref: "#/components/schemas/Time"}}
@@ -117,6 +115,13 @@ paths:
       responses: &rows
         "200": {$ref: "#/components/responses/Rows"}
         default: {$ref: "#/components/responses/Problem"}
+
+  /v1/aggregates:
+    get:
+      operationId: listAggregates
+      tags: [readings]
+      summary: Lists the aggregates, with their titles for a menu.
+      responses: *rows
 
   /v1/completeness:
     get:
@@ -920,7 +925,7 @@ components:
     sink: {name: name, in: query, required: true, description: The sink., schema: {type: string}}
     from: {name: from, in: query, schema: {$ref: "#/components/schemas/Time"}}
     format: {name: format, in: query, schema: {type: string, enum: [json, csv], default: json}}
-    completeness: {name: completeness, in: query, description: Adds this member to a complete answer too., schema: {type: string, enum: [always]}}
+    completeness: {name: completeness, in: query, description: "always: a complete answer has this member too. header: CSV omits a warning that misses the header.", schema: {type: string, enum: [always, header]}}
     original: {name: original, in: query, description: Shows the readings without corrections., schema: {type: boolean}}
     precision: {name: precision, in: query, description: The unit of the lines' times., schema: {type: string, enum: [ns, "n", us, u, ms, s, m, h]}}
     password: {name: p, in: query, description: A token., schema: {type: string}}
@@ -969,7 +974,7 @@ components:
         completeness: {$ref: "#/components/schemas/Completeness"}
     Completeness:
       type: object
-      required: [complete, devices, covered, gaps, note]
+      required: [complete, devices, covered, gaps, warnings, note]
       properties:
         complete: {type: boolean}
         devices: {type: integer}
@@ -981,6 +986,7 @@ components:
         gaps: {type: array, items: {type: object}}
         withheld: {type: object, nullable: true}
         expired: {type: boolean}
+        warnings: {type: array, items: {type: string}}
         note: {type: string}
         question: {type: object, nullable: true}
     Changed:

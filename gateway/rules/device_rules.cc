@@ -36,7 +36,13 @@ void DeviceRules::start(const std::string& condition, const Moment& now) {
 }
 
 void DeviceRules::restart(const std::string& condition, const Moment& now) {
-  if (hosted_.contains(condition)) start(condition, now);
+  if (!hosted_.contains(condition)) return;
+  rules::SeriesStates ended = std::move(hosted_.at(condition).ended);
+  for (const auto& [key, state] : alert_states(condition)) {
+    if (state.state == rules::State::ok && state.episode.count != 0) ended[key] = state;
+  }
+  start(condition, now);
+  hosted_.at(condition).ended = std::move(ended);
 }
 
 void DeviceRules::set_skew(Duration skew) {

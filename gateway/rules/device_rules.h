@@ -38,13 +38,14 @@ class DeviceRules {
     UtcMicros clock_was = 0;             // see rules::CatchUp
     std::set<std::string> streams = {};  // those that request_stored() has seen
     std::shared_ptr<const rules::LimitTables> limits = {};
+    rules::SeriesStates ended = {};  // the ended episodes from before restart()
   };
 
   // Sets the conditions to evaluate, as texts. Forgets all others, and ignores invalid ones. Starts
   // all anew if the gateway's clock has jumped back. Nothing is tested while that clock is not set.
   void follow(const std::set<std::string>& conditions, const Moment& now);
   std::map<std::string, Hosted>& hosted() { return hosted_; }  // by condition
-  // Discards all that is known about a condition, so that it needs the stored readings again.
+  // Replaces the engine of a condition, so that it needs the stored readings again.
   void restart(const std::string& condition, const Moment& now);
   // Notes that the device has this stream. A `missing` condition fires only for such a stream.
   void expect(std::string_view stream, const Moment& now);

@@ -100,7 +100,7 @@ PastEpisodes::PastEpisodes(feature::Context& context)
 http::Response PastEpisodes::answer(const http::Request& request) {
   const auto work = [this, request](query::Reader& reader, http::Deferred& out,
                                     const std::stop_token& stop) {
-    const api::AssessAnswer assess = queries_.begin_assessment(reader);
+    const node::AssessAnswer assess = queries_.begin_assessment(reader);
     const Result<SqlResult> table = find(reader, request);
     if (!table.ok()) {
       Error error = table.error();

@@ -109,6 +109,23 @@ bool names_table(const rules::Condition& condition, const std::string& table) {
   });
 }
 
+// Takes out the saved engine with this key of saved_keys(), or one that knows fewer corrections.
+rules::SavedStates::node_type extract_engine(rules::SavedStates& states, const std::string& node,
+                                             const std::string& key) {
+  const auto split = [](const char* text) {
+    char* condition = nullptr;
+    const std::uint64_t corrections = std::strtoull(text, &condition, 10);
+    return std::pair(corrections, std::string_view(condition));
+  };
+  const auto wanted = split(key.c_str());
+  for (auto each = states.lower_bound(node); each != states.end() && each->first.starts_with(node);
+       ++each) {
+    const auto saved = split(each->first.c_str() + node.size());
+    if (saved.first <= wanted.first && saved.second == wanted.second) return states.extract(each);
+  }
+  return {};
+}
+
 }  // namespace
 
 RuleManager::RuleManager(Database& database, node::NodeView& node, Controller& controller,
@@ -460,13 +477,34 @@ void RuleManager::read_stored(query::Reader& reader, const std::string& text,
   for (const auto* const each : firing)
     request.devices.at(each->first.node).engine->adopt(each->first.series, each->second);
   for (const auto& [node, device] : request.devices) {
-    if (!device.inherits)
-      evaluators_.at(NodeId::from_string(node).value()).hosted().at(text).knows_stored = read.ok();
+    if (device.inherits) continue;
+    DeviceRules::Hosted& hosted =
+        evaluators_.at(NodeId::from_string(node).value()).hosted().at(text);
+    hosted.knows_stored = read.ok();
+    for (const auto& [series, state] : std::exchange(hosted.ended, {})) {
+      if (is_owed(node, series, state, notified))
+        hosted.engine.adopt_ended(series, state, request.now);
+    }
   }
 }
 
-// A key names the corrections that an engine has followed. After a further one, no key matches, and
-// the rule begins anew with the corrected readings.
+bool RuleManager::is_owed(const std::string& node, const std::string& series,
+                          const rules::AlertState& state,
+                          const fleet::NotifiedAlerts& notified) const {
+  for (const auto& [name, rule] : rules_) {
+    if (rule.condition_text() != state.condition) continue;
+    for (const std::string& channel : rule.channels) {
+      const auto last = notified.find({channel, name, node, series});
+      if (rules::next_alert(state, "gateway", rule.condition->hold,
+                            last == notified.end() ? nullptr : &last->second))
+        return true;
+    }
+  }
+  return false;
+}
+
+// A key counts the corrections that an engine has followed. After a further one, the rule begins
+// anew with the corrected readings.
 std::map<std::string, std::string> RuleManager::saved_keys() const {
   std::map<std::string, std::string> keys;
   for (const auto& [name, rule] : rules_) {
@@ -488,9 +526,11 @@ void RuleManager::restore(const Moment& now) {
   for (auto& [node, evaluator] : evaluators_) {
     for (auto& [text, hosted] : evaluator.hosted()) {
       if (hosted.engine.seeded()) continue;
-      const auto saved = unclaimed_->extract(node.to_string() + keys.at(text));
+      const auto saved = extract_engine(*unclaimed_, node.to_string(), keys.at(text));
       if (damaged || (saved && !evaluator.restore(text, saved.mapped(), now).ok()))
         hosted.engine.warn(rules::kStateFileLost, now.utc);
+      else if (saved && !saved.key().ends_with(keys.at(text)))
+        evaluator.restart(text, now);
     }
   }
   // A restored gateway builds its tables anew, so it may not have all rules at its start.
@@ -499,7 +539,7 @@ void RuleManager::restore(const Moment& now) {
     const Result<NodeId> node = NodeId::from_string(saved.first.substr(0, kNodeHexDigits));
     return !node.ok() || std::ranges::none_of(rules_, [&](const auto& each) {
       const ManagedRule& rule = each.second;
-      return rule.condition.ok() && saved.first.ends_with(keys.at(rule.condition_text())) &&
+      return rule.condition.ok() && saved.first.ends_with(" " + rule.condition_text()) &&
              !rule.instances.contains(*node) && !rule.excluded.contains(*node);
     });
   });

@@ -85,6 +85,9 @@ class RuleManager {
   // Gives the engines of a condition the stored readings, and the episodes that channels know.
   void read_stored(query::Reader& reader, const std::string& text, rules::CatchUp& request,
                    const fleet::NotifiedAlerts& notified);
+  // Returns whether a channel has yet to hear of a state that this gateway has evaluated.
+  bool is_owed(const std::string& node, const std::string& series, const rules::AlertState& state,
+               const fleet::NotifiedAlerts& notified) const;
   // Returns the keys of the rules' engines in the file, without the node, by condition.
   std::map<std::string, std::string> saved_keys() const;
   void restore(const Moment& now);

@@ -170,6 +170,30 @@ scenario('counters get bars, states lanes, and many series a band', async (fleet
   await describes(page, /cold. unit=f17: from 6 to 90/);
 }, ALONE);
 
+scenario('the node names the aggregates, and a stray 0 gets a note', async (fleet, browser) => {
+  const gateway = await fleet.gateway(), start = Math.floor(Date.now() / HOUR - 20) * HOUR;
+  await gateway.write(times(40, (n) => [`meter energy=${n === 17 ? 0 : 500 + n}`,
+    `wind angle=${n % 2 ? 350 : 30}`].map((line) => `${line} ${start + n * HOUR / 2}`)).flat());
+  await gateway.write([`wind angle="unavailable" ${start + 20 * HOUR}`]);
+  const page = await browser.open(gateway.url);
+  await page.locator('.sensor', { hasText: 'energy' }).locator('.bars').waitFor();
+  await shows(page, '.sensor-main', /unavailable/);
+
+  await page.goto(`${gateway.url}#/explore?stream=meter&span=${DAY}`);
+  await shows(page, '.legend li', /39 in all/);
+  await shows(page, '.chart-note', /counter/);
+
+  const wind = `${gateway.url}#/explore?stream=wind&span=${DAY}&period=1h`;
+  await page.goto(`${wind}&aggregate=percentile(0)`);
+  await shows(page, '.legend b', ['30']);
+  for (const [label, value] of [['Mean direction', /^10$/], ['Standard deviation', /^226/],
+    ['95th percentile', /^3\d\d/]]) {
+    await page.getByLabel('Aggregate').selectOption({ label });
+    await shows(page, '.chart-meaning', new RegExp(label, 'i'));
+    await shows(page, '.legend b', value);
+  }
+}, ALONE);
+
 scenario('mouse, finger and keyboard delete only a spike', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   const warmth = (n) => (n === 300 ? 85 : n === 450 ? -60 : 20);

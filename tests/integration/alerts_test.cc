@@ -180,6 +180,27 @@ TEST_F(AlertsOfOneGateway, CorrectionsWithdrawAlerts) {
   EXPECT_TRUE(hears("warm firing on home/barn; warm withdrawn on home/shed; "));
 }
 
+TEST_F(AlertsOfOneGateway, AnOwedMessageOutlastsACorrectionAndARestart) {
+  test::Webhook broken;
+  broken.status = 503;
+  start(webhook_.channel("ops") + broken.channel("broken"));
+  write("air,room=hall t=9", 30);
+  run({"rule", "add", "warm", "air.t > 5", "--notify", "ops,broken"});
+  ASSERT_TRUE(hears("warm firing on home/hall; "));
+  write("air,room=hall t=1");
+  ASSERT_TRUE(hears("warm ok on home/hall; "));
+  write("air,room=shed t=655", 10);
+  ASSERT_TRUE(hears("warm firing on home/shed; "));
+  run({"sql", "DELETE FROM air WHERE t > 100"});
+  ASSERT_TRUE(hears("warm withdrawn on home/shed; "));
+  gateway_.stop();
+  broken.status = 200;
+  DUNLIN_ASSERT_OK(gateway_.start());
+  EXPECT_TRUE(test::eventually([&] { return broken.heard() == "warm ok on home/hall; "; }))
+      << broken.heard();
+  EXPECT_TRUE(hears(""));
+}
+
 TEST(Alerts, GatewaysOverruleADeviceThatKnowsNoCorrections) {
   DUNLIN_OPEN_FLEET(fleet);
   const test::Desk desk(fleet);

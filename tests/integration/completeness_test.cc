@@ -5,6 +5,7 @@
 
 #include "common/base/wall_clock.h"
 #include "common/web/client/node_client.h"
+#include "dunlin/database.h"
 #include "tests/integration/desk.h"
 
 namespace dunlin {
@@ -86,6 +87,10 @@ TEST(Completeness, NamesAStoppedAgentAndWaitsForIt) {
                                 "");
   EXPECT_THAT(node.send({"GET", "/v1/series?stream=air&format=csv"})->headers["dunlin-incomplete"],
               HasSubstr(silent));
+  EXPECT_THAT(SharedTables::connect(gateway.data_dir())->query(count).value().warnings,
+              testing::ElementsAre(HasSubstr(silent)));
+  EXPECT_THAT(gateway.command({"sql", count}).text, HasSubstr(silent));
+  EXPECT_THAT(asks(count, "--as-of=" + std::to_string(utc_now())).text, HasSubstr(silent));
   const std::string url = "http://127.0.0.1:" + std::to_string(gateway.http_port());
   const Member::Printed remote =
       gateway.run("dunlin", {"sql", "--url", url, count, "--wait-complete=200ms"});
@@ -134,6 +139,89 @@ TEST(Completeness, NamesAStoppedAgentAndWaitsForIt) {
     said = gateway.get_json("/v1/completeness?stream=air&device=pond");
     return said["complete"] == true;
   })) << said;
+}
+
+TEST(Completeness, TheLibraryNamesALateDeviceOnEveryRoute) {
+  DUNLIN_OPEN_FLEET(fleet);
+  const test::TempDir folder;
+  DatabaseOptions options;
+  options.role = Role::gateway;
+  options.data_dir = folder.path();
+  options.broker_url = fleet.broker().url();
+  const auto database = Database::open(options).value();
+  auto local = SharedTables::open(*database).value();
+  const auto connected = SharedTables::connect(folder.path());
+  const auto remote =
+      client::remote_tables({client::socket_transport(folder.file("dunlin.sock"), ""), ""}, "");
+  Member& pond = fleet.add_agent("pond");
+  DUNLIN_ASSERT_OK(pond.start());
+  std::string lines;
+  UtcMicros time = utc_now() - kUtcDay;
+  for (const char* value : {"100", "101", "0", "102", "103"})
+    lines += std::string("meter n=") + value + "i " + std::to_string(time += 1'000'000) + "\n";
+  ASSERT_TRUE(pond.say(lines));
+  ASSERT_TRUE(eventually([&] {
+    const Result<SqlResult> all = database->query("SELECT n FROM meter");
+    return all.ok() && all->rows.size() == 5 && all->warnings.empty();
+  }));
+  pond.stop();
+
+  const std::string sql = "SELECT * FROM meter('1h', 'increase')";
+  ASSERT_TRUE(eventually([&] { return database->query(sql).value().warnings.size() == 2; }));
+  const std::vector<std::string> warnings = database->query(sql).value().warnings;
+  EXPECT_THAT(warnings, testing::ElementsAre(HasSubstr("pond is silent"), HasSubstr("counter")));
+  for (SharedTables* const tables : {local.get(), connected.get(), remote.get(), local.get()}) {
+    EXPECT_EQ(tables->query(sql).value().warnings, warnings);
+    EXPECT_THAT(tables->query("SELECT * FROM kv").value().warnings, testing::IsEmpty());
+  }
+  const std::string printed = pond.run("dunlin", {"sql", "--data-dir", folder.path(), sql}).text;
+  for (const std::string& warning : warnings) {
+    EXPECT_THAT(printed, HasSubstr(warning));
+    EXPECT_EQ(printed.find(warning), printed.rfind(warning));
+  }
+
+  local.reset();
+  database->close();
+  const auto stopped = testing::ElementsAre(HasSubstr("not running"), warnings.back());
+  EXPECT_THAT(connected->query(sql).value().warnings, stopped);
+  EXPECT_THAT(database->query(sql).value().warnings, stopped);
+}
+
+TEST(Completeness, LongAnswersOmitNoWarning) {
+  DUNLIN_OPEN_FLEET(fleet);
+  Member &gateway = fleet.add_gateway(), &pond = fleet.add_agent("pond"),
+         &shed = fleet.add_agent("shed");
+  DUNLIN_ASSERT_OK(fleet.start());
+  std::string lines;
+  for (int i = 0; i < 500; ++i)
+    lines += "soil t=\"" + std::string(200, 'x') + "\" " + std::to_string(utc_now() - kUtcDay + i) +
+             "\n";
+  ASSERT_TRUE(pond.say("air t=1i\n") && shed.say(lines));
+  ASSERT_TRUE(eventually([&] { return gateway.readings() == 501; }) && becomes_complete(gateway));
+  pond.stop();
+  ASSERT_TRUE(eventually([&] { return gateway.get_json("/v1/completeness")["silent"] == 1; }));
+
+  const auto transport = client::socket_transport(gateway.data_dir() + "/dunlin.sock", "");
+  for (const bool influx : {false, true}) {
+    client::Answer answer;
+    const auto ends_well = [&](const std::string& first, const std::string& second,
+                               const std::string& more) {
+      const std::string text =
+          "SELECT t FROM " + first + (influx ? ";" : " UNION ALL") + " SELECT t FROM " + second;
+      client::Request request{"POST", "/v1/sql?format=csv" + more, json{{"sql", text}}.dump()};
+      if (influx) request = {"GET", "/query?db=any&q=" + client::escaped(text) + more};
+      request.headers = {{"Accept", "text/csv"}};
+      answer = {};
+      return transport(request, answer, [] { return true; }).ok();
+    };
+    EXPECT_TRUE(ends_well("air", "soil", ""));
+    EXPECT_THAT(answer.headers["dunlin-incomplete"], HasSubstr("pond is silent"));
+    EXPECT_FALSE(ends_well("soil", "air", ""));
+    EXPECT_NE(answer.body.find("pond is silent"), std::string::npos);
+    EXPECT_TRUE(ends_well("soil", "air", "&completeness=header"));
+  }
+  EXPECT_THAT(gateway.get("/query?db=any&chunked=true&chunk_size=1&q=SELECT+t+FROM+air").body,
+              HasSubstr("pond is silent"));
 }
 
 TEST(Completeness, CountsTheReadingsThatAnAgentLost) {

@@ -243,11 +243,16 @@ TEST(Service, AnswersAtTheShellWhetherTheDaemonRunsOrNot) {
       if (!running) {
         EXPECT_EQ(member->stop(), 0);
       }
+      const std::string note =
+          running || member == &a
+              ? ""
+              : "Note: The node is not running, so newer readings of other devices are missing.\n";
       EXPECT_EQ(member->command({"sql", "SELECT n, t FROM stream_numbers", "--format", "csv"}).text,
-                "n,t\r\n1,\"x,y\"\r\n2,\r\n");
+                "n,t\r\n1,\"x,y\"\r\n2,\r\n" + note);
       const auto as_json =
           member->command({"sql", "SELECT n FROM stream_numbers ORDER BY n DESC", "--json"});
-      EXPECT_EQ(json::parse(as_json.text)["rows"], json::parse("[[2],[1]]"));
+      EXPECT_EQ(json::parse(as_json.text.substr(0, as_json.text.size() - note.size()))["rows"],
+                json::parse("[[2],[1]]"));
       EXPECT_NE(member->command({"sql", "SELECT n FROM stream_numbers"}).text.find("n"),
                 std::string::npos);
       const auto wrong = member->command({"sql", "SELEKT 1"});

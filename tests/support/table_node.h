@@ -26,7 +26,9 @@ class TableNode {
     ASSERT_TRUE(node.ok()) << node.error().message();
     node_ = *std::move(node);
     tables_ = table::TableService::start(*node_, folder_.path());
-    ASSERT_TRUE(table::serve_locally(*tables_, folder_.path()).ok());
+    const auto missing =
+        std::make_shared<node::MissingReadingsWatch>(*node_, folder_.file("log.db"), role_);
+    ASSERT_TRUE(table::serve_locally(*tables_, folder_.path(), missing).ok());
   }
   void stop() {
     tables_.reset();

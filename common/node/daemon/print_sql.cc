@@ -9,9 +9,11 @@
 #include <cstring>
 #include <filesystem>
 
+#include "common/base/data_files.h"
 #include "common/base/text.h"
 #include "common/ingest/formats/format_table.h"
 #include "common/series/read_set.h"
+#include "common/web/client/lateness.h"
 
 namespace dunlin::daemon {
 
@@ -89,10 +91,17 @@ Result<void> print_result(const Result<SqlResult>& result, const std::string& fo
   return {Errc::too_large, "the result has only its first " + count_of(result->rows.size(), "row")};
 }
 
-Result<void> print_query(const std::string& database, const std::string& sql,
-                         const std::string& format, const std::string& tables) {
-  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(database, tables));
-  return print_query(reader, database, sql, format);
+Result<void> print_query(const std::string& data_dir, const std::string& sql,
+                         const std::string& format) {
+  const std::string database = log_file_in(data_dir), name = "the node in " + data_dir;
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(database));
+  const client::NodeClient running(client::socket_transport(data_dir + "/" + kCommandSocket, name),
+                                   name);
+  const node::Lateness lateness = client::remote_lateness(running, data_dir);
+  DUNLIN_TRY(print_query(reader, database, sql, format));
+  const std::string late = reader.read_set().empty() ? "" : lateness(reader);
+  if (!late.empty()) std::fprintf(stderr, "Note: %s\n", query::printable(late).c_str());
+  return {};
 }
 
 Result<void> print_query(query::Reader& reader, const std::string& database, const std::string& sql,

@@ -21,10 +21,10 @@ Result<void> print_result(const Result<SqlResult>& result, const std::string& fo
 // Prints the rows that a function passes to its sink, as they come.
 using ProduceRows = std::function<Result<void>(query::RowSink& sink)>;
 Result<void> print_rows(const std::string& format, const ProduceRows& produce);
-// Runs a query, and prints all its rows. `database` and `tables` are as for query::Reader::open().
-Result<void> print_query(const std::string& database, const std::string& sql,
-                         const std::string& format, const std::string& tables = {});
-// Does the same with a reader that has `database` open.
+// Runs a query on the files of a node, and prints all its rows and notes.
+Result<void> print_query(const std::string& data_dir, const std::string& sql,
+                         const std::string& format);
+// Does the same with a reader of `database`, but leaves the note about late readings to the caller.
 Result<void> print_query(query::Reader& reader, const std::string& database, const std::string& sql,
                          const std::string& format);
 void print_written(const SharedTables::Written& written, const std::string& format);

@@ -249,7 +249,7 @@ int healthcheck(const std::string& data_dir) {
 Result<void> run_sql(const std::string& data_dir, const std::string& sql,
                      const std::string& format) {
   if (query::kind_of_statement(sql) == query::StatementKind::reads)
-    return print_query(log_file_in(data_dir), sql, format);
+    return print_query(data_dir, sql, format);
   DUNLIN_ASSIGN(const auto written, SharedTables::connect(data_dir)->write(sql));
   print_written(written, format);
   return {};

@@ -1,6 +1,7 @@
 #include <filesystem>
 
 #include "common/base/telemetry/log.h"
+#include "common/node/assessed_reader.h"
 #include "common/node/node.h"
 #include "common/tables/service/local_server.h"
 #include "dunlin/database.h"
@@ -13,7 +14,12 @@ Result<std::unique_ptr<SharedTables>> SharedTables::open(Database& database) {
     return {Errc::invalid_argument, "an agent keeps tables only with DatabaseOptions::tables"};
   const std::string data_dir = std::filesystem::path(database.path()).parent_path();
   std::unique_ptr<table::TableService> service = table::TableService::start(node, data_dir);
-  const Result<void> served = table::serve_locally(*service, data_dir);
+  const auto missing = std::make_shared<node::MissingReadingsWatch>(
+      node, database.path(), node.is_gateway() ? Role::gateway : Role::agent);
+  const auto reader = std::make_shared<node::AssessedReader>(
+      data_dir, [missing, data_dir] { return node::local_lateness(*missing, data_dir); });
+  service->set_query(std::bind_front(&node::AssessedReader::query, reader));
+  const Result<void> served = table::serve_locally(*service, data_dir, missing);
   if (!served.ok()) log::warn("no_command_socket", {{"error", served.error().message()}});
   std::unique_ptr<SharedTables> tables = std::move(service);
   // Use an empty write to wait until tables.db exists, so that queries can open it. If rebuilding

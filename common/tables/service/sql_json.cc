@@ -45,6 +45,14 @@ Result<SqlResult> rows_in(const nlohmann::json& answer) {
         DUNLIN_ASSIGN(values[i], value_in(row.at(i)));
       }
     }
+    const auto completeness = answer.find("completeness");
+    if (completeness == answer.end()) return result;
+    result.warnings = completeness->at("warnings").get<std::vector<std::string>>();
+    // The note tells of late readings first, and then repeats the warnings.
+    std::string late = completeness->at("note");
+    for (const std::string& warning : result.warnings)
+      late.resize(late.size() - std::min(late.size(), warning.size() + 1));
+    if (!late.empty()) result.warnings.insert(result.warnings.begin(), std::move(late));
     return result;
   } catch (const nlohmann::json::exception&) {
     return {Errc::malformed, "the node's answer is not a table"};

@@ -2,6 +2,8 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/base/text.h"
+#include "common/base/time_parser.h"
 #include "common/ingest/formats/format_table.h"
 #include "common/query/sql/statement.h"
 #include "common/tables/service/event_thread.h"
@@ -143,6 +145,24 @@ std::string EventBuffer::lines_after(std::uint64_t& seen) {
        ++event)
     lines += server_sent(*event);
   return lines;
+}
+
+Result<query::ReadSet> read_set_of(const http::Request& request) {
+  std::vector<std::string> streams, devices;
+  UtcMicros from = std::numeric_limits<UtcMicros>::min(),
+            to = std::numeric_limits<UtcMicros>::max();
+  for (const auto& [name, value] : request.query) {
+    if (name == "stream") streams.push_back(value);
+    if (name == "device") devices.push_back(value);
+    if (name != "from" && name != "to") continue;
+    const std::optional<UtcMicros> micros = number_from<UtcMicros>(value);
+    UtcMicros& end = name == "from" ? from : to;
+    DUNLIN_ASSIGN(end, micros ? Result<UtcMicros>(*micros) : parse_time_argument(value));
+  }
+  if (from > to) return {Errc::invalid_argument, "from is later than to"};
+  query::ReadSet read_set;
+  read_set.add({streams, devices, from, to});
+  return read_set;
 }
 
 }  // namespace dunlin::table

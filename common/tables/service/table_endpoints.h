@@ -5,6 +5,7 @@
 #include <memory>
 #include <mutex>
 
+#include "common/series/read_set.h"
 #include "common/web/http/message.h"
 #include "dunlin/tables.h"
 
@@ -49,5 +50,8 @@ class EventBuffer {
   std::deque<Event> events_;  // the newest events; guarded by mutex_
   std::uint64_t pushed_ = 0;  // guarded by mutex_
 };
+
+// Returns the question of GET /v1/completeness.
+Result<query::ReadSet> read_set_of(const http::Request& request);
 
 }  // namespace dunlin::table

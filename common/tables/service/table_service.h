@@ -30,6 +30,12 @@ class TableService final : public SharedTables {
   // Stops the worker thread. A write that is blocked by a full disk returns `closed`.
   ~TableService() override;
 
+  // Replaces the reader of query(). Call it before other threads use the service.
+  using Query = std::function<Result<SqlResult>(const std::string& sql, const SqlValues& values)>;
+  void set_query(Query answer) { query_ = std::move(answer); }
+  Result<SqlResult> query(const std::string& sql, const SqlValues& values = {}) override {
+    return query_ ? query_(sql, values) : SharedTables::query(sql, values);
+  }
   Result<Written> write(const std::string& sql, const SqlValues& values = {}) override;
   Result<SqlResult> dry_run(const std::string& sql, const SqlValues& values = {}) override;
   Result<Written> write_as(const std::string& user, const std::string& sql,
@@ -71,6 +77,7 @@ class TableService final : public SharedTables {
   Result<Seq> append(const table::Written& written, const std::stop_token& stop);
 
   node::ChangeLog& log_;
+  Query query_;
   std::optional<TableFeed> feed_;  // worker thread only; empty until opened and after an error
   bool wrote_ = false;             // worker thread only: the logs may need compacting
   std::optional<Error> damage_;    // worker thread only: why tables.db must still be rebuilt

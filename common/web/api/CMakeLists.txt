@@ -3,14 +3,14 @@ dunlin_library(api COLD
     console.cc endpoints.cc http_api.cc
     auth/guard.cc auth/refused_writers.cc auth/sessions.cc auth/tokens.cc
     fleet/device_list.cc fleet/link_endpoints.cc fleet/plan_endpoints.cc
-    read/completeness.cc read/influx_query.cc read/missing_readings.cc read/queries.cc
+    read/influx_query.cc read/queries.cc
     read/query_pool.cc read/reading_endpoints.cc read/result_stream.cc read/series_endpoint.cc
     status/event_stream.cc status/fleet_status.cc status/metrics.cc status/node_state.cc
     status/problems.cc status/quota_watch.cc status/readings.cc status/replaced_nodes.cc
     tables/change_streams.cc tables/key_value_endpoints.cc
     write/correction_endpoints.cc write/posted_body.cc write/posted_columns.cc
     write/write_endpoints.cc
-  DEPS dunlin::feature dunlin::http dunlin::input_streams dunlin::replication
+  DEPS dunlin::completeness dunlin::feature dunlin::http dunlin::input_streams dunlin::replication
   PRIVATE_DEPS dunlin::formats dunlin::fleet dunlin::security dunlin::query dunlin::table_reading
     dunlin::gunzip dunlin::influxql dunlin_console dunlin_mbedcrypto nlohmann_json::nlohmann_json
     prometheus-cpp::core)

@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/core/log/internal_stream.h"
+#include "common/query/aggregate.h"
 #include "common/storage/quarantine.h"
 #include "common/tables/service/table_endpoints.h"
 #include "common/web/api/console.h"
@@ -27,6 +28,15 @@ using node::NodeView;
 using replication::LogStatus;
 using replication::NodeStatus;
 using OneNode = std::optional<NodeId>;
+
+http::Response list_aggregates(const http::Request&) {
+  json rows = json::array();
+  for (const query::AggregateType& type : query::aggregate_types())
+    rows.push_back(
+        json::array({type.usage(), type.title, query::Aggregate{&type}.holds() ? 1 : 0}));
+  const json table{{"columns", {"name", "title", "holds"}}, {"rows", rows}, {"truncated", false}};
+  return {.body = table.dump() + "\n"};
+}
 
 std::string protocol_text(const NodeStatus::Protocol& speaks) {
   return std::to_string(replication::kProtocolVersion) + "." + std::to_string(speaks.minor);
@@ -255,6 +265,7 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
   get("/v1/series", std::bind_front(&Queries::series, queries));
   get("/v1/completeness", std::bind_front(&Queries::completeness, queries));
   get("/v1/completeness/snapshot", std::bind_front(&Queries::completeness_snapshot, queries));
+  get("/v1/aggregates", list_aggregates);
   get("/v1/fields", std::bind_front(&Queries::fields, queries));
   routes.push_back(
       {"POST", "/v1/quarantine", Permission::write, [queries, &log_path](const Request& request) {

@@ -8,6 +8,7 @@
 #include "common/base/utf8.h"
 #include "common/node/local_socket.h"
 #include "common/tables/service/sql_json.h"
+#include "common/web/client/lateness.h"
 #include "common/web/client/node_client.h"
 #include "common/web/http/json_text.h"
 #include "common/web/http/message.h"
@@ -47,7 +48,7 @@ class RemoteTables final : public SharedTables {
       : SharedTables(data_dir), node_(std::move(node)) {}
 
   Result<SqlResult> query(const std::string& sql, const SqlValues& values) override {
-    if (!data_dir_.empty()) return SharedTables::query(sql, values);
+    if (!data_dir_.empty()) return files_.query(sql, values);
     DUNLIN_ASSIGN(const Answer answer, post("/v1/sql?limit=10000", {{"sql", sql}}, values));
     return table::rows_in(json::parse(answer.body, nullptr, false));
   }
@@ -130,6 +131,7 @@ class RemoteTables final : public SharedTables {
   }
 
   const NodeClient node_;
+  node::AssessedReader files_{data_dir_, [this] { return remote_lateness(node_, data_dir_); }};
   std::mutex mutex_;
   std::jthread thread_;  // guarded by mutex_
 };

@@ -1,16 +1,28 @@
 // What one chart shows, and how the addresses of Explore name it.
-import { streams } from "./api";
+import { Rows, request, streams } from "./api";
 import { PERIODS } from "./counter";
 import { listen } from "./fleet";
 import { Condition } from "./tags";
 
-// The values of the parameter `aggregate`, with their labels. Without it, the field decides.
-export const AGGREGATES = new Map([
-  ["mean", "Mean"], ["time_mean", "Time-weighted mean"], ["min", "Minimum"], ["max", "Maximum"],
-  ["median", "Median"], ["percentile(5)", "5th percentile"], ["percentile(95)", "95th percentile"],
-  ["percentile(99)", "99th percentile"], ["increase", "Increase"], ["rate", "Rate per second"],
-  ["integral", "Integral over hours"], ["sum", "Sum"], ["count", "Number of readings"],
-]);
+// An aggregate `holds` if each value counts until the next reading.
+export type Aggregates = Map<string, { title: string; holds: boolean }>;
+let listed: Promise<Aggregates> | undefined;
+
+// Returns the aggregates for the menu of charts, by name. An address may name any other one, too.
+export function aggregates() {
+  listed ??= request<Rows<[string, string, number]>>("GET", "v1/aggregates").then(({ rows }) => {
+    const found: Aggregates = new Map();
+    for (const [name, title, holds] of rows) {
+      if (title) found.set(name, { title, holds: holds > 0 });
+      for (const rank of name.startsWith("percentile(") ? [5, 95, 99] : []) {
+        found.set(`percentile(${rank})`, { title: `${rank}th percentile`, holds: false });
+      }
+    }
+    return found;
+  });
+  listed.catch(() => (listed = undefined));
+  return listed;
+}
 
 // A field of a stream. The same field of the `others` shares its chart.
 export interface Subject { stream: string; field: string; others: string[] }
@@ -35,14 +47,13 @@ export function subjectsOf(params: URLSearchParams): Subject[] {
 }
 
 export function optionsOf(params: URLSearchParams): Options {
-  const among = (name: string, known: Map<string, string>) =>
-    (known.has(params.get(name) ?? "") ? params.get(name)! : "");
+  const period = params.get("period") ?? "";
   return {
     nodes: params.getAll("node"), group: params.getAll("group"),
     where: [...params].filter(([name]) => name.startsWith("tag."))
       .map(([name, value]) => [name.slice("tag.".length), value]),
     byDevice: params.get("by_device") === "true",
-    aggregate: among("aggregate", AGGREGATES), period: among("period", PERIODS),
+    aggregate: params.get("aggregate") ?? "", period: PERIODS.has(period) ? period : "",
   };
 }
 

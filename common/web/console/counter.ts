@@ -12,7 +12,7 @@ export const mayCount = ({ name, unit }: Field) =>
 
 // Returns true if these series rise, and never fall except at a few resets. Returns false if one
 // falls as no counter does, and undefined if the points cannot tell.
-export function onlyRises(series: Point[][]) {
+export function onlyRises(series: Pick<Point, "min" | "max">[][]) {
   let rises = 0, resets = 0;
   for (const points of series) {
     for (let index = 1; index < points.length; index++) {
@@ -20,7 +20,8 @@ export function onlyRises(series: Point[][]) {
       if (min < 0 || (min < before && min >= before / 2)) return false;
       // A reset within a bucket looks like two: before that bucket, and after it.
       if (min < before) resets++;
-      else if (max > before) rises++;
+      // After a stray low value, the counter rises on within the same bucket.
+      if (max > before && (min >= before || points[index + 1]?.min >= max)) rises++;
     }
   }
   return rises >= 3 && rises >= 2 * resets ? true : undefined;

@@ -3,7 +3,8 @@ import { Field, isTag, session } from "./api";
 import { bandDrawing } from "./band";
 import { Chart } from "./chart";
 import {
-  AGGREGATES, Options, Subject, catalog, mayBeCorrected, optionsOf, paramsOf, subjectsOf,
+  Aggregates, Options, Subject, aggregates, catalog, mayBeCorrected, optionsOf, paramsOf,
+  subjectsOf,
 } from "./chart_query";
 import { PERIODS, mayCount, onlyRises, periodAround, periodFor, periodText } from "./counter";
 import { Child, button, fill, h, muted, update } from "./dom";
@@ -31,6 +32,7 @@ export interface SourceLine extends Line, Source {
 // `bucket` is their length in milliseconds, unless `period` names a local period.
 interface Shown { aggregate: string; period: string; bucket: number }
 
+// The values of these aggregates add up over time. All others get lines.
 const AS_BARS = ["increase", "integral", "sum", "count"];
 const POINTS_MAX = 300_000;  // of all series of a chart together
 
@@ -41,6 +43,7 @@ const lineCounts = new Map<string, number>(), counters = new Map<string, number>
 
 function unitOf(unit: string, aggregate: string) {
   if (aggregate === "count") return "";
+  if (/^duration\b/.test(aggregate)) return "s";
   if (aggregate === "rate") return `${symbol(unit)}/s`;
   if (aggregate !== "integral") return unit;
   return /^[kMm]?[WA]$/.test(unit) ? `${unit}h` : [symbol(unit), "h"].filter(Boolean).join("·");
@@ -69,6 +72,7 @@ export class Panel {
   private readonly note = h("p", { class: "chart-note" });
   private readonly meaning = h("p", { class: "chart-meaning" });
   private readonly loading = this.life.task(() => this.load());
+  private aggregates: Aggregates = new Map();
   private raw = false;
   private stale = false;
   private drawnAt = 0;
@@ -142,6 +146,7 @@ export class Panel {
     const { stream, field: name } = this.subject;
     const find = async (age?: number) =>
       (await catalog(age)).get(stream)?.find(field => field.name === name && !isTag(field));
+    [this.aggregates] = await Promise.all([aggregates(), catalog()]);
     const field = this.field = await find() ?? await find(SECOND) ??
       { stream, name, type: "", unit: "" };
     const { aggregate: chosen, period } = this.raw
@@ -247,12 +252,13 @@ export class Panel {
     }
     const asBars = AS_BARS.includes(aggregate) && lines.length <= LINES_MAX;
     const shared = [...group.filter(Boolean), ...(byDevice ? ["device"] : [])].join(" and ");
-    const label = AGGREGATES.get(aggregate || "mean")!.toLowerCase();
+    const about = this.aggregates.get(aggregate || "mean");
+    const label = about?.title.toLowerCase() ?? aggregate;
     const length = period ? `a local ${PERIODS.get(period)}` : duration(bucket);
     const text = [
       `Each ${asBars ? "bar" : "point"} is the ${label} of ${length}.`,
       (shared || group.length > 0) && `It joins all series${shared && ` with the same ${shared}`}.`,
-      ["integral", "time_mean"].includes(aggregate) && "A value holds until the next reading.",
+      about?.holds && "A value holds until the next reading.",
     ].filter(Boolean).join(" ");
     const when = period ? (time: number) => periodText(time, period) : undefined;
     const around = (time: number): Range => (period ? periodAround(time, period)

@@ -1,6 +1,5 @@
 // The card of one sensor: its name, latest values, sparkline and state.
 import { session } from "./api";
-import { mayCount } from "./counter";
 import { h, icon, svg, update } from "./dom";
 import { ago, isGateway, members, now } from "./fleet";
 import { DAY, HOUR, MINUTE, bytes, moment, number, symbol } from "./format";
@@ -26,7 +25,7 @@ function textOf({ field, value }: Latest): [string, string] {
 }
 
 // Draws a number as a line, a counter as bars of its increase, and a state as ticks at changes.
-function sparkline(latest: Latest, { buckets, bucket, to }: Trend) {
+function sparkline(latest: Latest, { buckets, bucket, to, increases }: Trend) {
   const from = buckets[0].time, end = Math.max(to, latest.time, from + 1);
   const x = (time: number) => (WIDTH * (time - from) / (end - from)).toFixed(1);
   const path = (kind: string, d: string) => svg("path", { class: kind, d });
@@ -38,13 +37,11 @@ function sparkline(latest: Latest, { buckets, bucket, to }: Trend) {
     return bars(buckets.map(({ values: [first, last] }, index) =>
       (first !== last || (index > 0 && first !== buckets[index - 1].values[1]) ? 0.6 : 0)));
   }
+  const steps = new Map(increases?.map(each => [each.time, Number(each.values[0])]));
+  const highest = Math.max(...steps.values());
+  if (highest > 0) return bars(buckets.map(({ time }) => (steps.get(time) ?? 0) / highest));
   const points = buckets.filter(each => each.values[0] !== null)
     .map(each => [each.time, Number(each.values[0])]);
-  const steps = points.map(([, value], index) => (index ? value - points[index - 1][1] : 0));
-  if (mayCount(latest.field) && steps.length > 12 && steps.length === buckets.length &&
-      Math.min(...steps) >= 0) {
-    return bars(steps.map(step => step / Math.max(...steps)));
-  }
   points.push([latest.time, Number(latest.value)]);
   const values = points.map(([, value]) => value);
   const low = Math.min(...values), high = Math.max(...values);

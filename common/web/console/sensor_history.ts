@@ -1,5 +1,6 @@
 // Reads the past of sensors: their sparklines, and the rhythm that tells when one is silent.
 import { Rows, Value, request } from "./api";
+import { mayCount, onlyRises } from "./counter";
 import { members, now } from "./fleet";
 import { DAY, HOUR, MINUTE, SECOND } from "./format";
 import { Sensor, isState, sensorId } from "./sensor_list";
@@ -9,6 +10,7 @@ import { parseTags } from "./tags";
 export interface Bucket { time: number; count: number; values: Value[] }
 export interface Trend {
   field: string; buckets: Bucket[]; bucket: number; to: number; loaded: number;
+  increases?: Bucket[];  // only of a counter
 }
 
 // Splits sensors into batches with the same key, which one request can cover.
@@ -68,7 +70,10 @@ const READINGS_MAX = 300_000;  // for more readings, a sparkline stays with the 
 async function loadTrend(batch: Sensor[], trends: Map<string, Trend>, signal: AbortSignal) {
   const leading = new Map(batch.map(sensor => [sensor, sensor.values[0].field.name]));
   const fieldOf = (sensor: Sensor) => leading.get(sensor)!;
-  const values = isState(batch[0].values[0]) ? ["first", "last"] : ["mean"];
+  const ofStates = isState(batch[0].values[0]);
+  const candidates = ofStates ? [] : batch.filter(sensor => mayCount(sensor.values[0].field));
+  const values =
+    ofStates ? ["first", "last"] : candidates.length ? ["mean", "min", "max"] : ["mean"];
   const newest = Math.max(...batch.map(sensor => sensor.time));
   const to = newest < now() - DAY / 2 ? newest : Math.max(newest, now());
   for (let from = to - DAY, bucket = HOUR; ;) {
@@ -81,9 +86,14 @@ async function loadTrend(batch: Sensor[], trends: Map<string, Trend>, signal: Ab
       bucket = finer;
       continue;
     }
+    const counters = candidates.filter(({ id }) => found.get(id)!.length > 12 && onlyRises([
+      found.get(id)!.map(({ values: [, min, max] }) => ({ min: Number(min), max: Number(max) }))]));
+    const increases = counters.length
+      ? await bucketsOf(counters, { fieldOf, from, to, bucket, values: ["increase"] }, signal)
+      : undefined;
     for (const sensor of batch) {
-      trends.set(sensor.id,
-        { field: fieldOf(sensor), buckets: found.get(sensor.id)!, bucket, to, loaded: now() });
+      trends.set(sensor.id, { field: fieldOf(sensor), buckets: found.get(sensor.id)!, bucket, to,
+        loaded: now(), increases: increases?.get(sensor.id) });
     }
     return;
   }

@@ -126,7 +126,7 @@ export async function loadSensors(node: string | undefined, signal: AbortSignal)
   const sql = `
     SELECT stream, node, tags, field,
       iif(typeof(value) = 'text', substr(value, 1, 200), value), time
-    FROM latest('*') ${node ? "WHERE node = ?" : ""} LIMIT ${VALUES_MAX}`;
+    FROM latest('*', '*', 'stored') ${node ? "WHERE node = ?" : ""} LIMIT ${VALUES_MAX}`;
   const body = JSON.stringify({ sql, params: node ? [node] : [] });
   const [{ rows }, known] =
     await Promise.all([request<Rows<Row>>("POST", "v1/sql", body, signal), catalog()]);

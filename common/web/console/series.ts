@@ -20,9 +20,9 @@ export const idOf = ({ node, tags }: Source) => node + tagsId(tags);
 // What a point shows: by default the mean with its band, for a period that fits the chart.
 export interface View { aggregate?: string; period?: string; bytesMax?: number }
 export type Range = [from: number, to: number];
-// What a node says about readings that it lacks. It says nothing about a complete answer.
+// What a node says about readings that it lacks. A complete answer may have a note, too.
 interface Completeness {
-  note: string; may_change_from_us: number | null; expired?: boolean;
+  note: string; may_change_from_us: number | null; warnings: string[];
   withheld?: { summarised: Record<string, string>; lacking: Record<string, string> } | null;
 }
 type Row = [time: number, node: string | null, name: string, field: string, count: number,
@@ -121,9 +121,9 @@ export class Series {
   private lines = new Map<string, Source & { fields: Map<string, Point[]> }>();
   private loaded: Range = [0, 0];
   private staleFrom = 0;
-  private expired = false;  // only an answer about the whole range says what retention has cut
+  private warned = false;  // the last answer had warnings
   incomplete = "";  // why older readings may be missing
-  note = "";  // which devices are behind or silent, or have lost readings
+  note = "";  // which devices are late or have lost readings, and the warnings
   changesFrom = Infinity;  // readings from this time on may still arrive
   withheld: string[] = [];  // the devices whose raw readings the points do not show
 
@@ -149,7 +149,7 @@ export class Series {
     const same = key === this.key && from >= this.loaded[0];
     if (same && to <= this.loaded[1] && this.staleFrom > this.loaded[1] + bucket) return true;
     // With other views, a new reading may also change earlier points.
-    const kept = same && !aggregate && !period && !this.withheld.length && !this.expired;
+    const kept = same && !aggregate && !period && !this.warned;
     const first = kept ? Math.max(from, Math.min(this.staleFrom, this.loaded[1], to)) : from;
     const start = Math.max(0, period ? Math.floor(from) : Math.floor(first / bucket) * bucket);
     this.key = "";  // after a failure, the next load requests everything
@@ -159,15 +159,15 @@ export class Series {
       response => readUpTo(response, view.bytesMax));
     if (!answer) return false;
     let { completeness } = answer;
-    this.expired = completeness?.expired ?? false;
+    this.warned = Boolean(completeness?.warnings.length);
     const { summarised, lacking } = completeness?.withheld ?? {};
     this.withheld = Object.keys({ ...summarised, ...lacking });
-    // Only an answer about the whole range can say which form of the readings the chart shows.
-    if (start > from && kept && this.withheld.length) {
+    // Only an answer about the whole range has all warnings of the chart.
+    if (start > from && kept && this.warned) {
       return this.load(selection, [from, to], bucket, view);
     }
     // That answer tells only about the part that we have loaded again.
-    if (start > from && !this.withheld.length && (this.note || completeness)) {
+    if (start > from && !this.warned && (this.note || completeness)) {
       completeness = await request<Completeness>("GET", `v1/completeness?${new URLSearchParams([
         ["stream", selection.stream], ["from", `${Math.floor(from)}000`],
         ["to", `${Math.ceil(to)}000`], ...selection.nodes.map(node => ["device", node])])}`);

@@ -21,6 +21,7 @@ struct InfluxQuery {
   influxql::Request request;
   influxql::Format format;
   std::optional<CorrectionWriter> corrector = {};  // set if a statement deletes
+  bool lenient = false;                            // see header_suffices()
 };
 
 // What all requests have in common.
@@ -107,6 +108,7 @@ Result<InfluxQuery> read_influx_query(const http::Request& request) {
   DUNLIN_ASSIGN(query.format.epoch, epoch_unit(value("epoch")));
   const std::string accept = request.header("accept");
   query.format.csv = accept.starts_with("application/csv") || accept.starts_with("text/csv");
+  query.lenient = header_suffices(request);
   query.format.pretty = value("pretty") == "true";
   if (value("chunked") == "true") {
     const std::size_t rows = number_from<std::size_t>(value("chunk_size")).value_or(0);
@@ -136,11 +138,31 @@ Result<std::string> delete_points(const influxql::Statement& statement, const In
   return deletion.warning;
 }
 
-void answer_influx_query(const InfluxQuery& query, const AssessAnswer& assess,
+void answer_influx_query(const InfluxQuery& query, const node::AssessAnswer& assess,
                          query::Reader& reader, http::Deferred& out, const std::stop_token& stop) {
   const auto deadline = std::chrono::steady_clock::now() + ResultStream::kTimeMax;
-  out.begin(influx_head(200, query.format.csv));
+  // JSON has the note of each statement in its result. CSV has only the header.
+  std::string notes, late;
+  std::size_t announced = 0;  // the findings of the running statement that the header has
+  bool begun = false;
+  const auto add_note = [&](const std::string& note) {
+    constexpr std::size_t kHeaderBytesMax = 4096;
+    if (!query.format.csv || (notes + late).find(note) != std::string::npos) return;
+    std::string& text = begun || notes.size() > kHeaderBytesMax ? late : notes;
+    text += (text.empty() ? "" : " ") + note;
+  };
+  const auto begin = [&] {
+    if (const auto running = query.format.csv ? assess() : std::nullopt) {
+      add_note(running->note());
+      announced = running->findings();
+    }
+    http::Response head = influx_head(200, query.format.csv);
+    add_note_header(head, notes);
+    out.begin(std::move(head));
+    begun = true;
+  };
   influxql::Writer writer(query.format, [&](std::string part) -> Result<void> {
+    if (!begun) begin();
     DUNLIN_TRY(out.write(std::move(part), stop));
     reader.restart_clock();
     if (std::chrono::steady_clock::now() < deadline) return {};
@@ -148,7 +170,9 @@ void answer_influx_query(const InfluxQuery& query, const AssessAnswer& assess,
   });
   influxql::Request request = query.request;
   request.warning = [&] {
-    const std::optional<Completeness> completeness = assess();
+    const std::optional<node::Completeness> completeness = assess();
+    if (completeness && completeness->findings() > announced) add_note(completeness->note());
+    announced = 0;
     return completeness ? completeness->note() : "";
   };
   // The statements between two deletions share a snapshot.
@@ -157,6 +181,7 @@ void answer_influx_query(const InfluxQuery& query, const AssessAnswer& assess,
     if (next->deletes() && !failed) {
       const Result<std::string> warning = delete_points(*next++, query, reader);
       failed = !warning.ok();
+      if (!failed) add_note(*warning);
       writer.begin_statement();
       writer.end_statement(failed ? warning.error().context : "", failed ? "" : *warning);
       continue;
@@ -171,6 +196,9 @@ void answer_influx_query(const InfluxQuery& query, const AssessAnswer& assess,
     if (!done.ok()) return out.fail(influx_refusal(done.error()));
     next = end;
   }
+  if (!late.empty() && !query.lenient)
+    return out.fail(influx_refusal(late_warning(late)), writer.finish());
+  if (!begun) begin();
   out.end(writer.finish());
 }
 

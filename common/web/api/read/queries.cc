@@ -20,36 +20,25 @@ bool wants_originals(const http::Request& request) {
 
 }  // namespace
 
-AssessAnswer Queries::begin_assessment(query::Reader& reader, bool always) {
-  reader.read_set() = {};
-  return [&reader, always,
-          missing = missing_ ? missing_->get() : std::make_shared<const MissingReadings>()] {
-    std::optional<Completeness> assessed;
-    if (always || Completeness::is_in_doubt(*missing, reader.read_set()))
-      assessed.emplace(*missing, reader.catalog(), reader.read_set());
-    if (!always && assessed && !assessed->has_note()) assessed.reset();
-    return assessed;
-  };
+node::AssessAnswer Queries::begin_assessment(query::Reader& reader, bool always) {
+  return node::begin_assessment(
+      missing_ ? missing_->get() : std::make_shared<const node::MissingReadings>(), reader, always);
 }
 
 http::Response Queries::completeness(const http::Request& request) {
-  const Result<query::ReadSet> question = read_set_of(request);
+  const Result<query::ReadSet> question = table::read_set_of(request);
   if (!question.ok()) return http::problem(question.error());
-  return pool_.submit(
-      QueryPool::Kind::chart,
-      [this, asked = *question, id = request.parameter("snapshot")](
-          query::Reader& reader, http::Deferred& out, const std::stop_token&) {
-        auto missing = std::make_shared<const MissingReadings>();
-        if (missing_) missing = id ? missing_->snapshot(*id) : missing_->get();
-        const Result<void> current =
-            reader.scan(query::QueryLimits().time_max, [&](query::Snapshot& context) {
-              context.read_set = asked;
-              return Result<void>();
-            });
-        if (!current.ok()) return out.fail(http::problem(current.error()));
-        out.begin({});
-        out.end(Completeness(*missing, reader.catalog(), reader.read_set()).to_json() + "\n");
-      });
+  return pool_.submit(QueryPool::Kind::chart,
+                      [this, asked = *question, id = request.parameter("snapshot")](
+                          query::Reader& reader, http::Deferred& out, const std::stop_token&) {
+                        auto missing = std::make_shared<const node::MissingReadings>();
+                        if (missing_) missing = id ? missing_->snapshot(*id) : missing_->get();
+                        const Result<node::Completeness> found =
+                            node::assess_question(*missing, reader, asked);
+                        if (!found.ok()) return out.fail(http::problem(found.error()));
+                        out.begin({});
+                        out.end(found->to_json() + "\n");
+                      });
 }
 
 http::Response Queries::completeness_snapshot(const http::Request&) {
@@ -70,14 +59,15 @@ http::Response Queries::stream(const http::Request& request, QueryPool::Kind kin
   const Result<query::RowWriter::Format> format = format_of(request);
   if (!format.ok()) return http::problem(format.error());
   const bool always = request.parameter("completeness") == "always";
-  return pool_.submit(kind, [this, always, originals = wants_originals(request), chosen = *format,
-                             send = std::move(send)](query::Reader& reader, http::Deferred& out,
-                                                     const std::stop_token& stop) {
-    reader.show_originals(originals);
-    ResultStream result(chosen, out, stop);
-    result.set_completeness(begin_assessment(reader, always));
-    result.finish(send(reader, result));
-  });
+  return pool_.submit(kind,
+                      [this, always, originals = wants_originals(request), chosen = *format,
+                       lenient = header_suffices(request), send = std::move(send)](
+                          query::Reader& reader, http::Deferred& out, const std::stop_token& stop) {
+                        reader.show_originals(originals);
+                        ResultStream result(chosen, out, stop);
+                        result.set_completeness(begin_assessment(reader, always), lenient);
+                        result.finish(send(reader, result));
+                      });
 }
 
 http::Response Queries::no_tables() {

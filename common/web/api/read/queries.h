@@ -4,9 +4,9 @@
 #include <mutex>
 #include <string>
 
+#include "common/node/completeness.h"
 #include "common/query/history.h"
 #include "common/web/api/auth/guard.h"
-#include "common/web/api/read/completeness.h"
 #include "common/web/api/read/query_pool.h"
 #include "common/web/http/message.h"
 #include "dunlin/tables.h"
@@ -39,7 +39,7 @@ class Queries {
   void watch_completeness(node::NodeView& node, Role role) { missing_.emplace(node, path_, role); }
   // Call it right before a query, on the query's thread. With `always`, the function also assesses
   // complete answers. `reader` must outlive it.
-  AssessAnswer begin_assessment(query::Reader& reader, bool always = false);
+  node::AssessAnswer begin_assessment(query::Reader& reader, bool always = false);
   using Ask = std::function<Result<query::Table>(query::Reader& reader)>;
   // Answers with a small table as JSON. `ask` runs later, on another thread.
   http::Response answer(Ask ask, QueryPool::Kind kind = QueryPool::Kind::other);
@@ -63,7 +63,7 @@ class Queries {
   const std::string path_;
   const query::History history_;
   const std::size_t agreed_writes_max_;
-  std::optional<MissingReadingsWatch> missing_;
+  std::optional<node::MissingReadingsWatch> missing_;
   std::mutex mutex_;
   std::size_t writes_ = 0;     // writes in progress
   std::size_t refreshes_ = 0;  // calls of refresh() in progress

@@ -12,6 +12,23 @@ Result<query::RowWriter::Format> format_of(const http::Request& request) {
   return query::RowWriter::format_named(name);
 }
 
+void add_note_header(http::Response& response, std::string note) {
+  std::ranges::replace_if(
+      note, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
+  if (!note.empty()) response.headers.emplace_back("Dunlin-Incomplete", note);
+}
+
+Error late_warning(const std::string& note) {
+  return {Errc::invalid_argument,
+          "all rows were sent, but a warning came too late for the header: " + note +
+              " Ask for JSON, or accept such rows with completeness=header",
+          "late_warning"};
+}
+
+bool header_suffices(const http::Request& request) {
+  return request.parameter("completeness") == "header";
+}
+
 ResultStream::ResultStream(query::RowWriter::Format format, http::Deferred& out,
                            std::stop_token stop, std::chrono::milliseconds time_max)
     : csv_(format == query::RowWriter::Format::csv),
@@ -20,14 +37,13 @@ ResultStream::ResultStream(query::RowWriter::Format format, http::Deferred& out,
       deadline_(std::chrono::steady_clock::now() + time_max),
       writer_(format, [this](std::string part) { return write(std::move(part)); }) {}
 
-http::Response ResultStream::head(const std::optional<Completeness>& completeness) const {
+http::Response ResultStream::head(const std::optional<node::Completeness>& completeness) {
   http::Response response;
   if (csv_) response.content_type = "text/csv; charset=utf-8";
   std::string why = completeness ? completeness->note() : "";
   why += (why.empty() || incomplete_.empty() ? "" : " ") + incomplete_;
-  std::ranges::replace_if(
-      why, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
-  if (!why.empty()) response.headers.emplace_back("Dunlin-Incomplete", why);
+  add_note_header(response, std::move(why));
+  announced_ = completeness ? completeness->findings() : 0;
   return response;
 }
 
@@ -47,8 +63,10 @@ Result<void> ResultStream::write(std::string part) {
 
 void ResultStream::finish(const Result<void>& outcome, bool truncated) {
   if (!outcome.ok()) return out_.fail(http::problem(outcome.error()), writer_.rest());
-  const std::optional<Completeness> completeness = assess_();
+  const std::optional<node::Completeness> completeness = assess_();
   if (!begun_) out_.begin(head(completeness));
+  if (csv_ && !lenient_ && completeness && completeness->findings() > announced_)
+    return out_.fail(http::problem(late_warning(completeness->note())), writer_.rest());
   std::string members = completeness ? ",\"completeness\":" + completeness->to_json() : "";
   if (!incomplete_.empty()) {
     members += ",\"incomplete\":";

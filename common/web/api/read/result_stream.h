@@ -3,13 +3,20 @@
 #include <chrono>
 
 #include "common/ingest/formats/format_table.h"
-#include "common/web/api/read/completeness.h"
+#include "common/node/completeness.h"
 #include "common/web/http/deferred.h"
 
 namespace dunlin::api {
 
 // Returns the format that a request asks for, with the parameter `format` or the header Accept.
 Result<query::RowWriter::Format> format_of(const http::Request& request);
+
+// CSV has no place for a warning but the header, which leaves with the first part of the rows.
+void add_note_header(http::Response& response, std::string note);
+// Returns the error that follows the last row of CSV if a warning has missed the header.
+Error late_warning(const std::string& note);
+// Returns whether the client does without that error.
+bool header_suffices(const http::Request& request);
 
 // Sends the rows of a query as JSON or CSV while the query runs. For one thread.
 class ResultStream {
@@ -28,14 +35,18 @@ class ResultStream {
   // Tells the client why rows may be missing. Returns an error if it is too late for that.
   Result<void> set_incomplete(std::string reason);
   // Makes the response say how complete the rows are. The header tells about the scans that have
-  // begun before the first part of the rows, and the JSON member about all of them.
-  void set_completeness(AssessAnswer assess) { assess_ = std::move(assess); }
+  // begun before the first part of the rows, and the JSON member about all of them. See
+  // header_suffices() for `lenient`.
+  void set_completeness(node::AssessAnswer assess, bool lenient = false) {
+    assess_ = std::move(assess);
+    lenient_ = lenient;
+  }
   // Ends the response, with the error if the query has failed.
   void finish(const Result<void>& outcome, bool truncated = false);
 
  private:
   Result<void> write(std::string part);
-  http::Response head(const std::optional<Completeness>& completeness) const;
+  http::Response head(const std::optional<node::Completeness>& completeness);
 
   const bool csv_;
   http::Deferred& out_;
@@ -43,8 +54,9 @@ class ResultStream {
   const std::chrono::steady_clock::time_point deadline_;
   query::RowWriter writer_;
   std::string incomplete_;
-  AssessAnswer assess_ = [] { return std::optional<Completeness>(); };
-  bool begun_ = false;
+  node::AssessAnswer assess_ = [] { return std::optional<node::Completeness>(); };
+  std::size_t announced_ = 0;  // the findings in the header
+  bool begun_ = false, lenient_ = false;
 };
 
 }  // namespace dunlin::api

@@ -4,7 +4,6 @@
 
 namespace dunlin::api {
 
-using node::NodeReport;
 using replication::LogStatus;
 using replication::NodeStatus;
 using replication::PeerState;
@@ -33,10 +32,6 @@ Duration lag_of(const LogStatus& log, const Moment& now) {
   // An entry is at least as old as our knowledge of it, whatever the clocks say.
   const Duration age(log.complete_until == 0 ? 0 : now.utc - log.complete_until);
   return std::max({Duration{}, age, now.mono - *log.behind_since});
-}
-
-bool is_awaited(const NodeStatus& node, const NodeReport& report) {
-  return node.node != report.self && !node.authority && !node.revoked;
 }
 
 std::uint64_t reduced_readings_of(const NodeStatus& node) {

@@ -2,26 +2,16 @@
 
 #include <string_view>
 
-#include "common/node/node_view.h"
+#include "common/node/peer_state.h"
 
 namespace dunlin::api {
 
 std::string_view name_of(Role role);
 std::string_view name_of(replication::PeerState state);
 
-// Returns whether to monitor a node's lag and silence. Returns false for this node, the authority
-// and revoked nodes.
-bool is_awaited(const replication::NodeStatus& node, const node::NodeReport& report);
-
-// Returns whether a node is connected, or sleeps between its sends and keeps its schedule.
-inline bool is_in_touch(const replication::NodeStatus& node) {
-  return node.state == replication::PeerState::up || node.state == replication::PeerState::asleep;
-}
-
-// Returns whether no gateway hears a node, and no schedule explains that.
-inline bool is_away(const replication::NodeStatus& node) {
-  return !is_in_touch(node) && node.state != replication::PeerState::remote;
-}
+using node::is_awaited;
+using node::is_away;
+using node::is_in_touch;
 
 // Returns how many withheld readings a node has dropped, so that only their summaries remain.
 std::uint64_t reduced_readings_of(const replication::NodeStatus& node);

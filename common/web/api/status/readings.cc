@@ -163,8 +163,9 @@ Result<void> Readings::ask(const std::string& stream, const std::string& fields,
     reader_->limit_series(kScrapedSeriesMax);
   }
   const Value arguments[] = {stream, fields};
+  // After a word such as "unavailable", the last number must not pass for the present value.
   return reader_->export_rows(
-      "SELECT time, node, name, field, value, tags FROM latest(?, ?)", out.time_left(),
+      "SELECT time, node, name, field, value, tags FROM latest(?, ?, 'stored')", out.time_left(),
       [&](const Table& part) -> Result<void> {
         out.add(stream, part);
         return {};

@@ -56,7 +56,8 @@ export function awaitDevice(page: Page, wanted: () => string) {
         fresh.length > 0 && h("p", {}, `${count(fresh.length, "other device")} appeared:`, others));
     }
     const { rows } = await anySql<Latest>(
-      `SELECT ${COLUMNS} FROM latest('*') WHERE node = ? LIMIT ${SHOWN_MAX + 1}`, [device.id]);
+      `SELECT ${COLUMNS} FROM latest('*', '*', 'stored') WHERE node = ? LIMIT ${SHOWN_MAX + 1}`,
+      [device.id]);
     const problems = status.problems.filter(each => each.node === device.id);
     const offline = device.condition === "offline";
     update(element,
@@ -78,7 +79,8 @@ export function awaitSensor(page: Page) {
   const element = h("div", { class: "add-body", role: "status" });
   let known: Set<string> | undefined;
   const load = page.task(async () => {
-    const { rows, truncated } = await anySql<Latest>(`SELECT ${COLUMNS} FROM latest('*')`, [],
+    const { rows, truncated } = await anySql<Latest>(
+      `SELECT ${COLUMNS} FROM latest('*', '*', 'stored')`, [],
       { limit: SERIES_MAX });
     const series = ([stream, tags]: Latest) => JSON.stringify([stream, tags]);
     const before = (known ??= new Set(rows.map(series)));

@@ -92,7 +92,8 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
     const values = h("datalist", { id: `rule-tag-${index}` });
     const suggest = async () => {
       const { rows } = await anySql<string[]>(
-        "SELECT DISTINCT tag.value FROM latest(?) l, json_each(l.tags) tag WHERE tag.key = ?" +
+        "SELECT DISTINCT tag.value FROM latest(?, '*', 'stored') l, json_each(l.tags) tag" +
+        " WHERE tag.key = ?" +
         " ORDER BY 1", [stream.value, key], { limit: 200 });
       fill(values, rows.map(([value]) => h("option", { value })));
     };

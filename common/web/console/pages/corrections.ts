@@ -167,7 +167,8 @@ export function renameSensor(
   async function joins() {
     if (!keys.length) return (await schema).has(newName());
     const everywhere = scope.value === "all";
-    const { rows } = await anySql<string[]>("SELECT DISTINCT stream, node, tags FROM latest(?)",
+    const { rows } = await anySql<string[]>(
+      "SELECT DISTINCT stream, node, tags FROM latest(?, '*', 'stored')",
       [everywhere ? "*" : stream], { limit: 100_000 });
     const all = rows.map(([stream, node, json]) => ({ stream, node, tags: parseTags(json) }));
     const present = new Set(all.map(each => each.node + tagsId(each.tags) + each.stream));

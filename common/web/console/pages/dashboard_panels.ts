@@ -17,18 +17,22 @@ function latestValues(life: Page, params: URLSearchParams, title: Node) {
   const [{ stream, field, others }] = subjectsOf(params), { nodes, where } = optionsOf(params);
   const list = h("ul", { class: "pinned-values" }), note = muted();
 
-  async function seriesOf(name: string) {
-    const { rows, truncated } = await anySql<[string, string, Value, number]>(
-      "SELECT node, tags, value, time / 1000 FROM latest(?) WHERE field = ?", [name, field],
+  async function seriesOf(name: string, notes: Set<string>) {
+    const { rows, truncated, completeness } = await anySql<[string, string, Value, number]>(
+      "SELECT node, tags, value, time / 1000 FROM latest(?, '*', 'stored') WHERE field = ?" +
+      (nodes.length === 1 ? " AND node = ?" : ""),
+      [name, field, ...(nodes.length === 1 ? nodes : [])],
       { limit: 100_000, signal: life.signal });
     if (truncated) throw new Error("The stream has too many series for a panel of values.");
+    if (completeness) notes.add(withLocalTimes(completeness.note));
     return rows.map(([node, tags, value, time]) => ({ name, node, tags: parseTags(tags), value, time }))
       .filter(({ node, tags }) => meets(tags, where) && (!nodes.length || nodes.includes(node)));
   }
 
   const load = life.task(async () => {
     const about = (await catalog()).get(stream)?.find(each => each.name === field && !isTag(each));
-    const all = (await Promise.all([stream, ...others].map(seriesOf))).flat();
+    const notes = new Set<string>();
+    const all = (await Promise.all([stream, ...others].map(name => seriesOf(name, notes)))).flat();
     const keys = namingKeys(all.map(each => each.tags));
     const several = (key: "name" | "node") => all.some(each => each[key] !== all[0][key]);
     const isSwitch = (value: Value) => about?.type === "bool" && (value === 0 || value === 1);
@@ -41,7 +45,8 @@ function latestValues(life: Page, params: URLSearchParams, title: Node) {
       .map(({ label, value, time }) => h("li", { class: now() - time > HOUR && "stale" },
         label && h("span", {}, label), h("b", {}, text(value)), muted(ago(time)))));
     update(note, !all.length && "No readings match.",
-      all.length > VALUES_SHOWN && `These are ${VALUES_SHOWN} of ${number(all.length)} series.`);
+      all.length > VALUES_SHOWN && `These are ${VALUES_SHOWN} of ${number(all.length)} series.`,
+      [...notes].map(text => ` ${text}`));
   }, 2 * SECOND);
   life.on("readings", load.soon);
   life.on("tables", tables => mayBeCorrected(tables) && load.soon());

@@ -1,7 +1,8 @@
 // Explore: finds fields, and shows a panel for each. The address has the whole state of the page.
 import { isTag, sql } from "../api";
 import {
-  AGGREGATES, Catalog, Options, Subject, catalog, mayBeCorrected, optionsOf, paramsOf, subjectsOf,
+  Aggregates, Catalog, Options, Subject, aggregates, catalog, mayBeCorrected, optionsOf, paramsOf,
+  subjectsOf,
 } from "../chart_query";
 import { Combobox } from "../combobox";
 import { PERIODS, mayCount } from "../counter";
@@ -65,7 +66,8 @@ class Explorer {
   private readonly chips = h("div", { class: "row explore-chips" });
   private readonly area = h("div", { class: "explore-charts" });
   private readonly grouping = h("select", { "aria-label": "Group by" });
-  private readonly aggregate = select([["", "Automatic"], ...AGGREGATES]);
+  private readonly aggregate = select([["", "Automatic"]]);
+  private aggregates: Aggregates = new Map();
   private readonly period = select([["", "Period"],
     ...[...PERIODS].map(([value, name]): [string, string] => [value, `By ${name}`])]);
   private readonly tools = h("div", { class: "explore-tools", hidden: true });
@@ -134,7 +136,8 @@ class Explorer {
   }
 
   private async load() {
-    this.known = await catalog(this.subjects.length ? undefined : 0);
+    [this.known, this.aggregates] =
+      await Promise.all([catalog(this.subjects.length ? undefined : 0), aggregates()]);
     const { address } = this;
     if (address) {
       const subjects = completed(subjectsOf(address), this.known);
@@ -253,6 +256,8 @@ class Explorer {
     const { live, range } = this.window;
     this.tools.hidden = !this.known.size;
     this.exports.hidden = !this.subjects.length;
+    update(this.aggregate, [...new Set(["", ...this.aggregates.keys(), aggregate])].map(value =>
+      h("option", { value }, this.aggregates.get(value)?.title ?? (value || "Automatic"))));
     this.aggregate.value = aggregate;
     this.period.value = period;
     update(this.grouping, h("option", { disabled: true, selected: true }, "Group by"),

@@ -23,7 +23,8 @@ export class SeriesIndex {
       Object.assign(this, { key: JSON.stringify(streams), tags: [], nodes: [] });
     }
     const answers = await Promise.all(streams.map(stream => anySql<string[]>(
-      "SELECT stream, node, tags, json_group_array(field) FROM latest(?) GROUP BY 1, 2, 3",
+      "SELECT stream, node, tags, json_group_array(field) FROM latest(?, '*', 'stored')" +
+      " GROUP BY 1, 2, 3",
       [stream], { limit: SERIES_MAX })));
     const rows = answers.flatMap(answer => answer.rows), found = new Map<string, Tagged>();
     for (const [stream, , tags, fields] of rows) {

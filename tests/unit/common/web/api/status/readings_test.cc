@@ -65,6 +65,20 @@ TEST_F(ReadingsTest, ShowNumbersAndCountOmittedFields) {
   EXPECT_EQ(left_out_, "");
 }
 
+TEST_F(ReadingsTest, ShowNoNumberAfterAWord) {
+  Origin origin(*store_, 1);
+  define_air(origin);
+  write(origin, kStart - kHour);
+  origin.define(2, 1, {"air", {{"t", FieldType::text, "", 0}}});
+  Samples samples{.stream = 2, .boot = {}, .base = kStart, .rows = Rows(1)};
+  samples.rows.begin_row(kStart);
+  samples.rows.add_text("unavailable");
+  origin.append({samples});
+  origin.flush();
+  EXPECT_THAT(shown({{"air", {"t"}}}), ElementsAre());
+  EXPECT_EQ(left_out_, "text 1 ");
+}
+
 TEST_F(ReadingsTest, ShowAtMostAThousandValues) {
   std::vector<Field> fields;
   for (int i = 0; i < 250; ++i)

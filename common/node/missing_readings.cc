@@ -1,14 +1,14 @@
-#include "common/web/api/read/missing_readings.h"
+#include "common/node/missing_readings.h"
 
 #include <algorithm>
 
 #include "common/core/codec/log_state_codec.h"
+#include "common/node/peer_state.h"
+#include "common/series/replacements.h"
 #include "common/storage/log_file.h"
 #include "common/storage/row_values.h"
-#include "common/web/api/status/node_state.h"
-#include "common/web/api/status/replaced_nodes.h"
 
-namespace dunlin::api {
+namespace dunlin::node {
 
 namespace {
 
@@ -23,14 +23,14 @@ constexpr Duration kFirstDigestWithin = std::chrono::seconds(10);
 // A reading counts as dated ahead if its time is this much later than its entry.
 constexpr Duration kDatedAhead = std::chrono::seconds(2);
 
-bool hears_other_gateway(const node::NodeReport& report) {
+bool hears_other_gateway(const NodeReport& report) {
   return std::ranges::any_of(report.nodes, [&](const NodeStatus& node) {
     return node.role == Role::gateway && node.state == PeerState::up && node.node != report.self;
   });
 }
 
 // Says why a gateway may not even know all devices.
-std::string doubt_of_gateway(const node::NodeReport& report, Duration uptime) {
+std::string doubt_of_gateway(const NodeReport& report, Duration uptime) {
   const bool alone = std::ranges::none_of(
       report.nodes, [&](const NodeStatus& node) { return is_awaited(node, report); });
   if (alone && report.broker.missing())
@@ -44,7 +44,7 @@ std::string doubt_of_gateway(const node::NodeReport& report, Duration uptime) {
 }
 
 // Names a gateway of whose changes to the tables this node lacks some. They may be corrections.
-std::string doubt_of_corrections(const node::NodeReport& report) {
+std::string doubt_of_corrections(const NodeReport& report) {
   for (const NodeStatus& node : report.nodes) {
     if (node.role != Role::gateway || node.revoked) continue;
     for (const LogStatus& log : node.logs) {
@@ -87,8 +87,9 @@ std::shared_ptr<const MissingReadings> MissingReadingsWatch::get() {
   const std::lock_guard lock(mutex_);
   const Instant began = steady_now();
   if (state_ && began < expires_) return state_;
-  const node::NodeReport report = node_.report();
+  const NodeReport report = node_.report();
   MissingReadings state;
+  state.stopped = report.nodes.empty();
   if (role_ == Role::gateway) state.doubt = doubt_of_gateway(report, began - started_);
   if (state.doubt.empty()) state.doubt = doubt_of_corrections(report);
   if (const Result<void> added = add_gaps(report, state.gaps); !added.ok())
@@ -129,8 +130,7 @@ std::shared_ptr<const MissingReadings> MissingReadingsWatch::snapshot(const std:
   return state;
 }
 
-Result<void> MissingReadingsWatch::add_gaps(const node::NodeReport& report,
-                                            std::vector<Gap>& gaps) {
+Result<void> MissingReadingsWatch::add_gaps(const NodeReport& report, std::vector<Gap>& gaps) {
   std::optional<query::Replacements> replaced;  // most states have no gap, and do not need them
   for (const NodeStatus& node : report.nodes) {
     if (node.node == report.self || node.authority) continue;
@@ -138,7 +138,11 @@ Result<void> MissingReadingsWatch::add_gaps(const node::NodeReport& report,
     if (!node.revoked) DUNLIN_TRY(add_awaited(node, report.now.utc, found));
     DUNLIN_TRY(add_lost(node, report.now.utc, found));
     if (found.empty()) continue;
-    if (!replaced) replaced = replacements_of(path_);
+    if (!replaced) {
+      Result<query::Replacements> read = query::Replacements::beside(path_);
+      // Without the replacements, the gaps still count, under the names of the boards.
+      replaced = read.ok() ? *std::move(read) : query::Replacements();
+    }
     const std::string id = node.node.to_string();
     for (Gap& gap : found) {
       gap.node = replaced->present(id);
@@ -303,4 +307,4 @@ Result<storage::Statement> MissingReadingsWatch::select(std::string_view sql) {
   return db_->cached(sql);
 }
 
-}  // namespace dunlin::api
+}  // namespace dunlin::node

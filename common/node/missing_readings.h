@@ -11,7 +11,7 @@
 #include "common/node/node_view.h"
 #include "common/storage/sqlite.h"
 
-namespace dunlin::api {
+namespace dunlin::node {
 
 // The readings of other nodes that this node lacks, or may lack, at one moment.
 struct MissingReadings {
@@ -35,6 +35,7 @@ struct MissingReadings {
   };
   std::vector<Gap> gaps;  // sorted by kind, and then by `after`
   std::string doubt;      // a sentence on why there may be further gaps; "" if there is no reason
+  bool stopped = false;   // the node has stopped, so it reports no gaps
   bool operator==(const MissingReadings&) const = default;
 };
 
@@ -43,7 +44,7 @@ struct MissingReadings {
 class MissingReadingsWatch {
  public:
   // `node` must outlive the watch. `path` is that of log.db.
-  MissingReadingsWatch(node::NodeView& node, std::string path, Role role)
+  MissingReadingsWatch(NodeView& node, std::string path, Role role)
       : node_(node), path_(std::move(path)), role_(role) {}
 
   // Returns a recent state, which is never null. A query that begins afterwards sees all readings
@@ -62,7 +63,7 @@ class MissingReadingsWatch {
     std::vector<LostRange> ranges;
   };
 
-  Result<void> add_gaps(const node::NodeReport& report, std::vector<Gap>& gaps);
+  Result<void> add_gaps(const NodeReport& report, std::vector<Gap>& gaps);
   Result<void> add_awaited(const replication::NodeStatus& node, UtcMicros now,
                            std::vector<Gap>& gaps);
   Result<void> add_lost(const replication::NodeStatus& node, UtcMicros now, std::vector<Gap>& gaps);
@@ -72,7 +73,7 @@ class MissingReadingsWatch {
   Result<Gap> gap_of(const LogId& log, Interval entries, UtcMicros written);
   Result<storage::Statement> select(std::string_view sql);
 
-  node::NodeView& node_;
+  NodeView& node_;
   const std::string path_;
   const Role role_;
   std::mutex mutex_;
@@ -84,4 +85,4 @@ class MissingReadingsWatch {
   std::map<LogId, Losses> losses_;
 };
 
-}  // namespace dunlin::api
+}  // namespace dunlin::node

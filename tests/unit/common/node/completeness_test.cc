@@ -1,4 +1,4 @@
-#include "common/web/api/read/completeness.h"
+#include "common/node/completeness.h"
 
 #include <gmock/gmock.h>
 
@@ -8,7 +8,7 @@
 #include "tests/support/fake_node.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
-namespace dunlin::api {
+namespace dunlin::node {
 namespace {
 
 class AnswerCompleteness : public storage::fleet::FleetTest {
@@ -133,4 +133,4 @@ TEST_F(AnswerCompleteness, MissingChangesOfAGatewayMayBeCorrections) {
 }
 
 }  // namespace
-}  // namespace dunlin::api
+}  // namespace dunlin::node

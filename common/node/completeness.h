@@ -3,12 +3,12 @@
 #include <functional>
 #include <optional>
 
+#include "common/node/missing_readings.h"
+#include "common/query/query.h"
 #include "common/series/catalog.h"
 #include "common/series/read_set.h"
-#include "common/web/api/read/missing_readings.h"
-#include "common/web/http/message.h"
 
-namespace dunlin::api {
+namespace dunlin::node {
 
 // Says how complete the answer to a question is (docs/reference/http.md, "Completeness").
 class Completeness {
@@ -23,8 +23,12 @@ class Completeness {
     return gaps_.empty() && doubt_.empty() && read_set_.withheld.exact() && !read_set_.expired;
   }
   bool has_note() const { return !complete() || !read_set_.warnings().empty(); }
-  // Returns some sentences for people, or "" if the answer is complete and has only raw readings.
+  // Returns sentences about the readings that have not reached this node, or "".
+  std::string lateness() const;
+  // Returns lateness(), followed by the warnings of the scans.
   std::string note() const;
+  // Counts the gaps and warnings. A further example in a known warning does not count.
+  std::size_t findings() const;
   std::string to_json() const;
 
  private:
@@ -41,7 +45,12 @@ class Completeness {
 // Assesses what a Reader has been asked so far. Returns nothing if there is nothing to say.
 using AssessAnswer = std::function<std::optional<Completeness>()>;
 
-// Returns the question of GET /v1/completeness.
-Result<query::ReadSet> read_set_of(const http::Request& request);
+// Clears the read set of `reader`, which must outlive the function. Call it right before a query.
+// With `always`, the function also assesses complete answers.
+AssessAnswer begin_assessment(std::shared_ptr<const MissingReadings> missing, query::Reader& reader,
+                              bool always = false);
+// Assesses a question without running it.
+Result<Completeness> assess_question(const MissingReadings& missing, query::Reader& reader,
+                                     const query::ReadSet& question);
 
-}  // namespace dunlin::api
+}  // namespace dunlin::node

@@ -1,4 +1,4 @@
-#include "common/web/api/read/completeness.h"
+#include "common/node/completeness.h"
 
 #include <nlohmann/json.hpp>
 #include <unordered_map>
@@ -6,8 +6,9 @@
 
 #include "common/base/text.h"
 #include "common/base/time_parser.h"
+#include "common/series/snapshot.h"
 
-namespace dunlin::api {
+namespace dunlin::node {
 
 namespace {
 
@@ -111,7 +112,7 @@ std::string Completeness::describe(const Gap& gap) const {
          (bounded ? " between " + after + " and " : " before ") + utc_second_text(gap.before) + ".";
 }
 
-std::string Completeness::note() const {
+std::string Completeness::lateness() const {
   std::string text;
   const auto say = [&](const std::string& sentence) {
     if (!sentence.empty()) text += (text.empty() ? "" : " ") + sentence;
@@ -136,8 +137,19 @@ std::string Completeness::note() const {
   if (const std::optional<UtcMicros> from = may_change_from())
     say(*from == kEver ? "Readings of any time may still arrive."
                        : "Readings after " + utc_second_text(*from) + " may still arrive.");
-  for (const std::string& warning : read_set_.warnings()) say(warning);
   return text;
+}
+
+std::string Completeness::note() const {
+  std::string text = lateness();
+  for (const std::string& warning : read_set_.warnings())
+    text += (text.empty() ? "" : " ") + warning;
+  return text;
+}
+
+std::size_t Completeness::findings() const {
+  return gaps_.size() + read_set_.warnings().size() + (doubt_.empty() ? 0U : 1U) +
+         (read_set_.withheld.exact() ? 0U : 1U);
 }
 
 std::string Completeness::to_json() const {
@@ -179,21 +191,26 @@ std::string Completeness::to_json() const {
       .dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
-Result<query::ReadSet> read_set_of(const http::Request& request) {
-  std::vector<std::string> streams, devices;
-  UtcMicros from = kEver, to = kOpen;
-  for (const auto& [name, value] : request.query) {
-    if (name == "stream") streams.push_back(value);
-    if (name == "device") devices.push_back(value);
-    if (name != "from" && name != "to") continue;
-    const std::optional<UtcMicros> micros = number_from<UtcMicros>(value);
-    UtcMicros& end = name == "from" ? from : to;
-    DUNLIN_ASSIGN(end, micros ? Result<UtcMicros>(*micros) : parse_time_argument(value));
-  }
-  if (from > to) return {Errc::invalid_argument, "from is later than to"};
-  query::ReadSet read_set;
-  read_set.add({streams, devices, from, to});
-  return read_set;
+AssessAnswer begin_assessment(std::shared_ptr<const MissingReadings> missing, query::Reader& reader,
+                              bool always) {
+  reader.read_set() = {};
+  return [&reader, always, state = std::move(missing)] {
+    std::optional<Completeness> assessed;
+    if (always || Completeness::is_in_doubt(*state, reader.read_set()))
+      assessed.emplace(*state, reader.catalog(), reader.read_set());
+    if (!always && assessed && !assessed->has_note()) assessed.reset();
+    return assessed;
+  };
 }
 
-}  // namespace dunlin::api
+Result<Completeness> assess_question(const MissingReadings& missing, query::Reader& reader,
+                                     const query::ReadSet& question) {
+  // An empty scan brings the catalog up to date.
+  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](query::Snapshot& context) {
+    context.read_set = question;
+    return Result<void>();
+  }));
+  return Completeness(missing, reader.catalog(), reader.read_set());
+}
+
+}  // namespace dunlin::node
