@@ -183,14 +183,13 @@ Result<std::unique_ptr<SharedTables>> open_tables(const Target& target) {
   return node.error();
 }
 
-Result<RowSource> open_rows(const Target& target, bool original) {
+Result<RowSource> open_rows(const Target& target) {
   const auto say = [said = std::make_shared<std::set<std::string>>()](const std::string& note) {
     if (!note.empty() && said->insert(note).second)
       std::fprintf(stderr, "Note: %s\n", query::printable(note).c_str());
   };
   if (target.has_files()) {
     DUNLIN_ASSIGN(query::Reader opened, query::Reader::open(log_file_in(target.data_dir)));
-    opened.show_originals(original);
     return RowSource([say, reader = std::make_shared<query::Reader>(std::move(opened))](
                          const std::string& sql, const SqlValues& values, query::RowSink& sink) {
       reader->read_set() = {};
@@ -200,11 +199,9 @@ Result<RowSource> open_rows(const Target& target, bool original) {
     });
   }
   DUNLIN_ASSIGN(const std::shared_ptr<NodeClient> node, open_node(target));
-  return RowSource([node, original, say](const std::string& sql, const SqlValues& values,
-                                         query::RowSink& sink) -> Result<void> {
-    DUNLIN_ASSIGN(
-        nlohmann::json completeness,
-        query_node(*node, original ? "/v1/sql?original=true" : "/v1/sql", sql, values, sink));
+  return RowSource([node, say](const std::string& sql, const SqlValues& values,
+                               query::RowSink& sink) -> Result<void> {
+    DUNLIN_ASSIGN(nlohmann::json completeness, query_node(*node, "/v1/sql", sql, values, sink));
     if (!completeness.is_object()) return {};
     for (const nlohmann::json& warning : completeness["warnings"]) {
       if (warning.is_string()) say(warning.get<std::string>());

@@ -23,9 +23,8 @@ using RowSource = std::function<Result<void>(const std::string& sql, const SqlVa
                                              query::RowSink& sink)>;
 // Reads the node's files if it may, as open_tables() does. A node that answers over HTTP drops the
 // query if the sink blocks for more than 10 s.
-// With `original`, the rows show no corrections. Notes about withheld and expired readings go to
-// standard error, each one once.
-Result<RowSource> open_rows(const Target& target, bool original = false);
+// Warnings go to standard error, each one once.
+Result<RowSource> open_rows(const Target& target);
 // Sends a query to `path`, which is /v1/sql with any parameters. Returns the member `completeness`
 // of the answer, or null.
 Result<nlohmann::json> query_node(const NodeClient& node, const std::string& path,

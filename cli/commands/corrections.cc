@@ -5,7 +5,7 @@
 
 #include <cstdio>
 
-#include "cli/client/stream_reader.h"
+#include "cli/client/selection.h"
 #include "cli/commands/completeness.h"
 #include "cli/commands/scope.h"
 #include "common/base/text.h"

@@ -2,9 +2,9 @@
 #include <unistd.h>
 
 #include <cstdio>
-#include <utility>
+#include <filesystem>
 
-#include "cli/client/stream_reader.h"
+#include "cli/client/selection.h"
 #include "cli/commands/completeness.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
@@ -17,98 +17,86 @@ namespace dunlin::cli {
 namespace {
 
 struct ExportOptions {
-  StreamReader::Periods periods;
+  std::string every, aggregate, fill, hold;
   std::string from, to, timezone, format = "csv", compression = "none";
-  std::vector<std::string> devices, tags;
+  std::vector<std::string> devices, tags, group_by;
 };
 
-Result<void> print_compressed(const std::string& text, const std::string& compression) {
+Result<void> print_compressed(std::string_view text, const std::string& compression) {
   daemon::print_text(query::compressed(text, compression));
   if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return {};
   return {Errc::io, "cannot write to standard output: " + last_os_error()};
 }
 
-Result<StreamReader::Selection> selection_of(const ExportOptions& options, const TimeZone& zone) {
-  StreamReader::Selection selection{.devices = options.devices};
-  DUNLIN_ASSIGN(selection.where, tag_conditions_from(options.tags));
-  if (!options.from.empty()) {
-    DUNLIN_ASSIGN(selection.from, time_from(options.from, zone));
-  }
-  if (!options.to.empty()) {
-    DUNLIN_ASSIGN(selection.to, time_from(options.to, zone));
-  }
-  if (selection.from >= selection.to)
-    return {Errc::invalid_argument, "--from must be earlier than --to"};
-  if (options.periods.every.empty()) return selection;
-  if (!query::SeriesRequest().set_buckets(options.periods.every).ok())
-    return {Errc::invalid_argument, "write --every like 10s, 15m, 1h, 1d, 1w, 1mo or 1y"};
-  selection.periods = options.periods;
-  selection.periods->zone = options.timezone;
-  return selection;
+// Returns the name of this machine's zone, since "local" may mean another one to the node.
+Result<std::string> local_zone_name() {
+  std::error_code missing;
+  const std::string name = std::filesystem::canonical("/etc/localtime", missing);
+  if (const auto at = name.find("zoneinfo/"); at != name.npos) return name.substr(at + 9);
+  return {Errc::invalid_argument, "name the time zone, as in --timezone Europe/Berlin"};
 }
 
-query::ReadSet question_of(const std::string& stream, const StreamReader::Selection& selection,
-                           const std::optional<TimeZone>& zone) {
-  UtcMicros first = query::is_open_end(selection.from) ? INT64_MIN : selection.from;
-  UtcMicros last = query::is_open_end(selection.to) ? INT64_MAX : selection.to - 1;
-  // A period that the range cuts counts as a whole.
-  if (query::SeriesRequest periods;
-      selection.periods && periods.set_buckets(selection.periods->every, zone).ok()) {
-    if (first != INT64_MIN) first = periods.bucket_at(first).first;
-    if (last != INT64_MAX) last = periods.bucket_at(last).last;
+// Also adds to `question` what the export will read.
+Result<nlohmann::json> export_request(const ExportOptions& options, const NodeArguments& args,
+                                      query::ReadSet& question) {
+  nlohmann::json request{
+      {"stream", args.stream},        {"original", args.original},
+      {"devices", options.devices},   {"every", options.every},
+      {"timezone", options.timezone}, {"format", args.format == "json" ? "jsonl" : options.format}};
+  std::optional<TimeZone> zone;
+  if (!options.timezone.empty()) {
+    DUNLIN_ASSIGN(zone, TimeZone::from(options.timezone));
   }
-  query::ReadSet question;
-  question.add({std::span(&stream, 1), selection.devices, first, last});
-  return question;
-}
-
-Result<void> warn_of_unknown_times(SharedTables& node) {
-  DUNLIN_ASSIGN(const SqlResult unknown,
-                node.query("SELECT 1 FROM boot_spans WHERE segment NOT IN (SELECT segment FROM "
-                           "anchored_spans) LIMIT 1"));
-  if (!unknown.rows.empty())
-    std::fputs(
-        "The export leaves out readings whose time is unknown. `dunlin sql` finds them with WHERE "
-        "time IS NULL.\n",
-        stderr);
-  return {};
+  if (options.timezone == "local" && !args.node.has_files()) {
+    DUNLIN_ASSIGN(request["timezone"], local_zone_name());
+  }
+  DUNLIN_ASSIGN(const auto where, tag_conditions_from(options.tags));
+  for (const auto& [key, values] : where) request["tags"][key] = values;
+  for (const auto& [key, text] : {std::pair("from", options.from), std::pair("to", options.to)}) {
+    if (text.empty()) continue;
+    DUNLIN_ASSIGN(request[key], time_from(text, zone.value_or(TimeZone())));
+  }
+  query::TimeSpan range{request.value("from", INT64_MIN),
+                        options.to.empty() ? INT64_MAX : request["to"].get<UtcMicros>() - 1};
+  if (range.empty()) return {Errc::invalid_argument, "--from must be earlier than --to"};
+  if (query::SeriesRequest periods; !options.every.empty()) {
+    if (!periods.set_buckets(options.every, zone).ok())
+      return {Errc::invalid_argument, "write --every like 10s, 15m, 1h, 1d, 1w, 1mo or 1y"};
+    range = {periods.start_of(range.first), periods.bucket_at(range.last).last};
+  }
+  question.add({std::span(&args.stream, 1), options.devices, range.first, range.last});
+  if (!options.aggregate.empty()) DUNLIN_TRY(query::parse_aggregate(options.aggregate));
+  std::string tags;
+  for (const std::string& tag : options.group_by) tags += (tags.empty() ? "" : ",") + tag;
+  for (const auto& [key, text] :
+       {std::pair("", options.aggregate), std::pair("fill=", options.fill),
+        std::pair("hold=", options.hold), std::pair("by=", tags)}) {
+    if (!text.empty()) request["options"].push_back(key + text);
+  }
+  return request;
 }
 
 Result<int> export_readings(const ExportOptions& options, const NodeArguments& args) {
   if (options.compression != "none" && ::isatty(STDOUT_FILENO) != 0)
     return {Errc::invalid_argument, "compressed output is not readable; add > FILE"};
-  std::optional<TimeZone> zone;
-  if (!options.timezone.empty()) {
-    DUNLIN_ASSIGN(zone, TimeZone::from(options.timezone));
-  }
-  DUNLIN_ASSIGN(const RowSource source, open_rows(args.node, args.original));
-  DUNLIN_ASSIGN(StreamReader reader, StreamReader::open(source, args.stream));
-  DUNLIN_ASSIGN(const StreamReader::Selection selection,
-                selection_of(options, zone.value_or(TimeZone())));
+  query::ReadSet question;
+  DUNLIN_ASSIGN(const nlohmann::json request, export_request(options, args, question));
+  DUNLIN_ASSIGN(const Exporter read, open_export(args.node));
   CompletenessCheck completeness(args);
-  DUNLIN_TRY(completeness.ask(question_of(args.stream, selection, zone)));
-  if (completeness.waits()) {  // further devices or fields may have arrived
-    DUNLIN_ASSIGN(reader, StreamReader::open(source, args.stream));
+  if (completeness.waits()) {  // do not wait for a misspelt stream
+    const Result<void> found =
+        read({{"stream", args.stream}, {"original", args.original}, {"last", 0}},
+             [](std::string_view, std::int64_t) { return Result<void>(); });
+    if (!found.ok() && found.error().code == Errc::invalid_argument) return found.error();
   }
-  query::ExportFormat format(args.format == "json" ? "jsonl" : options.format, reader.fields(),
-                             zone);
-  if (reader.has_one_device()) format.omit_device_of_points();
-  std::string text = format.header();  // not printed yet; compression works better on large parts
+  DUNLIN_TRY(completeness.ask(question));
   std::int64_t rows = 0;
-  const auto line_of = [&](const query::Reading& reading) -> Result<std::string> {
-    if (!format.has_all_of(reading)) return stream_has_changed();
-    return format.line(reading);
-  };
-  DUNLIN_TRY(reader.read(selection, line_of, [&](std::string_view line) -> Result<void> {
-    if (++rows % 1000 == 0) report_progress(count_of(rows, "row"));
-    text += line;
-    if (text.size() < (options.compression == "none" ? 64U << 10 : 1U << 20)) return {};
-    return print_compressed(std::exchange(text, {}), options.compression);
+  DUNLIN_TRY(read(request, [&](std::string_view text, std::int64_t count) {
+    rows += count;
+    if (rows >= 1000) report_progress(count_of(rows, "row"));
+    return print_compressed(text, options.compression);
   }));
-  DUNLIN_TRY(print_compressed(text, options.compression));
   if (rows == 0) std::fputs("The stream has no such readings in this time.\n", stderr);
-  DUNLIN_ASSIGN(const auto node, open_tables(args.node));
-  DUNLIN_TRY(warn_of_unknown_times(*node));
   return completeness.finish();
 }
 
@@ -129,22 +117,22 @@ void add_export_command(CLI::App& app, Command& chosen) {
   command->add_option("--from", options->from, "Begin at this time, or this long ago, such as 7d");
   command->add_option("--to", options->to, "End before this time, or this long ago");
   CLI::Option* const every = command->add_option(
-      "--every", options->periods.every,
+      "--every", options->every,
       "Print an aggregate of whole periods of this length, such as 1h, 1d, 1w, 1mo or 1y");
   command
-      ->add_option("--aggregate", options->periods.aggregate,
+      ->add_option("--aggregate", options->aggregate,
                    "Print this in place of the mean: " + query::aggregate_names())
       ->needs(every);
   command
-      ->add_option("--fill", options->periods.fill,
+      ->add_option("--fill", options->fill,
                    "Fill periods without readings: null, previous or linear")
       ->needs(every);
   command
-      ->add_option("--hold", options->periods.hold,
+      ->add_option("--hold", options->hold,
                    "Let a value hold for at most this long, such as 15m (default: no limit)")
       ->needs(every);
   command
-      ->add_option("--group-by", options->periods.group_by,
+      ->add_option("--group-by", options->group_by,
                    "Join the series that agree in this tag; repeat it for several")
       ->allow_extra_args(false)
       ->needs(every);

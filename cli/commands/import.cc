@@ -8,7 +8,7 @@
 #include <fstream>
 #include <span>
 
-#include "cli/client/stream_reader.h"
+#include "cli/client/selection.h"
 #include "cli/commands/node_command.h"
 #include "cli/import/import_lines.h"
 #include "cli/import/import_readings.h"

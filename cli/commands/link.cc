@@ -1,7 +1,7 @@
 // The commands fetch and free (docs/guides/paid-links.md).
 #include <cstdio>
 
-#include "cli/client/stream_reader.h"
+#include "cli/client/selection.h"
 #include "cli/commands/scope.h"
 #include "common/base/text.h"
 #include "common/base/units.h"

@@ -4,7 +4,7 @@
 #include <cstdio>
 #include <set>
 
-#include "cli/client/stream_reader.h"
+#include "cli/client/selection.h"
 #include "cli/commands/node_command.h"
 #include "common/base/data_files.h"
 #include "common/base/wall_clock.h"
@@ -37,28 +37,27 @@ struct TailOptions {
 // Returns the newest readings of one stream, or of all streams, as lines of JSON.
 Result<std::vector<std::string>> newest_lines(const NodeArguments& args, std::int64_t count,
                                               const std::vector<query::TagCondition>& where) {
-  DUNLIN_ASSIGN(const RowSource node, open_rows(args.node));
+  DUNLIN_ASSIGN(const Exporter read, open_export(args.node));
   DUNLIN_ASSIGN(const auto streams,
-                args.text ? Result(std::vector{*args.text}) : stream_names(node));
-  std::multimap<SqlValue, std::string> by_time;
+                args.text ? Result(std::vector{*args.text}) : stream_names(args.node));
+  json request{{"format", "jsonl"}, {"last", count}};
+  for (const auto& [key, values] : where) request["tags"][key] = values;
+  std::multimap<UtcMicros, std::string> by_time;
   for (const std::string& stream : streams) {
-    Result<StreamReader> reader = StreamReader::open(node, stream);
-    if (!reader.ok() && reader.error().code != Errc::invalid_argument) return reader.error();
-    // An unknown stream is no error, because the user may be waiting for its first reading.
-    if (!reader.ok())
-      std::fprintf(stderr, "So far, %s\n", query::printable(reader.error().context).c_str());
-    if (!reader.ok() || count == 0) continue;
-    const auto lacks = [&](const query::TagCondition& each) {
-      return !reader->has_tag(each.key) && std::ranges::count(each.values, "") == 0;
-    };
-    if (const auto lacking = std::ranges::find_if(where, lacks); lacking != where.end()) {
-      if (args.text)
-        std::fprintf(stderr, "So far, the stream has no tag %s\n", lacking->key.c_str());
-      continue;
+    request["stream"] = stream;
+    const Result<void> done = read(request, [&](std::string_view text, std::int64_t) {
+      for (std::size_t end = 0; (end = text.find('\n')) != text.npos; text.remove_prefix(end + 1))
+        by_time.emplace(json::parse(text.substr(0, end)).at("time").get<UtcMicros>(),
+                        text.substr(0, end));
+      return Result<void>();
+    });
+    if (!done.ok()) {
+      // An unknown stream or tag is no error, because the user may be waiting for it.
+      const bool unknown = done.error().code == Errc::invalid_argument;
+      if (!unknown && done.error().code != Errc::unsupported) return done.error();
+      if (args.text || !unknown)
+        std::fprintf(stderr, "So far, %s\n", query::printable(done.error().context).c_str());
     }
-    DUNLIN_ASSIGN(const auto readings, reader->newest(count, where));
-    for (const query::Reading& each : readings)
-      by_time.emplace(each.time, query::format_json(each));
     while (std::ssize(by_time) > count) by_time.erase(by_time.begin());
   }
   std::vector<std::string> lines;

@@ -2,7 +2,7 @@
 #include <cstdio>
 #include <set>
 
-#include "cli/client/stream_reader.h"
+#include "cli/client/selection.h"
 #include "cli/commands/scope.h"
 #include "common/base/config/nearest.h"
 #include "common/base/units.h"

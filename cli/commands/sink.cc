@@ -1,7 +1,7 @@
 // The command sink (docs/guides/sinks.md).
 #include <cstdio>
 
-#include "cli/client/stream_reader.h"
+#include "cli/client/selection.h"
 #include "cli/commands/scope.h"
 #include "common/base/config/nearest.h"
 #include "common/base/text.h"

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "cli/client/stream_reader.h"
+#include "cli/client/selection.h"
 #include "common/base/config/nearest.h"
 #include "common/base/text.h"
 #include "common/query/query.h"
@@ -25,8 +25,7 @@ bool has_pattern(const std::string& text, const char* pattern) {
 
 // Returns no streams after an error, because advice is optional.
 std::vector<std::string> streams_of(const Target& node) {
-  const Result<RowSource> source = open_rows(node);
-  const auto streams = source.ok() ? stream_names(*source) : source.error();
+  const auto streams = stream_names(node);
   return streams.ok() ? *streams : std::vector<std::string>();
 }
 

@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "cli/client/stream_reader.h"
+#include "cli/client/selection.h"
 #include "cli/commands/completeness.h"
 #include "cli/commands/corrections.h"
 #include "cli/commands/sql_advice.h"

@@ -219,8 +219,8 @@ std::vector<ReadColumn> read_columns_of(sqlite3* db, const Catalog& catalog,
 // Returns whether a statement may read readings or the names of streams. No correction touches the
 // reports, so devices can be managed without them.
 bool needs_corrections(const SqlOutline& outline, const Catalog& catalog) {
-  static const std::set<std::string_view> kReaders = {
-      "samples", "series", "latest", "gaps", "value_at", "present_stream", "present_schema"};
+  static const std::set<std::string_view> kReaders = {"samples", "series",   "latest",
+                                                      "gaps",    "value_at", "present_stream"};
   return std::ranges::any_of(outline.words, [&](const storage::Word& word) {
     return kReaders.contains(word.text) || catalog.tables().contains("stream_" + word.text) ||
            (catalog.tables().contains(word.text) && word.text != "stream_@reports");

@@ -26,7 +26,8 @@ SeriesSet::Options options_for(TimeSpan range, const SeriesCursor::Hints& hints)
           .provenance = hints.order != any,
           .expired = hints.expired,
           .joined = hints.joined,
-          .latest = hints.order == latest};
+          .latest = hints.order == latest,
+          .empty_readings = hints.empty_readings};
 }
 
 }  // namespace

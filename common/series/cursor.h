@@ -50,9 +50,10 @@ class SeriesCursor {
     Neighbours before = {}, after = {};
     bool silent_series = false;  // also find the series that have only values before the range
 
-    bool joined = false;        // in the orders `any` and `latest`, treat a group as one series
-    bool raw_only = false;      // in the order `latest`, ignore the summaries of withheld readings
-    std::size_t bytes_max = 0;  // of sorted readings in memory; 0 chooses it
+    bool joined = false;    // in the orders `any` and `latest`, treat a group as one series
+    bool raw_only = false;  // in the order `latest`, ignore the summaries of withheld readings
+    bool empty_readings = false;  // a merged group also has the readings without a chosen value
+    std::size_t bytes_max = 0;    // of sorted readings in memory; 0 chooses it
   };
 
   // `context` must outlive the cursor.

@@ -312,7 +312,7 @@ inline bool SeriesSet::is_wanted(const Run& run, std::size_t row, TimeSpan times
   if (cuts_nanos_ && ((*time == selector_.time_min && columns.nanos(row) < selector_.nanos_min) ||
                       (*time == selector_.time_max && columns.nanos(row) > selector_.nanos_max)))
     return false;
-  if (!options_.provenance) return true;
+  if (!options_.provenance || options_.empty_readings) return true;
   for (const std::size_t field : field_places_) {
     if (field < columns.fields.size() && columns.fields[field].tag(row) != CellTag::missing)
       return true;

@@ -70,6 +70,7 @@ class SeriesSet {
     bool joined = false;      // treat all series of a group as one
     // Load Indexed::newest. Also keep points that later ones replace, until merge_points().
     bool latest = false;
+    bool empty_readings = false;  // keep readings without a value in spite of `provenance`
   };
   // `context` must outlive the set.
   SeriesSet(Snapshot& context, Selector selector, ChosenFields fields, Options options);

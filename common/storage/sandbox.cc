@@ -31,7 +31,7 @@ constexpr std::string_view kAllowedFunctions =
     // SQLite calls these in ALTER TABLE, and hides them from all other statements.
     " sqlite_rename_column sqlite_rename_quotefix sqlite_rename_table sqlite_rename_test"
     // Dunlin's own
-    " days hours minutes now present_definition present_name present_node present_schema"
+    " days hours minutes now present_definition present_name present_node"
     " present_stream time_of time_text"
     " value_at"
     " dunlin_cell dunlin_expect dunlin_id dunlin_null_id dunlin_touch ";

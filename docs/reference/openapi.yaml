@@ -106,6 +106,37 @@ paths:
             application/json: {schema: {$ref: "#/components/schemas/Rows"}}
             text/csv: {schema: {type: string}}
         default: {$ref: "#/components/responses/Problem"}
+  /v1/export:
+    post:
+      operationId: exportReadings
+      tags: [readings]
+      summary: Returns one page of the readings of a stream, or of their aggregates.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            example: {stream: air}
+            schema:
+              type: object
+              required: [stream]
+              properties:
+                stream: {type: string}
+                format: {type: string, enum: [csv, jsonl, line], default: csv}
+                from: {type: integer, format: int64}
+                to: {type: integer, format: int64}
+                devices: {$ref: "#/components/schemas/Texts"}
+                tags: {type: object, additionalProperties: {$ref: "#/components/schemas/Texts"}}
+                every: {type: string}
+                options: {$ref: "#/components/schemas/Texts"}
+                timezone: {type: string}
+                original: {type: boolean}
+                last: {type: integer}
+                next: {type: string}
+      responses:
+        "200":
+          description: A line of JSON with `rows`, `warnings` and perhaps `next`, and then the readings.
+          content: {text/plain: {schema: {type: string}}}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/fields:
     get:
       operationId: listFields

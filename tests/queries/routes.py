@@ -218,14 +218,14 @@ class QueryRoutes:
         q, grouped = self.q, self.q.by is not None
         options = [q.function, q.zone, q.fill, self.hold, f"by={q.by}" if grouped else None]
         yield from self.table("sql-table", f"({quoted([q.every or 'all', *options])})")
-        # series() and export select only by the tags of their groups.
+        # series() selects only by the tags of its groups.
         selects_groups = set(q.tags) <= set(self.keys) and (not q.device or "device" in self.keys)
         if selects_groups:
             yield self.function("sql-series",
                                 f"series({quoted([q.stream, q.field, q.every or '', *options])})")
         if q.every:
             yield self.series()
-        if q.every and self.keys and selects_groups and not (grouped and q.device):
+        if q.every and self.keys:
             yield from self.export("export", [
                 ("--every", q.every), ("--aggregate", q.function), ("--timezone", q.zone),
                 ("--fill", q.fill), ("--hold", q.hold),

@@ -832,19 +832,6 @@ void present_stream(sqlite3_context* out, int, sqlite3_value** values) {
     result_static(out, shape->stream->name);
 }
 
-void present_schema(sqlite3_context* out, int, sqlite3_value** values) {
-  const Catalog::Shape* const shape = shape_in(out, values);
-  if (shape == nullptr) return;
-  nlohmann::json fields = nlohmann::json::array();
-  for (std::size_t i = 0; i < shape->fields.size(); ++i) {
-    const Field& field = shape->fields[i];
-    if (shape->shows(i))
-      fields.push_back({field.name, to_string(field.type), field.unit, field.decimals});
-  }
-  const std::string text = fields.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
-  sqlite3_result_text(out, text.data(), static_cast<int>(text.size()), SQLITE_TRANSIENT);
-}
-
 using Connect = int (*)(sqlite3*, void*, int, const char* const*, sqlite3_vtab**, char**);
 
 // Without xCreate, SQLite offers the module itself as a table, and connects it at its first use.
@@ -923,8 +910,7 @@ Result<void> register_samples(Snapshot& context) {
                                    nullptr) == SQLITE_OK;
   };
   if (sqlite3_create_module(db, "samples", &samples, &context) != SQLITE_OK ||
-      !add("present_definition", is_present_definition) || !add("present_stream", present_stream) ||
-      !add("present_schema", present_schema))
+      !add("present_definition", is_present_definition) || !add("present_stream", present_stream))
     return storage::sqlite_error(db, "cannot register the table samples");
   return {};
 }

@@ -51,10 +51,9 @@ bool has_plain_table(std::string_view name);
 // Records a virtual table's error and returns the result code to pass to SQLite.
 int fail_table(sqlite3_vtab* table, Snapshot& context, const Error& error);
 
-// Registers the table `samples`, and three functions of the node, epoch and id of a row of the
+// Registers the table `samples`, and two functions of the node, epoch and id of a row of the
 // table `streams`. present_definition() says whether the catalog has that row. present_stream()
-// returns its name after corrections, and present_schema() its fields as [[name, type, unit,
-// decimals]].
+// returns its name after corrections.
 Result<void> register_samples(Snapshot& context);
 
 // Replaces the context's catalog and the tables of its streams. The former catalog must still

@@ -263,6 +263,8 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
                       return queries->sql(request, guard, tables, &node);
                     }});
   get("/v1/series", std::bind_front(&Queries::series, queries));
+  routes.push_back(
+      {"POST", "/v1/export", Permission::read, std::bind_front(&Queries::export_page, queries)});
   get("/v1/completeness", std::bind_front(&Queries::completeness, queries));
   get("/v1/completeness/snapshot", std::bind_front(&Queries::completeness_snapshot, queries));
   get("/v1/aggregates", list_aggregates);

@@ -1,5 +1,6 @@
 #include "common/web/api/read/queries.h"
 
+#include "common/query/export.h"
 #include "common/query/inspect.h"
 #include "common/query/sql/samples_table.h"
 #include "common/tables/service/sql_json.h"
@@ -150,6 +151,19 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
                         result.rows().begin(table->columns);
                         result.finish(result.rows().add_all(*table), table->truncated);
                       });
+}
+
+http::Response Queries::export_page(const http::Request& request) {
+  return pool_.submit(
+      QueryPool::Kind::other,
+      [body = request.body](query::Reader& reader, http::Deferred& out, const std::stop_token&) {
+        Result<std::string> page =
+            query::export_page(reader, nlohmann::json::parse(body, nullptr, false),
+                               reader.catalog().has_blocks() ? 4 << 20 : 512 << 10);
+        if (!page.ok()) return out.fail(http::problem(page.error()));
+        out.begin({.content_type = "text/plain; charset=utf-8"});
+        out.end(*std::move(page));
+      });
 }
 
 http::Response Queries::fields(const http::Request& request) {

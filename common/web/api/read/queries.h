@@ -32,6 +32,7 @@ class Queries {
   http::Response sql(const http::Request& request, Guard& guard, SharedTables* tables,
                      node::NodeView* node = nullptr);
   http::Response series(const http::Request& request);
+  http::Response export_page(const http::Request& request);
   http::Response fields(const http::Request& request);
   http::Response completeness(const http::Request& request);
   http::Response completeness_snapshot(const http::Request& request);

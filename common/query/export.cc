@@ -1,0 +1,411 @@
+#include "common/query/export.h"
+
+#include <charconv>
+
+#include "common/base/config/nearest.h"
+#include "common/base/wall_clock.h"
+#include "common/ingest/formats/export_format.h"
+#include "common/query/aggregate_scan.h"
+
+namespace dunlin::query {
+
+namespace {
+
+using nlohmann::json;
+using Texts = std::vector<std::string>;
+
+constexpr auto kPageTime = std::chrono::seconds(2), kPageTimeMax = std::chrono::seconds(20);
+
+// Says where an export goes on. A cursor decodes the whole head of its range before it delivers
+// anything, so we read each device in windows of time that hold about one page.
+struct Position {
+  std::pair<std::string, std::string> device;  // the name and the id
+  UtcMicros time = INT64_MIN;
+  std::int64_t width = 0;  // of the next window
+  // The first page sets the other members.
+  UtcMicros first = 0, last = 0;  // the times of the stream
+  bool one_device = false;
+  std::int64_t log_max = 0;
+  std::uint32_t names = 0;  // a hash of the columns, and of the devices of the logs up to `log_max`
+};
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Position, device, time, width, first, last, one_device, log_max,
+                                   names)
+
+// Returns the tags by name, and then the fields with the oldest first. Fields with several types
+// count as doubles. A name that is a tag and a field appears once, as a tag.
+Result<std::vector<Field>> export_columns(Snapshot& snapshot, const Catalog::Stream& stream) {
+  std::map<std::pair<std::int64_t, std::string>, const Catalog::Shape*> shapes;
+  DUNLIN_ASSIGN(storage::Statement select,
+                snapshot.db->prepare("SELECT node, epoch, id, version, definition FROM streams"
+                                     " WHERE length(node) = 16"));
+  DUNLIN_FOR_EACH_ROW(select) {
+    NodeId node;
+    std::copy_n(select.blob(0).begin(), node.bytes.size(), node.bytes.begin());
+    const auto number = [&](int at) { return static_cast<std::uint64_t>(select.integer(at)); };
+    const auto* const shape = snapshot.catalog->definition(node, Epoch{number(1)}, number(2));
+    if (shape != nullptr && shape->stream == &stream)
+      shapes[{select.integer(3), std::string(as_text(select.blob(4)))}] = shape;
+  }
+  std::vector<Field> columns;
+  std::map<std::string_view, std::size_t> places;
+  for (const auto& [order, shape] : shapes) {
+    for (std::size_t i = 0; const Field& field : shape->fields) {
+      if (!shape->shows(i++)) continue;
+      if (places.emplace(field.name, columns.size()).second) columns.push_back(field);
+      FieldType& type = columns[places[field.name]].type;
+      if (type != field.type && type != FieldType::tag)
+        type = field.type == FieldType::tag ? FieldType::tag : FieldType::float64;
+    }
+  }
+  std::ranges::stable_sort(columns, {}, [](const Field& field) {
+    const bool tag = field.type == FieldType::tag;
+    return std::pair(!tag, tag ? std::string_view(field.name) : std::string_view());
+  });
+  return columns;
+}
+
+// Rounds to 13 digits, so that a mean prints as 54.075 and not as 54.074999999999996.
+Value rounded(Value value) {
+  char text[32];
+  if (double* const real = std::get_if<double>(&value); real != nullptr && std::abs(*real) < 1e9) {
+    const auto end = std::to_chars(text, std::end(text), *real, std::chars_format::general, 13);
+    std::from_chars(text, end.ptr, *real);
+  }
+  return value;
+}
+
+struct ExportPage {
+  Result<void> parse(const json& asked);
+  Result<void> open(Snapshot& snapshot);
+  Result<void> select_devices(Snapshot& snapshot);
+  Result<void> warn_of_unknown_times(Snapshot& snapshot) const;
+  Result<void> add_windows(Snapshot& snapshot);
+  Result<void> add_newest(Snapshot& snapshot);
+  Result<void> add_readings(Snapshot& snapshot, Selector& window);
+  Result<void> add_buckets(Snapshot& snapshot, const SeriesRequest& window);
+
+  std::size_t page_bytes = 0;
+  SeriesRequest request;
+  Texts wanted_devices;
+  std::string format_name;
+  std::optional<TimeZone> zone;
+  std::optional<std::int64_t> newest;
+  bool original = false, is_first = true, is_last = true;
+  Position at;
+
+  ChosenFields fields;
+  std::optional<ExportFormat> format;
+  std::set<std::pair<std::string, std::string>> devices;
+  std::set<const Catalog::Shape*> shapes;  // of these devices
+  std::string text;
+  std::int64_t rows = 0;
+};
+
+Result<void> ExportPage::parse(const json& asked) try {
+  request.stream = asked.at("stream").get<std::string>();
+  request.time_min = std::max(asked.value("from", -kAnyDistance), -kAnyDistance);
+  request.time_max = std::clamp(asked.value("to", kAnyDistance), -kAnyDistance, kAnyDistance) - 1;
+  for (const auto& [key, values] : asked.value("tags", std::map<std::string, Texts>()))
+    request.where.push_back({key, values});
+  wanted_devices = asked.value("devices", Texts());
+  original = asked.value("original", false);
+  format_name = asked.value("format", "csv");
+  if (format_name != "csv" && format_name != "jsonl" && format_name != "line")
+    return {Errc::invalid_argument, "format is csv, jsonl or line"};
+  if (asked.contains("last")) newest = asked["last"].get<std::int64_t>();
+  is_first = !asked.contains("next");
+  if (!is_first) at = json::parse(asked["next"].get<std::string>()).get<Position>();
+  Texts options = asked.value("options", Texts());
+  const std::string every = asked.value("every", "");
+  if (every.empty() ? !options.empty() : newest.has_value())
+    return {Errc::invalid_argument, "options need every, and last excludes it"};
+  if (const std::string name = asked.value("timezone", ""); !name.empty()) {
+    DUNLIN_ASSIGN(zone, TimeZone::from(name));
+    options.push_back(name);
+  }
+  if (every.empty()) return {};
+  DUNLIN_TRY(read_arguments(every, options, request));
+  if (request.aggregates.empty()) request.aggregates = {*parse_aggregate("mean")};
+  return {};
+} catch (const json::exception& error) {
+  return {Errc::invalid_argument, std::string("cannot read the request: ") + error.what()};
+}
+
+Result<void> ExportPage::open(Snapshot& snapshot) {
+  const Catalog& catalog = *snapshot.catalog;
+  Texts known;
+  if (!catalog.streams().contains(request.stream)) {
+    for (const auto& [name, stream] : catalog.streams()) known.push_back(name);
+    return {Errc::invalid_argument, "`dunlin streams` lists no stream " + request.stream +
+                                        config::did_you_mean(request.stream, known)};
+  }
+  const Catalog::Stream& stream = catalog.streams().at(request.stream);
+  DUNLIN_ASSIGN(const std::vector<Field> columns, export_columns(snapshot, stream));
+  Texts chosen;
+  std::string names;
+  for (const Field& each : columns) {
+    names += each.name + '\n';
+    if (each.type == FieldType::tag) known.push_back(each.name);
+    const auto column = std::ranges::find(stream.columns, each.name, &Catalog::Column::name);
+    if (request.bucket == 0 && column != stream.columns.end() && column->is_field)
+      chosen.push_back(each.name);
+  }
+  DUNLIN_ASSIGN(fields, choose_fields(catalog, stream.name, chosen));
+  for (const auto& [key, values] : request.where) {
+    if (std::ranges::count(known, key) == 0 && !(newest && std::ranges::count(values, "") > 0))
+      return {Errc::invalid_argument, "the stream " + stream.name + " has no tag " + key +
+                                          config::did_you_mean(key, known)};
+  }
+  if (request.bucket == 0) fields.show_all_as_stored();
+  if (request.bucket > 0) DUNLIN_TRY(resolve_tags(request, stream));
+  // A new name would move a device in the order, so that it came twice or never.
+  for (const Catalog::Log& log : catalog.logs()) {
+    if (is_first) at.log_max = std::max(at.log_max, log.id);
+    if (log.id <= at.log_max) names += log.name + log.node;
+  }
+  const auto hash = static_cast<std::uint32_t>(std::hash<std::string>()(names));
+  if (std::exchange(at.names, hash) != hash && !is_first)
+    return {Errc::closed, "fields or devices have changed during the export; export it again"};
+  DUNLIN_TRY(select_devices(snapshot));
+  format.emplace(format_name, columns, zone);
+  if (at.one_device) format->omit_device_of_points();
+  if (is_first) text = format->header();
+  return is_first && newest != 0 ? warn_of_unknown_times(snapshot) : Result<void>();
+}
+
+Result<void> ExportPage::select_devices(Snapshot& snapshot) {
+  std::set<NodeId> authors;
+  Texts known;
+  for (const auto& [index, id] : fields.stream->definitions) {
+    const Catalog::Log& log = snapshot.catalog->logs()[index];
+    authors.insert(log.log.node);
+    if (!wanted_devices.empty()) {
+      known.insert(known.end(), {log.name, log.node});
+      const auto is_it = [&](const auto& name) { return name == log.name || name == log.node; };
+      if (std::ranges::none_of(wanted_devices, is_it)) continue;
+      request.nodes.push_back(log.node);
+    }
+    devices.emplace(log.name, log.node);
+    const Catalog::Shape& shape = *log.definitions->at(id);
+    if (!shapes.insert(&shape).second || fields.stream->columns.size() < Catalog::kColumnsMax)
+      continue;
+    for (std::size_t i = 0; const Field& field : shape.fields) {
+      if (shape.shows(i++) &&
+          std::ranges::count(fields.stream->columns, field.name, &Catalog::Column::name) == 0)
+        return {Errc::unsupported, "the stream " + request.stream +
+                                       " has more than 1,000 fields; read those of the device " +
+                                       log.name + " from the table `samples` with `dunlin sql`"};
+    }
+  }
+  for (const std::string& wanted : wanted_devices) {
+    if (std::ranges::count(known, wanted) == 0)
+      return {Errc::invalid_argument, "no device " + wanted + " has the stream " + request.stream +
+                                          config::did_you_mean(wanted, known)};
+  }
+  if (is_first) at.one_device = authors.size() == 1;
+  return {};
+}
+
+Result<void> ExportPage::warn_of_unknown_times(Snapshot& snapshot) const {
+  std::map<std::int64_t, const Catalog::Log*> logs;
+  for (const Catalog::Log& log : snapshot.catalog->logs()) {
+    if (devices.contains({log.name, log.node})) logs[log.id] = &log;
+  }
+  DUNLIN_ASSIGN(storage::Statement select,
+                snapshot.db->prepare("SELECT DISTINCT s.log, b.boot FROM boot_spans b"
+                                     " CROSS JOIN segments s ON s.id = b.segment"));
+  DUNLIN_FOR_EACH_ROW(select) {
+    const Catalog::Log* const log = logs[select.integer(0)];
+    if (log != nullptr && !log->boots->contains(static_cast<std::uint64_t>(select.integer(1))))
+      snapshot.read_set.warn(
+          "The output leaves out readings whose time is unknown. `dunlin sql` finds them with "
+          "WHERE time IS NULL. Some stream has such readings from",
+          log->name.empty() ? log->node : log->name);
+  }
+  return {};
+}
+
+Result<void> ExportPage::add_windows(Snapshot& snapshot) {
+  TimeSpan range = request.range();
+  TimeSpan split{at.first, at.last};  // only the first and the last window reach beyond this
+  const bool fills = request.fill != SeriesRequest::Fill::none;
+  // Values that hold or fill reach to the ends of each window, so the range needs its ends.
+  if (fills || std::ranges::any_of(request.aggregates, &Aggregate::holds)) {
+    if (is_open_end(range.first) && is_open_end(range.last))
+      range.last = at.last + std::max<std::int64_t>(request.hold - 1, 0);
+    if (fills && is_open_end(range.first)) range.first = at.first;
+    split = {fills ? range.first : at.first, std::max(at.last, utc_now())};
+  }
+  if (request.bucket > 0)
+    range = {request.start_of(range.first), request.bucket_at(range.last).last};
+  if (range.empty()) return {};
+  if (request.group_by) devices = {{"", ""}};
+  const Instant deadline = steady_now() + kPageTime;
+  for (auto device = devices.lower_bound(at.device); device != devices.end();) {
+    if (std::exchange(at.device, *device) != *device) {
+      at.time = range.first;
+      if (fills) at.width = kAnyDistance;
+    }
+    is_last = (rows == 0 || text.size() < page_bytes / 2) && steady_now() < deadline;
+    if (!is_last) return {};
+    SeriesRequest window = request;
+    if (!request.group_by) window.nodes = {device->second};
+    window.time_min = std::clamp(at.time, range.first, range.last);
+    const UtcMicros start = std::max(window.time_min, split.first);
+    const std::int64_t rest = std::min(split.last, range.last) - start;
+    window.time_max = at.width > rest ? range.last : start + at.width - 1;
+    if (request.bucket > 0) window.time_max = request.bucket_at(window.time_max).last;
+    const auto [end, known_bytes, known_rows] = std::tuple(window.time_max, text.size(), rows);
+    const Result<void> added =
+        request.bucket > 0 ? add_buckets(snapshot, window) : add_readings(snapshot, window);
+    if (!added.ok()) {
+      const Errc code = added.error().code;
+      at.width = std::min(at.width, rest + 1);
+      if (at.width <= 1 || (request.bucket > 0 && request.bucket_at(start).last >= end) ||
+          (code != Errc::timeout && code != Errc::too_large))
+        return added;
+      at.width = at.width / 8 + 1;
+      text.resize(known_bytes);
+      rows = known_rows;
+      continue;
+    }
+    if (window.time_max < end) {
+      at.width = std::max<std::int64_t>((window.time_max - start) / 4 * 3, 1);
+    } else if (text.size() - known_bytes < page_bytes / 3) {
+      at.width = std::min(2 * at.width, kAnyDistance);
+    }
+    at.time = window.time_max + 1;
+    if (window.time_max >= range.last) {
+      ++device;
+    } else if (fills) {
+      snapshot.read_set.warn(
+          "The export is so large that it may leave out empty periods in long gaps. It has all "
+          "values of",
+          request.stream);
+    }
+  }
+  return {};
+}
+
+Result<void> ExportPage::add_newest(Snapshot& snapshot) {
+  Selector window = request;
+  const UtcMicros last = std::min(at.last, request.time_max);
+  for (std::int64_t width = 1'000'000; rows < *newest && !window.range().empty(); width *= 4) {
+    if (last - width > at.first) window.time_min = std::max(last - width, request.time_min);
+    DUNLIN_TRY(add_readings(snapshot, window));
+    window.time_max = std::exchange(window.time_min, request.time_min) - 1;
+    width = std::min(width, kTimeLimit);
+  }
+  return {};
+}
+
+// If the page gets full, ends the window early, but never within a microsecond.
+Result<void> ExportPage::add_readings(Snapshot& snapshot, Selector& window) {
+  using enum SeriesCursor::Order;
+  window.label = [](const SeriesName&) { return Result(std::optional(std::string())); };
+  SeriesCursor cursor(snapshot, window, fields,
+                      {.order = newest ? newest_first : oldest_first,
+                       .empty_readings = true,
+                       .bytes_max = page_bytes / 2});
+  std::map<std::uint32_t, Tags> tags;
+  Reading reading{.time = {}, .stream = request.stream, .node = {}, .name = {}};
+  DUNLIN_ASSIGN(const bool found, cursor.next_group());
+  while (found) {
+    DUNLIN_ASSIGN(const Batch* const batch, cursor.next());
+    if (batch == nullptr) break;
+    for (std::size_t row = 0; row < batch->size(); ++row) {
+      const auto* const previous = std::get_if<std::int64_t>(&reading.time);
+      if (previous != nullptr && *previous != batch->times[row]) {
+        if (newest ? rows >= *newest : text.size() >= page_bytes) {
+          window.time_max = *previous;
+          return {};
+        }
+        if (text.size() > 8 * page_bytes) return {Errc::too_large, "ask for fewer last readings"};
+      }
+      const Series& series = cursor.series(batch->series_at(row));
+      if (!tags.contains(series.id)) {
+        DUNLIN_ASSIGN(tags[series.id], tags_from_json(series.tags));
+      }
+      reading.time = batch->times[row];
+      reading.node = series.log->node;
+      reading.name = series.log->name;
+      reading.tags = tags[series.id];
+      reading.fields.clear();
+      for (std::size_t i = 0; i < fields.columns.size(); ++i) {
+        if (batch->fields[i].has(row))
+          reading.fields.emplace_back(fields.column(i).name, batch->fields[i][row].value());
+      }
+      if (!format->has_all_of(reading)) return {Errc::corrupt, "a series has an undeclared tag"};
+      text += format->line(reading);
+      rows += 1;
+    }
+  }
+  return {};
+}
+
+Result<void> ExportPage::add_buckets(Snapshot& snapshot, const SeriesRequest& window) {
+  const bool can_shrink = window.start_of(window.time_max) > std::max(window.time_min, at.first);
+  AggregateScan scan(snapshot, window, fields);
+  std::map<UtcMicros, std::string> lines;
+  for (std::size_t bytes = 0;;) {
+    DUNLIN_ASSIGN(const GroupBuckets* const group, scan.next());
+    if (group == nullptr) break;
+    Reading reading{
+        {}, request.stream, group->log ? group->log->node : "", group->log ? group->log->name : ""};
+    DUNLIN_ASSIGN(reading.tags, tags_from_json(group->tags));
+    if (!format->has_all_of(reading)) return {Errc::corrupt, "a series has an undeclared tag"};
+    for (const auto& [start, cell] : group->buckets) {
+      reading.time = {};
+      reading.fields.clear();
+      for (std::size_t i = 0; i < fields.columns.size(); ++i) {
+        if (!group->cells[cell + i].has_row) continue;
+        reading.time = start;
+        if (Value value = scan.value(0, cell + i); value.index() != 0)
+          reading.fields.emplace_back(fields.column(i).name, rounded(std::move(value)));
+      }
+      if (reading.time.index() == 0) continue;
+      const std::string line = format->line(reading);
+      lines[start] += line;
+      rows += 1;
+      bytes += line.size();
+      if (can_shrink && bytes > 4 * page_bytes) return {Errc::too_large, "the page is full"};
+    }
+  }
+  for (const auto& [start, some] : lines) text += some;
+  return {};
+}
+
+}  // namespace
+
+Result<std::string> export_page(Reader& reader, const json& request, std::size_t page_bytes) {
+  ExportPage page;
+  page.page_bytes = page_bytes;
+  DUNLIN_TRY(page.parse(request));
+  reader.show_originals(page.original);
+  Position& at = page.at;
+  if (page.is_first) {
+    DUNLIN_ASSIGN(const auto span, reader.span_of(page.request.stream));
+    if (span) std::tie(at.first, at.last) = std::pair(span->first, span->last);
+    at.width = page.request.bucket > 0 ? kAnyDistance : kHourMicros;
+  }
+  for (UtcMicros* const time : {&at.first, &at.last})
+    *time = std::clamp(*time, -kTimeLimit, kTimeLimit);
+  at.width = std::clamp<std::int64_t>(at.width, 1, kAnyDistance);
+  reader.read_set() = {};
+  DUNLIN_TRY(reader.scan(kPageTimeMax, [&page](Snapshot& snapshot) -> Result<void> {
+    DUNLIN_TRY(page.open(snapshot));
+    DUNLIN_TRY(page.newest ? page.add_newest(snapshot) : page.add_windows(snapshot));
+    // A unit may change between two pages, where no cursor sees it.
+    for (const Catalog::Shape* const shape : page.shapes) {
+      for (std::size_t i = 0; i < shape->fields.size() && !page.is_last; ++i)
+        snapshot.note_unit(*shape, i);
+    }
+    return {};
+  }));
+  constexpr auto kReplace = json::error_handler_t::replace;
+  json head{{"rows", page.rows}, {"warnings", reader.read_set().warnings()}};
+  if (!page.is_last) head["next"] = json(at).dump(-1, ' ', false, kReplace);
+  return std::move(page.text.insert(0, head.dump(-1, ' ', false, kReplace) + '\n'));
+}
+
+}  // namespace dunlin::query

@@ -1,0 +1,18 @@
+#pragma once
+
+#include <nlohmann/json.hpp>
+
+#include "common/query/query.h"
+
+namespace dunlin::query {
+
+// Returns one page of an export: a line of JSON, and then about `page_bytes` of readings.
+// docs/reference/http.md, "Export", describes the request and that line. Each page has a snapshot
+// of its own, so the caller may pause between pages for any time.
+//
+// Errors: those of AggregateScan, `invalid_argument` for the request, `unsupported` for fields
+// beyond Catalog::kColumnsMax, and `closed` if columns or devices' names change between pages.
+Result<std::string> export_page(Reader& reader, const nlohmann::json& request,
+                                std::size_t page_bytes);
+
+}  // namespace dunlin::query
