@@ -263,7 +263,9 @@ Duration Rules::evaluate() {
     rules::Engine& engine = running.engine;
     engine.evaluate(now, {});
     engine.sweep(now);
-    const Duration unheard = engine.listen_first() - (system.mono - started_at_);
+    const Duration listened = system.mono - started_at_;
+    const Duration outage = std::max(Duration(now - last_run_until_) - listened, Duration());
+    const Duration unheard = engine.grace_after(outage + rules::kReconnectTime) - listened;
     if (unheard <= Duration()) engine.advance(now);
     const Duration due = unheard > Duration() ? unheard : Duration(engine.next_due() - now);
     pause = std::min(pause, std::max<Duration>(due, std::chrono::milliseconds(1)));

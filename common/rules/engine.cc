@@ -11,7 +11,7 @@ namespace {
 // The fields of one instant may arrive in several batches, which follow each other this closely.
 constexpr Duration kSettleTime = std::chrono::milliseconds(500);
 constexpr Duration kWarningLasts = std::chrono::hours(1);
-constexpr Duration kListenFirstMax = std::chrono::minutes(10);
+constexpr Duration kGraceMax = std::chrono::minutes(10);
 constexpr Duration kRoomEvery = std::chrono::seconds(1);
 // A reading that is at most this far ahead comes from an inexact clock, and is no forecast.
 constexpr Duration kLeadMax = std::chrono::minutes(1);
@@ -63,7 +63,7 @@ void Engine::observe(const Input& reading, UtcMicros now) {
     // Imported history has series that ended long ago. They must not count as missing from now on.
     const bool is_point = !tag_value(reading.tags, kDatabaseTag).empty();
     if (is_point && lag > std::max(kLagMax, condition_.hold)) return;
-    sample = {.time = is_forecast ? reading.time : reading.logged};
+    sample = {.time = std::max(reading.time, reading.logged)};
   }
   if (std::string misuse = misuse_in(condition_, reading); !misuse.empty()) {
     reading_problem_ = std::move(misuse);
@@ -98,7 +98,8 @@ bool Engine::stands_for_stream(const std::string& key, UtcMicros now) {
 }
 
 void Engine::enqueue(const std::string& key, Sample sample, UtcMicros now) {
-  if (stands_for_stream(key, now) && sample.time <= now) push(*series_.begin(), sample, now);
+  if (stands_for_stream(key, now) && sample.time <= now + kLeadMax.count())
+    push(*series_.begin(), sample, now);
   if (Entry* const entry = admit(key, sample, now)) push(*entry, std::move(sample), now);
 }
 
@@ -183,18 +184,34 @@ void Engine::take(Entry& entry, const Sample& sample, UtcMicros now) {
   const bool pending = fires_at(series) != kNever;
   if (pending && *series.met_since < delivery_.gap_from && sample.time > series.tested_at)
     series.met_since.reset();
+  if (series.history_met_since < delivery_.gap_from) series.history_met_since.reset();
   fire_if_due(entry, sample.time - 1);
   if (!merge_values(series.values, sample.values)) {
     // A late reading changes no value, but it can show that the condition was not met throughout.
-    if (pending && sample.time > series.met_since && has_all_fields(sample) &&
-        verdict_of(entry.first, sample.values) != Verdict::met)
-      series.met_since = series.tested_at;
+    if (!has_all_fields(sample) || verdict_of(entry.first, sample.values) == Verdict::met) return;
+    if (pending && sample.time > series.met_since) series.met_since = series.tested_at;
+    if (series.history_met_since && sample.time > series.history_met_since)
+      series.history_met_since = newest_time(series.values);
     return;
   }
-  if (sample.history && !series.met_since) return;
-  if (sample.lag && !sample.history) series.lag = *sample.lag;
+  if (sample.history && !series.met_since) {
+    if (verdict_of(entry.first, series.values) != Verdict::met)
+      return series.history_met_since.reset();
+    if (!series.history_met_since && condition_.hold > Duration())
+      series.history_met_since = newest_time(series.values);
+    return;
+  }
+  if (sample.lag && !sample.history) {
+    // One late reading does not show a slow clock. If its duration is over, it waits only briefly.
+    const bool overdue = series.lag<kLeadMax&& * sample.lag> condition_.hold;
+    series.lag =
+        *sample.lag - (overdue ? std::max(condition_.hold - kLeadMax, Duration()) : Duration());
+  }
+  const bool was_firing = series.firing();
   // The sample may be older than the value of another field.
   test(entry, std::max(sample.time, series.tested_at.value_or(sample.time)));
+  if (was_firing && !series.firing())
+    series.end_logged = sample.lag ? sample.time + sample.lag->count() : now;
 }
 
 void Engine::take_sign_of_life(Entry& entry, UtcMicros time, UtcMicros now) {
@@ -221,12 +238,13 @@ void Engine::test(Entry& entry, UtcMicros time) {
   AlertState& alert = series.alert;
   const Verdict verdict = series.verdict = verdict_of(entry.first, series.values);
   series.tested_at = time;
+  const UtcMicros since = std::exchange(series.history_met_since, std::nullopt).value_or(time);
   if (verdict == Verdict::clear) alert.last_ok_at = time;
   if (verdict == Verdict::met) alert.last_met_at = time;
   const State idle = verdict == Verdict::no_limit ? State::withdrawn : State::ok;
   if (!series.firing()) alert.state = idle;
   if (verdict == Verdict::met || (series.firing() && verdict == Verdict::between)) {
-    series.met_since = series.met_since.value_or(time);
+    series.met_since = series.met_since.value_or(since);
     return fire_if_due(entry, time);
   }
   series.met_since.reset();
@@ -237,6 +255,10 @@ void Engine::test(Entry& entry, UtcMicros time) {
 
 UtcMicros Engine::fires_at(const Series& series) const {
   if (series.firing() || !series.met_since) return kNever;
+  // An expected series is not silent if its first reading is only a little ahead.
+  if (!series.tested_at && !series.queue.empty() &&
+      series.queue.begin()->first <= *series.met_since + kLeadMax.count())
+    return kNever;
   // The stream as a whole raises no alert beside those of its series, unless some were skipped.
   if (&series == &series_.begin()->second && condition_.is_missing() && !mixed_ &&
       series_.size() > 1 && cardinality_.text.empty())
@@ -289,8 +311,8 @@ void Engine::advance(UtcMicros time) {
   }
 }
 
-Duration Engine::listen_first() const {
-  return condition_.is_missing() ? std::min(condition_.hold, kListenFirstMax) : Duration();
+Duration Engine::grace_after(Duration outage) const {
+  return condition_.is_missing() ? std::min({outage, condition_.hold, kGraceMax}) : Duration();
 }
 
 void Engine::set_limits(Condition::FindLimit find) {
@@ -355,6 +377,7 @@ void Engine::shift(const ClockStep& step) {
       move(*time);
     if (series.tested_at) move(*series.tested_at);
     if (series.met_since) move(*series.met_since);
+    if (series.history_met_since) move(*series.history_met_since);
     for (std::optional<TimedValue>& value : series.values) {
       if (value) move(value->time);
     }

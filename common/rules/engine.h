@@ -13,6 +13,9 @@ namespace dunlin::rules {
 // A reading that was older than this when its device logged it is history, like an imported file.
 inline constexpr Duration kLagMax = std::chrono::hours(1);
 
+// Sensors and connected devices get this long to reach a host that has begun to listen.
+inline constexpr Duration kReconnectTime = std::chrono::seconds(5);
+
 // The values that one series got at one instant.
 struct Sample {
   UtcMicros time = 0;
@@ -30,7 +33,10 @@ struct Series {
   Verdict verdict = Verdict::clear;
   std::optional<UtcMicros> tested_at = {};  // the verdict holds from this time on
   std::optional<UtcMicros> met_since = {};
-  Duration lag{};  // that of the newest sample; the next one may be equally late
+  // History has met the condition since then. That counts once a present reading meets it too.
+  std::optional<UtcMicros> history_met_since = {};
+  UtcMicros end_logged = 0;  // when the device logged the reading that ended the last episode
+  Duration lag{};            // that of the newest sample; the next one may be equally late
   UtcMicros first_seen = 0, last_seen = 0;
   bool established = false;  // the series has reported for a while, unlike a passing car
   bool unreported = false;   // the host has yet to pass the alert on, so the engine keeps it
@@ -82,8 +88,8 @@ class Engine {
   void evaluate(UtcMicros now, const Delivery& delivery);
   // Fires the rule where its duration has passed by `time`. The last values hold until then.
   void advance(UtcMicros time);
-  // Returns how long a host has to listen after a start or a reconnect before it calls advance().
-  Duration listen_first() const;
+  // Returns how long a host has to listen after an outage before it calls advance().
+  Duration grace_after(Duration outage) const;
   // Forgets the series that have ended, and makes room if observe() lacked it. A series that ends
   // while it fires gets the state `removed`.
   void sweep(UtcMicros now);

@@ -17,7 +17,7 @@ namespace dunlin::rules {
 namespace {
 
 constexpr char kStateFile[] = "/alert_states";
-constexpr std::uint64_t kStateFileVersion = 1;
+constexpr std::uint64_t kStateFileVersion = 2;
 
 // Reads CBOR items, and keeps the first error. All items are zero or empty after an error.
 class ItemReader {
@@ -86,17 +86,18 @@ void write_values(CborWriter& writer, const FieldValues& values) {
 void write_series(CborWriter& writer, const Series& series, UtcMicros known_until) {
   const AlertState& alert = series.alert;
   const Episode episode = alert.episode.known_until(known_until);
-  writer.array(17);
+  writer.array(19);
   writer.bytes(as_bytes(state_name(alert.state)));
   writer.bytes(as_bytes(alert.value));
   for (const std::int64_t number :
        {episode.id, episode.count, episode.began, episode.ended, alert.last_ok_at,
-        alert.last_met_at, series.first_seen, series.last_seen})
+        alert.last_met_at, series.first_seen, series.last_seen, series.end_logged})
     writer.integer(number);
   writer.integer(series.lag.count());
   writer.integer(static_cast<std::int64_t>(series.verdict));
   write_optional(writer, series.tested_at);
   write_optional(writer, series.met_since);
+  write_optional(writer, series.history_met_since);
   writer.boolean(series.established);
   write_values(writer, series.values);
   writer.array(series.queue.size());
@@ -113,17 +114,18 @@ Series read_series(ItemReader& items) {
   Series series;
   AlertState& alert = series.alert;
   Episode& episode = alert.episode;
-  items.array_of(17);
+  items.array_of(19);
   alert.state = state_from(items.text());
   alert.value = items.text();
   for (std::int64_t* const number :
        {&episode.id, &episode.count, &episode.began, &episode.ended, &alert.last_ok_at,
-        &alert.last_met_at, &series.first_seen, &series.last_seen})
+        &alert.last_met_at, &series.first_seen, &series.last_seen, &series.end_logged})
     *number = items.number();
   series.lag = Duration(items.number());
   series.verdict = static_cast<Verdict>(items.number() & 3);
   series.tested_at = items.optional_number();
   series.met_since = items.optional_number();
+  series.history_met_since = items.optional_number();
   series.established = items.flag();
   series.values = items.values();
   for (std::uint64_t left = items.count(); left > 0 && items.outcome().ok(); --left) {

@@ -297,7 +297,10 @@ std::optional<rules::Alert> Alerts::due_alert(const Watched& watched,
   // Send a channel no first message about an episode that ended before the rule was last written,
   // for example to add this channel.
   const UtcMicros ended = alert->episode.ended;
-  if (notified == nullptr && ended != 0 && ended < watched.rule.row.time) return {};
+  // A late reading dates the end back. The id of a device's episode is the time at which it fired.
+  const UtcMicros fired_until = std::max(
+      {ended, alert->episode.id, manager_.end_logged(watched.rule, watched.node, watched.series)});
+  if (notified == nullptr && ended != 0 && fired_until < watched.rule.row.time) return {};
   return silence_of(watched, ended != 0 ? ended : now) == nullptr ? alert : std::nullopt;
 }
 

@@ -66,6 +66,7 @@ Bytes DeviceRules::save(const std::string& condition) const {
   Bytes saved;
   CborWriter writer(saved);
   writer.integer(skew_.value_or(Duration()).count());
+  writer.integer(hosted_.at(condition).listened_until);
   hosted_.at(condition).engine.save(writer);
   return saved;
 }
@@ -73,6 +74,7 @@ Bytes DeviceRules::save(const std::string& condition) const {
 Result<void> DeviceRules::restore(const std::string& condition, ByteView saved, const Moment& now) {
   CborReader reader(saved);
   DUNLIN_ASSIGN(const std::int64_t skew, reader.integer());
+  DUNLIN_ASSIGN(const UtcMicros listened_until, reader.integer());
   rules::Engine engine = hosted_.at(condition).engine;
   DUNLIN_TRY(engine.restore(reader));
   const UtcMicros newest = engine.high_watermark();
@@ -82,6 +84,7 @@ Result<void> DeviceRules::restore(const std::string& condition, ByteView saved, 
     hosted_.at(condition).clock_was = newest;
   }
   hosted_.at(condition).engine = std::move(engine);
+  hosted_.at(condition).listened_until = std::clamp<UtcMicros>(listened_until, 0, kLatestUtc);
   if (!skew_) skew_ = Duration(std::clamp(skew, -kLatestUtc, kLatestUtc));
   return {};
 }
@@ -143,13 +146,30 @@ void DeviceRules::observe(const query::Reading& reading, const Moment& now, bool
       input.time = std::min(input.time, now.utc);
   }
   if (is_summary) input.time = input.logged;
+  // Even a small skew must not postpone a silence.
+  rules::Engine::Input sign = input;
+  sign.time -= std::max(skew_.value_or(Duration()) - correction(), Duration()).count();
   for (auto& [text, hosted] : hosted_) {
     const rules::Condition& condition = hosted.engine.condition();
     if (condition.is_missing() && condition.has_selector() && !condition.any_stream &&
         condition.concerns(reading.stream) && condition.selects(reading.tags))
       hosted.engine.expect("", now.utc);
-    if (!is_summary || condition.is_missing()) hosted.engine.observe(input, now.utc);
+    if (!is_summary || condition.is_missing())
+      hosted.engine.observe(condition.is_missing() ? sign : input, now.utc);
   }
+}
+
+bool DeviceRules::in_grace(Hosted& hosted, const Observation& observed) const {
+  if (!observed.listening) return true;
+  const Duration listened = observed.now.mono - deaf_at_;
+  if (std::exchange(hosted.grace_from, deaf_at_) != deaf_at_) {
+    const Duration outage = Duration(observed.now.utc - hosted.listened_until) - listened;
+    hosted.grace = hosted.engine.grace_after(std::max(outage, Duration()));
+  }
+  hosted.listened_until = observed.now.utc - std::max(hosted.grace - listened, Duration()).count();
+  const Duration reconnect = observed.up ? rules::kReconnectTime : observed.delay;
+  const Duration needed = observed.behind ? Duration::max() : hosted.grace + reconnect;
+  return listened < hosted.engine.grace_after(needed) + observed.silence_max;
 }
 
 void DeviceRules::decide(const Observation& observed) {
@@ -171,8 +191,7 @@ void DeviceRules::decide(const Observation& observed) {
       engine.evaluate(now.utc, {.delay = observed.silence_max});
       if (!observed.read_all) continue;
       engine.sweep(now.utc);
-      if (now.mono >= deaf_at_ + engine.listen_first() + observed.silence_max)
-        engine.advance(now.utc - observed.silence_max.count());
+      if (!in_grace(hosted, observed)) engine.advance(now.utc - observed.silence_max.count());
       continue;
     }
     const Duration behind_for = now.mono - behind_since_.value_or(now.mono);
@@ -184,6 +203,12 @@ void DeviceRules::decide(const Observation& observed) {
     if (current_since_ && (observed.local || now.mono >= *current_since_ + delay))
       engine.advance(now.utc - delay.count());
   }
+}
+
+UtcMicros DeviceRules::end_logged(const std::string& condition, const std::string& key) const {
+  const auto hosted = hosted_.find(condition);
+  if (hosted == hosted_.end() || !hosted->second.engine.series().contains(key)) return 0;
+  return hosted->second.engine.series().at(key).end_logged;
 }
 
 rules::SeriesStates DeviceRules::alert_states(const std::string& condition) const {

@@ -39,6 +39,10 @@ class DeviceRules {
     std::set<std::string> streams = {};  // those that request_stored() has seen
     std::shared_ptr<const rules::LimitTables> limits = {};
     rules::SeriesStates ended = {};  // the ended episodes from before restart()
+    // The next outage counts from this time. It lags by what is left of the grace period.
+    UtcMicros listened_until = 0;
+    std::optional<Instant> grace_from = {};  // the end of the last outage
+    Duration grace{};
   };
 
   // Sets the conditions to evaluate, as texts. Forgets all others, and ignores invalid ones. Starts
@@ -72,12 +76,16 @@ class DeviceRules {
   // Returns the alert states for a followed condition. The key "" is always there, and has the
   // problem of the condition.
   rules::SeriesStates alert_states(const std::string& condition) const;
+  // Returns when the device logged the reading that ended the last episode of a series, or 0.
+  UtcMicros end_logged(const std::string& condition, const std::string& key) const;
 
  private:
   void start(const std::string& condition, const Moment& now);
   // Returns the skew if it is large enough to correct the times of readings.
   Duration correction() const;
   void observe(const query::Reading& reading, const Moment& now, bool is_summary);
+  // Notes that the gateway listens, and returns whether a silence may still be due to its outage.
+  bool in_grace(Hosted& hosted, const Observation& observed) const;
 
   std::map<std::string, Hosted> hosted_;
   Duration clock_offset_{};  // UTC minus monotonic time

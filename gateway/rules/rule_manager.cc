@@ -174,6 +174,12 @@ void RuleManager::list_instances(const FleetView& view, const Moment& now) {
     }
     if (conditions.empty()) evaluators_.erase(node);
     if (!conditions.empty()) evaluators_[node].follow(conditions, now);
+    // A rule has missed nothing in an outage before it was added.
+    for (const auto& [name, rule] : rules_) {
+      if (!conditions.contains(rule.condition_text())) continue;
+      DeviceRules::Hosted& hosted = evaluators_.at(node).hosted().at(rule.condition_text());
+      if (hosted.listened_until == 0) hosted.listened_until = rule.row.time;
+    }
   };
   for (const auto& [node, device] : view.devices) add(node, device);
   for (const auto& [node, gateway] : view.gateways) add(node, gateway);
@@ -250,6 +256,14 @@ void RuleManager::check_reported_episodes(ManagedRule& rule, const Moment& now) 
       rule.instances.at(id.first).series.at(id.second).state = rules::State::withdrawn;
   }
   checked_[rule.name()] = std::move(suspects);
+}
+
+UtcMicros RuleManager::end_logged(const ManagedRule& rule, const NodeId& node,
+                                  const std::string& series) const {
+  const auto evaluator = evaluators_.find(node);
+  return evaluator == evaluators_.end()
+             ? 0
+             : evaluator->second.end_logged(rule.condition_text(), series);
 }
 
 void RuleManager::follow_limits() {
@@ -549,14 +563,20 @@ void RuleManager::save(bool at_once) {
   using Change = rules::Engine::Change;
   if (!unclaimed_.ok()) return;
   std::size_t count = unclaimed_->size();
+  Duration pause = kSaveValuesEvery;
   for (auto& [node, evaluator] : evaluators_) {
     for (auto& [text, hosted] : evaluator.hosted()) {
       unsaved_ = std::max(unsaved_, hosted.engine.take_change());
       if (hosted.engine.seeded()) ++count;
+      if (!hosted.engine.condition().is_missing()) continue;
+      // The file tells the next run when its outage began, even if each run crashes soon.
+      unsaved_ = std::max(unsaved_, Change::values);
+      pause = std::clamp<Duration>((save_at_ - started_at_) / 4, std::chrono::seconds(2),
+                                   kSaveValuesEvery);
     }
   }
   if (std::exchange(saved_count_, count) != count) unsaved_ = Change::alerts;
-  const Instant due = save_at_ + (unsaved_ == Change::alerts ? Duration() : kSaveValuesEvery);
+  const Instant due = save_at_ + (unsaved_ == Change::alerts ? Duration() : pause);
   if (unsaved_ == Change::none || (!at_once && steady_now() < due)) return;
   rules::SavedStates states = *unclaimed_;
   const std::map<std::string, std::string> keys = saved_keys();

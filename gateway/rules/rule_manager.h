@@ -62,6 +62,9 @@ class RuleManager {
   // changed. last_save() has the outcome.
   void save(bool at_once);
   const Result<void>& last_save() const { return last_save_; }
+  // See DeviceRules::end_logged().
+  UtcMicros end_logged(const ManagedRule& rule, const NodeId& node,
+                       const std::string& series) const;
 
  private:
   struct Checked {

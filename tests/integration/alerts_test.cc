@@ -101,6 +101,23 @@ TEST_F(AlertsOfOneGateway, ACrashLosesNeitherAnOwedMessageNorAnOldValue) {
               testing::ContainsRegex("ended +t=4, on=1.*firing +t=5, on=1"));
 }
 
+TEST_F(AlertsOfOneGateway, ReadingsFromBeforeARuleCount) {
+  test::Webhook failing;
+  failing.status = 503;
+  start(failing.channel("ops"));
+  write("cellar t=11", 90 * 86'400);
+  write("cellar t=7", 60 * 86'400);
+  for (const char* condition : {"cellar.t > 10 until < 5", "cellar missing for 1h"})
+    EXPECT_THAT(gateway_.dunlin({"rule", "test", condition}).text, testing::HasSubstr("firing"));
+  write("freezer t=4", 900);
+  run({"rule", "add", "warm", "freezer.t > -15", "--notify", "ops"});
+  ASSERT_TRUE(prints({"rule", "list"}, "the server answered 503"));
+  write("freezer t=-20", 600);
+  ASSERT_TRUE(prints({"rule", "list", "-o", "csv"}, ",ok,1,"));
+  failing.status = 200;
+  EXPECT_TRUE(test::eventually([&] { return failing.heard().ends_with("warm ok on home; "); }));
+}
+
 TEST_F(AlertsOfOneGateway, LimitsComeFromATable) {
   start(webhook_.channel("ops"));
   run({"sql", "CREATE TABLE rooms(room TEXT PRIMARY KEY, high REAL)"});

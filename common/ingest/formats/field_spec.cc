@@ -238,8 +238,10 @@ void guess_quoted_value(std::string_view spelled, NamedValue& value) {
   if (value.cell.kind != Cell::Kind::integer && value.cell.kind != Cell::Kind::real) return;
   const std::string_view digits = text.substr(text[0] == '-' || text[0] == '+' ? 1 : 0);
   const bool padded = digits.size() > 1 && digits[0] == '0' && digits[1] >= '0' && digits[1] <= '9';
+  constexpr std::size_t kPhoneDigitsMin = 7;
+  const bool is_phone = text[0] == '+' && digits.size() >= kPhoneDigitsMin;
   const bool is_id = digits.find_first_of(".+-") == digits.npos &&
-                     (text[0] == '+' || digits.find_first_of("eE") != digits.npos);
+                     (is_phone || digits.find_first_of("eE") != digits.npos);
   const bool rounded =
       value.cell.kind == Cell::Kind::real &&
       significant_digits(digits) != significant_digits(shortest_text(value.cell.real));

@@ -83,13 +83,13 @@ Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& 
     return {};
   }
   for (Reading& reading : *readings) {
+    for (const auto& [key, value] : tags_) add_tag_unless_set(reading, key, value);
     if (is_new_ && streams_.has_own_time(reading, stamp)) {
       if (!new_) {
         DUNLIN_ASSIGN(new_, is_new_(reading));
       }
       if (!*new_) continue;
     }
-    for (const auto& [key, value] : tags_) add_tag_unless_set(reading, key, value);
     const Result<void> taken = streams_.add(reading, stamp, sink_);
     if (!taken.ok() && taken.error().code == Errc::closed) return taken;
     if (!taken.ok()) reading.complain(taken.error());

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <deque>
+#include <iosfwd>
 #include <string_view>
 
 #include "common/ingest/formats/reading.h"
@@ -25,12 +26,22 @@ class RecentMessages {
   };
   // Classifies and remembers a message. `timed` is its first reading with a time.
   Kind note(const Message& message, const Reading& timed);
+  bool empty() const { return seen_.empty(); }
+
+  // These two functions carry the messages over a restart. A damaged text makes the stream fail.
+  void save(std::ostream& out) const;
+  void restore(std::istream& in);
 
  private:
   struct Seen {
-    std::uint64_t source, payload;  // hashes
+    std::uint64_t source, payload, values;  // hashes
+    std::uint64_t series;                   // a hash, or 0 if the message may have several series
+    std::uint64_t fields;                   // a Bloom filter of their names
     UtcMicros time, arrival;
+    std::int64_t shift;  // not 0 in the hour that repeats when daylight saving ends
   };
+  Kind classify(const Seen& now) const;
+
   std::deque<Seen> seen_;  // the newest comes first
 };
 

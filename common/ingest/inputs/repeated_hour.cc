@@ -1,6 +1,8 @@
 #include "common/ingest/inputs/repeated_hour.h"
 
 #include <cstdlib>
+#include <istream>
+#include <ostream>
 #include <utility>
 
 #include "common/base/wall_clock.h"
@@ -13,6 +15,8 @@ constexpr std::size_t kLocalSeriesMax = 16'384;
 constexpr std::int64_t kPromptMicros = 300'000'000;  // covers the delay and a sensor's clock error
 constexpr std::int64_t kJitterMicros = 60'000'000;  // readings may overtake each other by this much
 
+}  // namespace
+
 std::size_t series_hash_of(const Reading& reading) {
   const std::hash<std::string> hash;
   std::size_t sum = hash(reading.stream);
@@ -21,8 +25,6 @@ std::size_t series_hash_of(const Reading& reading) {
   }
   return sum;
 }
-
-}  // namespace
 
 bool RepeatedHour::Series::takes_second(UtcMicros first, std::int64_t shift,
                                         std::optional<UtcMicros> now) const {
@@ -72,6 +74,34 @@ void RepeatedHour::resolve(Reading& reading, std::optional<UtcMicros> arrival) {
   series.in_hour = shift->count() > 0;
   series.arrival = arrival;
   series.rows += 1;
+}
+
+bool RepeatedHour::needs_order(const Reading& reading, UtcMicros arrival) {
+  const std::int64_t shift = reading.repeats_after.value_or(Duration()).count();
+  const std::int64_t age = arrival - reading.time_us.value_or(arrival);
+  return shift > 0 && std::abs(age) >= shift / 2 && std::abs(age - shift) >= kPromptMicros;
+}
+
+void RepeatedHour::save(std::ostream& out) const {
+  out << series_.size() << '\n';
+  for (const auto& [key, each] : series_) {
+    out << key << ' ' << each.last << ' ' << each.arrival.value_or(0) << ' ' << each.step << ' '
+        << each.rows << ' ' << each.rows_before << ' ' << each.in_hour << ' ' << each.descending
+        << '\n';
+  }
+}
+
+void RepeatedHour::restore(std::istream& in) {
+  std::size_t left = 0, key = 0;
+  for (in >> left; left > 0 && series_.size() < kLocalSeriesMax; --left) {
+    Series each;
+    UtcMicros arrival = 0;
+    in >> key >> each.last >> arrival >> each.step >> each.rows >> each.rows_before >>
+        each.in_hour >> each.descending;
+    if (!in) return;
+    if (arrival != 0) each.arrival = arrival;
+    series_.emplace(key, each);
+  }
 }
 
 }  // namespace dunlin::inputs

@@ -1,11 +1,15 @@
 #pragma once
 
+#include <iosfwd>
 #include <optional>
 #include <unordered_map>
 
 #include "common/ingest/formats/reading.h"
 
 namespace dunlin::inputs {
+
+// Returns a hash of the stream and the tags.
+std::size_t series_hash_of(const Reading& reading);
 
 // Chooses between the two occurrences of a local time in the hour that repeats when daylight saving
 // ends. The time of arrival decides for a prompt reading, and else the order within its series.
@@ -15,6 +19,12 @@ class RepeatedHour {
   // Moves the reading to the second occurrence if it belongs there, and clears its `repeats_after`.
   // Pass all readings in the order of their source. A recording has no `arrival`.
   void resolve(Reading& reading, std::optional<UtcMicros> arrival);
+  // Returns whether a reading in the repeated hour has arrived too late for the clock to place it.
+  static bool needs_order(const Reading& reading, UtcMicros arrival);
+
+  // These two functions carry the state over a restart. A damaged text makes the stream fail.
+  void save(std::ostream& out) const;
+  void restore(std::istream& in);
 
  private:
   struct Series {

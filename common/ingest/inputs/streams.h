@@ -35,6 +35,7 @@ class SelfDefiningStreams {
 
   // Sets whether subsequent readings may duplicate stored ones; see InputSink::append_new().
   void set_repeated(bool repeated) { repeated_ = repeated; }
+  RepeatedHour& repeated_hour() { return repeated_hour_; }
 
   static constexpr std::size_t kTextBytesMax = 16 * 1024;  // limit for the text of one reading
   static constexpr std::size_t kBatchRowsMax = 1000;

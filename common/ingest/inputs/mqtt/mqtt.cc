@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <condition_variable>
 #include <deque>
+#include <fstream>
 #include <mutex>
 #include <random>
 #include <set>
+#include <sstream>
 
 #include "common/base/sha256.h"
 #include "common/base/text.h"
@@ -18,6 +20,7 @@
 #include "common/ingest/inputs/recent_messages.h"
 #include "common/ingest/inputs/schedule.h"
 #include "common/node/daemon/broker_access.h"
+#include "common/security/private_file.h"
 #include "dunlin/transport.h"
 
 namespace dunlin::inputs {
@@ -30,6 +33,7 @@ constexpr std::size_t kQueueBytesMax = 4 << 20;
 constexpr std::chrono::days kSessionExpiry{7};
 // After a start, the broker first repeats its unacknowledged messages; mosquitto has at most 20.
 constexpr int kInFlightMax = 100;
+constexpr int kRecentFileVersion = 1;
 
 struct Message {
   std::string topic, payload;
@@ -166,7 +170,11 @@ class MqttInput final : public Input {
       subscriptions.push_back({std::move(filter), 1});
     }
     started_ = sink.now();
-    in_flight_ = kInFlightMax;
+    if (!home.folder.empty() && !home.trial)
+      recent_file_ =
+          home.folder + "/recent-" + std::to_string(short_hash(link.url + link.client_id));
+    in_flight_ = restore_recent() ? 0 : kInFlightMax;
+    save_recent(false, sink);
     flushed_ = false;
     Mailbox mailbox(sink, options_.retained);
     DUNLIN_TRY(transport->start(mailbox, std::move(subscriptions), Will{}));
@@ -174,6 +182,7 @@ class MqttInput final : public Input {
     transport->stop(true);
     // The broker does not send again what it has delivered, so store the rest of the queue, too.
     if (state.ok()) state = store(mailbox.take(stop), sink);
+    if (state.ok()) save_recent(true, sink);
     // position() waits until the readings are on the disk.
     if (state.ok() && remembers && sink.position(file).ok()) {
       const Result<void> saved = last_payloads_.save_to(file);
@@ -196,6 +205,28 @@ class MqttInput final : public Input {
   }
 
  private:
+  // Returns whether the file has all messages up to the end of the last run.
+  bool restore_recent() {
+    std::ifstream file(recent_file_);
+    int version = 0;
+    bool complete = false;
+    if (!(file >> version >> complete) || version != kRecentFileVersion) return false;
+    recent_.restore(file);
+    streams_.repeated_hour().restore(file);
+    return complete && !file.fail();
+  }
+
+  void save_recent(bool complete, InputSink& sink) {
+    // position() flushes the log, so the file names no message that a crash could lose.
+    if (recent_file_.empty() || recent_.empty() || !sink.position(recent_file_).ok()) return;
+    std::ostringstream text;
+    text << kRecentFileVersion << ' ' << complete << '\n';
+    recent_.save(text);
+    streams_.repeated_hour().save(text);
+    const Result<void> saved = security::write_private_file(recent_file_, text.str());
+    if (!saved.ok()) sink.report(recent_file_, saved.error());
+  }
+
   const TopicPattern* pattern_of(const std::string& topic) const {
     const auto found = std::ranges::find_if(options_.topics, [&](const TopicPattern& each) {
       return daemon::subscription_matches(each.filter(), topic);
@@ -248,7 +279,9 @@ class MqttInput final : public Input {
       if (taken.error().code == Errc::closed) return taken;
       sink.report("topic " + excerpt(message.topic), taken.error());
     }
-    return streams_.flush(sink);
+    DUNLIN_TRY(streams_.flush(sink));
+    if (std::exchange(order_unsaved_, false)) save_recent(false, sink);
+    return {};
   }
 
   // Switches the deduplication of readings against the log on or off. With it, a message
@@ -278,8 +311,10 @@ class MqttInput final : public Input {
       const auto kind =
           recent_.note({message.topic, message.payload, message.stamp.time_us}, timed);
       if (kind == redelivered) return false;
-      // Only the log knows the messages of earlier runs.
-      const bool old = started_.since_boot || *timed.time_us <= started_.time_us;
+      if (RepeatedHour::needs_order(timed, message.stamp.time_us)) order_unsaved_ = true;
+      // After a crash, only the log knows the last messages. A forecast may be one of them.
+      const bool old = started_.since_boot || *timed.time_us <= started_.time_us ||
+                       *timed.time_us > message.stamp.time_us;
       DUNLIN_TRY(set_repeated(message.retained || (kind == unseen && old && in_flight_ > 0), sink));
       return true;
     });
@@ -290,6 +325,8 @@ class MqttInput final : public Input {
   SelfDefiningStreams streams_;
   LastPayloads last_payloads_;
   RecentMessages recent_;
+  std::string recent_file_;
+  bool order_unsaved_ = false;  // the log cannot tell how far a series is in the repeated hour
   Stamp started_;
   int in_flight_ = 0;  // so many further messages may have reached an earlier run
   bool repeated_ = false, flushed_ = false;

@@ -224,6 +224,9 @@ TEST_P(RandomRules, AllHostsGiveTheEpisodesOfAPlainModel) {
       of_backtest[id.key].emplace_back(episode.began, episode.ended);
     };
     ASSERT_TRUE(backtest(stored, {condition, at(0), at(kSeconds)}, {}, keep).ok());
+    const auto whole = std::exchange(of_backtest, {});
+    ASSERT_TRUE(backtest(stored, {condition, at(kSeconds / 2), at(kSeconds)}, {}, keep).ok());
+    auto of_second_half = std::exchange(of_backtest, whole);
     Engine added_now(condition, at(kSeconds), {});
     ASSERT_TRUE(
         catch_up(stored, {{{device_->database().node_id(), {&added_now}}}, at(kSeconds)}).ok());
@@ -232,6 +235,10 @@ TEST_P(RandomRules, AllHostsGiveTheEpisodesOfAPlainModel) {
       SCOPED_TRACE(text + " in room " + std::to_string(room));
       const Spans wanted = expected(rule, room, kSeconds);
       EXPECT_EQ(of_backtest[key_of(room)], wanted);
+      EXPECT_EQ(std::ssize(of_second_half[key_of(room)]),
+                std::ranges::count_if(wanted, [](const auto& span) {
+                  return span.second == 0 || span.second >= at(kSeconds / 2);
+                }));
       EXPECT_EQ(of_agent[text][key_of(room)], wanted);
       const Series& series = added_now.series()[key_of(room)];
       EXPECT_EQ(series.firing(), !wanted.empty() && wanted.back().second == 0);

@@ -109,6 +109,25 @@ TEST_F(RuleEngine, FiresOnlyAfterAnUnbrokenDuration) {
   EXPECT_FALSE(fires(121));
 }
 
+TEST_F(RuleEngine, HistoryCountsForADurationOnceAPresentReadingConfirmsIt) {
+  for (const bool unbroken : {true, false}) {
+    start("road.speed > 100 for 1h");
+    write(kDay, kDay - 9000, "speed", 200);
+    write(kDay, kDay - 7200, "speed", unbroken ? 200 : 0);
+    EXPECT_FALSE(fires(kDay));
+    ASSERT_TRUE(restore(saved()).ok());
+    write(kDay, kDay, "speed", 200);
+    EXPECT_EQ(fires(kDay), unbroken);
+  }
+}
+
+TEST_F(RuleEngine, OneLateReadingWaitsAMinuteForTheNext) {
+  start("road.speed > 100 for 10m");
+  write(kDay, kDay - 3000, "speed", 200);
+  EXPECT_FALSE(fires(kDay + 59));
+  EXPECT_TRUE(fires(kDay + 60));
+}
+
 TEST_F(RuleEngine, AValueForTomorrowCountsTomorrow) {
   start("road.speed > 100");
   write(1, kDay, "speed", 200);
@@ -164,10 +183,10 @@ TEST_F(RuleEngine, SavesTheDocumentedBytesAndRefusesEachTruncation) {
   start("road.speed > 1");
   engine_->apply("", {5, {TimedValue{5, 2.0}}}, 6);
   engine_->enqueue("", {9, {TimedValue{9, "a"}}}, 6);
-  const Bytes golden{0x85, 5,   0xf4, 0xf4, 0x40, 0x82, 0x40, 0x91, 0x46, 'f',  'i', 'r',  'i',
-                     'n',  'g', 0x41, '2',  5,    1,    5,    0,    0,    5,    0,   6,    0,
-                     0,    5,   5,    0xf4, 0x81, 0x82, 5,    0xfb, 0x40, 0,    0,   0,    0,
-                     0,    0,   0,    0x81, 0x84, 9,    0x81, 0x82, 9,    0x41, 'a', 0xf6, 0xf4};
+  const Bytes golden{0x85, 5,    0xf4, 0xf4, 0x40, 0x82, 0x40, 0x93, 0x46, 'f', 'i',  'r', 'i', 'n',
+                     'g',  0x41, '2',  5,    1,    5,    0,    0,    5,    0,   6,    0,   0,   0,
+                     5,    5,    0xf6, 0xf4, 0x81, 0x82, 5,    0xfb, 0x40, 0,   0,    0,   0,   0,
+                     0,    0,    0x81, 0x84, 9,    0x81, 0x82, 9,    0x41, 'a', 0xf6, 0xf4};
   EXPECT_EQ(saved(), golden);
   for (std::size_t size = 0; size < golden.size(); ++size)
     EXPECT_FALSE(restore(ByteView(golden).first(size)).ok()) << size;

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <random>
+
 namespace dunlin::gateway {
 namespace {
 
@@ -262,14 +264,53 @@ TEST_F(GatewayRules, AReadingWithAnOldTimestampIsNotMissing) {
   EXPECT_EQ(state(200), "ok");
 }
 
-TEST_F(GatewayRules, NeitherHistoryNorALaggingTimestampCutsADurationShort) {
+TEST_F(GatewayRules, ASlowClockCutsNoDurationShort) {
   follow("air.t > 5 for 10m");
   arrives(100, 1, 9, {}, 99);
   arrives(100, 20, 9, {}, 80);
   EXPECT_EQ(state(100), "waiting");
+  arrives(101, 71, 0, {}, 30);
   arrives(102, 72, 9, {}, 30);
   EXPECT_EQ(state(102), "ok");
+  EXPECT_EQ(state(112), "ok");
   EXPECT_EQ(state(113), "firing");
+  arrives(114, 84, 0, {}, 30);
+  EXPECT_EQ(state(114), "ok");
+  EXPECT_EQ(evaluator_.end_logged(condition_, ""), at(114).utc);
+}
+
+// The gateway is off for a second at random, and half of the readings are forecasts.
+TEST_F(GatewayRules, SilencesAreThoseOfAPlainModel) {
+  std::mt19937 random(1);
+  const auto below = [&](unsigned limit) { return static_cast<int>(random() % limit); };
+  const auto moment = [](int second) {
+    const Duration time = std::chrono::seconds(second);
+    return Moment{Instant(time), at(0).utc + time.count()};
+  };
+  follow("air missing for 30s");
+  std::set<int> times;
+  for (int second = 0, started = 0; second < 5000; ++second) {
+    const Moment now = moment(second);
+    if (second > std::max(30, started + 6) && below(10) == 0) {
+      const Bytes saved = evaluator_.save(condition_);
+      evaluator_ = {};
+      evaluator_.follow({condition_}, now);
+      ASSERT_TRUE(evaluator_.restore(condition_, saved, now).ok());
+      started = second;
+    }
+    if (second == 0 || below(30) == 0) {
+      const int dated = second + (second > 0 && below(2) == 0 ? below(100) : 0);
+      const std::uint64_t logged = static_cast<std::uint64_t>(now.utc / 1000) << 16;
+      evaluator_.take({moment(dated).utc, "air", "", "", {{"t", 1.0}}, logged}, now);
+      times.insert(dated);
+    }
+    evaluator_.decide(
+        {.now = now, .up = true, .listening = true, .listening_since = moment(started).mono});
+    const bool silent = second - *std::prev(times.upper_bound(second)) >= 30;
+    if (silent && second < started + 6) continue;
+    ASSERT_EQ(episode().count > 0 && episode().ended == 0, silent) << second;
+  }
+  EXPECT_GT(episode().count, 20);
 }
 
 TEST_F(GatewayRules, EvaluatesNothingWithoutAClockAndBeginsAnewWhenTheClockJumps) {

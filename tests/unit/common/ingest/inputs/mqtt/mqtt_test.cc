@@ -232,6 +232,65 @@ TEST_F(MqttInputTest, ARedeliveredMessageWithItsOwnTimeCountsOnce) {
   EXPECT_EQ(stored({{early, 1}, {early, 1}, {late, 1}, {early, 1}, {late, 1}}), 4U);
 }
 
+// Gives an input a data directory.
+class SinkWithFolder final : public InputSink {
+ public:
+  Stamp now() override { return log.now(); }
+  Result<void> append(const StreamSchema& schema, Rows rows, bool since_boot) override {
+    return log.append(schema, std::move(rows), since_boot);
+  }
+  Result<void> append_new(const StreamSchema& schema, Rows rows) override {
+    return log.append_new(schema, std::move(rows));
+  }
+  Result<Home> home() override { return Home{"node", folder_.file(".")}; }
+  void report(const std::string&, const Error& error, std::uint64_t) override {
+    ADD_FAILURE() << error.context;
+  }
+  void waiting(std::optional<std::chrono::microseconds>) override {}
+
+  test::FakeSink log;
+
+ private:
+  test::TempDir folder_;
+};
+
+TEST_F(MqttInputTest, ARestartChangesNeitherTimesNorWhatCountsOnce) {
+  // A message such as "xa02:10=1" has a topic, a sensor, a local time and a value. The numbers are
+  // the stored times in minutes of the day in UTC.
+  const std::pair<std::vector<std::string>, std::vector<std::int64_t>> cases[] = {
+      {{"xa02:00=1", "xa02:30=1", "xa02:00=1", "xa02:30=1"}, {0, 30, 60, 90}},
+      {{"xa02:00=1", "xa02:30=1", "xa02:00=2", "xa02:30=2"}, {0, 30, 60, 90}},
+      {{"xa02:00=1", "xa02:20=2", "xa02:40=3", "xa02:20=2", "xa02:40=3", "xa02:50=4"},
+       {0, 20, 40, 50}},
+      {{"xa01:00=1", "xa02:00=1", "xa02:00=1"}, {-60, 0, 60}},
+      {{"xa03:00=1", "xb03:00=1", "xa03:00=1", "xb03:00=1"}, {120, 120}},
+      {{"xa03:00=1", "ya03:00=1"}, {120, 120}},
+      {{"xa03:00=1", "xa03:00=0", "xa03:00=1"}, {120, 120, 120}}};
+  constexpr std::int64_t kMidnight = 1'698'537'600 / 60;
+  for (const auto& [messages, wanted] : cases) {
+    for (std::size_t restart = 0; restart < messages.size(); ++restart) {
+      SinkWithFolder sink;
+      for (const auto part :
+           {std::span(messages).first(restart), std::span(messages).subspan(restart)}) {
+        const auto made = input(
+            "stream = 's'\ntime = 'at'\ntags = ['id']\ntimezone = 'CET-1CEST,M3.5.0,M10.5.0/3'\n");
+        const std::jthread run(
+            [&](const std::stop_token& stop) { EXPECT_TRUE(made->run(sink, stop).ok()); });
+        connected();
+        for (const std::string& each : part) {
+          bus_.publish("zigbee2mqtt/" + each.substr(0, 1),
+                       R"({"id":")" + each.substr(1, 1) + R"(","at":"2023-10-29 )" +
+                           each.substr(2, 5) + R"(","v":)" + each.substr(8) + "}");
+        }
+      }
+      std::vector<std::int64_t> minutes;
+      for (const std::string& line : sink.log.lines())
+        minutes.push_back(std::stoll(line.substr(2)) / 60'000'000 - kMidnight);
+      EXPECT_EQ(minutes, wanted) << messages.back() << " with a restart at " << restart;
+    }
+  }
+}
+
 TEST_F(MqttInputTest, ANumberMayHaveBlanksAroundIt) {
   const auto take = [&](const std::string& keys, const std::string& message) {
     Input::Sample sample;
@@ -246,6 +305,7 @@ TEST_F(MqttInputTest, ANumberMayHaveBlanksAroundIt) {
                  R"("  50";" 1,5 ";" 007";" x";"  ")"),
             "a=50 b=1.5 c=' 007' d=' x'");
   EXPECT_EQ(take(csv + "columns = {a = 'a:int64'}\n", "a\n\" 50\""), "a=50");
+  EXPECT_EQ(take(csv, "a\n\" +5\""), "a=5");
   EXPECT_EQ(take("", R"({"a":"  50"})"), "a=50");
   EXPECT_THAT(sink_.reports(), IsEmpty());
 }
