@@ -1,5 +1,7 @@
 #include "common/series/batch.h"
 
+#include <cstring>
+
 namespace dunlin::query {
 
 void ValueColumn::add_to(Totals& totals, std::size_t begin, std::size_t end) const {
@@ -9,7 +11,9 @@ void ValueColumn::add_to(Totals& totals, std::size_t begin, std::size_t end) con
       totals.add((*this)[begin]);
       continue;
     }
-    while (next < end && types_[next] == type) ++next;
+    const std::uint8_t* const types = types_.data();
+    if (std::memcmp(types + begin, types + next, end - next) == 0) next = end;  // all are the same
+    while (next < end && types[next] == type) ++next;
     totals.add(std::span(bits_).subspan(begin, next - begin), type < kInteger ? type : 0);
   }
 }

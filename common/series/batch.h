@@ -58,7 +58,7 @@ struct Rollup {
 class ValueColumn {
  public:
   // A text is valid until the column changes.
-  Datum operator[](std::size_t row) const {
+  [[gnu::always_inline]] Datum operator[](std::size_t row) const {
     const std::int64_t bits = bits_[row];
     switch (types_[row]) {
       case kMissing:

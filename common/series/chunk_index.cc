@@ -341,6 +341,7 @@ Result<std::vector<ChunkIndex::Chunk>> ChunkIndex::chunks(const Block& block,
                                                           std::span<const std::int64_t> series,
                                                           bool hours) {
   std::vector<Chunk> found;
+  found.reserve(series.size());
   DUNLIN_TRY(add_chunks(block, series, hours, found));
   return found;
 }

@@ -125,10 +125,7 @@ bool any_hour(const ChunkIndex::Chunk& chunk, int field,
   const Result<ByteView> hours = storage::short_checked(chunk.hours);
   if (!hours.ok()) return true;
   bool found = false;
-  const auto take = [&](UtcMicros, const Totals& totals) -> Result<void> {
-    found = found || test(totals);
-    return {};
-  };
+  const auto take = [&](UtcMicros, const Totals& totals) { found = found || test(totals); };
   return !read_hours(*hours, static_cast<std::size_t>(field), take).ok() || found;
 }
 
@@ -756,10 +753,8 @@ Result<Corrector::Hours> Corrector::hours_in(const Chunk& chunk) {
   Hours hours;
   DUNLIN_ASSIGN(const ByteView bytes, storage::short_checked(chunk.hours));
   for (std::size_t field = 0; field < chunk.shape->fields.size(); ++field) {
-    DUNLIN_TRY(read_hours(bytes, field, [&](UtcMicros hour, const Totals& totals) -> Result<void> {
-      hours[hour][field] = totals;
-      return {};
-    }));
+    DUNLIN_TRY(read_hours(
+        bytes, field, [&](UtcMicros hour, const Totals& totals) { hours[hour][field] = totals; }));
   }
   return hours;
 }

@@ -211,17 +211,15 @@ Result<void> SeriesCursor::add_summary(const PeriodSummary& summary) {
 }
 
 Result<bool> SeriesCursor::next_unordered() {
-  if (chunks_.empty()) {
-    DUNLIN_ASSIGN(const bool more, blocks_->pop(chunks_));
-    std::ranges::reverse(chunks_);
-    return more;
+  if (next_chunk_ >= chunks_.size()) {
+    next_chunk_ = 0;
+    return blocks_->pop(chunks_);
   }
-  const SeriesChunk& source = chunks_.back();
+  const SeriesChunk& source = chunks_[next_chunk_++];
   batch_.series = source.series->id;
   DUNLIN_ASSIGN(const bool rolled_up,
                 add_accepted_rollups(set_, source, false, hints_.accepts, batch_.rollups));
   if (!rolled_up) DUNLIN_TRY(set_.read_chunk(source, set_.selector().range(), batch_));
-  chunks_.pop_back();
   // The caller keeps at most this much until the page's groups are complete.
   page_bytes_ += (batch_.size() * set_.width() / 4 + batch_.rollups.size()) * sizeof(Totals);
   return true;

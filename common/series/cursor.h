@@ -109,7 +109,8 @@ class SeriesCursor {
   std::size_t page_begin_ = 0, page_end_ = 0;
   std::size_t page_bytes_ = 0;
   std::optional<BlockQueue> blocks_;
-  std::vector<SeriesChunk> chunks_;                    // of the open block; back() is next
+  std::vector<SeriesChunk> chunks_;  // of the open block
+  std::size_t next_chunk_ = 0;
   std::vector<std::vector<SeriesChunk>> page_chunks_;  // by series
 
   // The series that the order `by_series` has reached, and its part that comes next.

@@ -60,8 +60,8 @@ Datum meaning_of(std::string_view text, const Field& declared, bool numeric);
 
 // Returns what a stored cell means. Every reader of readings uses this function. Pass false for
 // `numeric` to see texts as they are stored.
-inline Datum meaning_of(const FieldColumn& column, std::size_t row, const Field& declared,
-                        bool numeric) {
+[[gnu::always_inline]] inline Datum meaning_of(const FieldColumn& column, std::size_t row,
+                                               const Field& declared, bool numeric) {
   switch (column.tag(row)) {
     case CellTag::missing:
       break;

@@ -80,7 +80,11 @@ Bytes encode_day(const DayTotals& day) {
   return out;
 }
 
-Result<DayTotals> decode_day(ByteView bytes) {
+namespace {
+
+// Calls `take(hour of the day, totals)` for the hours with values.
+template <typename Take>
+Result<void> for_each_hour(ByteView bytes, Take take) {
   PayloadReader in(bytes);
   DUNLIN_ASSIGN(const std::uint64_t hours, in.varint());
   DUNLIN_ASSIGN(const std::uint8_t flags, in.byte());
@@ -92,38 +96,35 @@ Result<DayTotals> decode_day(ByteView bytes) {
   if (hours >> 24 != 0 || flags > (kReals | kFewNumbers) || decimals >= kPowersOfTen.size())
     return in.error(Errc::malformed, "a day of another format");
   const auto size = static_cast<std::size_t>(std::popcount(hours));
-  DayColumns columns;
-  for (auto* column :
-       {&columns.counts, &columns.numbers, &columns.min, &columns.max, &columns.sum}) {
-    if (column == &columns.numbers && (flags & kFewNumbers) == 0) {
-      *column = columns.counts;
-      continue;
-    }
-    column->resize(size);
-    DUNLIN_TRY(read_ints(in, *column));
+  std::int64_t counts[24], numbers[24], min[24], max[24], sum[24];
+  const bool few_numbers = (flags & kFewNumbers) != 0;
+  for (std::int64_t* const column : {counts, numbers, min, max, sum}) {
+    if (column != numbers || few_numbers) DUNLIN_TRY(read_ints(in, std::span(column, size)));
   }
   if (!in.at_end()) return in.error(Errc::malformed, "bytes after a day");
-  DayTotals day;
+  const auto number = [&](std::int64_t value) {
+    return reals ? std::bit_cast<double>(value) : decimal_value(value, decimals);
+  };
   std::size_t at = 0;
-  for (std::size_t i = 0; i < day.size(); ++i) {
-    if ((hours >> i & 1) == 0) continue;
-    Totals& hour = day[i];
-    hour.count = to_unsigned(columns.counts[at]);
-    hour.numbers = to_unsigned(columns.numbers[at]);
+  for (std::uint64_t left = hours; left != 0; left &= left - 1, ++at) {
+    Totals hour{to_unsigned(counts[at]), to_unsigned(few_numbers ? numbers[at] : counts[at])};
     if (hour.numbers > 0) {
-      const auto number = [&](std::int64_t value) {
-        return reals ? std::bit_cast<double>(value) : decimal_value(value, decimals);
-      };
-      hour.min = number(columns.min[at]);
-      hour.max = number(columns.max[at]);
-      if (reals) {
-        hour.sum.add(number(columns.sum[at]));
-      } else {
-        hour.sum.add(columns.sum[at], decimals);
-      }
+      hour.min = number(min[at]);
+      hour.max = number(max[at]);
+      reals ? hour.sum.add(number(sum[at])) : hour.sum.add(sum[at], decimals);
     }
-    at += 1;
+    if (hour.count > 0) take(std::countr_zero(left), hour);
   }
+  return {};
+}
+
+}  // namespace
+
+Result<DayTotals> decode_day(ByteView bytes) {
+  DayTotals day;
+  DUNLIN_TRY(for_each_hour(bytes, [&day](int hour, const Totals& totals) {
+    day[static_cast<std::size_t>(hour)] = totals;
+  }));
   return day;
 }
 
@@ -155,12 +156,11 @@ Result<ByteView> days_of_field(ByteView hours, std::size_t field) {
   return ByteView();
 }
 
-Result<std::pair<std::int64_t, DayTotals>> read_day(PayloadReader& in) {
+Result<std::pair<std::int64_t, ByteView>> read_day(PayloadReader& in) {
   DUNLIN_ASSIGN(const std::uint64_t day, in.varint());
   if (day / 2 > kDayMax) return in.error(Errc::malformed, "a day beyond all times");
   DUNLIN_ASSIGN(const ByteView bytes, read_sized(in));
-  DUNLIN_ASSIGN(const DayTotals totals, decode_day(bytes));
-  return std::pair(unzigzag(day), totals);
+  return std::pair(unzigzag(day), bytes);
 }
 
 // Returns the days of a field without the rejected hours, and adds the other hours to `kept`.
@@ -168,10 +168,11 @@ Result<Bytes> filter_days(ByteView days, std::size_t field, const KeepHour& keep
                           std::set<UtcMicros>& kept) {
   Bytes out;
   for (PayloadReader in(days); !in.at_end();) {
-    DUNLIN_ASSIGN(auto day, read_day(in));
+    DUNLIN_ASSIGN(const auto day, read_day(in));
+    DUNLIN_ASSIGN(DayTotals hours, decode_day(day.second));
     const std::size_t before = kept.size();
     UtcMicros hour = day.first * kDayMicros;
-    for (Totals& totals : day.second) {
+    for (Totals& totals : hours) {
       if (totals.count > 0 && keep(field, hour, totals)) {
         kept.insert(hour);
       } else {
@@ -181,7 +182,7 @@ Result<Bytes> filter_days(ByteView days, std::size_t field, const KeepHour& keep
     }
     if (kept.size() == before) continue;
     append_varint(out, zigzag(day.first));
-    append_sized(out, encode_day(day.second));
+    append_sized(out, encode_day(hours));
   }
   return out;
 }
@@ -283,11 +284,10 @@ Result<void> read_hours(ByteView hours, std::size_t field, const TakeHour& take)
   for (PayloadReader in(*days); !in.at_end();) {
     const auto day = read_day(in);
     if (!day.ok()) return storage::as_corrupt(day.error());
-    UtcMicros hour = day->first * kDayMicros;
-    for (const Totals& totals : day->second) {
-      if (totals.count > 0) DUNLIN_TRY(take(hour, totals));
-      hour += kHourMicros;
-    }
+    const Result<void> read = for_each_hour(day->second, [&](int hour, const Totals& totals) {
+      take(day->first * kDayMicros + hour * kHourMicros, totals);
+    });
+    if (!read.ok()) return storage::as_corrupt(read.error());
   }
   return {};
 }

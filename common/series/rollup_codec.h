@@ -24,7 +24,7 @@ enum class Sequenced { counters, all };
 Bytes encode_hours(const SegmentRows& chunk, Sequenced sequenced = Sequenced::all);
 // Calls `take` for each hour in which a field has values. `hours` is the column without its
 // checksum. Returns `corrupt` for invalid input.
-using TakeHour = std::function<Result<void>(UtcMicros hour, const Totals& totals)>;
+using TakeHour = std::function<void(UtcMicros hour, const Totals& totals)>;
 Result<void> read_hours(ByteView hours, std::size_t field, const TakeHour& take);
 // Appends the sequences of a field by time, as decode_sequences() does, if `hours` has any. The
 // caller need not have verified the checksum of `hours`. Returns `corrupt` for invalid input.

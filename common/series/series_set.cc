@@ -296,11 +296,17 @@ Result<void> SeriesSet::add_mixed(const Run& run, TimeSpan times, const HeadRead
       continue;
     DUNLIN_ASSIGN(Series* const series, series_of(run, begin));
     if (series == nullptr) continue;
-    add(*series, {run.log, run.part, begin, end},
+    add(*series, {run.log, run.part, begin, end, found},
         reader.times ? times.intersection(reader.times(*series)) : times,
         options_.provenance || !one_series, reader.out);
   }
   return reader.out.size() > known ? reader.appended() : Result<void>();
+}
+
+// Returns whether the range begins or ends within a microsecond of these times.
+inline bool SeriesSet::is_cut(TimeSpan times) const {
+  return cuts_nanos_ && ((selector_.nanos_min > 0 && times.contains(selector_.time_min)) ||
+                         (selector_.nanos_max < 999 && times.contains(selector_.time_max)));
 }
 
 inline bool SeriesSet::is_wanted(const Run& run, std::size_t row, TimeSpan times,
@@ -325,10 +331,13 @@ void SeriesSet::add(Series& series, const Run& run, TimeSpan times, bool provena
   if (times.empty()) return;
   const auto found = hidden_.find(&run.log);
   const IntervalSet* const hidden = found == hidden_.end() ? nullptr : &found->second;
-  if (!provenance && hidden == nullptr && *run.part.started == 0) {
-    const TimeSpan all = times_of(run.part, run.begin, run.end);
-    if (all.first > times.first && all.last < times.last) return append(series, run, false, out);
-  }
+  const auto is_dense = [&fields = run.part.columns->fields](std::size_t field) {
+    return field < fields.size() &&
+           fields[field].cells().only.value_or(CellTag::missing) != CellTag::missing;
+  };
+  if (hidden == nullptr && *run.part.started == 0 && times.contains(run.times) &&
+      !is_cut(run.times) && (!options_.provenance || std::ranges::any_of(field_places_, is_dense)))
+    return append(series, run, provenance, out);
   for (std::size_t begin = run.begin, end = begin; begin < run.end; begin = ++end) {
     while (end < run.end && is_wanted(run, end, times, hidden)) ++end;
     if (end > begin) append(series, {run.log, run.part, begin, end}, provenance, out);
@@ -372,8 +381,8 @@ Result<void> SeriesSet::read_chunk(const SeriesChunk& source, TimeSpan times, Ba
   for (const SegmentRows::Part& part : rows_.parts()) {
     if (!part.started) continue;
     use_schema(*part.columns->shape);
-    add(*source.series, {*source.chunk.log, part, part.begin, part.end}, times, options_.provenance,
-        out);
+    add(*source.series, {*source.chunk.log, part, part.begin, part.end, source.times()}, times,
+        options_.provenance, out);
   }
   return {};
 }
@@ -386,10 +395,7 @@ Result<bool> SeriesSet::read_rollups(const SeriesChunk& source, bool ordered,
   if (chunk.hours.empty()) return !source.has_readings();
   if (source.has_readings()) {
     const auto hidden = hidden_.find(chunk.log);
-    const bool is_cut =
-        cuts_nanos_ && ((selector_.nanos_min > 0 && source.times().contains(selector_.time_min)) ||
-                        (selector_.nanos_max < 999 && source.times().contains(selector_.time_max)));
-    if (chunk.cut || is_cut || (ordered && !fields_.stored.empty()) ||
+    if (chunk.cut || is_cut(source.times()) || (ordered && !fields_.stored.empty()) ||
         (hidden != hidden_.end() && hidden->second.intersects(chunk.entries)))
       return false;
     DUNLIN_ASSIGN(const bool stale, index().has_stale_hours(chunk));
@@ -428,14 +434,13 @@ Result<void> SeriesSet::add_rollups(const SeriesChunk& source, std::size_t chose
     DUNLIN_TRY(read_sequences(hours, field, chunk.shape->fields[field], blank, out));
   if (out.size() == known) {
     if (ordered && source.has_readings()) return Error{Errc::not_found, {}};
-    DUNLIN_TRY(read_hours(hours, field, [&](UtcMicros hour, const Totals& totals) -> Result<void> {
+    DUNLIN_TRY(read_hours(hours, field, [&](UtcMicros hour, const Totals& totals) {
       if (numeric && totals.count > totals.numbers) source.series->with_words |= bit;
-      if (numeric && totals.numbers == 0) return {};
+      if (numeric && totals.numbers == 0) return;
       Rollup& rollup = out.emplace_back(blank);
       rollup.times = source.times().intersection({hour, hour + kHourMicros - 1});
       rollup.totals = totals;
       if (numeric) rollup.totals.count = totals.numbers;
-      return {};
     }));
   }
   if (out.size() == known) return {};

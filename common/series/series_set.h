@@ -142,11 +142,13 @@ class SeriesSet {
     const Catalog::Log& log;
     const SegmentRows::Part& part;  // the batch that contains the first reading
     std::size_t begin = 0, end = 0;
+    TimeSpan times = {};  // covers the readings; only add() needs it
   };
 
   Result<Series*> series_of(const Run& run, std::size_t row);
   Result<void> add_mixed(const Run& run, TimeSpan times, const HeadReader& reader);
   void use_schema(const Catalog::Shape& shape);
+  bool is_cut(TimeSpan times) const;
   bool is_wanted(const Run& run, std::size_t row, TimeSpan times, const IntervalSet* hidden) const;
   void add(Series& series, const Run& run, TimeSpan times, bool provenance, Batch& out);
   void append(Series& series, const Run& run, bool provenance, Batch& out);
