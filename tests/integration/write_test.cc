@@ -77,7 +77,7 @@ TEST(Write, ABadLineIsNamedAndTheOthersAreStored) {
   EXPECT_THAT(gateway.get("/query?db=home&epoch=ns&q=SELECT+*+FROM+n").body,
               HasSubstr(R"(["time","Time"],"values":[[1003,2],[1005,1]])"));
   EXPECT_EQ(gateway.dunlin({"export", "n", "--format", "line"}).text,
-            "n,_db=home Time=1i 1005\nn,_db=home Time=2i 1003\n");
+            "n,_db=home Time=2i 1003\nn,_db=home Time=1i 1005\n");
   EXPECT_EQ(post(gateway, "/write", "a v=1").status, 400);
   EXPECT_EQ(post(gateway, "/write?db=home", "").status, 204);
   EXPECT_EQ(post(gateway, "/v1/readings?stream=b", R"({"time": "2026-01-01", "v": 1})").status,

@@ -169,6 +169,8 @@ class Node:
         logs = {(node["node"], log["epoch"], log["track"]): log["complete"]
                 for node in self.http("/v1/nodes")["nodes"] for log in node["logs"]
                 if log["track"] in (0, 1) and log["complete"]}
+        if not self.http("/v1/sql", {"sql": "PRAGMA table_info(fleet_corrections)"})["rows"]:
+            return self  # equals no other node, until the definition of the table has arrived
         return logs, self.http("/v1/sql", {"sql": "SELECT count(*) FROM fleet_corrections"})["rows"]
 
 

@@ -206,7 +206,7 @@ class QueryRoutes:
         q, grouped = self.q, self.q.by is not None
         path = url("/v1/series", {
             "stream": q.stream, "fields": q.field, "values": q.function, "bucket": q.every,
-            "from": q.start, "to": q.end,
+            "from": q.start, "to": q.end and q.end - 1,  # both ends belong to this range
             "timezone": q.zone, "fill": q.fill, "hold": q.hold,
             "name": q.device, **{f"tag.{key}": value for key, value in q.tags.items()},
             "group_by": ",".join(key for key in self.keys if key != "device") if grouped else None,

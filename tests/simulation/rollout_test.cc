@@ -135,7 +135,7 @@ TEST(LargeRollout, StopsInTheFirstGroupWhenMoreFail) {
   SimulatedRollout fleet(2, 1);
   fleet.run();
   EXPECT_THAT(fleet.rollout().stopped, testing::StartsWith("the update failed on "));
-  EXPECT_LE(fleet.read_set(), 500U);
+  EXPECT_LE(fleet.touched(), 500U);
   EXPECT_GE(fleet.checked_report()["waiting"], 9'500U);
 }
 

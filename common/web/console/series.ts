@@ -68,7 +68,7 @@ function queryOf(selection: Selection, [from, to]: Range, bucket: number, view: 
   const odd = selection.fields.some(name => /,|^\s|\s$/.test(name));
   const query = new URLSearchParams([
     ["stream", selection.stream], ["fields", odd ? "*" : selection.fields.join(",")],
-    ["from", `${from}000`], ["to", `${Math.ceil(to)}001`], ["bucket", period || `${bucket}ms`],
+    ["from", `${from}000`], ["to", `${Math.ceil(to)}000`], ["bucket", period || `${bucket}ms`],
     ...selection.nodes.map(node => ["node", node]),
     ...(selection.where ?? []).map(([tag, value]) => [`tag.${tag}`, value]),
     ...(selection.group ?? []).map(tag => ["group_by", tag]),

@@ -128,11 +128,9 @@ Result<SeriesRequest> question_of(query::Reader& reader, const http::Request& re
   DUNLIN_ASSIGN(const std::int64_t fitting, points ? bucket_for(*points, range) : std::int64_t{0});
   DUNLIN_TRY(question.set_buckets(
       points ? std::to_string(fitting / 1000) + "ms" : bucket.value_or("1h"), zone));
-  // The buckets at both ends count as a whole. `to` is not part of the range.
+  // The buckets at both ends count as a whole.
   question.time_min = question.start_of(range.first);
-  question.time_max =
-      question.bucket_at(range.last - (request.parameter("to") && range.last > range.first ? 1 : 0))
-          .last;
+  question.time_max = question.bucket_at(range.last).last;
   return question;
 }
 

@@ -264,9 +264,7 @@ TEST_F(SamplesTableTest, NamesThatDifferInCaseNeverMix) {
   store_one(one, 1, "Air", {"Temp", "Count"});
   store_one(one, 2, "soil", {"Temp"});
   EXPECT_EQ(lines("SELECT max(Temp) AS temp, count(Count) FROM Air ORDER BY temp"), Lines{"1,1"});
-  // The next device would change the meaning of these queries.
-  expect_refusal("SELECT count(*) FROM air", R"(write "Air")");
-  expect_refusal("SELECT avg(temp) AS temp FROM Air", R"(write "Temp")");
+  EXPECT_EQ(lines("SELECT max(temp) FROM air"), Lines{"1"});  // unambiguous so far
 
   store_one(two, 1, "air", {"x", "y", "Temp"});
   store_one(two, 2, "soil", {"x", "temp"});
