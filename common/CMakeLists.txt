@@ -5,7 +5,7 @@ foreach(folder
     security
     storage
     series
-    query query/influxql
+    query query/export query/influxql
     tables
     rules
     fleet fleet/update

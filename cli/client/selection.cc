@@ -7,7 +7,7 @@
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/internal_stream.h"
-#include "common/query/export.h"
+#include "common/query/export/export.h"
 
 namespace dunlin::cli {
 

@@ -14,9 +14,3 @@ dunlin_library(query CORE
     sql/series_table.cc sql/statement.cc sql/table_function.cc sql/time_check.cc
   DEPS dunlin::series
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
-
-# A library of its own, so that libdunlin needs no zlib.
-dunlin_library(export
-  SOURCES export.cc
-  DEPS dunlin::query nlohmann_json::nlohmann_json
-  PRIVATE_DEPS dunlin::config dunlin::export_format)

@@ -14,8 +14,8 @@ namespace {
 class TimeCheck {
  public:
   TimeCheck(const SqlOutline& outline, std::span<const ReadColumn> columns,
-            std::span<const SqlValue> parameters)
-      : sql_(outline), size_(outline.words.size()) {
+            std::span<const SqlValue> parameters, ReadSet* read_set)
+      : read_set_(read_set), sql_(outline), size_(outline.words.size()) {
     for (const ReadColumn& column : columns) {
       columns_[lower(column.name)][column.table] =
           column.holds == ReadColumn::Holds::time         ? Type::time
@@ -288,6 +288,12 @@ class TimeCheck {
     // Beside anything but the column itself, such a number may be a duration.
     const bool is_stamped = other == Type::stamp && is_column(left, time.end) &&
                             sql_.words[time.end - 1].text == "time";
+    if (is_stamped && time.type == Type::time && read_set_ != nullptr) {
+      read_set_->warn(
+          "time is a number of microseconds, so the query means 1970 or the far future with",
+          spelled(right));
+      return {};
+    }
     if ((other != Type::seconds && !is_stamped) || time.type != Type::time) return {};
     return {Errc::invalid_argument,
             "time is a number of microseconds, and " + spelled(right) +
@@ -358,6 +364,7 @@ class TimeCheck {
     return compare(left, at);
   }
 
+  ReadSet* const read_set_;
   const SqlOutline& sql_;
   const std::size_t size_;
   std::map<std::string, std::map<std::string, Type>> columns_;  // by name and table
@@ -377,8 +384,8 @@ Error text_is_no_time(const std::string& expression) {
 }
 
 Result<void> check_times(const SqlOutline& outline, std::span<const ReadColumn> columns,
-                         std::span<const SqlValue> parameters) {
-  return TimeCheck(outline, columns, parameters).run();
+                         std::span<const SqlValue> parameters, ReadSet* read_set) {
+  return TimeCheck(outline, columns, parameters, read_set).run();
 }
 
 Result<void> check_time_bound(sqlite3_value* bound) {

@@ -1,6 +1,6 @@
 #include "common/web/api/read/queries.h"
 
-#include "common/query/export.h"
+#include "common/query/export/export.h"
 #include "common/query/inspect.h"
 #include "common/query/sql/samples_table.h"
 #include "common/tables/service/sql_json.h"

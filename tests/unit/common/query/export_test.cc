@@ -1,4 +1,4 @@
-#include "common/query/export.h"
+#include "common/query/export/export.h"
 
 #include <gmock/gmock.h>
 

@@ -1,4 +1,4 @@
-#include "common/query/export.h"
+#include "common/query/export/export.h"
 
 #include <charconv>
 
@@ -392,7 +392,7 @@ Result<std::string> export_page(Reader& reader, const json& request, std::size_t
     *time = std::clamp(*time, -kTimeLimit, kTimeLimit);
   at.width = std::clamp<std::int64_t>(at.width, 1, kAnyDistance);
   reader.read_set() = {};
-  DUNLIN_TRY(reader.scan(kPageTimeMax, [&page](Snapshot& snapshot) -> Result<void> {
+  const auto read = [&page](Snapshot& snapshot) -> Result<void> {
     DUNLIN_TRY(page.open(snapshot));
     DUNLIN_TRY(page.newest ? page.add_newest(snapshot) : page.add_windows(snapshot));
     // A unit may change between two pages, where no cursor sees it.
@@ -401,7 +401,8 @@ Result<std::string> export_page(Reader& reader, const json& request, std::size_t
         snapshot.note_unit(*shape, i);
     }
     return {};
-  }));
+  };
+  DUNLIN_TRY(reader.scan(kPageTimeMax, read));
   constexpr auto kReplace = json::error_handler_t::replace;
   json head{{"rows", page.rows}, {"warnings", reader.read_set().warnings()}};
   if (!page.is_last) head["next"] = json(at).dump(-1, ' ', false, kReplace);
