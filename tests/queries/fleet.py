@@ -125,6 +125,8 @@ class Node:
         answer = json.loads(self.library.stdout.readline(), strict=False)
         if "error" in answer:
             raise Refused(answer["error"])
+        if not self.process:  # the library runs without a broker, so the other node is silent
+            answer["warnings"] = [each for each in answer["warnings"] if " is silent " not in each]
         return answer
 
     def close_library(self):
