@@ -6,6 +6,7 @@
 #include "common/fleet/alert_report.h"
 #include "common/fleet/problems.h"
 #include "common/rules/catch_up.h"
+#include "common/series/datum.h"
 
 namespace dunlin::agent {
 
@@ -53,12 +54,17 @@ void observe_rows(rules::Engine& engine, const StreamSchema& schema, const Rows&
   std::vector<std::pair<std::string, SqlValue>> fields;
   for (std::size_t row = 0; row < rows.size(); ++row) {
     fields.clear();
+    std::vector<std::string> words;
     for (const std::size_t i : named) {
       if (const Cell& cell = rows.cell(row, i); cell.kind != Cell::Kind::missing)
         fields.emplace_back(schema.fields[i].name, field_value(rows, cell, schema.fields[i]));
+      if (const Cell& cell = rows.cell(row, i); cell.kind == Cell::Kind::text &&
+                                                schema.fields[i].type <= FieldType::decimal &&
+                                                !query::number_in_text(rows.text(cell)))
+        words.push_back(schema.fields[i].name);
     }
     const UtcMicros time = time_of(std::clamp(rows.time(row), -kLatestUtc, kLatestUtc));
-    engine.observe({schema.name, tags_of(schema.fields, rows, row), fields, time, now}, now);
+    engine.observe({schema.name, tags_of(schema.fields, rows, row), fields, time, now, words}, now);
   }
 }
 

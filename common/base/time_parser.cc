@@ -130,6 +130,13 @@ Result<UtcMicros> parse_time_argument(std::string_view text) {
   const std::optional<UtcMicros> time = text.find_first_not_of("0123456789") == text.npos
                                             ? number_from<UtcMicros>(text)
                                             : TimeParser().parse(text);
+  for (const std::int64_t unit : {1, 1000, 1'000'000'000}) {
+    const std::int64_t seconds = number_from<std::int64_t>(text).value_or(0) / unit;
+    if (seconds < 1'200'000'000 || seconds >= 2'200'000'000) continue;
+    return {Errc::invalid_argument, "a time is a number of microseconds, so " + std::string(text) +
+                                        " means 1970 or the far future; write " +
+                                        std::to_string(seconds) + "000000, or a date"};
+  }
   if (time) return *time;
   return {Errc::invalid_argument,
           "'" + std::string(text) + "' is not a time such as '2026-11-22 10:30'"};

@@ -144,10 +144,10 @@ void AggregateScan::open_ordered() {
   Selector selector = request_;
   if (layout_.needs(Input::counter)) {
     // The step to a reading right after the range still counts. Whether a value is an outlier
-    // depends on its neighbours, which may be outliers too.
+    // depends on its neighbours, which may be outliers too. A jump back may follow the range.
     if (!is_open_end(selector.time_max)) selector.time_max += 1;
     hints.before = {ReboundDetector::kValuesMax + 1};
-    hints.after = {linear ? 3U : 1U};
+    hints.after = {ReboundDetector::kValuesMax + (linear ? 2U : 1U)};
   }
   cursor_.emplace(context_, std::move(selector), fields_, std::move(hints));
 }

@@ -22,6 +22,8 @@ class AggregateScan {
   // Returns the next series or group, or null at the end. It is valid until the next call. With
   // `group_by`, its `log` is null if it spans devices, and its `tags` are those of the group.
   Result<const GroupBuckets*> next();
+  // Makes next() return `too_large` for fewer cells, if the caller can ask again in parts.
+  void limit_cells(std::size_t cells_max) { layout_.cells_max = cells_max; }
   // Returns one of the request's `aggregates`, by its index, for a cell of the current group.
   Value value(std::size_t aggregate, std::size_t cell) const;
 

@@ -75,12 +75,13 @@ class BucketLayout {
   void finish(GroupBuckets& group, std::size_t cell, Inputs wanted);
   void release(GroupBuckets& group);  // empties a group
 
-  bool is_full() const { return cells_ * (1 + accumulated.size() / 4) > kSeriesLinesMax; }
+  bool is_full() const { return cells_ * (1 + accumulated.size() / 4) > cells_max; }
   Result<void> check_size() const;  // returns `too_large` beyond the limits
 
   const SeriesRequest& request;
   const std::size_t fields;
   const bool fills;  // with the previous value or a line
+  std::size_t cells_max = kSeriesLinesMax;
   Inputs inputs = 0;
   bool ends = false;                          // the cells have their first and last value
   std::vector<const Aggregate*> accumulated;  // by slot

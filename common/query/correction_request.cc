@@ -443,6 +443,16 @@ class Planner {
                       : column.type == "TEXT" && column.kind == SqlColumn::Kind::field ? text_field
                       : column.type == "TEXT"                                          ? text
                                                                                        : other});
+    for (ReadColumn& each : read) {
+      const auto is_numeric = [&each](const Catalog::Column& column) {
+        return column.has_numbers && !column.is_tag && lower(column.name) == lower(each.name);
+      };
+      const auto hides_words = [&](const Catalog::Stream& table) {
+        return std::ranges::any_of(table.columns, is_numeric);
+      };
+      if (each.holds == other && std::ranges::all_of(tables_, hides_words))
+        each.holds = number_field;
+    }
     const SqlOutline outline(sql);
     for (const Catalog::Stream& table : tables_) DUNLIN_TRY(check_case(outline, table));
     return check_times(outline, read);

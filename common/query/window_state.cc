@@ -216,6 +216,7 @@ void WindowState::add_sequence(const Rollup& rollup, bool whole) {
   accept_pending();
   accepted_ = counted(last);
   rebounds_ = {};
+  steps_since_range_ = ReboundDetector::kValuesMax;
   steady_.reset();
   if (!whole || rollup.resets < 0) return;
   const double from = first.value.number(), to = last.value.number();
@@ -273,7 +274,12 @@ void WindowState::accept_pending() {
   if (!before->number || !next.number)
     return mark_unknown({spreads ? before->time : time, time}, bit_of(Input::counter));
   const double from = *before->number, to = *next.number;
-  if (rebounds_.step(from, to) > 0 && shared_.range.contains(time)) {
+  const bool counts = shared_.range.overlaps({spreads ? before->time : time, time});
+  steps_since_range_ = counts ? 0 : steps_since_range_ + 1;
+  const std::size_t off = rebounds_.step(from, to);
+  if (falls_below_zero(from, to)) {
+    if (counts) warn("A counter fell below zero, and the answer subtracts the whole fall to", next);
+  } else if (off > 0 && steps_since_range_ <= off) {
     warn(
         "A counter was far off for some readings and then jumped back. The answer counts that as a "
         "reset, so delete these readings if they are wrong. They end with",

@@ -85,6 +85,7 @@ class WindowState {
   // A value of a counter is pending until the next one tells whether it is an outlier.
   std::optional<CounterValue> accepted_, pending_;
   ReboundDetector rebounds_;
+  std::size_t steps_since_range_ = ReboundDetector::kValuesMax;  // 0 if the last step was in it
   // The least and the greatest end of the last rollups, if these have no reset.
   std::optional<std::pair<double, double>> steady_;
   Place rise_place_;

@@ -100,11 +100,18 @@ class CatchUpRun {
       const Verdict verdict = engine.verdict_of(id.key, newest);
       const Duration span =
           2 * condition_.hold + std::chrono::hours(condition_.until.empty() ? 1 : 24);
-      if ((verdict != Verdict::met && verdict != Verdict::between) ||
-          (condition_.hold == Duration() && condition_.until.empty()))
-        return std::nullopt;
-      new_series_.insert(id);
-      return request_.now - span.count();
+      std::optional<UtcMicros> from;
+      if ((verdict == Verdict::met || verdict == Verdict::between) &&
+          (condition_.hold != Duration() || !condition_.until.empty()))
+        from = request_.now - span.count();
+      const Untested& all = device.untested;
+      const Untested::Times untested =
+          all.series.contains(id.key) ? all.series.at(id.key) : all.others;
+      const bool has_news = newest_time(newest) - device.skew.count() >= untested.readings;
+      if (has_news)
+        from = std::min(from.value_or(request_.now), untested.episodes + device.skew.count());
+      if (from) new_series_[id] = has_news ? untested.episodes : kLatestUtc;
+      return from;
     }
     UtcMicros from = kLatestUtc;
     for (std::size_t i = 0; i < newest.size(); ++i) {
@@ -200,7 +207,7 @@ class CatchUpRun {
       if (!new_series_.contains(id)) continue;
       // Episodes that ended before the rule began are no news.
       series->alert.episode.count = 1;
-      if (series->firing()) continue;
+      if (series->firing() || series->alert.episode.began >= new_series_.at(id)) continue;
       series->alert.episode = {id.key.empty() ? series->alert.episode.id : 0};
       series->alert.value.clear();
       series->unreported = false;
@@ -213,13 +220,31 @@ class CatchUpRun {
   std::map<std::string, UtcMicros> history_before_;  // by node, on the device's clock
   LastValues newest_;
   std::map<SeriesId, Sample> earlier_;  // the last values of new series before their range
-  std::set<SeriesId> new_series_;       // the series of new engines that need a range of readings
-  std::set<SeriesId> current_;          // the series whose engines have the newest values already
+  // The series of new engines that need a range of readings, and from when on episodes are news.
+  std::map<SeriesId, UtcMicros> new_series_;
+  std::set<SeriesId> current_;  // the series whose engines have the newest values already
   std::size_t deferred_ = 0;
   Result<void> outcome_;
 };
 
 }  // namespace
+
+Untested Untested::of(const Engine& engine) {
+  if (engine.condition().is_missing()) return {};
+  const UtcMicros next = engine.high_watermark() + 1, recent = next - kLagMax.count();
+  Untested untested{.others = {next, next}};
+  for (const auto& [key, series] : engine.series()) {
+    const UtcMicros tested = newest_time(series.values);
+    const auto queued = std::find_if(series.queue.lower_bound(tested), series.queue.end(),
+                                     [](const auto& each) { return !each.second.history; });
+    UtcMicros from = series.values.empty() ? next : std::max(tested + 1, recent);
+    if (queued != series.queue.end()) from = std::min(from, queued->first);
+    // Channels have long heard of an old episode, so its readings need no second test.
+    const bool continues = series.met_since >= recent - engine.condition().hold.count();
+    untested.series[key] = {from, continues ? std::min(from, *series.met_since) : from};
+  }
+  return untested;
+}
 
 Result<void> catch_up(query::Reader& reader, const CatchUp& request) {
   return request.devices.empty() ? Result<void>() : CatchUpRun(reader, request).run();

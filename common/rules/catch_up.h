@@ -6,12 +6,25 @@
 
 namespace dunlin::rules {
 
+// Says which readings an engine had not tested when a new one replaced it.
+struct Untested {
+  static Untested of(const Engine& engine);
+
+  struct Times {
+    UtcMicros readings = kLatestUtc;  // the readings from this time on are untested
+    UtcMicros episodes = kLatestUtc;  // they may belong to an episode that began this early
+  };
+  std::map<std::string, Times> series = {};
+  Times others = {};
+};
+
 struct CatchUp {
   struct Device {
     Engine* engine = nullptr;
     Duration skew{};  // the device's clock minus the host's
     // The engine is current, and only has to expect the series of a stream that is new to it.
     bool inherits = false;
+    Untested untested = {};  // a new engine tests these readings, and keeps their episodes
   };
   std::map<std::string, Device> devices;  // by id in hex; all engines have the same condition
   UtcMicros now = 0;

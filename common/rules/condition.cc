@@ -167,9 +167,9 @@ std::string Condition::misuse_of(std::string_view stream, const std::string& nam
 }
 
 bool Condition::takes_words(std::size_t subject) const {
-  return is_missing() || std::ranges::any_of(comparisons, [subject](const Comparison& each) {
-           return each.subject == subject && takes_texts(each);
-         });
+  return !is_missing() && std::ranges::any_of(comparisons, [subject](const Comparison& each) {
+    return each.subject == subject && takes_texts(each);
+  });
 }
 
 bool Condition::put(FieldValues& values, std::size_t subject, TimedValue timed) const {

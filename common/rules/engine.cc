@@ -73,6 +73,11 @@ void Engine::observe(const Input& reading, UtcMicros now) {
   if (!condition_.selects(tags)) return;
   for (const auto& [field, value] : reading.fields) {
     const std::optional<std::size_t> subject = condition_.subject_of(reading.stream, field);
+    if (subject && condition_.is_missing() && std::ranges::count(reading.words, field) > 0 &&
+        !condition_.subject_of(reading.stream, "")) {
+      expect(series_key(tags), now);
+      continue;
+    }
     if (subject && !condition_.put(sample.values, *subject, {sample.time, value}))
       reading_problem_ = "the last reading cannot be compared with the value of the condition";
   }

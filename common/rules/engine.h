@@ -2,6 +2,7 @@
 
 #include <map>
 #include <set>
+#include <span>
 #include <utility>
 
 #include "common/core/codec/cbor.h"
@@ -71,6 +72,7 @@ class Engine {
     const Tags& tags;
     const std::vector<std::pair<std::string, SqlValue>>& fields;
     UtcMicros time = 0, logged = 0;  // the reading's own time, and when its device logged it
+    std::span<const std::string> words = {};  // the fields of numbers that have a word here
   };
   // Queues the values of a reading, if the condition tests any of them.
   void observe(const Input& reading, UtcMicros now);

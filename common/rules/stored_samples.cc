@@ -27,7 +27,9 @@ std::vector<TestedFields> tested_fields(const query::Catalog& catalog, const Con
       const auto subject =
           condition.subject_of(name, column.declared.empty() ? column.name : column.declared);
       if (!subject || !column.is_field || column.name == kNanosField) continue;
-      if (condition.takes_words(*subject)) tested.chosen.stored.insert(tested.subjects.size());
+      // Any reading shows that a stream as a whole is not missing.
+      if (condition.takes_words(*subject) || condition.subject_of(name, ""))
+        tested.chosen.stored.insert(tested.subjects.size());
       tested.chosen.columns.push_back(i);
       tested.subjects.push_back(*subject);
     }
@@ -211,6 +213,28 @@ Result<void> scan_selection(query::Reader& reader, const Selection& selection,
 }
 
 }  // namespace
+
+std::string mismatch_of(const Condition& condition, const query::Catalog& catalog) {
+  std::vector<std::set<std::string>> tags(condition.subjects.size());
+  std::vector<bool> found(tags.size());
+  for (const auto& [name, stream] : catalog.streams()) {
+    for (std::size_t i = 0; i < stream.columns.size() && condition.concerns(name); ++i) {
+      const auto subject = condition.subject_of(name, stream.columns[i].name);
+      if (!subject || found[*subject]) continue;
+      found[*subject] = true;
+      for (const query::Catalog::Column& column : stream.columns) {
+        if (column.is_tag) tags[*subject].insert(column.name);
+      }
+    }
+  }
+  for (std::size_t i = 0; i < found.size(); ++i) {
+    if (!found[i]) return "no device has sent " + condition.subjects[i];
+    if (!condition.any_stream && tags[i] != tags[0])
+      return condition.subjects[0] + " and " + condition.subjects[i] +
+             " have different tags, but a rule combines only the fields of one series";
+  }
+  return "";
+}
 
 Result<LastValues> read_last_values(query::Reader& reader, const Selection& selection) {
   LastValues last;

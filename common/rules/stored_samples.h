@@ -31,6 +31,9 @@ struct Selection {
   bool counts = false;               // read_last_values() also counts the readings
 };
 
+// Returns why no series can have all fields of a condition, or "".
+std::string mismatch_of(const Condition& condition, const query::Catalog& catalog);
+
 struct LastValues {
   struct OfSeries {
     std::string device;

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <algorithm>
+#include <array>
 #include <cstddef>
 #include <utility>
 
@@ -12,10 +14,17 @@ inline bool is_reset(double before, double after) {
   return after >= 0 && after < 0.9 * before;
 }
 
+// Returns whether a counter has become negative. That may be an error code or a meter that runs
+// backwards, so the fall counts, with a warning.
+inline bool falls_below_zero(double before, double after) {
+  return after < 0 && before > 0;
+}
+
 // Returns whether a counter has left its course for one value, and then gone on where it was.
 // `before` is the last value that is no outlier. A counter that more than doubles over two steps
 // is small and restarts often, so only a hundredfold spike stands out.
 inline bool is_outlier(double before, double value, double after) {
+  if (value < 0 && before > 0 && after >= 0) return true;
   if (after <= 0 || after < 0.9 * before) return false;
   const bool resumes = after <= 2 * before;
   if (value < 0.9 * before) return resumes;
@@ -29,7 +38,28 @@ class ReboundDetector {
   static constexpr std::size_t kValuesMax = 5;
 
   // Takes the next step of the counter. If it is such a jump, returns how many values were off.
+  // Returns at least 1 for a fall below zero, which a query must see too.
   std::size_t step(double from, double to) {
+    recent_[steps_++ % recent_.size()] = from;
+    return std::max(
+        {after_leap(from, to), since_same_level(to), std::size_t{falls_below_zero(from, to)}});
+  }
+
+ private:
+  // Counts the values since the counter was within a tenth of `to`, if it has left with a jump.
+  std::size_t since_same_level(double to) const {
+    for (std::size_t off = 0; off <= kValuesMax && off < steps_; ++off) {
+      const double value = recent_[(steps_ - 1 - off) % recent_.size()];
+      if (value < 0.9 * to || to < 0.9 * value) continue;
+      if (off == 0 || to <= 0) return 0;
+      const double next = recent_[(steps_ - off) % recent_.size()];
+      return next < 0.9 * value || value < 0.9 * next ? off : 0;
+    }
+    return 0;
+  }
+
+  // Counts the values since a leap or a fall that is so large that the level need not be the same.
+  std::size_t after_leap(double from, double to) {
     constexpr double kLeapMin = 1000;
     low_ += 1;
     high_ += 1;
@@ -43,7 +73,8 @@ class ReboundDetector {
     return low_ <= kValuesMax && returns ? low_ : 0;
   }
 
- private:
+  std::array<double, 8> recent_ = {};  // a ring buffer of the last values
+  std::size_t steps_ = 0;
   double fell_from_ = 0;
   std::size_t low_ = kValuesMax, high_ = kValuesMax;  // the steps since the last reset, and leap
 };

@@ -19,6 +19,7 @@ struct Reading {
   std::uint64_t logged = 0;
   Tags tags = {};         // `fields` has no tags
   bool withheld = false;  // the device had withheld the reading, so it has arrived late on purpose
+  std::vector<std::string> words = {};  // the fields of numbers that have a word in `fields`
 };
 
 // Returns whether a reading meets all conditions.

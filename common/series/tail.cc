@@ -144,6 +144,9 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Cat
         if (fields[i].type == FieldType::tag) continue;
         const Datum value = meaning_of(columns.fields[i], row, fields[i], false);
         if (!value.is_null()) readings.back().fields.emplace_back(fields[i].name, value.value());
+        if (value.kind == Datum::Kind::text && columns.shape->traits[i].numeric &&
+            !value.as_number())
+          readings.back().words.push_back(fields[i].name);
       }
     }
   }

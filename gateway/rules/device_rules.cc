@@ -41,7 +41,10 @@ void DeviceRules::restart(const std::string& condition, const Moment& now) {
   for (const auto& [key, state] : alert_states(condition)) {
     if (state.state == rules::State::ok && state.episode.count != 0) ended[key] = state;
   }
+  const Hosted& old = hosted_.at(condition);
+  rules::Untested untested = old.engine.seeded() ? rules::Untested::of(old.engine) : old.untested;
   start(condition, now);
+  hosted_.at(condition).untested = std::move(untested);
   hosted_.at(condition).ended = std::move(ended);
 }
 
@@ -111,7 +114,8 @@ void DeviceRules::request_stored(const std::string& node, const std::set<std::st
     }
     if (!needed) continue;
     rules::CatchUp& request = requests[text];
-    request.devices[node] = {&hosted.engine, correction(), std::exchange(hosted.caught_up, true)};
+    request.devices[node] = {&hosted.engine, correction(), std::exchange(hosted.caught_up, true),
+                             std::exchange(hosted.untested, {})};
     request.clock_was = std::max(request.clock_was, hosted.clock_was);
   }
 }
@@ -134,7 +138,8 @@ void DeviceRules::take(const query::Reading& reading, const Moment& now) {
 void DeviceRules::observe(const query::Reading& reading, const Moment& now, bool is_summary) {
   expect(reading.stream, now);
   // If the reading has no time, the device's logical clock is useless too.
-  rules::Engine::Input input{reading.stream, reading.tags, reading.fields, now.utc, now.utc};
+  rules::Engine::Input input{reading.stream, reading.tags, reading.fields,
+                             now.utc,        now.utc,      reading.words};
   if (const auto* const stamp = std::get_if<std::int64_t>(&reading.time)) {
     const UtcMicros logged =
         static_cast<UtcMicros>(reading.logged >> 16) * 1000 - skew_.value_or(Duration()).count();

@@ -39,6 +39,7 @@ class DeviceRules {
     std::set<std::string> streams = {};  // those that request_stored() has seen
     std::shared_ptr<const rules::LimitTables> limits = {};
     rules::SeriesStates ended = {};  // the ended episodes from before restart()
+    rules::Untested untested = {};   // the readings that restart() has left to the new engine
     // The next outage counts from this time. It lags by what is left of the grace period.
     UtcMicros listened_until = 0;
     std::optional<Instant> grace_from = {};  // the end of the last outage

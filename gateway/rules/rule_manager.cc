@@ -70,29 +70,6 @@ std::optional<AlertInstance> instance_of(const ManagedRule& managed, const fleet
   return out;
 }
 
-// Returns why no series can have all fields of a condition, or "".
-std::string mismatch_of(const rules::Condition& condition, const query::Catalog& catalog) {
-  std::vector<std::set<std::string>> tags(condition.subjects.size());
-  std::vector<bool> found(tags.size());
-  for (const auto& [name, stream] : catalog.streams()) {
-    for (std::size_t i = 0; i < stream.columns.size() && condition.concerns(name); ++i) {
-      const auto subject = condition.subject_of(name, stream.columns[i].name);
-      if (!subject || found[*subject]) continue;
-      found[*subject] = true;
-      for (const query::Catalog::Column& column : stream.columns) {
-        if (column.is_tag) tags[*subject].insert(column.name);
-      }
-    }
-  }
-  for (std::size_t i = 0; i < found.size(); ++i) {
-    if (!found[i]) return "no device has sent " + condition.subjects[i];
-    if (!condition.any_stream && tags[i] != tags[0])
-      return condition.subjects[0] + " and " + condition.subjects[i] +
-             " have different tags, but a rule combines only the fields of one series";
-  }
-  return "";
-}
-
 // Returns false if the stored readings show that a series has no episode.
 bool may_fire(rules::Engine& engine, const std::string& key) {
   const auto found = engine.series().find(key);
@@ -183,7 +160,6 @@ void RuleManager::list_instances(const FleetView& view, const Moment& now) {
   };
   for (const auto& [node, device] : view.devices) add(node, device);
   for (const auto& [node, gateway] : view.gateways) add(node, gateway);
-  follow_corrections(view.corrections, now);
 }
 
 void RuleManager::follow_corrections(const std::shared_ptr<const query::Corrections>& corrections,
@@ -325,8 +301,16 @@ bool RuleManager::is_current() {
 Result<void> RuleManager::update(bool fresh) {
   const Moment now = node::Node::now();
   if (fresh) streams_at_ = {};
-  DUNLIN_TRY(
-      controller_.read_view([&](const FleetView& view) { list_instances(view, now); }, fresh));
+  std::shared_ptr<const query::Corrections> corrections;
+  const auto list = [&](const FleetView& view) {
+    list_instances(view, now);
+    corrections = view.corrections;
+  };
+  DUNLIN_TRY(controller_.read_view(list, fresh));
+  // The old engines must tell their successors which stored readings are untested.
+  const Result<bool> queued =
+      readings_ != nullptr && corrections != corrections_ ? read_readings() : Result<bool>(true);
+  follow_corrections(corrections, now);
   if (now.synchronised) restore(now);
   follow_limits();
   std::erase_if(checked_, [this](const auto& each) { return !rules_.contains(each.first); });
@@ -335,7 +319,8 @@ Result<void> RuleManager::update(bool fresh) {
     observe_broker();
     return {};
   }
-  if (const Result<void> evaluated = evaluate(now); !evaluated.ok()) {
+  if (const Result<void> evaluated = queued.ok() ? evaluate(now) : queued.error();
+      !evaluated.ok()) {
     // Readings may be lost to the engines, so they catch up with the stored ones.
     readings_.reset();
     for (auto& [node, evaluator] : evaluators_) {
@@ -435,7 +420,7 @@ Result<void> RuleManager::read_streams(bool has_new) {
     }
     for (const auto& each : rules_) {
       if (!has_several_fields(each)) continue;
-      std::string mismatch = mismatch_of(*each.second.condition, *context.catalog);
+      std::string mismatch = rules::mismatch_of(*each.second.condition, *context.catalog);
       if (!mismatch.empty()) unmatched_[each.second.condition_text()] = std::move(mismatch);
     }
     return Result<void>();

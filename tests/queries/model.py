@@ -20,7 +20,7 @@ def is_outlier(a, b, c):
     """Judges a counter's number b by the last accepted number a and the next number c."""
     dip = b < 0.9 * a and c <= 2 * a
     spike = c < 0.9 * b and (c <= 2 * a or b >= 100 * c)
-    return c > 0 and c >= 0.9 * a and (dip or spike)
+    return (b < 0 < a and c >= 0) or (c > 0 and c >= 0.9 * a and (dip or spike))
 
 
 def without_outliers(series):

@@ -346,6 +346,9 @@ Result<void> ExportPage::add_readings(Snapshot& snapshot, Selector& window) {
 Result<void> ExportPage::add_buckets(Snapshot& snapshot, const SeriesRequest& window) {
   const bool can_shrink = window.start_of(window.time_max) > std::max(window.time_min, at.first);
   AggregateScan scan(snapshot, window, fields);
+  // Small pages mean a node with little memory, and a cell takes up to 300 bytes.
+  constexpr std::size_t kSmallPageBytes = 1 << 20, kFewCells = 4096;
+  if (can_shrink && page_bytes < kSmallPageBytes) scan.limit_cells(kFewCells);
   std::map<UtcMicros, std::string> lines;
   for (std::size_t bytes = 0;;) {
     DUNLIN_ASSIGN(const GroupBuckets* const group, scan.next());

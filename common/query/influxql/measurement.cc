@@ -214,18 +214,21 @@ Datum Measurement::datum_of(const query::Value& value, std::size_t column) const
 }
 
 void Measurement::bind(Expr& expr, Slots& slots, bool only_tags) const {
-  for (Expr& arg : expr.args) bind(arg, slots, only_tags);
   // A comparison with a string asks for the strings of a field.
-  const auto is_string = [](const Expr& arg) {
+  const bool beside_string = std::ranges::any_of(expr.args, [](const Expr& arg) {
     return arg.kind == Expr::Kind::text || arg.pattern != nullptr;
-  };
+  });
   for (Expr& arg : expr.args) {
-    if (arg.kind == Expr::Kind::field &&
-        stream_->columns[slots.fields.columns[arg.slot]].has_numbers &&
-        std::ranges::any_of(expr.args, is_string))
-      arg.slot = field_slot(slots.fields, slots.fields.columns[arg.slot], true);
+    if (arg.kind == Expr::Kind::name) {
+      bind_name(arg, slots, only_tags, beside_string);
+    } else {
+      bind(arg, slots, only_tags);
+    }
   }
-  if (expr.kind != Expr::Kind::name) return;
+  if (expr.kind == Expr::Kind::name) bind_name(expr, slots, only_tags, false);
+}
+
+void Measurement::bind_name(Expr& expr, Slots& slots, bool only_tags, bool beside_string) const {
   const std::optional<std::size_t> column = column_named(expr.text);
   const bool is_field = column && stream_->columns[*column].is_field && !only_tags &&
                         expr.cast != Cast::tag && expr.text != kNanosField;
@@ -239,8 +242,15 @@ void Measurement::bind(Expr& expr, Slots& slots, bool only_tags) const {
   // All unknown names share a slot, so that a hostile query cannot make each series large.
   if (!column && expr.text != device_key_) expr.text.clear();
   expr.kind = is_field ? Expr::Kind::field : Expr::Kind::tag;
-  expr.slot = is_field ? field_slot(slots.fields, *column, expr.cast == Cast::text)
-                       : slot_for(slots.tags, expr.text);
+  const bool numeric = is_field && stream_->columns[*column].has_numbers;
+  const bool stored = expr.cast == Cast::text || (numeric && beside_string);
+  expr.slot =
+      is_field ? field_slot(slots.fields, *column, stored) : slot_for(slots.tags, expr.text);
+  if (numeric && std::ranges::count(slots.fields.columns, *column) > 1) {
+    session_->context.read_set.warn(
+        "A word in a field of numbers counts as missing. To see the words, select",
+        expr.text + "::string");
+  }
 }
 
 bool Measurement::is_in_database(std::string_view database) const {

@@ -80,6 +80,7 @@ class Measurement {
     bool by_others = false;
   };
   const Declared& declared() const;
+  void bind_name(Expr& expr, Slots& slots, bool only_tags, bool beside_string) const;
   std::optional<std::size_t> column_named(std::string_view name) const;
   Result<void> for_each_series_left(const Where& where, const Take& take) const;
   bool is_in_database(std::string_view database) const;

@@ -30,7 +30,7 @@ std::optional<std::string> from_both_ends(
 
 // A column that a statement reads.
 struct ReadColumn {
-  enum class Holds { other, time, text, text_field };
+  enum class Holds { other, time, text, text_field, number_field };
   std::string table, name;  // the table is in lower case
   Holds holds = Holds::other;
 };

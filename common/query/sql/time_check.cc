@@ -18,10 +18,11 @@ class TimeCheck {
       : read_set_(read_set), sql_(outline), size_(outline.words.size()) {
     for (const ReadColumn& column : columns) {
       columns_[lower(column.name)][column.table] =
-          column.holds == ReadColumn::Holds::time         ? Type::time
-          : column.holds == ReadColumn::Holds::text       ? Type::text
-          : column.holds == ReadColumn::Holds::text_field ? Type::text_field
-                                                          : Type::unknown;
+          column.holds == ReadColumn::Holds::time           ? Type::time
+          : column.holds == ReadColumn::Holds::text         ? Type::text
+          : column.holds == ReadColumn::Holds::text_field   ? Type::text_field
+          : column.holds == ReadColumn::Holds::number_field ? Type::number_field
+                                                            : Type::unknown;
     }
     read_parameters(parameters);
     std::vector<std::size_t> selects{size_};
@@ -30,6 +31,10 @@ class TimeCheck {
       if (sql_.is(i, ")") && selects.size() > 1) selects.pop_back();
       if (sql_.is(i, "select")) selects.back() = i;
       select_of_.push_back(selects.back());
+      if (sql_.is(i, "time_text") && sql_.is(i + 1, "(")) {
+        const std::size_t alias = sql_.after[i + 1] + (sql_.is(sql_.after[i + 1], "as") ? 1 : 0);
+        if (sql_.is_name(alias)) time_texts_.insert(sql_.words[alias].text);
+      }
       if (sql_.tables.contains(i)) sources_.emplace(selects.back(), sql_.words[i].text);
     }
   }
@@ -56,8 +61,9 @@ class TimeCheck {
     text,
     digits,   // a text that SQLite turns into a number, but only beside a plain column
     seconds,  // a date as a number of seconds, days or years
-    stamp,    // a number that is a time of these decades in seconds, milliseconds or nanoseconds
+    stamp,    // a number that is a time of these decades in another unit, or spells a date
     text_field,
+    number_field,
   };
   struct Operand {
     Type type = Type::unknown;
@@ -77,6 +83,10 @@ class TimeCheck {
     return !number ? Type::text : is_stamp(*number) ? Type::stamp : Type::digits;
   }
   static bool is_stamp(double number) {
+    for (const double time_of_day : {1.0, 1e4, 1e6}) {  // 20260301, with 0830 or 083000 after it
+      const double date = number / time_of_day, day = std::fmod(date, 1e4);
+      if (date >= 2000e4 && date < 2100e4 && day >= 101 && day < 1232) return true;
+    }
     return std::ranges::any_of(std::array{1.0, 1e3, 1e9}, [number](double unit) {
       return number >= 1.2e9 * unit && number < 2.2e9 * unit;
     });
@@ -129,6 +139,7 @@ class TimeCheck {
       const auto* const text =
           number - 1 < values.size() ? std::get_if<std::string>(&values[number - 1]) : nullptr;
       parameters_[i] = {text != nullptr ? type_of_text(*text) : Type::unknown, i + (bare ? 1 : 2)};
+      if (number - 1 < values.size()) values_[i] = Datum::of(values[number - 1]);
       if (number - 1 < values.size() &&
           is_stamp(Datum::of(values[number - 1]).as_number().value_or(0)))
         parameters_[i].type = Type::stamp;
@@ -160,7 +171,7 @@ class TimeCheck {
   // microseconds, whereas '2016-01-01' becomes 2016.
   Type as_number(std::size_t at, const Operand& of) const {
     if (of.type != Type::text)
-      return of.type == Type::digits || of.type == Type::text_field ? Type::unknown : of.type;
+      return of.type == Type::digits || of.type >= Type::text_field ? Type::unknown : of.type;
     return is_column(at, of.end) ? Type::unknown : Type::seconds;
   }
 
@@ -271,7 +282,85 @@ class TimeCheck {
     }
   }
 
+  // Warns a query of a likely mistake, and refuses a correction. `example` ends the sentence.
+  Result<void> suspect(const std::string& sentence, const std::string& example) const {
+    if (read_set_ == nullptr) return {Errc::invalid_argument, sentence + " " + example};
+    read_set_->warn(sentence, example);
+    return {};
+  }
+
+  // Returns the text of an operand that is only a literal or a parameter.
+  std::optional<std::string> constant_text(std::size_t at) const {
+    if (at >= size_ || operand(at).end != primary(at).end) return std::nullopt;
+    if (sql_.sql[sql_.words[at].begin] == '\'') return name_in(sql_.sql, sql_.words[at]);
+    if (!values_.contains(at) || values_.at(at).kind != Datum::Kind::text) return std::nullopt;
+    return std::string(values_.at(at).text());
+  }
+
+  // Returns the value of a product of literals and parameters, or 0 for any other operand.
+  double constant_product(std::size_t at) const {
+    if (sql_.is(at, "(") && products_[at].end == sql_.after[at] &&
+        products_[at + 1].end + 1 == sql_.after[at])
+      ++at;
+    double product = 1;
+    for (const std::size_t end = products_[at].end; at < end; ++at) {
+      const std::size_t begin = sql_.words[at].begin, next = primary(at).end;
+      const std::string text = sql_.sql.substr(begin, sql_.words[next - 1].end - begin);
+      product *=
+          (values_.contains(at) ? values_.at(at).as_number() : number_in_text(text)).value_or(0);
+      at = next;
+      if (at < end && !sql_.is(at, "*")) return 0;
+    }
+    return std::round(product);
+  }
+
+  // Checks the number that is added to the time at `left`, or subtracted from it.
+  Result<void> check_duration(std::size_t left, std::size_t right) const {
+    const double micros = constant_product(right);
+    const auto is_multiple = [micros](double of) { return std::fmod(micros, of) == 0; };
+    // Readings may well be a fraction of a second apart, so beside a column only hours stand out.
+    const bool seconds = !is_multiple(1e6) && (!is_column(left, right - 1) || is_multiple(3600));
+    const bool milliseconds = is_multiple(86'400e3) && !is_multiple(60e6);
+    if (micros <= 1 || !(seconds || milliseconds)) return {};
+    return suspect(
+        "time is a number of microseconds, so write days(7), hours(1) or minutes(0.5) in place of",
+        spelled(right));
+  }
+
+  // Returns whether an operand is a call of time_text(), or the alias of one.
+  bool is_time_text(std::size_t at) const {
+    const std::size_t end = operand(at).end;
+    if (is_column(at, end))
+      return operand(at).type == Type::text && time_texts_.contains(sql_.words[end - 1].text);
+    return sql_.is(at, "time_text") && sql_.is(at + 1, "(") && end == sql_.after[at + 1];
+  }
+
+  // Checks a comparison with a text that the left operand can never resemble.
+  Result<void> compare_with_text(std::size_t left, std::size_t right) const {
+    const std::optional<std::string> text = constant_text(right);
+    if (operand(left).type == Type::number_field && text && !number_in_text(*text)) {
+      return suspect(
+          "A word in a field of numbers is NULL, except in a query with the argument 'stored', as "
+          "in air('stored'). So no reading matches",
+          spelled(right));
+    }
+    if (!is_time_text(left)) return {};
+    constexpr std::string_view kLayout = "0000-00-00T00:00:00.000";
+    std::string layout = text.value_or("").substr(0, kLayout.size());
+    std::ranges::replace_if(
+        layout, [](char c) { return c >= '0' && c <= '9'; }, '0');
+    if (kLayout.starts_with(layout) && !is_number(right) &&
+        !sql_.is_any(right, {"datetime", "current_timestamp"}))
+      return {};
+    return {Errc::invalid_argument,
+            "time_text() gives texts such as '2026-03-01T08:30:00.000Z', so compare time itself "
+            "with time_of(" +
+                spelled(right) + ")"};
+  }
+
   Result<void> compare(std::size_t left, std::size_t right) const {
+    DUNLIN_TRY(compare_with_text(left, right));
+    DUNLIN_TRY(compare_with_text(right, left));
     if (!is_time(operand(left).type)) std::swap(left, right);
     const Operand time = operand(left);
     const Type other = operand(right).type == Type::text_field ? Type::text : operand(right).type;
@@ -341,6 +430,9 @@ class TimeCheck {
               "time is a number of microseconds, so add or subtract days(7), hours(1) or "
               "time_of('2026-03-01')"};
     }
+    if (const Operand term = products_[left];
+        term.type == Type::time && sql_.is_any(term.end, {"+", "-"}))
+      DUNLIN_TRY(check_duration(left, term.end + 1));
     std::size_t at = operand(left).end;
     if (sql_.is(at, "not")) ++at;
     if (sql_.is_any(at, {"like", "glob", "regexp"}) && operand(left).type == Type::time)
@@ -369,6 +461,8 @@ class TimeCheck {
   const std::size_t size_;
   std::map<std::string, std::map<std::string, Type>> columns_;  // by name and table
   std::map<std::size_t, Operand> parameters_;
+  std::map<std::size_t, Datum> values_;                    // of the parameters
+  std::set<std::string> time_texts_;                       // the aliases of time_text()
   std::vector<std::size_t> select_of_;                     // for each word, where its SELECT begins
   std::set<std::pair<std::size_t, std::string>> sources_;  // each SELECT with its tables
   Aliases aliases_;

@@ -133,6 +133,9 @@ class RandomRules : public agent::ManagedDevice, public testing::WithParamInterf
     for (const auto& [text, rule] : rules_) texts.insert(text);
     gateway_.follow(texts, now_);
     for (const auto& [text, state] : saved_) ASSERT_TRUE(gateway_.restore(text, state, now_).ok());
+    catch_up_gateway();
+  }
+  void catch_up_gateway() {
     std::map<std::string, CatchUp> requests;
     gateway_.request_stored(device_->database().node_id(), {}, requests);
     query::Reader stored = reader();
@@ -204,6 +207,30 @@ class RandomRules : public agent::ManagedDevice, public testing::WithParamInterf
   std::vector<query::Reading> backlog_;
   SavedStates saved_;
 };
+
+TEST_P(RandomRules, ACorrectionLosesNoEpisodeOfUntestedReadings) {
+  open();
+  const std::string text = "air.t > 4";
+  rules_[text] = {{text, [](const Values& values) { return values[0] > 4; }}};
+  set_clock(at(-1));
+  restart_agent(false);
+  restart_gateway();
+  for (int second = 0; second < kSeconds; ++second) {
+    set_clock(at(second));
+    for (int i = 0; i < 3; ++i) write(second);
+  }
+  // The old engine has queued half of the readings, and has never seen the others.
+  for (std::size_t i = 0; i < backlog_.size() / 2; ++i) gateway_.take(backlog_[i], now_);
+  gateway_.restart(text, now_);
+  gateway_.restart(text, now_);
+  catch_up_gateway();
+  for (int room = 0; room < kRooms; ++room) {
+    const Spans wanted = expected(rules_[text], room, kSeconds - 1);
+    const Episode last = gateway_.alert_states(text)[key_of(room)].episode;
+    EXPECT_EQ(std::pair(last.began, last.ended),
+              wanted.empty() ? Spans::value_type() : wanted.back());
+  }
+}
 
 TEST_P(RandomRules, AllHostsGiveTheEpisodesOfAPlainModel) {
   open();

@@ -60,6 +60,20 @@ class GatewayRules : public testing::Test {
   std::string condition_;
 };
 
+TEST_F(GatewayRules, AWordAmongNumbersIsASignOfLifeOnlyOfTheStream) {
+  for (const std::string subject : {"air.t", "air"}) {
+    follow(subject + " missing for 10m");
+    arrives(1, 1, 9);
+    for (int minute = 2; minute <= 30; ++minute) {
+      query::Reading word{at(minute).utc, "air", "", "", {{"t", std::string("n/a")}}};
+      word.words = {"t"};
+      evaluator_.take(word, at(minute));
+      state(minute);
+    }
+    EXPECT_EQ(state(30), subject == "air" ? "ok" : "firing");
+  }
+}
+
 TEST_F(GatewayRules, WaitsForTheBacklogBeforeItBridgesAnOutage) {
   follow("air.t > 5 for 10m");
   arrives(1, 1, 9);
