@@ -5,6 +5,7 @@
 #include "common/base/text.h"
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
+#include "common/core/log/summary_stream.h"
 #include "common/ingest/formats/text.h"
 
 namespace dunlin::influxql {
@@ -181,12 +182,10 @@ bool Measurement::has_deletions() const {
 const Measurement::Declared& Measurement::declared() const {
   if (declared_) return *declared_;
   declared_ = Declared{};
-  for (const Catalog::Log& log : session_->context.catalog->logs()) {
-    for (const auto& [id, shape] : *log.definitions) {
-      if (shape->stream != stream_) continue;
-      declared_->shapes.insert(shape);
-      declared_->by_others = declared_->by_others || log.node != session_->request.self;
-    }
+  for (const auto& [index, id] : stream_->definitions) {
+    const Catalog::Log& log = session_->context.catalog->logs()[index];
+    declared_->shapes.insert(log.definitions->at(id));
+    declared_->by_others = declared_->by_others || log.node != session_->request.self;
   }
   return *declared_;
 }
@@ -353,6 +352,39 @@ Result<void> Measurement::for_each_series(const Where& where, const Take& take) 
                  query::SeriesCursor::Hints{.order = query::SeriesCursor::Order::any,
                                             .accepts = [](const query::Rollup&) { return true; }});
   return cursor->read_all();
+}
+
+Result<void> Measurement::for_all_series(std::span<const Measurement* const> all,
+                                         const TakeOf& take) {
+  constexpr std::size_t kFewMeasurements = 32;
+  const Slots none{{nullptr, {}}};
+  std::deque<query::SeriesCursor> cursors;
+  std::size_t done = 0;
+  for (const Measurement* const each : all) {
+    const bool withheld =
+        each->session_->context.catalog->streams().contains(summary_stream_of(each->stream_->name));
+    if (all.size() <= kFewMeasurements || withheld || each->has_deletions()) {
+      DUNLIN_TRY(each->for_each_series(
+          Where(),
+          [&](const query::SeriesName&, const SeriesTags& tags) { return take(*each, tags); }));
+      continue;
+    }
+    const auto label = [&, each, index = cursors.size()](const query::SeriesName&,
+                                                         const SeriesTags& tags) {
+      if (!take(*each, tags)) cursors[index - done].stop();
+      return std::nullopt;
+    };
+    cursors.emplace_back(each->session_->context, each->request({}, nullptr, none, label),
+                         query::ChosenFields{each->stream_, {}},
+                         query::SeriesCursor::Hints{.order = query::SeriesCursor::Order::latest});
+  }
+  DUNLIN_TRY(query::SeriesCursor::read_together(cursors));
+  for (; !cursors.empty(); ++done) {
+    DUNLIN_TRY(all.front()->session_->check_time());
+    DUNLIN_TRY(cursors.front().next_group());
+    cursors.pop_front();
+  }
+  return {};
 }
 
 Result<bool> Measurement::shows_device() const {

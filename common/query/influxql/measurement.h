@@ -66,7 +66,10 @@ class Measurement {
   // Calls `take` at least once for each series whose tags match, until it returns false.
   using Take = std::function<bool(const query::SeriesName&, const SeriesTags&)>;
   Result<void> for_each_series(const Where& where, const Take& take) const;
-  // Returns the keys of these series, with the device if shows_device().
+  // Does the same for all series of several measurements, and reads the head only once.
+  using TakeOf = std::function<bool(const Measurement&, const SeriesTags&)>;
+  static Result<void> for_all_series(std::span<const Measurement* const> all, const TakeOf& take);
+  // Returns the keys of the matching series, with the device if shows_device().
   Result<std::set<std::string>> tag_keys(const Where& where = {}) const;
   Result<std::map<std::string, Type>> field_keys() const;
   // Returns whether another node than the answering one has readings in this measurement.

@@ -57,17 +57,20 @@ class SortedRows {
 Result<std::set<std::string, std::less<>>> stored_databases(Session& session) {
   constexpr std::size_t kDatabasesMax = 10'000;
   std::set<std::string, std::less<>> names;
-  const auto take = [&names](const query::SeriesName&, const SeriesTags& tags) {
+  const auto take = [&names](const Measurement&, const SeriesTags& tags) {
     if (!names.contains(tags.value(kDatabaseTag))) names.emplace(tags.value(kDatabaseTag));
     return names.size() <= kDatabasesMax;
   };
+  std::deque<Measurement> all;
+  std::vector<const Measurement*> with_points;
   for (const auto& [name, stream] : session.context.catalog->streams()) {
     if (is_internal_stream(name)) continue;
-    const Measurement all(session, stream, name, std::nullopt, true);
-    if (!all.has_points()) names.emplace();
-    if (all.has_points()) DUNLIN_TRY(all.for_each_series({}, take));
-    if (names.size() > kDatabasesMax) return {Errc::too_large, "there are over 10000 databases"};
+    const Measurement& each = all.emplace_back(session, stream, name, std::nullopt, true);
+    if (!each.has_points()) names.emplace();
+    if (each.has_points()) with_points.push_back(&each);
   }
+  DUNLIN_TRY(Measurement::for_all_series(with_points, take));
+  if (names.size() > kDatabasesMax) return {Errc::too_large, "there are over 10000 databases"};
   return names;
 }
 
@@ -104,15 +107,28 @@ Result<void> show_policies(const Statement& statement, Session& session) {
   return {};
 }
 
-Result<void> show_measurement(const Measurement& measurement, const Where& where, Listing& list) {
-  bool found = !measurement.has_points() && !where.rest && where.range.is_open() &&
-               !measurement.has_deletions();
-  if (!found) {
-    DUNLIN_TRY(measurement.for_each_series(where, [&found](const auto&, const auto&) {
-      found = true;
-      return false;
-    }));
+Result<void> show_all_measurements(const std::vector<Measurement>& all, Listing& list) {
+  std::vector<const Measurement*> doubtful;
+  for (const Measurement& each : all) {
+    if (each.has_points() || each.has_deletions()) doubtful.push_back(&each);
   }
+  std::set<const Measurement*> empty(doubtful.begin(), doubtful.end());
+  DUNLIN_TRY(Measurement::for_all_series(doubtful, [&empty](const Measurement& each, const auto&) {
+    empty.erase(&each);
+    return false;
+  }));
+  for (const Measurement& each : all) {
+    if (!empty.contains(&each)) DUNLIN_TRY(list.add({each.name()}));
+  }
+  return {};
+}
+
+Result<void> show_measurement(const Measurement& measurement, const Where& where, Listing& list) {
+  bool found = false;
+  DUNLIN_TRY(measurement.for_each_series(where, [&found](const auto&, const auto&) {
+    found = true;
+    return false;
+  }));
   return found ? list.add({measurement.name()}) : Result<void>();
 }
 
@@ -206,6 +222,7 @@ Result<void> run_show(const Statement& statement, Session& session) {
     const bool of_series = statement.kind == Kind::show_series;
     Listing list(statement, session.out, of_series ? "" : "measurements",
                  {of_series ? "key" : "name"});
+    if (!of_series && !where.rest && where.range.is_open()) return show_all_measurements(all, list);
     for (std::size_t i = 0; i < all.size() && !list.is_full(); ++i)
       DUNLIN_TRY((of_series ? show_series : show_measurement)(all[i], where, list));
     return {};
