@@ -25,7 +25,8 @@ namespace {
 constexpr const char* kFixedColumns[] = {"node", "name",    "epoch",      "seq",     "row",
                                          "time", "$bucket", "$aggregate", "$surplus"};
 
-constexpr std::size_t kRepeatedDefinitionCost = 32;  // of a schema that the node has had before
+// Definitions of a schema that the node has had before take no quota, but 80 bytes of memory each.
+constexpr std::size_t kRepeatedDefinitionsMax = 2'000'000;
 
 std::string sql_name_of(std::string name) {
   std::ranges::replace(name, '\0', '_');
@@ -503,7 +504,7 @@ class Catalog::Builder {
   // What the definitions of one node have cost so far.
   struct Account {
     NodeId node;
-    std::size_t cost = 0;
+    std::size_t cost = 0, repeats = 0;
     std::set<const Shape*> shapes = {};
   };
 
@@ -527,8 +528,9 @@ class Catalog::Builder {
     encode_op(writer, Define{.id = 0, .version = 0, .schema = define->schema});
     Shape*& shape = shapes_[sha256(key)];
     const bool repeated = account_.shapes.contains(shape);
-    account_.cost += repeated ? kRepeatedDefinitionCost : definition_cost(define->schema);
-    if (account_.cost > kOriginDefinitionsMax) {
+    account_.cost += repeated ? 0 : definition_cost(define->schema);
+    if (account_.cost > kOriginDefinitionsMax ||
+        (repeated && ++account_.repeats > kRepeatedDefinitionsMax)) {
       cut_off_.insert(node);
       catalog_.over_quota_.insert(node);
       return false;

@@ -23,7 +23,9 @@ struct Contents {
   Epoch epoch;  // id of the set of logs that this node now writes
   std::vector<LogState> logs;
   std::vector<KnownNode> nodes;
-  std::vector<Define> own_streams;  // the stream definitions in this node's current logs
+  // The stream definitions in this node's current logs. On a gateway, the latest definitions of the
+  // streams that only former epochs have follow them, with the id 0.
+  std::vector<Define> own_streams;
   // The records in which this node reported that some of its own entries are gone for good.
   std::vector<Lost> own_lost;
   Hlc own_hlc;  // the latest logical timestamp in this node's current logs

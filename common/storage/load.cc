@@ -1,6 +1,7 @@
 // Loads a node's persistent state at start-up.
 #include <algorithm>
 
+#include "common/core/codec/entry_codec.h"
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/storage/log_store.h"
@@ -8,6 +9,32 @@
 #include "common/storage/row_values.h"
 
 namespace dunlin::storage {
+
+namespace {
+
+// Adds the latest definition of each stream that only former epochs of a node have, with the id 0.
+Result<void> add_former_streams(Connection& db, const NodeId& node, std::vector<Define>& streams) {
+  std::map<std::string, std::pair<std::int64_t, Bytes>> latest;
+  DUNLIN_ASSIGN(
+      Statement select,
+      db.prepare("SELECT name, version, definition FROM streams WHERE node = ?1", node.bytes));
+  DUNLIN_FOR_EACH_ROW(select) {
+    auto& known = latest[std::string(select.text(0))];
+    const ByteView bytes = select.blob(2);
+    if (known.second.empty() || select.integer(1) > known.first)
+      known = {select.integer(1), Bytes(bytes.begin(), bytes.end())};
+  }
+  for (const Define& present : streams) latest.erase(present.schema.name);
+  for (const auto& [name, known] : latest) {
+    const Result<Op> op = decode_op(known.second);
+    const auto* const define = op.ok() ? std::get_if<Define>(&*op) : nullptr;
+    if (define == nullptr) return {Errc::corrupt, "cannot read the definition of a stream"};
+    streams.push_back({0, define->version, define->schema});
+  }
+  return {};
+}
+
+}  // namespace
 
 Result<void> LogStore::load_rows() {
   DUNLIN_ASSIGN(arrivals_, Arrivals::load(db_));
@@ -55,6 +82,7 @@ Result<LogStore::Contents> LogStore::load() {
     if (log.node == node_ && log.track == kControlTrack)
       DUNLIN_TRY(load_own_control(row, contents));
   }
+  if (has_blocks_) DUNLIN_TRY(add_former_streams(db_, node_, contents.own_streams));
   for (const auto& [log, row] : rows_) {
     if (!is_own(log) || row.state.head() == 0) continue;
     DUNLIN_ASSIGN(const std::vector<StoredSegment> newest,

@@ -108,22 +108,21 @@ Result<void> Origin::start(const Moment& now, const std::vector<Define>& streams
   };
   if (c_.role == Role::gateway && std::ranges::any_of(tracks_, has_readings))
     epoch_wanted_ = std::exchange(perhaps_copied_, false);
-  defines_ = streams;
   for (const Define& define : streams) {
-    defines_cost_ += definition_cost(define.schema);
     if (!define.schema.name.starts_with(kSummaryPrefix))
       c_.inputs.took(define.schema.name, now.mono);
+    const auto [known, fresh] = streams_.try_emplace(define.schema.name);
+    Define& latest = known->second.latest;
+    if (fresh || define.version > latest.version) latest = define;
+    // A gateway begins many epochs, so each defines a stream only with its first reading.
+    if (epoch_wanted_) latest.id = 0;
+    if (epoch_wanted_ || define.id == 0) continue;
+    defines_.push_back(define);
+    defines_cost_ += definition_cost(define.schema);
     last_stream_id_ = std::max(last_stream_id_, define.id);
-    StreamMapping& known = streams_[define.schema.name];
-    if (define.version > known.latest.version || known.latest.id == 0) known.latest = define;
   }
-  // The new epoch repeats the definitions, and they count against our quota on every node.
-  if (epoch_wanted_) {
-    std::erase_if(defines_, [this](const Define& define) {
-      const bool former = define.id != streams_[define.schema.name].latest.id;
-      if (former) defines_cost_ -= definition_cost(define.schema);
-      return former;
-    });
+  for (const auto& [name, known] : streams_) {
+    if (known.latest.id == 0) defines_cost_ += definition_cost(known.latest.schema);
   }
   const bool renamed =
       std::exchange(c_.table.nodes[c_.self()], {c_.signer.public_key(), options_.name}).name !=
@@ -189,7 +188,8 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
     flush(now);
     return {Errc::backpressure, "too many readings wait for the disk"};
   }
-  if (append.import != 0 && !streams_.contains(kImportMarks)) {
+  if (append.import != 0 &&
+      (!streams_.contains(kImportMarks) || streams_.at(kImportMarks).latest.id == 0)) {
     const StreamSchema marks = import_marks_schema();
     DUNLIN_TRY(take(now, {marks, Rows(marks.fields.size())}));
   }
@@ -241,10 +241,12 @@ Result<void> Origin::buffer(const Moment& now, const Append& append, OwnTrack& h
                             std::optional<std::uint64_t> boot) {
   const Rows& rows = append.rows;
   auto known = streams_.find(append.schema.name);
+  const bool inherited = known != streams_.end() && known->second.latest.id == 0;
   std::optional<StreamMapping> fresh;
   if (known == streams_.end() || known->second.incoming != append.schema ||
       !holds(known->second, rows)) {
-    const Define latest = known == streams_.end() ? Define{} : known->second.latest;
+    Define latest = known == streams_.end() ? Define{} : known->second.latest;
+    if (inherited) latest.id = last_stream_id_ + 1;
     DUNLIN_ASSIGN(fresh, map_stream(append.schema, rows, latest, last_stream_id_ + 1));
     if (fresh->defines) reuse_definition(*fresh, defines_);
   }
@@ -258,7 +260,7 @@ Result<void> Origin::buffer(const Moment& now, const Append& append, OwnTrack& h
   // All checks are done. From here on nothing fails.
   if (c_.role == Role::gateway && std::exchange(perhaps_copied_, false)) epoch_wanted_ = true;
   if (fresh) {
-    if (fresh->defines) {
+    if (fresh->defines || inherited) {
       last_stream_id_ = fresh->latest.id;
       defines_.push_back(fresh->latest);
       defines_cost_ += cost;

@@ -181,9 +181,10 @@ class Origin {
   OwnTrack control_;
   std::vector<OwnTrack> tracks_;   // one log per configured track, then the logs of table changes
   std::optional<Changed> change_;  // a table change whose entry is not durable yet
+  // A stream of a former epoch has the id 0 until the current logs define it.
   std::map<std::string, StreamMapping> streams_;
   std::vector<Define> defines_;   // the stream definitions in the current logs
-  std::size_t defines_cost_ = 0;  // their definition_cost()
+  std::size_t defines_cost_ = 0;  // their definition_cost(), and that of the streams with the id 0
   std::uint64_t last_stream_id_ = 0;
   std::map<std::uint64_t, bool> has_summaries_;  // caches summary_schema(), by the stream's id
   bool needs_summaries_ = false;

@@ -78,6 +78,30 @@ TEST_F(OriginTest, AGatewayNeverReturnsToAnEpochThoughItsRandomNumbersRepeat) {
   }
 }
 
+TEST_F(OriginTest, AnEpochOfAGatewayDefinesOnlyTheStreamsThatItUses) {
+  const auto restart_and_store = [this](const std::string& stream, const std::string& field) {
+    start(gateway_options(), true);
+    serve();
+    Append one{{stream, {{field, FieldType::int64}}}, Rows(1), false, next_ticket()};
+    one.rows.begin_row(now_.utc);
+    one.rows.add_integer(1);
+    EXPECT_TRUE(step(std::move(one)).ok());
+    EXPECT_TRUE(step(Flush{}).ok());
+    for (int write = 0; write < 2; ++write) {
+      pass(5ms);
+      serve();
+    }
+    EXPECT_EQ(stored(own(kControlTrack)).head(), 2U) << "the key and one definition";
+    return store_->load().value().own_streams.at(0);
+  };
+  restart_and_store("air", "t");
+  restart_and_store("soil", "t");
+  const Define grown = restart_and_store("air", "h");
+  EXPECT_EQ(grown.schema.fields.size(), 2U) << "the schema outlives an epoch without the stream";
+  restart_and_store("soil", "t");
+  EXPECT_EQ(restart_and_store("air", "t"), grown);
+}
+
 TEST_F(OriginTest, DurableNamesOnlyWrittenAppends) {
   start_linked();
   append_entry();  // starts a disk write

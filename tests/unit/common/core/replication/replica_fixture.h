@@ -32,11 +32,12 @@ inline const StreamSchema kNoise{
 class ReplicaTest : public testing::Test {
  protected:
   // Starts or restarts the replica from the database on disk.
-  void start(ReplicaOptions options) {
+  void start(ReplicaOptions options, bool gateway_file = false) {
     replica_.reset();
     store_.reset();
     outputs_.clear();
     storage::LogStore::Options file{.path = folder_.file("log.db"), .fresh_epoch = Epoch{7}};
+    file.blocks = gateway_file;
     if (options.admission != nullptr) file.authority = options.admission->authority();
     auto store = storage::LogStore::open(file, key_->node(), *verifier_, nullptr);
     ASSERT_TRUE(store.ok()) << store.error().message();
