@@ -1,7 +1,7 @@
 # The gateway's features, in the order in which they start. Each has a folder of this name
 # (CONTRIBUTING.md, "Add an endpoint").
 set(features
-  blocks
+  history
   consensus
   manage
   rules

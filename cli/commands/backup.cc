@@ -14,7 +14,6 @@
 #include "common/base/text.h"
 #include "common/node/local_socket.h"
 #include "common/security/bundle.h"
-#include "common/storage/blocks.h"
 #include "common/storage/file_version.h"
 #include "common/storage/log_file.h"
 #include "common/web/http/message.h"
@@ -169,10 +168,8 @@ Result<std::size_t> write_segments(const std::string& data_dir, const std::strin
   const NodeId authority = membership ? membership->authority.node() : NodeId{};
   const Bytes own = membership ? membership->certificate.der() : Bytes();
   logs.bind(1, ByteView(self.bytes)).bind(2, ByteView(own)).bind(3, ByteView(authority.bytes));
-  DUNLIN_ASSIGN(
-      auto segments,
-      db.prepare("SELECT body, streams, log FROM segments WHERE log = ?1 ORDER BY first"));
-  storage::Unpacker unpacker;
+  DUNLIN_ASSIGN(auto segments,
+                db.prepare("SELECT body FROM segments WHERE log = ?1 ORDER BY first"));
   std::size_t count = 0;
   while (true) {
     DUNLIN_ASSIGN(const bool more_logs, logs.step());
@@ -181,8 +178,7 @@ Result<std::size_t> write_segments(const std::string& data_dir, const std::strin
     for (ByteView certificate = logs.blob(1);; certificate = {}, ++count) {
       DUNLIN_ASSIGN(const bool more, segments.step());
       if (!more) break;
-      DUNLIN_ASSIGN(const ByteView body, unpacker.body(db, segments, 0));
-      DUNLIN_TRY(insert.bind(1, body).bind(2, certificate).run());
+      DUNLIN_TRY(insert.bind(1, segments.blob(0)).bind(2, certificate).run());
     }
   }
   DUNLIN_TRY(out.execute("COMMIT"));

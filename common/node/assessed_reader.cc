@@ -3,14 +3,14 @@
 #include <unistd.h>
 
 #include "common/base/data_files.h"
-#include "common/storage/blocks.h"
+#include "common/storage/history.h"
 #include "common/storage/log_file.h"
 
 namespace dunlin::node {
 
 Result<bool> has_peers(const std::string& data_dir) {
   DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(log_file_in(data_dir)));
-  DUNLIN_ASSIGN(const bool gateway, storage::has_blocks(db));
+  DUNLIN_ASSIGN(const bool gateway, storage::has_history(db));
   DUNLIN_ASSIGN(const std::int64_t nodes,
                 db.query_integer(gateway ? "SELECT count(*) FROM nodes"
                                          : "SELECT count(DISTINCT node) FROM streams"));

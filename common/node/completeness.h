@@ -20,7 +20,8 @@ class Completeness {
   static bool is_in_doubt(const MissingReadings& missing, const query::ReadSet& read_set);
 
   bool complete() const {
-    return gaps_.empty() && doubt_.empty() && read_set_.withheld.exact() && !read_set_.expired;
+    return gaps_.empty() && doubt_.empty() && read_set_.withheld.exact() && !read_set_.expired &&
+           read_set_.gaps.empty();
   }
   bool has_note() const { return !complete() || !read_set_.warnings().empty(); }
   // Returns sentences about the readings that have not reached this node, or "".

@@ -199,7 +199,7 @@ storage::LogStore::Options file_options(const DatabaseOptions& options, const st
   const std::uint64_t wal = gateway ? kWalBytesMax : kAgentWalBytesMax;
   file.wal_bytes_max =
       options.size_limit() == 0 ? wal : std::min(wal, options.size_limit() / kWalShare);
-  file.blocks = gateway;
+  file.history = gateway;
   if (!gateway) {
     file.page_bytes = kAgentPageBytes;
     file.wal_in_place = true;

@@ -158,9 +158,9 @@ Result<void> Disk::use_store(const Task& task, bool grows) {
   return done.get();
 }
 
-Result<void> Disk::purge(std::vector<OldSegment> segments) {
+Result<void> Disk::truncate(std::vector<OldSegment> segments) {
   const auto ask = [&](storage::LogStore&) -> Result<void> {
-    reply_(Retire{std::move(segments), Retire::Reason::purge});
+    reply_(Retire{std::move(segments), Retire::Reason::compacted});
     return {};
   };
   return use_store(ask, false);
@@ -444,6 +444,7 @@ void Disk::retire(std::uint64_t used) {
   };
   add(store_->obsolete_segments(options_.role));
   ask(Retire::Reason::compacted);
+  if (options_.role == Role::gateway) return;  // its readings expire in its history
   for (const LogId& id : store_->logs()) {
     const auto age = options_.retain_age.find(id.track);
     if (age == options_.retain_age.end()) continue;

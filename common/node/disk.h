@@ -58,10 +58,11 @@ class Disk {
   using Task = std::function<Result<void>(storage::LogStore&)>;
   Result<void> use_store(const Task& task, bool grows);
 
-  // Asks the replica to release segments, as retention does, and does not wait for that.
-  Result<void> purge(std::vector<OldSegment> segments);
+  // Asks the replica to release segments that history has taken in, and does not wait for that.
+  Result<void> truncate(std::vector<OldSegment> segments);
 
   DiskState state() const;
+  const DiskOptions& options() const { return options_; }
 
  private:
   void run();

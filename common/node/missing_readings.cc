@@ -62,7 +62,7 @@ std::string times_of_segment(const std::string& condition_and_order) {
          " (SELECT min(time_min) FROM anchored_spans WHERE segment = s.id)),"
          " iif(time_min <= time_max, time_max,"
          " (SELECT max(time_max) FROM anchored_spans WHERE segment = s.id))"
-         " FROM segments s WHERE log ="
+         " FROM log_spans s WHERE log ="
          " (SELECT id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3) AND " +
          condition_and_order + " LIMIT 1";
 }
@@ -260,7 +260,7 @@ Result<std::vector<LostRange>> MissingReadingsWatch::read_lost(const LogId& log)
   }
   // The author also declares entries lost that have arrived, but were not acknowledged yet.
   DUNLIN_ASSIGN(storage::Statement arrived_readings, select(R"sql(
-SELECT total(1.0 * readings * (min(last, ?5) - max(first, ?4) + 1) / (last - first + 1)) FROM segments
+SELECT total(1.0 * readings * (min(last, ?5) - max(first, ?4) + 1) / (last - first + 1)) FROM log_spans
 WHERE log = (SELECT id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3)
   AND first <= ?5 AND last >= ?4)sql"));
   std::vector<LostRange> absent;

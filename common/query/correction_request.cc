@@ -598,11 +598,6 @@ class Planner {
                          .time_min = out_.time_min,
                          .time_max = out_.time_max};
     if (!few) DUNLIN_TRY(count_readings(context, corrector, all, preview));
-    DUNLIN_ASSIGN(const std::int64_t released,
-                  context.catalog->has_blocks()
-                      ? context.db->query_integer(
-                            "SELECT count(*) FROM log_blocks WHERE state > 0 AND state < 3")
-                      : 0);
     for (const std::string& stream : out_.streams) {
       const auto found = context.catalog->streams().find(stream);
       preview.counted_all = preview.counted_all && !context.expired();
@@ -616,11 +611,9 @@ class Planner {
             std::ranges::count(out_.columns, column.name, &SqlColumn::declared) > 0);
       }
       if (few) DUNLIN_TRY(count_readings(context, corrector, filter, preview));
-      if (released == 0) continue;
-      filter.summaries = true;
-      filter.only_unindexed = true;
-      ChunkIndex index(*context.db);
-      DUNLIN_TRY(index.start(*context.catalog, filter));
+      filter.rollups = true;
+      ChunkIndex index(context);
+      DUNLIN_TRY(index.start(filter));
       DUNLIN_TRY(count_hours(index, corrector, preview));
     }
     return {};
@@ -628,8 +621,8 @@ class Planner {
 
   Result<void> count_readings(Snapshot& context, Corrector& corrector, const ScanFilter& filter,
                               Preview& preview) {
-    SegmentScan scan(*context.db, context.segments_decoded);
-    DUNLIN_TRY(scan.start(*context.catalog, filter));
+    SegmentScan scan(context);
+    DUNLIN_TRY(scan.start(filter));
     while (preview.counted_all) {
       DUNLIN_ASSIGN(const bool more, scan.next());
       if (!more) break;
@@ -644,27 +637,12 @@ class Planner {
   }
 
   Result<void> count_hours(ChunkIndex& index, Corrector& corrector, Preview& preview) {
-    std::map<const ChunkIndex::Log*, std::map<std::int64_t, std::string>> all;
-    DUNLIN_TRY(index.for_each_series([&all](const ChunkIndex::Series& series) -> Result<void> {
-      all[series.log][series.id] = series.tags;
+    return index.for_each_rollup([&](const Chunk& chunk, const TaggedHours& each) -> Result<void> {
+      DUNLIN_ASSIGN(const std::size_t hours,
+                    corrector.count_hours(step_for(*chunk.shape), chunk, each));
+      preview.summarised_hours += hours;
       return {};
-    }));
-    for (const auto& [log, series] : all) {
-      std::vector<std::int64_t> ids;
-      for (const auto& [id, tags] : series) ids.push_back(id);
-      DUNLIN_ASSIGN(const std::vector<ChunkIndex::Block> blocks, index.blocks(*log));
-      for (const ChunkIndex::Block& block : blocks) {
-        if (!block.released) continue;
-        DUNLIN_ASSIGN(const std::vector<ChunkIndex::Chunk> chunks, index.chunks(block, ids));
-        for (const ChunkIndex::Chunk& chunk : chunks) {
-          DUNLIN_ASSIGN(const Tags tags, tags_from_json(series.at(chunk.series)));
-          DUNLIN_ASSIGN(const std::size_t hours,
-                        corrector.count_hours(step_for(*chunk.shape), chunk, tags));
-          preview.summarised_hours += hours;
-        }
-      }
-    }
-    return {};
+    });
   }
 
   Reader& reader_;

@@ -16,13 +16,13 @@ namespace {
 
 constexpr const char* kLogs = R"sql(
 SELECT lower(hex(l.node)), ifnull(n.name, ''), printf('%016x', l.epoch), l.track, l.state,
-       (SELECT ifnull(sum(readings), 0) FROM segments s WHERE s.log = l.id) AS readings, l.bytes,
+       (SELECT ifnull(sum(readings), 0) FROM log_spans s WHERE s.log = l.id) AS readings, l.bytes,
        (SELECT strftime('%Y-%m-%dT%H:%M:%SZ', min(t) / 1000000, 'unixepoch') FROM
-         (SELECT min(time_min) AS t FROM segments s WHERE s.log = l.id AND time_max >= time_min
+         (SELECT min(time_min) AS t FROM log_spans s WHERE s.log = l.id AND time_max >= time_min
           UNION ALL SELECT min(a.time_min) FROM segments s JOIN anchored_spans a
             ON a.segment = s.id WHERE s.log = l.id)) AS oldest,
        (SELECT strftime('%Y-%m-%dT%H:%M:%SZ', max(t) / 1000000, 'unixepoch') FROM
-         (SELECT max(time_max) AS t FROM segments s WHERE s.log = l.id AND time_max >= time_min
+         (SELECT max(time_max) AS t FROM log_spans s WHERE s.log = l.id AND time_max >= time_min
           UNION ALL SELECT max(a.time_max) FROM segments s JOIN anchored_spans a
             ON a.segment = s.id WHERE s.log = l.id)) AS newest
 FROM logs l LEFT JOIN main.nodes n USING (node) ORDER BY l.node, l.epoch, l.track)sql";
@@ -72,8 +72,8 @@ Result<bool> StreamsLeft::has_unindexed(const Catalog::Stream& stream) {
   const bool single = empty_ < kSingleSearchesMax;
   ScanFilter filter{.wanted = {.stream = {}, .columns = {false}}, .only_unindexed = true};
   if (single) filter.wanted.stream = stream.name;
-  SegmentScan scan(*context_.db, context_.segments_decoded);
-  DUNLIN_TRY(scan.start(*context_.catalog, filter));
+  SegmentScan scan(context_);
+  DUNLIN_TRY(scan.start(filter));
   std::set<const Catalog::Stream*> found;
   for (bool more = true; more;) {
     DUNLIN_ASSIGN(more, scan.next());
@@ -87,27 +87,19 @@ Result<bool> StreamsLeft::has_unindexed(const Catalog::Stream& stream) {
 }
 
 Result<bool> StreamsLeft::has_indexed(const Catalog::Stream& stream) {
-  ChunkIndex index(*context_.db);
-  DUNLIN_TRY(index.start(*context_.catalog, {.wanted = {.stream = stream.name, .columns = {false}},
-                                             .summaries = true}));
-  std::map<const ChunkIndex::Log*, std::vector<std::int64_t>> indexed;
-  DUNLIN_TRY(index.for_each_series([&indexed](const ChunkIndex::Series& series) -> Result<void> {
-    indexed[series.log].push_back(series.id);
-    return {};
-  }));
+  ChunkIndex index(context_);
+  DUNLIN_TRY(index.start({.wanted = {.stream = stream.name, .columns = {false}}, .rollups = true}));
+  ChunkQueue queue(index, {.newest_first = true});
+  DUNLIN_ASSIGN(const std::vector<StoredSeries> all, index.series());
+  for (const StoredSeries& each : all) queue.add(each);
   SegmentRows rows;
-  const auto has_rows = [](const SegmentRows::Part& part) { return part.end > part.begin; };
-  for (auto& [log, series] : indexed) {
-    std::ranges::sort(series);
-    DUNLIN_ASSIGN(const std::vector<ChunkIndex::Block> blocks, index.blocks(*log));
-    for (const ChunkIndex::Block& block : blocks) {
-      DUNLIN_ASSIGN(const std::vector<ChunkIndex::Chunk> chunks, index.chunks(block, series));
-      for (const ChunkIndex::Chunk& chunk : chunks) {
-        if (chunk.released && chunk.hours.empty()) continue;
-        if (chunk.released || !chunk.mixed || context_.expired()) return true;
-        DUNLIN_TRY(index.decode(chunk, index.filter().wanted, rows));
-        if (std::ranges::any_of(rows.parts(), has_rows)) return true;
-      }
+  for (std::vector<Chunk> chunks; !queue.empty();) {
+    DUNLIN_TRY(queue.pop(chunks));
+    for (const Chunk& chunk : chunks) {
+      if ((chunk.resolved && chunk.has_readings()) || context_.expired()) return true;
+      if (chunk.has_readings()) DUNLIN_TRY(index.decode(chunk, index.filter().wanted, rows));
+      DUNLIN_ASSIGN(const Bytes hours, index.hours(chunk));
+      if (!rows.parts().empty() || !hours.empty()) return true;
     }
   }
   return false;

@@ -772,24 +772,21 @@ Result<std::optional<Reader::Span>> Reader::span_of_one(const std::string& strea
   read_set() = asked;
   if (const auto* first = std::get_if<std::int64_t>(&readings.rows[0][0]))
     span = {*first, std::get<std::int64_t>(readings.rows[0][1])};
-  if (!impl_->catalog->has_blocks()) return span;
-  std::set<std::string> written;
-  for (const Catalog::Log& log : impl_->catalog->logs()) {
-    for (const auto& [id, shape] : *log.definitions) {
-      if (shape->stream->name == stream) written.insert(shape->written);
+  DUNLIN_TRY(scan(QueryLimits().time_max, [&](Snapshot& context) -> Result<void> {
+    ChunkIndex index(context);
+    if (const auto started = index.start({.wanted = {stream}, .timed = true}); !started.ok())
+      return started;
+    const auto gaps = index.gaps(kAllTimes);
+    if (!gaps.ok()) return gaps.error();
+    for (const ChunkIndex::FoundGap& each : *gaps) {
+      const auto [first, last] = each.gap.times;
+      if (each.gap.rolled_up)
+        span = span ? Span{std::min(first, span->first), std::max(last, span->last)}
+                    : Span{first, last};
     }
-  }
-  const Value names[] = {
-      nlohmann::json(written).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace)};
-  DUNLIN_ASSIGN(const Table summaries, query(R"sql(
-SELECT min(time_min), max(time_max) FROM log_blocks b WHERE state > 0 AND state < 3 AND unindexed = 0
-  AND chunks > 0 AND EXISTS (SELECT 1 FROM series_index
-    WHERE log = b.log AND stream IN (SELECT value FROM json_each(?))))sql",
-                                             names));
-  const auto* first = std::get_if<std::int64_t>(&summaries.rows[0][0]);
-  if (first == nullptr) return span;
-  const std::int64_t last = std::get<std::int64_t>(summaries.rows[0][1]);
-  return std::optional(span ? Span{std::min(*first, span->first), span->last} : Span{*first, last});
+    return {};
+  }));
+  return span;
 }
 
 Result<Table> Reader::series(const SeriesRequest& request, const QueryLimits& limits) {

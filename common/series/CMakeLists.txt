@@ -1,7 +1,7 @@
 dunlin_library(series CORE
   SOURCES
     batch.cc catalog.cc chunk_index.cc correction.cc correction_sql.cc correction_watch.cc
-    corrector.cc cursor.cc datum.cc follower.cc latest.cc merger.cc nearest.cc point_merger.cc replacements.cc
+    corrector.cc cursor.cc datum.cc follower.cc latest.cc merger.cc nearest.cc newest.cc points.cc resolver.cc replacements.cc
     rollup_codec.cc segment_rows.cc segment_scan.cc sequence_codec.cc series_set.cc summary_head.cc
     tail.cc time_functions.cc time_scan.cc totals.cc read_set.cc withheld.cc
   DEPS dunlin::storage

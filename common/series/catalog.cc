@@ -8,13 +8,14 @@
 
 #include "common/base/sha256.h"
 #include "common/base/text.h"
+#include "common/core/codec/checksum.h"
 #include "common/core/codec/entry_codec.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/points.h"
 #include "common/core/log/stream_quota.h"
 #include "common/core/log/summary_stream.h"
 #include "common/series/corrector.h"
-#include "common/storage/blocks.h"
+#include "common/storage/history.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {
@@ -358,6 +359,27 @@ const Catalog::Log* Catalog::find(const LogId& log) const {
   return found != logs_.end() && found->log == log ? &*found : nullptr;
 }
 
+std::pair<const Catalog::Log*, const Catalog::Shape*> Catalog::find(
+    const NodeId& node, std::string_view written) const {
+  const auto stream = by_written_name_.find(written);
+  if (stream == by_written_name_.end()) return {};
+  const auto& all = stream->second->definitions;
+  const auto node_of = [this](const auto& each) { return logs_[each.first].log.node; };
+  for (auto at = std::ranges::lower_bound(all, node, {}, node_of);
+       at != all.end() && node_of(*at) == node; ++at) {
+    const Log& log = logs_[at->first];
+    const Shape* const shape = log.definitions->at(at->second);
+    if (shape->written == written) return {&log, shape};
+  }
+  return {};
+}
+
+std::span<const Catalog::Log> Catalog::logs_of(const NodeId& author) const {
+  const auto node_of = [](const Log& each) { return each.log.node; };
+  return {std::ranges::lower_bound(logs_, author, {}, node_of),
+          std::ranges::upper_bound(logs_, author, {}, node_of)};
+}
+
 void Catalog::Placement::add(std::size_t column, std::size_t field) {
   const Place place(static_cast<std::uint16_t>(column), static_cast<std::uint16_t>(field));
   places_.insert(std::ranges::upper_bound(places_, place), place);
@@ -433,6 +455,7 @@ class Catalog::Builder {
   }
 
   Result<void> read_logs(storage::Connection& db, const Replacements& replaced) {
+    std::map<std::string, std::uint64_t> stamps;
     DUNLIN_ASSIGN(storage::Statement select,
                   db.prepare("SELECT id, node, epoch, track FROM logs"
                              " WHERE track <> 0 ORDER BY node, epoch, track"));
@@ -447,8 +470,11 @@ class Catalog::Builder {
       log.last = last_that_counts(log.log);
       if (log.last > 0 && !holds_tables(log.log.track))
         counting_.insert({log.log.node, log.log.epoch});
+      if (log.last < kSeqMax || log.node != log.log.node.to_string())
+        stamps[log.node] += xxh64(as_bytes(log.log.to_string()), log.last);
       catalog_.logs_.push_back(std::move(log));
     }
+    for (Log& log : catalog_.logs_) log.stamp = stamps.contains(log.node) ? stamps[log.node] : 0;
     return {};
   }
 
@@ -577,12 +603,20 @@ class Catalog::Builder {
     shape.fields = schema.fields;
     shape.summary = summary_places(schema);
     std::string name(shape.summary ? summarised_stream(schema.name) : schema.name);
-    bool dropped = false;
+    bool dropped = false, retagged = false;
+    std::vector<const Correction*> in_force;
     for (const Correction& correction : *catalog_.corrections_) {
       if ((correction.undone && correction.set.empty()) ||
           !std::ranges::binary_search(correction.streams, name))
         continue;
       dropped = dropped || correction.drops_streams();
+      const int renamed = place_of(shape.fields, correction.old_name);
+      if (!correction.undone) {
+        in_force.push_back(&correction);
+        retagged = retagged || correction.sets_tags() ||
+                   (renamed >= 0 &&
+                    shape.fields[static_cast<std::size_t>(renamed)].type == FieldType::tag);
+      }
       if (correction.action == Correction::Action::rename_stream) {
         name = correction.new_name;
       } else {
@@ -591,6 +625,10 @@ class Catalog::Builder {
     }
     if (shape.summary) name = summary_stream_of(name);
     Stream& stream = catalog_.streams_[name];
+    const bool has_new_name = catalog_.by_written_name_.emplace(shape.written, &stream).second;
+    std::ranges::set_union(std::exchange(stream.corrections, {}), in_force,
+                           std::back_inserter(stream.corrections));
+    stream.joins = stream.joins || retagged || (has_new_name && !stream.name.empty());
     stream.name = stream.declared = name;
     stream.dropped = stream.dropped || dropped;
     shape.stream = &stream;
@@ -634,7 +672,7 @@ Result<std::unique_ptr<const Catalog>> Catalog::load(storage::Connection& db,
   DUNLIN_TRY(builder.read_anchors(db));
   builder.link_logs();
   DUNLIN_TRY(builder.order_logs(db));
-  DUNLIN_ASSIGN(catalog->has_blocks_, storage::has_blocks(db));
+  DUNLIN_ASSIGN(catalog->has_history_, storage::has_history(db));
   return std::unique_ptr<const Catalog>(std::move(catalog));
 }
 

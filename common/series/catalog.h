@@ -48,6 +48,9 @@ class Catalog {
     // Its definitions in ascending order: the index of a log in logs(), and the definition's id.
     std::vector<std::pair<std::size_t, std::uint64_t>> definitions = {};
     std::string declared = {};  // the name of the stream, also in a table
+    // A table does not have these members.
+    std::vector<const Correction*> corrections = {};  // those in force, in their order
+    bool joins = false;  // they may give different written series the same names
   };
   // Puts ^ before each capital, as in "^Temp". A name in lower case stays as it is.
   static std::string mark_capitals(std::string_view name);
@@ -121,6 +124,11 @@ class Catalog {
     bool shows(std::size_t field) const {
       return written_fields.empty() || !fields[field].name.empty();
     }
+    // Returns the name of a field, or a name that no other has while a join has yet to empty it.
+    std::string key_of(std::size_t field) const {
+      if (shows(field) || field >= written_fields.size()) return fields[field].name;
+      return '\xff' + written_fields[field].name;
+    }
     bool has_points() const { return database_tag >= 0; }
     int field_at(std::size_t column) const { return in_stream.field_at(column); }
   };
@@ -145,6 +153,7 @@ class Catalog {
     std::uint64_t began = 0;
     bool over_quota = false;  // some definitions of the node are ignored, and will stay unknown
     bool corrected = false;   // some of the definitions have `steps`
+    std::uint64_t stamp = 0;  // a hash of the device's revocations and replacements; 0 without any
   };
 
   // The most columns of a stream or table. Beyond it, the nodes with the most fields lose columns.
@@ -171,14 +180,17 @@ class Catalog {
   const std::map<std::string, Stream>& streams() const { return streams_; }
   // Returns the logs of readings whose stream definitions are known, sorted by their LogId.
   const std::vector<Log>& logs() const { return logs_; }
+  std::span<const Log> logs_of(const NodeId& author) const;
   // Returns one of these logs, or null. O(log n).
   const Log* find(const LogId& log) const;
+  // Returns any log and schema in which a node has written a stream, or nulls.
+  std::pair<const Log*, const Shape*> find(const NodeId& node, std::string_view written) const;
   // Returns the tables `stream_<name>`, keyed by their names, which are in lower case.
   const std::map<std::string, Stream>& tables() const { return tables_; }
   // Returns the nodes of which definitions, boot times or columns are left out for lack of room.
   const std::set<NodeId>& over_quota() const { return over_quota_; }
-  // Returns whether the database has the tables of blocks (storage/blocks.h).
-  bool has_blocks() const { return has_blocks_; }
+  // Returns whether the database has the tables of history (storage/history.h).
+  bool has_history() const { return has_history_; }
   bool is_partial() const { return partial_; }
   // Returns the schema of a row of the table `streams`, or null if the catalog leaves it out.
   const Shape* definition(const NodeId& node, Epoch epoch, std::uint64_t id) const;
@@ -197,8 +209,9 @@ class Catalog {
 
   std::map<std::string, Stream> streams_, tables_;
   std::set<NodeId> over_quota_;
-  bool has_blocks_ = false, partial_ = false;
+  bool has_history_ = false, partial_ = false;
   std::deque<Shape> shapes_;
+  std::map<std::string_view, const Stream*> by_written_name_;
   std::map<Origin, Definitions> definitions_;
   std::map<Origin, Boots> boots_;
   std::vector<Log> logs_;

@@ -3,43 +3,19 @@
 #include <algorithm>
 #include <set>
 
-#include "common/series/corrector.h"
-#include "common/series/point_merger.h"
-#include "common/storage/blocks.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {
 
 namespace {
 
-using storage::loaded;
-
-// The limit on the length of values is meant for a user's statement. This class lifts it while it
-// reads summaries and newest values.
-class LongValues {
- public:
-  explicit LongValues(storage::Connection& db)
-      : db_(db.raw()), before_(sqlite3_limit(db_, SQLITE_LIMIT_LENGTH, INT32_MAX)) {}
-  ~LongValues() { sqlite3_limit(db_, SQLITE_LIMIT_LENGTH, before_); }
-  LongValues(const LongValues&) = delete;
-  LongValues& operator=(const LongValues&) = delete;
-
- private:
-  sqlite3* db_;
-  int before_;
-};
+using storage::SeriesInfo;
 
 bool has_as_field(const Catalog::Shape& shape, const std::vector<TagCondition>& conditions) {
   return std::ranges::any_of(conditions, [&shape](const TagCondition& condition) {
     const auto field = std::ranges::find(shape.fields, condition.key, &Field::name);
     return field != shape.fields.end() && field->type != FieldType::tag;
   });
-}
-
-// The id of a part of a split series has the number of the part, from 1, above these bits.
-constexpr int kPartShift = 48;
-std::int64_t stored_id(std::int64_t series) {
-  return series & ((std::int64_t{1} << kPartShift) - 1);
 }
 
 // Returns whether corrections may give a series another value of a tag than the index has.
@@ -55,53 +31,38 @@ bool is_retagged(const Catalog::Shape& shape, const std::string& key) {
 
 }  // namespace
 
-bool matches(const Tags& tags, const std::vector<TagCondition>& conditions) {
-  return std::ranges::all_of(conditions, [&tags](const TagCondition& condition) {
-    return std::ranges::count(condition.values, tag_value(tags, condition.key)) > 0;
-  });
-}
-
-Result<void> ChunkIndex::start(const Catalog& catalog, ScanFilter filter) {
-  if (std::exchange(catalog_, &catalog) != &catalog) corrector_.reset();
+Result<void> ChunkIndex::start(ScanFilter filter) {
+  const Catalog& catalog = *snapshot_->catalog;
   filter_ = std::move(filter);
-  if (points_ && !points_->serves(catalog, filter_.wanted)) points_.reset();
-  packed_ = catalog.has_blocks() && !filter_.places;
+  if (!resolver_ || !resolver_->serves(filter_.wanted))
+    resolver_ = std::make_unique<Resolver>(*snapshot_, filter_.wanted, true);
   logs_.clear();
   by_id_.clear();
+  written_.clear();
+  has_tag_as_field_ = false;
   const auto& streams = filter_.wanted.table ? catalog.tables() : catalog.streams();
   if (!filter_.wanted.stream) {
     for (const Catalog::Log& log : catalog.logs()) {
       if (!filter_.logs || filter_.logs(log)) logs_.push_back({&log});
     }
   } else if (const auto stream = streams.find(*filter_.wanted.stream); stream != streams.end()) {
-    for (const auto& [index, id] : stream->second.definitions) {
+    for (const Catalog::Shape* last = nullptr;
+         const auto& [index, id] : stream->second.definitions) {
       const Catalog::Log& log = catalog.logs()[index];
       if (logs_.empty() || logs_.back().log != &log) {
         if (filter_.logs && !filter_.logs(log)) continue;
         logs_.push_back({&log});
       }
       logs_.back().ids.push_back(id);
-      if (!filter_.tags.empty() && has_as_field(*log.definitions->at(id), filter_.tags))
-        logs_.back().untagged.push_back(id);
+      const Catalog::Shape* const shape = log.definitions->at(id);
+      if (std::exchange(last, shape) == shape) continue;
+      written_.emplace(shape->written, shape);
+      has_tag_as_field_ = has_tag_as_field_ || has_as_field(*shape, filter_.tags);
     }
   }
   for (Log& log : logs_) by_id_.emplace_back(log.log->id, &log);
   std::ranges::sort(by_id_);
-  if (!packed_) return {};
-  DUNLIN_TRY(find_heads());
-  // Readings of a boot whose time is unknown are never indexed.
-  filter_.only_unindexed = filter_.only_unindexed || filter_.untimed;
-  if (filter_.tags.empty() || filter_.only_unindexed) return {};
-  for (Log& log : logs_) log.series.emplace();
-  DUNLIN_TRY(for_each_series([](const Series& series) -> Result<void> {
-    series.log->series->push_back(stored_id(series.id));
-    return {};
-  }));
-  for (Log& log : logs_) {
-    std::ranges::sort(*log.series);
-    log.series->erase(std::unique(log.series->begin(), log.series->end()), log.series->end());
-  }
-  return {};
+  return catalog.has_history() ? find_heads() : Result<void>();
 }
 
 ChunkIndex::Log* ChunkIndex::find(std::int64_t log) {
@@ -110,61 +71,51 @@ ChunkIndex::Log* ChunkIndex::find(std::int64_t log) {
   return found != by_id_.end() && found->first == log ? found->second : nullptr;
 }
 
-// In a large fleet, two statements for all logs are cheaper than two for each log.
+const Catalog::Log* ChunkIndex::log_of(const NodeId& author) const {
+  const auto found = std::ranges::lower_bound(logs_, author, {},
+                                              [](const Log& each) { return each.log->log.node; });
+  return found != logs_.end() && found->log->log.node == author ? found->log : nullptr;
+}
+
+// In a large fleet, one statement for all logs is cheaper than one for each log.
 Result<void> ChunkIndex::find_heads() {
   constexpr std::size_t kFewLogs = 16;
   if (logs_.size() <= kFewLogs) return {};
-  for (const auto& [flag, sql] :
-       {std::pair(&Log::has_head,
-                  "SELECT DISTINCT log FROM segments INDEXED BY segments_head"
-                  " WHERE streams <> x''"),
-        std::pair(&Log::unindexed,
-                  "SELECT DISTINCT log FROM log_blocks INDEXED BY log_blocks_unindexed"
-                  " WHERE state = 0 AND unindexed > 0")}) {
-    for (Log& log : logs_) log.*flag = false;
-    DUNLIN_ASSIGN(storage::Statement select, db_->cached(sql));
-    DUNLIN_FOR_EACH_ROW(select) {
-      if (Log* const log = find(select.integer(0))) log->*flag = true;
-    }
+  for (Log& log : logs_) log.has_head = false;
+  DUNLIN_ASSIGN(storage::Statement select,
+                snapshot_->db->cached("SELECT DISTINCT log FROM segments INDEXED BY segments_head"
+                                      " WHERE compacted = 0"));
+  DUNLIN_FOR_EACH_ROW(select) {
+    if (Log* const log = find(select.integer(0))) log->has_head = true;
   }
   return {};
 }
 
-Result<IntervalSet> ChunkIndex::packed_entries(const Catalog::Log& log, Interval segment) {
-  IntervalSet entries;
-  if (!packed_) return entries;
-  if (!select_covering_.prepared()) {
-    DUNLIN_ASSIGN(select_covering_,
-                  db_->cached("SELECT first, last, state FROM log_blocks WHERE log = ?1"
-                              " AND first <= ?2 AND state < 3 ORDER BY first DESC"));
-  }
-  select_covering_.with(log.id, segment.last);
-  DUNLIN_FOR_EACH_ROW(select_covering_) {
-    const Interval block{loaded(select_covering_.integer(0)), loaded(select_covering_.integer(1))};
-    if (block.last < segment.first) break;
-    if (select_covering_.integer(2) == 0 || filter_.summaries) entries.insert(block);
-  }
-  select_covering_.reset();
-  return entries;
+Result<IntervalSet> ChunkIndex::compacted_entries(Log& log) {
+  if (!snapshot_->catalog->has_history()) return IntervalSet();
+  if (log.compacted) return *log.compacted;
+  DUNLIN_ASSIGN(storage::Coverage found, storage::History(*snapshot_->db).coverage(log.log->id));
+  return log.compacted.emplace(std::move(found.entries));
 }
 
+// ---- series ----
+
 // Returns the condition that the fewest series fulfil, or null if the index can find none.
-Result<const TagCondition*> ChunkIndex::best_condition(
-    const std::vector<const Catalog::Shape*>& streams) {
+Result<const TagCondition*> ChunkIndex::best_condition() {
   const TagCondition* best = nullptr;
   std::int64_t fewest = 0;
   for (const TagCondition& condition : filter_.tags) {
-    const auto differs = [&](const auto* shape) { return is_retagged(*shape, condition.key); };
-    if (std::ranges::count(condition.values, "") > 0 || std::ranges::any_of(streams, differs))
+    const auto differs = [&](const auto& each) { return is_retagged(*each.second, condition.key); };
+    if (std::ranges::count(condition.values, "") > 0 || std::ranges::any_of(written_, differs))
       continue;
     if (filter_.tags.size() == 1) return &condition;
     DUNLIN_ASSIGN(storage::Statement count,
-                  db_->cached("SELECT count(*) FROM"
-                              " (SELECT 1 FROM series_tags WHERE key = ?1 LIMIT 2000)"));
+                  snapshot_->db->cached("SELECT count(*) FROM"
+                                        " (SELECT 1 FROM history_tags WHERE key = ?1 LIMIT 2000)"));
     std::int64_t series = 0;
-    for (const Catalog::Shape* const stream : streams) {
+    for (const auto& [stream, shape] : written_) {
       for (const std::string& value : condition.values) {
-        DUNLIN_TRY(count.with(storage::tag_key(stream->written, condition.key, value)).step());
+        DUNLIN_TRY(count.with(storage::tag_key(stream, condition.key, value)).step());
         series += count.integer(0);
         count.reset();
       }
@@ -176,369 +127,288 @@ Result<const TagCondition*> ChunkIndex::best_condition(
   return best;
 }
 
-// Returns one schema of each stream that the wanted one was written as. There may be several after
-// a rename, and in a table, whose streams differ in case.
-std::vector<const Catalog::Shape*> ChunkIndex::written_streams() const {
-  std::vector<const Catalog::Shape*> streams;
-  for (const Log& log : logs_) {
-    for (const std::uint64_t id : log.ids) {
-      const Catalog::Shape* const shape = log.log->definitions->at(id);
-      if (std::ranges::count(streams, shape->written, &Catalog::Shape::written) == 0)
-        streams.push_back(shape);
-    }
-  }
-  return streams;
+// Calls `take` unless the filter excludes the series by its author, stream or times.
+Result<void> ChunkIndex::offer(const SeriesInfo& info, const TakeStored& take) {
+  const Catalog::Log* const log = log_of(info.key.node);
+  const auto known = written_.find(info.key.stream);
+  const Catalog::Shape* shape = known == written_.end() ? nullptr : known->second;
+  if (!filter_.wanted.stream)
+    shape = snapshot_->catalog->find(info.key.node, info.key.stream).second;
+  if (log == nullptr || shape == nullptr) return {};
+  if (info.time_max < filter_.time_min && info.key.tags != storage::SeriesKey::kUntimed) return {};
+  DUNLIN_ASSIGN(StoredSeries series, resolver_->series(info, *log, *shape));
+  const auto least = filter_.rollups ? SeriesInfo::Content::rollups : SeriesInfo::Content::readings;
+  if (info.content < least && info.dirty.empty() && info.stamp == series.stamp()) return {};
+  return take(info, series);
 }
 
-// Calls `take` for each series that corrections make of a stored one, if it matches the filter.
-Result<void> ChunkIndex::take_corrected(Series series, const Catalog::Shape& shape,
-                                        UtcMicros time_max,
-                                        const std::function<Result<void>(const Series&)>& take) {
-  const Catalog::Log& log = *series.log->log;
-  const std::int64_t id = series.id;
-  DUNLIN_TRY(corrector().series(log, shape, id, series.tags));
-  DUNLIN_ASSIGN(const Corrector::Verdict verdict,
-                corrector().verdict({.log = &log,
-                                     .shape = &shape,
-                                     .series = id,
-                                     .time_min = ScanFilter::kLowest,
-                                     .time_max = time_max,
-                                     .entries = {1, series.last}}));
-  if (verdict.gone) return {};
-  DUNLIN_ASSIGN(const bool keeps, corrector().keeps_newest(log, id, series.newest, time_max));
-  if (!keeps) series.newest = {};
-  DUNLIN_ASSIGN(const Corrector::Series* const known, corrector().series(log, shape, id));
-  const std::vector<Tags> outcomes = known->outcomes;
-  for (std::size_t i = 0; i < outcomes.size(); ++i) {
-    if (!matches(outcomes[i], filter_.tags)) continue;
-    const std::string tags = tags_json(outcomes[i]);
-    series.tags = tags;
-    if (outcomes.size() > 1) series.id = id + (static_cast<std::int64_t>(i + 1) << kPartShift);
-    DUNLIN_TRY(take(series));
-  }
-  return {};
-}
-
-Result<void> ChunkIndex::for_each_series(const std::function<Result<void>(const Series&)>& take) {
-  if (!packed_) return {};
-  const std::vector<const Catalog::Shape*> streams = written_streams();
-  const LongValues long_values(*db_);
-  DUNLIN_ASSIGN(const TagCondition* const indexed, best_condition(streams));
-  DUNLIN_ASSIGN(
-      storage::Statement select,
-      db_->cached(std::string("SELECT s.id, s.log, s.last, s.tags, s.newest, s.time_max FROM ") +
-                  (indexed != nullptr ? "series_tags t CROSS JOIN series_index s"
-                                        " ON s.id = t.series WHERE t.key = ?1"
-                                      : "series_index s WHERE s.log = ?1") +
-                  " AND s.stream = ?2 AND s.time_max >= ?3"));
-  const auto read = [&](std::int64_t key, const Catalog::Shape& stream) -> Result<void> {
-    select.with(key, stream.written, filter_.time_min);
-    DUNLIN_FOR_EACH_ROW(select) {
-      const Series series{find(select.integer(1)), select.integer(0), loaded(select.integer(2)),
-                          select.text(3), select.blob(4)};
-      if (series.log == nullptr) continue;
-      if (!stream.steps.empty()) {
-        DUNLIN_TRY(take_corrected(series, stream, select.integer(5), take));
-        continue;
+Result<void> ChunkIndex::for_each_indexed(bool by_tags, const TakeStored& take) {
+  if (!snapshot_->catalog->has_history()) return {};
+  const storage::History history(*snapshot_->db);
+  const auto pass_on = [&](const SeriesInfo& info) {
+    return info.key.is_mixed() ? Result<void>() : offer(info, take);
+  };
+  DUNLIN_ASSIGN(const TagCondition* const indexed, best_condition());
+  if (indexed != nullptr && by_tags && filter_.wanted.stream) {
+    for (const auto& [stream, shape] : written_) {
+      std::set<std::int64_t> keys;
+      for (const std::string& value : indexed->values)
+        keys.insert(storage::tag_key(stream, indexed->key, value));
+      // A series has only one of the values, but two of its tags may have the same key.
+      std::set<std::int64_t> seen;
+      const auto once = [&](const SeriesInfo& info) {
+        return keys.size() == 1 || seen.insert(info.id).second ? pass_on(info) : Result<void>();
+      };
+      for (const std::int64_t key : keys) {
+        DUNLIN_TRY(history.for_each<SeriesInfo>(
+            once,
+            "SELECT record FROM history_tags CROSS JOIN history_series ON id = series"
+            " WHERE key = ?1 AND stream = ?2",
+            key, stream));
       }
-      if (!filter_.tags.empty()) {
-        const Result<Tags> tags = tags_from_json(series.tags);
-        if (!tags.ok()) return storage::as_corrupt(tags.error());
-        if (!matches(*tags, filter_.tags)) continue;
-      }
-      DUNLIN_TRY(take(series));
     }
     return {};
-  };
-  for (const Catalog::Shape* const stream : streams) {
-    std::set<std::int64_t> keys;
-    if (indexed == nullptr) {
-      for (const Log& log : logs_) keys.insert(log.log->id);
-    } else {
-      // A series has only one of the values, but two of its tags may have the same key.
-      for (const std::string& value : indexed->values)
-        keys.insert(storage::tag_key(stream->written, indexed->key, value));
+  }
+  for (std::size_t i = 0; i < logs_.size(); ++i) {
+    const NodeId& node = logs_[i].log->log.node;
+    if (i > 0 && logs_[i - 1].log->log.node == node) continue;
+    if (!filter_.wanted.stream) {
+      DUNLIN_TRY(history.for_each<SeriesInfo>(
+          pass_on, "SELECT record FROM history_series WHERE node = ?1", node.bytes));
     }
-    for (const std::int64_t key : keys) DUNLIN_TRY(read(key, *stream));
-  }
-  return {};
-}
-
-bool ChunkIndex::has_chunks(const Log& log) const {
-  if (!packed_) return false;
-  if (log.unindexed || filter_.only_unindexed) return log.unindexed;
-  return !log.series || !log.series->empty() || !log.untagged.empty();
-}
-
-Result<bool> ChunkIndex::has_released() {
-  if (!catalog_->has_blocks() || filter_.untimed) return false;
-  // This spares a gateway without retention the search in each log.
-  DUNLIN_ASSIGN(storage::Statement any,
-                db_->cached("SELECT 1 FROM log_blocks INDEXED BY log_blocks_idle"
-                            " WHERE state > 0 AND state < 3 LIMIT 1"));
-  DUNLIN_ASSIGN(const bool some, any.step());
-  if (!some) return false;
-  DUNLIN_ASSIGN(storage::Statement select, db_->cached(R"sql(
-SELECT 1 FROM log_blocks INDEXED BY log_blocks_by_time
-WHERE log = ?1 AND state < 3 AND state > 0 AND time_max >= ?2 AND last >= ?3 LIMIT 1)sql"));
-  for (const Log& log : logs_) {
-    DUNLIN_ASSIGN(const bool found,
-                  select.with(log.log->id, filter_.time_min, filter_.seq_min).step());
-    if (found) return true;
-  }
-  return false;
-}
-
-Result<std::vector<ChunkIndex::Block>> ChunkIndex::blocks(const Log& log, int limit,
-                                                          const Block* after) {
-  if (!select_blocks_.prepared()) {
-    DUNLIN_ASSIGN(select_blocks_, db_->cached(R"sql(
-SELECT id, first, last, time_min, time_max, state FROM log_blocks INDEXED BY log_blocks_by_time
-WHERE log = ?1 AND state < 3 AND time_max BETWEEN ?2 AND ?3 AND (time_max < ?3 OR id < ?4)
-  AND time_min <= ?5 AND last >= ?6 AND first <= ?7 AND (state = 0 OR ?8)
-ORDER BY time_max DESC, id DESC)sql"));
-  }
-  std::vector<Block> found;
-  const Seq valid = log.log->last;
-  select_blocks_.with(
-      log.log->id, filter_.time_min, after == nullptr ? ScanFilter::kHighest : after->time_max,
-      after == nullptr ? ScanFilter::kHighest : after->id, filter_.time_max, filter_.seq_min,
-      std::min(filter_.seq_max, storage::stored(valid)), filter_.summaries);
-  DUNLIN_FOR_EACH_ROW(select_blocks_) {
-    const storage::Statement& row = select_blocks_;
-    found.push_back({&log,
-                     row.integer(0),
-                     {loaded(row.integer(1)), std::min(loaded(row.integer(2)), valid)},
-                     row.integer(3),
-                     row.integer(4),
-                     row.integer(5) != 0});
-    if (std::ssize(found) == limit) break;
-  }
-  select_blocks_.reset();
-  return found;
-}
-
-Result<std::vector<ChunkIndex::Chunk>> ChunkIndex::chunks(const Block& block) {
-  std::vector<Chunk> found;
-  const Log& log = *block.log;
-  const bool by_series = filter_.only_unindexed || (log.series && log.untagged.empty());
-  const auto wanted = [&log](std::int64_t series, std::uint64_t definition) {
-    return !log.series || series == storage::kUnindexed ||
-           std::ranges::binary_search(*log.series, series) ||
-           std::ranges::binary_search(log.untagged, definition);
-  };
-  if (!by_series || (log.unindexed && !block.released)) {
-    DUNLIN_TRY(add_range(block, storage::kUnindexed,
-                         by_series ? storage::kUnindexed : ScanFilter::kHighest, false, wanted, {},
-                         found));
-  }
-  if (by_series && !filter_.only_unindexed)
-    DUNLIN_TRY(add_chunks(block, *log.series, false, found));
-  return found;
-}
-
-Result<std::vector<ChunkIndex::Chunk>> ChunkIndex::chunks(const Block& block,
-                                                          std::span<const std::int64_t> series,
-                                                          bool hours) {
-  std::vector<Chunk> found;
-  found.reserve(series.size());
-  DUNLIN_TRY(add_chunks(block, series, hours, found));
-  return found;
-}
-
-// Reads series with close ids as one range, which is cheaper than a search for each.
-Result<void> ChunkIndex::add_chunks(const Block& block, std::span<const std::int64_t> series,
-                                    bool hours, std::vector<Chunk>& out) {
-  constexpr std::int64_t kGapMax = 4;
-  const std::span<const std::int64_t> parts(
-      std::ranges::lower_bound(series, std::int64_t{1} << kPartShift), series.end());
-  std::vector<std::int64_t> stored;
-  if (!parts.empty()) {
-    std::ranges::transform(series, std::back_inserter(stored), stored_id);
-    std::ranges::sort(stored);
-    series = stored;
-  }
-  const auto wanted = [series](std::int64_t id, std::uint64_t) {
-    return std::ranges::binary_search(series, id);
-  };
-  for (std::size_t begin = 0, end = 1; begin < series.size(); begin = end++) {
-    while (end < series.size() && series[end] - series[end - 1] <= kGapMax) ++end;
-    DUNLIN_TRY(add_range(block, series[begin], series[end - 1], hours, wanted, parts, out));
-  }
-  return {};
-}
-
-Result<void> ChunkIndex::add_range(const Block& block, std::int64_t first, std::int64_t last,
-                                   bool hours,
-                                   const std::function<bool(std::int64_t, std::uint64_t)>& wanted,
-                                   std::span<const std::int64_t> parts, std::vector<Chunk>& out) {
-  if (!select_chunks_.prepared()) {
-    DUNLIN_ASSIGN(select_chunks_, db_->cached(R"sql(
-SELECT id, series, definition, time_min, time_max, last, part, start, size, iif(?6, hours, NULL)
-FROM log_chunks WHERE block = ?1 AND series BETWEEN ?2 AND ?3 AND time_max >= ?4 AND time_min <= ?5
-ORDER BY series, id)sql"));
-  }
-  const LongValues long_values(*db_);
-  const Catalog::Log& log = *block.log->log;
-  storage::Statement& row = select_chunks_.with(block.id, first, last, filter_.time_min,
-                                                filter_.time_max, hours || log.corrected);
-  DUNLIN_FOR_EACH_ROW(row) {
-    const std::uint64_t definition = loaded(row.integer(2));
-    const auto shape = log.definitions->find(definition);
-    if (shape == log.definitions->end() || !filter_.wanted.includes(*shape->second) ||
-        !wanted(row.integer(1), definition))
-      continue;
-    const bool cut = loaded(row.integer(5)) > block.entries.last;
-    if (cut && block.released) continue;
-    Chunk chunk{&log,
-                shape->second,
-                row.integer(0),
-                row.integer(1),
-                row.integer(3),
-                row.integer(4),
-                cut ? std::optional(block.entries.last) : std::nullopt,
-                block.released,
-                row.integer(6),
-                row.integer(7),
-                row.integer(8),
-                Bytes(row.blob(9).begin(), row.blob(9).end()),
-                definition,
-                block.id,
-                {block.entries.first, std::min(loaded(row.integer(5)), block.entries.last)}};
-    if (chunk.shape->steps.empty()) {
-      out.push_back(std::move(chunk));
-    } else {
-      DUNLIN_TRY(add_corrected(std::move(chunk), parts, out));
+    for (const auto& [stream, shape] : written_) {
+      DUNLIN_TRY(history.for_each<SeriesInfo>(
+          pass_on, "SELECT record FROM history_series WHERE node = ?1 AND stream = ?2", node.bytes,
+          stream));
     }
-    if (!hours && !out.empty()) out.back().hours = {};
   }
   return {};
 }
 
-// Adds a chunk unless corrections have deleted it. If its series is split and `parts` has some of
-// the parts, adds it for each of these in which it may have readings.
-Result<void> ChunkIndex::add_corrected(Chunk chunk, std::span<const std::int64_t> parts,
-                                       std::vector<Chunk>& out) {
-  DUNLIN_ASSIGN(const Corrector::Verdict verdict, corrector().verdict(chunk));
-  // Points also get values from their duplicates, of which the verdict knows nothing.
-  DUNLIN_ASSIGN(const bool has_overlaps,
-                chunk.shape->has_points() && chunk.part != 0 && (verdict.touched || !parts.empty())
-                    ? points().has_overlaps(chunk)
-                    : false);
-  chunk.corrected = verdict.touched || has_overlaps;
-  chunk.mixed = verdict.mixed || has_overlaps;
-  if (verdict.gone && !has_overlaps) return {};
-  std::vector<Tags> outcomes;
-  Tags tags = verdict.tags;
-  if (!parts.empty()) {
-    DUNLIN_ASSIGN(const auto* const known,
-                  corrector().series(*chunk.log, *chunk.shape, chunk.series));
-    outcomes = known->outcomes;
-    if (!verdict.touched) tags = known->tags;
-  }
-  const bool split = outcomes.size() > 1;
-  for (std::size_t i = 0; i < (split ? outcomes.size() : 1); ++i) {
-    const std::int64_t id =
-        chunk.series + (static_cast<std::int64_t>(split ? i + 1 : 0) << kPartShift);
-    if (split && (!std::ranges::binary_search(parts, id) || (!chunk.mixed && outcomes[i] != tags)))
-      continue;
-    Chunk& added = out.emplace_back(chunk);
-    if (chunk.mixed && chunk.part == 0)
-      DUNLIN_TRY(corrector().correct_hours(added, split ? &outcomes[i] : nullptr));
-    added.series = id;
-  }
-  return {};
+Result<bool> ChunkIndex::has_tags(std::string_view json) const {
+  if (filter_.tags.empty()) return true;
+  const Result<Tags> tags = tags_from_json(json);
+  if (!tags.ok()) return storage::as_corrupt(tags.error());
+  return matches(*tags, filter_.tags);
 }
 
-Corrector& ChunkIndex::corrector() {
-  if (!corrector_) corrector_ = std::make_shared<Corrector>(*db_, *catalog_);
-  return *corrector_;
+Result<void> ChunkIndex::for_each_series(const TakeSeries& take) {
+  return for_each_indexed(true, [&](const SeriesInfo& info, StoredSeries& series) -> Result<void> {
+    ByteView newest;
+    if (filter_.as_written && info.dirty.empty() && info.stamp == series.stamp())
+      newest = info.newest;
+    if (series.stamp() == series.log->stamp) {
+      DUNLIN_ASSIGN(const bool wanted, has_tags(info.key.tags));
+      return wanted ? take(series, info.key.tags, newest) : Result<void>();
+    }
+    const std::vector<Tags>& outcomes = series.corrections->outcomes;
+    for (const Tags& outcome : outcomes) {
+      if (!matches(outcome, filter_.tags)) continue;
+      if (outcomes.size() > 1) series.only = &outcome;
+      // A point in the head may replace the newest one, and a correction may then delete it.
+      DUNLIN_ASSIGN(const bool unknown,
+                    newest.empty() || outcomes.size() > 1
+                        ? true
+                        : resolver_->overlaps_head(series, {kAllTimes.first, series.time_max}));
+      DUNLIN_TRY(take(series, tags_json(outcome), unknown ? ByteView() : newest));
+    }
+    return {};
+  });
 }
 
-PointMerger& ChunkIndex::points() {
-  if (!points_) points_ = std::make_shared<PointMerger>(*db_, *catalog_, filter_.wanted);
-  return *points_;
-}
-
-Result<bool> ChunkIndex::has_stale_hours(const Chunk& chunk) {
-  if (chunk.part == 0) return false;
-  // add_corrected() has looked for the overlaps of a corrected chunk.
-  if (chunk.mixed || chunk.corrected || !chunk.shape->has_points()) return chunk.mixed;
-  if (chunk.series != stored_id(chunk.series)) return false;  // and for those of a split series
-  return points().has_overlaps(chunk);
-}
-
-Result<void> ChunkIndex::decode(SegmentLoader& loader, std::int64_t segment,
-                                const Catalog::Log& log, Interval entries, SegmentRows& out) {
-  WantedFields wanted = filter_.wanted;
-  if (log.corrected) {
-    DUNLIN_ASSIGN(wanted.corrected, corrector().touches(log, entries, wanted));
-  }
-  DUNLIN_TRY(loader.load(segment, log, entries, wanted, out));
-  const auto merges = [this](const SegmentRows::Part& part) {
-    const Catalog::Shape& shape = *part.columns->shape;
-    return shape.has_points() && (!filter_.as_written || !shape.steps.empty());
+Result<std::vector<StoredSeries>> ChunkIndex::series() {
+  std::vector<StoredSeries> found;
+  if (!snapshot_->catalog->has_history()) return found;
+  const TakeStored take = [&](const SeriesInfo& info, StoredSeries& series) -> Result<void> {
+    bool wanted = series.mixed || has_tag_as_field_;
+    if (series.corrections) {
+      for (const Tags& each : series.corrections->outcomes)
+        wanted = wanted || matches(each, filter_.tags);
+    } else if (!wanted) {
+      DUNLIN_ASSIGN(wanted, has_tags(info.key.tags));
+    }
+    if (wanted && (series.untimed || !filter_.untimed)) found.push_back(std::move(series));
+    return {};
   };
-  DUNLIN_ASSIGN(const bool corrected, std::ranges::any_of(out.parts(), merges)
-                                          ? points().merge(segment, log, entries, out)
-                                          : false);
-  return wanted.corrected && !corrected ? corrector().apply(log, out) : Result<void>();
+  DUNLIN_TRY(storage::History(*snapshot_->db)
+                 .for_each<SeriesInfo>([&](const SeriesInfo& info) { return offer(info, take); },
+                                       "SELECT record FROM history_series WHERE mixed"));
+  if (!filter_.only_unindexed && !filter_.untimed)
+    DUNLIN_TRY(for_each_indexed(!has_tag_as_field_, take));
+  std::ranges::stable_sort(found, {}, &StoredSeries::log);
+  return found;
+}
+
+// ---- chunks ----
+
+Result<bool> ChunkIndex::next_chunks(const StoredSeries& series, storage::History::Page& page,
+                                     std::vector<Chunk>& out) {
+  using State = storage::ChunkInfo::State;
+  out.clear();
+  DUNLIN_ASSIGN(std::vector<storage::ChunkInfo> found, storage::History(*snapshot_->db).next(page));
+  for (storage::ChunkInfo& each : found) {
+    if (storage::stored(each.entries.last) < filter_.seq_min ||
+        storage::stored(each.entries.first) > filter_.seq_max ||
+        (!each.has_readings() && !filter_.rollups))
+      continue;
+    std::optional<Chunk> chunk = resolver_->chunk(series, std::move(each));
+    if (!chunk || find(chunk->log->id) == nullptr) continue;
+    const storage::ChunkInfo& info = chunk->info;
+    if (series.untimed && filter_.timed && info.boot && !chunk->log->boots->contains(*info.boot))
+      continue;
+    // Only together with a correction can a further point bring back a shadowed one.
+    const bool may_change =
+        info.stamp != 0 || (info.state != State::shadowed && !filter_.as_written);
+    if (chunk->resolved && chunk->has_readings() && chunk->shape->has_points() && may_change) {
+      DUNLIN_ASSIGN(const bool overlaps, resolver_->overlaps_head(series, info.times));
+      chunk->resolved = !overlaps;
+    }
+    if (chunk->resolved && chunk->has_readings()) {
+      if (info.state == State::late) resolver_->note_gap(*chunk, storage::Gap::Reason::late);
+      if (info.state != State::visible) continue;
+      if (series.only != nullptr &&
+          (info.shown_tags.empty() ? *series.only != series.corrections->tags
+                                   : tags_json(*series.only) != info.shown_tags))
+        continue;
+    }
+    out.push_back(*std::move(chunk));
+  }
+  return std::ssize(found) == page.limit;
 }
 
 Result<void> ChunkIndex::decode(const Chunk& chunk, const WantedFields& wanted, SegmentRows& out) {
-  if (chunk.shape->steps.empty()) {
-    DUNLIN_TRY(decode_as_written(chunk, wanted, out));
-    if (!filter_.as_written && chunk.shape->has_points()) DUNLIN_TRY(points().merge(chunk, out));
-    return {};
-  }
-  Chunk stored = chunk;
-  stored.series = stored_id(chunk.series);
-  WantedFields needed = wanted;
-  needed.corrected = chunk.corrected;
-  DUNLIN_TRY(decode_as_written(stored, needed, out));
-  DUNLIN_ASSIGN(const bool corrected,
-                chunk.shape->has_points() ? points().merge(stored, out) : false);
-  if (chunk.corrected && !corrected) DUNLIN_TRY(corrector().apply(*chunk.log, out));
-  if (stored.series == chunk.series || !chunk.mixed) return {};
-  DUNLIN_ASSIGN(const auto* const known,
-                corrector().series(*chunk.log, *chunk.shape, stored.series));
-  const Tags& tags = known->outcomes.at(static_cast<std::size_t>(chunk.series >> kPartShift) - 1);
-  std::vector<SegmentRows::Change> others;
-  for (const SegmentRows::Part& part : out.parts()) {
-    for (std::size_t row = part.begin; row < part.end; ++row) {
-      if (part.columns->tags(row) != tags) others.push_back({0, row, true, {}});
-    }
-  }
-  out.change(std::move(others));
+  snapshot_->segments_decoded += 1;
+  const Result<void> read = resolver_->read(chunk, wanted, out);
+  if (read.ok() || read.error().code != Errc::corrupt) return read;
+  resolver_->note_gap(chunk, storage::Gap::Reason::damaged);
+  out.clear();
   return {};
 }
 
-Result<void> ChunkIndex::decode_as_written(const Chunk& chunk, const WantedFields& wanted,
-                                           SegmentRows& out) {
-  if (part_ != nullptr && part_id_ != chunk.part &&
-      sqlite3_blob_reopen(part_.get(), chunk.part) != SQLITE_OK)
-    part_.reset();
-  if (sqlite3_blob* opened = nullptr; part_ == nullptr) {
-    const int code =
-        sqlite3_blob_open(db_->raw(), "main", "log_parts", "body", chunk.part, 0, &opened);
-    part_.reset(opened);
-    if (code != SQLITE_OK && code != SQLITE_ERROR)
-      return storage::sqlite_error(db_->raw(), "cannot read a chunk");
+Result<void> ChunkIndex::decode(const HeadSegment& segment, SegmentRows& out) {
+  snapshot_->segments_decoded += 1;
+  return resolver_->read(segment, filter_.wanted, !filter_.as_written, out);
+}
+
+Result<Bytes> ChunkIndex::hours(const Chunk& chunk) {
+  if (chunk.resolved && chunk.info.has_hours) {
+    Result<Bytes> cached =
+        storage::History(*snapshot_->db).derived(chunk.info, storage::History::Derived::hours);
+    if (cached.ok() || cached.error().code != Errc::corrupt) return cached;
   }
-  part_id_ = chunk.part;
-  const auto damaged = [&chunk](const std::string& what) {
-    return Error{Errc::corrupt, "chunk " + std::to_string(chunk.id) + " of log " +
-                                    chunk.log->log.to_string() + ": " + what};
-  };
-  if (part_ == nullptr || chunk.start < 0 || chunk.size < 0 ||
-      chunk.size > sqlite3_blob_bytes(part_.get()) - chunk.start)
-    return damaged("its bytes are missing");
-  Bytes bytes(static_cast<std::size_t>(chunk.size));
-  if (sqlite3_blob_read(part_.get(), bytes.data(), static_cast<int>(chunk.size),
-                        static_cast<int>(chunk.start)) != SQLITE_OK)
-    return storage::sqlite_error(db_->raw(), "cannot read a chunk");
-  const Result<void> decoded = out.decode_chunk(std::move(bytes), *chunk.log, chunk.cut, wanted);
-  return decoded.ok() ? decoded : damaged(decoded.error().message());
+  if (chunk.has_readings()) return Bytes();
+  DUNLIN_ASSIGN(std::vector<TaggedHours> all, resolver_->rollups(chunk));
+  for (TaggedHours& each : all) {
+    if (chunk.series.only == nullptr || each.tags == *chunk.series.only)
+      return std::move(each.hours);
+  }
+  return Bytes();
+}
+
+Result<void> ChunkIndex::for_each_rollup(
+    const std::function<Result<void>(const Chunk&, const TaggedHours&)>& take) {
+  ChunkQueue queue(*this, {times()});
+  DUNLIN_ASSIGN(const std::vector<StoredSeries> all, series());
+  for (const StoredSeries& each : all) queue.add(each);
+  for (std::vector<Chunk> chunks; !queue.empty();) {
+    DUNLIN_TRY(snapshot_->check_time());
+    DUNLIN_TRY(queue.pop(chunks));
+    for (const Chunk& chunk : chunks) {
+      if (chunk.has_readings()) continue;
+      DUNLIN_ASSIGN(const std::vector<TaggedHours> found, resolver_->rollups(chunk));
+      for (const TaggedHours& each : found) {
+        if (!each.hours.empty() && matches(each.tags, filter_.tags)) DUNLIN_TRY(take(chunk, each));
+      }
+    }
+  }
+  return {};
+}
+
+// ---- gaps ----
+
+Result<std::vector<ChunkIndex::FoundGap>> ChunkIndex::gaps(TimeSpan times) {
+  const Catalog& catalog = *snapshot_->catalog;
+  std::vector<FoundGap> out;
+  if (!catalog.has_history()) return out;
+  if (filter_.timed) times.first = std::max(times.first, kAllTimes.first + 1);
+  if (filter_.untimed) times.last = kAllTimes.first;
+  std::vector<std::optional<std::string>> streams(1);
+  if (filter_.wanted.stream) streams = {""};
+  for (const auto& [name, shape] : written_) streams.emplace_back(name);
+  for (const std::optional<std::string>& stream : streams) {
+    DUNLIN_ASSIGN(const auto stored, storage::History(*snapshot_->db).gaps(stream, times));
+    for (const storage::Gap& gap : stored) {
+      if (gap.rolled_up && filter_.rollups) continue;
+      const storage::SeriesKey& key = gap.series;
+      const Catalog::Log* const log = log_of(key.node);
+      // Without the author's definitions, nobody can say which streams it has.
+      if (log == nullptr && !catalog.logs_of(key.node).empty()) continue;
+      const Catalog::Shape* const shape = catalog.find(key.node, key.stream).second;
+      FoundGap found{gap, log, shape != nullptr ? shape->stream->name : key.stream, {}};
+      const auto drops = [&gap](const Catalog::Step& step) {
+        return step.correction->drops_streams() && step.correction->time > gap.at;
+      };
+      if (shape != nullptr && gap.at > 0 && std::ranges::any_of(shape->steps, drops)) continue;
+      if (shape != nullptr && !key.tags.empty() && !key.is_mixed()) {
+        DUNLIN_ASSIGN(const auto series, resolver_->corrector().series(*log, *shape, key.tags));
+        for (const Tags& each : series->outcomes) {
+          if (has_tag_as_field_ || matches(each, filter_.tags))
+            found.tags.push_back(tags_json(each));
+        }
+        if (found.tags.empty()) continue;
+      }
+      out.push_back(std::move(found));
+    }
+  }
+  return out;
+}
+
+void ChunkIndex::note(const FoundGap& found) {
+  snapshot_->read_set.add_gap(
+      found.gap, found.stream,
+      found.log != nullptr ? found.log->name : found.gap.series.node.to_string());
+}
+
+// ---- the queue ----
+
+void ChunkQueue::add(const StoredSeries& series, std::uint32_t owner, UtcMicros from) {
+  const TimeSpan times =
+      series.untimed ? kAllTimes : options_.times.intersection({from, series.time_max});
+  if (times.empty()) return;
+  const std::int64_t limit = options_.newest_first ? 2 : options_.interleaved ? 8 : 256;
+  push({series,
+        owner,
+        {series.id, series.span_max, times, options_.newest_first, series.untimed ? -1 : limit},
+        {kAllTimes.first, series.untimed ? kAllTimes.last : series.time_max},
+        {0, --added_}});
+}
+
+void ChunkQueue::push(Waiting waiting) {
+  if (options_.interleaved)
+    waiting.turn.first = options_.newest_first ? waiting.rest.last : ~waiting.rest.first;
+  waiting_.push_back(std::move(waiting));
+  std::ranges::push_heap(waiting_, {}, &Waiting::turn);
+}
+
+void ChunkQueue::skip() {
+  std::ranges::pop_heap(waiting_, {}, &Waiting::turn);
+  waiting_.pop_back();
+}
+
+Result<void> ChunkQueue::pop(std::vector<Chunk>& out) {
+  Waiting next = waiting_.front();
+  skip();
+  DUNLIN_ASSIGN(const bool more, index_->next_chunks(next.series, next.page, out));
+  if (!more) return {};
+  const UtcMicros reached = next.page.after->first;
+  if (options_.newest_first) {
+    next.rest.last = reached;
+  } else if (next.series.span_max < kAllTimes.last) {
+    next.rest.first = saturating_add(reached, -next.series.span_max);
+  }
+  next.page.limit = std::min<std::int64_t>(4 * next.page.limit, 256);
+  push(std::move(next));
+  return {};
 }
 
 }  // namespace dunlin::query

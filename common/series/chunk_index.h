@@ -6,10 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "common/base/owned.h"
-#include "common/core/log/interval_set.h"
-#include "common/series/segment_rows.h"
-#include "common/series/selector.h"
+#include "common/series/resolver.h"
 
 namespace dunlin::query {
 
@@ -29,142 +26,127 @@ struct ScanFilter {
   bool untimed = false;  // if true, skip the readings whose UTC time is known
   std::int64_t time_min = kLowest;
   std::int64_t time_max = kHighest;
-  // Set this if you need Part::row. Chunks lack it, so packed segments are rebuilt, which is slow.
-  bool places = false;
   // Set this to skip the chunks of indexed series, which the caller reads by other means.
   bool only_unindexed = false;
-  // Set this to count released blocks, of which only summaries remain.
-  bool summaries = false;
-  // Set this to allow all writes of a point, also those that later ones replace (point_merger.h).
+  // Set this to list the chunks of which only rollups remain, too.
+  bool rollups = false;
+  // Set this to allow all writes of a point, also those that later ones replace (points.h).
   bool as_written = false;
 };
 
-class Corrector;
-class PointMerger;
-class SegmentLoader;
-
-bool matches(const Tags& tags, const std::vector<TagCondition>& conditions);
-
-// The ids of some stream definitions of a log, in ascending order.
-using StreamIds = std::vector<std::uint64_t>;
-
-// Finds what a gateway's blocks (storage/blocks.h) hold for a filter: series, blocks and chunks.
-// It shows all as the catalog's corrections leave it. If they split a series by its tags, each part
-// appears as a series with an id of its own.
+// Finds what a node holds for a filter: its logs, and on a gateway the series, chunks and gaps of
+// its history. It decodes readings as the Resolver shows them.
 //
-// In a file without blocks it finds only the logs. Errors are those of SQLite, and `corrupt`.
+// Errors are those of Resolver. A damaged chunk is no error, but a warning in the snapshot.
 class ChunkIndex {
  public:
   struct Log {
     const Catalog::Log* log = nullptr;
-    StreamIds ids = {};  // the definitions of the wanted stream; empty if all streams are wanted
-    // If set, the only indexed series that can match the filter's tags, in ascending order.
-    std::optional<std::vector<std::int64_t>> series = {};
-    // The definitions in which one of those tags is a field, so that any series can match.
-    StreamIds untagged = {};
-    bool has_head = true;   // false if the log is known to have no head segments
-    bool unindexed = true;  // false if it is known to have no unindexed readings
-  };
-  struct Series {
-    Log* log;
-    std::int64_t id;
-    Seq last;               // no later entry has packed readings of the series
-    std::string_view tags;  // JSON
-    ByteView newest;        // see rollup_codec.h; empty if it is unknown
-  };
-  struct Block {
-    const Log* log;
-    std::int64_t id;
-    Interval entries;  // the valid entries
-    UtcMicros time_min, time_max;
-    bool released;
-  };
-  struct Chunk {
-    const Catalog::Log* log;
-    const Catalog::Shape* shape = nullptr;
-    std::int64_t id = 0, series = 0;
-    UtcMicros time_min = 0, time_max = 0;
-    std::optional<Seq> cut =
-        {};                 // if set, the chunk has invalid readings of entries after this one
-    bool released = false;  // only `hours` remain
-    std::int64_t part = 0, start = 0, size = 0;
-    Bytes hours = {};  // see rollup_codec.h; may be empty
-    std::uint64_t definition = 0;
-    std::int64_t block = 0;
-    Interval entries = {};   // its readings are of some of these entries
-    bool corrected = false;  // corrections change its readings
-    bool mixed = false;      // they do so in a way that only decoding can tell
+    // The definitions of the wanted stream in ascending order; empty if all streams are wanted.
+    std::vector<std::uint64_t> ids = {};
+    bool has_head = true;  // false if the log is known to have no head segments
+    std::optional<IntervalSet> compacted = {};
   };
 
-  // `db` must outlive the index.
-  explicit ChunkIndex(storage::Connection& db) : db_(&db) {}
+  // `snapshot` must outlive the index.
+  explicit ChunkIndex(Snapshot& snapshot) : snapshot_(&snapshot) {}
 
-  // `catalog` must outlive the index.
-  Result<void> start(const Catalog& catalog, ScanFilter filter);
+  Result<void> start(ScanFilter filter);
+  Snapshot& snapshot() const { return *snapshot_; }
   const ScanFilter& filter() const { return filter_; }
+  TimeSpan times() const { return {filter_.time_min, filter_.time_max}; }
   void merge_points() { filter_.as_written = false; }
   std::vector<Log>& logs() { return logs_; }  // in the catalog's order
   Log* find(std::int64_t log);                // by row id; null if the filter excludes the log
+  // Returns the entries that history has. They do not count in a head segment.
+  Result<IntervalSet> compacted_entries(Log& log);
 
-  // Returns whether the scan reads chunks. If so, it reads only the segments that are in the head.
-  bool packed() const { return packed_; }
-  // Returns the condition of SQL for the segments that the scan reads.
-  std::string head_condition() const { return packed_ ? "streams <> x''" : "1"; }
-  // Returns the entries of a head segment that blocks have too.
-  Result<IntervalSet> packed_entries(const Catalog::Log& log, Interval segment);
+  // Calls `take` for each indexed series that matches the filter. If corrections split a series,
+  // each part comes alone. `tags` is JSON, and `newest` (newest.h) is empty if it is unknown.
+  using TakeSeries =
+      std::function<Result<void>(const StoredSeries&, std::string_view tags, ByteView newest)>;
+  Result<void> for_each_series(const TakeSeries& take);
+  // Returns all series that may have readings for the filter, whole and in the order of their logs.
+  Result<std::vector<StoredSeries>> series();
+  // Replaces `out` with those chunks of the next page that may have readings for the filter.
+  // Returns whether a further page may follow.
+  Result<bool> next_chunks(const StoredSeries& series, storage::History::Page& page,
+                           std::vector<Chunk>& out);
 
-  // Calls `take` for each indexed series that matches the filter. The views end with the call.
-  Result<void> for_each_series(const std::function<Result<void>(const Series&)>& take);
-  // Returns whether the blocks of a log can have chunks for the filter.
-  bool has_chunks(const Log& log) const;
-  // Returns whether retention has released a block of the selected logs that ends in the filter's
-  // time range or later. Later blocks count, because the oldest ones vanish with their summaries.
-  Result<bool> has_released();
-  // Returns up to `limit` blocks of a log in the filter's time range, by falling `time_max`. They
-  // follow the block `after` in this order.
-  Result<std::vector<Block>> blocks(const Log& log, int limit = -1, const Block* after = nullptr);
-  // Returns the chunks of a block that may match the filter, by series.
-  Result<std::vector<Chunk>> chunks(const Block& block);
-  // Does the same for the given series, which must be in ascending order, and adds their `hours`.
-  Result<std::vector<Chunk>> chunks(const Block& block, std::span<const std::int64_t> series,
-                                    bool hours = true);
-  // Decodes the valid readings of a chunk that still has them, corrected and without replaced
-  // points.
   Result<void> decode(const Chunk& chunk, const WantedFields& wanted, SegmentRows& out);
-  Result<void> decode_as_written(const Chunk& chunk, const WantedFields& wanted, SegmentRows& out);
-  // Does the same for a segment, with the fields of the filter.
-  Result<void> decode(SegmentLoader& loader, std::int64_t segment, const Catalog::Log& log,
-                      Interval entries, SegmentRows& out);
-  // Returns whether the `hours` of a chunk may count readings that are replaced or corrected.
-  Result<bool> has_stale_hours(const Chunk& chunk);
+  Result<void> decode(const HeadSegment& segment, SegmentRows& out);  // with the filter's fields
+  // Returns the rollups of a chunk (rollup_codec.h). They are empty if only its readings can tell,
+  // or if nothing is left.
+  Result<Bytes> hours(const Chunk& chunk);
+  // Calls `take` for the chunks of which only rollups remain. The filter must allow `rollups`.
+  Result<void> for_each_rollup(
+      const std::function<Result<void>(const Chunk&, const TaggedHours&)>& take);
+
+  // A gap that may concern the filter.
+  struct FoundGap {
+    storage::Gap gap;
+    const Catalog::Log* log;        // of its author; null if this node has none
+    std::string stream;             // as it is called now
+    std::vector<std::string> tags;  // those that its readings may show with; empty: any
+  };
+  Result<std::vector<FoundGap>> gaps(TimeSpan times);
+  void note(const FoundGap& found);  // adds a warning
 
  private:
-  PointMerger& points();
-  Corrector& corrector();
-  std::vector<const Catalog::Shape*> written_streams() const;
-  Result<void> take_corrected(Series series, const Catalog::Shape& shape, UtcMicros time_max,
-                              const std::function<Result<void>(const Series&)>& take);
-  Result<void> add_corrected(Chunk chunk, std::span<const std::int64_t> parts,
-                             std::vector<Chunk>& out);
+  using TakeStored = std::function<Result<void>(const storage::SeriesInfo&, StoredSeries&)>;
   Result<void> find_heads();
-  Result<const TagCondition*> best_condition(const std::vector<const Catalog::Shape*>& streams);
-  Result<void> add_chunks(const Block& block, std::span<const std::int64_t> series, bool hours,
-                          std::vector<Chunk>& out);
-  Result<void> add_range(const Block& block, std::int64_t first, std::int64_t last, bool hours,
-                         const std::function<bool(std::int64_t, std::uint64_t)>& wanted,
-                         std::span<const std::int64_t> parts, std::vector<Chunk>& out);
+  const Catalog::Log* log_of(const NodeId& author) const;
+  Result<const TagCondition*> best_condition();
+  Result<void> offer(const storage::SeriesInfo& info, const TakeStored& take);
+  Result<void> for_each_indexed(bool by_tags, const TakeStored& take);
+  Result<bool> has_tags(std::string_view json) const;
 
-  storage::Connection* db_;
-  const Catalog* catalog_ = nullptr;
-  std::shared_ptr<PointMerger> points_;   // null until the scan meets a point
-  std::shared_ptr<Corrector> corrector_;  // null until it meets a correction
+  Snapshot* snapshot_;
+  std::unique_ptr<Resolver> resolver_;
   ScanFilter filter_;
-  bool packed_ = false;
   std::vector<Log> logs_;
   std::vector<std::pair<std::int64_t, Log*>> by_id_;  // sorted
-  storage::Statement select_blocks_, select_covering_, select_chunks_;
-  Owned<sqlite3_blob, sqlite3_blob_close> part_;
-  std::int64_t part_id_ = 0;
+  // One schema of each stream that the wanted ones were written as.
+  std::map<std::string_view, const Catalog::Shape*> written_;
+  bool has_tag_as_field_ = false;  // in some schema, so that any series can match the filter's tags
+};
+
+// Lists the chunks of some series a few at a time, so that a caller that stops early saves the
+// rest.
+class ChunkQueue {
+ public:
+  struct Options {
+    TimeSpan times = kAllTimes;
+    bool newest_first = false;
+    bool interleaved = false;  // else the series come one after the other
+  };
+  // `index` must outlive the queue.
+  ChunkQueue(ChunkIndex& index, Options options) : index_(&index), options_(options) {}
+  // Adds a series, without its chunks that end before `from`. `owner` is any number of the caller.
+  void add(const StoredSeries& series, std::uint32_t owner = 0, UtcMicros from = kAllTimes.first);
+
+  bool empty() const { return waiting_.empty(); }
+  // The next functions are for the series whose turn it is, and need a queue that is not empty.
+  std::uint32_t owner() const { return waiting_.front().owner; }
+  TimeSpan times() const { return waiting_.front().rest; }  // covers its remaining chunks
+  // Replaces `out` with its next chunks, in the order of their last times.
+  Result<void> pop(std::vector<Chunk>& out);
+  void skip();  // leaves out its remaining chunks
+
+ private:
+  struct Waiting {
+    StoredSeries series;
+    std::uint32_t owner;
+    storage::History::Page page;
+    TimeSpan rest;
+    std::pair<std::int64_t, std::int64_t> turn;  // the greatest is next
+  };
+  void push(Waiting waiting);
+
+  ChunkIndex* index_;
+  Options options_;
+  std::vector<Waiting> waiting_;  // a heap
+  std::int64_t added_ = 0;
 };
 
 }  // namespace dunlin::query

@@ -77,10 +77,8 @@ struct Correction {
     return action == Action::remove && nodes.empty() && tags.empty() && !has_time_range() &&
            condition.empty() && entries.empty();
   }
-  bool has_time_range() const {
-    return time_min != std::numeric_limits<UtcMicros>::min() ||
-           time_max != std::numeric_limits<UtcMicros>::max();
-  }
+  TimeSpan times() const { return {time_min, time_max}; }
+  bool has_time_range() const { return times() != kAllTimes; }
   bool sets_tags() const;                             // `set` has either only tags or only fields
   const Column* column(std::string_view name) const;  // null if `columns` lacks it
 

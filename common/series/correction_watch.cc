@@ -11,6 +11,7 @@
 #include "common/core/codec/table_ops.h"
 #include "common/series/correction.h"
 #include "common/series/follower.h"
+#include "common/storage/history.h"
 #include "common/storage/log_file.h"
 #include "common/storage/meta.h"
 
@@ -109,7 +110,7 @@ class CorrectionWatch::Impl {
       DUNLIN_ASSIGN(Follower opened, Follower::open(log_path_, Follower::Logs::tables));
       // An agent may store such logs for others without keeping tables.
       DUNLIN_ASSIGN(const std::string interest, storage::read_meta(opened.db(), "interest"));
-      DUNLIN_ASSIGN(const bool gateway, storage::has_blocks(opened.db()));
+      DUNLIN_ASSIGN(const bool gateway, storage::has_history(opened.db()));
       follows_log_ = gateway || interest.empty() || interest.ends_with("\ntables");
       if (follows_log_) follower_.emplace(std::move(opened));
     }

@@ -4,13 +4,13 @@
 #include <bit>
 #include <cmath>
 #include <set>
-#include <sstream>
 
+#include "common/core/codec/checksum.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/series/datum.h"
 #include "common/series/rollup_codec.h"
 #include "common/series/summary_head.h"
-#include "common/storage/blocks.h"
+#include "common/storage/history.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {
@@ -22,13 +22,6 @@ using ColumnKind = Correction::Column::Kind;
 
 bool overlaps_time(const Correction& correction, UtcMicros time_min, UtcMicros time_max) {
   return correction.time_min <= time_max && time_min <= correction.time_max;
-}
-
-UtcMicros clock_for(const Correction& correction, const Catalog::Log& log) {
-  if (correction.lags.empty()) return correction.written_before;
-  const auto lag = correction.lags.find(log.log.node.to_string());
-  return correction.written_before -
-         (lag == correction.lags.end() ? 0 : std::clamp<UtcMicros>(lag->second, 0, kLatestUtc));
 }
 
 void set_tag(Tags& tags, const std::string& key, const std::string& value) {
@@ -48,11 +41,6 @@ Tags tags_after(const Correction& correction, Tags tags) {
       set_tag(tags, correction.column(name)->declared, value);
   }
   return tags;
-}
-
-bool changes_values(const Correction& correction) {
-  return correction.action == Action::remove ||
-         (correction.action == Action::update && !correction.sets_tags());
 }
 
 // Returns a column that is the same for all readings of a log, or NULL for any other column.
@@ -118,17 +106,6 @@ bool may_meet(const CorrectionSql::Ranges& ranges, const Totals& totals) {
          (totals.numbers > 0 && ranges.overlap(totals.min, totals.max));
 }
 
-// Returns whether `test` holds for an hour of a field, or the chunk has no summary that can tell.
-bool any_hour(const ChunkIndex::Chunk& chunk, int field,
-              const std::function<bool(const Totals&)>& test) {
-  if (field < 0) return false;
-  const Result<ByteView> hours = storage::short_checked(chunk.hours);
-  if (!hours.ok()) return true;
-  bool found = false;
-  const auto take = [&](UtcMicros, const Totals& totals) { found = found || test(totals); };
-  return !read_hours(*hours, static_cast<std::size_t>(field), take).ok() || found;
-}
-
 // Returns whether a step of a schema needs the rules for summaries of withheld readings. A tag is
 // renamed as in any other schema.
 bool corrects_summaries(const Catalog::Step& step, const Catalog::Shape& shape) {
@@ -165,7 +142,50 @@ Error failure_of(const Correction& correction, const Error& error) {
                                       error.context + "); undo it, or ask for the original values"};
 }
 
+bool has_column(const Correction& correction, ColumnKind kind) {
+  return std::ranges::count(correction.columns, kind, &Correction::Column::kind) > 0;
+}
+
+bool selects_author(const Correction& correction, const Catalog::Log& log) {
+  const auto is_own = [&log](const auto& each) { return each.first.node == log.log.node; };
+  return (correction.entries.empty() || std::ranges::any_of(correction.entries, is_own)) &&
+         (correction.nodes.empty() || std::ranges::count(correction.nodes, log.node) > 0 ||
+          std::ranges::count(correction.nodes, log.log.node.to_string()) > 0);
+}
+
+void add_to_stamp(storage::Stamp& stamp, const Correction& correction, const Catalog::Log& log) {
+  stamp = xxh64(as_bytes(correction.id), stamp + (correction.purged ? 1 : 0));
+  if (has_column(correction, ColumnKind::device)) stamp = xxh64(as_bytes(log.name), stamp);
+}
+
 }  // namespace
+
+UtcMicros clock_for(const Correction& correction, const Catalog::Log& log) {
+  if (correction.lags.empty()) return correction.written_before;
+  const auto lag = correction.lags.find(log.log.node.to_string());
+  return correction.written_before -
+         (lag == correction.lags.end() ? 0 : std::clamp<UtcMicros>(lag->second, 0, kLatestUtc));
+}
+
+storage::Stamp stamp_of(const Chunk& chunk) {
+  storage::Stamp stamp = chunk.log->stamp;
+  if (!chunk.series.corrections) return stamp;
+  const Catalog::Shape& shape = *chunk.shape;
+  TimeSpan times = chunk.times();
+  if (shape.summary) times.last = saturating_add(times.last, kSummaryMicrosMax);
+  for (const std::size_t i : chunk.series.corrections->steps) {
+    const Catalog::Step& step = shape.steps[i];
+    if (!step.correction->times().overlaps(times)) continue;
+    add_to_stamp(stamp, *step.correction, *chunk.log);
+    for (const int place : step.fields) stamp = stamp * 31 + static_cast<std::uint64_t>(place);
+  }
+  if (!shape.stream->joins || !shape.has_points()) return stamp;
+  // A correction of another series may decide which point replaces which.
+  for (const Correction* const each : shape.stream->corrections) {
+    if (each->times().overlaps(times)) add_to_stamp(stamp, *each, *chunk.log);
+  }
+  return stamp;
+}
 
 bool selects_log(const Correction& correction, const Catalog::Log& log) {
   const auto is_summarised = [&log](const auto& each) {
@@ -175,8 +195,7 @@ bool selects_log(const Correction& correction, const Catalog::Log& log) {
   if (!correction.entries.empty() && !correction.entries.contains(log.log) &&
       std::ranges::none_of(correction.entries, is_summarised))
     return false;
-  return correction.nodes.empty() || std::ranges::count(correction.nodes, log.node) > 0 ||
-         std::ranges::count(correction.nodes, log.log.node.to_string()) > 0;
+  return selects_author(correction, log);
 }
 
 Result<CorrectionSql::Compiled*> Corrector::compiled(const Correction& correction) {
@@ -187,59 +206,76 @@ Result<CorrectionSql::Compiled*> Corrector::compiled(const Correction& correctio
   return sql.ok() ? sql : failure_of(correction, sql.error());
 }
 
-Result<std::string> Corrector::note(const std::string& key) {
-  DUNLIN_ASSIGN(storage::Statement select, db_.cached("SELECT value FROM meta WHERE key = ?1"));
-  DUNLIN_ASSIGN(const bool found, select.with(key).step());
-  return std::string(found ? select.text(0) : "");
-}
-
 // ---- where in a log a correction ends ----
 
-Result<CorrectionCache::Clocks*> Corrector::clocks_of(const Catalog::Log& log) {
-  auto& all = catalog_.correction_cache().clocks;
-  if (const auto known = all.find(log.id); known != all.end()) return &known->second;
-  DUNLIN_ASSIGN(const std::string noted, note("clocks/" + log.log.to_string()));
-  CorrectionCache::Clocks& clocks = all[log.id];
-  std::istringstream in(noted);
-  for (std::pair<Seq, UtcMicros> clock; in >> clock.first >> clock.second;) clocks.push_back(clock);
-  return &clocks;
+// Returns the clocks of one range of history or one segment near the middle of some entries, or
+// near their open end. Entries between two equal clocks may be left out.
+Result<CorrectionCache::Clocks> Corrector::read_clocks(const Catalog::Log& log, Interval entries) {
+  const Seq middle = entries.last >= kSeqMax ? kSeqMax : entries.first + entries.size() / 2;
+  CorrectionCache::Clocks found;
+  const auto add = [&](Seq first, Seq last, Hlc clock) {
+    first = std::max(first, entries.first);
+    last = std::min(last, entries.last);
+    if (first <= last) found.emplace_back(first, micros_of(clock));
+    if (first < last) found.emplace_back(last, micros_of(clock));
+  };
+  const auto near = [](const std::string& column, const std::string& table, bool before) {
+    return "SELECT " + column + " FROM " + table +
+           " WHERE rowid = (SELECT r FROM (SELECT rowid AS r," + " first, last FROM " + table +
+           " WHERE log = ?1 AND first " +
+           (before ? "<= ?2 ORDER BY first DESC" : "> ?2 ORDER BY first") +
+           " LIMIT 8) WHERE last >= ?3 AND first <= ?4)";
+  };
+  for (const bool before : {true, false}) {
+    if (const storage::History history(db_); catalog_.has_history()) {
+      DUNLIN_ASSIGN(const auto ranges, history.select<storage::EntryRange>(
+                                           near("record", "history_ranges", before), log.id, middle,
+                                           entries.first, entries.last));
+      for (const storage::EntryRange& range : ranges) {
+        DUNLIN_ASSIGN(const storage::EntryClocks clocks, history.clocks(log.id, range));
+        for (std::size_t i = 0; i < clocks.size(); ++i) {
+          add(std::max(clocks[i].first, range.entries.first),
+              std::min(i + 1 < clocks.size() ? clocks[i + 1].first - 1 : kSeqMax,
+                       range.entries.last),
+              clocks[i].second);
+        }
+      }
+    }
+    if (!found.empty()) break;
+    DUNLIN_ASSIGN(storage::Statement select, db_.cached(near("body", "segments", before)));
+    const int length_max = sqlite3_limit(db_.raw(), SQLITE_LIMIT_LENGTH, INT32_MAX);
+    const Result<bool> stored = select.with(log.id, middle, entries.first, entries.last).step();
+    sqlite3_limit(db_.raw(), SQLITE_LIMIT_LENGTH, length_max);
+    if (!stored.ok()) return stored.error();
+    if (!*stored) continue;
+    DUNLIN_ASSIGN(const std::vector<Entry> all, storage::entries_of(select.blob(0)));
+    for (const Entry& entry : all) add(entry.seq, entry.seq, entry.hlc);
+    break;
+  }
+  return found;
 }
 
 // Learns the clocks of some entries between `low` and `high`, without these two. Returns false if
-// the database has none of them. Of a segment it keeps the ends, and the place of `clock`.
+// the database has none of them. It keeps the first and the last, and those around `clock`.
 Result<bool> Corrector::probe(const Catalog::Log& log, Seq low, Seq high, UtcMicros clock) {
-  const Seq middle = high > kSeqMax ? kSeqMax : low + (high - low) / 2;
-  for (const char* const sql :
-       {"SELECT body, streams FROM (SELECT id, last FROM segments WHERE log = ?1 AND first <= ?2"
-        " ORDER BY first DESC LIMIT 8) s CROSS JOIN segments USING (id) WHERE s.last > ?3 AND ?4",
-        "SELECT body, streams FROM segments WHERE log = ?1 AND first > ?2 AND ?3 >= 0"
-        " AND first < ?4 ORDER BY first"}) {
-    DUNLIN_ASSIGN(storage::Statement select, db_.cached(sql));
-    const int length_max = sqlite3_limit(db_.raw(), SQLITE_LIMIT_LENGTH, INT32_MAX);
-    const Result<bool> found = select.with(log.id, middle, low, high).step();
-    sqlite3_limit(db_.raw(), SQLITE_LIMIT_LENGTH, length_max);
-    if (!found.ok()) return found;
-    if (!*found) continue;
-    DUNLIN_ASSIGN(const SegmentHeader header, storage::header_in(select, 0));
-    Result<std::vector<Entry>> entries = decode_entries(header);
-    if (!entries.ok()) return storage::as_corrupt(entries.error());
-    std::erase_if(*entries, [&](const Entry& each) { return each.seq <= low || each.seq >= high; });
-    if (entries->empty()) continue;
-    const auto clock_of = [](const Entry& entry) {
-      return static_cast<UtcMicros>(entry.hlc.millis()) * 1000;
-    };
-    DUNLIN_ASSIGN(CorrectionCache::Clocks* const clocks, clocks_of(log));
-    for (std::size_t i = 0; i < entries->size(); ++i) {
-      const bool early = clock_of((*entries)[i]) < clock;
-      if (i > 0 && i + 1 < entries->size() && (clock_of((*entries)[i - 1]) < clock) == early &&
-          (clock_of((*entries)[i + 1]) < clock) == early)
-        continue;
-      const std::pair known((*entries)[i].seq, clock_of((*entries)[i]));
-      clocks->insert(std::ranges::upper_bound(*clocks, known), known);
-    }
-    return true;
+  DUNLIN_ASSIGN(const CorrectionCache::Clocks found, read_clocks(log, {low + 1, high - 1}));
+  CorrectionCache::Clocks& clocks = catalog_.correction_cache().clocks[log.id];
+  for (std::size_t i = 0; i < found.size(); ++i) {
+    if (i == 0 || i + 1 == found.size() ||
+        (found[i - 1].second < clock) != (found[i + 1].second < clock))
+      clocks.insert(std::ranges::upper_bound(clocks, found[i]), found[i]);
   }
-  return false;
+  return !found.empty();
+}
+
+Result<UtcMicros> Corrector::clock_of(const Catalog::Log& log, Seq seq) {
+  const CorrectionCache::Clocks& clocks = catalog_.correction_cache().clocks[log.id];
+  while (true) {
+    const auto known = std::ranges::lower_bound(clocks, std::pair(seq, kAllTimes.first));
+    if (known != clocks.end() && known->first == seq) return known->second;
+    DUNLIN_ASSIGN(const bool found, probe(log, seq - 1, seq + 1, 0));
+    if (!found) return 0;
+  }
 }
 
 // Returns the last entry that was written before a correction. The answer is right for `entries`.
@@ -250,7 +286,7 @@ Result<Seq> Corrector::last_covered(const Correction& correction, const Catalog:
   if (const auto head = correction.heads.find(log.log); head != correction.heads.end())
     return head->second;
   const UtcMicros clock = clock_for(correction, log);
-  DUNLIN_ASSIGN(const CorrectionCache::Clocks* const clocks, clocks_of(log));
+  const CorrectionCache::Clocks* const clocks = &catalog_.correction_cache().clocks[log.id];
   while (true) {
     const auto later = std::partition_point(
         clocks->begin(), clocks->end(), [clock](const auto& each) { return each.second < clock; });
@@ -264,7 +300,7 @@ Result<Seq> Corrector::last_covered(const Correction& correction, const Catalog:
 }
 
 Result<std::pair<Seq, UtcMicros>> Corrector::newest_entry(const Catalog::Log& log) {
-  DUNLIN_ASSIGN(const CorrectionCache::Clocks* const clocks, clocks_of(log));
+  const CorrectionCache::Clocks* const clocks = &catalog_.correction_cache().clocks[log.id];
   for (bool found = true; found;) {
     DUNLIN_ASSIGN(found, probe(log, clocks->empty() ? 0 : clocks->back().first, kSeqMax + 1, 0));
   }
@@ -282,30 +318,6 @@ Result<Corrector::Reach> Corrector::reach_in_log(const Correction& correction,
   }
   DUNLIN_ASSIGN(const Seq last, last_covered(correction, log, entries));
   return last < entries.first ? Reach::none : last < entries.last ? Reach::some : Reach::all;
-}
-
-Result<std::optional<Corrector::Note>> Corrector::note_clocks(const Catalog::Log& log) {
-  std::set<const Correction*> all;
-  for (const auto& [id, shape] : *log.definitions) {
-    for (const Step& step : shape->steps) all.insert(step.correction);
-  }
-  std::erase_if(all, [&log](const Correction* each) {
-    return each->is_standing() || !selects_log(*each, log);
-  });
-  if (all.empty()) return {std::nullopt};
-  DUNLIN_ASSIGN(const CorrectionCache::Clocks* const clocks, clocks_of(log));
-  std::set<std::pair<Seq, UtcMicros>> needed;
-  for (const Correction* const correction : all) {
-    DUNLIN_ASSIGN(const Seq last, last_covered(*correction, log, {1, kSeqMax}));
-    const auto later = std::ranges::upper_bound(*clocks, std::pair(last, ScanFilter::kHighest));
-    if (later != clocks->begin()) needed.insert(*std::prev(later));
-    if (later != clocks->end()) needed.insert(*later);
-  }
-  Note fresh{"clocks/" + log.log.to_string(), ""};
-  for (const auto& [seq, clock] : needed)
-    fresh.second += std::to_string(seq) + " " + std::to_string(clock) + " ";
-  DUNLIN_ASSIGN(const std::string noted, note(fresh.first));
-  return noted == fresh.second ? std::nullopt : std::optional(std::move(fresh));
 }
 
 // ---- decoded readings ----
@@ -327,21 +339,11 @@ Result<bool> Corrector::touches(const Catalog::Log& log, Interval entries,
   return false;
 }
 
-Result<std::size_t> Corrector::generation(const Catalog::Log& log, const Catalog::Shape& shape,
-                                          Seq seq, UtcMicros time, const Tags& tags) {
-  std::size_t covering = 0;
-  bool retagged = false;  // an earlier step may have changed the tags, so any step may select them
-  for (const Step& step : shape.steps) {
-    const bool unknown_tags = retagged;
-    retagged =
-        retagged || step.correction->sets_tags() || step.correction->action == Action::rename_field;
-    if (step.correction->is_standing() || !overlaps_time(*step.correction, time, time)) continue;
-    DUNLIN_ASSIGN(const Reach reached, reach_in_log(*step.correction, log, {seq, seq}));
-    if (reached != Reach::all) continue;
-    DUNLIN_ASSIGN(const bool selected, unknown_tags ? true : selects_series(step, log, tags));
-    covering += selected ? 1 : 0;
-  }
-  return covering;
+Result<bool> Corrector::covers(const Correction& correction, const Catalog::Log& log,
+                               const Catalog::Shape& shape, Seq seq) {
+  if (!std::ranges::binary_search(shape.steps, &correction, {}, &Step::correction)) return false;
+  DUNLIN_ASSIGN(const Reach reached, reach_in_log(correction, log, {seq, seq}));
+  return reached == Reach::all;
 }
 
 // Calls `take` for each reading of a part that a step selects among the entries up to `last`.
@@ -434,10 +436,10 @@ Result<void> Corrector::apply(const Step& step, const Catalog::Log& log,
   return {};
 }
 
-Result<void> Corrector::apply(const Catalog::Log& log, SegmentRows& rows) {
+Result<void> Corrector::apply(const Catalog::Log& log, SegmentRows& rows, const Correction* only) {
   struct Extent {
     Interval entries{kSeqMax, 0};
-    UtcMicros time_min = ScanFilter::kHighest, time_max = ScanFilter::kLowest;
+    UtcMicros time_min = kAllTimes.last, time_max = kAllTimes.first;
   };
   std::map<const SegmentRows::Columns*, Extent> extents;
   for (const SegmentRows::Part& part : rows.parts()) {
@@ -454,7 +456,8 @@ Result<void> Corrector::apply(const Catalog::Log& log, SegmentRows& rows) {
   }
   for (const auto& [columns, extent] : extents) {
     for (const Step& step : columns->shape->steps) {
-      if (overlaps_time(*step.correction, extent.time_min, extent.time_max) &&
+      if ((only == nullptr || only == step.correction) &&
+          overlaps_time(*step.correction, extent.time_min, extent.time_max) &&
           selects_log(*step.correction, log))
         DUNLIN_TRY(apply(step, log, *columns, extent.entries, rows));
     }
@@ -553,13 +556,13 @@ Result<void> Corrector::correct_hour_of_summaries(const Step& step, const Chunk&
   const Correction& correction = *step.correction;
   const SummaryHead head = summary_head(catalog_, chunk, hour);
   if (head.entries.first == 0) return {};
-  DUNLIN_ASSIGN(const Seq last, last_covered(correction, *chunk.log, chunk.entries));
+  DUNLIN_ASSIGN(const Seq last, last_covered(correction, *chunk.log, chunk.info.entries));
   const auto cell = [&hour](int place) {
     const auto found = hour.second.find(static_cast<std::size_t>(place));
     return found == hour.second.end() ? Totals() : found->second;
   };
-  DUNLIN_ASSIGN(const Reach reached,
-                reach_in_period(step, *chunk.log, tags, head, chunk.entries.last <= last, cell));
+  DUNLIN_ASSIGN(const Reach reached, reach_in_period(step, *chunk.log, tags, head,
+                                                     chunk.info.entries.last <= last, cell));
   if (reached == Reach::all && correction.action == Action::remove) {
     hour.second.clear();
   } else if (reached == Reach::all && correction.sets_tags()) {
@@ -571,12 +574,16 @@ Result<void> Corrector::correct_hour_of_summaries(const Step& step, const Chunk&
   return {};
 }
 
-// ---- indexed series and their chunks ----
+// ---- series ----
 
 Result<bool> Corrector::selects_series(const Step& step, const Catalog::Log& log,
                                        const Tags& tags) {
-  const Correction& correction = *step.correction;
-  if (!selects_log(correction, log) || !matches(tags, correction.tags)) return false;
+  return selects_log(*step.correction, log) ? selects_tags(*step.correction, log, tags) : false;
+}
+
+Result<bool> Corrector::selects_tags(const Correction& correction, const Catalog::Log& log,
+                                     const Tags& tags) {
+  if (!matches(tags, correction.tags)) return false;
   if (correction.condition.empty() && correction.action != Action::unknown) return true;
   DUNLIN_ASSIGN(CorrectionSql::Compiled* const sql, compiled(correction));
   const Result<bool> allowed = sql->allows_series([&](std::size_t i) {
@@ -588,29 +595,29 @@ Result<bool> Corrector::selects_series(const Step& step, const Catalog::Log& log
   return allowed.ok() ? allowed : failure_of(correction, allowed.error());
 }
 
-Result<const Corrector::Series*> Corrector::series(const Catalog::Log& log,
-                                                   const Catalog::Shape& shape, std::int64_t id,
-                                                   std::string_view tags) {
-  constexpr std::size_t kRememberedMax = 20'000, kOutcomesMax = 4096;
-  if (const auto known = series_.find(id); known != series_.end()) return &known->second;
-  storage::Statement select;
-  if (tags.empty()) {
-    DUNLIN_ASSIGN(select, db_.cached("SELECT tags FROM series_index WHERE id = ?1"));
-    DUNLIN_ASSIGN(const bool found, select.with(id).step());
-    if (found) tags = select.text(0);
-  }
+Result<std::shared_ptr<const SeriesCorrections>> Corrector::series(const Catalog::Log& log,
+                                                                   const Catalog::Shape& shape,
+                                                                   std::string_view tags) {
+  constexpr std::size_t kOutcomesMax = 4096;
+  std::string key = std::string(as_text(log.log.node.bytes)) + shape.written + '\xff';
+  key += tags;
+  auto& remembered = catalog_.correction_cache().series;
+  if (const auto known = remembered.find(key); known != remembered.end()) return known->second;
   const Result<Tags> written = tags_from_json(tags);
   if (!written.ok()) return storage::as_corrupt(written.error());
-  Series series{*written, {}, {*written}};
+  SeriesCorrections series{*written, {}, {*written}, log.stamp};
   for (std::size_t i = 0; i < shape.steps.size(); ++i) {
     const Correction& correction = *shape.steps[i].correction;
+    if (!selects_author(correction, log)) continue;
     const bool takes_all =
         correction.is_standing() && !correction.has_time_range() && correction.condition.empty();
     const bool retags = correction.sets_tags() || correction.action == Action::rename_field;
     std::vector<Tags> moved;
     bool selected = false;
     for (Tags& outcome : series.outcomes) {
-      DUNLIN_ASSIGN(const bool selects, selects_series(shape.steps[i], log, outcome));
+      DUNLIN_ASSIGN(const bool selects, has_column(correction, ColumnKind::epoch)
+                                            ? true
+                                            : selects_tags(correction, log, outcome));
       selected = selected || selects;
       if (selects && retags)
         (takes_all ? outcome : moved.emplace_back()) = tags_after(correction, outcome);
@@ -624,109 +631,28 @@ Result<const Corrector::Series*> Corrector::series(const Catalog::Log& log,
     if (series.outcomes.size() > kOutcomesMax)
       return failure_of(correction, {Errc::invalid_argument, "a series is split too often"});
   }
-  if (series_.size() == kRememberedMax) series_.clear();
-  return &series_.emplace(id, std::move(series)).first->second;
+  for (const std::size_t i : series.steps)
+    add_to_stamp(series.stamp, *shape.steps[i].correction, log);
+  // An update of any series may add a field, and so move those that later updates add.
+  for (const Correction* const each : shape.stream->corrections) {
+    if (shape.stream->joins || (!each->set.empty() && !series.steps.empty()))
+      add_to_stamp(series.stamp, *each, log);
+  }
+  auto shared = std::make_shared<const SeriesCorrections>(std::move(series));
+  if (shape.stream->corrections.empty()) return shared;
+  if (remembered.size() >= (catalog_.has_history() ? 5000U : 500U)) remembered.clear();
+  return remembered[std::move(key)] = shared;
 }
 
-// Returns how many readings of a chunk a step selects, if they have these tags and their values
-// as written.
-Result<Corrector::Reach> Corrector::reach(const Step& step, const Chunk& chunk, const Tags& tags) {
-  const Correction& correction = *step.correction;
-  if (!overlaps_time(correction, chunk.time_min, chunk.time_max)) return Reach::none;
-  DUNLIN_ASSIGN(const bool selected, selects_series(step, *chunk.log, tags));
-  if (!selected) return Reach::none;
-  DUNLIN_ASSIGN(const Reach in_log, reach_in_log(correction, *chunk.log, chunk.entries));
-  if (in_log == Reach::none) return Reach::none;
-  if (!correction.condition.empty()) {
-    DUNLIN_ASSIGN(const CorrectionSql::Compiled* const sql, compiled(correction));
-    for (const CorrectionSql::Ranges& ranges : sql->ranges) {
-      const auto test = [&ranges](const Totals& totals) { return may_meet(ranges, totals); };
-      if (chunk.id != 0 && !any_hour(chunk, step.fields[ranges.column], test)) return Reach::none;
-    }
-    if (sql->reads_readings) return Reach::some;
-  }
-  const bool by_time = !correction.is_standing() && !chunk.log->boots->empty() &&
-                       chunk.time_max > correction.written_before;
-  const bool whole =
-      correction.time_min <= chunk.time_min && chunk.time_max <= correction.time_max && !by_time;
-  return whole ? in_log : Reach::some;
-}
-
-Result<Corrector::Verdict> Corrector::verdict(const Chunk& chunk) {
-  Verdict out;
-  const std::vector<Step>& steps = chunk.shape->steps;
-  if (chunk.series == storage::kUnindexed) {
-    DUNLIN_ASSIGN(out.touched, touches(*chunk.log, chunk.entries));
-    out.mixed = out.touched;
-    return out;
-  }
-  DUNLIN_ASSIGN(const Series* const known, series(*chunk.log, *chunk.shape, chunk.series));
-  if (chunk.shape->summary && !known->steps.empty()) return Verdict{.touched = true, .mixed = true};
-  for (const std::size_t i : known->steps) {
-    const Correction& correction = *steps[i].correction;
-    const Tags& tags = out.touched ? out.tags : known->tags;
-    if (correction.action == Action::rename_field && tag_value(tags, correction.old_name).empty()) {
-      const auto has_values = [](const Totals& totals) { return totals.count > 0; };
-      if (steps[i].fields.empty() || !any_hour(chunk, steps[i].fields[0], has_values)) continue;
-      return Verdict{.touched = true, .mixed = true};
-    }
-    DUNLIN_ASSIGN(const Reach reached, reach(steps[i], chunk, tags));
-    if (reached == Reach::none) continue;
-    if (reached == Reach::all && correction.action == Action::remove)
-      return Verdict{.touched = true, .gone = true};
-    if (reached == Reach::some || changes_values(correction))
-      return Verdict{.touched = true, .mixed = true};
-    out = {.touched = true, .tags = tags_after(correction, tags)};
-  }
-  return out;
-}
-
-Result<bool> Corrector::keeps_newest(const Catalog::Log& log, std::int64_t series, ByteView newest,
-                                     UtcMicros time_max) {
-  const Result<std::vector<Newest>> values = decode_newest(newest, log);
-  if (!values.ok()) return false;
-  for (const Newest& kept : *values) {
-    const Point& point = kept.point;
-    const auto shape = log.definitions->find(kept.definition);
-    if (shape == log.definitions->end()) continue;
-    DUNLIN_ASSIGN(const Series* const known, this->series(log, *shape->second, series));
-    if (known->outcomes.size() > 1 || (shape->second->summary && !known->steps.empty()))
-      return false;
-    for (const std::size_t i : known->steps) {
-      const Step& step = shape->second->steps[i];
-      const Correction& correction = *step.correction;
-      if (correction.action == Action::rename_field && !step.fields.empty() &&
-          step.fields[0] == static_cast<int>(kept.field))
-        return false;
-      if (!changes_values(correction)) continue;
-      // An update may give a value to a later reading that had none in that field.
-      for (const Correction::Assignment& each : correction.set) {
-        const auto is_current = [&](const Newest& value) {
-          const auto column = correction.column(each.column) - correction.columns.data();
-          return value.definition == kept.definition &&
-                 value.point.time >= std::min(time_max, correction.time_max) &&
-                 static_cast<int>(value.field) == step.fields[static_cast<std::size_t>(column)];
-        };
-        if (std::ranges::none_of(*values, is_current)) return false;
-      }
-      if (!overlaps_time(correction, point.time, point.time)) continue;
-      DUNLIN_ASSIGN(const Reach reached,
-                    reach_in_log(correction, log, {point.from.seq, point.from.seq}));
-      if (reached != Reach::none) return false;
-    }
-  }
-  return true;
-}
-
-// ---- chunks of which only summaries remain ----
+// ---- chunks of which only rollups remain ----
 
 // Returns whether a step may select a reading of an hour. If its condition compares no field with a
 // number, the summary cannot tell, and the answer is false.
 Result<bool> Corrector::selects_hour(const Step& step, const Chunk& chunk, const Tags& tags,
                                      const Hours::value_type& hour) {
   const Correction& correction = *step.correction;
-  if (!overlaps_time(correction, std::max(hour.first, chunk.time_min),
-                     std::min(hour.first + kHourMicros - 1, chunk.time_max)))
+  if (!overlaps_time(correction, std::max(hour.first, chunk.times().first),
+                     std::min(hour.first + kHourMicros - 1, chunk.times().last)))
     return false;
   DUNLIN_ASSIGN(const bool selected, selects_series(step, *chunk.log, tags));
   if (!selected || correction.condition.empty()) return selected;
@@ -738,9 +664,10 @@ Result<bool> Corrector::selects_hour(const Step& step, const Chunk& chunk, const
   });
 }
 
-Result<std::size_t> Corrector::count_hours(const Step& step, const Chunk& chunk, const Tags& tags) {
-  if (chunk.hours.empty()) return std::size_t{0};
-  DUNLIN_ASSIGN(const Hours hours, hours_in(chunk));
+Result<std::size_t> Corrector::count_hours(const Step& step, const Chunk& chunk,
+                                           const TaggedHours& rollups) {
+  const Tags& tags = rollups.tags;
+  DUNLIN_ASSIGN(const Hours hours, hours_in(chunk, rollups.hours));
   std::size_t count = 0;
   for (const Hours::value_type& hour : hours) {
     DUNLIN_ASSIGN(const bool selected, selects_hour(step, chunk, tags, hour));
@@ -749,9 +676,8 @@ Result<std::size_t> Corrector::count_hours(const Step& step, const Chunk& chunk,
   return count;
 }
 
-Result<Corrector::Hours> Corrector::hours_in(const Chunk& chunk) {
+Result<Corrector::Hours> Corrector::hours_in(const Chunk& chunk, ByteView bytes) {
   Hours hours;
-  DUNLIN_ASSIGN(const ByteView bytes, storage::short_checked(chunk.hours));
   for (std::size_t field = 0; field < chunk.shape->fields.size(); ++field) {
     DUNLIN_TRY(read_hours(
         bytes, field, [&](UtcMicros hour, const Totals& totals) { hours[hour][field] = totals; }));
@@ -759,61 +685,10 @@ Result<Corrector::Hours> Corrector::hours_in(const Chunk& chunk) {
   return hours;
 }
 
-Result<void> Corrector::correct_hours(Chunk& chunk, const Tags* only) {
-  if (chunk.hours.empty()) return {};
-  DUNLIN_ASSIGN(const std::string followed, note(note_key(chunk.block)));
-  DUNLIN_ASSIGN(const Series* const known, series(*chunk.log, *chunk.shape, chunk.series));
-  std::vector<const Step*> steps;
-  for (const std::size_t i : known->steps) {
-    const Step& step = chunk.shape->steps[i];
-    if (followed.find(' ' + step.correction->id + ' ') != followed.npos) continue;
-    DUNLIN_ASSIGN(const Reach reached, reach_in_log(*step.correction, *chunk.log, chunk.entries));
-    if (reached != Reach::none) steps.push_back(&step);
-  }
-  DUNLIN_ASSIGN(Hours hours, hours_in(chunk));
-  for (Hours::value_type& hour : hours) {
-    Tags tags = known->tags;
-    for (const Step* const step : steps) {
-      const Correction& correction = *step->correction;
-      if (corrects_summaries(*step, *chunk.shape)) {
-        DUNLIN_TRY(correct_hour_of_summaries(*step, chunk, tags, hour));
-        continue;
-      }
-      DUNLIN_ASSIGN(const bool selected, selects_hour(*step, chunk, tags, hour));
-      if (!selected) continue;
-      tags = tags_after(correction, std::move(tags));
-      if (correction.action == Action::remove) hour.second.clear();
-      for (const Correction::Assignment& each : correction.set) {
-        const auto column = correction.column(each.column) - correction.columns.data();
-        hour.second.erase(static_cast<std::size_t>(step->fields[static_cast<std::size_t>(column)]));
-      }
-    }
-    if (only != nullptr && tags != *only) hour.second.clear();
-  }
-  DUNLIN_ASSIGN(chunk.hours,
-                filter_hours(chunk.hours, [&](std::size_t field, UtcMicros hour, const Totals&) {
-                  return hours[hour].contains(field);
-                }));
-  return {};
-}
-
-std::string Corrector::note_key(std::int64_t block) {
-  return "corrected/" + std::to_string(block);
-}
-
-Corrector::Note Corrector::note_block(std::int64_t block, const Catalog::Log& log,
-                                      UtcMicros time_min, UtcMicros time_max) {
-  std::set<std::string> ids;
-  for (const auto& [id, shape] : *log.definitions) {
-    for (const Step& step : shape->steps) {
-      if (changes_values(*step.correction) && selects_log(*step.correction, log) &&
-          overlaps_time(*step.correction, time_min, time_max))
-        ids.insert(step.correction->id);
-    }
-  }
-  Note out{note_key(block), ""};
-  for (const std::string& id : ids) out.second += ' ' + id + ' ';
-  return out;
+Result<std::vector<TaggedHours>> Corrector::rollups(const Chunk&, storage::ChunkRecord record) {
+  // PLACEHOLDER: ignores corrections.
+  DUNLIN_ASSIGN(Tags tags, tags_from_json(record.tags));
+  return std::vector<TaggedHours>{{std::move(tags), std::move(record.body)}};
 }
 
 }  // namespace dunlin::query

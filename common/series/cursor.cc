@@ -63,9 +63,8 @@ Result<void> SeriesCursor::start() {
                  ? SummaryScan(set_.context()).run(raw, true, take_summary)
                  : note_withheld(set_.context(), raw));
   DUNLIN_TRY(set_.open());
-  if (!hints_.expired && !read_set.expired) {
-    DUNLIN_ASSIGN(read_set.expired, set_.index().has_released());
-  }
+  DUNLIN_ASSIGN(const auto gaps, set_.gaps(selector.range()));
+  for (const ChunkIndex::FoundGap& gap : gaps) set_.index().note(gap);
   if (hints_.order == Order::any) return start_unordered();
   if (hints_.order == Order::by_series) return start_by_series();
   merger_.emplace(set_, selector.range(),
@@ -110,21 +109,21 @@ Result<bool> SeriesCursor::next_group() {
     page_bytes_ = page.size() * set_.width() * sizeof(NearValue);
     DUNLIN_TRY(latest_->complete(page));
   } else if (unordered_ && end_ > page_end_) {
-    blocks_.emplace(
+    queue_.emplace(
         set_, next_page(end_),
-        BlockQueue::Options{.times = range, .rollups = hints_.accepts && hints_.hourly});
+        SeriesChunks::Options{.times = range, .rollups = hints_.accepts && hints_.hourly});
   } else if (hints_.order == Order::oldest_first || hints_.order == Order::newest_first) {
     chunks_.clear();
-    blocks_.emplace(set_, group(),
-                    BlockQueue::Options{.times = range,
-                                        .newest_first = hints_.order == Order::newest_first,
-                                        .across_logs = true});
-    merger_->begin(*group().front(), {}, &*blocks_);
+    queue_.emplace(set_, group(),
+                   SeriesChunks::Options{.times = range,
+                                         .newest_first = hints_.order == Order::newest_first,
+                                         .interleaved = true});
+    merger_->begin(*group().front(), {}, &*queue_);
   }
   return true;
 }
 
-// The merger gets only the head, after next_unordered() has emptied the queue of blocks.
+// The merger gets only the head, after next_unordered() has emptied the queue of chunks.
 void SeriesCursor::allow_any_order() {
   unordered_ = true;
 }
@@ -213,7 +212,7 @@ Result<void> SeriesCursor::add_summary(const PeriodSummary& summary) {
 Result<bool> SeriesCursor::next_unordered() {
   if (next_chunk_ >= chunks_.size()) {
     next_chunk_ = 0;
-    return blocks_->pop(chunks_);
+    return queue_->pop(chunks_);
   }
   const SeriesChunk& source = chunks_[next_chunk_++];
   batch_.series = source.series->id;
@@ -230,7 +229,7 @@ Result<bool> SeriesCursor::next_unordered() {
 Result<void> SeriesCursor::start_by_series() {
   const TimeSpan range = limited(set_.selector().range());
   const TimeSpan reach = options_for(range, hints_).reach;
-  const std::size_t bytes = set_.context().catalog->has_blocks() ? 8 << 20 : 512 << 10;
+  const std::size_t bytes = set_.context().catalog->has_history() ? 8 << 20 : 512 << 10;
   merger_.emplace(set_, range,
                   Merger::Options{.by_series = true,
                                   .accepts = hints_.hourly ? hints_.accepts : AcceptRollup(),
@@ -261,12 +260,12 @@ Result<void> SeriesCursor::list_page() {
   page_bytes_ =
       page.size() * set_.width() * (hints_.before.count + hints_.after.count) * sizeof(NearValue);
   page_chunks_.assign(page.size(), {});
-  BlockQueue blocks(set_, page, {.times = merger_->window(), .rollups = true});
+  SeriesChunks queue(set_, page, {.times = merger_->window(), .rollups = true});
   while (true) {
-    DUNLIN_ASSIGN(const bool more, blocks.pop(chunks_));
+    DUNLIN_ASSIGN(const bool more, queue.pop(chunks_));
     if (!more) return {};
     for (SeriesChunk& each : chunks_) {
-      page_bytes_ += sizeof each + each.chunk.hours.size();
+      page_bytes_ += sizeof each;
       page_chunks_[each.series->rank - page_begin_].push_back(std::move(each));
     }
   }

@@ -108,8 +108,8 @@ class SeriesCursor {
   // One search lists the chunks of many series. A page is as many of them as fit into memory.
   std::size_t page_begin_ = 0, page_end_ = 0;
   std::size_t page_bytes_ = 0;
-  std::optional<BlockQueue> blocks_;
-  std::vector<SeriesChunk> chunks_;  // of the open block
+  std::optional<SeriesChunks> queue_;
+  std::vector<SeriesChunk> chunks_;  // the last ones from the queue
   std::size_t next_chunk_ = 0;
   std::vector<std::vector<SeriesChunk>> page_chunks_;  // by series
 

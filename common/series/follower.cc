@@ -61,11 +61,10 @@ Result<Follower> Follower::open(const std::string& path, Logs wanted) {
   Follower follower(std::move(db), wanted);
   follower.shared_ = SharedCatalog::of(path);
   follower.outdated_loads_ = follower.shared_->loads_begun();
-  DUNLIN_ASSIGN(
-      follower.select_segment_,
-      follower.db_.prepare("SELECT first, last, readings, body, streams, log FROM segments"
-                           " WHERE log = ?1 AND first >= ?2 AND last >= ?3"
-                           " ORDER BY first, last LIMIT 1"));
+  DUNLIN_ASSIGN(follower.select_segment_,
+                follower.db_.prepare("SELECT first, last, readings, body FROM segments"
+                                     " WHERE log = ?1 AND first >= ?2 AND last >= ?3"
+                                     " ORDER BY first, last LIMIT 1"));
   return follower;
 }
 
@@ -156,13 +155,8 @@ Result<std::optional<FollowedSegment>> Follower::next(const FollowedLog& log,
                          std::min(segment.interval.last, log.last)};
     if (valid.first <= valid.last) segment.fresh = taken.complement(valid);
     if (!segment.fresh.empty()) {
-      const Result<ByteView> body = unpacker_.body(db_, select, 3);
-      if (!body.ok()) {
-        select.reset();
-        return body.error();
-      }
       // Copy the body so that the statement can be reset. An open statement blocks WAL checkpoints.
-      body_.assign(body->begin(), body->end());
+      body_.assign(select.blob(3).begin(), select.blob(3).end());
       segment.body = body_;
     }
     select.reset();

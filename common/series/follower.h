@@ -9,7 +9,6 @@
 #include "common/core/log/entry.h"
 #include "common/series/correction.h"
 #include "common/series/replacements.h"
-#include "common/storage/blocks.h"
 #include "common/storage/rollbacks.h"
 
 namespace dunlin::query {
@@ -98,7 +97,6 @@ class Follower {
   storage::Connection db_;
   Logs wanted_;
   storage::Statement select_segment_;
-  storage::Unpacker unpacker_;
   Bytes body_;
   std::int64_t newest_ = -1;                // the highest segment id of the last poll
   std::optional<std::uint64_t> redefined_;  // the log store counts revocations with this number

@@ -2,7 +2,7 @@
 
 #include "common/core/log/points.h"
 #include "common/core/log/summary_stream.h"
-#include "common/series/rollup_codec.h"
+#include "common/series/newest.h"
 #include "common/series/withheld.h"
 
 namespace dunlin::query {
@@ -32,7 +32,30 @@ Result<void> LatestValues::start(bool summaries) {
       std::ranges::any_of(set_.fields().stream->columns, &Catalog::Column::is_tag);
   DUNLIN_TRY(set_.open(has_tags ? SegmentScan::Enough()
                                 : std::bind_front(&LatestValues::knows_all, this)));
+  DUNLIN_ASSIGN(losses_, set_.gaps(set_.selector().range()));
+  std::erase_if(losses_, [](const auto& each) { return each.gap.is_retention(); });
+  for (const ChunkIndex::FoundGap& loss : losses_) {
+    // A gap without tags may hide series of which nothing else is known.
+    if (loss.tags.empty()) set_.index().note(loss);
+    for (const std::string& tags : loss.tags) DUNLIN_TRY(set_.find(*loss.log, tags));
+  }
   return read_head();
+}
+
+// Warns of the gaps that may have had newer values than those that were found.
+Result<void> LatestValues::note_losses(const Series& series) {
+  TimeSpan found;
+  for (const NearValue& value : values_.of(series)) {
+    if (value.exists()) found.extend({value.time, value.time});
+  }
+  for (const ChunkIndex::FoundGap& loss : losses_) {
+    if (!found.empty() && loss.gap.times.last < found.first) continue;
+    for (const std::string& tags : loss.tags) {
+      DUNLIN_ASSIGN(const Series* const owner, set_.find(*loss.log, tags));
+      if (owner == &series) set_.index().note(loss);
+    }
+  }
+  return {};
 }
 
 Result<void> LatestValues::read_head() {
@@ -56,11 +79,13 @@ bool LatestValues::knows_all(const ChunkIndex::Log& log, UtcMicros up_to) {
 Result<void> LatestValues::read_index(Series& series, Series::Indexed& indexed) {
   indexed.needed_from = ScanFilter::kLowest;
   if (indexed.newest.empty() || (merges_ && series.with_words != 0)) return {};
-  const Catalog::Log& log = *indexed.log->log;
-  Result<std::vector<Newest>> stored = decode_newest(indexed.newest, log);
+  Result<std::vector<Newest>> stored = decode_newest(indexed.newest);
   if (!stored.ok()) return {};  // damaged
   UtcMicros from = ScanFilter::kHighest;
-  for (const auto& [definition, field, point] : *stored) {
+  for (auto& [log_id, definition, field, point] : *stored) {
+    const ChunkIndex::Log* const selected = set_.index().find(log_id);
+    if (selected == nullptr) return {};
+    const Catalog::Log& log = *(point.from.log = selected->log);
     const auto found = log.definitions->find(definition);
     for (std::size_t i = 0; i < set_.width() && found != log.definitions->end(); ++i) {
       const Catalog::Shape& shape = *found->second;
@@ -102,6 +127,7 @@ Result<void> LatestValues::complete(std::span<Series* const> series) {
     for (std::size_t i = 0; i < found.size(); ++i) {
       if (found[i].shape != nullptr) set_.note_unit(*found[i].shape, i);
     }
+    DUNLIN_TRY(note_losses(*each));
     if (const auto newest = summarised_.find(each); newest != summarised_.end())
       DUNLIN_TRY(note_summaries(*each, newest->second));
   }

@@ -151,10 +151,10 @@ std::span<const std::uint32_t> Merger::head_rows(TimeSpan keys) const {
 
 // ---- chunks ----
 
-void Merger::begin(const Series& first, std::vector<SeriesChunk> chunks, BlockQueue* blocks) {
+void Merger::begin(const Series& first, std::vector<SeriesChunk> chunks, SeriesChunks* queue) {
   first_ = &first;
   rest_ = options_.by_series ? window() : all_keys_;
-  blocks_ = blocks;
+  queue_ = queue;
   chunks_.clear();
   add_chunks(chunks);
   // Begin with a small batch, because many callers want only the first readings.
@@ -163,7 +163,7 @@ void Merger::begin(const Series& first, std::vector<SeriesChunk> chunks, BlockQu
 
 void Merger::add_chunks(std::vector<SeriesChunk>& chunks) {
   const auto order = [this](const SeriesChunk& each) {
-    return std::pair(flip(each.times()).first, each.chunk.id);
+    return std::pair(flip(each.times()).first, each.chunk.info.id);
   };
   if (!std::ranges::is_sorted(chunks, {}, order)) std::ranges::sort(chunks, {}, order);
   for (SeriesChunk& each : chunks) {
@@ -174,22 +174,19 @@ void Merger::add_chunks(std::vector<SeriesChunk>& chunks) {
   }
 }
 
-// Opens blocks until the chunk at this place is known. Returns false if there is none, or if it
+// Lists chunks until the chunk at this place is known. Returns false if there is none, or if it
 // begins after `up_to`; then `keys` ends before it.
 Result<bool> Merger::has_chunk(std::size_t at, std::int64_t up_to, TimeSpan& keys) {
   while (true) {
-    std::optional<TimeSpan> block;
-    if (blocks_ != nullptr) {
-      DUNLIN_ASSIGN(block, blocks_->peek());
-    }
-    if (at == chunks_.size() && !block) return false;
-    const bool is_chunk =
-        !block || (at < chunks_.size() && flip(chunks_[at].times()).first < flip(*block).first);
-    const std::int64_t low = flip(is_chunk ? chunks_[at].times() : *block).first;
+    const std::optional<TimeSpan> unlisted = queue_ != nullptr ? queue_->peek() : std::nullopt;
+    if (at == chunks_.size() && !unlisted) return false;
+    const bool is_chunk = !unlisted || (at < chunks_.size() &&
+                                        flip(chunks_[at].times()).first < flip(*unlisted).first);
+    const std::int64_t low = flip(is_chunk ? chunks_[at].times() : *unlisted).first;
     if (low > up_to) keys.last = std::min(keys.last, low - 1);
     if (low > keys.last || is_chunk) return low <= keys.last;
     std::vector<SeriesChunk> found;
-    DUNLIN_TRY(blocks_->pop(found));
+    DUNLIN_TRY(queue_->pop(found));
     add_chunks(found);
   }
 }

@@ -39,9 +39,9 @@ class Merger {
   TimeSpan window() const;
   Result<void> next_window();
 
-  // Begins to merge a series, or the group that begins with it. Further chunks come from `blocks`,
+  // Begins to merge a series, or the group that begins with it. Further chunks come from `queue`,
   // which may be null.
-  void begin(const Series& first, std::vector<SeriesChunk> chunks, BlockQueue* blocks);
+  void begin(const Series& first, std::vector<SeriesChunk> chunks, SeriesChunks* queue);
   // Fills an empty batch with the next readings, which may be none. Returns false at the end.
   Result<bool> next(Batch& out);
 
@@ -86,7 +86,7 @@ class Merger {
   const Series* first_ = nullptr;
   TimeSpan rest_;                   // the keys that are still to come
   std::deque<SeriesChunk> chunks_;  // by their lowest key
-  BlockQueue* blocks_ = nullptr;
+  SeriesChunks* queue_ = nullptr;
   std::size_t batch_bytes_ = 0;
 };
 

@@ -13,11 +13,12 @@ void NearestValues::forget(const Series& series) {
   if (series.id < values_.size()) held_ -= std::exchange(values_[series.id], {}).size();
 }
 
-bool NearestValues::may_improve(const Series& series, TimeSpan times,
-                                const Catalog::Shape* shape) const {
+bool NearestValues::may_improve(const Series& series, TimeSpan times, const Catalog::Shape* shape,
+                                std::uint64_t fields) const {
   const std::span<const NearValue> known = of(series);
   for (std::size_t i = 0; i < set_.width(); ++i) {
-    if (shape != nullptr && set_.field_in(*shape, i) < 0) continue;
+    const int field = shape != nullptr ? set_.field_in(*shape, i) : 0;
+    if (field < 0 || (fields >> field % 64 & 1) == 0) continue;
     if (known.empty()) return true;
     const NearValue& farthest = known[(i + 1) * count_ - 1];
     if (!farthest.exists() ||
@@ -93,7 +94,7 @@ Result<void> NearestValues::offer_rollups(const SeriesChunk& source) {
     DUNLIN_TRY(offer(*source.series, rollup.field,
                      {{time, rollup.from, value.value()},
                       source.chunk.shape,
-                      source.chunk.id,
+                      source.chunk.info.id,
                       value.decimals,
                       rollup.single,
                       rollup.resets < 0}));
@@ -123,24 +124,25 @@ Result<void> NearestValues::search_head() {
 
 Result<void> NearestValues::search_chunks(std::span<Series* const> series) {
   if (times_.empty()) return {};
-  BlockQueue blocks(
+  SeriesChunks queue(
       set_, series,
       {.times = times_,
        .newest_first = newest_,
        .rollups = true,
        .needs = [this](const Series& each, TimeSpan times) { return may_improve(each, times); }});
   for (std::vector<SeriesChunk> chunks;;) {
-    DUNLIN_ASSIGN(const bool more, blocks.pop(chunks));
+    DUNLIN_ASSIGN(const bool more, queue.pop(chunks));
     if (!more) return {};
-    if (newest_) std::ranges::reverse(chunks);
     for (const SeriesChunk& source : chunks) {
-      if (!may_improve(*source.series, source.times(), source.chunk.shape)) continue;
+      if (!may_improve(*source.series, source.times(), source.chunk.shape,
+                       source.chunk.resolved ? source.chunk.info.fields : ~std::uint64_t{0}))
+        continue;
       if (!source.has_readings()) {
         DUNLIN_TRY(offer_rollups(source));
         continue;
       }
       DUNLIN_TRY(set_.read_chunk(source, times_, batch_));
-      DUNLIN_TRY(offer_batch(source.chunk.id));
+      DUNLIN_TRY(offer_batch(source.chunk.info.id));
     }
   }
 }

@@ -32,8 +32,8 @@ class NearestValues {
   std::span<const NearValue> of(const Series& series) const;
   // Returns whether readings of some times can be nearer than the known values. With `shape`, only
   // the fields of that schema count.
-  bool may_improve(const Series& series, TimeSpan times,
-                   const Catalog::Shape* shape = nullptr) const;
+  bool may_improve(const Series& series, TimeSpan times, const Catalog::Shape* shape = nullptr,
+                   std::uint64_t fields = ~std::uint64_t{0}) const;
   // Appends the values as rollups in the order of time. Their texts are valid until forget().
   void add_rollups(const Series& series, std::vector<Rollup>& out) const;
   void forget(const Series& series);

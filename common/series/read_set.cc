@@ -1,5 +1,7 @@
 #include "common/series/read_set.h"
 
+#include "common/base/wall_clock.h"
+
 namespace dunlin::query {
 
 namespace {
@@ -16,7 +18,42 @@ std::string listed_examples(const std::set<std::string>& examples) {
   return text;
 }
 
+std::string sentence_of(storage::Gap::Reason reason, const ReadSet::Lack& lack) {
+  std::string which = lack.streams.contains("") ? "" : " of " + listed_examples(lack.streams);
+  if (!lack.devices.empty()) which += " from " + listed_examples(lack.devices);
+  if (lack.times.first >= 0 && lack.times.last <= kLatestUtc)
+    which += " between " + utc_text(lack.times.first) + " and " + utc_text(lack.times.last);
+  switch (reason) {
+    using enum storage::Gap::Reason;
+    case age:
+      return "Retention has deleted older readings" + which + ".";
+    case size:
+      return "Retention has deleted older readings" + which + ", to stay within max_bytes.";
+    case late:
+      return "The answer leaves out points" + which +
+             ". They came when only rollups were left of their times, which may count them "
+             "already.";
+    case damaged:
+      return "Damage on the disk has destroyed readings" + which + ".";
+    case rolled_back:
+      return "The answer lacks rollups" + which +
+             ", because they count revoked or replaced entries.";
+    case missing:
+      break;
+  }
+  return "This gateway lacks readings" + which + " that another gateway has stored.";
+}
+
 }  // namespace
+
+void ReadSet::add_gap(const storage::Gap& gap, const std::string& stream,
+                      const std::string& device) {
+  expired = expired || gap.is_retention();
+  Lack& lack = gaps[{gap.reason, gap.rolled_up}];
+  if (lack.streams.size() <= kExamplesMax || stream.empty()) lack.streams.insert(stream);
+  if (lack.devices.size() <= kExamplesMax && !device.empty()) lack.devices.insert(device);
+  lack.times.extend(gap.times);
+}
 
 bool ReadSet::has_room(std::string_view sentence) const {
   const auto known = examples_.find(sentence);
@@ -35,7 +72,13 @@ void ReadSet::add_unit(const std::string& field, const std::string& unit) {
 std::vector<std::string> ReadSet::warnings() const {
   std::vector<std::string> all;
   if (!withheld.empty()) all.push_back(withheld.note());
-  if (expired) {
+  bool explained = false;
+  for (const auto& [kind, lack] : gaps) {
+    all.push_back(sentence_of(kind.first, lack) +
+                  (kind.second ? " Buckets of whole hours reach further back." : ""));
+    explained = explained || storage::Gap{.reason = kind.first}.is_retention();
+  }
+  if (expired && !explained) {
     all.emplace_back(
         "Retention has deleted older readings, so the answer may lack some. Buckets of whole hours "
         "reach further back.");

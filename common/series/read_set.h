@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/storage/history_records.h"
 
 namespace dunlin::query {
 
@@ -62,6 +62,13 @@ struct ReadSet {
 
   // Whether retention has deleted readings that a scan may have needed. Only gateways know that.
   bool expired = false;
+  // What the answer lacks because of the gaps of history, by reason and by whether rollups remain.
+  struct Lack {
+    std::set<std::string> streams = {}, devices = {};  // the first few
+    TimeSpan times = {};
+  };
+  std::map<std::pair<storage::Gap::Reason, bool>, Lack> gaps = {};
+  void add_gap(const storage::Gap& gap, const std::string& stream, const std::string& device);
 
   // Adds a warning. The answer shows the sentence once, with its first few examples at its end.
   void warn(const std::string& sentence, std::string example);

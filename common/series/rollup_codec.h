@@ -30,25 +30,13 @@ Result<void> read_hours(ByteView hours, std::size_t field, const TakeHour& take)
 // caller need not have verified the checksum of `hours`. Returns `corrupt` for invalid input.
 Result<void> read_sequences(ByteView hours, std::size_t field, const Field& declared,
                             const Rollup& blank, std::vector<Rollup>& out);
-ByteView without_checksum(ByteView hours);
+// Returns the times among which a field has values. The spans are disjoint and sorted.
+Result<std::vector<TimeSpan>> read_spans(ByteView hours, std::size_t field);
 
 // Returns the column `hours` without the hours that `keep` rejects, or no bytes if none is left.
 // The argument and the result both end with their checksum, as ChunkIndex::Chunk::hours does.
 // `field` is the index in the chunk's shape. Returns `corrupt` for invalid input.
 using KeepHour = std::function<bool(std::size_t field, UtcMicros hour, const Totals& totals)>;
 Result<Bytes> filter_hours(ByteView hours, const KeepHour& keep);
-
-// The newest value of one field of a series. Of a long text only the time and the entry are kept,
-// so its value is NULL after decoding.
-struct Newest {
-  std::uint64_t definition = 0;
-  std::size_t field = 0;
-  Point point;
-};
-// Returns the newest value of a field of a decoded chunk, as it is stored.
-Point newest_in(const SegmentRows& chunk, const Catalog::Log& log, std::size_t field);
-Bytes encode_newest(const std::vector<Newest>& values);  // never empty
-// The points refer to `log`. Returns `corrupt` for invalid input.
-Result<std::vector<Newest>> decode_newest(ByteView bytes, const Catalog::Log& log);
 
 }  // namespace dunlin::query

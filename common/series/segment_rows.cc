@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <charconv>
 #include <map>
+#include <unordered_map>
 
+#include "common/core/codec/checksum.h"
 #include "common/core/codec/chunk.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/core/codec/wrapping.h"
@@ -24,14 +26,26 @@ std::vector<bool> needed_fields(const WantedFields& wanted, const SegmentRows::C
   }
   for (std::size_t i = 0; i < std::min(needed.size(), of.shape->fields.size()); ++i) {
     if (of.shape->fields[i].type == FieldType::tag)
-      needed[i] = !wanted.no_tags && (needed[i] || wanted.tags || wanted.corrected);
+      needed[i] = !wanted.no_tags && (needed[i] || wanted.tags || wanted.corrected || wanted.rows);
     if (wanted.corrected && i < of.shape->corrected.size() && of.shape->corrected[i])
       needed[i] = true;
   }
   return needed;
 }
 
+constexpr int kRowNumberShift = 12;  // JSON has exact numbers up to 2^53
+
+std::uint64_t tag_hash(std::string_view key, std::string_view value) {
+  return value.empty() ? 0 : xxh64(as_bytes(value), xxh64(as_bytes(key)));
+}
+
 }  // namespace
+
+std::uint64_t series_hash(std::string_view stream, const Tags& tags) {
+  std::uint64_t hash = tag_hash({}, stream);
+  for (const auto& [key, value] : tags) hash += tag_hash(key, value);
+  return hash;
+}
 
 double long_decimal_value(std::int64_t mantissa, std::uint8_t decimals) {
   const std::string digits = std::to_string(mantissa) + "e-" + std::to_string(decimals);
@@ -49,9 +63,11 @@ void FieldColumn::index() {
 }
 
 // Adds the fields that only corrections set.
-void SegmentRows::widen(Columns& columns) {
+void SegmentRows::widen(Columns& columns, bool patched) {
   if (columns.shape == nullptr || columns.shape->written_fields.empty()) return;
-  const std::size_t stored = std::min(columns.fields.size(), columns.shape->written_fields.size());
+  const std::size_t stored =
+      patched ? columns.fields.size()
+              : std::min(columns.fields.size(), columns.shape->written_fields.size());
   columns.fields.resize(columns.shape->fields.size());
   for (std::size_t i = stored; i < columns.fields.size(); ++i) {
     columns.fields[i] = {};
@@ -60,21 +76,100 @@ void SegmentRows::widen(Columns& columns) {
   }
 }
 
-Tags SegmentRows::Columns::tags(std::size_t row) const {
+Tags SegmentRows::Columns::tags(std::size_t row, bool written) const {
   Tags out;
-  for (std::size_t i = 0; i < std::min(fields.size(), shape->fields.size()); ++i) {
-    if (shape->fields[i].type != FieldType::tag) continue;
+  const std::vector<Field>& declared = written ? shape->as_written() : shape->fields;
+  for (std::size_t i = 0; i < std::min(fields.size(), declared.size()); ++i) {
+    if (declared[i].type != FieldType::tag) continue;
     const std::string_view value = fields[i].tag_value(row);
-    if (!value.empty()) out.emplace_back(shape->fields[i].name, value);
+    if (!value.empty()) out.emplace_back(declared[i].name, value);
   }
   std::ranges::sort(out);
   return out;
 }
 
-Result<void> SegmentRows::decode(ByteView body, const Catalog::Log& log, Seq first, Seq last,
-                                 const WantedFields& wanted) {
+std::vector<std::uint64_t> SegmentRows::Columns::series_hashes(std::string_view stream,
+                                                               bool written) const {
+  std::vector<std::uint64_t> series(rows, tag_hash({}, stream)), hashes;
+  const std::vector<Field>& declared = written ? shape->as_written() : shape->fields;
+  for (std::size_t i = 0; i < std::min(fields.size(), declared.size()); ++i) {
+    if (declared[i].type != FieldType::tag) continue;
+    const CellColumn& cells = fields[i].cells();
+    const std::string key = written ? declared[i].name : shape->key_of(i);
+    hashes.clear();
+    for (const std::string_view text : cells.dictionary) hashes.push_back(tag_hash(key, text));
+    for (std::size_t row = 0, text = 0; row < rows; ++row) {
+      if (cells.tag(row) == CellTag::text)
+        series[row] += hashes[static_cast<std::size_t>(cells.texts[text++])];
+    }
+  }
+  return series;
+}
+
+SegmentRows::Value SegmentRows::Columns::value(std::size_t field, std::size_t row) const {
+  const FieldColumn& column = fields[field];
+  const CellTag tag = column.tag(row);
+  if (tag == CellTag::text) return {tag, 0, std::string(column.text(row))};
+  if (tag == CellTag::real) return {tag, std::bit_cast<std::int64_t>(column.real(row))};
+  return {tag, tag == CellTag::integer ? column.integer(row) : 0};
+}
+
+void SegmentRows::clear() {
   parts_.clear();
   texts_.clear();
+  changes_ = 0;
+}
+
+void SegmentRows::assign(const Columns& from,
+                         std::span<const std::pair<std::size_t, UtcMicros>> rows) {
+  clear();
+  columns_.assign(1, {});
+  Columns& to = columns_.front();
+  to.shape = from.shape;
+  to.rows = rows.size();
+  std::vector<Value> values(rows.size());
+  std::vector<std::pair<std::size_t, Value*>> all;
+  for (const auto& [row, time] : rows) {
+    const std::size_t at = all.size();
+    all.emplace_back(at, &values[at]);
+    to.times.push_back(from.times[row]);
+    to.entries.push_back(from.entries[row]);
+    to.numbers.push_back(from.numbers[row]);
+    const UtcMicros started = wrapping_sub(time, from.times[row]);
+    if (parts_.empty() || parts_.back().started != started)
+      parts_.push_back({&to, at, at, 0, started});
+    parts_.back().end += 1;
+  }
+  to.fields.resize(from.fields.size());
+  for (std::size_t field = 0; field < from.fields.size(); ++field) {
+    for (std::size_t i = 0; i < rows.size(); ++i) values[i] = from.value(field, rows[i].first);
+    set_values(to.fields[field], rows.size(), all);
+    to.fields[field].decoded_ = true;
+  }
+}
+
+void SegmentRows::number_rows() {
+  for (Columns& columns : columns_) {
+    if (columns.shape == nullptr) continue;
+    for (const std::uint64_t hash : columns.series_hashes({}, true))
+      columns.numbers.push_back(to_signed(hash >> kRowNumberShift));
+  }
+  // The last entry of each series, and its readings there so far.
+  std::map<std::string_view, std::unordered_map<std::int64_t, std::pair<Seq, std::int64_t>>> counts;
+  for (const Part& part : parts_) {
+    auto& of_stream = counts[part.columns->shape->written];
+    IntColumn& numbers = columns_[index_of(*part.columns)].numbers;
+    for (std::size_t row = part.begin; row < part.end; ++row) {
+      auto& [seq, count] = of_stream[numbers[row]];
+      if (std::exchange(seq, part.seq) != part.seq) count = 0;
+      numbers[row] += count++;
+    }
+  }
+}
+
+Result<void> SegmentRows::decode(ByteView body, const Catalog::Log& log, Seq first, Seq last,
+                                 const WantedFields& wanted) {
+  clear();
   const auto damaged = [&](const std::string& what) {
     return Error{Errc::corrupt, "segment " + std::to_string(first) + ".." + std::to_string(last) +
                                     " of log " + log.log.to_string() + ": " + what};
@@ -114,30 +209,23 @@ Result<void> SegmentRows::read(ByteView payload, const Catalog::Log& log, Seq fi
   }
 
   std::vector<std::size_t> operation(columns_.size()), row(columns_.size());
-  // Counts each stream's readings in the current entry.
-  std::vector<std::pair<const Catalog::Stream*, std::uint64_t>> counts;
-  std::size_t entry = ~std::size_t{0};
   std::uint64_t cells = 0;
   for (const ColumnReader::Operation& op : operations) {
     if (op.shape == ColumnReader::kRaw) continue;
-    if (std::exchange(entry, op.entry) != op.entry) counts.clear();
     const std::size_t nth = operation[op.shape]++;
     const auto size = static_cast<std::size_t>(common[op.shape].counts[nth]);
     const std::size_t begin = std::exchange(row[op.shape], row[op.shape] + size);
     const Columns& columns = columns_[op.shape];
     const std::uint64_t before = std::exchange(cells, cells + size * (columns.fields.size() + 1));
     if (size == 0 || columns.shape == nullptr) continue;
-    auto count =
-        std::ranges::find(counts, columns.shape->stream, &decltype(counts)::value_type::first);
-    if (count == counts.end()) count = counts.insert(count, {columns.shape->stream, 0});
-    Part& part = parts_.emplace_back(
-        Part{&columns, begin, begin + size, first + op.entry, 0, count->second, before});
-    count->second += size;
+    Part& part =
+        parts_.emplace_back(Part{&columns, begin, begin + size, first + op.entry, 0, before});
     if (wanted.entries) columns_[op.shape].entries.resize(begin + size, to_signed(part.seq));
     if (!in.shapes()[op.shape].has_boot) continue;
     const auto boot = log.boots->find(to_unsigned(common[op.shape].boots[nth]));
     part.started = boot == log.boots->end() ? std::nullopt : std::optional(boot->second);
   }
+  if (wanted.rows) number_rows();
   return {};
 }
 
@@ -156,14 +244,22 @@ Result<void> SegmentRows::read_fields(ColumnReader& in, const WantedFields& want
   return {};
 }
 
-Result<void> SegmentRows::decode_chunk(Bytes chunk, const Catalog::Log& log, std::optional<Seq> cut,
-                                       const WantedFields& wanted) {
-  parts_.clear();
-  texts_.clear();
+Result<void> SegmentRows::decode_chunk(Bytes chunk, const Catalog::Log& log,
+                                       const WantedFields& wanted, bool patched) {
+  clear();
   payload_ = std::move(chunk);
+  const Result<void> read_back = read_chunk(log, wanted, patched);
+  if (read_back.ok()) return {};
+  return {Errc::corrupt,
+          "a chunk of log " + log.log.to_string() + ": " + read_back.error().message()};
+}
+
+Result<void> SegmentRows::read_chunk(const Catalog::Log& log, const WantedFields& wanted,
+                                     bool patched) {
+  const bool cut = log.last < kSeqMax;
   DUNLIN_ASSIGN(ChunkReader in, ChunkReader::open(payload_));
   const auto defined = log.definitions->find(in.shape().stream);
-  if (defined == log.definitions->end()) return {};
+  if (defined == log.definitions->end()) return {Errc::malformed, "its stream is unknown"};
   columns_.resize(1);
   Columns& columns = columns_.front();
   columns.shape = defined->second;
@@ -173,7 +269,9 @@ Result<void> SegmentRows::decode_chunk(Bytes chunk, const Catalog::Log& log, std
   DUNLIN_TRY(wanted.times || wanted.corrected || columns.shape->has_points()
                  ? in.integers(columns.times)
                  : in.skip());
-  DUNLIN_TRY(wanted.entries || wanted.corrected || cut ? in.integers(columns.entries) : in.skip());
+  DUNLIN_TRY(wanted.entries || wanted.corrected || wanted.rows || cut ? in.integers(columns.entries)
+                                                                      : in.skip());
+  DUNLIN_TRY(wanted.rows ? in.ranks(columns.entries, columns.numbers) : in.skip());
   columns.fields.resize(static_cast<std::size_t>(in.shape().fields));
   const std::vector<bool> needed = needed_fields(wanted, columns);
   for (std::size_t i = 0; i < needed.size(); ++i) {
@@ -182,7 +280,13 @@ Result<void> SegmentRows::decode_chunk(Bytes chunk, const Catalog::Log& log, std
     DUNLIN_TRY(needed[i] ? in.field(field.cells_, field.inflated_) : in.skip());
     if (needed[i]) field.index();
   }
-  widen(columns);
+  widen(columns, patched);
+  if (wanted.rows) {
+    for (std::size_t row = 0; const std::uint64_t hash : columns.series_hashes({}, true)) {
+      std::int64_t& number = columns.numbers[row++];
+      number = wrapping_add(number, to_signed(hash >> kRowNumberShift));
+    }
+  }
   std::optional<UtcMicros> started = 0;
   if (in.shape().boot) {
     const auto boot = log.boots->find(*in.shape().boot);
@@ -190,9 +294,9 @@ Result<void> SegmentRows::decode_chunk(Bytes chunk, const Catalog::Log& log, std
   }
   for (std::size_t begin = 0, end = 0; begin < in.rows(); begin = end + 1) {
     end = cut ? begin : in.rows();
-    while (end < in.rows() && to_unsigned(columns.entries[end]) <= *cut) ++end;
+    while (end < in.rows() && to_unsigned(columns.entries[end]) <= log.last) ++end;
     if (end > begin)
-      parts_.push_back({&columns, begin, end, 0, started, 0, begin * (columns.fields.size() + 1)});
+      parts_.push_back({&columns, begin, end, 0, started, begin * (columns.fields.size() + 1)});
   }
   return {};
 }
@@ -204,6 +308,9 @@ bool SegmentRows::repeats_times() const {
 }
 
 void SegmentRows::change(std::vector<Change> changes) {
+  std::erase_if(changes, [](const Change& each) { return !each.drop && each.values.empty(); });
+  if (changes.empty()) return;
+  changes_ += changes.size();
   const auto place_of = [](const Change& change) { return std::pair(change.columns, change.row); };
   std::ranges::sort(changes, {}, place_of);
   // Maps the columns and a field to its new values, by row.
@@ -225,7 +332,6 @@ void SegmentRows::change(std::vector<Change> changes) {
       part.end = change->row;
       if (part.end > part.begin) parts_.push_back(part);
       const std::size_t passed = change->row + 1 - part.begin;
-      part.row += passed;
       part.cells += passed * (part.columns->fields.size() + 1);
       part.begin += passed;
     }

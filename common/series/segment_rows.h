@@ -14,9 +14,9 @@ namespace dunlin::query {
 
 // Which readings and fields of a segment a query needs.
 struct WantedFields {
-  std::optional<std::string> stream;  // the stream to read; if absent, all streams
+  std::optional<std::string> stream = {};  // the stream to read; if absent, all streams
   // Has one flag for each of the stream's columns, true to decode it. If empty, all are decoded.
-  std::vector<bool> columns;
+  std::vector<bool> columns = {};
   bool times = true;
   bool entries = false;  // whether Part::seq_at() must work for chunks, and across batches
   bool tags = false;     // decode all tags, whatever `columns` says
@@ -24,6 +24,7 @@ struct WantedFields {
   bool table = false;    // `stream` and `columns` refer to one of Catalog::tables()
   // Also decode what corrections need: times, entries, tags and Catalog::Shape::corrected.
   bool corrected = false;
+  bool rows = false;  // whether Part::row_at() must work; this decodes the tags, too
   bool operator==(const WantedFields&) const = default;
 
   bool includes(const Catalog::Shape& shape) const {
@@ -45,6 +46,9 @@ inline double decimal_value(std::int64_t mantissa, std::uint8_t decimals) {
     return static_cast<double>(mantissa) / kPowersOfTen[decimals];
   return long_decimal_value(mantissa, decimals);
 }
+
+// Returns a hash of a series that does not depend on the order of its tags, and 0 for ("", {}).
+std::uint64_t series_hash(std::string_view stream, const Tags& tags);
 
 // The decoded values of one field in a segment, with access by row.
 class FieldColumn {
@@ -79,6 +83,11 @@ class FieldColumn {
 // does not need. Do not move it after decode(), because it holds pointers to its own members.
 class SegmentRows {
  public:
+  struct Value {
+    CellTag tag = CellTag::missing;
+    std::int64_t number = 0;  // an integer, or the bits of a double
+    std::string text = {};
+  };
   // The readings of one version of a stream.
   struct Columns {
     const Catalog::Shape* shape = nullptr;
@@ -87,10 +96,18 @@ class SegmentRows {
     // no times.
     IntColumn times;
     IntColumn entries;                // the entry of each reading; empty unless the query needs it
+    IntColumn numbers;                // the same for Part::row_at()
     std::vector<FieldColumn> fields;  // as in the shape, so with the tags
 
-    // Returns the tags of a reading. Their columns must be decoded.
-    Tags tags(std::size_t row) const;
+    // These functions need the decoded tags. `written` gives the tags the names from before
+    // renames.
+    Tags tags(std::size_t row, bool written = false) const;
+    std::vector<std::uint64_t> series_hashes(std::string_view stream, bool written) const;
+    bool is_point(std::size_t row) const {
+      const auto tag = static_cast<std::size_t>(shape->database_tag);
+      return tag < fields.size() && !fields[tag].tag_value(row).empty();
+    }
+    Value value(std::size_t field, std::size_t row) const;
     // Returns the nanoseconds of a point (log/points.h); 0 if their field is not decoded.
     std::int64_t nanos(std::size_t row) const {
       const auto field = static_cast<std::size_t>(shape->nanos_field);
@@ -101,7 +118,7 @@ class SegmentRows {
     }
   };
   // Describes one batch of readings that were appended together. They are the rows [begin, end) of
-  // the decoded columns. In a chunk, a batch spans many entries, and has neither `seq` nor `row`.
+  // the decoded columns. In a chunk, a batch spans many entries, and has no `seq`.
   struct Part {
     const Columns* columns = nullptr;
     std::size_t begin = 0, end = 0;
@@ -109,11 +126,14 @@ class SegmentRows {
     // Add this offset to the batch's timestamps to get UTC. It is empty if their UTC time is
     // unknown.
     std::optional<UtcMicros> started;
-    // The position of the batch's first reading among the stream's readings in its log entry. SQL
-    // shows this number in the column `row`.
-    std::uint64_t row = 0;
     std::uint64_t cells = 0;  // number of values in the segment before this batch
 
+    // Returns SQL's column `row`, which tells apart the readings of a stream in one entry. It
+    // counts those of one series, from 52 bits of a hash of its written tags, or from 0 without
+    // tags. So it stays the same when retention takes other readings of the entry.
+    std::uint64_t row_at(std::size_t at) const {
+      return static_cast<std::uint64_t>(columns->numbers[at]);
+    }
     Seq seq_at(std::size_t at) const {
       return columns->entries.empty() ? seq : static_cast<Seq>(columns->entries[at]);
     }
@@ -129,19 +149,18 @@ class SegmentRows {
   // its Catalog must outlive this object.
   Result<void> decode(ByteView body, const Catalog::Log& log, Seq first, Seq last,
                       const WantedFields& wanted);
-  // Decodes a chunk of `log`, without the readings of entries after `cut`. Returns `malformed` or
-  // `truncated` for a damaged chunk.
-  Result<void> decode_chunk(Bytes chunk, const Catalog::Log& log, std::optional<Seq> cut,
-                            const WantedFields& wanted);
+  // Decodes a chunk of `log` without its revoked entries, or returns `corrupt`. A `patched` chunk
+  // may have the fields that corrections add.
+  Result<void> decode_chunk(Bytes chunk, const Catalog::Log& log, const WantedFields& wanted,
+                            bool patched = false);
+  const Columns& chunk() const { return columns_.front(); }  // also has the rows outside of parts()
+  // Copies some rows, which come with their UTC. All columns must be decoded.
+  void assign(const Columns& from, std::span<const std::pair<std::size_t, UtcMicros>> rows);
+  void clear();
   const std::vector<Part>& parts() const { return parts_; }  // returns the parts in log order
   // Returns whether two readings of a chunk have the same time. The times must be decoded.
   bool repeats_times() const;
 
-  struct Value {
-    CellTag tag = CellTag::missing;
-    std::int64_t number = 0;  // an integer, or the bits of a double
-    std::string text = {};
-  };
   struct Change {
     std::size_t columns, row;  // `columns` is from index_of()
     bool drop;
@@ -152,9 +171,12 @@ class SegmentRows {
   }
   // Takes readings out of the parts, or gives them other values. Each may change only once.
   void change(std::vector<Change> changes);
+  std::size_t changes() const { return changes_; }  // counts the changed readings since decoding
 
  private:
-  static void widen(Columns& columns);
+  static void widen(Columns& columns, bool patched = false);
+  void number_rows();
+  Result<void> read_chunk(const Catalog::Log& log, const WantedFields& wanted, bool patched);
   void set_values(FieldColumn& column, std::size_t rows,
                   const std::vector<std::pair<std::size_t, Value*>>& values);
   Result<void> read(ByteView payload, const Catalog::Log& log, Seq first, std::size_t entries,
@@ -166,6 +188,7 @@ class SegmentRows {
   std::list<std::string> texts_;  // or into these, after change()
   std::vector<Columns> columns_;
   std::vector<Part> parts_;
+  std::size_t changes_ = 0;
 };
 
 }  // namespace dunlin::query

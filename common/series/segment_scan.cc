@@ -2,72 +2,40 @@
 
 #include <algorithm>
 
-#include "common/core/codec/cbor.h"
 #include "common/core/log/limits.h"
 
 namespace dunlin::query {
 
-Result<bool> has_stream(ByteView streams, const ChunkIndex::Log& log) {
-  if (streams.empty() || log.ids.empty()) return true;
-  CborReader reader(streams);
-  const Result<std::uint64_t> count = reader.array();
-  for (std::uint64_t i = 0; count.ok() && i < *count; ++i) {
-    const Result<std::uint64_t> id = reader.uint();
-    if (!id.ok()) break;
-    if (std::ranges::binary_search(log.ids, *id)) return true;
-  }
-  if (count.ok() && reader.at_end()) return false;
-  return Error{Errc::corrupt,
-               "cannot read the list of streams of a segment of log " + log.log->log.to_string()};
-}
-
-Result<void> SegmentLoader::load(std::int64_t id, const Catalog::Log& log, Interval entries,
-                                 const WantedFields& wanted, SegmentRows& out) {
-  if (!select_.prepared()) {
-    DUNLIN_ASSIGN(select_, db_->cached("SELECT body, streams, log FROM segments WHERE id = ?1"));
-  }
-  DUNLIN_ASSIGN(const bool found, select_.with(id).step());
-  if (!found) return {Errc::corrupt, "segment " + std::to_string(id) + " has no body"};
-  const int length_max = sqlite3_limit(db_->raw(), SQLITE_LIMIT_LENGTH, INT32_MAX);
-  const Result<ByteView> body = unpacker_.body(*db_, select_, 0);
-  sqlite3_limit(db_->raw(), SQLITE_LIMIT_LENGTH, length_max);
-  const Result<void> decoded =
-      body.ok() ? out.decode(*body, log, entries.first, entries.last, wanted) : body.error();
-  select_.reset();
-  return decoded;
-}
-
-Result<void> SegmentScan::start(const Catalog& catalog, ScanFilter filter, Enough enough) {
+Result<void> SegmentScan::start(ScanFilter filter, Enough enough) {
   if (segments_.prepared()) segments_.reset();
   // Invalidate the cached readings if the new scan needs different fields.
   if (filter.wanted != index_.filter().wanted) source_ = 0;
-  if (filter.places != index_.filter().places) segments_ = {};
   enough_ = std::move(enough);
   next_log_ = 0;
   log_ = nullptr;
-  blocks_.clear();
   chunks_.clear();
-  return index_.start(catalog, std::move(filter));
+  DUNLIN_TRY(index_.start(std::move(filter)));
+  DUNLIN_ASSIGN(series_, index_.series());
+  std::ranges::reverse(series_);
+  return {};
 }
 
 Result<void> SegmentScan::prepare() {
-  // Without readings that are timed since boot, an index has the newest segments first.
-  if (enough_ && index_.packed() && log().boots->empty()) {
-    DUNLIN_ASSIGN(segments_, db_->cached("SELECT id, first, last, streams, time_max FROM segments"
-                                         " INDEXED BY segments_newest WHERE streams <> x''"
-                                         " AND log = ?1 ORDER BY time_max DESC"));
-    return {};
-  }
+  const Snapshot& snapshot = index_.snapshot();
   // This query selects a log's segments that overlap both a range of entries and a range of time.
   // For readings timed since boot, it takes the UTC range from the view `anchored_spans`.
   const std::string newest =
-      ", max(time_max, ifnull((SELECT max(a.time_max) FROM anchored_spans a"
-      " WHERE a.segment = s.id), time_max))";
-  DUNLIN_ASSIGN(segments_, db_->cached("SELECT id, first, last, streams" + (enough_ ? newest : "") +
-                                       " FROM segments s INDEXED BY " +
-                                       (index_.packed() ? "segments_head" : "segments_by_log") +
-                                       " WHERE " + index_.head_condition() + R"sql(
-  AND log = ?1 AND first BETWEEN ?2 AND ?3 AND last >= ?4
+      log_->log->boots->empty()
+          ? ", time_max"
+          : ", max(time_max, ifnull((SELECT max(a.time_max) FROM anchored_spans a"
+            " WHERE a.segment = s.id), time_max))";
+  DUNLIN_ASSIGN(
+      segments_,
+      snapshot.db->cached("SELECT id, first, last, streams" + (enough_ ? newest : "") +
+                          " FROM segments s INDEXED BY " +
+                          (snapshot.catalog->has_history() ? "segments_head" : "segments_by_log") +
+                          R"sql(
+WHERE compacted = 0 AND log = ?1 AND first BETWEEN ?2 AND ?3 AND last >= ?4
   AND (NOT ?5 OR (time_min <= time_max AND time_max >= ?6 AND time_min <= ?7) OR EXISTS
     (SELECT 1 FROM anchored_spans a WHERE a.segment = s.id AND a.time_max >= ?6 AND a.time_min <= ?7))
   AND (NOT ?8 OR EXISTS (SELECT 1 FROM boot_spans b WHERE b.segment = s.id))
@@ -94,7 +62,6 @@ Result<bool> SegmentScan::next() {
 void SegmentScan::skip_log() {
   if (segments_.prepared()) segments_.reset();
   log_ = nullptr;
-  blocks_.clear();
   chunks_.clear();
 }
 
@@ -130,52 +97,52 @@ Result<bool> SegmentScan::next_log() {
   if (next_log_ == index_.logs().size()) return false;
   log_ = &index_.logs()[next_log_++];
   seen_ = 0;
-  if (index_.has_chunks(*log_)) {
-    DUNLIN_ASSIGN(blocks_, index_.blocks(*log_));
-    std::ranges::sort(blocks_, std::greater<>(), &ChunkIndex::Block::entries);
-  }
+  queue_.emplace(index_, ChunkQueue::Options{index_.times()});
+  for (; !series_.empty() && series_.back().log == log_->log; series_.pop_back())
+    queue_->add(series_.back());
   if (!log_->has_head) return true;
   const ScanFilter& filter = index_.filter();
   const auto longest = static_cast<std::int64_t>(kSegmentEntriesMax);
   if (enough_) segments_ = {};  // the statement depends on the log
   if (!segments_.prepared()) DUNLIN_TRY(prepare());
-  segments_.with(log().id, std::max(filter.seq_min, longest) - longest, filter.seq_max,
+  segments_.with(log_->log->id, std::max(filter.seq_min, longest) - longest, filter.seq_max,
                  filter.seq_min, filter.timed, filter.time_min, filter.time_max, filter.untimed);
   return true;
 }
 
 Result<bool> SegmentScan::next_chunk() {
-  for (; chunks_.empty(); blocks_.pop_back()) {
-    if (blocks_.empty()) return false;
-    DUNLIN_ASSIGN(chunks_, index_.chunks(blocks_.back()));
+  while (chunks_.empty()) {
+    if (queue_->empty()) return false;
+    DUNLIN_TRY(queue_->pop(chunks_));
+    std::erase_if(chunks_, [](const Chunk& each) { return !each.has_readings(); });
     std::ranges::reverse(chunks_);
   }
-  const ChunkIndex::Chunk chunk = std::move(chunks_.back());
+  const Chunk chunk = std::move(chunks_.back());
   chunks_.pop_back();
-  if (source_ == -chunk.id) return true;  // joins request the same readings repeatedly
+  source_log_ = chunk.log;
+  if (source_ == -chunk.info.id) return true;  // joins request the same readings repeatedly
   source_ = 0;
   DUNLIN_TRY(index_.decode(chunk, index_.filter().wanted, rows_));
-  *decoded_ += 1;
-  source_ = -chunk.id;
+  source_ = -chunk.info.id;
   return true;
 }
 
 Result<bool> SegmentScan::next_segment() {
+  source_log_ = log_->log;
   DUNLIN_FOR_EACH_ROW(segments_) {
     const Interval entries{static_cast<Seq>(segments_.integer(1)),
                            static_cast<Seq>(segments_.integer(2))};
     if (enough_ && enough_(*log_, segments_.integer(4))) break;
     if (entries.last <= seen_ || entries.first > log().last) continue;
-    DUNLIN_ASSIGN(const bool wanted, has_stream(segments_.blob(3), *log_));
+    DUNLIN_ASSIGN(const bool wanted, has_stream(segments_.blob(3), log_->ids));
     if (!wanted) continue;
-    DUNLIN_ASSIGN(skipped_, index_.packed_entries(log(), entries));
+    DUNLIN_ASSIGN(skipped_, index_.compacted_entries(*log_));
     if (seen_ >= entries.first) skipped_.insert({entries.first, seen_});
     if (!enough_) seen_ = entries.last;
     const std::int64_t id = segments_.integer(0);
     if (id == source_) return true;
     source_ = 0;
-    DUNLIN_TRY(index_.decode(loader_, id, log(), entries, rows_));
-    *decoded_ += 1;
+    DUNLIN_TRY(index_.decode({source_log_, id, entries}, rows_));
     source_ = id;
     return true;
   }

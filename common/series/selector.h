@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/time_span.h"
 #include "common/core/log/tags.h"
 #include "dunlin/sql.h"
 
@@ -34,20 +34,7 @@ constexpr bool is_open_end(UtcMicros time) {
 // A duration that stands for "no limit". Adding it to a time within the limit cannot overflow.
 inline constexpr std::int64_t kAnyDistance = std::int64_t{1} << 61;
 
-// A range of UTC microseconds that includes both ends. The default is empty.
-struct TimeSpan {
-  UtcMicros first = std::numeric_limits<UtcMicros>::max();
-  UtcMicros last = std::numeric_limits<UtcMicros>::min();
-
-  bool operator==(const TimeSpan&) const = default;
-  bool empty() const { return first > last; }
-  bool contains(UtcMicros time) const { return time >= first && time <= last; }
-  bool contains(TimeSpan other) const { return other.first >= first && other.last <= last; }
-  bool overlaps(TimeSpan other) const { return !intersection(other).empty(); }
-  TimeSpan intersection(TimeSpan other) const {
-    return {std::max(first, other.first), std::min(last, other.last)};
-  }
-};
+using dunlin::TimeSpan;
 
 // Selects the series whose tag `key` has one of the values. The value "" stands for no such tag.
 struct TagCondition {
@@ -55,6 +42,12 @@ struct TagCondition {
   std::vector<std::string> values;
   bool operator==(const TagCondition&) const = default;
 };
+
+inline bool matches(const Tags& tags, const std::vector<TagCondition>& conditions) {
+  return std::ranges::all_of(conditions, [&tags](const TagCondition& condition) {
+    return std::ranges::count(condition.values, tag_value(tags, condition.key)) > 0;
+  });
+}
 
 // Names one series of a stream. The views are valid only during a call.
 struct SeriesName {

@@ -5,7 +5,6 @@
 #include "common/core/codec/int_column.h"
 #include "common/core/codec/wrapping.h"
 #include "common/series/counter.h"
-#include "common/storage/blocks.h"
 
 namespace dunlin::query {
 
@@ -150,15 +149,13 @@ Bytes encode_rows(const std::vector<SequenceRow>& rows, std::size_t field, std::
     for (std::size_t i = 0; i < rows.size(); ++i) cells[i] = rows[i][column];
     append_ints(cells, out);
   }
-  storage::append_short_checksum(out);
   return out;
 }
 
 Result<void> read_columns(ByteView bytes, std::size_t field, SequenceColumns& out) {
   constexpr std::uint64_t kSequencesMax = 1 << 16;
   constexpr std::int64_t kHourMax = kTimeLimit / kHourMicros + 1;
-  DUNLIN_ASSIGN(const ByteView contents, storage::short_checked(bytes));
-  PayloadReader in(contents);
+  PayloadReader in(bytes);
   DUNLIN_ASSIGN(const std::uint64_t named, in.varint());
   DUNLIN_ASSIGN(const std::uint64_t size, in.varint());
   DUNLIN_ASSIGN(out.decimals, in.byte());

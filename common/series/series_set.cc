@@ -13,9 +13,9 @@ bool selects(const std::vector<std::string>& wanted, const std::string& name) {
 }
 
 // Returns whether one pass over a log is likely to be faster than one for each stream. Without
-// blocks all segments are in the head, so that pass is long.
+// history all segments are in the head, so that pass is long.
 bool has_many_streams(const Catalog& catalog, const Catalog::Log& log) {
-  return log.definitions->size() > (catalog.has_blocks() ? 32U : 256U);
+  return log.definitions->size() > (catalog.has_history() ? 32U : 256U);
 }
 
 std::optional<std::size_t> nanos_column(const Catalog::Stream& stream) {
@@ -72,7 +72,7 @@ SeriesSet::SeriesSet(Snapshot& context, Selector selector, ChosenFields fields, 
       nanos_(nanos_column(*fields_.stream)),
       cuts_nanos_(nanos_ && (selector_.nanos_min > 0 || selector_.nanos_max < 999)),
       as_written_(options.latest),
-      scan_(*context.db, context.segments_decoded) {}
+      scan_(context) {}
 
 ScanFilter SeriesSet::filter(TimeSpan times) const {
   ScanFilter filter;
@@ -92,7 +92,7 @@ ScanFilter SeriesSet::filter(TimeSpan times) const {
   filter.time_max = times.last;
   filter.only_unindexed = true;
   filter.as_written = as_written_;
-  filter.summaries = options_.expired;
+  filter.rollups = options_.expired;
   return filter;
 }
 
@@ -113,24 +113,22 @@ bool SeriesSet::is_numeric(const Catalog::Shape& shape, std::size_t chosen) cons
 
 Result<void> SeriesSet::open(SegmentScan::Enough enough) {
   constexpr std::size_t kNewestBytesMax = 64 << 20;
-  DUNLIN_TRY(scan_.start(*context_.catalog, filter(options_.reach), std::move(enough)));
+  DUNLIN_TRY(scan_.start(filter(options_.reach), std::move(enough)));
   for (ChunkIndex::Log& log : index().logs()) {
-    if (read_together_ && has_many_streams(*context_.catalog, *log.log))
-      log.has_head = log.unindexed = false;
+    if (read_together_ && has_many_streams(*context_.catalog, *log.log)) log.has_head = false;
   }
   of_chunks_ = index().filter().wanted;
   of_chunks_.tags = false;
   std::size_t newest_bytes = 0;
-  return index().for_each_series([&](const ChunkIndex::Series& found) -> Result<void> {
-    DUNLIN_ASSIGN(Series* const series, find(*found.log->log, found.tags));
-    if (series == nullptr) return {};
-    Series::Indexed& indexed = series->indexed.emplace_back(Series::Indexed{found.log, found.id});
-    if (!options_.latest || found.last > found.log->log->last || newest_bytes > kNewestBytesMax)
-      return {};
-    indexed.newest.assign(found.newest.begin(), found.newest.end());
-    newest_bytes += found.newest.size();
-    return {};
-  });
+  return index().for_each_series(
+      [&](const StoredSeries& found, std::string_view tags, ByteView newest) -> Result<void> {
+        DUNLIN_ASSIGN(Series* const series, find(*found.log, tags));
+        if (series == nullptr) return {};
+        Series::Indexed& indexed = series->indexed.emplace_back(Series::Indexed{found});
+        if ((newest_bytes += newest.size()) <= kNewestBytesMax)
+          indexed.newest.assign(newest.begin(), newest.end());
+        return {};
+      });
 }
 
 Result<Series*> SeriesSet::find(const Catalog::Log& log, std::string_view tags) {
@@ -215,8 +213,8 @@ Result<void> SeriesSet::read_head(TimeSpan times, const HeadReader& reader) {
   // The first scan cannot start again, because the series point into its index.
   std::optional<SegmentScan> further;
   if (times != options_.reach || std::exchange(scan_used_, true)) {
-    further.emplace(*context_.db, context_.segments_decoded);
-    DUNLIN_TRY(further->start(*context_.catalog, filter(times)));
+    further.emplace(context_);
+    DUNLIN_TRY(further->start(filter(times)));
   }
   SegmentScan& scan = further ? *further : scan_;
   for (std::int64_t source = 0; !stopped_;) {
@@ -244,8 +242,8 @@ Result<void> SeriesSet::read_together(std::span<const std::pair<SeriesSet*, Head
   all.logs = [&context, selected = all.logs](const Catalog::Log& log) {
     return has_many_streams(*context.catalog, log) && selected(log);
   };
-  SegmentScan scan(*context.db, context.segments_decoded);
-  DUNLIN_TRY(scan.start(*context.catalog, std::move(all)));
+  SegmentScan scan(context);
+  DUNLIN_TRY(scan.start(std::move(all)));
   for (std::int64_t source = 0;;) {
     DUNLIN_ASSIGN(const bool found, scan.next());
     if (!found) return {};
@@ -377,7 +375,6 @@ void SeriesSet::append(Series& series, const Run& run, bool provenance, Batch& o
 Result<void> SeriesSet::read_chunk(const SeriesChunk& source, TimeSpan times, Batch& out) {
   DUNLIN_TRY(context_.check_time());
   DUNLIN_TRY(index().decode(source.chunk, of_chunks_, rows_));
-  context_.segments_decoded += 1;
   for (const SegmentRows::Part& part : rows_.parts()) {
     if (!part.started) continue;
     use_schema(*part.columns->shape);
@@ -391,25 +388,19 @@ Result<void> SeriesSet::read_chunk(const SeriesChunk& source, TimeSpan times, Ba
 
 Result<bool> SeriesSet::read_rollups(const SeriesChunk& source, bool ordered,
                                      std::vector<Rollup>& out) {
-  const ChunkIndex::Chunk& chunk = source.chunk;
-  if (chunk.hours.empty()) return !source.has_readings();
+  const Chunk& chunk = source.chunk;
   if (source.has_readings()) {
     const auto hidden = hidden_.find(chunk.log);
-    if (chunk.cut || is_cut(source.times()) || (ordered && !fields_.stored.empty()) ||
-        (hidden != hidden_.end() && hidden->second.intersects(chunk.entries)))
+    if (!source.rollups || is_cut(source.times()) || (ordered && !fields_.stored.empty()) ||
+        (hidden != hidden_.end() && hidden->second.intersects(chunk.info.entries)))
       return false;
-    DUNLIN_ASSIGN(const bool stale, index().has_stale_hours(chunk));
-    if (stale) return false;
   }
+  DUNLIN_ASSIGN(const Bytes hours, index().hours(chunk));
+  if (hours.empty()) return !source.has_readings();
   const std::size_t known = out.size();
   Result<void> read;
-  // Sequences have checksums of their own.
-  if (!ordered || !source.has_readings()) {
-    if (const auto checked = storage::short_checked(chunk.hours); !checked.ok())
-      read = checked.error();
-  }
   for (std::size_t i = 0; i < width() && read.ok(); ++i)
-    read = add_rollups(source, i, ordered, out);
+    read = add_rollups(source, hours, i, ordered, out);
   if (read.ok()) return true;
   out.resize(known);
   if (source.has_readings()) return false;
@@ -417,9 +408,9 @@ Result<bool> SeriesSet::read_rollups(const SeriesChunk& source, bool ordered,
 }
 
 // Appends the rollups of one field. Returns `not_found` if the chunk has readings in their place.
-Result<void> SeriesSet::add_rollups(const SeriesChunk& source, std::size_t chosen, bool ordered,
-                                    std::vector<Rollup>& out) {
-  const ChunkIndex::Chunk& chunk = source.chunk;
+Result<void> SeriesSet::add_rollups(const SeriesChunk& source, ByteView hours, std::size_t chosen,
+                                    bool ordered, std::vector<Rollup>& out) {
+  const Chunk& chunk = source.chunk;
   const int place = field_in(*chunk.shape, chosen);
   if (place < 0) return {};
   const auto field = static_cast<std::size_t>(place);
@@ -427,9 +418,8 @@ Result<void> SeriesSet::add_rollups(const SeriesChunk& source, std::size_t chose
   const std::uint64_t bit = std::uint64_t{1} << chosen % 64;
   const std::size_t known = out.size();
   const Rollup blank{.field = chosen,
-                     .from = {chunk.log, chunk.entries.first, source.series->id},
-                     .expired = chunk.released};
-  const ByteView hours = without_checksum(chunk.hours);
+                     .from = {chunk.log, chunk.info.entries.first, source.series->id},
+                     .expired = !chunk.has_readings()};
   if (ordered && !fields_.stored.contains(chosen))
     DUNLIN_TRY(read_sequences(hours, field, chunk.shape->fields[field], blank, out));
   if (out.size() == known) {
@@ -452,6 +442,18 @@ Result<void> SeriesSet::add_rollups(const SeriesChunk& source, std::size_t chose
 
 // ---- warnings ----
 
+Result<std::vector<ChunkIndex::FoundGap>> SeriesSet::gaps(TimeSpan times) {
+  DUNLIN_ASSIGN(std::vector<ChunkIndex::FoundGap> all, index().gaps(times));
+  if (!selector_.label) return all;
+  std::erase_if(all, [this](const ChunkIndex::FoundGap& found) {
+    return !found.tags.empty() && std::ranges::all_of(found.tags, [&](const std::string& tags) {
+      const auto label = selector_.label({found.log->node, found.log->name, tags});
+      return label.ok() && !*label;
+    });
+  });
+  return all;
+}
+
 void SeriesSet::note_unit(const Catalog::Shape& shape, std::size_t chosen) {
   if (const int field = field_in(shape, chosen); field >= 0)
     context_.note_unit(shape, static_cast<std::size_t>(field));
@@ -468,68 +470,30 @@ void SeriesSet::note_words(const Series& series) {
   }
 }
 
-// ---- blocks ----
+// ---- chunks ----
 
-BlockQueue::BlockQueue(SeriesSet& set, std::span<Series* const> series, Options options)
-    : set_(set), options_(std::move(options)) {
-  for (Series* const each : series) {
+SeriesChunks::SeriesChunks(SeriesSet& set, std::span<Series* const> series, Options options)
+    : set_(set),
+      options_(std::move(options)),
+      queue_(set.index(), {options_.times, options_.newest_first, options_.interleaved}) {
+  for (const Series* const each : series) {
     for (const Series::Indexed& indexed : each->indexed) {
-      if (indexed.needed_from < ScanFilter::kHighest) members_.push_back({&indexed, each});
+      if (indexed.needed_from < ScanFilter::kHighest)
+        queue_.add(indexed.stored, each->id, indexed.needed_from);
     }
   }
-  std::ranges::sort(members_, {}, [](const Member& member) {
-    return std::pair(member.indexed->log, member.indexed->id);
-  });
 }
 
-Result<std::optional<TimeSpan>> BlockQueue::peek() {
-  const std::size_t known = blocks_.size();
-  while (listed_ < members_.size() && (blocks_.empty() || options_.across_logs)) {
-    const std::size_t begin = listed_;
-    const ChunkIndex::Log* const log = members_[begin].indexed->log;
-    while (listed_ < members_.size() && members_[listed_].indexed->log == log) ++listed_;
-    if (set_.listed_log_ != log) {
-      DUNLIN_ASSIGN(set_.listed_blocks_, set_.index().blocks(*log));
-      set_.listed_log_ = log;
-    }
-    for (const ChunkIndex::Block& block : set_.listed_blocks_) {
-      if (options_.times.overlaps({block.time_min, block.time_max}))
-        blocks_.emplace_back(block, std::span(members_).subspan(begin, listed_ - begin));
-    }
-  }
-  if (blocks_.size() > known) {
-    std::ranges::sort(blocks_, std::greater<>(), [this](const auto& each) {
-      const ChunkIndex::Block& block = each.first;
-      return std::pair(options_.newest_first ? ~block.time_max : block.time_min, block.id);
-    });
-  }
-  if (blocks_.empty()) return {std::nullopt};
-  return std::optional(TimeSpan{blocks_.back().first.time_min, blocks_.back().first.time_max});
-}
-
-Result<bool> BlockQueue::pop(std::vector<SeriesChunk>& out) {
+Result<bool> SeriesChunks::pop(std::vector<SeriesChunk>& out) {
   out.clear();
-  DUNLIN_ASSIGN(const std::optional<TimeSpan> times, peek());
-  if (!times) return false;
-  const auto [block, members] = blocks_.back();
-  blocks_.pop_back();
-  std::vector<std::int64_t> ids;
-  for (const Member& member : members) {
-    if (times->last >= member.indexed->needed_from &&
-        (!options_.needs || options_.needs(*member.series, *times)))
-      ids.push_back(member.indexed->id);
-  }
-  if (ids.empty() && !options_.across_logs) blocks_.clear();
+  while (!queue_.empty() && options_.needs &&
+         !options_.needs(set_.series()[queue_.owner()], queue_.times()))
+    queue_.skip();
+  if (queue_.empty()) return false;
   DUNLIN_TRY(set_.context().check_time());
-  DUNLIN_ASSIGN(auto chunks, set_.index().chunks(block, ids, options_.rollups));
-  out.reserve(chunks.size());
-  for (ChunkIndex::Chunk& chunk : chunks) {
-    const Member& member = *std::ranges::lower_bound(
-        members, chunk.series, {}, [](const Member& each) { return each.indexed->id; });
-    if (chunk.time_max >= member.indexed->needed_from &&
-        options_.times.overlaps({chunk.time_min, chunk.time_max}))
-      out.push_back({member.series, std::move(chunk)});
-  }
+  Series& series = set_.series()[queue_.owner()];
+  DUNLIN_TRY(queue_.pop(chunks_));
+  for (Chunk& chunk : chunks_) out.push_back({&series, std::move(chunk), options_.rollups});
   return true;
 }
 

@@ -34,11 +34,10 @@ struct Series {
 
   // Only the parts of the cursor use the members from here on.
   std::uint32_t rank = 0, group = 0;  // its place in the answer, and that of its group's first
-  // The series in the index of one log.
+  // A written series that shows as this one.
   struct Indexed {
-    const ChunkIndex::Log* log;
-    std::int64_t id;
-    Bytes newest = {};  // see rollup_codec.h; empty if it is unknown or not needed
+    StoredSeries stored;
+    Bytes newest = {};  // see newest.h; empty if it is unknown or not needed
     UtcMicros needed_from = ScanFilter::kLowest;  // earlier chunks do not matter
   };
   std::vector<Indexed> indexed = {};
@@ -48,10 +47,11 @@ struct Series {
 // A chunk with its series.
 struct SeriesChunk {
   Series* series;
-  ChunkIndex::Chunk chunk;
+  Chunk chunk;
+  bool rollups;  // whether they may stand for readings that still exist
 
-  TimeSpan times() const { return {chunk.time_min, chunk.time_max}; }
-  bool has_readings() const { return chunk.part != 0; }
+  TimeSpan times() const { return chunk.times(); }
+  bool has_readings() const { return chunk.has_readings(); }
 };
 
 // The stored series that a Selector selects. This class knows how readings are stored, and turns
@@ -132,11 +132,12 @@ class SeriesSet {
 
   // ---- warnings ----
 
+  // Returns the gaps of history that concern the selected series and some times.
+  Result<std::vector<ChunkIndex::FoundGap>> gaps(TimeSpan times);
   void note_unit(const Catalog::Shape& shape, std::size_t chosen);
   void note_words(const Series& series);  // call it after all of the series was read
 
  private:
-  friend class BlockQueue;
   // Consecutive decoded readings.
   struct Run {
     const Catalog::Log& log;
@@ -152,8 +153,8 @@ class SeriesSet {
   bool is_wanted(const Run& run, std::size_t row, TimeSpan times, const IntervalSet* hidden) const;
   void add(Series& series, const Run& run, TimeSpan times, bool provenance, Batch& out);
   void append(Series& series, const Run& run, bool provenance, Batch& out);
-  Result<void> add_rollups(const SeriesChunk& source, std::size_t chosen, bool ordered,
-                           std::vector<Rollup>& out);
+  Result<void> add_rollups(const SeriesChunk& source, ByteView hours, std::size_t chosen,
+                           bool ordered, std::vector<Rollup>& out);
 
   Snapshot& context_;
   const Selector selector_;
@@ -181,39 +182,32 @@ class SeriesSet {
   std::map<std::string_view, std::unordered_map<std::string_view, Series*>> by_node_;
   std::unordered_map<std::string, Series*> by_cells_;  // null for a series that does not match
   std::string cells_;
-  const ChunkIndex::Log* listed_log_ = nullptr;  // consecutive series often share their log
-  std::vector<ChunkIndex::Block> listed_blocks_;
 };
 
-// Lists the chunks of some series block by block, so that a caller that stops early saves the rest.
-class BlockQueue {
+// A ChunkQueue for the series of a set.
+class SeriesChunks {
  public:
   struct Options {
     TimeSpan times = {};
-    bool newest_first = false;
-    bool across_logs = false;  // else the logs come one after the other, which needs less memory
-    bool rollups = false;      // load what SeriesSet::read_rollups() needs
-    // If set, says whether a series needs chunks of these times. After a no, it must need none of
-    // the blocks that follow.
+    bool newest_first = false, interleaved = false;  // as in ChunkQueue
+    bool rollups = false;                            // see SeriesChunk::rollups
+    // If set, says whether a series needs chunks of these times. After a no, it gets no more.
     std::function<bool(const Series&, TimeSpan)> needs = {};
   };
-  BlockQueue(SeriesSet& set, std::span<Series* const> series, Options options);
+  SeriesChunks(SeriesSet& set, std::span<Series* const> series, Options options);
 
-  // Returns the times of the next block, or nothing at the end.
-  Result<std::optional<TimeSpan>> peek();
-  // Replaces `out` with the chunks of the next block, by series. Returns false at the end.
+  // Returns times that cover the next chunks, or nothing at the end.
+  std::optional<TimeSpan> peek() const {
+    return queue_.empty() ? std::nullopt : std::optional(queue_.times());
+  }
+  // Replaces `out` with the next chunks, which are of one series. Returns false at the end.
   Result<bool> pop(std::vector<SeriesChunk>& out);
 
  private:
-  struct Member {
-    const Series::Indexed* indexed;
-    Series* series;
-  };
   SeriesSet& set_;
   const Options options_;
-  std::vector<Member> members_;  // by log and id
-  std::size_t listed_ = 0;       // the blocks of so many members were listed
-  std::vector<std::pair<ChunkIndex::Block, std::span<const Member>>> blocks_;  // back() is next
+  ChunkQueue queue_;
+  std::vector<Chunk> chunks_;
 };
 
 }  // namespace dunlin::query

@@ -34,7 +34,7 @@ std::optional<SummaryHead> summary_head(const SegmentRows::Part& part, std::size
       !integer(places.readings)};
 }
 
-SummaryHead summary_head(const Catalog& catalog, const ChunkIndex::Chunk& chunk,
+SummaryHead summary_head(const Catalog& catalog, const Chunk& chunk,
                          const Corrector::Hours::value_type& hour) {
   constexpr double kExactMax = 9e15;
   const Catalog::SummaryPlaces& places = *chunk.shape->summary;

@@ -19,7 +19,7 @@ struct SummaryHead {
 // Reads a row of a schema that has Catalog::Shape::summary. Returns nothing if the row is invalid.
 std::optional<SummaryHead> summary_head(const SegmentRows::Part& part, std::size_t row);
 // Joins the summaries of one hour of a retired chunk. `entries.first` is 0 if they are invalid.
-SummaryHead summary_head(const Catalog& catalog, const ChunkIndex::Chunk& chunk,
+SummaryHead summary_head(const Catalog& catalog, const Chunk& chunk,
                          const Corrector::Hours::value_type& hour);
 
 }  // namespace dunlin::query

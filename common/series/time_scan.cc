@@ -11,27 +11,29 @@ std::int64_t TimeScan::key_of(UtcMicros time) const {
   return time == ScanFilter::kLowest ? ScanFilter::kHighest : -time;
 }
 
-Result<void> TimeScan::start(const Catalog& catalog, ScanFilter filter, Order order) {
+Result<void> TimeScan::start(ScanFilter filter, Order order) {
   filter.wanted.times = true;
   order_ = order;
   opened_.clear();
-  packed_.clear();
+  listed_.clear();
   sources_.clear();
   seen_.clear();
   place_ = {};
   first_phase_ = true;
   in_part_ = false;
-  DUNLIN_TRY(index_.start(catalog, filter));
+  DUNLIN_TRY(index_.start(filter));
   // Only if we know the UTC time of some boot can we order readings that are timed since boot.
   bool anchored = false, has_head = false;
   for (const ChunkIndex::Log& log : index_.logs()) {
     anchored = anchored || !log.log->boots->empty();
     has_head = has_head || log.has_head;
-    if (index_.has_chunks(log)) DUNLIN_TRY(add_blocks(log, nullptr));
   }
+  queue_.emplace(index_, ChunkQueue::Options{index_.times(), order == Order::newest_first, true});
+  DUNLIN_ASSIGN(const std::vector<StoredSeries> series, index_.series());
+  for (const StoredSeries& each : series) queue_->add(each);
   if (has_head) DUNLIN_TRY(add_sources(anchored));
   filter.untimed = true;
-  return filter.timed ? Result<void>() : untimed_.start(catalog, std::move(filter));
+  return filter.timed ? Result<void>() : untimed_.start(std::move(filter));
 }
 
 // Prepares the two queries that list the segments by time. One lists segments
@@ -43,11 +45,11 @@ Result<void> TimeScan::add_sources(bool anchored) {
   const std::string columns = "SELECT s.id, s.log, s.first, s.last, s.streams, ";
   for (const std::string& sql :
        {columns + (newest ? "s.time_max" : "s.time_min") + " FROM segments s" + in_range +
-            " AND time_min <= time_max AND " + index_.head_condition() + order,
+            " AND time_min <= time_max AND compacted = 0" + order,
         columns + (newest ? "max(a.time_max)" : "min(a.time_min)") +
             " FROM (SELECT * FROM anchored_spans" + in_range +
-            ") a CROSS JOIN segments s ON s.id = a.segment WHERE " + index_.head_condition() +
-            " GROUP BY s.id" + order}) {
+            ") a CROSS JOIN segments s ON s.id = a.segment WHERE compacted = 0" + " GROUP BY s.id" +
+            order}) {
     Source& source = sources_.emplace_back();
     DUNLIN_ASSIGN(source.segments, db_->prepare(sql));
     source.segments.with(index_.filter().time_min, index_.filter().time_max);
@@ -63,8 +65,7 @@ Result<void> TimeScan::add_sources(bool anchored) {
       earlier_,
       db_->prepare(
           "SELECT ifnull(max(last), 0) FROM segments WHERE log = ?1 AND first BETWEEN ?2 AND ?3"
-          " AND (first < ?3 OR last < ?4) AND " +
-          index_.head_condition()));
+          " AND (first < ?3 OR last < ?4) AND compacted = 0"));
   return {};
 }
 
@@ -82,13 +83,13 @@ Result<void> TimeScan::list_logs(Source& source) {
       db_->query_integer("SELECT ifnull(sum(segments), 0) FROM logs WHERE id IN (" + ids + ")"));
   if (static_cast<std::uint64_t>(segments) > source.passed) return {};
   const bool newest = order_ == Order::newest_first;
-  DUNLIN_ASSIGN(
-      source.segments,
-      db_->prepare(std::string("SELECT id, log, first, last, streams, ") +
-                   (newest ? "time_max" : "time_min") +
-                   " FROM segments INDEXED BY segments_by_log WHERE log IN (" + ids +
-                   ") AND time_max >= ?1 AND time_min <= ?2 AND time_min <= time_max AND " +
-                   index_.head_condition() + " ORDER BY 6" + (newest ? " DESC" : "")));
+  DUNLIN_ASSIGN(source.segments,
+                db_->prepare(std::string("SELECT id, log, first, last, streams, ") +
+                             (newest ? "time_max" : "time_min") +
+                             " FROM segments INDEXED BY segments_by_log WHERE log IN (" + ids +
+                             ") AND time_max >= ?1 AND time_min <= ?2 AND time_min <= time_max AND "
+                             "compacted = 0 ORDER BY 6" +
+                             (newest ? " DESC" : "")));
   source.segments.with(index_.filter().time_min, index_.filter().time_max);
   source.passed_max = ScanFilter::kHighest;
   return {};
@@ -104,7 +105,7 @@ Result<void> TimeScan::step(Source& source) {
       if (++source.passed > source.passed_max) DUNLIN_TRY(list_logs(source));
       continue;
     }
-    DUNLIN_ASSIGN(const bool has, has_stream(source.segments.blob(4), *log));
+    DUNLIN_ASSIGN(const bool has, has_stream(source.segments.blob(4), log->ids));
     if (!has) continue;
     source.key = key_of(source.segments.integer(5));
     source.waiting = true;
@@ -120,11 +121,10 @@ TimeScan::Source* TimeScan::best_source() {
   return best;
 }
 
-// Returns the entries of the current segment that a block or an earlier segment has.
+// Returns the entries of the current segment that history or an earlier segment has.
 Result<IntervalSet> TimeScan::supplied_elsewhere(const Source& source, const Catalog::Log& log) {
   const std::int64_t first = source.segments.integer(2), last = source.segments.integer(3);
-  DUNLIN_ASSIGN(IntervalSet entries,
-                index_.packed_entries(log, {static_cast<Seq>(first), static_cast<Seq>(last)}));
+  DUNLIN_ASSIGN(IntervalSet entries, index_.compacted_entries(*index_.find(log.id)));
   constexpr auto kLongest = static_cast<std::int64_t>(kSegmentEntriesMax);
   DUNLIN_TRY(earlier_.with(log.id, first - kLongest, first, last).step());
   if (earlier_.integer(0) >= first)
@@ -143,46 +143,30 @@ Result<void> TimeScan::open(Source& source) {
                          static_cast<Seq>(source.segments.integer(3))};
   DUNLIN_ASSIGN(const IntervalSet skipped, supplied_elsewhere(source, *opened->log));
   if (skipped.contains(entries)) return {};
-  DUNLIN_TRY(index_.decode(loader_, opened->source, *opened->log, entries, opened->rows));
-  *decoded_ += 1;
+  DUNLIN_TRY(index_.decode({opened->log, opened->source, entries}, opened->rows));
   list_readings(*opened, skipped);
   push(std::move(opened));
   return {};
 }
 
-// Most queries by time want the newest readings, so list the blocks a few at a time for them.
-Result<void> TimeScan::add_blocks(const ChunkIndex::Log& log, const ChunkIndex::Block* after) {
-  const bool newest = order_ == Order::newest_first;
-  const int limit = !newest ? -1 : after == nullptr ? 1 : 16;
-  DUNLIN_ASSIGN(const std::vector<ChunkIndex::Block> blocks, index_.blocks(log, limit, after));
-  for (const ChunkIndex::Block& block : blocks) {
-    add({key_of(newest ? block.time_max : block.time_min), block,
-         std::ssize(blocks) == limit && &block == &blocks.back()});
+Result<void> TimeScan::list_chunks() {
+  std::vector<Chunk> chunks;
+  DUNLIN_TRY(queue_->pop(chunks));
+  for (Chunk& chunk : chunks) {
+    listed_.push_back({key_of(chunk.times()), std::move(chunk)});
+    std::ranges::push_heap(listed_, {}, &Listed::key);
   }
   return {};
 }
 
-void TimeScan::add(Packed packed) {
-  packed_.push_back(std::move(packed));
-  std::ranges::push_heap(packed_, {}, &Packed::key);
-}
-
-Result<void> TimeScan::open_packed() {
-  std::ranges::pop_heap(packed_, {}, &Packed::key);
-  const Packed packed = std::move(packed_.back());
-  packed_.pop_back();
-  if (const auto* block = std::get_if<ChunkIndex::Block>(&packed.what)) {
-    DUNLIN_ASSIGN(const std::vector<ChunkIndex::Chunk> chunks, index_.chunks(*block));
-    for (const ChunkIndex::Chunk& chunk : chunks)
-      add({key_of(order_ == Order::newest_first ? chunk.time_max : chunk.time_min), chunk});
-    return packed.more_blocks ? add_blocks(*block->log, block) : Result<void>();
-  }
-  const auto& chunk = std::get<ChunkIndex::Chunk>(packed.what);
+Result<void> TimeScan::open_chunk() {
+  std::ranges::pop_heap(listed_, {}, &Listed::key);
+  const Chunk chunk = std::move(listed_.back().chunk);
+  listed_.pop_back();
   auto opened = std::make_unique<Opened>();
   opened->log = chunk.log;
-  opened->source = -chunk.id;
+  opened->source = -chunk.info.id;
   DUNLIN_TRY(index_.decode(chunk, index_.filter().wanted, opened->rows));
-  *decoded_ += 1;
   list_more(*opened);
   push(std::move(opened));
   return {};
@@ -259,12 +243,17 @@ Result<bool> TimeScan::next_timed() {
   place_ = {};
   while (true) {
     Source* const source = best_source();
-    const bool packed =
-        !packed_.empty() && (source == nullptr || packed_.front().key > source->key);
-    if (source == nullptr && !packed) break;
-    const std::int64_t bound = packed ? packed_.front().key : source->key;
-    if (!opened_.empty() && kNext(opened_.front()) >= bound) break;
-    DUNLIN_TRY(packed ? open_packed() : source->waiting ? open(*source) : step(*source));
+    // Takes the step with the greatest key. An empty optional is less than any key.
+    using Key = std::optional<std::int64_t>;
+    const Key head = source == nullptr ? Key() : source->key;
+    const Key chunk = listed_.empty() ? Key() : listed_.front().key;
+    const Key bound = std::max({head, chunk, queue_->empty() ? Key() : key_of(queue_->times())});
+    if (!bound || (!opened_.empty() && kNext(opened_.front()) >= *bound)) break;
+    if (bound == head) {
+      DUNLIN_TRY(source->waiting ? open(*source) : step(*source));
+    } else {
+      DUNLIN_TRY(bound == chunk ? open_chunk() : list_chunks());
+    }
   }
   if (opened_.empty()) return false;
   const Opened& best = *opened_.front();

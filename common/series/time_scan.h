@@ -3,7 +3,6 @@
 #include <deque>
 #include <memory>
 #include <set>
-#include <variant>
 #include <vector>
 
 #include "common/series/segment_scan.h"
@@ -19,12 +18,11 @@ class TimeScan {
  public:
   enum class Order { newest_first, oldest_first };
 
-  // `decoded` counts decoded segments and chunks. Both arguments must outlive the scan.
-  TimeScan(storage::Connection& db, std::uint64_t& decoded)
-      : db_(&db), decoded_(&decoded), index_(db), loader_(db), untimed_(db, decoded) {}
+  // `snapshot` must outlive the scan.
+  explicit TimeScan(Snapshot& snapshot) : db_(snapshot.db), index_(snapshot), untimed_(snapshot) {}
 
-  // Starts or restarts the scan. `catalog` must outlive it.
-  Result<void> start(const Catalog& catalog, ScanFilter filter, Order order);
+  // Starts or restarts the scan.
+  Result<void> start(ScanFilter filter, Order order);
   // Moves to the next reading; returns false at the end. Returns `corrupt`, which ends the scan,
   // when a segment cannot be decoded.
   Result<bool> next();
@@ -58,11 +56,10 @@ class TimeScan {
     std::vector<Reading> readings = {};  // unread readings, sorted so that back() is next
     std::size_t listed = 0;              // how many readings of a chunk have been in `readings`
   };
-  // A block or chunk that is not opened yet. No reading in it has a greater sort key than `key`.
-  struct Packed {
+  // A chunk that is not opened yet. No reading in it has a greater sort key than `key`.
+  struct Listed {
     std::int64_t key;
-    std::variant<ChunkIndex::Block, ChunkIndex::Chunk> what;
-    bool more_blocks = false;  // further blocks of the log follow this one
+    Chunk chunk;
   };
 
   Result<void> add_sources(bool anchored);
@@ -71,27 +68,28 @@ class TimeScan {
   Source* best_source();
   Result<IntervalSet> supplied_elsewhere(const Source& source, const Catalog::Log& log);
   Result<void> open(Source& source);
-  Result<void> add_blocks(const ChunkIndex::Log& log, const ChunkIndex::Block* after);
-  void add(Packed packed);
-  Result<void> open_packed();
+  Result<void> list_chunks();
+  Result<void> open_chunk();
   void list_readings(Opened& opened, const IntervalSet& skipped) const;
   void list_more(Opened& chunk) const;
   void push(std::unique_ptr<Opened> opened);
   Result<bool> next_timed();
   Result<bool> next_untimed();
   std::int64_t key_of(UtcMicros time) const;
+  std::int64_t key_of(TimeSpan times) const {
+    return key_of(order_ == Order::newest_first ? times.last : times.first);
+  }
 
   storage::Connection* db_;
-  std::uint64_t* decoded_;
   ChunkIndex index_;
-  SegmentLoader loader_;
   SegmentScan untimed_;      // scans the readings whose UTC time is unknown
   bool in_part_ = false;     // the current reading has no UTC time
   bool first_phase_ = true;  // readings with and without UTC are scanned in separate phases
 
   Order order_ = Order::newest_first;
   storage::Statement earlier_;
-  std::vector<Packed> packed_;  // a heap
+  std::optional<ChunkQueue> queue_;
+  std::vector<Listed> listed_;  // a heap
   std::deque<Source> sources_;
   std::set<std::int64_t> seen_;                  // prevents opening a segment twice
   std::vector<std::unique_ptr<Opened>> opened_;  // a heap, ordered by each segment's next reading

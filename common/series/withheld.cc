@@ -109,14 +109,14 @@ Result<void> SummaryScan::run(const ScanFilter& raw, bool values, const Take& ta
     filter.time_min = is_open_end(raw.time_min) ? raw.time_min : raw.time_min - kSummaryMicrosMax;
     filter.time_max = raw.time_max;
     DUNLIN_TRY(read_stream(filter));
-    if (context_.catalog->has_blocks()) DUNLIN_TRY(read_retired(std::move(filter)));
+    if (context_.catalog->has_history()) DUNLIN_TRY(read_retired(std::move(filter)));
   }
   return {};
 }
 
 Result<void> SummaryScan::read_stream(ScanFilter filter) {
-  SegmentScan scan(*context_.db, context_.segments_decoded);
-  DUNLIN_TRY(scan.start(*context_.catalog, std::move(filter)));
+  SegmentScan scan(context_);
+  DUNLIN_TRY(scan.start(std::move(filter)));
   for (std::int64_t source = 0;;) {
     DUNLIN_ASSIGN(const bool found, scan.next());
     if (!found) return {};
@@ -149,45 +149,18 @@ Result<bool> SummaryScan::take_rows(const Catalog::Log& log, const SegmentRows::
   return true;
 }
 
-// Reads the blocks of summaries that retention has released.
+// Reads the summaries of which only rollups remain.
 Result<void> SummaryScan::read_retired(ScanFilter filter) {
-  filter.summaries = true;
-  ChunkIndex index(*context_.db);
-  DUNLIN_TRY(index.start(*context_.catalog, std::move(filter)));
-  std::vector<ChunkIndex::Block> retired;
-  for (const ChunkIndex::Log& log : index.logs()) {
-    DUNLIN_ASSIGN(const std::vector<ChunkIndex::Block> blocks, index.blocks(log));
-    std::ranges::copy_if(blocks, std::back_inserter(retired), &ChunkIndex::Block::released);
-  }
-  if (retired.empty()) return {};
-  std::map<std::int64_t, Tags> tags;
-  std::map<const ChunkIndex::Log*, std::vector<std::int64_t>> series;
-  DUNLIN_TRY(index.for_each_series([&](const ChunkIndex::Series& each) -> Result<void> {
-    Result<Tags> parsed = tags_from_json(each.tags);
-    if (!parsed.ok()) return storage::as_corrupt(parsed.error());
-    if (tags.emplace(each.id, *std::move(parsed)).second) series[each.log].push_back(each.id);
-    return {};
-  }));
-  for (auto& [log, ids] : series) std::ranges::sort(ids);
-  SegmentRows rows;
-  for (const ChunkIndex::Block& block : retired) {
-    if (context_.expired()) return {Errc::timeout, "the query took too long"};
-    DUNLIN_ASSIGN(const auto chunks, index.chunks(block, series[block.log]));
-    for (const ChunkIndex::Chunk& chunk : chunks) {
-      if (chunk.part == 0) {
-        DUNLIN_TRY(take_hours(chunk, tags[chunk.series]));
-        continue;
-      }
-      DUNLIN_TRY(index.decode(chunk, index.filter().wanted, rows));
-      for (const SegmentRows::Part& part : rows.parts()) DUNLIN_TRY(take_rows(*chunk.log, part));
-    }
-  }
-  return {};
+  filter.rollups = true;
+  ChunkIndex index(context_);
+  DUNLIN_TRY(index.start(std::move(filter)));
+  return index.for_each_rollup(std::bind_front(&SummaryScan::take_hours, this));
 }
 
-Result<void> SummaryScan::take_hours(const ChunkIndex::Chunk& chunk, const Tags& tags) {
-  if (!chunk.shape->summary || chunk.hours.empty()) return {};
-  DUNLIN_ASSIGN(Corrector::Hours hours, Corrector::hours_in(chunk));
+Result<void> SummaryScan::take_hours(const Chunk& chunk, const TaggedHours& rollups) {
+  if (!chunk.shape->summary) return {};
+  const Tags& tags = rollups.tags;
+  DUNLIN_ASSIGN(Corrector::Hours hours, Corrector::hours_in(chunk, rollups.hours));
   for (auto& hour : hours) {
     const SummaryHead head = summary_head(*context_.catalog, chunk, hour);
     if (head.entries.first == 0 || head.first > raw_->time_max || head.last < raw_->time_min)
@@ -226,7 +199,7 @@ Result<const WithheldLog*> SummaryScan::withheld_log(const LogId& id) {
   if (!state.ok()) return storage::as_corrupt(state.error());
   WithheldLog out{log, state->held(), {}, state->lost()};
   // An agent keeps nothing of the readings that it deletes, so there their summaries count again.
-  if (context_.catalog->has_blocks()) out.retired = state->released();
+  if (context_.catalog->has_history()) out.retired = state->released();
   out.present.insert(out.retired);
   if (log->last < kSeqMax) {
     for (IntervalSet* const set : {&out.present, &out.retired})

@@ -59,7 +59,7 @@ class SummaryScan {
   Result<void> read_stream(ScanFilter filter);
   Result<void> read_retired(ScanFilter filter);
   Result<bool> take_rows(const Catalog::Log& log, const SegmentRows::Part& part);
-  Result<void> take_hours(const ChunkIndex::Chunk& chunk, const Tags& tags);
+  Result<void> take_hours(const Chunk& chunk, const TaggedHours& rollups);
   Result<bool> offer(PeriodSummary& summary, bool divisible);
   Result<const WithheldLog*> withheld_log(const LogId& id);
 

@@ -1,6 +1,6 @@
 dunlin_library(storage CORE
   SOURCES
-    arrivals.cc blocks.cc branch.cc compaction.cc compactor.cc file_version.cc forget.cc forks.cc load.cc log_file.cc log_store.cc meta.cc
-    open.cc purged.cc quarantine.cc table_snapshots.cc rollbacks.cc row_values.cc salvage.cc schema.cc scrub.cc set_aside.cc
+    arrivals.cc branch.cc compaction.cc compactor.cc file_version.cc forget.cc forks.cc load.cc log_file.cc log_store.cc meta.cc
+    open.cc history.cc history_records.cc quarantine.cc table_snapshots.cc rollbacks.cc row_values.cc salvage.cc schema.cc scrub.cc set_aside.cc
     presence.cc sources.cc sql_words.cc sqlite.cc regexp.cc sandbox.cc slow_functions.cc views.cc
   DEPS dunlin::codec SQLite::SQLite3)

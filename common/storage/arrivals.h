@@ -23,6 +23,7 @@ class Arrivals {
   Result<void> pass(Connection& db, Duration running, std::int64_t newest, Duration spacing);
   // Returns the id of the newest segment that has been stored for at least `age`, or -1 if none.
   std::int64_t held_for(Duration age) const;
+  Duration running() const { return Duration(running_us_); }
   // Returns the highest segment id recorded. New segments must get higher ids.
   std::int64_t newest() const { return marks_.empty() ? 0 : marks_.back().newest; }
 

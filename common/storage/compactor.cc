@@ -56,7 +56,7 @@ struct Run {
 Result<void> Compactor::prepare(Connection& db) {
   DUNLIN_ASSIGN(select_window_,
                 db.prepare("SELECT id, first, last, length(body), readings, time_min, time_max"
-                           " FROM segments WHERE log = ?1 AND first >= ?2 AND streams <> x''"
+                           " FROM segments WHERE log = ?1 AND first >= ?2 AND compacted = 0"
                            " ORDER BY first, last LIMIT ?3"));
   DUNLIN_ASSIGN(select_body_, db.prepare("SELECT body FROM segments WHERE id = ?1"));
   return {};
@@ -88,9 +88,8 @@ Result<std::vector<StoredSpan>> Compactor::window(std::int64_t row, Seq from) {
 }
 
 Result<std::optional<Compactor::Replacement>> Compactor::next(const LogId& log, std::int64_t row,
-                                                              const IntervalSet* acked,
-                                                              bool eagerly) {
-  Seq from = eagerly ? 1 : queue_.from(log);
+                                                              const IntervalSet* acked) {
+  Seq from = queue_.from(log);
   if (const auto listed = listed_.find(log);
       listed != listed_.end() && commits_ < listed->second.until_commit) {
     from = std::max(from, listed->second.last + 1);
@@ -112,15 +111,15 @@ Result<std::optional<Compactor::Replacement>> Compactor::next(const LogId& log, 
 
   const auto span_max = policy_.span_max.find(log.track);
   const MergeChoice choice = choose_merge(
-      spans, tail, eagerly ? 2 : policy_.fan_in,
+      spans, tail, policy_.fan_in,
       span_max == policy_.span_max.end() ? std::nullopt : std::optional(span_max->second));
   if (choice.begin == choice.end) {
-    if (!eagerly) queue_.looked(log, spans.empty() ? from : choice.resume, tail);
+    queue_.looked(log, spans.empty() ? from : choice.resume, tail);
     return std::optional<Replacement>();
   }
   const auto chosen = std::span(spans).subspan(choice.begin, choice.end - choice.begin);
   DUNLIN_ASSIGN(Replacement replacement, merge(log, chosen));
-  if (!eagerly) queue_.looked(log, replacement.merged ? choice.resume : chosen[1].first, false);
+  queue_.looked(log, replacement.merged ? choice.resume : chosen[1].first, false);
   if (!replacement.merged) return std::optional<Replacement>();
   return std::optional(std::move(replacement));
 }

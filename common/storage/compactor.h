@@ -51,10 +51,9 @@ class Compactor {
   };
   // Returns the next merge for `log`, whose id in the table `logs` is `row`. Returns nothing when
   // this pass over the log is finished. Skips damaged segments. `acked` holds the acknowledged
-  // entries if this is one of the node's own data logs, and is null otherwise. `eagerly` does not
-  // wait for `fan_in` segments.
+  // entries if this is one of the node's own data logs, and is null otherwise.
   Result<std::optional<Replacement>> next(const LogId& log, std::int64_t row,
-                                          const IntervalSet* acked, bool eagerly = false);
+                                          const IntervalSet* acked);
 
  private:
   void rolled_back(const LogId& log, Seq last) {

@@ -82,7 +82,7 @@ Result<LogStore::Contents> LogStore::load() {
     if (log.node == node_ && log.track == kControlTrack)
       DUNLIN_TRY(load_own_control(row, contents));
   }
-  if (has_blocks_) DUNLIN_TRY(add_former_streams(db_, node_, contents.own_streams));
+  if (has_history_) DUNLIN_TRY(add_former_streams(db_, node_, contents.own_streams));
   for (const auto& [log, row] : rows_) {
     if (!is_own(log) || row.state.head() == 0) continue;
     DUNLIN_ASSIGN(const std::vector<StoredSegment> newest,

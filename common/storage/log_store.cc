@@ -11,8 +11,8 @@
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/limits.h"
+#include "common/storage/history.h"
 #include "common/storage/presence.h"
-#include "common/storage/purged.h"
 #include "common/storage/rollbacks.h"
 #include "common/storage/row_values.h"
 #include "common/storage/schema.h"
@@ -38,14 +38,12 @@ Seq earliest_with(Seq seq) {
 
 // Returns the first entry in the range `shared` that differs between the stored log and an incoming
 // segment. `farthest` is the prepared query that finds the stored segment containing an entry.
-Result<std::optional<Difference>> first_parting(Connection& db, Unpacker& unpacker,
-                                                Statement& farthest, std::int64_t row,
+Result<std::optional<Difference>> first_parting(Statement& farthest, std::int64_t row,
                                                 Interval shared, const EntryHashes& coming) {
   for (Seq next = shared.first; next <= shared.last;) {
     DUNLIN_ASSIGN(const bool held, farthest.with(row, earliest_with(next), next).step());
     if (!held) break;
-    const Result<ByteView> body = unpacker.body(db, farthest, 1);
-    const auto found = body.ok() ? first_difference(*body, coming) : body.error();
+    const auto found = first_difference(farthest.blob(1), coming);
     next = loaded(farthest.integer(0)) + 1;
     farthest.reset();
     if (!found.ok() || *found) return found;
@@ -100,34 +98,25 @@ Result<void> LogStore::prepare() {
   // These queries find the segments that contain given entries. Segments have a maximum length, so
   // the queries scan only those that start shortly before these entries.
   DUNLIN_TRY(prepare_into(select_earliest_,
-                          "SELECT body, streams, log FROM segments WHERE log = ?1"
+                          "SELECT body FROM segments WHERE log = ?1"
                           " AND first BETWEEN ?2 AND ?3 AND last >= ?3 ORDER BY first LIMIT 1"));
   DUNLIN_TRY(prepare_into(select_farthest_,
-                          "SELECT last, body, streams, log FROM segments"
+                          "SELECT last, body FROM segments"
                           " WHERE id = (SELECT id FROM segments"
                           " WHERE log = ?1 AND first BETWEEN ?2 AND ?3 AND last >= ?3"
                           " ORDER BY last DESC LIMIT 1)"));
   DUNLIN_TRY(prepare_into(select_newest_,
-                          "SELECT first, last, body, streams, log FROM segments"
+                          "SELECT first, last, body FROM segments"
                           " WHERE log = ?1 AND first BETWEEN ?2 AND ?3 AND last >= ?4"
                           " ORDER BY first DESC"));
   DUNLIN_TRY(prepare_into(select_oldest_,
-                          "SELECT first, last, readings, id, body, streams"
+                          "SELECT first, last, readings, id, body"
                           " FROM segments WHERE log = ?1 AND first >= ?2 AND last >= ?3"
                           " ORDER BY first"));
-  // A block counts as one segment, which arrived when its last segment did.
-  const std::string of_track =
-      " CROSS JOIN logs l ON l.id = s.log WHERE l.track NOT IN (0, 2) AND (?1 < 0 OR l.track = ?1)";
-  std::string arrived = "SELECT s.log, length(s.body), s.id FROM segments s";
-  if (has_blocks_) {
-    arrived +=
-        " INDEXED BY segments_by_arrival" + of_track +
-        " AND s.streams <> x'' UNION ALL SELECT s.log, s.bytes, s.arrived FROM log_blocks s" +
-        of_track + " AND s.state = 0";
-  } else {
-    arrived += of_track;
-  }
-  DUNLIN_TRY(prepare_into(select_first_arrived_, arrived + " ORDER BY 3"));
+  DUNLIN_TRY(prepare_into(select_first_arrived_,
+                          "SELECT s.log, length(s.body) FROM segments s CROSS JOIN logs l"
+                          " ON l.id = s.log WHERE l.track NOT IN (0, 2)"
+                          " AND (?1 < 0 OR l.track = ?1) ORDER BY s.id"));
   DUNLIN_TRY(prepare_into(delete_boot_spans_, "DELETE FROM boot_spans WHERE segment = ?1"));
   DUNLIN_TRY(prepare_into(delete_one_, "DELETE FROM segments WHERE id = ?1"));
   DUNLIN_TRY(prepare_into(update_segment_,
@@ -326,9 +315,9 @@ Result<std::optional<Difference>> LogStore::difference(const LogRow& row,
       DUNLIN_ASSIGN(coming, entry_hashes(header));
     }
     if (here == coming->at(last)) continue;
-    DUNLIN_ASSIGN(const auto found,
-                  first_parting(db_, unpacker_, select_farthest_, row.id,
-                                {std::max(run.first, info.first), last}, *coming));
+    DUNLIN_ASSIGN(
+        const auto found,
+        first_parting(select_farthest_, row.id, {std::max(run.first, info.first), last}, *coming));
     if (found) return found;
   }
   return std::optional<Difference>();
@@ -378,8 +367,7 @@ Result<std::optional<SegmentRecord>> LogStore::winner(const LogRow& row,
   DUNLIN_ASSIGN(const bool around,
                 select_earliest_.with(row.id, earliest_with(info.first), info.first).step());
   if (!around) return std::optional(segment);
-  const Result<ByteView> body = unpacker_.body(db_, select_earliest_, 0);
-  Result<std::optional<SegmentRecord>> record = body.ok() ? joined(*body, segment) : body.error();
+  Result<std::optional<SegmentRecord>> record = joined(select_earliest_.blob(0), segment);
   select_earliest_.reset();
   return record;
 }
@@ -394,7 +382,7 @@ Result<std::optional<Hash>> LogStore::hash_at(const LogRow& row, Seq seq) {
 // Moves the losing version of a conflicting log into the table `forks`, from the point where the
 // versions differ. Keeps as many segments as the quota allows, because they may be the only copies.
 Result<void> LogStore::set_aside(LogRow& row, Seq from, const SegmentInfo& winner, Seq parting) {
-  DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT first, last, body, streams, log FROM segments"
+  DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT first, last, body FROM segments"
                                               " WHERE log = ?1 AND first >= ?2 AND last >= ?3",
                                               row.id, from, parting));
   Forks forks(db_);
@@ -402,14 +390,14 @@ Result<void> LogStore::set_aside(LogRow& row, Seq from, const SegmentInfo& winne
   for (bool first = true; first || room > 0; first = false) {
     DUNLIN_ASSIGN(const bool more, select.step());
     if (!more) break;
-    DUNLIN_ASSIGN(const ByteView body, unpacker_.body(db_, select, 2));
+    const ByteView body = select.blob(2);
     DUNLIN_ASSIGN(const std::optional<Hash> after, hash_in(body, loaded(select.integer(1))));
     if (!after) return {Errc::corrupt, "a segment does not end at the entry that its row names"};
     const Seq seq = std::max(parting, loaded(select.integer(0)));
     DUNLIN_TRY(forks.keep(row.id, {seq, *after, body}, room));
   }
   select.reset();
-  DUNLIN_TRY(delete_from(row, from));
+  DUNLIN_TRY(delete_range(row, {from, kSeqMax}));
   return cut(row, winner.first - 1, winner.before);
 }
 
@@ -509,15 +497,12 @@ Result<void> LogStore::roll_back(const Rollback& rollback, std::map<LogId, LogRo
 
 // Deletes all segments after entry `last`, which must be a segment boundary.
 Result<void> LogStore::cut(LogRow& row, Seq last, const Hash& hash) {
-  DUNLIN_TRY(delete_from(row, last + 1));
+  DUNLIN_TRY(delete_range(row, {last + 1, kSeqMax}));
+  if (has_history_)
+    DUNLIN_TRY(History(db_).remove_entries(row.id, row.state.id(), {last + 1, kSeqMax}));
   DUNLIN_TRY(roll_back_snapshot(db_, row.state, row.id, last));
   row.state.roll_back(last, hash);
   DUNLIN_TRY(note_rollback(db_, row.id, last));
-  DUNLIN_ASSIGN(auto purged, read_purged(db_));
-  if (const auto holes = purged.find(row.state.id()); holes != purged.end()) {
-    holes->second.erase({last + 1, kSeqMax});
-    DUNLIN_TRY(write_purged(db_, holes->first, holes->second));
-  }
   const bool control = row.state.id().track == kControlTrack;
   return control ? apply_definitions_again(row) : Result<void>{};
 }
@@ -533,8 +518,6 @@ Result<void> LogStore::delete_range(LogRow& row, Interval interval) {
 
 Result<void> LogStore::delete_segments(const Release& release, std::map<LogId, LogRow>& changed) {
   DUNLIN_ASSIGN(LogRow row, row_of(release.log, changed));
-  DUNLIN_ASSIGN(const bool whole_blocks, release_blocks(row, release.interval));
-  if (!whole_blocks) return {};  // a later request deletes the whole block
   DUNLIN_TRY(delete_range(row, release.interval));
   // Compaction may have merged the entries to delete into a larger segment. In that case they stay
   // stored until a later request deletes that whole segment.
@@ -552,14 +535,8 @@ Result<void> LogStore::delete_segments(const Release& release, std::map<LogId, L
 
 Result<std::uint64_t> LogStore::compact_step() {
   const LogId* due = compactor_.due();
-  return due == nullptr ? std::uint64_t{0} : compact(LogId(*due), false);
-}
-
-Result<std::uint64_t> LogStore::compact_step(const LogId& log) {
-  return rows_.contains(log) ? compact(log, true) : std::uint64_t{0};
-}
-
-Result<std::uint64_t> LogStore::compact(const LogId& log, bool eagerly) {
+  if (due == nullptr) return std::uint64_t{0};
+  const LogId log = *due;
   LogRow row = rows_.at(log);
   // Do not merge segments of this node's former logs. If such a log turns out to conflict with
   // another copy, we may have to cut it at one of its original segment boundaries.
@@ -569,7 +546,7 @@ Result<std::uint64_t> LogStore::compact(const LogId& log, bool eagerly) {
   }
   const bool own = log.node == node_ && log.track != kControlTrack;
   DUNLIN_ASSIGN(const std::optional<Compactor::Replacement> replacement,
-                compactor_.next(log, row.id, own ? &row.state.acked() : nullptr, eagerly));
+                compactor_.next(log, row.id, own ? &row.state.acked() : nullptr));
   if (!replacement) return std::uint64_t{0};
   const std::uint64_t before = row.segments;
   DUNLIN_TRY(replace(*replacement, row));
@@ -613,12 +590,7 @@ Result<std::vector<StoredSegment>> LogStore::read_row(std::int64_t row, Interval
   select_newest_.with(row, earliest_with(wanted.first), wanted.last, wanted.first);
   std::uint64_t total = 0;
   DUNLIN_FOR_EACH_ROW(select_newest_) {
-    const Result<ByteView> unpacked = unpacker_.body(db_, select_newest_, 2);
-    if (!unpacked.ok()) {
-      select_newest_.reset();
-      return unpacked.error();
-    }
-    const ByteView body = *unpacked;
+    const ByteView body = select_newest_.blob(2);
     total += body.size();
     if (!found.empty() && total > bytes_max) {
       select_newest_.reset();
@@ -657,28 +629,15 @@ Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, cons
   std::uint64_t total = 0;
   select_oldest_.with(row.id, earliest_with(what.from), what.from);
   DUNLIN_FOR_EACH_ROW(select_oldest_) {
-    // Treat a head segment like a block of its own.
-    Result<Block> block =
-        Block{.entries = {loaded(select_oldest_.integer(0)), loaded(select_oldest_.integer(1))},
-              .readings = loaded(select_oldest_.integer(2)),
-              .bytes = select_oldest_.blob(4).size(),
-              .arrived = select_oldest_.integer(3)};
-    const Seq first = block->entries.first;
-    const bool packed = select_oldest_.blob(5).empty();
-    if (packed) block = block_with(db_, row.id, first);
-    const Result<SegmentHeader> header = header_in(select_oldest_, 4);
-    if (!header.ok() || !block.ok()) {
+    const Interval interval{loaded(select_oldest_.integer(0)), loaded(select_oldest_.integer(1))};
+    const ByteView body = select_oldest_.blob(4);
+    const Result<SegmentHeader> header = parse_segment(body);
+    if (!header.ok()) {
       select_oldest_.reset();
-      return header.ok() ? block.error() : header.error();
-    }
-    const Interval interval = block->entries;
-    if (packed) {
-      select_oldest_.reset();
-      select_oldest_.with(row.id, earliest_with(interval.last + 1), interval.last + 1);
-      if (first != interval.first) continue;
+      return as_corrupt(header.error());
     }
     const bool keep = what.arrived_by &&
-                      (block->arrived > *what.arrived_by ||
+                      (select_oldest_.integer(3) > *what.arrived_by ||
                        (row.state.id().node == node_ && !row.state.acked().contains(interval)));
     // A request to delete a segment needs the hash of the segment's last entry. Take it from the
     // next segment's header, or from the log's state if no segment follows directly.
@@ -692,14 +651,16 @@ Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, cons
       break;
     }
     if (keep) continue;
-    OldSegment item{{row.state.id(), interval, header->before, {}}, block->readings, block->bytes};
+    OldSegment item{{row.state.id(), interval, header->before, {}},
+                    loaded(select_oldest_.integer(2)),
+                    body.size()};
     if (const Hash* after = row.state.hash_after(interval.last)) item.release.after = *after;
     total += item.bytes;
     found.push_back(std::move(item));
   }
-  // A peer's segment may overlap the end of a block, which must expire nevertheless.
+  // A peer's segment may overlap the end of a compacted one, which must go nevertheless.
   for (OldSegment& old : found) {
-    if (!has_blocks_ || old.release.after != Hash{}) continue;
+    if (!has_history_ || old.release.after != Hash{}) continue;
     DUNLIN_ASSIGN(const std::optional<Hash> after, hash_at(row, old.release.interval.last));
     old.release.after = after.value_or(Hash{});
   }
@@ -737,16 +698,12 @@ Result<std::vector<OldSegment>> LogStore::first_arrived(std::uint64_t bytes_min,
 Result<std::vector<OldSegment>> LogStore::overtaken(std::optional<Track> track) {
   constexpr std::uint64_t kBytesOfEach = 256 * 1024;
   std::vector<OldSegment> found;
-  DUNLIN_ASSIGN(const auto purged, read_purged(db_));
   for (const auto& [log, row] : rows_) {
     const LogState& state = row.state;
     if (log.node == node_ || is_kept_whole(log.track) || log.track != track.value_or(log.track))
       continue;
     if (state.released().empty() || state.runs().empty()) continue;
-    // A purge says nothing about the age of the entries before it.
-    IntervalSet retired = state.released();
-    if (const auto holes = purged.find(log); holes != purged.end()) retired.erase(holes->second);
-    const Seq released = retired.last().value_or(0);
+    const Seq released = *state.released().last();
     if (state.runs().front().first > released) continue;
     DUNLIN_ASSIGN(std::vector<OldSegment> old,
                   collect_oldest(row, {.bytes_min = kBytesOfEach, .to = released}));
@@ -792,16 +749,36 @@ Result<std::uint64_t> LogStore::used_bytes() {
   DUNLIN_ASSIGN(const std::int64_t pages, db_.query_integer("PRAGMA page_count"));
   DUNLIN_ASSIGN(const std::int64_t free_pages, db_.query_integer("PRAGMA freelist_count"));
   DUNLIN_ASSIGN(const std::int64_t page_size, db_.query_integer("PRAGMA page_size"));
-  DUNLIN_ASSIGN(const IdleBytes idle, idle_block_bytes());
-  const std::uint64_t used = loaded((pages - free_pages) * page_size);
-  return used - std::min(used, idle.all);
+  return loaded((pages - free_pages) * page_size);
 }
 
 Result<std::uint64_t> LogStore::spare_bytes() {
   DUNLIN_ASSIGN(const std::int64_t free_pages, db_.query_integer("PRAGMA freelist_count"));
   DUNLIN_ASSIGN(const std::int64_t page_size, db_.query_integer("PRAGMA page_size"));
-  DUNLIN_ASSIGN(const IdleBytes idle, idle_block_bytes());
-  return loaded(free_pages * page_size) + idle.expiring;
+  return loaded(free_pages * page_size);
+}
+
+Result<void> LogStore::change_history(const std::function<Result<void>(Connection&)>& change) {
+  if (!has_history_)
+    return {Errc::storage_full, "the file had no room for the tables of history at its start"};
+  DUNLIN_ASSIGN(Transaction transaction, Transaction::begin(db_));
+  DUNLIN_TRY(change(db_));
+  DUNLIN_TRY(allocate());
+  return transaction.commit();
+}
+
+Result<bool> LogStore::shrink() {
+  constexpr std::int64_t kSpareShare = 64;
+  DUNLIN_ASSIGN(const std::int64_t mode, db_.query_integer("PRAGMA auto_vacuum"));
+  DUNLIN_ASSIGN(const std::int64_t pages, db_.query_integer("PRAGMA page_count"));
+  DUNLIN_ASSIGN(const std::int64_t spare, db_.query_integer("PRAGMA freelist_count"));
+  if (mode == 0 || spare <= pages / kSpareShare) {
+    sqlite3_db_release_memory(db_.raw());  // compaction has filled the cache with chunks
+    return false;
+  }
+  DUNLIN_TRY(db_.execute("PRAGMA incremental_vacuum(1024)"));
+  DUNLIN_TRY(db_.query_integer("PRAGMA wal_checkpoint(PASSIVE)"));
+  return true;
 }
 
 std::uint64_t LogStore::log_bytes(const LogId& log) const {

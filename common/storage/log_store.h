@@ -8,7 +8,6 @@
 #include "common/core/log/log_state.h"
 #include "common/core/log/stored.h"
 #include "common/storage/arrivals.h"
-#include "common/storage/blocks.h"
 #include "common/storage/branch.h"
 #include "common/storage/compactor.h"
 #include "common/storage/contents.h"
@@ -27,10 +26,10 @@ class LogStore {
   struct Options {
     std::string path;
     Epoch fresh_epoch;  // a random id for this node's logs, used if the file is new
-    std::uint64_t page_bytes = 4096, cache_bytes = 512 * 1024;  // page size affects only a new file
+    std::uint64_t page_bytes = 2048, cache_bytes = 512 * 1024;  // page size affects only a new file
     std::uint64_t wal_bytes_max = 4 * 1024 * 1024;
     bool wal_in_place = false;  // preallocate the WAL, so that commits need not grow the file
-    bool blocks = false;        // add the tables of blocks, as a gateway does
+    bool history = false;       // add the tables of history, as a gateway does
     CompactionPolicy compaction = {};
     std::optional<NodeId> authority = {};  // the only node that may revoke others
   };
@@ -101,17 +100,14 @@ class LogStore {
   // in the number of segments. Hashes, states and query results stay the same. An error changes
   // nothing. See Compactor for the rules.
   Result<std::uint64_t> compact_step();
-  // Like compact_step() for this log, but merges even a few segments. It prepares a block, whose
-  // segments can merge no more.
-  Result<std::uint64_t> compact_step(const LogId& log);
-  // Runs statements on the tables of blocks in one transaction. `change` returns by how many bytes
-  // the log's segments and live blocks have grown. An error changes nothing.
-  using BlockChange = std::function<Result<std::int64_t>(Connection&)>;
-  Result<void> change_blocks(const LogId& log, const BlockChange& change);
+  // Runs statements on the tables of history (history.h) in one transaction. An error changes
+  // nothing.
+  Result<void> change_history(const std::function<Result<void>(Connection&)>& change);
   // Returns up to 2 MB of free pages to the file system, and whether it was worth it.
   Result<bool> shrink();
   // Returns the number of logs that wait for compaction.
   std::size_t compactions_due() const { return compactor_.logs_due(); }
+  const Arrivals& arrivals() const { return arrivals_; }
   Epoch epoch() const { return epoch_; }
   // Returns the committed state of a log; null for an unknown log. Valid until the next commit.
   const LogState* state(const LogId& log) const;
@@ -122,10 +118,9 @@ class LogStore {
   // Maps the kernel's boot id to a sequential boot number. Idempotent within one boot.
   Result<std::uint64_t> note_boot(std::string_view boot_id);
 
-  // Returns the used bytes of the database, without summaries and blocks that are not in use.
+  // Returns the used bytes of the database.
   Result<std::uint64_t> used_bytes();
-  // Returns the bytes inside the file that are free, or will be in a moment. They are used before
-  // the file grows.
+  // Returns the bytes inside the file that are free. They are used before the file grows.
   Result<std::uint64_t> spare_bytes();
   Result<std::uint64_t> fork_count() { return Forks(db_).count(); }
   Quarantine quarantine() { return Quarantine(db_); }
@@ -172,14 +167,6 @@ class LogStore {
   Result<void> roll_back(const Rollback& rollback, std::map<LogId, LogRow>& changed);
   Result<void> cut(LogRow& row, Seq last, const Hash& hash);
   Result<void> delete_range(LogRow& row, Interval interval);
-  Result<void> delete_from(LogRow& row, Seq from);
-  Result<bool> release_blocks(LogRow& row, Interval entries);
-  struct IdleBytes {
-    std::uint64_t all = 0, expiring = 0;
-  };
-  Result<IdleBytes> idle_block_bytes();
-  Result<std::uint64_t> compact(const LogId& log, bool eagerly);
-  Result<void> scrub_blocks(std::uint64_t bytes_max);
   Result<void> delete_segments(const Release& release, std::map<LogId, LogRow>& changed);
   Result<void> allocate();
   Result<std::vector<StoredSegment>> read_row(std::int64_t row, Interval wanted, std::uint64_t max);
@@ -205,14 +192,11 @@ class LogStore {
   std::map<Track, std::uint64_t> track_bytes_;
   Hlc own_hlc_;  // logical timestamp of this node's latest entry
   Arrivals arrivals_;
-  std::int64_t last_segment_ = 0;  // the greatest segment id ever used
-  std::int64_t scrubbed_ = 0;      // id of the segment that scrub() read last
-  std::int64_t scrubbed_part_ = 0, scrubbed_chunk_ = 0, scrubbed_series_ = 0;
+  std::int64_t last_segment_ = 0;    // the greatest segment id ever used
+  std::int64_t scrubbed_ = 0;        // id of the segment that scrub() read last
   std::uint64_t replaced_cost_ = 0;  // bytes that add_replaced() has read beyond its allowance
   Compactor compactor_;
-  bool has_blocks_ = false;
-  std::optional<IdleBytes> idle_block_bytes_;  // empty after a change
-  Unpacker unpacker_;
+  bool has_history_ = false;
 
   Statement insert_segment_, insert_log_, update_log_, insert_node_, insert_member_;
   Statement insert_stream_, insert_revocation_, delete_boot_spans_;

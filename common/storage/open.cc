@@ -54,8 +54,8 @@ Result<void> configure(Connection& db, const LogStore::Options& options) {
   // Packing frees most pages of a file, so a gateway's file must be able to shrink.
   DUNLIN_ASSIGN(const std::int64_t pages, db.query_integer("PRAGMA page_count"));
   if (pages == 0) {
-    DUNLIN_TRY(db.execute(options.blocks ? "PRAGMA auto_vacuum = INCREMENTAL"
-                                         : "PRAGMA auto_vacuum = NONE"));
+    DUNLIN_TRY(db.execute(options.history ? "PRAGMA auto_vacuum = INCREMENTAL"
+                                          : "PRAGMA auto_vacuum = NONE"));
   }
   DUNLIN_ASSIGN(const std::string mode, db.query_text("PRAGMA journal_mode = WAL"));
   if (mode != "wal") return {Errc::io, "the file system does not support SQLite's WAL mode"};
@@ -77,7 +77,7 @@ Result<void> configure(Connection& db, const LogStore::Options& options) {
 // Runs the steps of the schema that the file lacks. Returns an error if the file is incompatible.
 Result<void> migrate(Connection& db, const LogStore::Options& options) {
   DUNLIN_ASSIGN(const std::int64_t version, read_version(db, options.path, kLogFormat));
-  const auto steps = schema_steps(options.blocks);
+  const auto steps = schema_steps(options.history);
   const auto done = static_cast<std::size_t>(version == 0 ? 0 : version - kLogFormat.oldest + 1);
   if (done >= steps.size()) return {};
   DUNLIN_ASSIGN(Transaction transaction, Transaction::begin(db));
@@ -198,7 +198,7 @@ Result<LogStore> LogStore::open_file(const Options& options, const NodeId& node)
   const bool suspected = std::filesystem::exists(options.path + kSuspect, ignored);
   DUNLIN_TRY(check(db, suspected));
   LogStore store(std::move(db), options);
-  DUNLIN_ASSIGN(store.has_blocks_, has_blocks(store.db_));
+  DUNLIN_ASSIGN(store.has_history_, has_history(store.db_));
   DUNLIN_TRY(store.prepare());
   store.node_ = node;
   DUNLIN_TRY(store.load_rows());

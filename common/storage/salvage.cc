@@ -9,7 +9,6 @@
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/chain.h"
-#include "common/storage/purged.h"
 #include "common/storage/schema.h"
 
 namespace dunlin::storage {
@@ -93,12 +92,11 @@ class Salvager {
     // other logs. Query each row separately, so that one unreadable row does not abort the scan.
     for (const bool control : {true, false}) {
       for (std::int64_t id = first; id <= last; ++id) {
-        if (const auto bytes = read(db, *select, id, control))
-          DUNLIN_TRY(take(id, *bytes, control));
+        if (const auto bytes = read(*select, id)) DUNLIN_TRY(take(id, *bytes, control));
       }
     }
     DUNLIN_TRY(flush());
-    DUNLIN_TRY(take_vouched(db, *select));
+    DUNLIN_TRY(take_vouched(*select));
     return take_states(db);
   }
 
@@ -115,16 +113,11 @@ class Salvager {
     std::int64_t last = 0;
   };
 
-  // Returns a segment, or nothing if it cannot be read. Control segments are never packed.
-  std::optional<Bytes> read(Connection& db, Statement& select, std::int64_t id, bool only_head) {
+  // Returns a segment, or nothing if it cannot be read.
+  std::optional<Bytes> read(Statement& select, std::int64_t id) {
     const Result<bool> row = select.with(id).step();
     if (!row.ok() || !*row) return std::nullopt;
-    std::optional<Bytes> bytes;
-    if (!only_head || !select.blob(1).empty()) {
-      const Result<ByteView> body = unpacker_.body(db, select, 0);
-      if (body.ok()) bytes.emplace(body->begin(), body->end());
-      report_.refused += body.ok() ? 0U : 1U;
-    }
+    Bytes bytes(select.blob(0).begin(), select.blob(0).end());
     select.reset();
     return bytes;
   }
@@ -194,7 +187,7 @@ class Salvager {
   // Recovers segments whose signature does not verify, if the hash chain links them to a verified
   // successor. Replication accepts such segments, too. Works from newest to oldest, so that each
   // recovered segment can authenticate its predecessor.
-  Result<void> take_vouched(Connection& db, Statement& select) {
+  Result<void> take_vouched(Statement& select) {
     std::sort(doubtful_.begin(), doubtful_.end(), [](const Doubtful& a, const Doubtful& b) {
       return a.log != b.log ? a.log < b.log : a.last > b.last;
     });
@@ -207,7 +200,7 @@ class Salvager {
       const bool proven = (verified != nullptr && *verified == item.after) ||
                           (here != vouched.end() && here->second == item.after);
       if (!proven) continue;
-      const Bytes bytes = read(db, select, item.id, false).value_or(Bytes());
+      const Bytes bytes = read(select, item.id).value_or(Bytes());
       const Result<SegmentHeader> header = parse_segment(bytes);
       if (!header.ok()) continue;
       Result<DecodedSegment> decoded = decode_segment(*header);
@@ -243,7 +236,6 @@ class Salvager {
     Result<Statement> rows = db.prepare("SELECT node, epoch, track, state FROM logs");
     if (!rows.ok()) return {};
     Changes changes;
-    const auto purged = read_purged(db);
     for (Result<bool> row = rows->step(); row.ok() && *row; row = rows->step()) {
       LogId log;
       const ByteView node = rows->blob(0);
@@ -254,22 +246,11 @@ class Salvager {
       const Result<LogState> state = decode_log_state(log, rows->blob(3));
       if (!state.ok() || !agrees(*state, fresh_.state(log))) continue;
       for (const Interval& interval : state->released().intervals()) {
-        // Retention would delete all entries before a hole that it does not know as purged.
-        if (!purged.ok() && fresh_.options().blocks && interval.first > 1) break;
         if (interval.last <= state->head()) changes.releases.push_back({log, interval, {}, {}});
       }
       if (!state->acked().empty()) changes.acks.push_back({log, state->acked()});
     }
     DUNLIN_TRY(fresh_.commit(changes));
-    if (!purged.ok()) return {};
-    for (const auto& holes : *purged) {
-      const auto copy = [&holes](Connection& to) -> Result<std::int64_t> {
-        DUNLIN_TRY(write_purged(to, holes.first, holes.second));
-        return 0;
-      };
-      if (fresh_.options().blocks && fresh_.state(holes.first) != nullptr)
-        DUNLIN_TRY(fresh_.change_blocks(holes.first, copy));
-    }
     return {};
   }
 
@@ -292,7 +273,6 @@ class Salvager {
   std::map<NodeId, Bytes> keys_;
   std::vector<Doubtful> doubtful_;
   Changes batch_;
-  Unpacker unpacker_{64 << 20};  // large, because the segments of all logs take turns
 };
 
 }  // namespace

@@ -37,7 +37,8 @@ constexpr std::string_view kAllowedFunctions =
     " dunlin_cell dunlin_expect dunlin_id dunlin_null_id dunlin_touch ";
 
 constexpr std::string_view kLogTables =
-    " log_blocks log_chunks log_parts series_index series_tags sqlite_sequence"
+    " history_chunks history_coverage history_derived history_gaps history_index history_ranges"
+    " history_series history_tags log_spans sqlite_sequence"
     " anchored_spans anchors boot_spans forks logs meta nodes quarantine revocations segments"
     " log_presence streams ";
 constexpr std::string_view kVirtualTables = " samples latest series json_each json_tree ";

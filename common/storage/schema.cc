@@ -24,7 +24,7 @@ CREATE TABLE segments(
   id INTEGER PRIMARY KEY, log INTEGER NOT NULL REFERENCES logs(id),
   first INTEGER NOT NULL, last INTEGER NOT NULL,
   time_min INTEGER NOT NULL, time_max INTEGER NOT NULL, readings INTEGER NOT NULL,
-  streams BLOB NOT NULL, body BLOB NOT NULL);
+  compacted INTEGER NOT NULL DEFAULT 0, streams BLOB NOT NULL, body BLOB NOT NULL);
 CREATE UNIQUE INDEX segments_by_log ON segments(log, first, last);
 CREATE TABLE streams(
   node BLOB NOT NULL, epoch INTEGER NOT NULL, id INTEGER NOT NULL,
@@ -47,6 +47,7 @@ CREATE VIEW anchored_spans(segment, time_min, time_max) AS
   SELECT b.segment, b.low - a.monotonic + a.utc, b.high - a.monotonic + a.utc
   FROM boot_spans b JOIN segments s ON s.id = b.segment JOIN logs l ON l.id = s.log
   JOIN anchors a ON a.node = l.node AND a.epoch = l.epoch AND a.boot = b.boot;
+CREATE VIEW log_spans AS SELECT id, log, first, last, time_min, time_max, readings FROM segments;
 CREATE TABLE revocations(
   node BLOB PRIMARY KEY, hlc INTEGER NOT NULL, operation BLOB NOT NULL) WITHOUT ROWID;
 CREATE TABLE quarantine(
@@ -56,41 +57,47 @@ CREATE TABLE quarantine(
 CREATE INDEX quarantine_released ON quarantine(id) WHERE released = 1;
 CREATE TABLE log_presence(node BLOB PRIMARY KEY, state BLOB NOT NULL) WITHOUT ROWID;
 )sql",
-    // Only gateways take this step. It adds the blocks (blocks.h) and the index of their series.
+    // Only gateways take this step. It adds the history (history.h). Each `record` has a checksum,
+    // and the columns beside it serve only to find it.
     R"sql(
-CREATE TABLE log_blocks(
-  id INTEGER PRIMARY KEY AUTOINCREMENT, log INTEGER NOT NULL, state INTEGER NOT NULL,
-  first INTEGER, last INTEGER, time_min INTEGER, time_max INTEGER, readings INTEGER,
-  unindexed INTEGER, chunks INTEGER, bytes INTEGER, began INTEGER, arrived INTEGER);
-CREATE INDEX log_blocks_by_arrival ON log_blocks(arrived) WHERE state = 0;
-CREATE INDEX log_blocks_by_entry ON log_blocks(log, first) WHERE state < 3;
-CREATE INDEX log_blocks_by_time ON log_blocks(log, time_max) WHERE state < 3;
-CREATE INDEX log_blocks_unindexed ON log_blocks(log) WHERE state = 0 AND unindexed > 0;
-CREATE INDEX log_blocks_idle ON log_blocks(state, bytes) WHERE state > 0;
-CREATE TABLE log_parts(id INTEGER PRIMARY KEY, block INTEGER NOT NULL, body BLOB NOT NULL);
-CREATE INDEX log_parts_by_block ON log_parts(block);
-CREATE TABLE log_chunks(
-  id INTEGER PRIMARY KEY, block INTEGER, series INTEGER, definition INTEGER,
-  time_min INTEGER, time_max INTEGER, last INTEGER, readings INTEGER,
-  part INTEGER, start INTEGER, size INTEGER, checksum INTEGER, hours BLOB);
-CREATE INDEX log_chunks_by_series ON log_chunks(block, series);
-CREATE TABLE series_index(
-  id INTEGER PRIMARY KEY AUTOINCREMENT, log INTEGER, stream TEXT, last INTEGER, time_max INTEGER,
-  checksum INTEGER, tags TEXT, newest BLOB);
-CREATE INDEX series_by_log ON series_index(log, stream);
-CREATE TABLE series_tags(key INTEGER, series INTEGER, PRIMARY KEY(key, series)) WITHOUT ROWID;
-CREATE INDEX segments_by_time ON segments(time_max) WHERE streams <> x'';
-CREATE INDEX segments_by_arrival ON segments(id) WHERE streams <> x'';
-CREATE INDEX segments_newest ON segments(log, time_max) WHERE streams <> x'';
-CREATE INDEX segments_head ON segments(log, first, last) WHERE streams <> x'';
+CREATE TABLE history_chunks(id INTEGER PRIMARY KEY AUTOINCREMENT, record BLOB);
+CREATE TABLE history_ranges(
+  log INTEGER, first INTEGER, last INTEGER, time_min INTEGER, time_max INTEGER, readings INTEGER,
+  arrived INTEGER, record BLOB, clocks BLOB, UNIQUE(log, first));
+CREATE INDEX history_ranges_by_arrival ON history_ranges(arrived);
+CREATE TABLE history_gaps(
+  id INTEGER PRIMARY KEY, stream TEXT, author INTEGER, series INTEGER, time_min INTEGER,
+  time_max INTEGER, reason INTEGER, record BLOB);
+CREATE INDEX history_gaps_by_time ON history_gaps(stream, time_max);
+CREATE INDEX history_gaps_by_series ON history_gaps(author, series);
+
+CREATE TABLE history_series(
+  id INTEGER PRIMARY KEY AUTOINCREMENT, node BLOB, stream TEXT, mixed INTEGER, dirty INTEGER,
+  content INTEGER, record BLOB);
+CREATE INDEX history_series_by_node ON history_series(node, stream);
+CREATE INDEX history_series_mixed ON history_series(stream) WHERE mixed;
+CREATE INDEX history_series_dirty ON history_series(id) WHERE dirty;
+CREATE TABLE history_tags(key INTEGER, series INTEGER, PRIMARY KEY(key, series)) WITHOUT ROWID;
+CREATE TABLE history_index(
+  series INTEGER, time_max INTEGER, id INTEGER, time_min INTEGER, state INTEGER, bytes INTEGER,
+  record BLOB, PRIMARY KEY(series, time_max, id)) WITHOUT ROWID;
+CREATE TABLE history_derived(id INTEGER PRIMARY KEY, body BLOB);
+CREATE TABLE history_coverage(log INTEGER PRIMARY KEY, record BLOB);
+
+CREATE INDEX segments_head ON segments(log, first, last) WHERE compacted = 0;
+CREATE INDEX segments_by_time ON segments(time_max) WHERE compacted = 0;
+DROP VIEW log_spans;
+CREATE VIEW log_spans AS
+  SELECT id, log, first, last, time_min, time_max, readings FROM segments WHERE compacted = 0
+  UNION ALL SELECT -rowid, log, first, last, time_min, time_max, readings FROM history_ranges;
 )sql",
 };
 static_assert(std::ssize(kSteps) == kLogFormat.newest - kLogFormat.oldest + 1);
 
 }  // namespace
 
-std::span<const char* const> schema_steps(bool blocks) {
-  return {kSteps, blocks ? std::size(kSteps) : 1};
+std::span<const char* const> schema_steps(bool history) {
+  return {kSteps, history ? std::size(kSteps) : 1};
 }
 
 Result<void> check_schema(Connection& db, const std::string& path) {

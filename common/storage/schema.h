@@ -7,9 +7,9 @@
 
 namespace dunlin::storage {
 
-// Returns the SQL scripts that make a log.db, with or without the tables of blocks. The first
+// Returns the SQL scripts that make a log.db, with or without the tables of history. The first
 // script gives the version kLogFormat.oldest, and each further one the next version.
-std::span<const char* const> schema_steps(bool blocks);
+std::span<const char* const> schema_steps(bool history);
 
 // Checks that a file is a Dunlin database with a current schema version. Safe while another
 // process writes the file. Errors: `not_found` for an empty file, `invalid_argument` for another

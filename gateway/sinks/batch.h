@@ -41,7 +41,7 @@ struct Block {
   const query::FieldColumn* values(std::size_t field) const {
     return field < part.columns->fields.size() ? &part.columns->fields[field] : nullptr;
   }
-  std::uint64_t row(std::size_t at) const { return part.row + (at - part.begin); }
+  std::uint64_t row(std::size_t at) const { return part.row_at(at); }
   // Returns the tags of a reading. With the device and the stream, they identify its series.
   Tags tags(std::size_t at) const { return part.columns->tags(at); }
 

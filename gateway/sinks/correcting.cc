@@ -5,14 +5,30 @@
 
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
+#include "common/core/codec/log_state_codec.h"
 #include "common/core/log/summary_stream.h"
 #include "common/ingest/formats/format_table.h"
 #include "common/series/summary_head.h"
-#include "common/storage/purged.h"
+#include "common/storage/row_values.h"
 
 namespace dunlin::gateway {
 
 namespace {
+
+std::string intervals_text(const IntervalSet& entries) {
+  Bytes bytes;
+  CborWriter writer(bytes);
+  encode_intervals(writer, entries);
+  return to_hex(bytes);
+}
+
+Result<IntervalSet> intervals_from(std::string_view text) {
+  const Result<Bytes> bytes = from_hex(text);
+  if (!bytes.ok()) return storage::as_corrupt(bytes.error());
+  CborReader reader(*bytes);
+  const Result<IntervalSet> entries = decode_intervals(reader);
+  return entries.ok() ? entries : storage::as_corrupt(entries.error());
+}
 
 using query::Correction;
 using query::Corrections;
@@ -34,7 +50,7 @@ std::string outcomes_text(const Correcting::Outcomes& outcomes) {
   for (const auto& [id, each] : outcomes) {
     nlohmann::json changed = nlohmann::json::object();
     for (const auto& [log, entries] : each.changed)
-      changed[log.to_string()] = storage::intervals_text(entries);
+      changed[log.to_string()] = intervals_text(entries);
     all[id] = {{"undone", each.undone}, {"at", each.at}, {"changed", changed}};
     if (each.again) all[id]["again"] = true;
     if (each.everywhere) all[id]["everywhere"] = true;
@@ -60,7 +76,7 @@ Correcting::Outcomes outcomes_in(const std::string& text) {
                  .everywhere = each.value("everywhere", false)};
       for (const auto& [name, entries] : each.at("changed").items()) {
         const Result<LogId> log = LogId::from_string(name);
-        const Result<IntervalSet> set = storage::intervals_from(entries.get<std::string>());
+        const Result<IntervalSet> set = intervals_from(entries.get<std::string>());
         if (!log.ok() || !set.ok()) return {};
         outcome.changed[*log] = *set;
       }

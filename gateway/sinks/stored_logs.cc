@@ -5,7 +5,6 @@
 #include "common/base/wall_clock.h"
 #include "common/core/log/points.h"
 #include "common/series/corrector.h"
-#include "common/storage/purged.h"
 #include "common/storage/row_values.h"
 #include "gateway/sinks/progress.h"
 
@@ -109,20 +108,10 @@ Result<std::vector<StoredLog>> StoredLogs::changed(bool all) {
   if (all && corrections_ != nullptr && !corrections_->empty()) {
     DUNLIN_ASSIGN(replaced_, query::Replacements::beside(path_));
   }
-  const auto has_released = [](const query::FollowedLog& log) { return !log.released.empty(); };
-  std::map<LogId, IntervalSet> purged;
-  if (std::ranges::any_of(logs, has_released)) {
-    DUNLIN_ASSIGN(purged, storage::read_purged(follower_.db()));
-  }
   std::vector<StoredLog> out;
   for (query::FollowedLog& log : logs) {
     const query::Catalog::Log* const known = catalog_->find(log.log);
     out.push_back({std::move(log), known != nullptr && !filter_.devices.matches(known->name)});
-    StoredLog& stored = out.back();
-    if (const auto holes = purged.find(stored.log); holes != purged.end()) {
-      stored.purged = both(stored.released, holes->second);
-      stored.released.erase(stored.purged);
-    }
   }
   return out;
 }
@@ -141,8 +130,9 @@ Result<std::vector<query::SegmentRows::Part>> StoredLogs::decode(
     DUNLIN_ASSIGN(touched, corrector.touches(*shown, segment.interval));
   }
   values = values || touched;
-  DUNLIN_TRY(rows.decode(segment.body, log, segment.interval.first, segment.interval.last,
-                         {.columns = std::vector<bool>(values ? 0 : 1), .times = values}));
+  DUNLIN_TRY(
+      rows.decode(segment.body, log, segment.interval.first, segment.interval.last,
+                  {.columns = std::vector<bool>(values ? 0 : 1), .times = values, .rows = values}));
   std::vector<query::SegmentRows::Part> parts = rows.parts();
   if (touched) DUNLIN_TRY(corrector.apply(*shown, rows));
   return parts;

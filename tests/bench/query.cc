@@ -12,7 +12,7 @@
 #include "common/security/keys.h"
 #include "common/storage/log_store.h"
 #include "dunlin/database.h"
-#include "tests/support/packing.h"
+#include "tests/support/compaction.h"
 #include "tests/support/process.h"
 #include "tests/support/segment_maker.h"
 #include "tests/support/temp_dir.h"
@@ -135,12 +135,12 @@ std::vector<Question> questions_to(const std::string& table, const QueryOptions&
 // resulting size of the readings in bytes.
 Result<std::uint64_t> finish_background_work(const std::string& path, const NodeId& node) {
   const std::unique_ptr<Verifier> verifier = security::make_mbedtls_verifier();
-  storage::LogStore::Options options{.path = path, .fresh_epoch = Epoch{1}, .blocks = true};
+  storage::LogStore::Options options{.path = path, .fresh_epoch = Epoch{1}, .history = true};
   DUNLIN_ASSIGN(storage::LogStore store,
                 storage::LogStore::open(options, node, *verifier, nullptr));
   DUNLIN_TRY(store.load());
   while (store.compactions_due() > 0) DUNLIN_TRY(store.compact_step());
-  DUNLIN_TRY(test::pack_everything(store));
+  DUNLIN_TRY(test::compact_all(store));
   return store.used_bytes();
 }
 
@@ -203,7 +203,7 @@ Result<void> measure_fleet(Figures& out) {
   DUNLIN_ASSIGN(const auto key, security::NodeKey::generate());
   const auto verifier = security::make_mbedtls_verifier();
   DUNLIN_ASSIGN(storage::LogStore store,
-                storage::LogStore::open({.path = path, .fresh_epoch = Epoch{1}, .blocks = true},
+                storage::LogStore::open({.path = path, .fresh_epoch = Epoch{1}, .history = true},
                                         key->node(), *verifier, nullptr));
   std::vector<test::SegmentMaker> devices(kDevices);
   for (std::size_t i = 0; i <= kSegmentsPerDevice; ++i) {

@@ -248,7 +248,7 @@ class Fleet:
     def pack(self):
         self.gateway.pack_file.touch()
         wait_for("the gateway has packed", lambda: not self.gateway.pack_file.exists())
-        left = "segments JOIN logs l ON l.id = log WHERE track = 1 AND streams <> x'' AND readings"
+        left = "segments JOIN logs l ON l.id = log WHERE track = 1 AND compacted = 0 AND readings"
         assert not self.gateway.count_stored(left), "the gateway has not packed all readings"
 
     def compact_agent(self):

@@ -71,7 +71,39 @@ std::size_t place_in(const ChunkRows& rows, const ChunkRows::Column& column, std
   return column.by_group ? rows.groups[row] : row;
 }
 
+constexpr std::uint8_t kEmptyColumn[] = {0};
+
+// Returns the header of `other`, and what `choose` makes of each pair of columns.
+Result<Bytes> combine_columns(ByteView written, ByteView other,
+                              ByteView (*choose)(ByteView of_written, ByteView of_other)) {
+  DUNLIN_ASSIGN(ChunkReader first, ChunkReader::open(written));
+  DUNLIN_ASSIGN(ChunkReader second, ChunkReader::open(other));
+  Bytes out(other.data(), other.data() + second.offset());
+  while (second.offset() < other.size()) {
+    const std::size_t a = first.offset(), b = second.offset();
+    if (a < written.size()) DUNLIN_TRY(first.skip());
+    DUNLIN_TRY(second.skip());
+    const ByteView column =
+        choose(written.subspan(a, first.offset() - a), other.subspan(b, second.offset() - b));
+    out.insert(out.end(), column.begin(), column.end());
+  }
+  return out;
+}
+
 }  // namespace
+
+Result<Bytes> make_patch(ByteView written, ByteView changed) {
+  if (std::ranges::equal(written, changed)) return Bytes();
+  return combine_columns(written, changed, [](ByteView before, ByteView after) {
+    return std::ranges::equal(before, after) ? ByteView(kEmptyColumn) : after;
+  });
+}
+
+Result<Bytes> apply_patch(ByteView written, ByteView patch) {
+  return combine_columns(written, patch, [](ByteView before, ByteView after) {
+    return std::ranges::equal(after, kEmptyColumn) ? before : after;
+  });
+}
 
 Result<ChunkReader> ChunkReader::open(ByteView chunk) {
   ChunkReader reader(chunk);
@@ -84,7 +116,8 @@ Result<ChunkReader> ChunkReader::open(ByteView chunk) {
   }
   DUNLIN_ASSIGN(reader.shape_.fields, in.varint());
   DUNLIN_ASSIGN(const std::uint64_t rows, in.varint());
-  if (reader.shape_.fields > kFieldsMax || rows == 0 || rows > kChunkRowsMax)
+  // Corrections may add fields.
+  if (reader.shape_.fields > 2 * kFieldsMax || rows == 0 || rows > kChunkRowsMax)
     return in.error(Errc::malformed, "size of a chunk");
   reader.rows_ = static_cast<std::size_t>(rows);
   return reader;
@@ -129,6 +162,15 @@ Result<void> ChunkReader::integers(IntColumn& out) {
   return {};
 }
 
+// The column has the differences to the ranks that readings in the order of time would have.
+Result<void> ChunkReader::ranks(const IntColumn& entries, IntColumn& out) {
+  DUNLIN_TRY(integers(out));
+  for (std::size_t i = 1; i < out.size(); ++i) {
+    if (entries[i] == entries[i - 1]) out[i] = wrapping_add(out[i], wrapping_add(out[i - 1], 1));
+  }
+  return {};
+}
+
 Result<void> ChunkReader::skip() {
   DUNLIN_ASSIGN(const std::uint64_t head, in_.varint());
   DUNLIN_TRY(in_.bytes(head / 4));
@@ -161,48 +203,49 @@ void ChunkRows::add_cell(std::size_t column, const Rows& rows, const Cell& cell)
   to.values.push_back(value);
 }
 
-Result<void> ChunkRows::add_chunk(ChunkReader chunk, Interval wanted) {
-  IntColumn all_times, all_entries;
-  DUNLIN_TRY(chunk.integers(all_times));
-  DUNLIN_TRY(chunk.integers(all_entries));
-  std::vector<std::uint32_t> taken;
-  for (std::uint32_t row = 0; row < chunk.rows(); ++row) {
-    const Seq seq = to_unsigned(all_entries[row]);
-    if (seq < wanted.first || seq > wanted.last) continue;
-    taken.push_back(row);
-    times.push_back(all_times[row]);
-    entries.push_back(all_entries[row]);
+Result<ChunkRows> ChunkRows::decode(ByteView chunk) {
+  DUNLIN_ASSIGN(const ChunkReader reader, ChunkReader::open(chunk));
+  ChunkRows rows(reader.shape());
+  DUNLIN_TRY(rows.add_chunk(reader));
+  return rows;
+}
+
+Result<void> ChunkRows::add_chunk(ChunkReader chunk) {
+  IntColumn numbers, new_ranks;
+  for (IntColumn* const to : {&times, &entries}) {
+    DUNLIN_TRY(chunk.integers(numbers));
+    to->insert(to->end(), numbers.begin(), numbers.end());
   }
-  if (taken.empty()) return {};
+  DUNLIN_TRY(chunk.ranks(numbers, new_ranks));
+  ranks.insert(ranks.end(), new_ranks.begin(), new_ranks.end());
   CellColumn cells;
   Bytes buffer;
-  IntColumn known;  // the index in `texts` of each text of the chunk's dictionary
-  for (Column& column : columns) {
+  for (std::size_t column = 0; column < columns.size(); ++column) {
     DUNLIN_TRY(chunk.field(cells, buffer));
-    known.assign(cells.dictionary.size(), -1);
-    std::size_t before[static_cast<std::size_t>(CellTag::text) + 1] = {};
-    std::size_t counted = 0;
-    for (const std::uint32_t row : taken) {
-      for (; !cells.only && counted < row; ++counted)
-        before[static_cast<std::size_t>(cells.tags[counted])] += 1;
-      const CellTag tag = cells.tag(row);
-      const std::size_t at = cells.only ? row : before[static_cast<std::size_t>(tag)];
-      std::int64_t value = 0;
-      if (tag == CellTag::integer) value = cells.integers[at];
-      if (tag == CellTag::real) value = cells.reals[at];
-      if (tag == CellTag::text) {
-        const auto entry = static_cast<std::size_t>(cells.texts[at]);
-        if (known[entry] < 0) {
-          known[entry] = std::ssize(texts);
-          text_bytes += sizeof(std::string) + texts.emplace_back(cells.dictionary[entry]).size();
-        }
-        value = known[entry];
-      }
-      column.tags.push_back(tag);
-      column.values.push_back(value);
-    }
+    add_cells(column, cells, chunk.rows());
   }
   return {};
+}
+
+void ChunkRows::add_cells(std::size_t column, const CellColumn& cells, std::size_t rows) {
+  Column& to = columns[column];
+  std::int64_t first_text = std::ssize(texts);
+  if (cells.dictionary.size() == 1 && !to.tags.empty() && to.tags.back() == CellTag::text &&
+      texts[static_cast<std::size_t>(to.values.back())] == cells.dictionary[0]) {
+    first_text = to.values.back();
+  } else {
+    for (const std::string_view text : cells.dictionary)
+      text_bytes += sizeof(std::string) + texts.emplace_back(text).size();
+  }
+  const std::size_t known = to.tags.size();
+  if (cells.only) to.tags.resize(known + rows, *cells.only);
+  if (!cells.only) to.tags.insert(to.tags.end(), cells.tags.begin(), cells.tags.end());
+  to.values.resize(known + rows);
+  for (std::size_t row = known, integer = 0, real = 0, text = 0; row < known + rows; ++row) {
+    if (to.tags[row] == CellTag::integer) to.values[row] = cells.integers[integer++];
+    if (to.tags[row] == CellTag::real) to.values[row] = cells.reals[real++];
+    if (to.tags[row] == CellTag::text) to.values[row] = first_text + cells.texts[text++];
+  }
 }
 
 Bytes ChunkRows::encode(std::span<const std::uint32_t> rows) const {
@@ -219,6 +262,12 @@ Bytes ChunkRows::encode(std::span<const std::uint32_t> rows) const {
     for (const std::uint32_t row : rows) cells.integers.push_back((*numbers)[row]);
     append_column(cells, rows.size(), out);
   }
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    const bool follows = i > 0 && entries[rows[i]] == entries[rows[i - 1]];
+    cells.integers[i] =
+        wrapping_sub(ranks[rows[i]], follows ? wrapping_add(ranks[rows[i - 1]], 1) : 0);
+  }
+  append_column(cells, rows.size(), out);
   cells.only.reset();
   for (const Column& column : columns) {
     cells.tags.clear();
@@ -242,27 +291,6 @@ Bytes ChunkRows::encode(std::span<const std::uint32_t> rows) const {
     append_column(cells, rows.size(), out);
   }
   return out;
-}
-
-bool ChunkRows::equal(std::span<const std::uint32_t> rows, const ChunkRows& other) const {
-  bool same = rows.size() == other.times.size();
-  for (std::size_t i = 0; same && i < rows.size(); ++i)
-    same = times[rows[i]] == other.times[i] && entries[rows[i]] == other.entries[i];
-  for (std::size_t field = 0; field < columns.size(); ++field) {
-    const Column &here = columns[field], &there = other.columns[field];
-    std::pair<std::int64_t, std::int64_t> same_texts(-1, -1);
-    for (std::size_t i = 0; same && i < rows.size(); ++i) {
-      const std::pair values(here.values[rows[i]], there.values[i]);
-      same = here.tags[rows[i]] == there.tags[i];
-      if (there.tags[i] != CellTag::text) {
-        same = same && values.first == values.second;
-      } else if (same && std::exchange(same_texts, values) != values) {
-        same = texts[static_cast<std::size_t>(values.first)] ==
-               other.texts[static_cast<std::size_t>(values.second)];
-      }
-    }
-  }
-  return same;
 }
 
 void ChunkRows::copy_row(std::size_t row, Rows& out) const {

@@ -8,8 +8,9 @@
 #include "common/core/log/interval_set.h"
 
 // A chunk holds readings of one log and one stream definition, usually of one series and in the
-// order of time. Each reading has its time, the number of its entry, and all its cells, including
-// the tags. docs/reference/log_format.md, "Chunks", describes the bytes.
+// order of time. Each reading has its time, the number of its entry, its rank, and all its cells,
+// including the tags. The rank counts the readings of its series in its entry from 0.
+// docs/reference/log_format.md, "Chunks", describes the bytes.
 namespace dunlin {
 
 inline constexpr std::size_t kChunkRowsMax = 4000;
@@ -24,8 +25,8 @@ struct ChunkShape {
   static ChunkShape of(const Samples& op) { return {op.stream, op.boot, op.rows.fields()}; }
 };
 
-// Reads the columns of a chunk in their order: times, entries, and then each field. Memory use is
-// bounded for any input. Errors: `malformed` and `truncated`.
+// Reads the columns of a chunk in their order: times, entries, ranks, and then each field. Memory
+// use is bounded for any input. Errors: `malformed` and `truncated`.
 class ChunkReader {
  public:
   // `chunk` must outlive the reader and the texts of its columns.
@@ -36,7 +37,9 @@ class ChunkReader {
   Result<void> integers(IntColumn& out);
   // The texts of `out` may point into `buffer`.
   Result<void> field(CellColumn& out, Bytes& buffer);
+  Result<void> ranks(const IntColumn& entries, IntColumn& out);
   Result<void> skip();
+  std::size_t offset() const { return in_.offset(); }
 
  private:
   explicit ChunkReader(ByteView chunk) : in_(chunk) {}
@@ -60,21 +63,27 @@ struct ChunkRows {
 
   // Appends a cell to a column.
   void add_cell(std::size_t column, const Rows& rows, const Cell& cell);
-  // Appends those readings of a chunk whose entries are `wanted`. No column may be `by_group`.
-  Result<void> add_chunk(ChunkReader chunk, Interval wanted);
+  static Result<ChunkRows> decode(ByteView chunk);
+  // Appends the readings of a chunk of this shape. No column may be `by_group`.
+  Result<void> add_chunk(ChunkReader chunk);
+  void add_cells(std::size_t column, const CellColumn& cells, std::size_t rows);
   // Encodes 1 to kChunkRowsMax readings in the given order.
   Bytes encode(std::span<const std::uint32_t> rows) const;
-  // Returns whether `other` has exactly these readings. No column may be `by_group`.
-  bool equal(std::span<const std::uint32_t> rows, const ChunkRows& other) const;
   // Appends a reading to `out`, which has as many fields.
   void copy_row(std::size_t row, Rows& out) const;
 
   ChunkShape shape;
-  IntColumn times, entries;
+  IntColumn times, entries, ranks;
   std::vector<std::uint32_t> groups;  // the group of each reading, if a column is `by_group`
   std::vector<Column> columns;
   std::deque<std::string> texts;
   std::size_t text_bytes = 0;
 };
+
+// A patch is a chunk in which the columns that equal those of the `written` chunk are empty. The
+// `changed` chunk has the same readings, with other cells and perhaps further fields. If both are
+// equal, the patch has no bytes.
+Result<Bytes> make_patch(ByteView written, ByteView changed);
+Result<Bytes> apply_patch(ByteView written, ByteView patch);
 
 }  // namespace dunlin

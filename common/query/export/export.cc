@@ -214,9 +214,22 @@ Result<void> ExportPage::warn_of_unknown_times(Snapshot& snapshot) const {
   DUNLIN_ASSIGN(storage::Statement select,
                 snapshot.db->prepare("SELECT DISTINCT s.log, b.boot FROM boot_spans b"
                                      " CROSS JOIN segments s ON s.id = b.segment"));
+  std::set<std::pair<const Catalog::Log*, std::uint64_t>> boots;
   DUNLIN_FOR_EACH_ROW(select) {
-    const Catalog::Log* const log = logs[select.integer(0)];
-    if (log != nullptr && !log->boots->contains(static_cast<std::uint64_t>(select.integer(1))))
+    boots.emplace(logs[select.integer(0)], select.integer(1));
+  }
+  if (snapshot.catalog->has_history()) {
+    DUNLIN_ASSIGN(const auto chunks, storage::History(*snapshot.db)
+                                         .select<storage::ChunkInfo>(
+                                             "SELECT i.record FROM history_series s CROSS JOIN "
+                                             "history_index i ON series = s.id WHERE mixed"));
+    for (const storage::ChunkInfo& chunk : chunks) {
+      const Catalog::Log* const log = snapshot.catalog->find(chunk.log);
+      if (log != nullptr && chunk.boot) boots.emplace(logs[log->id], *chunk.boot);
+    }
+  }
+  for (const auto& [log, boot] : boots) {
+    if (log != nullptr && !log->boots->contains(boot))
       snapshot.read_set.warn(
           "The output leaves out readings whose time is unknown. `dunlin sql` finds them with "
           "WHERE time IS NULL. Some stream has such readings from",

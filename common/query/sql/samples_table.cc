@@ -115,9 +115,7 @@ struct BucketRows {
 };
 
 struct ReadingsCursor : sqlite3_vtab_cursor {
-  explicit ReadingsCursor(Snapshot& context)
-      : scan(*context.db, context.segments_decoded),
-        by_time(*context.db, context.segments_decoded) {}
+  explicit ReadingsCursor(Snapshot& context) : scan(context), by_time(context) {}
 
   const ReadingsTable& table() const { return *static_cast<const ReadingsTable*>(pVtab); }
   SegmentScan scan;
@@ -435,7 +433,7 @@ Question question_of(const ReadingsTable& table, const char* plan, sqlite3_value
   wanted.times = used[kTime];
   wanted.entries = used[kSeq];
   wanted.tags = used[kTags];
-  question.filter.places = used[kRow];
+  wanted.rows = used[kRow];
   question.filter.logs = [node = question.node, name = question.name,
                           epoch = question.epoch](const Catalog::Log& log) {
     return (!node || *node == log.node) && (!name || *name == log.name) &&
@@ -612,11 +610,12 @@ bool finds_field(ReadingsCursor& cursor) {
   return cursor.field < cursor.fields;
 }
 
-Result<void> note_expired(ReadingsCursor& cursor) {
-  bool& expired = cursor.table().context->read_set.expired;
-  if (expired) return {};
+Result<void> note_gaps(ReadingsCursor& cursor, bool of_retention) {
   ChunkIndex& index = cursor.ordered ? cursor.by_time.index() : cursor.scan.index();
-  DUNLIN_ASSIGN(expired, index.has_released());
+  DUNLIN_ASSIGN(const std::vector<ChunkIndex::FoundGap> gaps, index.gaps(index.times()));
+  for (const ChunkIndex::FoundGap& each : gaps) {
+    if (of_retention || !each.gap.is_retention()) index.note(each);
+  }
   return {};
 }
 
@@ -624,7 +623,7 @@ Result<void> note_expired(ReadingsCursor& cursor) {
 Result<void> next_line(ReadingsCursor& cursor) {
   do {
     DUNLIN_TRY(next_reading(cursor));
-    if (cursor.at_end) return cursor.newest_first ? note_expired(cursor) : Result<void>();
+    if (cursor.at_end) return cursor.newest_first ? note_gaps(cursor, true) : Result<void>();
     const SegmentRows::Columns& columns = *cursor.reading.part->columns;
     cursor.field = 0;
     cursor.fields = std::min(columns.fields.size(), columns.shape->fields.size());
@@ -656,13 +655,12 @@ Result<void> start(ReadingsCursor& cursor, int order, Question question) {
   cursor.time_max = filter.time_max;
   cursor.ordered = order != kByLog;
   cursor.newest_first = order == kNewestFirst;
-  const Catalog& catalog = *cursor.table().context->catalog;
   const auto by_time =
       order == kNewestFirst ? TimeScan::Order::newest_first : TimeScan::Order::oldest_first;
-  DUNLIN_TRY(cursor.ordered ? cursor.by_time.start(catalog, std::move(filter), by_time)
-                            : cursor.scan.start(catalog, std::move(filter)));
+  DUNLIN_TRY(cursor.ordered ? cursor.by_time.start(std::move(filter), by_time)
+                            : cursor.scan.start(std::move(filter)));
   // A question for the newest readings misses the deleted ones only if it reads to the end.
-  if (!cursor.newest_first) DUNLIN_TRY(note_expired(cursor));
+  DUNLIN_TRY(note_gaps(cursor, !cursor.newest_first));
   return next_line(cursor);
 }
 
@@ -786,7 +784,7 @@ int column(sqlite3_vtab_cursor* base, sqlite3_context* out, int number) {
       sqlite3_result_int64(out, static_cast<std::int64_t>(part.seq_at(reading.at)));
       break;
     case kRow:
-      sqlite3_result_int64(out, static_cast<std::int64_t>(part.row + reading.at - part.begin));
+      sqlite3_result_int64(out, static_cast<std::int64_t>(part.row_at(reading.at)));
       break;
     case kTime:
       if (const auto time = part.time(reading.at)) sqlite3_result_int64(out, *time);

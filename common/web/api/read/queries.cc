@@ -159,7 +159,7 @@ http::Response Queries::export_page(const http::Request& request) {
       [body = request.body](query::Reader& reader, http::Deferred& out, const std::stop_token&) {
         Result<std::string> page =
             query::export_page(reader, nlohmann::json::parse(body, nullptr, false),
-                               reader.catalog().has_blocks() ? 4 << 20 : 512 << 10);
+                               reader.catalog().has_history() ? 4 << 20 : 512 << 10);
         if (!page.ok()) return out.fail(http::problem(page.error()));
         out.begin({.content_type = "text/plain; charset=utf-8"});
         out.end(*std::move(page));

@@ -11,7 +11,7 @@
 #include "common/base/time_parser.h"
 #include "common/query/query.h"
 #include "common/series/rollup_codec.h"
-#include "tests/support/packing.h"
+#include "tests/support/compaction.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 #include "tests/vectors/golden.h"
 
@@ -381,20 +381,20 @@ TEST_P(OrderedAggregates, MatchAPlainImplementation) {
     }
     write_some(round % 2, 12, is_dense() ? 160 : 16);
     if (below(3) != 0) {
-      ASSERT_TRUE(test::pack_everything(*store_, {.block_bytes = 3000}).ok());
+      ASSERT_TRUE(test::compact_all(*store_, {.block_bytes = 3000}).ok());
     }
     if (round % 2 == 1) ask_all();
   }
-  ASSERT_TRUE(test::pack_everything(*store_, {.block_bytes = 3000}).ok());
+  ASSERT_TRUE(test::compact_all(*store_, {.block_bytes = 3000}).ok());
   ask_all();
   expired_ = true;
   for (auto old = *store_->first_arrived(1); !old.empty(); old = *store_->first_arrived(1)) {
     ASSERT_TRUE(store_->commit({.releases = {old.at(0).release}}).ok());
     if (below(8) != 0) continue;
-    ASSERT_TRUE(test::pack_everything(*store_).ok());
+    ASSERT_TRUE(test::compact_all(*store_).ok());
     ask({"energy", "increase"});
   }
-  ASSERT_TRUE(test::pack_everything(*store_).ok());
+  ASSERT_TRUE(test::compact_all(*store_).ok());
   ask_all();
 }
 
@@ -454,7 +454,7 @@ TEST_F(KnownAggregates, ACounterGivesTheEnergyOfLocalDaysFromSummaries) {
   write("meter", rows);
   const std::string days = "SELECT v FROM meter('1d', 'increase', 'Europe/Berlin')";
   EXPECT_EQ(answer(days), "144 150 144 ");
-  ASSERT_TRUE(test::pack_everything(*store_).ok());
+  ASSERT_TRUE(test::compact_all(*store_).ok());
   EXPECT_EQ(answer(days), "144 150 144 ");
   EXPECT_EQ(decoded_, 0U);
   EXPECT_EQ(answer("SELECT count, increase, round(rate * 3600, 9)"
@@ -464,7 +464,7 @@ TEST_F(KnownAggregates, ACounterGivesTheEnergyOfLocalDaysFromSummaries) {
   // The increase outlives the readings.
   for (auto old = *store_->first_arrived(1); !old.empty(); old = *store_->first_arrived(1))
     ASSERT_TRUE(store_->commit({.releases = {old.at(0).release}}).ok());
-  ASSERT_TRUE(test::pack_everything(*store_).ok());
+  ASSERT_TRUE(test::compact_all(*store_).ok());
   EXPECT_EQ(answer(days), "144 150 144 ");
 }
 
@@ -477,10 +477,10 @@ TEST_F(KnownAggregates, OutliersAreSkippedAndNamedAfterRetention) {
   rows[119] = {119 * 60 * kSecond, {900'000}};
   rows[180] = {180 * 60 * kSecond, {0}};
   write("meter", rows);
-  ASSERT_TRUE(test::pack_everything(*store_).ok());
+  ASSERT_TRUE(test::compact_all(*store_).ok());
   for (auto old = *store_->first_arrived(1); !old.empty(); old = *store_->first_arrived(1))
     ASSERT_TRUE(store_->commit({.releases = {old.at(0).release}}).ok());
-  ASSERT_TRUE(test::pack_everything(*store_).ok());
+  ASSERT_TRUE(test::compact_all(*store_).ok());
   ASSERT_EQ(answer("SELECT count(*) FROM meter"), "0 ");
   const std::string sql = "SELECT v FROM meter('2h', 'increase')";
   EXPECT_EQ(answer(sql), "12 12 ");
@@ -492,7 +492,7 @@ TEST_F(KnownAggregates, SummariesLoseOnlyTheRejectedHours) {
   std::vector<storage::fleet::IntegerRow> rows;
   for (std::int64_t i = 0; i < 360; ++i) rows.push_back({i * 30 * kSecond, {10 + i}});
   write("meter", rows);
-  ASSERT_TRUE(test::pack_everything(*store_).ok());
+  ASSERT_TRUE(test::compact_all(*store_).ok());
   const Bytes hours =
       std::get<Bytes>(Reader::open(path_)->query("SELECT hours FROM log_chunks")->rows.at(0).at(0));
   test::expect_golden(

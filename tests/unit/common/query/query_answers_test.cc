@@ -5,7 +5,7 @@
 
 #include "common/base/random.h"
 #include "common/query/query.h"
-#include "tests/support/packing.h"
+#include "tests/support/compaction.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 // Compares the answers of our tables with those of a plain SQLite table that holds the same
@@ -56,7 +56,7 @@ class QueryAnswers : public FleetTest, public testing::WithParamInterface<int> {
       if (entry < kEntries && (random_.below(6) == 0 || entry == kEntries - 1)) {
         origin.flush();
         if (random_.below(3) == 0 && is_gateway()) {
-          ASSERT_TRUE(test::pack_everything(*store_).ok());
+          ASSERT_TRUE(test::compact_all(*store_).ok());
         }
       }
     }

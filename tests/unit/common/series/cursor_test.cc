@@ -4,7 +4,7 @@
 
 #include "common/base/random.h"
 #include "common/query/query.h"
-#include "tests/support/packing.h"
+#include "tests/support/compaction.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::query {
@@ -130,7 +130,7 @@ class OrderedReadings : public storage::fleet::FleetTest {
 TEST_F(OrderedReadings, ComeOnceAndInOrderWithinAnyMemory) {
   write(16);
   expect_all_in_order();
-  ASSERT_TRUE(test::pack_everything(*store_, {.block_bytes = 4000}).ok());
+  ASSERT_TRUE(test::compact_all(*store_, {.block_bytes = 4000}).ok());
   expect_all_in_order();
   write(8);
   expect_all_in_order();
@@ -138,7 +138,7 @@ TEST_F(OrderedReadings, ComeOnceAndInOrderWithinAnyMemory) {
 
 TEST_F(OrderedReadings, InAnyOrderEachChunkIsDecodedOnce) {
   write(16);
-  ASSERT_TRUE(test::pack_everything(*store_).ok());
+  ASSERT_TRUE(test::compact_all(*store_).ok());
   write(1);
   any_order_ = true;
   std::vector<Line> lines = read({}, Order::oldest_first, 6000);
@@ -152,7 +152,7 @@ TEST_F(OrderedReadings, ACallerThatStopsEarlySparesTheOtherChunks) {
   for (int block = 0; block < 6; ++block) {
     write(4);
     clock_ += 1000 * kSecond;
-    ASSERT_TRUE(test::pack_everything(*store_, {.block_bytes = 1}).ok());
+    ASSERT_TRUE(test::compact_all(*store_, {.block_bytes = 1}).ok());
   }
   const Selector one_room{.where = {{"room", {"a"}}}};
   read(one_room, Order::newest_first, 1 << 20);

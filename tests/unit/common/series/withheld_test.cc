@@ -5,7 +5,7 @@
 #include "common/base/random.h"
 #include "common/core/log/summary_stream.h"
 #include "common/query/correction_request.h"
-#include "tests/support/packing.h"
+#include "tests/support/compaction.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::query {
@@ -102,7 +102,7 @@ class WithheldReadings : public storage::fleet::FleetTest {
                      {kMidnight + kMinute + 30 * kSecond, "a", 200}});
   }
 
-  void pack() { ASSERT_TRUE(test::pack_everything(*store_).ok()); }
+  void pack() { ASSERT_TRUE(test::compact_all(*store_).ok()); }
   void retire(Track track) {
     pack();
     const auto old = *store_->oldest(origin_.log(track), 1 << 30, 1);

@@ -134,7 +134,7 @@ class FleetTest : public testing::Test {
 
   // Opens the store again as a gateway does, with the tables of blocks. Origins stay valid.
   void open_as_gateway() {
-    *store_ = *LogStore::open({.path = path_, .fresh_epoch = Epoch{1}, .blocks = true},
+    *store_ = *LogStore::open({.path = path_, .fresh_epoch = Epoch{1}, .history = true},
                               own_key_->node(), *verifier_, nullptr);
   }
 

@@ -6,7 +6,7 @@
 #include <cmath>
 
 #include "common/query/query.h"
-#include "tests/support/packing.h"
+#include "tests/support/compaction.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::influxql {
@@ -91,7 +91,7 @@ TEST_F(InfluxQl, InputsAppearInEveryDatabaseAndPointsOnlyInTheirs) {
     EXPECT_EQ(rows("SHOW TAG VALUES WITH KEY =~ /./"), "air,,room,hall\n");
     EXPECT_EQ(rows("SHOW RETENTION POLICIES"),
               ",,autogen,0s,168h0m0s,1,true\n,,year,0s,168h0m0s,1,false\n");
-    ASSERT_TRUE(test::pack_everything(*store_).ok());
+    ASSERT_TRUE(test::compact_all(*store_).ok());
   }
   EXPECT_THAT(ask("SELECT t FROM air, year.air"), HasSubstr("only one database and policy"));
 }
@@ -120,7 +120,7 @@ TEST_F(InfluxQl, UsesSummariesAndNewestValuesInPlaceOfReadings) {
   for (std::size_t i = 0; i < minutes.size(); ++i) minutes[i] = static_cast<std::int64_t>(i);
   for (const char* room : {"a", "b"})
     write(*own_, "air", {{"room", room}}, "t", minutes, kMidnight, 60 * kSecond);
-  ASSERT_TRUE(test::pack_everything(*store_).ok());
+  ASSERT_TRUE(test::compact_all(*store_).ok());
   const std::string days = " FROM air WHERE time < 1700092800s GROUP BY time(1d) fill(none)";
   EXPECT_EQ(rows("SELECT mean(t), max(t) - min(t), count(t)" + days),
             "air,,1699920000,719.5,1439,2880\nair,,1700006400,2159.5,1439,2880\n");

@@ -8,7 +8,7 @@
 #include "common/base/random.h"
 #include "common/query/query.h"
 #include "common/series/rollup_codec.h"
-#include "tests/support/packing.h"
+#include "tests/support/compaction.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::query {
@@ -110,7 +110,7 @@ TEST_P(LatestAnswers, MatchAPlainQuery) {
     }
   }
   if (GetParam() % 4 == 0) {
-    ASSERT_TRUE(test::pack_everything(*store_).ok());
+    ASSERT_TRUE(test::compact_all(*store_).ok());
   }
   const std::string order = " ORDER BY name, node, instr('ths', field)";
   const auto plain = [&](const std::string& fields) {
@@ -192,7 +192,7 @@ TEST_F(LatestTest, DecodesASegmentOfManyStreamsOnce) {
   EXPECT_EQ(std::ranges::count(all, '|'), kStreams + 1);
   EXPECT_EQ(all, one_by_one());
 
-  ASSERT_TRUE(test::pack_everything(*store_).ok());
+  ASSERT_TRUE(test::compact_all(*store_).ok());
   write(100, 3);  // these readings are older than the packed ones
   write(400, 5);
   EXPECT_EQ(answer("SELECT * FROM latest('*')"), one_by_one());

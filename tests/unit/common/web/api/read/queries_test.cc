@@ -6,8 +6,8 @@
 
 #include "common/web/api/read/series_endpoint.h"
 #include "common/web/api/status/quota_watch.h"
+#include "tests/support/compaction.h"
 #include "tests/support/eventually.h"
-#include "tests/support/packing.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::api {
@@ -137,7 +137,7 @@ TEST_F(SeriesEndpoint, BeginsWithTheOldestSummary) {
   third.define(1, 1, {"air", {{"t", FieldType::int64, "Cel", 0}}});
   third.append({integers(1, {{kNoon - 100 * kHour, {7}}})});
   third.flush();
-  ASSERT_TRUE(test::pack_everything(*store_).ok());
+  ASSERT_TRUE(test::compact_all(*store_).ok());
   const auto old = store_->oldest(third.log(), 1, 1);
   ASSERT_TRUE(old.ok() && !old->empty());
   ASSERT_TRUE(store_->commit({.releases = {old->front().release}}).ok());

@@ -1,0 +1,72 @@
+#pragma once
+
+#include <deque>
+
+#include "common/series/corrector.h"
+
+namespace dunlin::query {
+
+// Makes points replace each other (log/points.h), and applies corrections, in the order in which
+// all that happened. Before each correction, the writes that it covers merge, so that it sees what
+// its author saw. Writes merge if they have the same device, time and present names. The latest
+// write takes the values that it lacks from the earlier ones, which disappear.
+//
+// An object changes the readings of one segment or chunk, and looks at those of its neighbours.
+// All readings must be decoded with everything(). Errors are those of Corrector.
+class PointReplay {
+ public:
+  static WantedFields everything(const WantedFields& of_stream);
+
+  // The arguments must outlive the object.
+  PointReplay(Corrector& corrector, const Catalog::Log& log, SegmentRows& own);
+
+  // Returns whether a neighbour with these times may matter.
+  bool needs(TimeSpan times) const;
+  // Copies the points of a neighbour that matter.
+  Result<void> add(const Catalog::Log& log, SegmentRows& neighbour);
+  // Changes the own readings. Returns the rows that purged deletions have removed.
+  Result<std::vector<std::size_t>> run();
+
+ private:
+  struct Source {
+    const Catalog::Log* log;
+    SegmentRows* rows;
+    std::vector<SegmentRows::Change> changes = {};
+  };
+  struct Write {
+    UtcMicros time;
+    std::int64_t nanos;
+    std::uint64_t series;  // see series_hash(); 0 if the reading is no point
+    Source* source;
+    const SegmentRows::Columns* columns;
+    std::size_t row;
+    bool gone = false, purged = false;
+    const Write* heir = nullptr;  // the write that it has merged into
+
+    Seq seq() const { return static_cast<Seq>(columns->entries[row]); }
+    bool has(std::size_t field) const {
+      return columns->fields[field].tag(row) != CellTag::missing;
+    }
+  };
+
+  static void list(Source& source, std::vector<Write>& out);
+  bool is_earlier(const Write& a, const Write& b);
+  const std::vector<int>& names_of(const SegmentRows::Columns& columns);
+  int place_in(const Write& write, int name);
+  bool matters(const Write& other, Write& own);
+  void refresh(bool purged);
+  Result<void> merge(const Correction* before);
+  void merge_point(std::span<Write* const> writes);
+
+  Corrector& corrector_;
+  std::deque<Source> sources_;  // the own one comes first
+  std::deque<SegmentRows> copies_;
+  std::vector<const Correction*> corrections_;  // those that may matter, in their order
+  std::vector<Write> writes_;  // sorted by time and series; only the own ones until run()
+  std::size_t replaced_ = 0;   // so many own writes are sure to disappear
+  std::map<std::string, int> names_;
+  std::map<std::pair<const Catalog::Shape*, std::size_t>, std::vector<int>> names_of_;
+  std::optional<Error> failure_;
+};
+
+}  // namespace dunlin::query

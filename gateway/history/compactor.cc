@@ -1,0 +1,397 @@
+#include "gateway/history/compactor.h"
+
+#include <malloc.h>
+
+#include "common/core/codec/checksum.h"
+#include "common/storage/row_values.h"
+
+namespace dunlin::gateway::history {
+
+namespace {
+
+using std::chrono::hours;
+using std::chrono::seconds;
+using storage::loaded;
+using storage::LogStore;
+using storage::Statement;
+
+// A segment stays in the head this long, so that rules and sinks read it from there.
+constexpr Duration kSettle = seconds(5);
+// A log that has been quiet this long after that is tidied: compacted to its end, and merged.
+constexpr Duration kQuiet = seconds(5);
+constexpr Duration kTidyAgain = hours(1);
+constexpr std::uint64_t kTidiedReadingsMin = 256;
+constexpr Duration kDay = hours(24);
+
+// Gives the series of a node that have had readings lately a last turn to merge their chunks.
+Result<void> mark_for_merging(Job& job, const NodeId& node) {
+  DUNLIN_ASSIGN(Statement select, job.db.cached("SELECT id FROM history_series WHERE node = ?1"
+                                                " AND content = 2 AND NOT dirty"));
+  std::vector<std::int64_t> ids;
+  select.with(node.bytes);
+  DUNLIN_FOR_EACH_ROW(select) {
+    ids.push_back(select.integer(0));
+  }
+  for (const std::int64_t id : ids) {
+    History::Page page{id, 0, kAllTimes, true, 2};
+    DUNLIN_ASSIGN(const std::vector<ChunkInfo> last, job.history.next(page));
+    if (last.size() < 2 || last[0].log != last[1].log || last[0].state != last[1].state ||
+        last[1].readings >= std::min<std::uint64_t>(kChunkRowsMax / 2, 15 * last[0].readings))
+      continue;
+    job.write([id, times = last[0].times](History& to) { return to.mark_dirty(id, times); });
+  }
+  return {};
+}
+
+}  // namespace
+
+// Head readings make queries slow, and short chunks make compaction slow.
+std::uint64_t Compactor::Log::threshold() const {
+  return std::clamp<std::uint64_t>(16 * series, 1024, 500'000);
+}
+
+bool Compactor::Log::wants_tidying(Instant now) const {
+  return since_tidied >= kTidiedReadingsMin &&
+         (!tidied || now >= *tidied + kTidyAgain || since_tidied >= 4 * threshold());
+}
+
+Compactor::Compactor(const std::string& path, query::Follower follower, Options options)
+    : path_(path), follower_(std::move(follower)), watch_(path), options_(std::move(options)) {
+  if (options_.bytes_max == 0) return;
+  // Chunks must be long enough to pay for their rows, and the index must stay small.
+  options_.stream_series =
+      std::min(options_.stream_series, std::max<std::uint64_t>(options_.bytes_max >> 14, 100));
+  options_.all_series = std::min(options_.all_series, options_.bytes_max >> 12);
+}
+
+Result<Compactor> Compactor::open(const std::string& path, Options options) {
+  DUNLIN_ASSIGN(query::Follower follower, query::Follower::open(path));
+  return Compactor(path, std::move(follower), std::move(options));
+}
+
+void Compactor::set_retention(Retention retention) {
+  retention_ = std::move(retention);
+  expired_.reset();
+}
+
+Result<void> Compactor::refresh() {
+  DUNLIN_ASSIGN(corrections_, watch_.get({}));
+  if (!replaced_read_ || now_ >= *replaced_read_ + seconds(10)) {
+    DUNLIN_ASSIGN(query::Replacements replaced, query::Replacements::beside(path_));
+    if (replaced != replaced_) {
+      DUNLIN_ASSIGN(follower_, query::Follower::open(path_));
+    }
+    replaced_ = std::move(replaced);
+    replaced_read_ = now_;
+  }
+  // A segment up to this one has its log in the catalog, unless its definitions are missing.
+  DUNLIN_ASSIGN(const std::int64_t newest,
+                follower_.db().query_integer("SELECT ifnull(max(id), 0) FROM segments"));
+  if (newest > (newest_.empty() ? counted_ : newest_.back().second))
+    newest_.emplace_back(now_, newest);
+  DUNLIN_TRY(follower_.poll());
+  DUNLIN_ASSIGN(catalog_, follower_.catalog(replaced_, corrections_));
+  return options_.use_store([this](LogStore& store) {
+    arrivals_ = store.arrivals();
+    return Result<void>();
+  });
+}
+
+Result<void> Compactor::with_job(UtcMicros utc, const std::function<Result<void>(Job&)>& run) {
+  DUNLIN_ASSIGN(const std::uint64_t rollbacks, Job::count_rollbacks(follower_.db()));
+  DUNLIN_TRY(refresh());
+  Job job(follower_.db(), *catalog_, options_, {arrivals_.running(), utc}, rollbacks, stop_);
+  Result<void> done = run(job);
+  if (done.ok()) done = job.commit();
+  freed_ = freed_ || job.has_written();
+  if (done.ok()) return {};
+  // The job may have lost what it had appended.
+  if (counted_ > 0) newest_.emplace_front(Instant(), std::exchange(counted_, 0));
+  for (auto& [id, log] : logs_) std::tie(log.head_readings, log.resume) = std::pair(0U, 1U);
+  return done;
+}
+
+// A segment that has taken in earlier ones counts their readings again. That only brings the next
+// pass forward.
+Result<void> Compactor::count_arrivals(std::int64_t up_to) {
+  if (up_to <= counted_) return {};
+  DUNLIN_ASSIGN(Statement select, follower_.db().cached(R"sql(
+SELECT log, sum(readings), min(id) FROM segments NOT INDEXED
+WHERE compacted = 0 AND id > ?1 AND id <= ?2 AND readings > 0 GROUP BY log)sql"));
+  select.with(counted_, up_to);
+  DUNLIN_FOR_EACH_ROW(select) {
+    Log& log = logs_[select.integer(0)];
+    if (log.head_readings == 0) log.oldest = select.integer(2);
+    log.head_readings += loaded(select.integer(1));
+    log.since_tidied += loaded(select.integer(1));
+    log.arrived = now_;
+  }
+  counted_ = up_to;
+  return {};
+}
+
+Result<void> Compactor::follow_catalog(Job& job) {
+  if (followed_.lock() == catalog_) return {};
+  std::uint64_t stamp = 0;
+  for (const query::Correction& each : *corrections_)
+    stamp = xxh64(as_bytes(each.id), stamp + (each.undone ? 1 : 0) + (each.purged ? 2 : 0));
+  for (const auto& [name, stream] : catalog_->streams())
+    stamp += 2 * stream.corrections.size() + (stream.joins ? 1 : 0);
+  for (const Catalog::Log& log : catalog_->logs())
+    stamp += log.stamp + (log.corrected ? xxh64(as_bytes(log.name)) : 0);
+  if (stamp != followed_stamp_) DUNLIN_TRY(find_outdated(job));
+  DUNLIN_TRY(place_untimed(job));
+  followed_stamp_ = stamp;
+  followed_ = catalog_;
+  return {};
+}
+
+// Takes a bounded number of steps, so that a long backlog does not hold up all other work.
+Result<void> Compactor::append(Job& job, const Catalog::Log& known, Log& log) {
+  constexpr int kStepsMax = 8;
+  if (log.resume == 1) log.failure.reset();
+  for (int step = 0; step < kStepsMax; ++step) {
+    DUNLIN_ASSIGN(Statement count, job.db.cached("SELECT count(*) FROM history_series"
+                                                 " WHERE node = ?1 AND content = 2"));
+    DUNLIN_TRY(count.with(known.log.node.bytes).step());
+    log.series = loaded(count.integer(0));
+    count.reset();
+    if (log.resume == 1) log.head_readings = 0;
+    DUNLIN_ASSIGN(const Appended done,
+                  append_segments(job, known, {log.resume, counted_, 5 * log.series}));
+    if (done.failure) {
+      log.failure = {Problem::Severity::warning,
+                     "compaction_failed",
+                     "Dunlin cannot compact some readings of this device: " + done.failure->context,
+                     "Check the disk. If it has room, restart Dunlin, which checks its files.",
+                     0,
+                     known.log.node};
+    }
+    for (const auto& [stream, tag] : done.crowded) {
+      log.crowded[stream] = {
+          now_,
+          {Problem::Severity::warning, "too_many_series",
+           "The stream " + foreign_text(stream) +
+               " has too many series, most of all through its tag " + foreign_text(tag) +
+               ". Its new series are stored, but are slow to query and get no rollups.",
+           std::string("Make that tag a field in the device's [[input]], or leave it out.") +
+               (options_.bytes_max > 0 ? " A higher max_bytes also allows more series." : ""),
+           0, known.log.node}};
+    }
+    log.resume = done.next.value_or(1);
+    if (!done.next) return job.commit_if_large();
+    DUNLIN_TRY(job.commit());
+    if (options_.bytes_max > 0) DUNLIN_TRY(truncate_logs(job));
+  }
+  behind_ = true;
+  return {};
+}
+
+Result<void> Compactor::compact(Job& job, Haste haste) {
+  behind_ = false;
+  const std::int64_t overdue = arrivals_.held_for(kDay);
+  std::set<NodeId> quiet;
+  for (const Catalog::Log& known : catalog_->logs()) {
+    const auto found = logs_.find(known.id);
+    if (found == logs_.end() || holds_tables(known.log.track)) continue;
+    Log& log = found->second;
+    std::erase_if(log.crowded,
+                  [this](const auto& each) { return each.second.first + kDay < now_; });
+    const bool tidy = haste == Haste::all_and_merge ||
+                      (log.head_readings > 0 && log.oldest <= overdue) ||
+                      (log.wants_tidying(now_) && log.arrived + kQuiet <= now_);
+    const bool full = log.head_readings >= log.threshold() && now_ >= log.not_before;
+    if (haste == Haste::due && !tidy && !full && log.resume == 1) continue;
+    log.not_before = now_ + kSettle;
+    DUNLIN_TRY(append(job, known, log));
+    if (!tidy || log.resume > 1) continue;
+    if (quiet.insert(known.log.node).second) DUNLIN_TRY(mark_for_merging(job, known.log.node));
+    log.tidied = now_;
+    log.since_tidied = 0;
+  }
+  DUNLIN_TRY(job.commit());
+  // Truncating first leaves room for the merged chunks.
+  if (job.has_written()) DUNLIN_TRY(truncate_logs(job));
+  return settle(job, quiet);
+}
+
+Result<void> Compactor::compact_head(Job& job, Haste haste) {
+  for (; !newest_.empty(); newest_.pop_front()) DUNLIN_TRY(count_arrivals(newest_.front().second));
+  do {
+    DUNLIN_TRY(compact(job, haste));
+  } while (behind_);
+  return {};
+}
+
+// The head goes first, because its points may replace those that expire.
+Result<void> Compactor::expire(Job& job, bool now) {
+  const Duration running = job.now.running;
+  if (retention_.shortest > Duration() &&
+      (now || !expired_ || running >= *expired_ + expiry_step(retention_.shortest))) {
+    DUNLIN_TRY(compact_head(job, Haste::all));
+    DUNLIN_TRY(expire_by_age(job, retention_));
+    expired_ = running;
+  }
+  if (!options_.raw_bytes_max.empty() &&
+      (now || !limited_ || (job.has_written() && now_ >= *limited_ + kSettle))) {
+    if (!limited_) DUNLIN_TRY(compact_head(job, Haste::all));
+    for (const auto& [track, bytes] : options_.raw_bytes_max)
+      DUNLIN_TRY(limit_raw_bytes(job, track, bytes));
+    limited_ = now_;
+  }
+  if (!thinned_ || running >= *thinned_ + 7 * kDay) {
+    for (const Catalog::Log& log : catalog_->logs()) DUNLIN_TRY(thin_ranges(job, log, false));
+    thinned_ = running;
+  }
+  DUNLIN_TRY(settle(job));
+  DUNLIN_TRY(truncate_logs(job));
+  return options_.bytes_max > 0 ? keep_bound(job) : Result<void>();
+}
+
+// Segments that came during this job do not count, because compaction will make them smaller.
+Result<std::uint64_t> Compactor::excess_bytes() {
+  std::uint64_t used = 0;
+  const auto measure = [&](LogStore& store) -> Result<void> {
+    DUNLIN_ASSIGN(used, store.used_bytes());
+    if (used <= options_.bytes_max) return {};
+    DUNLIN_ASSIGN(Statement fresh,
+                  follower_.db().prepare("SELECT sum(length(body)) FROM segments WHERE id > ?1",
+                                         newest_.empty() ? counted_ : newest_.back().second));
+    DUNLIN_TRY(fresh.step());
+    used -= std::min(used, loaded(fresh.integer(0)));
+    return {};
+  };
+  DUNLIN_TRY(options_.use_store(measure));
+  return used - std::min(used, options_.bytes_max);
+}
+
+// Gives up the oldest segments that cannot be compacted, such as those without definitions, so
+// that they take at most a quarter of the room.
+Result<void> Compactor::discard_stuck(Job& job) {
+  DUNLIN_ASSIGN(Statement select, job.db.prepare(R"sql(
+SELECT node, epoch, track, log, first, last, time_min, time_max, readings, length(body)
+FROM segments s JOIN logs l ON l.id = log WHERE compacted = 0 AND readings > 0 AND s.id <= ?1
+ORDER BY s.id DESC)sql",
+                                                 counted_));
+  std::uint64_t bytes = 0;
+  DUNLIN_FOR_EACH_ROW(select) {
+    DUNLIN_ASSIGN(const LogId log, storage::read_log_id(select, 0));
+    if (is_kept_whole(log.track) || (bytes += loaded(select.integer(9))) <= options_.bytes_max / 4)
+      continue;
+    const storage::EntryRange whole{log,
+                                    {loaded(select.integer(4)), loaded(select.integer(5))},
+                                    {select.integer(6), select.integer(7)},
+                                    loaded(select.integer(8)),
+                                    job.now.running,
+                                    job.now.utc};
+    job.add(Gap{.series = {log.node, "", ""},
+                .times = whole.times.empty() ? TimeSpan{kAllTimes.first, job.now.utc} : whole.times,
+                .reason = Gap::Reason::size,
+                .readings = whole.readings});
+    job.write([id = select.integer(3), whole](History& to) { return to.add_absent(id, whole); });
+  }
+  return job.commit();
+}
+
+Result<void> Compactor::keep_bound(Job& job) {
+  constexpr std::uint64_t kShareAtOnce = 32;
+  DUNLIN_ASSIGN(std::uint64_t excess, excess_bytes());
+  over_bound_ = over_bound_ && excess > 0;
+  if (excess == 0) return {};
+  DUNLIN_TRY(compact_head(job, Haste::all));
+  DUNLIN_TRY(discard_stuck(job));
+  DUNLIN_ASSIGN(const std::int64_t of_ranges,
+                job.db.query_integer("SELECT total(200 + length(clocks)) FROM history_ranges"));
+  for (const Catalog::Log& log : catalog_->logs()) {
+    if (loaded(of_ranges) > options_.bytes_max / 16) DUNLIN_TRY(thin_ranges(job, log, true));
+  }
+  DUNLIN_TRY(job.commit());
+  DUNLIN_TRY(truncate_logs(job));
+  for (bool took = true;;) {
+    DUNLIN_ASSIGN(excess, excess_bytes());
+    DUNLIN_ASSIGN(const std::int64_t of_chunks,
+                  job.db.query_integer("SELECT total(bytes) FROM history_index"));
+    // If other things fill the file, the last readings would go in vain.
+    const std::uint64_t least = options_.bytes_max / 16;
+    over_bound_ = excess > 0 && (!took || loaded(of_chunks) <= least);
+    if (excess == 0 || over_bound_) return {};
+    // Chunks take more room than their bytes, so half of the excess at a time avoids taking too
+    // much.
+    DUNLIN_ASSIGN(took, expire_by_size(job, std::min(excess / 2 + options_.bytes_max / kShareAtOnce,
+                                                     loaded(of_chunks) / 2)));
+    DUNLIN_TRY(settle(job));
+  }
+}
+
+Result<void> Compactor::tick(Instant now, UtcMicros utc, const std::stop_token& stop) {
+  now_ = now;
+  stop_ = stop;
+  const auto work = [this](Job& job) -> Result<void> {
+    for (; !newest_.empty() && newest_.front().first + kSettle <= now_; newest_.pop_front())
+      DUNLIN_TRY(count_arrivals(newest_.front().second));
+    DUNLIN_TRY(follow_catalog(job));
+    DUNLIN_TRY(compact(job, Haste::due));
+    return expire(job, false);
+  };
+  DUNLIN_TRY(with_job(utc, work));
+  // While segments come quickly, they will use the free pages.
+  const bool busy = std::ranges::any_of(logs_, [now](const auto& each) {
+    return each.second.since_tidied >= 4 * each.second.threshold() && now < each.second.not_before;
+  });
+  return busy ? Result<void>() : shrink();
+}
+
+Result<void> Compactor::compact_all(UtcMicros utc) {
+  replaced_read_.reset();
+  const auto work = [this](Job& job) -> Result<void> {
+    DUNLIN_TRY(follow_catalog(job));
+    DUNLIN_TRY(compact_head(job, Haste::all_and_merge));
+    return expire(job, true);
+  };
+  DUNLIN_TRY(with_job(utc, work));
+  return shrink();
+}
+
+// Gives back the disk space and the memory that compaction has needed.
+Result<void> Compactor::shrink() {
+  if (!freed_) return {};
+  const auto step = [this](LogStore& store) -> Result<void> {
+    DUNLIN_ASSIGN(freed_, store.shrink());
+    return {};
+  };
+  while (freed_ && !stop_.stop_requested()) DUNLIN_TRY(options_.use_store(step));
+  sqlite3_db_release_memory(follower_.db().raw());
+  ::malloc_trim(0);
+  return {};
+}
+
+std::size_t Compactor::pending() const {
+  if (catalog_ == nullptr) return 1;
+  const auto waiting = std::ranges::count_if(catalog_->logs(), [this](const Catalog::Log& known) {
+    const auto log = logs_.find(known.id);
+    return log != logs_.end() && !holds_tables(known.log.track) &&
+           (log->second.wants_tidying(now_) ||
+            log->second.head_readings >= log->second.threshold());
+  });
+  return std::max<std::size_t>(static_cast<std::size_t>(waiting),
+                               !newest_.empty() || freed_ || behind_ ? 1 : 0);
+}
+
+std::vector<Problem> Compactor::problems() const {
+  constexpr std::size_t kProblemsMax = 100;
+  std::vector<Problem> all;
+  if (over_bound_) {
+    all.push_back({Problem::Severity::warning, "max_bytes_too_small",
+                   "The database is larger than max_bytes, although few readings are left. "
+                   "Definitions, tables and indexes take the room.",
+                   "Raise max_bytes in [storage]."});
+  }
+  for (const auto& [id, log] : logs_) {
+    if (log.failure) all.push_back(*log.failure);
+    for (const auto& [stream, crowded] : log.crowded) all.push_back(crowded.second);
+  }
+  if (all.size() > kProblemsMax) all.resize(kProblemsMax, all.front());
+  return all;
+}
+
+}  // namespace dunlin::gateway::history

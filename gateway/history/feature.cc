@@ -1,0 +1,117 @@
+#include "gateway/feature.h"
+
+#include <unistd.h>
+
+#include <atomic>
+#include <condition_variable>
+#include <cstdlib>
+
+#include "common/base/background_thread.h"
+#include "common/base/telemetry/log.h"
+#include "common/base/wall_clock.h"
+#include "common/node/node.h"
+#include "gateway/history/compactor.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+// tests/queries names a file, to choose which readings are compacted. The gateway then compacts
+// only when that file appears, merges no chunks, and removes the file.
+const char* test_pack_file() {
+  return std::getenv("DUNLIN_TEST_PACK_FILE");
+}
+
+// Runs the compactor on a thread of low priority.
+class Compaction {
+ public:
+  explicit Compaction(Context& context)
+      : context_(context), thread_(background_thread(std::bind_front(&Compaction::run, this))) {}
+  std::size_t pending() const { return pending_; }
+
+ private:
+  Result<void> open() {
+    node::Disk& disk = context_.disk();
+    history::Options options{.bytes_max = disk.options().retain_bytes,
+                             .raw_bytes_max = disk.options().retain_track_bytes,
+                             .merges = test_pack_file() == nullptr};
+    // Compaction frees more than it takes, so it may use the reserve of the disk.
+    options.use_store = [&disk](const auto& task) { return disk.use_store(task, false); };
+    options.release = std::bind_front(&node::Disk::truncate, &disk);
+    options.may_expire = disk.options().may_expire;
+    DUNLIN_ASSIGN(compactor_, history::Compactor::open(context_.log_path(), std::move(options)));
+
+    // PLACEHOLDER: only [[track]] max_age.
+    history::Retention retention;
+    const auto ages = disk.options().retain_age;
+    retention.keep = [ages](const std::string&, std::optional<std::string_view>, Track track) {
+      return history::Keep{.raw = ages.contains(track) ? ages.at(track) : Duration(),
+                           .strict = true};
+    };
+    for (const auto& [track, age] : ages)
+      retention.shortest =
+          retention.shortest == Duration() ? age : std::min(age, retention.shortest);
+    compactor_->set_retention(std::move(retention));
+    return {};
+  }
+
+  Result<void> tick(const std::stop_token& stop) {
+    if (!compactor_) DUNLIN_TRY(open());
+    const char* const file = test_pack_file();
+    if (file == nullptr) return compactor_->tick(steady_now(), utc_now(), stop);
+    if (::access(file, F_OK) != 0) return {};
+    DUNLIN_TRY(compactor_->compact_all(utc_now()));
+    ::unlink(file);
+    return {};
+  }
+
+  void run(const std::stop_token& stop) {
+    constexpr int kRetriesMax = 60;
+    std::mutex mutex;
+    std::condition_variable_any wake;
+    int retries = 0;
+    for (bool failed = false; !stop.stop_requested();) {
+      const Result<void> done = tick(stop);
+      if (stop.stop_requested()) return;
+      std::vector<Problem> problems = compactor_ ? compactor_->problems() : std::vector<Problem>();
+      retries = done.ok() ? 0 : retries + 1;
+      const bool fails =
+          !done.ok() && (done.error().code != Errc::backpressure || retries > kRetriesMax);
+      if (fails) {
+        if (!failed) log::warn("compaction_failed", {{"error", done.error().message()}});
+        problems.push_back({Problem::Severity::warning, "compaction_failed",
+                            "Dunlin cannot compact or delete readings: " + done.error().context,
+                            "Check the disk. If it has room, restart Dunlin, which"
+                            " checks its files."});
+      }
+      failed = fails;
+      context_.problems().set("history", std::move(problems));
+      pending_ = compactor_ ? compactor_->pending() : 0;
+      if (done.ok() && compactor_->is_behind()) continue;
+      std::unique_lock lock(mutex);
+      const Duration more = node::routine_pause(compactor_ ? compactor_->logs() / 4 : 0);
+      wake.wait_for(lock, stop, std::chrono::seconds(failed ? 10 : 1) + more, [] { return false; });
+    }
+  }
+
+  Context& context_;
+  std::optional<history::Compactor> compactor_;
+  std::atomic<std::size_t> pending_ = 1;
+  std::jthread thread_;
+};
+
+}  // namespace
+
+// Stores readings by series and time (docs/internals/history.md).
+Feature history_feature(config::Table&) {
+  return {.start = [](Context& context) -> Result<void> {
+    Compaction& compaction = context.keep(std::make_unique<Compaction>(context));
+    context.on_metrics([&compaction](telemetry::MetricsPage& page) {
+      page.gauge("dunlin_compaction_pending", "Logs whose readings wait to be compacted.")
+          .add(compaction.pending());
+    });
+    return {};
+  }};
+}
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,42 @@
+#pragma once
+
+#include <functional>
+#include <map>
+
+#include "common/storage/log_store.h"
+
+namespace dunlin::gateway::history {
+
+// How long the readings of a series stay. A duration of 0 means for ever.
+struct Keep {
+  Duration raw = {}, hourly = {};
+  bool strict = false;  // old raw readings go even where their rollups take more room
+  bool operator==(const Keep&) const = default;
+};
+
+struct Retention {
+  // `stream` and `database` (the tag `_db`, or "") are as queries show them. Without a database,
+  // the readings may be of any, so return the longest. An empty function keeps everything.
+  std::function<Keep(const std::string& stream, std::optional<std::string_view> database, Track)>
+      keep = {};
+  Duration shortest = {};  // of all durations that `keep` returns, but 0
+};
+
+struct Options {
+  std::uint64_t bytes_max = 0;  // of the used pages of the file; 0: no limit
+  std::map<Track, std::uint64_t> raw_bytes_max = {};
+  // The most series in the index: for one stream of a node, and for the gateway. Beyond the second
+  // limit, each stream of a node still gets a hundredth of the first. `bytes_max` lowers both.
+  std::uint64_t stream_series = 100'000, all_series = 1'000'000;
+  bool merges = true;  // tests turn this off to keep chunks apart
+
+  // Runs a task on the thread that owns the store.
+  using Task = std::function<Result<void>(storage::LogStore&)>;
+  std::function<Result<void>(const Task&)> use_store = {};
+  // Deletes segments so that the node's replica learns of it. It need not wait for the disk.
+  std::function<Result<void>(std::vector<OldSegment>)> release = {};
+  // Retention by age keeps entries while this function returns false. May be empty.
+  std::function<bool(const LogId&, const Interval&)> may_expire = {};
+};
+
+}  // namespace dunlin::gateway::history

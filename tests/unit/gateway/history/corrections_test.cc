@@ -1,0 +1,458 @@
+// Random readings and corrections go into a gateway's store, and into an ordinary table of SQLite.
+// Both must give the same answers while the readings are late, fresh, packed, and summarised.
+#include <gmock/gmock.h>
+
+#include "common/base/random.h"
+#include "common/query/correction_request.h"
+#include "common/series/tail.h"
+#include "tests/support/compaction.h"
+#include "tests/unit/common/storage/fleet_fixture.h"
+
+namespace dunlin::gateway::blocks {
+namespace {
+
+using testing::ElementsAre;
+using testing::HasSubstr;
+
+class CorrectedReadings : public storage::fleet::FleetTest {
+ protected:
+  using Lines = std::vector<std::string>;
+  static constexpr std::int64_t kHour = 3600 * kSecond;
+  static constexpr std::int64_t kMidnight = kStart - kStart % (24 * kHour);
+
+  void SetUp() override {
+    open_as_gateway();
+    tables_ = *storage::Connection::open(folder_.file("tables.db"), kWritable);
+    ASSERT_TRUE(tables_
+                    .execute("PRAGMA synchronous = OFF; CREATE TABLE fleet_corrections(id, time,"
+                             " action, streams, details, reason, requested_by)")
+                    .ok());
+  }
+
+  // Defines `air`. The second version has a further field, and a further tag.
+  void define(bool points = false) {
+    StreamSchema schema{"air",
+                        {{points ? "_db" : "site", FieldType::tag},
+                         {"room", FieldType::tag},
+                         {"a", FieldType::int64}}};
+    origin_.define(1, 1, schema);
+    schema.fields.push_back({"b", FieldType::decimal, "", 1});
+    origin_.define(2, 2, schema);
+  }
+  struct Given {
+    std::int64_t time;
+    std::string room;
+    std::optional<std::int64_t> a, b = {};
+  };
+  // Writes one entry, which the gateway does not have yet.
+  void write(const std::vector<Given>& readings, std::uint64_t definition = 2) {
+    Samples samples{definition, {}, kStart, Rows(definition == 1 ? 3 : 4)};
+    for (const auto& [time, room, a, b] : readings) {
+      samples.rows.begin_row(time);
+      samples.rows.add_text("home");
+      samples.rows.add_text(room);
+      a ? samples.rows.add_integer(*a) : samples.rows.add_missing();
+      if (definition != 1) b ? samples.rows.add_integer(*b * 10) : samples.rows.add_missing();
+    }
+    written_ = origin_.append({samples});
+  }
+  void deliver() {
+    if (std::exchange(delivered_, written_) != written_) origin_.flush();
+  }
+  void pack(Limits limits = {}) {
+    const auto use_store = [&](const Packer::Task& task, bool) { return task(*store_); };
+    const Result<void> packed = Packer::open(path_, limits, use_store)->compact_all();
+    ASSERT_TRUE(packed.ok()) << packed.error().message();
+  }
+  void expire() {
+    pack();
+    for (auto old = *store_->first_arrived(1); !old.empty(); old = *store_->first_arrived(1))
+      ASSERT_TRUE(store_->commit({.releases = {old.at(0).release}}).ok());
+    pack();
+  }
+
+  // Makes a correction just after the last entry was written, by that entry's clock.
+  Result<query::Preview> try_correct(const std::string& sql, bool standing = false) {
+    DUNLIN_ASSIGN(auto request, query::correction_in_sql(reader(), sql, {}));
+    if (!request) return {Errc::not_found, "not a stream"};
+    if (standing) request->correction.action = query::Correction::Action::rename_tag;
+    request->correction.time = kStart + (static_cast<std::int64_t>(written_) + 1) * 1000 - skew_;
+    DUNLIN_ASSIGN(query::Preview preview, query::preview_correction(reader(), *request));
+    const query::Correction& made = preview.correction;
+    DUNLIN_TRY(record(made.action_name(), "[\"" + made.streams.at(0) + "\"]", made.details()));
+    return preview;
+  }
+  std::uint64_t correct(const std::string& sql, bool standing = false) {
+    const Result<query::Preview> made = try_correct(sql, standing);
+    EXPECT_TRUE(made.ok()) << sql << ": " << made.error().message();
+    return made.ok() ? made->readings : 0;
+  }
+  std::string refusal(const std::string& sql) {
+    const Result<query::Preview> made = try_correct(sql);
+    return made.ok() ? "accepted" : made.error().context;
+  }
+  Result<void> record(std::string_view action, const std::string& streams,
+                      const std::string& details) {
+    records_ += 1;
+    return tables_.run("INSERT INTO fleet_corrections VALUES (?1 || '', ?1, ?2, ?3, ?4, '', '')",
+                       records_, action, streams, details);
+  }
+  void undo(std::int64_t id) { ASSERT_TRUE(record("undo", "[]", std::to_string(id)).ok()); }
+
+  query::Reader& reader() {
+    if (!reader_) reader_ = *query::Reader::open(path_);
+    return *reader_;
+  }
+  Lines ask(const std::string& sql) {
+    const auto table =
+        reader().query(sql, {}, {.rows_max = 100'000, .time_max = std::chrono::minutes(1)});
+    if (!table.ok()) return {table.error().message()};
+    Lines lines;
+    for (const auto& row : table->rows) lines.push_back(std::get<std::string>(row[0]));
+    std::ranges::sort(lines);
+    return lines;
+  }
+  Lines values() {
+    return ask("SELECT room || ' ' || ifnull(a, '-') || ' ' || ifnull(b, '-') FROM air");
+  }
+
+  static constexpr int kWritable = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE;
+  storage::fleet::Origin origin_{*store_, 10};
+  storage::Connection tables_;
+  std::optional<query::Reader> reader_;
+  Seq written_ = 0, delivered_ = 0;
+  std::int64_t records_ = 0, skew_ = 0;
+};
+
+class RandomCorrections : public CorrectedReadings, public testing::WithParamInterface<int> {
+ protected:
+  std::int64_t below(std::uint64_t limit) {
+    return static_cast<std::int64_t>(random_.below(limit));
+  }
+  std::string any(const Lines& texts) { return texts[random_.below(texts.size())]; }
+  std::string any_room() { return any({"hall", "cellar", "attic"}); }
+  std::string any_time() {
+    return std::to_string(kStart + below(static_cast<std::uint64_t>(clock_) + 1) * kStep);
+  }
+  static bool has_points() { return GetParam() % 3 == 0; }
+  // Unindexed readings get no summaries.
+  static bool is_indexed() { return GetParam() % 5 != 0; }
+
+  void write_some(std::uint64_t definition) {
+    std::vector<Given> readings;
+    const bool again = has_points() && definition == 2 && !points_.empty() && below(2) == 0;
+    for (std::int64_t i = below(again ? 10 : 150); i >= 0; --i) {
+      Given given{kStart + ++clock_ * kStep, any_room(), below(100)};
+      if (definition == 2 && (has_points() || below(4) != 0)) given.b = below(50);
+      if (!has_points() && given.b && below(8) == 0) given.a.reset();
+      if (again) std::tie(given.time, given.room) = points_[random_.below(points_.size())];
+      if (!again && definition == 2) points_.emplace_back(given.time, given.room);
+      const auto text = [](const auto& value) { return value ? std::to_string(*value) : "NULL"; };
+      history_.push_back({0, "REPLACE INTO air VALUES (" + std::to_string(given.time) + ", '" +
+                                 given.room + "', " + text(given.a) + ", " + text(given.b) + ")"});
+      readings.push_back(given);
+    }
+    write(readings, definition);
+  }
+
+  std::string any_test() {
+    const std::string number = std::to_string(below(100));
+    return any({"room = '" + any_room() + "'", "room IN ('hall', '" + any_room() + "')",
+                "room LIKE '%l%'", "time >= " + any_time(), "time < " + any_time(),
+                "time BETWEEN " + any_time() + " AND " + any_time(), "a > 97", "a = " + number,
+                "(a < 2 OR a > " + number + ".5)", "a NOT BETWEEN 1 AND 98", "b IS NULL",
+                "a > 2 * b", "(room = 'attic' OR b < 3)", "a > 100"});
+  }
+  void correct_something() {
+    std::string where = " WHERE " + any_test();
+    while (below(3) == 0) where += " AND " + any_test();
+    // Points of two series that are joined do not replace each other, as those of the table would.
+    const std::string sql = any({"DELETE FROM air", "DELETE FROM air", "UPDATE air SET a = NULL",
+                                 "UPDATE air SET a = b, b = a + 0.5", "UPDATE air SET b = 7",
+                                 has_points() ? "UPDATE air SET a = a * 2"
+                                              : "UPDATE air SET room = '" + any_room() + "'"}) +
+                            where;
+    SCOPED_TRACE(sql);
+    const bool all_here = delivered_ == written_;
+    const std::uint64_t previewed = correct(sql);
+    history_.push_back({records_, sql});
+    replay();
+    if (all_here) {
+      EXPECT_EQ(previewed, changed_);
+    }
+  }
+
+  void replay() {
+    oracle_ = *storage::Connection::open(":memory:", kWritable);
+    ASSERT_TRUE(
+        oracle_
+            .execute(
+                "CREATE TABLE air(time INTEGER, room TEXT, a INTEGER, b REAL, UNIQUE(time, room))")
+            .ok());
+    for (const auto& [id, sql] : history_) {
+      ASSERT_TRUE(oracle_.execute(sql.c_str()).ok()) << sql;
+      changed_ = static_cast<std::uint64_t>(sqlite3_changes(oracle_.raw()));
+    }
+  }
+  void expect_same(const std::string& ours, const std::string& plain = {}) {
+    Lines wanted;
+    storage::Statement select = *oracle_.prepare(plain.empty() ? ours : plain);
+    while (*select.step()) wanted.emplace_back(select.text(0));
+    std::ranges::sort(wanted);
+    const Lines got = ask(ours);
+    const auto [here, there] = std::ranges::mismatch(got, wanted);
+    std::string corrections;
+    for (const auto& [id, sql] : history_) corrections += id != 0 ? "\n" + sql : "";
+    EXPECT_TRUE(got == wanted) << ours << "\n"
+                               << got.size() << " rows: " << (here == got.end() ? "" : *here)
+                               << "; " << wanted.size()
+                               << " wanted: " << (there == wanted.end() ? "" : *there)
+                               << corrections;
+  }
+
+  void check_hours() {
+    for (const std::string field : {"a", "b"}) {
+      expect_same(
+          "SELECT printf('%s %d %d %.2f %.2f', tags->>'room', time / 3600000000, count, sum, max)"
+          " FROM series('air', '" +
+              field + "', '1h') WHERE count > 0",
+          "SELECT printf('%s %d %d %.2f %.2f', room, time / 3600000000, count(*), sum(v), max(v))"
+          " FROM (SELECT *, " +
+              field + " AS v FROM air) WHERE v NOT NULL GROUP BY room, time / 3600000000");
+    }
+  }
+  void check() {
+    deliver();
+    replay();
+    const std::string select = "SELECT printf('%d %s %s %s', time, room, a, b) FROM air";
+    for (const char* rest : {"", " WHERE room = 'hall'", " ORDER BY time DESC LIMIT 40"})
+      expect_same(select + rest);
+    expect_same(select + " WHERE \"row\" >= 0", select);
+    expect_same("SELECT count(*) || '' FROM air");
+    expect_same("SELECT printf('%d', sum(b * 2)) FROM air WHERE a < 5 OR room = 'attic'");
+    check_hours();
+    for (const std::string field : {"a", "b"}) {
+      const std::string known = "(SELECT time, room, " + field + " AS v FROM air WHERE v NOT NULL)";
+      expect_same("SELECT printf('%s %.2f', room, " + field + ") FROM air('latest') WHERE " +
+                      field + " NOT NULL",
+                  "SELECT printf('%s %.2f', room, v), max(time) FROM " + known + " GROUP BY room");
+      // This aggregate depends on the order of all values, and uses the same rollups as counters.
+      expect_same(
+          "SELECT room, round(" + field +
+              " * 3600, 2) FROM air('all', 'integral', 'hold=1m') WHERE " + field + " NOT NULL",
+          "SELECT room, round(sum(v * min(60, ifnull(next - time, 60e6) / 1e6)), 2) FROM (SELECT *,"
+          " lead(time) OVER (PARTITION BY room ORDER BY time) AS next FROM " +
+              known + ") GROUP BY room");
+    }
+  }
+
+  static constexpr std::int64_t kStep = 10 * kSecond;
+  Random random_{static_cast<std::uint64_t>(GetParam())};
+  std::vector<std::pair<std::int64_t, std::string>> history_;  // with the ids of the corrections
+  std::vector<std::pair<std::int64_t, std::string>> points_;
+  storage::Connection oracle_;
+  std::uint64_t changed_ = 0;
+  std::int64_t clock_ = 0;
+};
+
+TEST_P(RandomCorrections, MatchPlainSqliteThroughPackingAndRetention) {
+  define(has_points());
+  const Limits limits{.block_bytes = GetParam() % 2 == 0 ? 1U : 1U << 20,
+                      .stream_series = is_indexed() ? 1000U : 2U};
+  write_some(has_points() ? 2 : 1);
+  deliver();
+  for (int round = 0; round < 6 && !HasFailure(); ++round) {
+    for (int entry = 0; entry < 2; ++entry) {
+      write_some(round < 2 && !has_points() ? 1 : 2);
+      if (below(2) == 0) deliver();
+      if (below(2) == 0) correct_something();
+    }
+    if (const std::int64_t id = 1 + below(12); id <= records_) {
+      undo(id);
+      std::erase_if(history_, [id](const auto& each) { return each.first == id; });
+    }
+    if (below(2) == 0) check();
+    if (below(3) != 0) pack(limits);
+  }
+  deliver();
+  pack(limits);
+  check();
+  const auto moves = [](const auto& each) {
+    return each.second.find("SET room") != std::string::npos;
+  };
+  if (!is_indexed() || std::ranges::any_of(history_, moves)) return;
+  expire();
+  reader_.reset();
+  check_hours();
+}
+
+INSTANTIATE_TEST_SUITE_P(Seeds, RandomCorrections, testing::Range(1, 11));
+
+TEST_F(CorrectedReadings, ADeletedRangeCanBeWrittenAgainEvenIfTheClockOfTheDeviceIsAhead) {
+  define(true);
+  write({{kStart, "hall", 127, 2}});
+  deliver();
+  skew_ = kHour;
+  EXPECT_EQ(correct("DELETE FROM air WHERE a > 100"), 1);
+  EXPECT_THAT(values(), ElementsAre());
+  write({{kStart, "hall", 20}});
+  deliver();
+  EXPECT_THAT(values(), ElementsAre("hall 20 -"))
+      << "the deleted point gives no value to the new one";
+  reader().show_originals(true);
+  EXPECT_THAT(values(), ElementsAre("hall 20 2.0"));
+}
+
+TEST_F(CorrectedReadings, ACorrectionNamesADeviceWhoseBacklogMayEscape) {
+  define();
+  write({{kStart, "hall", 127, 2}});
+  deliver();
+  EXPECT_EQ(try_correct("DELETE FROM air WHERE a > 200")->wrong_clocks.size(), 0u);
+  skew_ = kHour;
+  EXPECT_EQ(try_correct("DELETE FROM air WHERE a > 100")->wrong_clocks.size(), 1u);
+}
+
+TEST_F(CorrectedReadings, RenamesJoinHistoriesAndCoverLaterReadings) {
+  define();
+  origin_.define(3, 1,
+                 {"luft",
+                  {{"site", FieldType::tag},
+                   {"raum", FieldType::tag},
+                   {"t", FieldType::int64},
+                   {"b", FieldType::decimal, "", 1}}});
+  write({{kMidnight, "flur", 1}}, 3);
+  write({{kMidnight + 1, "hall", 2}, {kMidnight + 2, "hall", {}, 4}});
+  deliver();
+  pack();
+  correct("ALTER TABLE luft RENAME COLUMN raum TO room");
+  correct("UPDATE luft SET room = 'hall' WHERE room = 'flur'", true);
+  EXPECT_EQ(correct("ALTER TABLE luft RENAME TO air"), 1);
+  correct("ALTER TABLE air RENAME t TO a");
+  EXPECT_EQ(correct("ALTER TABLE air RENAME b TO a"), 1);
+  const auto tail = *query::Tail::open(path_, "air");
+  write({{kMidnight + 3, "flur", {}, 8}}, 3);
+  deliver();
+  const std::vector<query::Reading> fresh = *tail->next();
+  ASSERT_EQ(fresh.size(), 1);
+  EXPECT_EQ(tags_text(fresh[0].tags), "room=hall, site=home");
+  EXPECT_THAT(fresh[0].fields, ElementsAre(std::pair<std::string, SqlValue>("a", std::int64_t{8})));
+  const auto hours = [&] {
+    return ask("SELECT room || ' ' || a FROM air('1h', 'sum') WHERE room = 'hall'");
+  };
+  for (int packed = 0; packed < 2; ++packed, pack()) {
+    EXPECT_THAT(hours(), ElementsAre("hall 15.0"));
+    EXPECT_THAT(ask("SELECT room || ' ' || a FROM air('latest')"), ElementsAre("hall 8"));
+    EXPECT_THAT(ask("SELECT DISTINCT stream || '.' || field FROM samples"), ElementsAre("air.a"));
+  }
+  expire();
+  EXPECT_THAT(hours(), ElementsAre("hall 15.0"));
+}
+
+TEST_F(CorrectedReadings, HoursThatOnlySummariesHoldAreLeftOutIfACorrectionMayTouchThem) {
+  define();
+  write({{kMidnight, "hall", 20},
+         {kMidnight + kHour, "hall", 127},
+         {kMidnight + 2 * kHour, "hall", 21}});
+  deliver();
+  expire();
+  const auto hours = [&] { return ask("SELECT room || ' ' || a FROM air('1h', 'max')"); };
+  EXPECT_EQ(try_correct("DELETE FROM air WHERE a > 100")->summarised_hours, 1);
+  correct("UPDATE air SET room = 'attic' WHERE time >= " + std::to_string(kMidnight + 2 * kHour));
+  EXPECT_THAT(hours(), ElementsAre("attic 21.0", "hall 20.0"));
+  undo(1);
+  EXPECT_THAT(hours(), ElementsAre("attic 21.0", "hall 127.0", "hall 20.0"));
+}
+
+TEST_F(CorrectedReadings, QueriesDecodeOnlyTheChunksThatACorrectionTouches) {
+  define();
+  for (int day = 0; day < 4; ++day) {
+    std::vector<Given> readings;
+    for (int i = 0; i < 500; ++i)
+      readings.push_back(
+          {kMidnight + day * 24 * kHour + i * kSecond, "hall", day == 1 && i == 9 ? 655 : 20});
+    write(readings);
+    deliver();
+    pack({.block_bytes = 1});
+  }
+  EXPECT_EQ(correct("DELETE FROM air WHERE a > 100 OR a < -40"), 1);
+  correct("UPDATE air SET room = 'lobby' WHERE room = 'hall'");
+  const std::uint64_t before = reader().segments_decoded();
+  EXPECT_THAT(ask("SELECT DISTINCT room || ' ' || a FROM air('1d', 'max')"),
+              ElementsAre("lobby 20.0"));
+  EXPECT_LE(reader().segments_decoded() - before, 2);
+}
+
+TEST_F(CorrectedReadings, KeepsNamesApartThatDifferOnlyInCase) {
+  origin_.define(2, 1,
+                 {"air",
+                  {{"site", FieldType::tag},
+                   {"room", FieldType::tag},
+                   {"A", FieldType::int64},
+                   {"a", FieldType::decimal, "", 1}}});
+  write({{kStart, "hall", 20, 30}});
+  deliver();
+  EXPECT_THAT(refusal("DELETE FROM air WHERE A > 25"), HasSubstr("^A"));
+  EXPECT_THAT(refusal("DROP TABLE AIR"), HasSubstr("wrong case"));
+  origin_.define(3, 1, {"AIR", {{"a", FieldType::int64}}});
+  EXPECT_EQ(correct("DROP TABLE AIR"), 0);
+  EXPECT_EQ(correct("UPDATE air SET A = [^A] + 1 WHERE a = 30"), 1);
+  EXPECT_EQ(correct("DELETE FROM air WHERE [^A] = 21 AND a = 30"), 1);
+}
+
+TEST_F(CorrectedReadings, RefusesWhatWouldDeleteOtherReadingsThanItSeemsTo) {
+  define();
+  write({{kStart, "hall", 20}});
+  deliver();
+  EXPECT_THAT(refusal("DELETE FROM air WHERE time < '2020-01-01'"), HasSubstr("time_of"));
+  EXPECT_THAT(refusal("DELETE FROM air WHERE a > 1 OR time < date('now')"), HasSubstr("time_of"));
+  EXPECT_THAT(refusal("DELETE FROM air.a"), HasSubstr("without a dot"));
+  EXPECT_THAT(refusal("DELETE FROM air WHERE time BETWEEN 0 AND '2020-01-01'"),
+              HasSubstr("time_of"));
+  for (const std::string condition :
+       {"time + 1 < '2020-01-01'", "time NOT IN ('2020-01-01')", "date('2020-01-01') > (time)",
+        "time > unixepoch('2030-01-01')"})
+    EXPECT_THAT(refusal("DELETE FROM air WHERE " + condition), HasSubstr("time_of")) << condition;
+  EXPECT_THAT(refusal("UPDATE air SET a = iif(time < '2020-01-01', 0, a)"), HasSubstr("time_of"));
+  EXPECT_THAT(refusal("DELETE FROM air WHERE time > 5) + (1"), HasSubstr("not open"));
+  EXPECT_EQ(correct("DELETE FROM air WHERE device = 'nobody'"), 0);
+  EXPECT_THAT(values(), ElementsAre("hall 20 -"));
+}
+
+TEST_F(CorrectedReadings, AnUndoMustNotChangeWhatALaterCorrectionSelects) {
+  define();
+  write({{kStart, "hall", 20}});
+  deliver();
+  const auto dependent = [&](std::size_t of) {
+    const query::Corrections all = *query::read_corrections(tables_, "main");
+    const query::Correction* const found = query::dependent_of(all.at(of - 1), all);
+    return found == nullptr ? "none" : found->id;
+  };
+  correct("UPDATE air SET room = 'lobby' WHERE room = 'hall'", true);
+  correct("UPDATE air SET a = 21 WHERE room = 'attic' AND time < 5");
+  correct("DELETE FROM air WHERE room = 'attic' AND a > 100 AND time > 5");
+  EXPECT_EQ(dependent(1), "none");
+  EXPECT_EQ(dependent(2), "none");
+  correct("ALTER TABLE air RENAME TO luft");
+  correct("DELETE FROM luft WHERE room != 'lobby'");
+  correct("DELETE FROM luft WHERE a = 20");
+  EXPECT_EQ(dependent(1), "5");
+  EXPECT_EQ(dependent(2), "6");
+  EXPECT_EQ(dependent(3), "none");
+  EXPECT_EQ(dependent(4), "6");
+  EXPECT_THAT(refusal("DELETE FROM luft WHERE a = 1 OR time BETWEEN 5 AND '2020-01-01'"),
+              HasSubstr("time_of"));
+}
+
+TEST_F(CorrectedReadings, ACorrectionThatCannotBeReadStopsTheQueriesOfItsStream) {
+  define();
+  write({{kStart, "hall", 20}});
+  deliver();
+  ASSERT_TRUE(record("delete", R"(["air"])", R"({"only_on_sundays": true})").ok());
+  for (int packed = 0; packed < 2; ++packed, pack())
+    EXPECT_THAT(values(), ElementsAre(HasSubstr("the correction 1 cannot be applied")));
+  undo(1);
+  EXPECT_THAT(values(), ElementsAre("hall 20 -"));
+}
+
+}  // namespace
+}  // namespace dunlin::gateway::blocks
