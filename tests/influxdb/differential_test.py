@@ -540,11 +540,11 @@ class Differential(unittest.TestCase):
             self.assertEqual(self.ours.query(form), self.theirs.query(form))
 
     def test_answers_are_those_of_influxdb(self):
-        packed = lambda: self.ours.count("SELECT ifnull(sum(readings), 0) FROM log_blocks WHERE state = 0")
+        packed = lambda: self.ours.count("SELECT ifnull(sum(readings), 0) FROM history_ranges")
         self.write(0.9)
         self.compare(QUERIES // 6)  # The gateway packs the points meanwhile.
         eventually(lambda: packed() >= 0.9 * sum(m.count for m in self.measurements), "all is packed")
-        self.assertGreater(self.ours.count("SELECT count(*) FROM log_chunks WHERE length(hours)"), 0)
+        self.assertGreater(self.ours.count("SELECT count(*) FROM history_derived"), 0)
         self.compare(QUERIES // 3)
         self.write(0.1)  # These few points stay in the head, and some replace packed ones.
         self.compare(QUERIES - QUERIES // 6 - QUERIES // 3)

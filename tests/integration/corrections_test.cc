@@ -273,9 +273,7 @@ TEST_F(LoneGateway, OneCommandCleansADyingBattery) {
   };
   // Charts of packed readings come from hourly summaries, which still have the wrong values.
   ASSERT_TRUE(eventually(
-      [&] {
-        return gateway_.sql_integer("SELECT sum(readings) FROM log_blocks WHERE state = 0") > 0;
-      },
+      [&] { return gateway_.sql_integer("SELECT sum(readings) FROM history_ranges") > 0; },
       std::chrono::seconds(90)));
   EXPECT_THAT(chart(), HasSubstr(" 122.153\n"));
   sh("dunlin delete mote --where 'voltage < 2.35' --field temp --yes");

@@ -89,7 +89,7 @@ TEST(OneProcess, KeepsAndPacksItsOwnReadingsAndAwaitsNobody) {
   ASSERT_TRUE(gateway.say(rooms(0, 2000)));
   ASSERT_TRUE(has_rooms(gateway, 2000));
   EXPECT_TRUE(eventually([&] {
-    return gateway.sql_integer("SELECT count(*) FROM main.log_blocks") > 0;
+    return gateway.sql_integer("SELECT count(*) FROM main.history_ranges") > 0;
   })) << gateway.log();
   gateway.kill();
   DUNLIN_ASSERT_OK(gateway.start());

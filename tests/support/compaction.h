@@ -25,10 +25,11 @@ inline Result<void> compact_all(storage::LogStore& store, gateway::history::Opti
 }
 
 // Compacts, and then replaces all readings up to the end of a millisecond with rollups.
-inline Result<void> roll_up_until(storage::LogStore& store, UtcMicros time = kLatestUtc) {
+inline Result<void> roll_up_until(storage::LogStore& store, UtcMicros time = kLatestUtc,
+                                  const gateway::history::Options& options = {}) {
   using namespace gateway::history;
-  DUNLIN_TRY(compact_all(store));
-  DUNLIN_ASSIGN(Compactor compactor, open_compactor(store));
+  DUNLIN_TRY(compact_all(store, options));
+  DUNLIN_ASSIGN(Compactor compactor, open_compactor(store, options));
   constexpr Duration kAge = std::chrono::milliseconds(16);
   DUNLIN_TRY(
       store.pass(Duration(std::max<UtcMicros>(time - utc_now(), 0)) + std::chrono::hours(1), {}));

@@ -130,7 +130,7 @@ class OrderedReadings : public storage::fleet::FleetTest {
 TEST_F(OrderedReadings, ComeOnceAndInOrderWithinAnyMemory) {
   write(16);
   expect_all_in_order();
-  ASSERT_TRUE(test::compact_all(*store_, {.block_bytes = 4000}).ok());
+  ASSERT_TRUE(test::compact_all(*store_, {.merges = false}).ok());
   expect_all_in_order();
   write(8);
   expect_all_in_order();
@@ -152,7 +152,7 @@ TEST_F(OrderedReadings, ACallerThatStopsEarlySparesTheOtherChunks) {
   for (int block = 0; block < 6; ++block) {
     write(4);
     clock_ += 1000 * kSecond;
-    ASSERT_TRUE(test::compact_all(*store_, {.block_bytes = 1}).ok());
+    ASSERT_TRUE(test::compact_all(*store_, {.merges = false}).ok());
   }
   const Selector one_room{.where = {{"room", {"a"}}}};
   read(one_room, Order::newest_first, 1 << 20);

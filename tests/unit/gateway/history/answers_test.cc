@@ -9,7 +9,7 @@
 #include "tests/support/compaction.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
-namespace dunlin::gateway::blocks {
+namespace dunlin::gateway::history {
 namespace {
 
 using storage::fleet::FleetTest;
@@ -129,14 +129,15 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
   // Packs, and asks questions between the transactions. Sometimes the gateway dies instead.
   void pack() {
     std::int64_t left = below(3) == 0 ? below(12) : -1;
-    const auto use_store = [&](const Packer::Task& task, bool) -> Result<void> {
+    Options options = limits_;
+    options.use_store = [&](const Options::Task& task) -> Result<void> {
       if (left == 0) return {Errc::closed, "killed"};
       left -= 1;
       const Result<void> done = task(*store_);
       if (below(4) == 0) ask();
       return done;
     };
-    const Result<void> done = Packer::open(path_, limits_, use_store)->compact_all();
+    const Result<void> done = test::compact_all(*store_, options);
     ASSERT_TRUE(done.ok() || left == 0) << done.error().message();
     if (left == 0) open_as_gateway();
   }
@@ -278,12 +279,12 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
             "SELECT " + start + ", " + key +
                 ", count(h), min(h), sum(h) FROM air WHERE time IS NOT NULL GROUP BY 1, 2, 3, 4");
       case 9:
-        // The column `row` makes the gateway rebuild its segments.
         return expect_same(
-            "SELECT node, seq, \"row\", time, value, tags->>'room' FROM samples WHERE stream = "
-            "'air' AND field = 'h'",
-            "SELECT node, seq, row_number() OVER (PARTITION BY node, seq ORDER BY n) - 1, time, h, "
-            "room FROM air");
+            "SELECT node, seq, \"row\" - min(\"row\") OVER (PARTITION BY tags), time, value,"
+            " count(*) OVER (PARTITION BY node, seq, \"row\") FROM samples"
+            " WHERE stream = 'air' AND field = 'h'",
+            "SELECT node, seq, row_number() OVER (PARTITION BY node, seq, room, device ORDER BY n)"
+            " - 1, time, h, 1 FROM air");
       default:
         return ask_for_groups(seconds * kSecond, start, from, to);
     }
@@ -308,33 +309,15 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
                   some_times("time", from, to) + " GROUP BY 1, room HAVING count(t) > 0")));
   }
 
-  // Checks that a peer would get the signed entries.
-  void expect_signed_entries(Device& device) {
-    const auto segments = store_->read(device.origin.log(), {1, kSeqMax}, ~0ULL);
-    ASSERT_TRUE(segments.ok()) << segments.error().message();
-    IntervalSet entries;
-    for (const StoredSegment& segment : *segments) {
-      const SegmentHeader header = *parse_segment(segment.bytes);
-      const Hash after = decode_segment(header)->info.after;
-      ASSERT_EQ(after, device.origin.hash_of(header.last));
-      ASSERT_TRUE(verifier_
-                      ->verify(device.origin.public_key(),
-                               head_statement(header.log, header.last, after), header.signature)
-                      .ok());
-      entries.insert(segment.interval);
-    }
-    EXPECT_EQ(entries.count(), device.written);
-  }
-
   Random random_{static_cast<std::uint64_t>(GetParam())};
   // With every third seed, the index has room for only a few of the series.
-  Limits limits_{.transaction_bytes = 1500, .stream_series = GetParam() % 3 == 0 ? 4U : 1000U};
+  Options limits_{.stream_series = GetParam() % 3 == 0 ? 4U : 1000U};
   storage::Connection plain_;
   std::deque<Device> devices_;
   std::optional<query::Reader> reader_;
 };
 
-TEST_P(TaggedAnswers, MatchAnOrdinaryTableThroughPackingAndCrashes) {
+TEST_P(TaggedAnswers, MatchAnOrdinaryTableThroughCompactionAndCrashes) {
   for (int round = 0; round < 14 && !HasFatalFailure(); ++round) {
     Device& device = devices_[random_.below(3) / 2];
     write_some(device);
@@ -362,17 +345,14 @@ TEST_P(TaggedAnswers, MatchAnOrdinaryTableThroughPackingAndCrashes) {
   }
   ASSERT_TRUE(test::compact_all(*store_, limits_).ok());
   for (int i = 0; i < 22; ++i) ask();
-  for (Device& device : devices_) expect_signed_entries(device);
   EXPECT_TRUE(store_->scrub(~0ULL).ok());
   EXPECT_THAT(
-      lines_of(reader_->query("SELECT (SELECT count(*) > 0 FROM log_blocks WHERE state = 0),"
-                              " (SELECT count(*) FROM log_blocks WHERE state <> 0),"
-                              " (SELECT sum(bytes) FROM logs) - (SELECT sum(bytes) FROM log_blocks)"
-                              " - (SELECT sum(length(body)) FROM segments)")),
-      testing::ElementsAre("1|0|0|"));
+      lines_of(reader_->query("SELECT sum(readings), (SELECT sum(dirty) FROM history_series)"
+                              " FROM segments WHERE NOT compacted")),
+      testing::ElementsAre("0|0|"));
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, TaggedAnswers, testing::Range(1, 7));
 
 }  // namespace
-}  // namespace dunlin::gateway::blocks
+}  // namespace dunlin::gateway::history

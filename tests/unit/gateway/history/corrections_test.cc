@@ -8,7 +8,7 @@
 #include "tests/support/compaction.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
-namespace dunlin::gateway::blocks {
+namespace dunlin::gateway::history {
 namespace {
 
 using testing::ElementsAre;
@@ -59,17 +59,11 @@ class CorrectedReadings : public storage::fleet::FleetTest {
   void deliver() {
     if (std::exchange(delivered_, written_) != written_) origin_.flush();
   }
-  void pack(Limits limits = {}) {
-    const auto use_store = [&](const Packer::Task& task, bool) { return task(*store_); };
-    const Result<void> packed = Packer::open(path_, limits, use_store)->compact_all();
+  void pack(Options limits = {}) {
+    const Result<void> packed = test::compact_all(*store_, limits);
     ASSERT_TRUE(packed.ok()) << packed.error().message();
   }
-  void expire() {
-    pack();
-    for (auto old = *store_->first_arrived(1); !old.empty(); old = *store_->first_arrived(1))
-      ASSERT_TRUE(store_->commit({.releases = {old.at(0).release}}).ok());
-    pack();
-  }
+  void expire() { ASSERT_TRUE(test::roll_up_until(*store_).ok()); }
 
   // Makes a correction just after the last entry was written, by that entry's clock.
   Result<query::Preview> try_correct(const std::string& sql, bool standing = false) {
@@ -134,7 +128,7 @@ class RandomCorrections : public CorrectedReadings, public testing::WithParamInt
   std::string any_time() {
     return std::to_string(kStart + below(static_cast<std::uint64_t>(clock_) + 1) * kStep);
   }
-  static bool has_points() { return GetParam() % 3 == 0; }
+  static bool has_points() { return GetParam() % 3 != 1; }
   // Unindexed readings get no summaries.
   static bool is_indexed() { return GetParam() % 5 != 0; }
 
@@ -143,13 +137,16 @@ class RandomCorrections : public CorrectedReadings, public testing::WithParamInt
     const bool again = has_points() && definition == 2 && !points_.empty() && below(2) == 0;
     for (std::int64_t i = below(again ? 10 : 150); i >= 0; --i) {
       Given given{kStart + ++clock_ * kStep, any_room(), below(100)};
-      if (definition == 2 && (has_points() || below(4) != 0)) given.b = below(50);
-      if (!has_points() && given.b && below(8) == 0) given.a.reset();
+      if (definition == 2 && below(4) != 0) given.b = below(50);
+      if (given.b && below(4) == 0) given.a.reset();
       if (again) std::tie(given.time, given.room) = points_[random_.below(points_.size())];
       if (!again && definition == 2) points_.emplace_back(given.time, given.room);
       const auto text = [](const auto& value) { return value ? std::to_string(*value) : "NULL"; };
-      history_.push_back({0, "REPLACE INTO air VALUES (" + std::to_string(given.time) + ", '" +
-                                 given.room + "', " + text(given.a) + ", " + text(given.b) + ")"});
+      history_.push_back(
+          {0,
+           "INSERT INTO air VALUES (" + std::to_string(given.time) + ", '" + given.room + "', " +
+               text(given.a) + ", " + text(given.b) +
+               ") ON CONFLICT DO UPDATE SET a = ifnull(excluded.a, a), b = ifnull(excluded.b, b)"});
       readings.push_back(given);
     }
     write(readings, definition);
@@ -166,7 +163,7 @@ class RandomCorrections : public CorrectedReadings, public testing::WithParamInt
   void correct_something() {
     std::string where = " WHERE " + any_test();
     while (below(3) == 0) where += " AND " + any_test();
-    // Points of two series that are joined do not replace each other, as those of the table would.
+    // An UPDATE of the table cannot merge two rows, as one of points does.
     const std::string sql = any({"DELETE FROM air", "DELETE FROM air", "UPDATE air SET a = NULL",
                                  "UPDATE air SET a = b, b = a + 0.5", "UPDATE air SET b = 7",
                                  has_points() ? "UPDATE air SET a = a * 2"
@@ -237,12 +234,17 @@ class RandomCorrections : public CorrectedReadings, public testing::WithParamInt
                       field + " NOT NULL",
                   "SELECT printf('%s %.2f', room, v), max(time) FROM " + known + " GROUP BY room");
       // This aggregate depends on the order of all values, and uses the same rollups as counters.
-      expect_same(
-          "SELECT room, round(" + field +
-              " * 3600, 2) FROM air('all', 'integral', 'hold=1m') WHERE " + field + " NOT NULL",
-          "SELECT room, round(sum(v * min(60, ifnull(next - time, 60e6) / 1e6)), 2) FROM (SELECT *,"
-          " lead(time) OVER (PARTITION BY room ORDER BY time) AS next FROM " +
-              known + ") GROUP BY room");
+      expect_same("SELECT room || round(" + field +
+                      " * 3600, 1) FROM air('all', 'integral', 'hold=1m') WHERE " + field +
+                      " NOT NULL",
+                  "SELECT room || round(sum(v * min(60, ifnull(next - time, 60e6) / 1e6)), 1) FROM "
+                  "(SELECT *,"
+                  " lead(time) OVER (PARTITION BY room ORDER BY time) AS next FROM " +
+                      known + ") GROUP BY room");
+      expect_same("SELECT printf('%s %.2f', room, sum(" + field +
+                      ")) FROM air('1h', 'last') WHERE " + field + " NOT NULL GROUP BY room",
+                  "SELECT printf('%s %.2f', room, sum(v)) FROM (SELECT *, max(time) FROM " + known +
+                      " GROUP BY room, time / 3600000000) GROUP BY room");
     }
   }
 
@@ -255,10 +257,9 @@ class RandomCorrections : public CorrectedReadings, public testing::WithParamInt
   std::int64_t clock_ = 0;
 };
 
-TEST_P(RandomCorrections, MatchPlainSqliteThroughPackingAndRetention) {
+TEST_P(RandomCorrections, MatchPlainSqliteThroughCompactionAndRetention) {
   define(has_points());
-  const Limits limits{.block_bytes = GetParam() % 2 == 0 ? 1U : 1U << 20,
-                      .stream_series = is_indexed() ? 1000U : 2U};
+  const Options limits{.stream_series = is_indexed() ? 1000U : 2U, .merges = GetParam() % 2 == 1};
   write_some(has_points() ? 2 : 1);
   deliver();
   for (int round = 0; round < 6 && !HasFailure(); ++round) {
@@ -275,12 +276,13 @@ TEST_P(RandomCorrections, MatchPlainSqliteThroughPackingAndRetention) {
     if (below(3) != 0) pack(limits);
   }
   deliver();
+  // tests/queries has the model of counters. Here, no form of the readings may change the answer.
+  const std::string rise = "SELECT printf('%s %d %.2f', room, time, a) FROM air('1h', 'increase')";
+  const Lines risen = ask(rise);
   pack(limits);
   check();
-  const auto moves = [](const auto& each) {
-    return each.second.find("SET room") != std::string::npos;
-  };
-  if (!is_indexed() || std::ranges::any_of(history_, moves)) return;
+  EXPECT_EQ(ask(rise), risen);
+  if (!is_indexed()) return;
   expire();
   reader_.reset();
   check_hours();
@@ -301,6 +303,57 @@ TEST_F(CorrectedReadings, ADeletedRangeCanBeWrittenAgainEvenIfTheClockOfTheDevic
       << "the deleted point gives no value to the new one";
   reader().show_originals(true);
   EXPECT_THAT(values(), ElementsAre("hall 20 2.0"));
+}
+
+TEST_F(CorrectedReadings, APointReplacesTheOneThatShowsWithItsNames) {
+  define(true);
+  write({{kStart, "hal", 127, 50}});
+  deliver();
+  correct("UPDATE air SET room = 'hall' WHERE room = 'hal'", true);
+  correct("DELETE FROM air WHERE a < -100");
+  pack();
+  write({{kStart, "hall", 21}});
+  deliver();
+  for (int packed = 0; packed < 2; ++packed, pack()) {
+    EXPECT_THAT(values(), ElementsAre("hall 21 50.0"));
+    EXPECT_THAT(ask("SELECT a || ' ' || b FROM air('latest')"), ElementsAre("21 50.0"));
+  }
+  EXPECT_EQ(correct("DELETE FROM air WHERE a > 100"), 0);
+  EXPECT_THAT(values(), ElementsAre("hall 21 50.0"));
+  undo(3);
+  undo(1);
+  for (int packed = 0; packed < 2; ++packed, pack())
+    EXPECT_THAT(values(), ElementsAre("hal 127 50.0", "hall 21 -"));
+}
+
+TEST_F(CorrectedReadings, APurgeTakesItsReadingsWithThoseTheyReplacedAndNoOthers) {
+  define(true);
+  write({{kStart, "hall", 20}, {kStart + 1, "hall", 21}, {kStart + 2, "hall", -99}});
+  deliver();
+  pack();
+  write({{kStart, "hall", 127}});
+  deliver();
+  correct("DELETE FROM air WHERE a > 100");
+  correct("DELETE FROM air WHERE a < 0");
+  ASSERT_TRUE(record("purge", "[]", "1").ok());
+  pack({.merges = false});
+  EXPECT_THAT(values(), ElementsAre("hall 21 -"));
+  reader().show_originals(true);
+  EXPECT_THAT(values(), ElementsAre("hall -99 -", "hall 21 -"));
+}
+
+TEST_F(CorrectedReadings, APointThatARollupMayCountIsLeftOutWithAWarning) {
+  define(true);
+  write({{kMidnight, "hall", 1}, {kMidnight + kSecond, "hall", 2}});
+  deliver();
+  expire();
+  write({{kMidnight, "hall", 1}, {kMidnight + kHour, "hall", 4}});
+  deliver();
+  for (int step = 0; step < 3; step++ == 0 ? pack() : expire()) {
+    reader().read_set() = {};
+    EXPECT_THAT(ask("SELECT a || '' FROM air('1d', 'sum')"), ElementsAre("7.0"));
+    EXPECT_THAT(reader().read_set().warnings(), ElementsAre(HasSubstr("only rollups were left")));
+  }
 }
 
 TEST_F(CorrectedReadings, ACorrectionNamesADeviceWhoseBacklogMayEscape) {
@@ -363,7 +416,7 @@ TEST_F(CorrectedReadings, HoursThatOnlySummariesHoldAreLeftOutIfACorrectionMayTo
   EXPECT_THAT(hours(), ElementsAre("attic 21.0", "hall 127.0", "hall 20.0"));
 }
 
-TEST_F(CorrectedReadings, QueriesDecodeOnlyTheChunksThatACorrectionTouches) {
+TEST_F(CorrectedReadings, CorrectionsLeaveNoLastingCost) {
   define();
   for (int day = 0; day < 4; ++day) {
     std::vector<Given> readings;
@@ -372,14 +425,16 @@ TEST_F(CorrectedReadings, QueriesDecodeOnlyTheChunksThatACorrectionTouches) {
           {kMidnight + day * 24 * kHour + i * kSecond, "hall", day == 1 && i == 9 ? 655 : 20});
     write(readings);
     deliver();
-    pack({.block_bytes = 1});
+    pack({.merges = false});
   }
   EXPECT_EQ(correct("DELETE FROM air WHERE a > 100 OR a < -40"), 1);
   correct("UPDATE air SET room = 'lobby' WHERE room = 'hall'");
+  pack({.merges = false});
   const std::uint64_t before = reader().segments_decoded();
   EXPECT_THAT(ask("SELECT DISTINCT room || ' ' || a FROM air('1d', 'max')"),
               ElementsAre("lobby 20.0"));
-  EXPECT_LE(reader().segments_decoded() - before, 2);
+  EXPECT_THAT(ask("SELECT a || '' FROM air('all', 'count')"), ElementsAre("1999"));
+  EXPECT_EQ(reader().segments_decoded() - before, 0);
 }
 
 TEST_F(CorrectedReadings, KeepsNamesApartThatDifferOnlyInCase) {
@@ -455,4 +510,4 @@ TEST_F(CorrectedReadings, ACorrectionThatCannotBeReadStopsTheQueriesOfItsStream)
 }
 
 }  // namespace
-}  // namespace dunlin::gateway::blocks
+}  // namespace dunlin::gateway::history

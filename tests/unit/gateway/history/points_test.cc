@@ -9,7 +9,7 @@
 #include "tests/support/compaction.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
-namespace dunlin::gateway::blocks {
+namespace dunlin::gateway::history {
 namespace {
 
 class ReplacedPoints : public storage::fleet::FleetTest, public testing::WithParamInterface<int> {
@@ -40,7 +40,7 @@ class ReplacedPoints : public storage::fleet::FleetTest, public testing::WithPar
     return static_cast<std::int64_t>(random_.below(limit));
   }
 
-  // Unindexed readings and overlapping segments get no summaries.
+  // Unindexed readings get no rollups.
   static bool is_irregular() { return GetParam() % 3 == 0; }
 
   void write_point(Samples& samples, bool again) {
@@ -78,22 +78,24 @@ class ReplacedPoints : public storage::fleet::FleetTest, public testing::WithPar
     const Seq middle = first + random_.below(2);
     const std::int64_t how = is_irregular() ? below(3) : GetParam() % 3 == 1 ? 2 : 2 * below(2);
     if (how == 0) origin_.store(middle + 1, last);
-    reordered_ = reordered_ || how == 0;
     origin_.store(first, middle);
     if (how == 1 && below(2) == 0) pack();
     if (how != 0) origin_.store(how == 1 ? middle : middle + 1, last);
   }
 
   // Asks questions between the transactions too.
-  void pack() {
-    const auto use_store = [&](const Packer::Task& task, bool) -> Result<void> {
+  void pack(std::optional<UtcMicros> expired = {}) {
+    const auto use_store = [&](const Options::Task& task) -> Result<void> {
       const Result<void> done = task(*store_);
-      if (stored_ && below(expired_ ? 2 : 10) == 0) check_hours();
+      if (stored_ && below(4) == 0) check_hours();
       return done;
     };
-    const Limits limits{.block_bytes = GetParam() % 4 < 2 ? 1U : 1U << 20,
-                        .stream_series = is_irregular() ? 2U : 1000U};
-    ASSERT_TRUE(Packer::open(path_, limits, use_store)->compact_all().ok());
+    const Options options{.stream_series = is_irregular() ? 2U : 1000U,
+                          .merges = GetParam() % 4 >= 2,
+                          .use_store = use_store};
+    ASSERT_TRUE((expired ? test::roll_up_until(*store_, *expired, options)
+                         : test::compact_all(*store_, options))
+                    .ok());
   }
 
   Lines ask(const std::string& sql) {
@@ -134,15 +136,13 @@ class ReplacedPoints : public storage::fleet::FleetTest, public testing::WithPar
   }
 
   void check_hours() {
-    // If retention deletes a point before the one that it replaces, the old value returns.
-    const bool sums = !expired_ || !reordered_;
     std::map<std::string, std::pair<std::int64_t, std::int64_t>> hours;
     for (const auto& [key, values] : points_) {
       if (!values.contains("a")) continue;
       auto& [count, sum] = hours[std::get<0>(key) + " " + std::get<1>(key) + " " +
                                  std::to_string(std::get<2>(key) / kHour)];
       count += 1;
-      sum += sums ? values.at("a") : 0;
+      sum += values.at("a");
     }
     Lines wanted;
     for (const auto& [hour, totals] : hours)
@@ -150,8 +150,7 @@ class ReplacedPoints : public storage::fleet::FleetTest, public testing::WithPar
                        std::to_string(totals.second));
     const Lines got =
         ask("SELECT printf('%s %s %d %d %d', tags->>'_db', tags->>'room', time / 3600000000, count,"
-            " round(sum * " +
-            std::string(sums ? "100" : "0") + ")) FROM series('air', 'a', '1h') WHERE count > 0");
+            " round(sum * 100)) FROM series('air', 'a', '1h') WHERE count > 0");
     expect_same(got, wanted);
   }
 
@@ -160,10 +159,9 @@ class ReplacedPoints : public storage::fleet::FleetTest, public testing::WithPar
   std::map<Key, Values> points_;
   std::int64_t clock_ = 0;
   bool stored_ = true;  // the store has all of `points_`
-  bool expired_ = false, reordered_ = false;
 };
 
-TEST_P(ReplacedPoints, MatchInfluxDbsRuleThroughPackingAndRetention) {
+TEST_P(ReplacedPoints, MatchInfluxDbsRuleThroughCompactionAndRetention) {
   for (int round = 0; round < 7 && !HasFailure(); ++round) {
     if (round == 5) {
       origin_.set_epoch(3);  // a later epoch with a lower number
@@ -180,14 +178,7 @@ TEST_P(ReplacedPoints, MatchInfluxDbsRuleThroughPackingAndRetention) {
   pack();
   check_points();
   if (is_irregular()) return;
-  expired_ = true;
-  for (auto old = *store_->first_arrived(1); !old.empty() && !HasFailure();
-       old = *store_->first_arrived(1)) {
-    ASSERT_TRUE(store_->commit({.releases = {old.at(0).release}}).ok());
-    check_hours();
-    if (below(2) == 0) pack();
-  }
-  pack();
+  for (int part = 1; part <= 4; ++part) pack(kStart + clock_ * part * 5 * kSecond + 999);
   check_hours();
   expect_same(ask("SELECT count(*) || '' FROM air"), {"0"});
 }
@@ -195,4 +186,4 @@ TEST_P(ReplacedPoints, MatchInfluxDbsRuleThroughPackingAndRetention) {
 INSTANTIATE_TEST_SUITE_P(Seeds, ReplacedPoints, testing::Range(1, 9));
 
 }  // namespace
-}  // namespace dunlin::gateway::blocks
+}  // namespace dunlin::gateway::history

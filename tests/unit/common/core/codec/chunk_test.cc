@@ -4,9 +4,8 @@
 
 #include <numeric>
 
-#include "common/core/codec/skeleton.h"
-#include "common/core/log/chain.h"
-#include "common/core/log/limits.h"
+#include "common/core/codec/checksum.h"
+#include "common/storage/history_records.h"
 #include "tests/vectors/golden.h"
 #include "tests/vectors/samples.h"
 
@@ -33,6 +32,7 @@ Bytes chunk_of(const Rows& rows) {
   for (std::size_t row = 0; row < rows.size(); ++row) {
     all.times.push_back(rows.time(row));
     all.entries.push_back(1);
+    all.ranks.push_back(std::ssize(all.ranks));
     for (std::size_t field = 0; field < rows.fields(); ++field)
       all.add_cell(field, rows, rows.cell(row, field));
   }
@@ -41,25 +41,46 @@ Bytes chunk_of(const Rows& rows) {
   return all.encode(order);
 }
 
-TEST(Chunk, GoldenBytesGiveTheEntryAgain) {
-  const Rows sorted = mixed_readings();
-  Samples samples{.stream = 1, .boot = {}, .base = sorted.time(0), .rows = Rows(4)};
-  for (const std::size_t row : {0U, 2U, 1U}) samples.rows.add_row(sorted, row);
-  const Entry entry{1, Hlc::of(1'700'000'020'000, 0), {samples}};
-  Entry stripped = entry;
-  strip_readings(std::get<Samples>(stripped.ops[0]), std::array<std::int64_t, 3>{0, 1, -1});
+TEST(Chunk, GoldenBytesGiveTheReadingsAgain) {
+  using namespace storage;
+  const Rows written = mixed_readings();
+  const Bytes chunk = chunk_of(written);
+  ChunkRows changed = *ChunkRows::decode(chunk);
+  changed.columns[1].values[0] = 7;
+  const Bytes corrected = changed.encode(std::array{0U, 1U, 2U});
   const LogId log = test::test_log(kSamplesTrack);
-  const SegmentHeader header{.log = log, .before = chain_start(log), .needs = 2, .payload = {}};
+  const TimeSpan times{written.time(0), written.time(2)};
+  const ChunkRecord record{
+      {log, 1, {}, times, {1, 1}, 3}, "air", R"({"room":"kitchen"})", false, chunk};
+  const EntryClocks clocks{{1, Hlc::of(1'700'000'020'000, 2)}};
   const auto stored = test::expect_golden(
-      "chunks.txt", "The parts of a block, without checksums (log_format.md).",
-      {{"chunk", "three readings with a tag, integers, scaled doubles and mixed values",
-        chunk_of(sorted)},
-       {"skeleton", "one entry in which the last two of these readings have changed places",
-        *encode_like(header, std::span(&stripped, 1))}});
-  Rebuilder rebuilder;
-  ASSERT_TRUE(rebuilder.add_skeleton(stored.at("skeleton")).ok());
-  ASSERT_TRUE(rebuilder.add_chunk(stored.at("chunk")).ok());
-  EXPECT_TRUE(*rebuilder.take(1) == std::vector<Entry>{entry});
+      "chunks.txt", "The records of a gateway's history (log_format.md).",
+      {{"chunk", "three readings with a tag, integers, scaled doubles and mixed values", chunk},
+       {"patch", "a correction has set the first integer to 7", *make_patch(chunk, corrected)},
+       {"record", "that chunk with its series and its checksum", encode_record(record)},
+       {"range", "its entry",
+        encode_record(EntryRange{log, {1, 1}, times, 3, Duration(5), times.last})},
+       {"clocks", "the clock of that entry", encode_record(clocks)},
+       {"gap", "retention has left only rollups of it",
+        encode_record(Gap{0, record.key(), times, Gap::Reason::age, true, 3, times.last})}});
+  const ChunkRows decoded =
+      *ChunkRows::decode(decode_record<ChunkRecord>(stored.at("record"))->body);
+  Rows again(4);
+  for (std::size_t row = 0; row < 3; ++row) decoded.copy_row(row, again);
+  EXPECT_TRUE(again == written);
+  EXPECT_EQ(decoded.ranks, (IntColumn{0, 1, 2}));
+  EXPECT_EQ(*apply_patch(stored.at("chunk"), stored.at("patch")), corrected);
+  EXPECT_EQ(*decode_record<EntryClocks>(stored.at("clocks")), clocks);
+  EXPECT_EQ(decode_record<EntryRange>(stored.at("range"))->times, times);
+  EXPECT_EQ(decode_record<Gap>(stored.at("gap"))->series, record.key());
+  EXPECT_FALSE(decode_record<Gap>(stored.at("range")).ok());
+}
+
+// The values are those of xxHash's own library.
+TEST(Chunk, TheChecksumIsXxh64) {
+  EXPECT_EQ(xxh64({}), 0xef46db3751d8e999);
+  EXPECT_EQ(xxh64(as_bytes("The quick brown fox jumps over the lazy dog, twice over"), 7),
+            0x5b15b787bd37473U);
 }
 
 TEST(Chunk, DoublesWithFewDigitsTakeAsLittleRoomAsDecimals) {
@@ -79,7 +100,7 @@ TEST(Chunk, EveryTruncationIsRefusedAndNoFlippedBitOverflows) {
   const auto read = [](ByteView bytes) -> Result<std::size_t> {
     DUNLIN_ASSIGN(const ChunkReader reader, ChunkReader::open(bytes));
     ChunkRows rows(reader.shape());
-    DUNLIN_TRY(rows.add_chunk(reader, {0, kSeqMax}));
+    DUNLIN_TRY(rows.add_chunk(reader));
     return rows.times.size();
   };
   for (std::size_t size = 0; size < sound.size(); ++size)
