@@ -379,31 +379,45 @@ Result<std::vector<Gap>> History::gaps(const std::optional<std::string>& stream,
       times.first, times.last, *stream);
 }
 
+// Returns the nearest gap of the same kind, unless joining them would name times that history has.
+Result<std::optional<Gap>> History::gap_to_join(const Gap& gap) const {
+  constexpr std::size_t kOfSeriesMax = 16;
+  DUNLIN_ASSIGN(
+      auto found,
+      select<Gap>("SELECT record, id FROM history_gaps WHERE author = ?1 AND series = ?2",
+                  series_key({gap.series.node, gap.series.stream, ""}), series_key(gap.series)));
+  std::erase_if(found, [&gap](const Gap& each) {
+    return each.log || each.series != gap.series || each.reason != gap.reason ||
+           each.rolled_up != gap.rolled_up;
+  });
+  if (found.empty()) return {std::nullopt};
+  const auto between = [&gap](const Gap& other) {
+    return TimeSpan{saturating_add(std::min(gap.times.last, other.times.last), 1),
+                    saturating_add(std::max(gap.times.first, other.times.first), -1)};
+  };
+  const Gap nearest = std::ranges::min(
+      found, {}, [&](const Gap& each) { return between(each).last / 2 - between(each).first / 2; });
+  if (between(nearest).empty() || found.size() >= kOfSeriesMax) return std::optional(nearest);
+  if (between(nearest).contains(gap.at)) return {std::nullopt};  // one of them is of the future
+  DUNLIN_ASSIGN(const std::optional<SeriesInfo> owner, series(gap.series));
+  if (!owner) return std::optional(nearest);
+  DUNLIN_ASSIGN(const std::vector<ChunkInfo> kept, chunks(*owner, between(nearest)));
+  const bool apart =
+      gap.rolled_up ? std::ranges::any_of(kept, &ChunkInfo::has_readings) : !kept.empty();
+  return apart ? std::nullopt : std::optional(nearest);
+}
+
 Result<void> History::add(Gap gap) {
   constexpr std::int64_t kOfStreamMax = 2000;  // for one node; further gaps name no tags
-  const auto like_it = [&]() -> Result<std::optional<Gap>> {
-    auto found =
-        select<Gap>("SELECT record, id FROM history_gaps WHERE author = ?1 AND series = ?2",
-                    series_key({gap.series.node, gap.series.stream, ""}), series_key(gap.series));
-    if (!found.ok()) return found.error();
-    std::erase_if(*found, [&gap](const Gap& each) {
-      return each.log || each.series != gap.series || each.reason != gap.reason ||
-             each.rolled_up != gap.rolled_up;
-    });
-    return first_of(std::move(found));
-  };
   if (gap.series.tags == SeriesKey::kUntimed) gap.times = {kAllTimes.first, kAllTimes.first};
   const std::int64_t author = series_key({gap.series.node, gap.series.stream, ""});
-  std::optional<Gap> known;
-  if (!gap.log) {
-    DUNLIN_ASSIGN(known, like_it());
-  }
+  DUNLIN_ASSIGN(std::optional<Gap> known, gap.log ? std::optional<Gap>() : gap_to_join(gap));
   if (!gap.log && !known) {
     DUNLIN_ASSIGN(Statement count,
                   db_->cached("SELECT count(*) FROM history_gaps WHERE author = ?1"));
     DUNLIN_TRY(count.with(author).step());
     if (count.integer(0) >= kOfStreamMax) gap.series.tags.clear();
-    DUNLIN_ASSIGN(known, like_it());
+    DUNLIN_ASSIGN(known, gap_to_join(gap));
   }
   if (known) {
     gap.times.extend(known->times);

@@ -108,7 +108,7 @@ class History {
   // Returns the gaps that overlap some times: those of a stream as it was written, or all.
   Result<std::vector<Gap>> gaps(const std::optional<std::string>& stream = {},
                                 TimeSpan times = kAllTimes) const;
-  // A gap without a `log` joins the one of its series and reason, so their number stays bounded.
+  // A gap without a `log` joins its neighbour of the same kind, so that they stay few.
   Result<void> add(Gap gap);
   Result<void> remove(const Gap& gap);
 
@@ -118,6 +118,7 @@ class History {
     DUNLIN_ASSIGN(Statement statement, db_->cached(sql));
     return statement.with(values...).run();
   }
+  Result<std::optional<Gap>> gap_to_join(const Gap& gap) const;
   Result<SeriesInfo> add_series(const SeriesKey& key);
   Result<void> remove_readings(const SeriesInfo& series, const ChunkInfo& chunk, Interval entries);
 
