@@ -23,9 +23,11 @@ class Accumulator {
 
   virtual ~Accumulator() = default;
   virtual void add(std::span<const double> /*numbers*/) {}
+  // Takes numbers that retention has deleted. Returns false if it needs to know more of them.
+  virtual bool merge(const Moments& /*numbers*/) { return false; }
   virtual void hold(const Datum& /*value*/, double /*micros*/) {}
   virtual void rise(const Rise& /*of_one_series*/) {}
-  virtual Value finish() = 0;  // runs once, last
+  virtual Value finish() = 0;  // runs once, last, unless merge() has returned false
 
   std::size_t bytes = 0;  // what it has allocated
 };

@@ -91,7 +91,7 @@ void AggregateScan::open_totals() {
                           .early = std::bind_front(&AggregateScan::add_totals, this),
                           .accepts = accepts,
                           .hourly = request_.bucket == 0 || request_.bucket >= kHourMicros,
-                          .expired = request_.has_hourly_buckets(),
+                          .expired = layout_.counts_expired(),
                           .joined = true});
 }
 
@@ -115,8 +115,7 @@ Result<void> AggregateScan::add_totals(const Batch& batch) {
     if (rollup.expired && !layout_.fits(rollup.times)) {
       context_.read_set.warn(
           "Retention has left only hourly rollups, so the answer counts the whole of each hour "
-          "that "
-          "the range or a bucket cuts, for",
+          "that the range or a bucket cuts, for",
           fields_.column(rollup.field).name);
     }
     const UtcMicros time = std::max(rollup.times.first, request_.time_min);
@@ -141,6 +140,12 @@ void AggregateScan::open_ordered() {
                             .before = {carries ? 1U : 0U, shared_.hold},
                             .after = {linear ? 1U : 0U, shared_.hold},
                             .silent_series = carries};
+  if (!layout_.holds()) {
+    hints.join = [this](UtcMicros time) {
+      if (!shared_.range.contains(time)) return time;
+      return std::min(layout_.bucket_at(time).last, shared_.range.last);
+    };
+  }
   Selector selector = request_;
   if (layout_.needs(Input::counter)) {
     // The step to a reading right after the range still counts. Whether a value is an outlier

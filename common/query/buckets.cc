@@ -48,7 +48,9 @@ void BucketLayout::finish(GroupBuckets& group, std::size_t cell, Inputs wanted) 
     GroupBuckets::Slot& slot = group.slots[cell * accumulated.size() + i];
     if (slot.running == nullptr || (bit_of(accumulated[i]->type->input) & wanted) == 0) continue;
     bytes_ -= slot.running->bytes;
-    slot.result = std::exchange(slot.running, nullptr)->finish();
+    if ((group.cells[cell].unknown & bit_of(accumulated[i]->type->input)) == 0)
+      slot.result = slot.running->finish();
+    slot.running.reset();
   }
 }
 

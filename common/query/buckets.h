@@ -46,6 +46,8 @@ class BucketLayout {
 
   bool needs(Input input) const { return (inputs & bit_of(input)) != 0; }
   bool holds() const { return needs(Input::weighted) || needs(Input::states); }
+  // Returns whether the totals count deleted readings by their rollups.
+  bool counts_expired() const { return request.bucket == 0 || request.has_hourly_buckets(); }
 
   // Returns the bucket of a time. Local buckets are slow to find, so it remembers them.
   TimeSpan bucket_at(UtcMicros time) {

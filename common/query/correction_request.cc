@@ -1,4 +1,5 @@
 #include "common/query/correction_request.h"
+#include "common/base/time_parser.h"
 
 #include <fnmatch.h>
 
@@ -183,6 +184,7 @@ class Planner {
       return count(context, corrector, preview);
     };
     DUNLIN_TRY(reader_.scan(kCountTimeMax, count_all));
+    if (!inexact_.empty()) return refusal_for_rollups();
     preview.correction = std::move(out_);
     return preview;
   }
@@ -580,9 +582,12 @@ class Planner {
   Catalog::Step step_for(const Catalog::Shape& shape) const {
     Catalog::Step step = Catalog::Step::of(out_, shape.fields);
     if (out_.action == Correction::Action::rename_field) {
-      const auto field = std::ranges::find(shape.fields, out_.old_name, &Field::name);
-      step.fields = {field == shape.fields.end() ? -1
-                                                 : static_cast<int>(field - shape.fields.begin())};
+      step.fields.clear();
+      for (const std::string& name : {out_.old_name, out_.new_name}) {
+        const auto field = std::ranges::find(shape.fields, name, &Field::name);
+        step.fields.push_back(
+            field == shape.fields.end() ? -1 : static_cast<int>(field - shape.fields.begin()));
+      }
     }
     return step;
   }
@@ -611,12 +616,13 @@ class Planner {
             std::ranges::count(out_.columns, column.name, &SqlColumn::declared) > 0);
       }
       if (few) DUNLIN_TRY(count_readings(context, corrector, filter, preview));
-      filter.rollups = true;
-      ChunkIndex index(context);
-      DUNLIN_TRY(index.start(filter));
-      DUNLIN_TRY(count_hours(index, corrector, preview));
+      DUNLIN_TRY(count_hours(context, corrector, filter, preview));
     }
-    return {};
+    if (out_.action != Correction::Action::rename_stream ||
+        std::ranges::binary_search(out_.streams, out_.new_name))
+      return {};
+    Preview of_target;
+    return count_hours(context, corrector, {.wanted = {.stream = out_.new_name}}, of_target);
   }
 
   Result<void> count_readings(Snapshot& context, Corrector& corrector, const ScanFilter& filter,
@@ -636,17 +642,78 @@ class Planner {
     return {};
   }
 
-  Result<void> count_hours(ChunkIndex& index, Corrector& corrector, Preview& preview) {
-    return index.for_each_rollup([&](const Chunk& chunk, const TaggedHours& each) -> Result<void> {
-      DUNLIN_ASSIGN(const std::size_t hours,
-                    corrector.count_hours(step_for(*chunk.shape), chunk, each));
-      preview.summarised_hours += hours;
-      return {};
+  Result<void> count_hours(Snapshot& context, Corrector& corrector, ScanFilter filter,
+                           Preview& preview) {
+    if (!context.catalog->streams().contains(*filter.wanted.stream)) return {};
+    const bool joins = out_.is_standing() || out_.sets_tags();
+    std::erase_if(filter.tags,
+                  [&](const TagCondition& tag) { return joins && out_.column(tag.key); });
+    filter.rollups = true;
+    ChunkIndex index(context);
+    DUNLIN_TRY(index.start(std::move(filter)));
+    const Result<void> counted = index.for_each_rollup([&](const Chunk& chunk,
+                                                           const TaggedHours& each) {
+      const auto take = [&](Reach reached, const Tags& tags, const RolledHours::value_type& hour) {
+        preview.summarised_hours += reached == Reach::all ? 1 : 0;
+        if (joins && !tag_value(tags, kDatabaseTag).empty() &&
+            meets_points(chunk, each.tags, tags, hour.second)) {
+          joins_points_ = true;
+          reached = Reach::some;
+        }
+        if (reached == Reach::some) inexact_.extend({hour.first, hour.first + kHourMicros - 1});
+      };
+      return corrector.try_on_hours(step_for(*chunk.shape), chunk, each, take);
     });
+    if (counted.ok() || counted.error().code != Errc::timeout) return counted;
+    preview.counted_all = false;
+    return {};
+  }
+
+  // Returns whether an hour of points gets among the rollups of another series. Its points would
+  // have to replace those of the same times.
+  bool meets_points(const Chunk& chunk, const Tags& before, const Tags& after,
+                    const RolledHour& hour) {
+    const std::uint64_t source = series_hash(chunk.shape->stream->name, before);
+    const bool one_stream = out_.action == Correction::Action::rename_stream;
+    const std::uint64_t target =
+        series_hash(chunk.log->node + (one_stream ? "" : chunk.shape->stream->name), after);
+    const TimeSpan times = hour.times();
+    bool meets = false;
+    for (const auto& [field, rollups] : hour.fields) {
+      if (field >= chunk.shape->fields.size()) continue;
+      auto& sources = points_[{target, chunk.shape->fields[field].name}];
+      for (const auto& [other, spans] : sources)
+        meets = meets || (other != source &&
+                          std::ranges::any_of(spans, std::bind_front(&TimeSpan::overlaps, times)));
+      std::vector<TimeSpan>& own = sources[source];
+      if (own.empty() || !own.back().overlaps({times.first - kHourMicros, times.last}))
+        own.emplace_back();
+      own.back().extend(times);
+    }
+    return meets;
+  }
+
+  Error refusal_for_rollups() const {
+    const std::string end = utc_second_text(inexact_.last + 1);
+    return {Errc::invalid_argument,
+            "retention has left only rollups of hours between " + utc_second_text(inexact_.first) +
+                " and " + end + ", and they cannot follow this correction exactly; " +
+                (joins_points_ ? "first delete these hours in one of the series that it joins"
+                 : out_.action == Correction::Action::rename_field
+                     ? "first set one of the two fields to NULL in these hours"
+                     : "limit it to the times from " + end +
+                           " on, or select whole hours of UTC by time, tag and device, and delete "
+                           "them, retag them, or set a field x to NULL or to a * x + b"),
+            "retention"};
   }
 
   Reader& reader_;
   Correction out_;
+  TimeSpan inexact_;  // covers the hours whose rollups cannot follow the correction
+  bool joins_points_ = false;
+  // The times of the rollups of points: by their new series, their field, and their old series.
+  std::map<std::pair<std::uint64_t, std::string>, std::map<std::uint64_t, std::vector<TimeSpan>>>
+      points_;
   const bool prefixed_;
   std::optional<std::string> text_as_time_;  // a limit of the time that has turned out to be a text
   std::vector<Catalog::Stream> tables_;
@@ -744,6 +811,44 @@ Result<std::optional<CorrectionRequest>> correction_in_sql(Reader& reader, const
 
 Result<Preview> preview_correction(Reader& reader, CorrectionRequest request) {
   return Planner(reader, std::move(request)).run();
+}
+
+Result<void> check_undo(Reader& reader, const std::string& id) {
+  TimeSpan lost;
+  const auto search = [&](Snapshot& context, const std::string& stream,
+                          TimeSpan times) -> Result<void> {
+    ChunkIndex index(context);
+    DUNLIN_TRY(index.start({.wanted = {.stream = stream, .columns = {false}}, .rollups = true}));
+    DUNLIN_ASSIGN(const std::vector<StoredSeries> all, index.series());
+    ChunkQueue queue(index, {times});
+    for (const StoredSeries& each : all) queue.add(each);
+    for (std::vector<Chunk> chunks; !queue.empty() && lost.empty();) {
+      DUNLIN_TRY(context.check_time());
+      DUNLIN_TRY(queue.pop(chunks));
+      for (const Chunk& chunk : chunks) {
+        if (chunk.has_readings()) continue;
+        const auto record = storage::History(*context.db).record(chunk.info);
+        Result<RollupBody> body = record.ok() ? RollupBody::decode(record->body) : record.error();
+        if (body.ok()) lost.extend(body->followed[id]);
+      }
+    }
+    return {};
+  };
+  // An undo is the way out of a correction that makes scans fail. Answers warn of what it misses.
+  (void)reader.scan(kCountTimeMax, [&](Snapshot& context) -> Result<void> {
+    for (const auto& [name, stream] : context.catalog->streams()) {
+      const auto found = std::ranges::find(stream.corrections, id, &Correction::id);
+      if (found != stream.corrections.end()) DUNLIN_TRY(search(context, name, (*found)->times()));
+    }
+    return {};
+  });
+  if (lost.empty()) return {};
+  return Error{Errc::invalid_argument,
+               "retention has deleted the original readings between " +
+                   utc_second_text(lost.first) + " and " + utc_second_text(lost.last) +
+                   ", so the correction " + id +
+                   " cannot be undone; a new correction can change values and names back",
+               "retention"};
 }
 
 const Correction* dependent_of(const Correction& correction, const Corrections& all) {

@@ -9,7 +9,7 @@ namespace dunlin::query {
 namespace {
 
 constexpr int kHeldInputs = bit_of(Input::weighted) | bit_of(Input::states);
-// No rollup of several values serves these inputs.
+// No cached rollup of several values serves these inputs.
 constexpr int kEachValueInputs = bit_of(Input::numbers) | bit_of(Input::states);
 
 // Returns the time at which the step of a counter counts. A reading at the very start of a bucket
@@ -96,7 +96,7 @@ void WindowState::add(const Batch& batch, std::size_t begin, std::size_t end) {
 
 void WindowState::add(const Rollup& rollup) {
   const Sample first{rollup.times.first, rollup.from, rollup.first};
-  if (rollup.expired && layout_.needs(Input::totals) && !layout_.request.has_hourly_buckets())
+  if (rollup.expired && layout_.needs(Input::totals) && !layout_.counts_expired())
     mark_unknown(rollup.times, bit_of(Input::totals));
   add_end(first);
   if (rollup.single) {
@@ -107,9 +107,10 @@ void WindowState::add(const Rollup& rollup) {
   }
   const bool whole = !first.value.is_null() && layout_.fits(rollup.times);
   add_sequence(rollup, whole);
-  mark_unknown(rollup.times, kEachValueInputs |
-                                 (!whole || rollup.pause > shared_.hold ? kHeldInputs : 0) |
-                                 (!whole || rollup.resets < 0 ? bit_of(Input::counter) : 0));
+  mark_unknown(rollup.times,
+               (whole && add_moments(rollup) ? bit_of(Input::states) : kEachValueInputs) |
+                   (!whole || rollup.pause > shared_.hold ? kHeldInputs : 0) |
+                   (!whole || rollup.resets < 0 ? bit_of(Input::counter) : 0));
   if (!whole && layout_.ends) add_unknown_ends(rollup);
   add_end({rollup.times.last, rollup.from, rollup.last});
 }
@@ -129,14 +130,28 @@ void WindowState::keep_text() {
   last_->value.data = text_.data();
 }
 
-void WindowState::add_numbers(UtcMicros time, std::span<const double> numbers) {
-  if (!layout_.needs(Input::numbers) || numbers.empty() || !shared_.range.contains(time)) return;
+std::size_t WindowState::numbers_cell_at(UtcMicros time) {
   const std::size_t cell = cell_at(time);
   // Free the numbers of the last bucket, unless other series of a group may still add some.
   if (numbers_cell_.value_or(cell) != cell && !layout_.request.label)
     layout_.finish(group_, *numbers_cell_, bit_of(Input::numbers));
   numbers_cell_ = cell;
-  layout_.feed(group_, cell, bit_of(Input::numbers), [&](Accumulator& each) { each.add(numbers); });
+  return cell;
+}
+
+void WindowState::add_numbers(UtcMicros time, std::span<const double> numbers) {
+  if (!layout_.needs(Input::numbers) || numbers.empty() || !shared_.range.contains(time)) return;
+  layout_.feed(group_, numbers_cell_at(time), bit_of(Input::numbers),
+               [&](Accumulator& each) { each.add(numbers); });
+}
+
+// Returns whether all aggregates of numbers can use a rollup, which lies in one bucket.
+bool WindowState::add_moments(const Rollup& rollup) {
+  if (!layout_.needs(Input::numbers) || !rollup.expired) return false;
+  bool merged = true;
+  layout_.feed(group_, numbers_cell_at(rollup.times.first), bit_of(Input::numbers),
+               [&](Accumulator& each) { merged = each.merge(rollup.moments()) && merged; });
+  return merged;
 }
 
 // Keeps a value if it is the first or the last of its bucket, or a neighbour of the range.
@@ -204,7 +219,7 @@ void WindowState::add_sequence(const Rollup& rollup, bool whole) {
   last_ = last;
   if (whole && micros > 0 && layout_.holds()) {
     layout_.feed(group_, cell_at(first.time), bit_of(Input::weighted), [&](Accumulator& each) {
-      each.hold(Datum::of_real(rollup.area / micros), micros);
+      each.hold(Datum::of_real(rollup.first.number() + rollup.area / micros), micros);
     });
   }
   if (!layout_.needs(Input::counter)) return;

@@ -56,6 +56,8 @@ class WindowState {
   void mark_unknown(TimeSpan times, int inputs);
   void keep_text();
 
+  std::size_t numbers_cell_at(UtcMicros time);
+  bool add_moments(const Rollup& rollup);
   void add_numbers(UtcMicros time, std::span<const double> numbers);
   void add_end(const Sample& sample);
   void add_unknown_ends(const Rollup& rollup);

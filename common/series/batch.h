@@ -39,18 +39,24 @@ struct Rollup {
   Provenance from = {};
   bool expired = false;  // retention has deleted the readings
 
-  // A cursor in no order sets only this member.
+  // A cursor in no order needs to set only this member.
   Totals totals = {};
 
-  // A cursor in the order of time sets only these.
+  // A cursor in the order of time needs to set only these.
   Datum first = {}, last = {};  // both are null if nothing is known but that values lie in `times`
   bool single = false;          // it is exactly one reading; else it has no outlier of a counter
   // The sum of the values before the resets of a counter; add `last - first` for the increase. It
   // is negative if the increase is unknown.
   double resets = 0;
-  double area = 0;         // each value but the last, times the microseconds until the next one
+  double area = 0;         // each value less `first`, times the microseconds until the next one
   std::int64_t pause = 0;  // the longest time between two values
+  // If it is `expired`, it also has `totals` and these members of Moments.
+  double squares = 0;
+  std::optional<std::complex<double>> direction = {};
 
+  Moments moments() const {
+    return {static_cast<double>(totals.numbers), totals.mean(), squares, direction};
+  }
   auto order() const { return from.order(times.first); }
 };
 
@@ -105,7 +111,7 @@ struct Batch {
   std::vector<ValueColumn> fields = {};  // one for each chosen field
   // One for each reading. A cursor in no order leaves it empty if all readings are of `series`.
   std::vector<Provenance> from = {};
-  std::vector<Rollup> rollups = {};  // all are of `series`
+  std::vector<Rollup> rollups = {};  // all are of `series`, except in a merged group
   std::uint32_t series = 0;
 
   std::size_t size() const { return times.size(); }

@@ -291,7 +291,7 @@ Result<void> ChunkIndex::decode(const HeadSegment& segment, SegmentRows& out) {
 }
 
 Result<Bytes> ChunkIndex::hours(const Chunk& chunk) {
-  if (chunk.resolved && chunk.info.has_hours) {
+  if (chunk.resolved && chunk.info.has_hours && chunk.has_readings()) {
     Result<Bytes> cached =
         storage::History(*snapshot_->db).derived(chunk.info, storage::History::Derived::hours);
     if (cached.ok() || cached.error().code != Errc::corrupt) return cached;

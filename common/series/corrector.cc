@@ -101,11 +101,6 @@ bool may_meet(const CorrectionSql::Ranges& ranges, const Value& value) {
   return ranges.overlap(number, number);
 }
 
-bool may_meet(const CorrectionSql::Ranges& ranges, const Totals& totals) {
-  return totals.count > totals.numbers ||
-         (totals.numbers > 0 && ranges.overlap(totals.min, totals.max));
-}
-
 // Returns whether a step of a schema needs the rules for summaries of withheld readings. A tag is
 // renamed as in any other schema.
 bool corrects_summaries(const Catalog::Step& step, const Catalog::Shape& shape) {
@@ -307,8 +302,8 @@ Result<std::pair<Seq, UtcMicros>> Corrector::newest_entry(const Catalog::Log& lo
   return clocks->empty() ? std::pair<Seq, UtcMicros>() : clocks->back();
 }
 
-Result<Corrector::Reach> Corrector::reach_in_log(const Correction& correction,
-                                                 const Catalog::Log& log, Interval entries) {
+Result<Reach> Corrector::reach_in_log(const Correction& correction, const Catalog::Log& log,
+                                      Interval entries) {
   if (!selects_log(correction, log)) return Reach::none;
   // A summary may be written after a correction that covers its readings.
   if (log.log.track == kSummariesTrack) return Reach::some;
@@ -481,10 +476,9 @@ Result<std::size_t> Corrector::count(const Step& step, const Catalog::Log& log,
 // ---- summaries of withheld readings ----
 
 // Returns `all` if a step selects every reading of a period, and `some` if it may select any.
-Result<Corrector::Reach> Corrector::reach_in_period(const Step& step, const Catalog::Log& log,
-                                                    const Tags& tags, const SummaryHead& head,
-                                                    bool covered,
-                                                    const std::function<Totals(int place)>& cell) {
+Result<Reach> Corrector::reach_in_period(const Step& step, const Catalog::Log& log,
+                                         const Tags& tags, const SummaryHead& head, bool covered,
+                                         const std::function<Totals(int place)>& cell) {
   const Correction& correction = *step.correction;
   if (correction.action == Action::rename_field)
     return cell(step.totals[0][0]).count > 0 ? Reach::some : Reach::none;
@@ -551,27 +545,26 @@ Result<void> Corrector::apply_to_summaries(const Step& step, const Catalog::Log&
   return {};
 }
 
-Result<void> Corrector::correct_hour_of_summaries(const Step& step, const Chunk& chunk, Tags& tags,
-                                                  Hours::value_type& hour) {
+Result<Reach> Corrector::correct_hour_of_summaries(const Step& step, const Chunk& chunk, Tags& tags,
+                                                   RolledHours::value_type& hour) {
   const Correction& correction = *step.correction;
   const SummaryHead head = summary_head(catalog_, chunk, hour);
-  if (head.entries.first == 0) return {};
+  if (head.entries.first == 0) return Reach::none;
   DUNLIN_ASSIGN(const Seq last, last_covered(correction, *chunk.log, chunk.info.entries));
   const auto cell = [&hour](int place) {
-    const auto found = hour.second.find(static_cast<std::size_t>(place));
-    return found == hour.second.end() ? Totals() : found->second;
+    return hour.second.totals(static_cast<std::size_t>(place));
   };
   DUNLIN_ASSIGN(const Reach reached, reach_in_period(step, *chunk.log, tags, head,
                                                      chunk.info.entries.last <= last, cell));
   if (reached == Reach::all && correction.action == Action::remove) {
-    hour.second.clear();
+    hour.second = {};
   } else if (reached == Reach::all && correction.sets_tags()) {
     tags = tags_after(correction, std::move(tags));
   } else if (reached != Reach::none) {
     for (const int field : spoilt_fields(step, *chunk.shape))
-      hour.second.erase(static_cast<std::size_t>(field));
+      hour.second.fields.erase(static_cast<std::size_t>(field));
   }
-  return {};
+  return reached == Reach::none ? Reach::none : Reach::all;  // a spoilt summary warns by itself
 }
 
 // ---- series ----
@@ -646,49 +639,102 @@ Result<std::shared_ptr<const SeriesCorrections>> Corrector::series(const Catalog
 
 // ---- chunks of which only rollups remain ----
 
-// Returns whether a step may select a reading of an hour. If its condition compares no field with a
-// number, the summary cannot tell, and the answer is false.
-Result<bool> Corrector::selects_hour(const Step& step, const Chunk& chunk, const Tags& tags,
-                                     const Hours::value_type& hour) {
+// Applies a step to an hour, and leaves no readings in a deleted one. Returns `some`, and changes
+// nothing, if the result would not be exact.
+Result<Reach> Corrector::correct_hour(const Step& step, const Chunk& chunk, Reach in_log,
+                                      Tags& tags, RolledHours::value_type& hour) {
   const Correction& correction = *step.correction;
-  if (!overlaps_time(correction, std::max(hour.first, chunk.times().first),
-                     std::min(hour.first + kHourMicros - 1, chunk.times().last)))
-    return false;
+  if (corrects_summaries(step, *chunk.shape))
+    return correct_hour_of_summaries(step, chunk, tags, hour);
+  if (correction.action == Action::rename_field && tag_value(tags, correction.old_name).empty()) {
+    if (step.fields.empty()) return Reach::none;
+    return join_fields(hour.second, static_cast<std::size_t>(step.fields[0]),
+                       static_cast<std::size_t>(step.fields[1]));
+  }
+  TimeSpan times = hour.second.times();
+  if (times.empty()) times = {hour.first, hour.first};  // its readings have no values
+  if (in_log == Reach::none || !correction.times().overlaps(times)) return Reach::none;
   DUNLIN_ASSIGN(const bool selected, selects_series(step, *chunk.log, tags));
-  if (!selected || correction.condition.empty()) return selected;
-  DUNLIN_ASSIGN(const CorrectionSql::Compiled* const sql, compiled(correction));
-  if (sql->ranges.empty()) return !sql->reads_readings;
-  return std::ranges::all_of(sql->ranges, [&](const CorrectionSql::Ranges& ranges) {
-    const auto totals = hour.second.find(static_cast<std::size_t>(step.fields[ranges.column]));
-    return totals != hour.second.end() && may_meet(ranges, totals->second);
-  });
+  if (!selected) return Reach::none;
+  DUNLIN_ASSIGN(CorrectionSql::Compiled* const sql, compiled(correction));
+  const auto of_series = [&](std::size_t i) {
+    const std::string value(tag_value(tags, correction.columns[i].declared));
+    return value.empty() ? value_of_log(correction.columns[i], *chunk.log) : Value(value);
+  };
+  RollupUpdate update(step, *chunk.shape, *sql, of_series, hour.second);
+  DUNLIN_ASSIGN(const Reach met, update.test());
+  if (met != Reach::all) return met;
+  if (in_log != Reach::all || !correction.times().contains(times)) return Reach::some;
+  DUNLIN_ASSIGN(const bool exact, update.assign());
+  if (correction.action == Action::remove) hour.second = {};
+  tags = tags_after(correction, std::move(tags));
+  return exact ? Reach::all : Reach::some;
 }
 
-Result<std::size_t> Corrector::count_hours(const Step& step, const Chunk& chunk,
-                                           const TaggedHours& rollups) {
-  const Tags& tags = rollups.tags;
-  DUNLIN_ASSIGN(const Hours hours, hours_in(chunk, rollups.hours));
-  std::size_t count = 0;
-  for (const Hours::value_type& hour : hours) {
-    DUNLIN_ASSIGN(const bool selected, selects_hour(step, chunk, tags, hour));
-    count += selected ? 1 : 0;
+Result<void> Corrector::try_on_hours(const Step& step, const Chunk& chunk,
+                                     const TaggedHours& rollups, const TakeHour& take) {
+  DUNLIN_ASSIGN(RolledHours hours, decode_hours(rollups.hours));
+  DUNLIN_ASSIGN(const Reach in_log,
+                step.correction->entries.empty()
+                    ? Reach::all
+                    : reach_in_log(*step.correction, *chunk.log, chunk.info.entries));
+  for (RolledHours::value_type& hour : hours) {
+    Tags tags = rollups.tags;
+    DUNLIN_ASSIGN(const Reach reached, correct_hour(step, chunk, in_log, tags, hour));
+    take(reached, tags, hour);
   }
-  return count;
+  return {};
 }
 
-Result<Corrector::Hours> Corrector::hours_in(const Chunk& chunk, ByteView bytes) {
-  Hours hours;
-  for (std::size_t field = 0; field < chunk.shape->fields.size(); ++field) {
-    DUNLIN_TRY(read_hours(
-        bytes, field, [&](UtcMicros hour, const Totals& totals) { hours[hour][field] = totals; }));
+Result<std::vector<const Catalog::Step*>> Corrector::steps_for(
+    const Chunk& chunk, const RollupBody::Followed& followed) {
+  std::vector<const Step*> steps;
+  if (!chunk.series.corrections) return steps;
+  TimeSpan times = chunk.times();
+  if (chunk.shape->summary) times.last = saturating_add(times.last, kSummaryMicrosMax);
+  for (const std::size_t i : chunk.series.corrections->steps) {
+    const Correction& correction = *chunk.shape->steps[i].correction;
+    if (!correction.times().overlaps(times) || followed.contains(correction.id)) continue;
+    DUNLIN_ASSIGN(const Reach reached, reach_in_log(correction, *chunk.log, chunk.info.entries));
+    DUNLIN_ASSIGN(const Seq last, last_covered(correction, *chunk.log, chunk.info.entries));
+    if (reached != Reach::none &&
+        (last >= chunk.info.entries.first || times.first <= correction.written_before))
+      steps.push_back(&chunk.shape->steps[i]);
   }
-  return hours;
+  return steps;
 }
 
-Result<std::vector<TaggedHours>> Corrector::rollups(const Chunk&, storage::ChunkRecord record) {
-  // PLACEHOLDER: ignores corrections.
-  DUNLIN_ASSIGN(Tags tags, tags_from_json(record.tags));
-  return std::vector<TaggedHours>{{std::move(tags), std::move(record.body)}};
+Result<Corrector::CorrectedRollups> Corrector::rollups(const Chunk& chunk, RollupBody record) {
+  CorrectedRollups out{std::move(record.series)};
+  const Corrections& all = catalog_.corrections();
+  const Correction* newest = all.data();  // of those that have changed the readings
+  for (const auto& [id, changed] : record.followed) {
+    if (changed.empty()) continue;
+    const auto known = std::ranges::find(all, id, &Correction::id);
+    if (known == all.end() || known->undone) out.irreversible.insert(id);
+    if (known != all.end()) newest = std::max(newest, &*known);
+  }
+  DUNLIN_ASSIGN(const std::vector<const Step*> steps, steps_for(chunk, record.followed));
+  if (steps.empty()) return out;
+  DUNLIN_ASSIGN(RolledHours hours, decode_hours(out.series[0].hours));
+  std::map<Tags, RolledHours> outcomes;
+  for (RolledHours::value_type& hour : hours) {
+    Tags tags = out.series[0].tags;
+    for (std::size_t i = 0; i < steps.size() && hour.second.readings > 0; ++i) {
+      const Correction& correction = *steps[i]->correction;
+      DUNLIN_ASSIGN(const Reach in_log, reach_in_log(correction, *chunk.log, chunk.info.entries));
+      DUNLIN_ASSIGN(const Reach reached, correct_hour(*steps[i], chunk, in_log, tags, hour));
+      // A correction that comes before one that the readings have followed sees the wrong values.
+      if (reached == Reach::some || &correction < newest) out.ignored.insert(correction.id);
+      out.changed = out.changed || reached == Reach::all;
+      if (correction.purged && hour.second.readings == 0) out.purged.insert(hour.first);
+    }
+    if (hour.second.readings > 0) outcomes[tags].insert(std::move(hour));
+  }
+  if (!out.changed) return out;
+  out.series.clear();
+  for (const auto& [tags, some] : outcomes) out.series.push_back({tags, encode_hours(some)});
+  return out;
 }
 
 }  // namespace dunlin::query

@@ -3,8 +3,7 @@
 #include <unordered_map>
 
 #include "common/series/chunk.h"
-#include "common/series/correction_sql.h"
-#include "common/series/segment_rows.h"
+#include "common/series/rollup_update.h"
 
 namespace dunlin::query {
 
@@ -18,12 +17,6 @@ struct CorrectionCache {
 };
 
 struct SummaryHead;
-
-// The rollups of one series (rollup_codec.h).
-struct TaggedHours {
-  Tags tags;
-  Bytes hours;
-};
 
 // Returns a hash of the corrections, revocations and replacements that may change a chunk's
 // readings, or 0 if there are none.
@@ -72,22 +65,32 @@ class Corrector {
 
   // ---- chunks of which only rollups remain ----
 
-  using Hours = std::map<UtcMicros, std::map<std::size_t, Totals>>;  // by hour and field
-  static Result<Hours> hours_in(const Chunk& chunk, ByteView bytes);
-  // Returns the rollups of a record for each series that corrections make of it.
-  Result<std::vector<TaggedHours>> rollups(const Chunk& chunk, storage::ChunkRecord record);
+  // Returns the steps that may select readings of a chunk, without those that it has followed.
+  Result<std::vector<const Step*>> steps_for(const Chunk& chunk,
+                                             const RollupBody::Followed& followed = {});
+  struct CorrectedRollups {
+    std::vector<TaggedHours> series = {};  // what corrections make of the record's one
+    bool changed = false;
+    std::set<UtcMicros> purged = {};  // the hours that the record itself must lose
+    // The ids of the corrections that some hours cannot follow, and of those that are not in force
+    // but have changed the readings.
+    std::set<std::string> ignored = {}, irreversible = {};
+  };
+  Result<CorrectedRollups> rollups(const Chunk& chunk, RollupBody record);
 
   // ---- previews ----
 
-  // These functions count what a further step would select. They ignore when it was written.
+  // These functions find what a further step would select. They ignore when it was written.
   Result<std::size_t> count(const Step& step, const Catalog::Log& log,
                             const SegmentRows::Part& part);
-  Result<std::size_t> count_hours(const Step& step, const Chunk& chunk, const TaggedHours& rollups);
+  // `take` gets each hour as the step leaves it. Reach::some means that it cannot follow the step.
+  using TakeHour = std::function<void(Reach, const Tags&, const RolledHours::value_type&)>;
+  Result<void> try_on_hours(const Step& step, const Chunk& chunk, const TaggedHours& rollups,
+                            const TakeHour& take);
   // Returns the newest entry of a log that the database has, with its clock; {0, 0} if it has none.
   Result<std::pair<Seq, UtcMicros>> newest_entry(const Catalog::Log& log);
 
  private:
-  enum class Reach { none, some, all };
   using TakeRow = std::function<void(std::size_t row, const std::vector<Value>& values)>;
 
   Result<CorrectionCache::Clocks> read_clocks(const Catalog::Log& log, Interval entries);
@@ -98,8 +101,8 @@ class Corrector {
   Result<bool> selects_series(const Step& step, const Catalog::Log& log, const Tags& tags);
   Result<bool> selects_tags(const Correction& correction, const Catalog::Log& log,
                             const Tags& tags);
-  Result<bool> selects_hour(const Step& step, const Chunk& chunk, const Tags& tags,
-                            const Hours::value_type& hour);
+  Result<Reach> correct_hour(const Step& step, const Chunk& chunk, Reach in_log, Tags& tags,
+                             RolledHours::value_type& hour);
   Result<void> select(const Step& step, const Catalog::Log& log, const SegmentRows::Part& part,
                       Seq last, const TakeRow& take);
   Result<void> apply(const Step& step, const Catalog::Log& log, const SegmentRows::Columns& columns,
@@ -113,8 +116,8 @@ class Corrector {
   Result<void> apply_to_summaries(const Step& step, const Catalog::Log& log,
                                   const SegmentRows::Columns& columns, Interval entries,
                                   SegmentRows& rows);
-  Result<void> correct_hour_of_summaries(const Step& step, const Chunk& chunk, Tags& tags,
-                                         Hours::value_type& hour);
+  Result<Reach> correct_hour_of_summaries(const Step& step, const Chunk& chunk, Tags& tags,
+                                          RolledHours::value_type& hour);
 
   storage::Connection& db_;
   const Catalog& catalog_;

@@ -24,10 +24,11 @@ SeriesSet::Options options_for(TimeSpan range, const SeriesCursor::Hints& hints)
   }
   return {.reach = range,
           .provenance = hints.order != any,
-          .expired = hints.expired,
+          .expired = hints.expired || (hints.order == latest && !hints.raw_only),
           .joined = hints.joined,
           .latest = hints.order == latest,
-          .empty_readings = hints.empty_readings};
+          .empty_readings = hints.empty_readings,
+          .join = hints.join};
 }
 
 }  // namespace
@@ -216,8 +217,8 @@ Result<bool> SeriesCursor::next_unordered() {
   }
   const SeriesChunk& source = chunks_[next_chunk_++];
   batch_.series = source.series->id;
-  DUNLIN_ASSIGN(const bool rolled_up,
-                add_accepted_rollups(set_, source, false, hints_.accepts, batch_.rollups));
+  DUNLIN_ASSIGN(const bool rolled_up, add_accepted_rollups(set_, source, hints_.order != Order::any,
+                                                           hints_.accepts, batch_.rollups));
   if (!rolled_up) DUNLIN_TRY(set_.read_chunk(source, set_.selector().range(), batch_));
   // The caller keeps at most this much until the page's groups are complete.
   page_bytes_ += (batch_.size() * set_.width() / 4 + batch_.rollups.size()) * sizeof(Totals);

@@ -41,17 +41,19 @@ class SeriesCursor {
     // If set, rollups stand in for readings where it agrees, or where the node lacks the readings.
     // In the order `any`, that includes the summaries of withheld readings.
     AcceptRollup accepts = {};
-    bool hourly = true;  // false spares the rollups of chunks, which cover an hour of UTC
-    // Also deliver the rollups of deleted readings, whether or not `accepts` agrees. In the order
-    // `by_series`, they may overlap what follows them. Else the cursor warns of deleted readings.
+    bool hourly = true;   // false spares the rollups of chunks, which cover an hour of UTC
+    JoinUntil join = {};  // set it in the order `by_series` if ends and resets are all that counts
+
+    // Also deliver the rollups of deleted readings, whether or not `accepts` agrees. They may
+    // overlap what follows them. Else the cursor warns of deleted readings.
     bool expired = false;
 
     // In the order `by_series`, the values next to the range come as rollups of one value.
     Neighbours before = {}, after = {};
     bool silent_series = false;  // also find the series that have only values before the range
 
-    bool joined = false;    // in the orders `any` and `latest`, treat a group as one series
-    bool raw_only = false;  // in the order `latest`, ignore the summaries of withheld readings
+    bool joined = false;          // in the orders `any` and `latest`, treat a group as one series
+    bool raw_only = false;        // in the order `latest`, ignore rollups and summaries
     bool empty_readings = false;  // a merged group also has the readings without a chosen value
     std::size_t bytes_max = 0;    // of sorted readings in memory; 0 chooses it
   };

@@ -126,6 +126,7 @@ Result<void> LatestValues::complete(std::span<Series* const> series) {
     const std::span<const NearValue> found = values_.of(*each);
     for (std::size_t i = 0; i < found.size(); ++i) {
       if (found[i].shape != nullptr) set_.note_unit(*found[i].shape, i);
+      if (found[i].exists() && found[i].value == Value()) set_.context().read_set.expired = true;
     }
     DUNLIN_TRY(note_losses(*each));
     if (const auto newest = summarised_.find(each); newest != summarised_.end())
@@ -153,7 +154,7 @@ Result<void> LatestValues::add_means(const Catalog::Stream& summaries) {
   // A period of up to a day may begin before the range and reach into it.
   const TimeSpan times{raw.time_min - (is_open_end(raw.time_min) ? 0 : kUtcDay), raw.time_max};
   SeriesSet set(set_.context(), {raw.nodes, raw.names, raw.where, times.first, times.last}, chosen,
-                {.reach = times, .provenance = true, .latest = true});
+                {.reach = times, .provenance = true, .expired = true, .latest = true});
   LatestValues latest(set);
   DUNLIN_TRY(latest.start(false));
   for (Series* const& series : set.ranked()) {

@@ -246,7 +246,7 @@ Result<bool> Merger::next(Batch& out) {
     out.keep(sorted_rows(out));
   // A rollup belongs to the batch in which it begins.
   std::erase_if(out.rollups, [&](const Rollup& rollup) {
-    return !keys.contains(std::max(rollup.times.first, all_keys_.first));
+    return !keys.contains(std::max(flip(rollup.times).first, all_keys_.first));
   });
   if (!std::ranges::is_sorted(out.rollups, {}, &Rollup::order))
     std::ranges::stable_sort(out.rollups, {}, &Rollup::order);

@@ -88,8 +88,12 @@ Result<void> NearestValues::offer_batch(std::int64_t chunk) {
 Result<void> NearestValues::offer_rollups(const SeriesChunk& source) {
   DUNLIN_TRY(set_.read_rollups(source, true, batch_.rollups));
   for (const Rollup& rollup : batch_.rollups) {
-    const UtcMicros time = newest_ ? rollup.times.last : rollup.times.first;
-    const Datum& value = newest_ ? rollup.last : rollup.first;
+    UtcMicros time = newest_ ? rollup.times.last : rollup.times.first;
+    Datum value = newest_ ? rollup.last : rollup.first;
+    if (set_.seeks_latest() && time > times_.last && times_.overlaps(rollup.times)) {
+      time = times_.last;
+      value = {};
+    }
     if (!times_.contains(time)) continue;
     DUNLIN_TRY(offer(*source.series, rollup.field,
                      {{time, rollup.from, value.value()},

@@ -474,15 +474,36 @@ Result<void> Resolver::read(const Chunk& chunk, const WantedFields& wanted, Segm
   return {};
 }
 
+Result<std::vector<TaggedHours>> Resolver::read_rollups(const Chunk& chunk) {
+  if (chunk.resolved && chunk.info.has_hours) {
+    const Result<Bytes> cached = history_.derived(chunk.info, storage::History::Derived::hours);
+    Result<RollupBody> body = cached.ok() ? RollupBody::decode(*cached) : cached.error();
+    if (body.ok()) return std::move(body->series);
+  }
+  DUNLIN_ASSIGN(const storage::ChunkRecord record, history_.record(chunk.info));
+  DUNLIN_ASSIGN(RollupBody body, RollupBody::of_record(record.body));
+  if (chunk.resolved && !chunk.info.has_hours) return std::move(body.series);
+  DUNLIN_ASSIGN(Corrector::CorrectedRollups found, corrector_.rollups(chunk, std::move(body)));
+  for (const std::string& id : found.ignored) {
+    snapshot_.read_set.warn(
+        "Retention has left only rollups of some hours, and they cannot follow the correction", id);
+  }
+  for (const std::string& id : found.irreversible) {
+    snapshot_.read_set.warn(
+        "Retention has deleted the original readings of some hours, so they still follow the "
+        "correction",
+        id);
+  }
+  return std::move(found.series);
+}
+
 Result<std::vector<TaggedHours>> Resolver::rollups(const Chunk& chunk) {
   if (chunk.info.entries.last > chunk.log->last) {
     if (chunk.info.entries.first <= chunk.log->last)
       note_gap(chunk, storage::Gap::Reason::rolled_back);
     return std::vector<TaggedHours>();
   }
-  Result<storage::ChunkRecord> record = history_.record(chunk.info);
-  Result<std::vector<TaggedHours>> found =
-      record.ok() ? corrector_.rollups(chunk, *std::move(record)) : record.error();
+  Result<std::vector<TaggedHours>> found = read_rollups(chunk);
   if (found.ok() || found.error().code != Errc::corrupt) return found;
   note_gap(chunk, storage::Gap::Reason::damaged);
   return std::vector<TaggedHours>();

@@ -112,6 +112,7 @@ class Resolver {
   Result<void> decode_neighbour(const Chunk& chunk, const WantedFields& wanted, SegmentRows& out);
   Result<void> replay(const Catalog::Log& log, const Neighbours& neighbours, SegmentRows& rows,
                       States& states);
+  Result<std::vector<TaggedHours>> read_rollups(const Chunk& chunk);
   Result<void> drop_late(const Chunk& of_rollups, SegmentRows& rows, States& states);
 
   Snapshot& snapshot_;

@@ -1,42 +1,72 @@
 #pragma once
 
-#include <array>
 #include <functional>
 
-#include "common/series/sequence_codec.h"
-#include "common/series/totals.h"
+#include "common/series/batch.h"
 
-// What a gateway keeps beside the readings of a series: their totals by hour, and the newest
-// values. docs/reference/log_format.md, "Rollups", describes the bytes.
+// The bytes of rollups (docs/reference/log_format.md, "Rollups"). The functions that read take any
+// input, and return `corrupt` if it is invalid.
 namespace dunlin::query {
 
-// The hourly aggregates of one field for one UTC day. An hour without values has count 0.
-using DayTotals = std::array<Totals, 24>;
+// Says which members of a Rollup are known. Each level includes those before it.
+enum class Detail : std::uint8_t {
+  totals,  // `times` is the whole hour
+  order,
+  moments,
+};
 
-Bytes encode_day(const DayTotals& day);
-// Inverse of encode_day(). Returns `malformed` or `truncated` for invalid input.
-Result<DayTotals> decode_day(ByteView bytes);
+// Appends the rollups of one field to some `hours`. They must be in the order of time, and each
+// must lie within an hour, and have either only numbers or only words.
+void append_field(Bytes& hours, std::size_t field, std::span<const Rollup> rollups, Detail detail);
 
-// Says which fields get sequences. While a chunk has its readings, only counters are worth the
-// room.
-enum class Sequenced { counters, all };
-// Returns the column `hours` of a chunk whose fields are all decoded and whose UTC is known.
-Bytes encode_hours(const SegmentRows& chunk, Sequenced sequenced = Sequenced::all);
-// Calls `take` for each hour in which a field has values. `hours` is the column without its
-// checksum. Returns `corrupt` for invalid input.
-using TakeHour = std::function<void(UtcMicros hour, const Totals& totals)>;
-Result<void> read_hours(ByteView hours, std::size_t field, const TakeHour& take);
-// Appends the sequences of a field by time, as decode_sequences() does, if `hours` has any. The
-// caller need not have verified the checksum of `hours`. Returns `corrupt` for invalid input.
-Result<void> read_sequences(ByteView hours, std::size_t field, const Field& declared,
-                            const Rollup& blank, std::vector<Rollup>& out);
+// Returns the last time up to which the rollups from some time on may be joined.
+using JoinUntil = std::function<UtcMicros(UtcMicros)>;
+struct WantedRollups {
+  Detail detail = Detail::moments;
+  // Needs Detail::order. The rollups then have only their times, their ends and `resets`.
+  const JoinUntil* join = nullptr;
+};
+// Appends a filled copy of `blank` for each rollup of a field: first those of numbers, then those
+// of words. Returns false if the bytes have less detail than is wanted.
+Result<bool> read_field(ByteView hours, std::size_t field, WantedRollups wanted,
+                        const Rollup& blank, std::vector<Rollup>& out);
 // Returns the times among which a field has values. The spans are disjoint and sorted.
 Result<std::vector<TimeSpan>> read_spans(ByteView hours, std::size_t field);
 
-// Returns the column `hours` without the hours that `keep` rejects, or no bytes if none is left.
-// The argument and the result both end with their checksum, as ChunkIndex::Chunk::hours does.
-// `field` is the index in the chunk's shape. Returns `corrupt` for invalid input.
-using KeepHour = std::function<bool(std::size_t field, UtcMicros hour, const Totals& totals)>;
-Result<Bytes> filter_hours(ByteView hours, const KeepHour& keep);
+// ---- in place of readings ----
+
+// All that is left of one hour of a series.
+struct RolledHour {
+  std::uint64_t readings = 0;
+  std::map<std::size_t, std::vector<Rollup>> fields = {};  // by their places in the schema
+
+  Totals totals(std::size_t field) const;
+  TimeSpan times() const;
+};
+using RolledHours = std::map<UtcMicros, RolledHour>;  // by their starts
+Bytes encode_hours(const RolledHours& hours);         // returns no bytes for no hours
+Result<RolledHours> decode_hours(ByteView hours);
+
+// The rollups of one series.
+struct TaggedHours {
+  Tags tags;
+  Bytes hours;
+};
+// The body of a record of rollups, which has one series, or what later corrections make of it.
+struct RollupBody {
+  // The ids of the corrections that were applied to the readings, with the times of those that they
+  // may have changed.
+  using Followed = std::map<std::string, TimeSpan>;
+  Followed followed = {};
+  std::vector<TaggedHours> series = {};
+
+  Bytes encode() const;
+  static Result<RollupBody> decode(ByteView bytes);
+  static Result<RollupBody> of_record(ByteView bytes);  // also checks that it has one series
+};
+
+constexpr UtcMicros start_of_hour(UtcMicros time) {
+  return time - (time % kHourMicros + kHourMicros) % kHourMicros;
+}
 
 }  // namespace dunlin::query

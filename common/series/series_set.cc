@@ -398,21 +398,24 @@ Result<bool> SeriesSet::read_rollups(const SeriesChunk& source, bool ordered,
   DUNLIN_ASSIGN(const Bytes hours, index().hours(chunk));
   if (hours.empty()) return !source.has_readings();
   const std::size_t known = out.size();
-  Result<void> read;
-  for (std::size_t i = 0; i < width() && read.ok(); ++i)
-    read = add_rollups(source, hours, i, ordered, out);
-  if (read.ok()) return true;
-  out.resize(known);
-  if (source.has_readings()) return false;
-  return read.error();
+  for (std::size_t i = 0; i < width(); ++i) {
+    const Result<bool> added = add_rollups(source, hours, i, ordered, out);
+    if (added.ok() && *added) continue;
+    out.resize(known);
+    if (source.has_readings()) return false;
+    context_.read_set.add_gap({.times = chunk.times(), .reason = storage::Gap::Reason::damaged},
+                              chunk.shape->stream->name, chunk.log->name);
+    break;
+  }
+  return true;
 }
 
-// Appends the rollups of one field. Returns `not_found` if the chunk has readings in their place.
-Result<void> SeriesSet::add_rollups(const SeriesChunk& source, ByteView hours, std::size_t chosen,
+// Appends the rollups of one field. Returns false if only its readings can tell.
+Result<bool> SeriesSet::add_rollups(const SeriesChunk& source, ByteView hours, std::size_t chosen,
                                     bool ordered, std::vector<Rollup>& out) {
   const Chunk& chunk = source.chunk;
   const int place = field_in(*chunk.shape, chosen);
-  if (place < 0) return {};
+  if (place < 0) return true;
   const auto field = static_cast<std::size_t>(place);
   const bool numeric = is_numeric(*chunk.shape, chosen);
   const std::uint64_t bit = std::uint64_t{1} << chosen % 64;
@@ -420,24 +423,30 @@ Result<void> SeriesSet::add_rollups(const SeriesChunk& source, ByteView hours, s
   const Rollup blank{.field = chosen,
                      .from = {chunk.log, chunk.info.entries.first, source.series->id},
                      .expired = !chunk.has_readings()};
-  if (ordered && !fields_.stored.contains(chosen))
-    DUNLIN_TRY(read_sequences(hours, field, chunk.shape->fields[field], blank, out));
-  if (out.size() == known) {
-    if (ordered && source.has_readings()) return Error{Errc::not_found, {}};
-    DUNLIN_TRY(read_hours(hours, field, [&](UtcMicros hour, const Totals& totals) {
-      if (numeric && totals.count > totals.numbers) source.series->with_words |= bit;
-      if (numeric && totals.numbers == 0) return;
-      Rollup& rollup = out.emplace_back(blank);
-      rollup.times = source.times().intersection({hour, hour + kHourMicros - 1});
-      rollup.totals = totals;
-      if (numeric) rollup.totals.count = totals.numbers;
-    }));
+  WantedRollups wanted{!ordered ? Detail::totals : blank.expired ? Detail::moments : Detail::order};
+  // Other values of the series may lie between the rollups of deleted readings.
+  if (wanted.detail == Detail::order && options_.join) wanted.join = &options_.join;
+  DUNLIN_ASSIGN(const bool enough, read_field(hours, field, wanted, blank, out));
+  const auto ends_with_words = [&] {
+    return out.size() > known && out.back().totals.count > out.back().totals.numbers;
+  };
+  if (!enough || (wanted.detail == Detail::order && !numeric && ends_with_words())) return false;
+  for (; numeric && ends_with_words(); out.pop_back()) source.series->with_words |= bit;
+  if (out.size() == known) return true;
+  // A rollup does not know how a text has spelt its number.
+  const bool texts = !numeric && (chunk.shape->fields[field].type == FieldType::text ||
+                                  fields_.stored.contains(chosen));
+  for (Rollup& each : std::span(out).subspan(known)) {
+    each.times = each.times.intersection(source.times());
+    if (each.times.empty()) return false;
+    if (texts) each.first = each.last = {};
+    if (texts) each.single = false;
   }
-  if (out.size() == known) return {};
   source.series->with_values |= bit;
-  if (selector_.range().overlaps({out[known].times.first, out.back().times.last}))
+  if (!options_.latest &&
+      selector_.range().overlaps({out[known].times.first, out.back().times.last}))
     note_unit(*chunk.shape, chosen);
-  return {};
+  return true;
 }
 
 // ---- warnings ----

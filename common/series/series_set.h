@@ -71,6 +71,7 @@ class SeriesSet {
     // Load Indexed::newest. Also keep points that later ones replace, until merge_points().
     bool latest = false;
     bool empty_readings = false;  // keep readings without a value in spite of `provenance`
+    JoinUntil join = {};          // see SeriesCursor::Hints
   };
   // `context` must outlive the set.
   SeriesSet(Snapshot& context, Selector selector, ChosenFields fields, Options options);
@@ -82,6 +83,7 @@ class SeriesSet {
   const ChosenFields& fields() const { return fields_; }
   std::size_t width() const { return fields_.columns.size(); }
   Batch new_batch() const { return {.fields = std::vector<ValueColumn>(width())}; }
+  bool seeks_latest() const { return options_.latest; }
   ScanFilter filter(TimeSpan times) const;
   // Returns the field of a schema that a chosen column shows, or -1.
   int field_in(const Catalog::Shape& shape, std::size_t chosen) const;
@@ -153,7 +155,7 @@ class SeriesSet {
   bool is_wanted(const Run& run, std::size_t row, TimeSpan times, const IntervalSet* hidden) const;
   void add(Series& series, const Run& run, TimeSpan times, bool provenance, Batch& out);
   void append(Series& series, const Run& run, bool provenance, Batch& out);
-  Result<void> add_rollups(const SeriesChunk& source, ByteView hours, std::size_t chosen,
+  Result<bool> add_rollups(const SeriesChunk& source, ByteView hours, std::size_t chosen,
                            bool ordered, std::vector<Rollup>& out);
 
   Snapshot& context_;

@@ -35,13 +35,10 @@ std::optional<SummaryHead> summary_head(const SegmentRows::Part& part, std::size
 }
 
 SummaryHead summary_head(const Catalog& catalog, const Chunk& chunk,
-                         const Corrector::Hours::value_type& hour) {
+                         const RolledHours::value_type& hour) {
   constexpr double kExactMax = 9e15;
   const Catalog::SummaryPlaces& places = *chunk.shape->summary;
-  const auto of = [&hour](std::size_t place) {
-    const auto found = hour.second.find(place);
-    return found == hour.second.end() ? Totals() : found->second;
-  };
+  const auto of = [&hour](std::size_t place) { return hour.second.totals(place); };
   const double first = of(places.first).min, last = of(places.last).max,
                seconds = of(places.seconds).max;
   if (!(first >= 1 && first <= last && last < kExactMax && seconds >= 1 && seconds < kExactMax) ||

@@ -20,6 +20,6 @@ struct SummaryHead {
 std::optional<SummaryHead> summary_head(const SegmentRows::Part& part, std::size_t row);
 // Joins the summaries of one hour of a retired chunk. `entries.first` is 0 if they are invalid.
 SummaryHead summary_head(const Catalog& catalog, const Chunk& chunk,
-                         const Corrector::Hours::value_type& hour);
+                         const RolledHours::value_type& hour);
 
 }  // namespace dunlin::query

@@ -1,6 +1,8 @@
 #pragma once
 
+#include <complex>
 #include <limits>
+#include <numbers>
 #include <optional>
 
 #include "common/series/datum.h"
@@ -42,6 +44,33 @@ struct Totals {
   void add(const FieldColumn& column, const Field& declared, std::size_t begin, std::size_t end);
   void add(const Totals& other);
   double mean() const { return sum.value() / static_cast<double>(numbers); }
+};
+
+// Returns the most decimals that any of the numbers has, or kNoDecimals.
+inline std::uint8_t decimals_of(const Totals& totals) {
+  return totals.sum.mantissa(totals.sum.decimals()) ? totals.sum.decimals() : kNoDecimals;
+}
+
+inline constexpr double kRadiansPerDegree = std::numbers::pi / 180;
+inline std::complex<double> unit_vector(double degrees) {
+  return {std::cos(degrees * kRadiansPerDegree), std::sin(degrees * kRadiansPerDegree)};
+}
+
+// What the deviation and the mean direction need of some numbers.
+struct Moments {
+  double count = 0, mean = 0;
+  double squares = 0;  // the sum of the squared distances from the mean
+  std::optional<std::complex<double>> direction = {};  // the sum of their unit vectors, if known
+
+  void add(const Moments& other) {
+    const double distance = other.mean - mean;
+    count += other.count;
+    const double share = other.count / count;
+    mean += distance * share;
+    squares += other.squares + (count - other.count) * share * distance * distance;
+    direction =
+        direction && other.direction ? std::optional(*direction + *other.direction) : std::nullopt;
+  }
 };
 
 }  // namespace dunlin::query

@@ -105,7 +105,7 @@ Result<void> SummaryScan::run(const ScanFilter& raw, bool values, const Take& ta
       return log.log.track == kSummariesTrack && (!raw.logs || raw.logs(log));
     };
     filter.tags = raw.tags;
-    filter.timed = true;
+    filter.timed = filter.rollups = true;
     filter.time_min = is_open_end(raw.time_min) ? raw.time_min : raw.time_min - kSummaryMicrosMax;
     filter.time_max = raw.time_max;
     DUNLIN_TRY(read_stream(filter));
@@ -151,7 +151,6 @@ Result<bool> SummaryScan::take_rows(const Catalog::Log& log, const SegmentRows::
 
 // Reads the summaries of which only rollups remain.
 Result<void> SummaryScan::read_retired(ScanFilter filter) {
-  filter.rollups = true;
   ChunkIndex index(context_);
   DUNLIN_TRY(index.start(std::move(filter)));
   return index.for_each_rollup(std::bind_front(&SummaryScan::take_hours, this));
@@ -160,14 +159,14 @@ Result<void> SummaryScan::read_retired(ScanFilter filter) {
 Result<void> SummaryScan::take_hours(const Chunk& chunk, const TaggedHours& rollups) {
   if (!chunk.shape->summary) return {};
   const Tags& tags = rollups.tags;
-  DUNLIN_ASSIGN(Corrector::Hours hours, Corrector::hours_in(chunk, rollups.hours));
-  for (auto& hour : hours) {
+  DUNLIN_ASSIGN(const RolledHours hours, decode_hours(rollups.hours));
+  for (const auto& hour : hours) {
     const SummaryHead head = summary_head(*context_.catalog, chunk, hour);
     if (head.entries.first == 0 || head.first > raw_->time_max || head.last < raw_->time_min)
       continue;
     PeriodSummary summary{*chunk.log, *chunk.shape, tags, head.first,    head.last,
                           head.epoch, head.entries, 0,    head.corrected};
-    summary.cells = [&hour](std::size_t place) { return hour.second[place]; };
+    summary.cells = [&hour](std::size_t place) { return hour.second.totals(place); };
     DUNLIN_TRY(offer(summary, false));
   }
   return {};
@@ -178,11 +177,32 @@ Result<bool> SummaryScan::offer(PeriodSummary& summary, bool divisible) {
   DUNLIN_ASSIGN(summary.withheld,
                 withheld_log({summary.log.log.node, summary.epoch, kWithheldTrack}));
   const WithheldLog& log = *summary.withheld;
-  const bool mixed = (divisible ? log.retired : log.present).intersects(summary.entries);
-  summary.form = log.present.contains(summary.entries) ? Form::raw
-                 : mixed                               ? Form::partial
-                                                       : Form::summary;
+  if (log.present.contains(summary.entries) && !log.lacking.intersects(summary.entries)) {
+    summary.form = Form::raw;
+  } else if (log.present.intersects(summary.entries)) {
+    DUNLIN_ASSIGN(const bool mixed, divisible ? has_rollups(log.log->log, summary.entries) : true);
+    if (mixed) summary.form = Form::partial;
+  }
   return (*take_)(summary);
+}
+
+// Returns whether rollups may count readings of some entries.
+Result<bool> SummaryScan::has_rollups(const LogId& id, Interval entries) {
+  const bool known = rolled_up_.contains(id);
+  IntervalSet& all = rolled_up_[id];
+  const auto take = [&](const storage::ChunkInfo& chunk) {
+    if (chunk.log == id) all.insert(chunk.entries);
+    return Result<void>();
+  };
+  if (!known && context_.catalog->has_history()) {
+    DUNLIN_TRY(storage::History(*context_.db)
+                   .for_each<storage::ChunkInfo>(
+                       take,
+                       "SELECT i.record FROM history_series s CROSS JOIN history_index i"
+                       " ON i.series = s.id WHERE node = ?1 AND state = ?2",
+                       id.node.bytes, storage::ChunkInfo::State::rollup));
+  }
+  return all.intersects(entries);
 }
 
 Result<const WithheldLog*> SummaryScan::withheld_log(const LogId& id) {
@@ -197,14 +217,19 @@ Result<const WithheldLog*> SummaryScan::withheld_log(const LogId& id) {
   const Result<LogState> state = decode_log_state(id, select.blob(0));
   select.reset();
   if (!state.ok()) return storage::as_corrupt(state.error());
-  WithheldLog out{log, state->held(), {}, state->lost()};
+  WithheldLog out{log, state->held(), state->lost()};
   // An agent keeps nothing of the readings that it deletes, so there their summaries count again.
-  if (context_.catalog->has_history()) out.retired = state->released();
-  out.present.insert(out.retired);
-  if (log->last < kSeqMax) {
-    for (IntervalSet* const set : {&out.present, &out.retired})
-      set->erase(Interval{log->last + 1, kSeqMax});
+  if (const storage::History history(*context_.db); context_.catalog->has_history()) {
+    DUNLIN_ASSIGN(const storage::Coverage coverage, history.coverage(log->id));
+    out.present.insert(coverage.entries);
+    if (!gaps_) {
+      DUNLIN_ASSIGN(gaps_, history.gaps());
+    }
+    for (const storage::Gap& gap : *gaps_) {
+      if (gap.log == id && !gap.rolled_up) out.lacking.insert(gap.entries);
+    }
   }
+  if (log->last < kSeqMax) out.present.erase(Interval{log->last + 1, kSeqMax});
   return &logs_.emplace(id, std::move(out)).first->second;
 }
 

@@ -13,9 +13,9 @@ namespace dunlin::query {
 // The entries of one log of withheld readings, as this node has them.
 struct WithheldLog {
   const Catalog::Log* log = nullptr;  // null if the node knows nothing of the log
-  IntervalSet present = {};           // held or retired
-  IntervalSet retired = {};           // retention has left hourly totals of them
+  IntervalSet present = {};           // in the log or in history
   IntervalSet reduced = {};           // the agent has dropped them
+  IntervalSet lacking = {};           // they are present, but a gap has some of their readings
 };
 
 // Describes one series during one period. After retention, the period is at least an hour, and
@@ -61,12 +61,15 @@ class SummaryScan {
   Result<bool> take_rows(const Catalog::Log& log, const SegmentRows::Part& part);
   Result<void> take_hours(const Chunk& chunk, const TaggedHours& rollups);
   Result<bool> offer(PeriodSummary& summary, bool divisible);
+  Result<bool> has_rollups(const LogId& id, Interval entries);
   Result<const WithheldLog*> withheld_log(const LogId& id);
 
   Snapshot& context_;
   const ScanFilter* raw_ = nullptr;
   const Take* take_ = nullptr;
   std::map<LogId, WithheldLog> logs_;
+  std::map<LogId, IntervalSet> rolled_up_;
+  std::optional<std::vector<storage::Gap>> gaps_;
 };
 
 // Notes in `context.read_set` which devices have withheld readings that a scan of raw readings

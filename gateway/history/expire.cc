@@ -162,6 +162,7 @@ void Expirer::take(Source& source) {
     // Shadowed readings belong to the gap too, because an undo or `--original` would show them.
     Gap& gap = state == late ? refused : gone;
     gap.times.extend({time, time});
+    if (state == shadowed && source.resolved) source.resolved->shadowed.extend({time, time});
     gap.readings += state == visible || state == late ? 1 : 0;
   }
   if (source.resolved != nullptr) source.resolved->rows.change(std::move(not_taken));

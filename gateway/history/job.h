@@ -126,6 +126,7 @@ struct ResolvedChunk {
   query::Chunk chunk;
   ChunkRecord record;
   query::SegmentRows rows = {};
+  TimeSpan shadowed = {};  // covers the hidden readings that go with them
 };
 // Returns the rollups that stand for the parts of some chunks. These are all that related series
 // have for some time, so they may overlap and belong to several logs.

@@ -2,7 +2,7 @@
 #include <numeric>
 
 #include "common/series/newest.h"
-#include "common/series/rollup_codec.h"
+#include "common/series/rollup_builder.h"
 #include "gateway/history/job.h"
 
 namespace dunlin::gateway::history {
@@ -136,7 +136,7 @@ Bytes describe(const SegmentRows& rows, ChunkInfo& info) {
   const auto hours =
       static_cast<std::uint64_t>((info.times.last - info.times.first) / query::kHourMicros);
   if ((hours + 8) * kReadingsPerHour > info.readings) return {};
-  return query::encode_hours(rows, query::Sequenced::counters);
+  return query::cached_hours(rows);
 }
 
 // Splits a chunk by the states and the shown tags of its readings, and stores their changed cells.

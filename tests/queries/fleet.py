@@ -70,6 +70,7 @@ class Node:
         self.config, self.log, self.pack_file, self.snapshot = (
             self.data.with_suffix(suffix) for suffix in (".toml", ".log", ".pack", ".snapshot"))
         self.process = self.library = None
+        self.settings = 'node.interest = "fleet"\n[tables]\n' if name == "agent" else ""
 
     def start(self):
         self.port = free_port()
@@ -80,7 +81,7 @@ class Node:
             http.listen = "127.0.0.1:{self.port}"
             http.anonymous_writes = true
             storage.min_free_bytes = 0
-            """ + ('node.interest = "fleet"\n[tables]\n' if self.name == "agent" else ""))
+            """ + self.settings)
         with self.log.open("a") as log:
             self.process = subprocess.Popen(
                 [BIN / f"dunlin-{self.name}", "run", "--config", self.config], stdout=log,
@@ -250,6 +251,15 @@ class Fleet:
         wait_for("the gateway has packed", lambda: not self.gateway.pack_file.exists())
         left = "segments JOIN logs l ON l.id = log WHERE track = 1 AND compacted = 0 AND readings"
         assert not self.gateway.count_stored(left), "the gateway has not packed all readings"
+
+    def expire(self):
+        """Replaces all readings of the gateway with rollups."""
+        if not self.gateway.settings:
+            self.stop()
+            self.gateway.settings = '[[track]]\nname = "samples"\nmax_bytes = 1\n'
+            self.start()
+        self.pack()
+        assert not self.gateway.http("/v1/sql", {"sql": "SELECT 1 FROM samples LIMIT 1"})["rows"]
 
     def compact_agent(self):
         """Adds small segments until the agent merges its segments."""

@@ -1,4 +1,3 @@
-#include <numbers>
 
 #include "common/query/aggregate.h"
 
@@ -10,22 +9,25 @@ namespace {
 class CircularMean final : public Accumulator {
  public:
   void add(std::span<const double> numbers) override {
-    for (const double degrees : numbers) {
-      east_ += std::sin(degrees * kRadians);
-      north_ += std::cos(degrees * kRadians);
-    }
+    for (const double degrees : numbers) sum_ += unit_vector(degrees);
     count_ += static_cast<double>(numbers.size());
   }
+  bool merge(const Moments& numbers) override {
+    sum_ += numbers.direction.value_or(0);
+    count_ += numbers.count;
+    return numbers.direction.has_value();
+  }
+
   Value finish() override {
-    if (!(std::hypot(east_, north_) > 1e-9 * count_)) return {};  // the directions cancel out
+    if (!(std::abs(sum_) > 1e-9 * count_)) return {};  // the directions cancel out
     // Without rounding, 350 and 10 could give 359.99999999999994.
-    const double billionths = std::round(std::atan2(east_, north_) / kRadians * 1e9);
+    const double billionths = std::round(std::arg(sum_) / kRadiansPerDegree * 1e9);
     return std::fmod(billionths + 360e9, 360e9) / 1e9;
   }
 
  private:
-  static constexpr double kRadians = std::numbers::pi / 180;
-  double east_ = 0, north_ = 0, count_ = 0;
+  std::complex<double> sum_;
+  double count_ = 0;
 };
 
 }  // namespace

@@ -8,17 +8,18 @@ namespace {
 class StandardDeviation final : public Accumulator {
  public:
   void add(std::span<const double> numbers) override {
-    for (const double number : numbers) {
-      const double distance = number - mean_;
-      count_ += 1;
-      mean_ += distance / count_;
-      squares_ += distance * (number - mean_);
-    }
+    for (const double number : numbers) all_.add({1, number});
   }
-  Value finish() override { return count_ < 2 ? Value() : std::sqrt(squares_ / (count_ - 1)); }
+  bool merge(const Moments& numbers) override {
+    all_.add(numbers);
+    return true;
+  }
+  Value finish() override {
+    return all_.count < 2 ? Value() : std::sqrt(all_.squares / (all_.count - 1));
+  }
 
  private:
-  double count_ = 0, mean_ = 0, squares_ = 0;
+  Moments all_;
 };
 
 }  // namespace

@@ -350,7 +350,8 @@ Result<void> Measurement::for_each_series(const Where& where, const Take& take) 
                  request(where.range, condition ? &*condition : nullptr, slots, label),
                  slots.fields,
                  query::SeriesCursor::Hints{.order = query::SeriesCursor::Order::any,
-                                            .accepts = [](const query::Rollup&) { return true; }});
+                                            .accepts = [](const query::Rollup&) { return true; },
+                                            .expired = true});
   return cursor->read_all();
 }
 
@@ -449,8 +450,9 @@ Result<std::map<std::string, Type>> Measurement::field_keys() const {
   const std::span<const query::NearValue> all = cursor.latest(*cursor.group().front());
   for (std::size_t i = 0; i < all.size(); ++i) {
     const std::size_t column = slots.fields.columns[i];
-    if (all[i].exists())
-      keys.emplace(stream_->columns[column].name, datum_of(all[i].value, column).kind);
+    if (!all[i].exists()) continue;
+    const Datum value = datum_of(all[i].value, column);  // rollups lack only the values of texts
+    keys.emplace(stream_->columns[column].name, value.is_null() ? Type::text : value.kind);
   }
   return keys;
 }

@@ -57,6 +57,18 @@ bool has_fields(const Selection& selection) {
   return !slots.fields.columns.empty();
 }
 
+// Returns whether a call needs nothing but the values of its field.
+bool is_plain(const Selection& selection, const Call& call) {
+  return !selection.plan.reads_beside && call.input.cast <= Cast::tag && !has_fields(selection);
+}
+
+// Returns whether a call that reads readings can use the rollups of the deleted ones.
+bool takes_rollups(const Selection& selection, const Track* track) {
+  using enum Reduce;
+  return std::ranges::count(std::array{first, last, min, max, stddev}, track->call.reduce) > 0 &&
+         is_plain(selection, track->call);
+}
+
 }  // namespace
 
 std::size_t Track::bytes() const {
@@ -94,8 +106,7 @@ Pass::Mode Pass::mode_for(const Selection& selection, const Track& track) {
   const Reduce reduce = track.call.reduce;
   if (reduce == none)
     return selection.statement.descending ? Mode::newest_first : Mode::oldest_first;
-  const bool plain =
-      !plan.reads_beside && track.call.input.cast <= Cast::tag && !has_fields(selection);
+  const bool plain = is_plain(selection, track.call);
   if (reduce == last && plan.interval == 0) {
     // The index has the newest values without their nanoseconds, and booleans as integers.
     const std::set<Type> types = selection.measurement.types_of(track.column);
@@ -177,8 +188,10 @@ void Pass::start() {
   const auto order = mode_ == Mode::latest         ? latest
                      : mode_ == Mode::newest_first ? newest_first
                                                    : oldest_first;
+  const bool expired =
+      std::ranges::any_of(tracks_, std::bind_front(takes_rollups, std::cref(selection_)));
   cursor_.emplace(context, std::move(request), slots_.fields,
-                  query::SeriesCursor::Hints{.order = order});
+                  query::SeriesCursor::Hints{.order = order, .expired = expired});
 }
 
 Result<void> Pass::next_group() {
@@ -191,8 +204,9 @@ Result<void> Pass::next_group() {
   series_.clear();
   DUNLIN_ASSIGN(const bool more, cursor_->next_group());
   label_ = more ? &cursor_->group().front()->label : nullptr;
-  any_order_ = mode_ != Mode::latest && cursor_->group().size() > 2 && allows_any_order();
-  if (any_order_) cursor_->allow_any_order();
+  const bool any_order = mode_ != Mode::latest && cursor_->group().size() > 2 && allows_any_order();
+  for (Track* const track : tracks_) track->any_order = any_order;
+  if (any_order) cursor_->allow_any_order();
   return {};
 }
 
@@ -212,10 +226,11 @@ void Pass::add_latest() {
   for (const query::Series* const series : cursor_->group()) {
     const std::span<const query::NearValue> points = cursor_->latest(*series);
     for (Track* const track : tracks_) {
-      if (points.empty() || !points[track->call.input.slot].exists()) continue;
+      if (points.empty() || points[track->call.input.slot].value == query::Value()) continue;
       const query::Point& point = points[track->call.input.slot];
-      reduce(*track,
-             {nanos_of(point.time), selection_.measurement.datum_of(point.value, track->column)});
+      const Sample sample{nanos_of(point.time),
+                          selection_.measurement.datum_of(point.value, track->column)};
+      reducer_for(*track, sample).add(sample);
     }
   }
 }
@@ -243,7 +258,7 @@ void Pass::finish_track(Track& track) const {
 }
 
 void Pass::enter_bucket(Track& track, const Sample& sample) const {
-  if (any_order_) {
+  if (track.any_order) {
     park(track);
   } else {
     finish_bucket(track, &sample);
@@ -259,11 +274,60 @@ void Pass::enter_bucket(Track& track, const Sample& sample) const {
   if (!track.reducer) track.reducer = make_reducer(track);
 }
 
-inline void Pass::reduce(Track& track, const Sample& sample) const {
+inline Reducer& Pass::reducer_for(Track& track, const Sample& sample) const {
   if (!track.bucket || sample.time >= track.bucket->end ||
       (sample.time < track.bucket->start && selection_.plan.interval > 0))
     enter_bucket(track, sample);
-  track.reducer->add(sample);
+  return *track.reducer;
+}
+
+// Returns whether a rollup has numbers, and lies in the range and in one bucket.
+bool Pass::is_whole(const query::Rollup& rollup) const {
+  const Plan& plan = selection_.plan;
+  const auto [first, last] = rollup.times;
+  return !rollup.first.is_null() && nanos_of(first) >= range_.min && nanos_of(last) <= range_.max &&
+         (plan.interval == 0 || last <= plan.buckets.bucket_at(first).last);
+}
+
+void Pass::add_rollup(Track& track, const query::Rollup& rollup) {
+  const Plan& plan = selection_.plan;
+  const Reduce reduce = track.call.reduce;
+  const Sample first{nanos_of(rollup.times.first), rollup.first};
+  const Sample last{nanos_of(rollup.times.last), rollup.last};
+  Sample sample = reduce == Reduce::last ? last : first;
+  const double extreme = reduce == Reduce::min ? rollup.totals.min : rollup.totals.max;
+  if ((reduce == Reduce::min || reduce == Reduce::max) && extreme != first.value.number()) {
+    sample.value = first.value.kind == Type::boolean
+                       ? Datum::of_boolean(extreme != 0)
+                       : reduce_totals(reduce, rollup.totals, track.type);
+    if (plan.keeps_times()) {
+      selection_.session.context.read_set.warn(
+          "Retention has left only hourly rollups, so the time may be up to an hour early for the "
+          "extreme of",
+          track.call.input.text);
+    }
+  }
+  Reducer& reducer = reducer_for(track, sample);
+  reduce == Reduce::stddev ? reducer.merge(rollup.moments()) : reducer.add(sample);
+}
+
+void Pass::add_rollups(Track& track, std::span<const query::Rollup> rollups) {
+  if (rollups.empty()) return;
+  const bool usable = takes_rollups(selection_, &track), last = track.call.reduce == Reduce::last;
+  track.any_order |= usable;  // the readings of the batch may come before them
+  std::set<std::pair<std::uint32_t, UtcMicros>> seen;  // for the rule of is_outranked()
+  for (std::size_t i = 0; i < rollups.size(); ++i) {
+    const query::Rollup& each = rollups[last ? rollups.size() - 1 - i : i];
+    if (usable && each.field != track.call.input.slot) continue;
+    const bool outranked =
+        (last || track.call.reduce == Reduce::first) &&
+        !seen.emplace(each.from.series, last ? each.times.last : each.times.first).second;
+    if (!usable || !is_whole(each)) {
+      selection_.session.context.read_set.expired = true;
+    } else if (!outranked) {
+      add_rollup(track, each);
+    }
+  }
 }
 
 Result<void> Pass::select_readings(const query::Batch& batch) {
@@ -317,7 +381,7 @@ Result<void> Pass::add_readings(Track& track) {
       sample.beside = beside_.data();
       if (selection_.store.bytes() > kHeldBytesMax) break;
     }
-    reduce(track, sample);
+    reducer_for(track, sample).add(sample);
   }
   if (!track.reducer) {
     for (Transform& transform : track.transforms) transform.apply(track.samples, known);
@@ -344,7 +408,10 @@ Result<bool> Pass::read_more() {
     return false;
   }
   DUNLIN_TRY(select_readings(*batch));
-  for (Track* const track : tracks_) DUNLIN_TRY(add_readings(*track));
+  for (Track* const track : tracks_) {
+    add_rollups(*track, batch->rollups);
+    DUNLIN_TRY(add_readings(*track));
+  }
   return true;
 }
 

@@ -14,6 +14,7 @@ struct Track {
   std::vector<Transform> transforms = {};
   std::unique_ptr<Reducer> reducer = {};
   std::optional<Reducer::Bucket> bucket = {};  // the bucket that `reducer` has values of
+  bool any_order = false;  // the values of the current group do not come by time
   // While readings come in any order, the other buckets wait here, by their start.
   struct Parked {
     std::int64_t end = 0;
@@ -86,7 +87,10 @@ class Pass {
   void add_latest();
   Result<void> select_readings(const query::Batch& batch);
   Result<void> add_readings(Track& track);
-  void reduce(Track& track, const Sample& sample) const;
+  void add_rollups(Track& track, std::span<const query::Rollup> rollups);
+  bool is_whole(const query::Rollup& rollup) const;
+  void add_rollup(Track& track, const query::Rollup& rollup);
+  Reducer& reducer_for(Track& track, const Sample& sample) const;
   void enter_bucket(Track& track, const Sample& sample) const;
   void finish_bucket(Track& track, const Sample* next) const;
   void finish_track(Track& track) const;
@@ -101,7 +105,6 @@ class Pass {
   std::optional<query::AggregateScan> scan_;  // in the mode `totals`
   const query::GroupBuckets* totals_ = nullptr;
   std::optional<query::SeriesCursor> cursor_;  // in the others
-  bool any_order_ = false;  // the readings of the current group do not come by time
   const std::string* label_ = nullptr;
 
   std::unordered_map<std::uint32_t, KnownSeries> series_;  // by id

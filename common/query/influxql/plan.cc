@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "common/ingest/formats/text.h"
-#include "common/series/rollup_codec.h"
 
 namespace dunlin::influxql {
 

@@ -58,6 +58,7 @@ class OfNumbers final : public Reducer {
   explicit OfNumbers(std::string_view name) : aggregate_(*query::parse_aggregate(name)) {}
 
   void add(const Sample& sample) override { running_->add(std::array{sample.value.number()}); }
+  void merge(const query::Moments& numbers) override { running_->merge(numbers); }
   void finish(const Bucket& bucket, std::vector<Sample>& out) override {
     const Datum value = Datum::of(std::exchange(running_, aggregate_.accumulator())->finish());
     // A bucket with values is never filled, even if its result is null.

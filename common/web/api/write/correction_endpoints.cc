@@ -142,6 +142,7 @@ Result<json> settle_correction(const std::string& action, query::Reader& reader,
                                         ") selects by what this one has changed; undo that one "
                                         "first, or change it back with a new correction"};
   }
+  if (action == "undo") DUNLIN_TRY(query::check_undo(reader, id));
   const UtcMicros now = utc_now();
   DUNLIN_TRY(writer.tables.write_as(
       writer.user, kInsertCorrection,

@@ -10,10 +10,8 @@
 #include "common/base/random.h"
 #include "common/base/time_parser.h"
 #include "common/query/query.h"
-#include "common/series/rollup_codec.h"
 #include "tests/support/compaction.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
-#include "tests/vectors/golden.h"
 
 namespace dunlin::query {
 namespace {
@@ -281,9 +279,8 @@ class OrderedAggregates : public FleetTest, public testing::WithParamInterface<i
       got[{whole ? from : std::get<std::int64_t>(row[0]), std::get<std::string>(row[1])}] =
           number_or_nothing(row[2]);
     }
-    const bool outlives = !has_late_readings() && !whole && request.has_whole_hours(from) &&
-                          request.hold == 0 && question.field != "state" &&
-                          question.aggregate != "percentile(90)";
+    const bool outlives = !whole && request.has_whole_hours(from) && request.hold == 0 &&
+                          question.field != "state" && question.aggregate != "percentile(90)";
     for (const auto& [key, group] : groups_of(question.field, by_room)) {
       PlainBucket in{from, to, request.hold > 0 ? request.hold : 1000 * kDayMicros,
                      question.fill == "linear"};
@@ -381,20 +378,18 @@ TEST_P(OrderedAggregates, MatchAPlainImplementation) {
     }
     write_some(round % 2, 12, is_dense() ? 160 : 16);
     if (below(3) != 0) {
-      ASSERT_TRUE(test::compact_all(*store_, {.block_bytes = 3000}).ok());
+      ASSERT_TRUE(test::compact_all(*store_, {.merges = false}).ok());
     }
     if (round % 2 == 1) ask_all();
   }
-  ASSERT_TRUE(test::compact_all(*store_, {.block_bytes = 3000}).ok());
+  ASSERT_TRUE(test::compact_all(*store_, {.merges = false}).ok());
   ask_all();
   expired_ = true;
-  for (auto old = *store_->first_arrived(1); !old.empty(); old = *store_->first_arrived(1)) {
-    ASSERT_TRUE(store_->commit({.releases = {old.at(0).release}}).ok());
-    if (below(8) != 0) continue;
-    ASSERT_TRUE(test::compact_all(*store_).ok());
+  for (UtcMicros time = kBegin; time < clock_; time += below((clock_ - kBegin) / 5)) {
+    ASSERT_TRUE(test::roll_up_until(*store_, time).ok());
     ask({"energy", "increase"});
   }
-  ASSERT_TRUE(test::compact_all(*store_).ok());
+  ASSERT_TRUE(test::roll_up_until(*store_).ok());
   ask_all();
 }
 
@@ -462,9 +457,7 @@ TEST_F(KnownAggregates, ACounterGivesTheEnergyOfLocalDaysFromSummaries) {
             "4381 438 6 ");
 
   // The increase outlives the readings.
-  for (auto old = *store_->first_arrived(1); !old.empty(); old = *store_->first_arrived(1))
-    ASSERT_TRUE(store_->commit({.releases = {old.at(0).release}}).ok());
-  ASSERT_TRUE(test::compact_all(*store_).ok());
+  ASSERT_TRUE(test::roll_up_until(*store_).ok());
   EXPECT_EQ(answer(days), "144 150 144 ");
 }
 
@@ -478,9 +471,7 @@ TEST_F(KnownAggregates, OutliersAreSkippedAndNamedAfterRetention) {
   rows[180] = {180 * 60 * kSecond, {0}};
   write("meter", rows);
   ASSERT_TRUE(test::compact_all(*store_).ok());
-  for (auto old = *store_->first_arrived(1); !old.empty(); old = *store_->first_arrived(1))
-    ASSERT_TRUE(store_->commit({.releases = {old.at(0).release}}).ok());
-  ASSERT_TRUE(test::compact_all(*store_).ok());
+  ASSERT_TRUE(test::roll_up_until(*store_).ok());
   ASSERT_EQ(answer("SELECT count(*) FROM meter"), "0 ");
   const std::string sql = "SELECT v FROM meter('2h', 'increase')";
   EXPECT_EQ(answer(sql), "12 12 ");
@@ -488,41 +479,21 @@ TEST_F(KnownAggregates, OutliersAreSkippedAndNamedAfterRetention) {
               testing::ElementsAre(testing::ContainsRegex("skipped.*v = 0, .*v = 90000, .*v = 0")));
 }
 
-TEST_F(KnownAggregates, SummariesLoseOnlyTheRejectedHours) {
+TEST_F(KnownAggregates, RollupsMergeInTiersAndKeepTheirAnswers) {
   std::vector<storage::fleet::IntegerRow> rows;
-  for (std::int64_t i = 0; i < 360; ++i) rows.push_back({i * 30 * kSecond, {10 + i}});
+  for (std::int64_t i = 0; i < 70 * 144; ++i) rows.push_back({i * 600 * kSecond, {5000 + i % 500}});
   write("meter", rows);
-  ASSERT_TRUE(test::compact_all(*store_).ok());
-  const Bytes hours =
-      std::get<Bytes>(Reader::open(path_)->query("SELECT hours FROM log_chunks")->rows.at(0).at(0));
-  test::expect_golden(
-      "summaries.txt", "The column `hours` of a chunk (log_format.md).",
-      {{"counter", "three hours of a counter that rises by 0.1 every 30 s", hours}});
-  EXPECT_EQ(*filter_hours(hours, [](auto&&...) { return true; }), hours);
-  EXPECT_TRUE(filter_hours(hours, [](auto&&...) { return false; })->empty());
-  const Bytes rest = *filter_hours(
-      hours, [](std::size_t, UtcMicros hour, const Totals&) { return hour != kHourMicros; });
-  const auto sequences_in = [](ByteView bytes) {
-    std::vector<Rollup> found;
-    const Field declared{"v", FieldType::decimal, "", 1};
-    if (!read_sequences(without_checksum(bytes), 0, declared, {}, found).ok()) found.clear();
-    return found;
-  };
-  // The first and the last reading of the chunk have sequences of their own.
-  const std::vector<Rollup> left = sequences_in(rest);
-  ASSERT_EQ(left.size(), 4U);
-  EXPECT_EQ(left[2].times.first, 2 * kHourMicros);
-  EXPECT_EQ(left[2].last.real, 36.8);
-  EXPECT_EQ(left[2].pause, 30 * kSecond);
-  EXPECT_TRUE(left[3].single);
-  for (std::size_t bit = 0; bit < hours.size() * 8; ++bit) {
-    Bytes damaged = hours;
-    damaged[bit / 8] = static_cast<std::uint8_t>(damaged[bit / 8] ^ 1 << bit % 8);
-    EXPECT_FALSE(filter_hours(damaged, [](auto&&...) { return true; }).ok());
-    const std::vector<Rollup> found = sequences_in(damaged);
-    if (found.empty()) continue;
-    EXPECT_EQ(found.at(4).last.real, 36.9);
-  }
+  const std::string sql =
+      "SELECT count, sum, min, max, first, last, increase, round(integral, 5), round(stddev, 7),"
+      " round(circular_mean, 7) FROM series('meter', 'v', '1d')";
+  const std::string wanted = answer(sql);
+  for (std::int64_t step = 1; step <= 35; ++step)
+    ASSERT_TRUE(test::roll_up_until(*store_, step * (2 * kDayMicros + 1000 * kSecond)).ok());
+  ASSERT_EQ(answer("SELECT count(*) FROM meter"), "0 ");
+  EXPECT_EQ(answer(sql), wanted);
+  EXPECT_THAT(Reader::open(path_)->query(sql)->warnings, testing::IsEmpty());
+  // Two periods of 32 days are complete, and the third has had four steps.
+  EXPECT_EQ(answer("SELECT count(*) FROM history_chunks"), "6 ");
 }
 
 }  // namespace

@@ -2,80 +2,140 @@
 
 #include <gtest/gtest.h>
 
-#include <cmath>
-
 #include "common/base/random.h"
+#include "common/series/rollup_builder.h"
+#include "tests/vectors/golden.h"
 
 namespace dunlin::query {
 namespace {
 
-Totals totals(std::initializer_list<double> values, std::uint8_t decimals) {
-  Totals out;
-  for (const double value : values) {
-    out.count += 1;
-    out.numbers += 1;
-    out.min = std::min(out.min, value);
-    out.max = std::max(out.max, value);
-    const double scaled = value * kPowersOfTen[decimals];
-    if (scaled == std::floor(scaled)) {
-      out.sum.add(static_cast<std::int64_t>(scaled), decimals);
-    } else {
-      out.sum.add(value);
-    }
+constexpr UtcMicros kValueStep = 60'000'000;
+
+std::vector<TimedValue> each_minute(std::int64_t count,
+                                    const std::function<Datum(std::int64_t)>& value) {
+  std::vector<TimedValue> values;
+  for (std::int64_t i = 0; i < count; ++i) values.push_back({i * kValueStep, value(i)});
+  return values;
+}
+
+// Three hours that rise by 0.1 each minute, with one stray value and one word.
+std::vector<TimedValue> counter_values() {
+  return each_minute(180, [](std::int64_t i) {
+    return i == 70 ? Datum::of_text("off") : Datum::of_decimal(i == 90 ? 0 : 1000 + i, 1);
+  });
+}
+
+Bytes stored_hours(const std::vector<Rollup>& rollups) {
+  RolledHours hours;
+  for (const Rollup& each : rollups) {
+    RolledHour& hour = hours[start_of_hour(each.times.first)];
+    hour.readings += each.totals.count;
+    hour.fields[0].push_back(each);
   }
+  return encode_hours(hours);
+}
+
+std::vector<Rollup> stored_rollups(const std::vector<Rollup>& rollups, WantedRollups wanted = {}) {
+  std::vector<Rollup> out;
+  EXPECT_TRUE(*read_field(stored_hours(rollups), 0, wanted, {}, out));
   return out;
 }
 
-void expect_equal(const DayTotals& got, const DayTotals& want) {
-  for (std::size_t hour = 0; hour < want.size(); ++hour) {
-    EXPECT_EQ(got[hour].count, want[hour].count);
-    EXPECT_EQ(got[hour].numbers, want[hour].numbers);
-    EXPECT_EQ(got[hour].min, want[hour].min);
-    EXPECT_EQ(got[hour].max, want[hour].max);
-    EXPECT_EQ(got[hour].sum.value(), want[hour].sum.value());
+void expect_same_rollups(const std::vector<Rollup>& got, const std::vector<Rollup>& wanted) {
+  ASSERT_EQ(got.size(), wanted.size());
+  const auto exact = [](const Rollup& of) {
+    return std::tuple(of.times, of.single, of.first.kind, of.first.value(), of.last.value(),
+                      of.pause, of.totals.count, of.totals.min, of.totals.max,
+                      of.totals.sum.value());
+  };
+  for (std::size_t i = 0; i < got.size(); ++i) {
+    const Rollup &a = got[i], &b = wanted[i];
+    EXPECT_TRUE(exact(a) == exact(b)) << i;
+    for (const auto member : {&Rollup::resets, &Rollup::area, &Rollup::squares})
+      EXPECT_NEAR(a.*member, b.*member, 1e-6 + 1e-12 * std::abs(b.*member));
+    if (!b.direction) continue;
+    EXPECT_LT(std::abs(a.direction.value() - *b.direction), 1e-9);
   }
 }
 
-TEST(DayTotalsTest, HasTheBytesOfItsDocument) {
-  DayTotals day;
-  day[0] = totals({1.0, 1.5}, 1);
-  const Bytes bytes = encode_day(day);
-  EXPECT_EQ(to_hex(bytes), "01000100040014001e0032");
-  expect_equal(*decode_day(bytes), day);
+TEST(RollupCodec, HasItsGoldenBytes) {
+  const std::vector<Rollup> rollups = roll_up_values(counter_values());
+  Bytes totals, order;
+  append_field(totals, 0, std::vector{rollups[3]}, Detail::totals);
+  append_field(order, 0, roll_up_values(counter_values(), Detail::order), Detail::order);
+  const RollupBody body{{{"a", {}}, {"b", {5, 9}}}, {{{{"room", "hall"}}, stored_hours(rollups)}}};
+  test::expect_golden(
+      "rollups.txt", "Rollups of a counter with a stray value and a word (log_format.md).",
+      {{"totals", "the totals of 58 values", totals},
+       {"order", "three cached hours", order},
+       {"record", "these hours as a record that follows two corrections", body.encode()}});
+  EXPECT_EQ(RollupBody::of_record(body.encode())->followed, body.followed);
+  EXPECT_EQ(encode_hours(*decode_hours(body.series[0].hours)), body.series[0].hours);
 }
 
-TEST(DayTotalsTest, EveryDayComesBack) {
+TEST(RollupCodec, EveryKindOfNumberComesBack) {
   Random random(1);
-  for (int round = 0; round < 500; ++round) {
-    DayTotals day;
-    for (Totals& hour : day) {
-      if (random.below(3) == 0) continue;
-      const auto mantissa = [&] { return static_cast<double>(random.below(100'000)) - 50'000; };
-      hour = round % 3 == 0 ? totals({mantissa() / 8, mantissa() / 7}, 0)
-                            : totals({mantissa() / 4, mantissa() / 4}, 2);
-      // Sometimes add text values, which raise the count but not the numeric totals.
-      if (random.below(10) == 0) hour.count += 1 + random.below(3);
-    }
-    if (round % 5 == 0) day[3] = {.count = 7};  // an hour in which all values are text
-    const Bytes bytes = encode_day(day);
-    const Result<DayTotals> back = decode_day(bytes);
-    ASSERT_TRUE(back.ok()) << back.error().message();
-    expect_equal(*back, day);
-    for (std::size_t size = 0; size < bytes.size(); ++size)
-      EXPECT_FALSE(decode_day(ByteView(bytes).first(size)).ok());
+  for (std::size_t round = 0; round < 60; ++round) {
+    const std::vector<Rollup> rollups = roll_up_values(each_minute(200, [&](std::int64_t) {
+      const auto n = static_cast<std::int64_t>(random.below(2000)) - 100;
+      return std::array{Datum::of_boolean(n % 2 == 0),
+                        Datum::of_decimal(n, 2),
+                        Datum::of_integer(n * (std::int64_t{1} << 51) + 1),
+                        Datum::of_integer(n),
+                        Datum::of_real(static_cast<double>(n) / 7),
+                        Datum::of_real(static_cast<double>(n) / 10)}[round % 6];
+    }));
+    expect_same_rollups(stored_rollups(rollups), rollups);
   }
 }
 
-TEST(DayTotalsTest, RefusesForeignBytes) {
-  EXPECT_FALSE(decode_day({}).ok());
-  // An unknown flag is invalid.
-  EXPECT_FALSE(decode_day(*from_hex("01040100040014001e0032")).ok());
-  // A value cannot have 19 decimal places.
-  EXPECT_FALSE(decode_day(*from_hex("01001300040014001e0032")).ok());
-  // Hour 24 is invalid, because the hours of a day are 0 to 23.
-  EXPECT_FALSE(decode_day(*from_hex("80808008000100040014001e0032")).ok());
-  // Trailing bytes are invalid.
-  EXPECT_FALSE(decode_day(*from_hex("01000100040014001e003200")).ok());
+TEST(RollupCodec, DoublesWithFewDecimalsTakeLittleRoom) {
+  Random random(1);
+  const auto temperature = [&](std::int64_t) {
+    return Datum::of_real(static_cast<double>(200 + random.below(10)) / 10);
+  };
+  EXPECT_LT(stored_hours(roll_up_values(each_minute(60 * 720, temperature))).size(), 720U * 14);
+}
+
+TEST(RollupCodec, JoinedPiecesEqualTheWhole) {
+  const std::vector<TimedValue> values = counter_values();
+  for (auto cut = values.begin() + 1; cut != values.end(); ++cut) {
+    std::vector<Rollup> pieces = stored_rollups(roll_up_values({values.begin(), cut}));
+    std::ranges::copy(stored_rollups(roll_up_values({cut, values.end()})),
+                      std::back_inserter(pieces));
+    expect_same_rollups(join_rollups(pieces, {}), stored_rollups(roll_up_values(values)));
+    const TimeSpan raw{cut->time - 1, cut->time - 1};
+    const std::vector<TimeSpan> spans =
+        *read_spans(stored_hours(join_rollups(pieces, {&raw, 1})), 0);
+    EXPECT_TRUE(std::ranges::none_of(spans, std::bind_front(&TimeSpan::overlaps, raw)));
+  }
+}
+
+TEST(RollupCodec, TheReaderJoinsHoursWithTheResetsBetweenThem) {
+  const auto counter = [](std::int64_t i) { return Datum::of_integer(i < 120 ? 5000 + i : i); };
+  const JoinUntil until = [](UtcMicros) { return 3 * kHourMicros - 1; };
+  const std::vector<Rollup> found =
+      stored_rollups(roll_up_values(each_minute(240, counter)), {Detail::order, &until});
+  ASSERT_EQ(found.size(), 6U);
+  EXPECT_EQ(found[2].times, (TimeSpan{2 * kValueStep, 179 * kValueStep}));
+  EXPECT_EQ(found[2].resets, 5119);
+}
+
+TEST(RollupCodec, TakesAnyBytes) {
+  const Bytes good = stored_hours(roll_up_values(counter_values()));
+  for (std::size_t size = 1; size < good.size(); ++size)
+    EXPECT_FALSE(decode_hours(ByteView(good).first(size)).ok());
+  for (std::size_t bit = 0; bit < good.size() * 8; ++bit) {
+    Bytes bytes = good;
+    bytes[bit / 8] = static_cast<std::uint8_t>(bytes[bit / 8] ^ 1 << bit % 8);
+    Result<RolledHours> hours = decode_hours(bytes);
+    if (!hours.ok()) {
+      EXPECT_EQ(hours.error().code, Errc::corrupt);
+      continue;
+    }
+    for (auto& [start, hour] : *hours) hour.fields[0] = join_rollups(hour.fields[0], {});
+    EXPECT_TRUE(decode_hours(encode_hours(*hours)).ok()) << bit;
+  }
 }
 
 }  // namespace

@@ -104,11 +104,7 @@ class WithheldReadings : public storage::fleet::FleetTest {
 
   void pack() { ASSERT_TRUE(test::compact_all(*store_).ok()); }
   void retire(Track track) {
-    pack();
-    const auto old = *store_->oldest(origin_.log(track), 1 << 30, 1);
-    for (const OldSegment& each : old)
-      ASSERT_TRUE(store_->commit({.releases = {each.release}}).ok());
-    pack();
+    ASSERT_TRUE(test::compact_all(*store_, {.raw_bytes_max = {{track, 1}}}).ok());
   }
   void correct(const std::string& sql) {
     auto request = correction_in_sql(reader_of(), sql, {});

@@ -7,7 +7,6 @@
 
 #include "common/base/random.h"
 #include "common/query/query.h"
-#include "common/series/rollup_codec.h"
 #include "tests/support/compaction.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 

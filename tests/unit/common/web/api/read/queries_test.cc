@@ -137,10 +137,7 @@ TEST_F(SeriesEndpoint, BeginsWithTheOldestSummary) {
   third.define(1, 1, {"air", {{"t", FieldType::int64, "Cel", 0}}});
   third.append({integers(1, {{kNoon - 100 * kHour, {7}}})});
   third.flush();
-  ASSERT_TRUE(test::compact_all(*store_).ok());
-  const auto old = store_->oldest(third.log(), 1, 1);
-  ASSERT_TRUE(old.ok() && !old->empty());
-  ASSERT_TRUE(store_->commit({.releases = {old->front().release}}).ok());
+  ASSERT_TRUE(test::roll_up_until(*store_).ok());
   EXPECT_EQ(rows({{"node", third.node()}}), "-100b7 ");
   EXPECT_EQ(rows({{"node", third.node()}, {"points", "50"}}), "-102b7 ") << "buckets of 3 h";
 }
