@@ -18,6 +18,7 @@
 #include "common/base/host_port.h"
 #include "common/fleet/desired_state.h"
 #include "common/fleet/update/transfer.h"
+#include "common/node/history_topic.h"
 #include "common/node/topics.h"
 
 namespace dunlin::cli {
@@ -180,7 +181,11 @@ std::string member_rights(const std::string& fleet, const NodeId& authority,
     const auto role = gateway ? Role::gateway : Role::agent;
     for (const auto& subscription : node::subscriptions(fleet, cells, role, node, mirror))
       out += "topic read " + subscription.filter + "\n";
-    if (gateway) out += "topic read $SYS/broker/#\n";
+    if (gateway) {
+      out += "topic read $SYS/broker/#\n";
+      out += "topic read " + node::history_topics(fleet) + node.to_string() + "/+\n";
+      out += "topic write " + node::history_topics(fleet) + "+/" + node.to_string() + "\n";
+    }
     for (const std::string& cell : cells) {
       const auto own = [&](TopicClass topic) {
         out += "topic write " + node::topic_name(fleet, cell, topic, node) + "\n";

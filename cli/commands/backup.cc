@@ -12,10 +12,13 @@
 #include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
+#include "common/core/codec/log_state_codec.h"
 #include "common/node/local_socket.h"
 #include "common/security/bundle.h"
 #include "common/storage/file_version.h"
+#include "common/storage/history.h"
 #include "common/storage/log_file.h"
+#include "common/storage/row_values.h"
 #include "common/web/http/message.h"
 
 namespace dunlin::cli {
@@ -185,6 +188,23 @@ Result<std::size_t> write_segments(const std::string& data_dir, const std::strin
   return count;
 }
 
+// Returns the number of entries that only a gateway's history has.
+Result<std::uint64_t> count_truncated(const std::string& data_dir) {
+  DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(log_file_in(data_dir)));
+  DUNLIN_ASSIGN(const bool is_gateway, storage::has_history(db));
+  std::uint64_t count = 0;
+  if (!is_gateway) return count;
+  DUNLIN_ASSIGN(auto logs, db.prepare("SELECT node, epoch, track, state, id FROM logs"));
+  DUNLIN_FOR_EACH_ROW(logs) {
+    DUNLIN_ASSIGN(const LogId log, storage::read_log_id(logs, 0));
+    DUNLIN_ASSIGN(const LogState state, decode_log_state(log, logs.blob(3)));
+    DUNLIN_ASSIGN(storage::Coverage covered, storage::History(db).coverage(logs.integer(4)));
+    covered.entries.erase(state.held());
+    count += covered.entries.count();
+  }
+  return count;
+}
+
 Result<int> export_segments(const NodeArguments& args) {
   if (::access(args.file.c_str(), F_OK) == 0)
     return {Errc::exists, args.file + " exists; delete it, or name another file"};
@@ -197,6 +217,13 @@ Result<int> export_segments(const NodeArguments& args) {
   }
   DUNLIN_TRY(put_in_place(unfinished, args.file));
   std::printf("%s exported\n", count_of(*count, "segment").c_str());
+  DUNLIN_ASSIGN(const std::uint64_t truncated, count_truncated(args.node.data_dir));
+  if (truncated > 0) {
+    std::fprintf(stderr,
+                 "The file lacks %s, which this gateway no longer has with signatures. "
+                 "`dunlin snapshot save` saves all readings.\n",
+                 count_of(truncated, "older entry", "older entries").c_str());
+  }
   return kOk;
 }
 

@@ -131,7 +131,8 @@ Result<int> revoke(const DeviceOptions& args) {
   if (logs == 0 && (member.member()->role == "gateway" || member.member()->may_manage()))
     std::fputs(
         "Its writes to tables are undone, too. If it defined tables or columns that others\n"
-        "wrote to, run those definitions again to get their rows back.\n",
+        "wrote to, run those definitions again to get their rows back.\n"
+        "Gateways remove the history that they copied from it.\n",
         stderr);
   const Result<void> published = std::move(fleet).publish();
   if (published.ok()) return kOk;

@@ -3,11 +3,16 @@ dunlin_library(gateway_history
   SOURCES
     append.cc
     compactor.cc
+    copier.cc
+    copy_messages.cc
+    copy_source.cc
     expire.cc
     job.cc
+    peer_link.cc
     ranges.cc
     rollups.cc
     settle.cc
+    transfer.cc
     truncate.cc
     feature.cc
   DEPS dunlin::gateway)

@@ -173,7 +173,8 @@ void Expirer::take(Source& source) {
   for (const Gap& gap : {gone, refused}) {
     if (!gap.times.empty()) job_.add(gap);
   }
-  if (expiry_.reason == Gap::Reason::age && expiry_.how != Expiry::How::roll_up_if_smaller)
+  if (expiry_.how == Expiry::How::roll_up ||
+      (expiry_.reason == Gap::Reason::age && expiry_.how == Expiry::How::erase))
     job_.removed[source.series->key.node].extend(gone.times);
 }
 

@@ -11,6 +11,7 @@
 #include "common/base/wall_clock.h"
 #include "common/node/node.h"
 #include "gateway/history/compactor.h"
+#include "gateway/history/peer_link.h"
 
 namespace dunlin::gateway {
 
@@ -37,6 +38,10 @@ class Compaction {
                              .merges = test_pack_file() == nullptr};
     // Compaction frees more than it takes, so it may use the reserve of the disk.
     options.use_store = [&disk](const auto& task) { return disk.use_store(task, false); };
+    if (!peers_) {
+      DUNLIN_ASSIGN(peers_, history::PeerLink::open(context_));
+    }
+    options.may_truncate = std::bind_front(&history::Copier::may_truncate, &peers_->copier());
     options.release = std::bind_front(&node::Disk::truncate, &disk);
     options.may_expire = disk.options().may_expire;
     DUNLIN_ASSIGN(compactor_, history::Compactor::open(context_.log_path(), std::move(options)));
@@ -87,14 +92,20 @@ class Compaction {
       failed = fails;
       context_.problems().set("history", std::move(problems));
       pending_ = compactor_ ? compactor_->pending() : 0;
-      if (done.ok() && compactor_->is_behind()) continue;
+      Duration pause = std::chrono::seconds(failed ? 10 : 1) +
+                       node::routine_pause(compactor_ ? compactor_->logs() / 4 : 0);
+      if (done.ok() && compactor_->is_behind()) pause = {};
+      if (compactor_) {
+        peers_->serve(*compactor_, pause, stop);
+        continue;
+      }
       std::unique_lock lock(mutex);
-      const Duration more = node::routine_pause(compactor_ ? compactor_->logs() / 4 : 0);
-      wake.wait_for(lock, stop, std::chrono::seconds(failed ? 10 : 1) + more, [] { return false; });
+      wake.wait_for(lock, stop, pause, [] { return false; });
     }
   }
 
   Context& context_;
+  std::unique_ptr<history::PeerLink> peers_;
   std::optional<history::Compactor> compactor_;
   std::atomic<std::size_t> pending_ = 1;
   std::jthread thread_;

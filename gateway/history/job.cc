@@ -64,6 +64,8 @@ Result<void> Job::commit() {
     if (rollbacks != rollbacks_) return {Errc::backpressure, "a log was rolled back meanwhile"};
     History to(writer);
     for (const Change& change : changes) DUNLIN_TRY(change(to));
+    for (const auto& [node, times] : std::exchange(removed, {}))
+      DUNLIN_TRY(mark_for_truncation(writer, node, times));
     return {};
   };
   return options.use_store([&](storage::LogStore& store) { return store.change_history(apply); });

@@ -43,6 +43,7 @@ class Job {
   Result<void> commit();
   Result<void> commit_if_large();
   bool has_written() const { return has_written_; }
+  void note_written() { has_written_ = true; }  // for changes that bypass commit()
 
   query::Resolver& resolver();  // valid until the next commit
   // Returns nothing if the catalog lacks the series' stream, as after a revocation.
@@ -148,5 +149,7 @@ Result<void> thin_ranges(Job& job, const Catalog::Log& log, bool short_of_room);
 
 // Deletes the compacted segments that nobody needs any more, and waits for that.
 Result<void> truncate_logs(Job& job);
+// Makes truncation take the segments with some times, whoever needs them, also after a restart.
+Result<void> mark_for_truncation(storage::Connection& writer, const NodeId& node, TimeSpan times);
 
 }  // namespace dunlin::gateway::history

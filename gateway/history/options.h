@@ -35,6 +35,8 @@ struct Options {
   std::function<Result<void>(const Task&)> use_store = {};
   // Deletes segments so that the node's replica learns of it. It need not wait for the disk.
   std::function<Result<void>(std::vector<OldSegment>)> release = {};
+  // Returns whether the other gateways have some entries. Truncation waits for that. May be empty.
+  std::function<bool(const LogId&, const Interval&)> may_truncate = {};
   // Retention by age keeps entries while this function returns false. May be empty.
   std::function<bool(const LogId&, const Interval&)> may_expire = {};
 };

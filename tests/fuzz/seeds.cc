@@ -120,6 +120,7 @@ void write_seeds() {
   const std::filesystem::path source = DUNLIN_SOURCE_DIR;
   write_all("change", "changes.txt");
   write_all("change", "agreed.txt");
+  write_all("history_message", "history_messages.txt");
   write_all("desired", "desired_state.txt");
   write_all("entry", "entries.txt");
   write_all("envelope", "messages.txt");

@@ -25,10 +25,11 @@ void write_noise(const Member& agent, const Member& gateway, const std::string& 
   ASSERT_TRUE(eventually([&] { return gateway.readings() == before + count; }));
 }
 
-// Returns the number of stored readings, deleted or not.
-std::int64_t stored_readings(const Member& gateway) {
-  return gateway.sql_integer(
-      "SELECT sum(readings) FROM segments s JOIN logs l ON l.id = s.log WHERE track = 1");
+// Returns whether the 4,000 purged readings have left history and the log.
+bool is_purged(const Member& gateway) {
+  return gateway.readings() == 400 &&
+         gateway.sql_integer("SELECT sum(readings) FROM segments") < 900 &&
+         gateway.sql_integer("SELECT count(*) FROM history_series WHERE stream = 'bad'") == 0;
 }
 
 // Returns the sum of one number over all logs of /v1/nodes.
@@ -56,33 +57,27 @@ TEST(Purge, FreesTheDiskOfEveryGatewayForGood) {
   const std::uintmax_t size = std::filesystem::file_size(second.database());
 
   purge(first, correct(first, R"({"action":"delete","streams":["bad"]})"));
-  ASSERT_TRUE(eventually([&] { return !first.events("purged").empty(); })) << first.log();
-  const nlohmann::json report = first.events("purged").front();
-  const std::int64_t freed = report["readings"], staying = report["staying"];
-  EXPECT_GT(freed, 3500);
-  EXPECT_EQ(freed + staying, 4000);
-  EXPECT_EQ(stored_readings(first), 400 + staying);
+  ASSERT_TRUE(eventually([&] { return is_purged(first); }, std::chrono::seconds(90)))
+      << first.log();
 
   // The second gateway comes back with the readings, and a third one joins.
   ASSERT_EQ(first.stop(), 0);
   DUNLIN_ASSERT_OK(second.start());
   DUNLIN_ASSERT_OK(first.start());
-  ASSERT_TRUE(eventually([&] { return !second.events("purged").empty(); })) << second.log();
+  ASSERT_TRUE(eventually([&] { return is_purged(second); }, std::chrono::seconds(90)))
+      << second.log();
   Member& third = fleet.add_gateway({.name = "third"});
   DUNLIN_ASSERT_OK(third.start());
   const auto is_complete = [&] {
     const nlohmann::json nodes = third.get_json("/v1/nodes");
-    return third.readings() == 400 && sum_over_logs(nodes, "missing_entries") == 0 &&
-           sum_over_logs(nodes, "released_entries") > 0;
+    return third.readings() == 400 && sum_over_logs(nodes, "missing_entries") == 0;
   };
   EXPECT_TRUE(eventually(is_complete, std::chrono::seconds(90))) << third.get("/v1/nodes").body;
   for (const Member* const gateway : {&first, &second, &third}) {
     EXPECT_EQ(gateway->readings(), 400);
-    EXPECT_LT(stored_readings(*gateway), 900);
+    EXPECT_TRUE(is_purged(*gateway));
     EXPECT_EQ(sum_over_logs(gateway->get_json("/v1/nodes"), "lost_entries"), 0);
   }
-  EXPECT_THAT(problems_of(first, "purged"),
-              testing::HasSubstr("has freed " + std::to_string(freed) + " readings"));
   EXPECT_TRUE(eventually([&] { return second.metric("dunlin_compaction_pending") == 0; },
                          std::chrono::seconds(60)));
   ASSERT_EQ(second.stop(), 0);

@@ -59,7 +59,7 @@ TEST(Series, APackedGatewaySurvivesKillsAndFillsANewOne) {
   DUNLIN_FLEET(fleet);
   storage::Connection plain = *storage::Connection::open(":memory:", SQLITE_OPEN_READWRITE);
   DUNLIN_ASSERT_OK(plain.execute("CREATE TABLE air(time, room, floor, t, h)"));
-  Member& gateway = fleet.add_gateway();
+  Member& gateway = fleet.add_gateway({.manages = true});
   Member& agent = fleet.add_agent("house");
   DUNLIN_ASSERT_OK(fleet.start());
   const auto count = [&](const std::string& rows) {
@@ -72,15 +72,15 @@ TEST(Series, APackedGatewaySurvivesKillsAndFillsANewOne) {
   EXPECT_NE(agent.dunlin({"append", "air", "room=room7", "t=1"}).text.find("room is a tag"),
             std::string::npos);
 
-  // The series are the first thing that the packer writes.
-  ASSERT_TRUE(test::eventually([&] { return count("series_index") > 0; }));
+  // The series are the first thing that compaction writes.
+  ASSERT_TRUE(test::eventually([&] { return count("history_series") > 0; }));
   gateway.kill();
   EXPECT_EQ(wrong_answer(gateway, plain), "");
   ASSERT_TRUE(agent.say(readings_of_rooms(plain, 501, 600)));
   DUNLIN_ASSERT_OK(gateway.start());
   ASSERT_TRUE(test::after_replication([&] { return gateway.readings() == 24'000; }));
   ASSERT_TRUE(
-      test::eventually([&] { return count("segments WHERE readings > 0 AND streams <> x''") == 0; },
+      test::eventually([&] { return count("segments WHERE readings > 0 AND compacted = 0") == 0; },
                        std::chrono::minutes(2)));
   EXPECT_EQ(wrong_answer(gateway, plain), "");
 
@@ -140,7 +140,7 @@ TEST(Series, RealMotesBehindOneAgentStayApart) {
   expect_means();
   ASSERT_TRUE(test::eventually(
       [&] {
-        return gateway.sql_integer("SELECT sum(readings) FROM log_blocks WHERE state = 0") ==
+        return gateway.sql_integer("SELECT sum(readings) FROM history_ranges") ==
                gateway.readings();
       },
       std::chrono::minutes(2)));

@@ -62,10 +62,15 @@ LogState::Fit LogState::fit(const SegmentInfo& segment) const {
 }
 
 std::optional<Seq> LogState::misfit(const SegmentInfo& segment) const {
+  // A release of copied entries knows no hashes, and may cut a segment that has just arrived.
   const Hash* left = hash_after(segment.first - 1);
-  if (left != nullptr && *left != segment.before) return segment.first - 1;
+  if (left != nullptr && *left != segment.before &&
+      !(*left == Hash{} && released_.contains(segment.first)))
+    return segment.first - 1;
   const Hash* right = hash_before(segment.last + 1);
-  if (right != nullptr && *right != segment.after) return segment.last;
+  if (right != nullptr && *right != segment.after &&
+      !(*right == Hash{} && released_.contains(segment.last)))
+    return segment.last;
   return {};
 }
 

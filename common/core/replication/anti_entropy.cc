@@ -175,7 +175,7 @@ Digest::Log AntiEntropy::log_of(const LogId& log) const {
   IntervalSet& gaps = out.item.missing;
   if (const std::size_t n = gaps.intervals().size(); n > kListedGapsMax)
     gaps.erase({1, gaps.intervals()[n - kListedGapsMax - 1].last});
-  // A purge deletes entries in the middle of a log.
+  // Truncation and copied history can leave holes in the middle of a log.
   if (is_kept_whole(log.track) || out.floor > out.item.head) return out;
   IntervalSet deleted = state.released();
   deleted.erase(state.held());

@@ -228,7 +228,10 @@ void BranchRepair::found(const Moment& now, Seq last, const Hash& hash) {
     c_.notice(Notice::Kind::fork, c_.self(),
               "gateway " + job_->gateway.to_string() + " has another branch of " + log.to_string() +
                   " from entry " + std::to_string(last + 1) + " on; this database has " +
-                  std::to_string(head - last) + " other entries there");
+                  std::to_string(head - last) + " other entries there" +
+                  (job_->denied && head > last
+                       ? "; the gateway cannot compare them, so some may count twice"
+                       : ""));
   }
   if (log.epoch == c_.epoch) origin_.begin_epoch(now);
   if (job_->first && ours_stays(*job_->first, last)) {

@@ -111,7 +111,10 @@ void Fetcher::on_offer(const Moment& now, const NodeId& peer, const Digest::Log&
   if (source == nullptr || !c_.receives(item.log) || c_.members.is_authority(item.log.node)) return;
   IntervalSet gone = offered.deleted;
   if (offered.floor > 1) gone.insert({1, offered.floor - 1});
-  if (!gone.empty() && c_.peers.gateways().contains(peer) && c_.table.find(item.log) != nullptr)
+  // A gateway copies truncated readings from history, and lags until it has them.
+  const bool copied = c_.role == Role::gateway && !is_kept_whole(item.log.track);
+  if (!copied && !gone.empty() && c_.peers.gateways().contains(peer) &&
+      c_.table.find(item.log) != nullptr)
     c_.table.log(item.log).say_let_go(gone);
   IntervalSet held = item.head > 0 ? gone.complement({1, item.head}) : IntervalSet();
   held.erase(item.missing);

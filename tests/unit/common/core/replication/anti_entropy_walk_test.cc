@@ -269,8 +269,8 @@ TEST_F(AntiEntropyWalkTest, EntriesThatNobodyHasCauseLittleTraffic) {
   EXPECT_LE(begun, 24u);
   for (const NodeStatus& node : two_->replica->status(net_.now())) {
     for (const LogStatus& log : node.logs) {
-      EXPECT_EQ(log.missing_entries, 0u);
-      EXPECT_EQ(log.released_entries, log.log == id ? 5u : 0u);
+      EXPECT_EQ(log.released_entries, 0u);
+      EXPECT_EQ(log.missing_entries, log.log == id ? 5u : 0u);
     }
   }
 }

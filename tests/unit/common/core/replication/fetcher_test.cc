@@ -98,7 +98,7 @@ TEST_F(OffersTest, LeaveOutTheirGaps) {
   EXPECT_EQ(wanted(fetches[0].fetch, far.log()), expected);
 }
 
-TEST_F(OffersTest, PurgedEntriesInTheMiddleAreNoGap) {
+TEST_F(OffersTest, TruncatedEntriesAreMissingUntilTheyAreCopied) {
   start_between();
   Peer far;
   const SegmentRecord open = far.open(), old = far.samples(4);
@@ -113,12 +113,13 @@ TEST_F(OffersTest, PurgedEntriesInTheMiddleAreNoGap) {
   answer(first_, {open, fresh, old}, fetches[0].fetch.request);
   EXPECT_EQ(status(far.log()).missing_entries, 6u);
   offer(first_, {log_of(open), offered});
-  EXPECT_EQ(status(far.log()).missing_entries, 0u);
-  EXPECT_EQ(status(far.log()).released_entries, 6u);
+  EXPECT_EQ(status(far.log()).missing_entries, 6u);
+  pass(500ms);
+  EXPECT_TRUE(asked().empty()) << "the peer has no segments of them";
 }
 
 // This gateway joins the fleet late, when all other nodes have deleted a log's first entries.
-TEST_F(OffersTest, EntriesThatGatewaysDeletedAreNoGap) {
+TEST_F(OffersTest, EntriesThatOneGatewayTruncatedComeFromAnother) {
   start_between();
   Peer far;
   const SegmentRecord open = far.open(), old = far.samples(4), fresh = far.samples(16);
@@ -133,10 +134,10 @@ TEST_F(OffersTest, EntriesThatGatewaysDeletedAreNoGap) {
   EXPECT_EQ(status(far.log()).missing_entries, 4u) << "others may have them";
   offer(first_, {log_of(open), log_of(fresh, {}, 5)});
   LogStatus now = status(far.log());
-  EXPECT_EQ(now.missing_entries, 0u);
-  EXPECT_EQ(now.released_entries, 4u);
-  EXPECT_EQ(now.complete, 20u);
-  EXPECT_FALSE(now.behind_since.has_value());
+  EXPECT_EQ(now.missing_entries, 4u);
+  EXPECT_EQ(now.released_entries, 0u);
+  EXPECT_EQ(now.complete, 0u);
+  EXPECT_TRUE(now.behind_since.has_value());
   EXPECT_EQ(stored(far.log()).missing(), set_of(1, 4)) << "it is wanted all the same";
 
   offer(second_, {log_of(fresh)});

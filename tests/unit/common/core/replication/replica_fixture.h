@@ -37,7 +37,7 @@ class ReplicaTest : public testing::Test {
     store_.reset();
     outputs_.clear();
     storage::LogStore::Options file{.path = folder_.file("log.db"), .fresh_epoch = Epoch{7}};
-    file.blocks = gateway_file;
+    file.history = gateway_file;
     if (options.admission != nullptr) file.authority = options.admission->authority();
     auto store = storage::LogStore::open(file, key_->node(), *verifier_, nullptr);
     ASSERT_TRUE(store.ok()) << store.error().message();

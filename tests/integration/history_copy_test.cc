@@ -1,0 +1,87 @@
+// Gateways copy the readings that the signed logs no longer have.
+#include <gmock/gmock.h>
+
+#include <filesystem>
+
+#include "tests/support/eventually.h"
+#include "tests/support/fleet.h"
+
+namespace dunlin::test {
+namespace {
+
+// Writes readings that do not compress well.
+bool say_noise(const Member& agent, int first, int count) {
+  std::string lines;
+  auto noise = static_cast<std::uint64_t>(first);
+  for (int n = first; n < first + count; ++n) {
+    lines += "air n=" + std::to_string(n) + "i,noise=\"";
+    for (int i = 0; i < 20; ++i) lines += std::to_string(noise = noise * 6364136223846793005 + 1);
+    lines += "\" " + std::to_string(1'780'272'000'000'000 + n) + "\n";
+  }
+  return agent.say(lines);
+}
+
+TEST(HistoryCopy, FillsNewGatewaysOnlyFromOneThatManages) {
+  constexpr std::chrono::minutes kLong(2);
+  DUNLIN_FLEET(fleet);
+  Member& first = fleet.add_gateway({.name = "first", .manages = true});
+  Member& agent = fleet.add_agent("north");
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(say_noise(agent, 0, 100));
+  ASSERT_TRUE(eventually([&] { return first.readings() == 100; }));
+  ASSERT_EQ(agent.stop(), 0);
+  const std::string card = fleet.folder().file("card.db");
+  std::filesystem::copy_file(agent.database(), card);
+  DUNLIN_ASSERT_OK(agent.start());
+  ASSERT_TRUE(say_noise(agent, 100, 4900));
+  const auto is_truncated = [&] {
+    return first.readings() == 5000 &&
+           first.sql_integer("SELECT sum(readings) FROM segments") < 2500;
+  };
+  ASSERT_TRUE(eventually(is_truncated, kLong)) << first.log();
+  EXPECT_THAT(first.dunlin({"log", "export", fleet.folder().file("stick")}).text,
+              testing::HasSubstr("The file lacks"));
+
+  // A restored card writes other entries with numbers that the gateway has truncated.
+  ASSERT_EQ(agent.stop(), 0);
+  ASSERT_EQ(first.stop(), 0);
+  std::filesystem::rename(card, agent.database());
+  DUNLIN_ASSERT_OK(agent.start());
+  ASSERT_TRUE(say_noise(agent, 5000, 100));
+  ASSERT_TRUE(eventually([&] { return agent.readings() == 200; }));
+  DUNLIN_ASSERT_OK(first.start());
+  ASSERT_TRUE(eventually(
+      [&] { return first.sql_integer("SELECT count(DISTINCT n) FROM stream_air") == 5100; },
+      kLong));
+  ASSERT_EQ(agent.stop(), 0);
+
+  const auto lags = [](const Member& gateway) {
+    const nlohmann::json all = gateway.get_json("/v1/nodes").flatten();
+    for (const auto& each : all.items()) {
+      if (each.key().ends_with("/missing_entries") && each.value() != 0) return true;
+    }
+    return false;
+  };
+  const auto agrees = [&](const Member& gateway) {
+    return !lags(gateway) && gateway.readings() == first.readings();
+  };
+  Member& second = fleet.add_gateway({.name = "second"});
+  DUNLIN_ASSERT_OK(second.start());
+  ASSERT_TRUE(eventually([&] { return agrees(second); }, kLong)) << second.log();
+  EXPECT_TRUE(second.samples() == first.samples());
+
+  ASSERT_EQ(first.stop(), 0);
+  Member& third = fleet.add_gateway({.name = "third"});
+  DUNLIN_ASSERT_OK(third.start());
+  const auto complains = [&] {
+    return third.get("/v1/status").body.find("history_missing") != std::string::npos;
+  };
+  ASSERT_TRUE(eventually([&] { return complains() && lags(third); }, kLong)) << third.log();
+  EXPECT_THAT(third.dunlin({"sql", "SELECT count(*) FROM stream_air"}).text,
+              testing::HasSubstr("lacks"));
+  DUNLIN_ASSERT_OK(first.start());
+  EXPECT_TRUE(eventually([&] { return agrees(third) && !complains(); }, kLong)) << third.log();
+}
+
+}  // namespace
+}  // namespace dunlin::test
