@@ -9,6 +9,7 @@ set(features
   segment_import
   sinks
   timeline
+  backup
 )
 
 dunlin_library(gateway COLD

@@ -15,6 +15,7 @@
 #include "common/core/codec/log_state_codec.h"
 #include "common/node/local_socket.h"
 #include "common/security/bundle.h"
+#include "common/storage/backup.h"
 #include "common/storage/file_version.h"
 #include "common/storage/history.h"
 #include "common/storage/log_file.h"
@@ -27,121 +28,26 @@ namespace {
 
 namespace fs = std::filesystem;
 
-Error cannot_make(const std::string& path) {
-  return {Errc::io, "cannot make " + path + ": " + last_os_error()};
-}
-
-// Renames a finished file or folder to `path`. Flushes the file system before and after.
-Result<void> put_in_place(const std::string& unfinished, const std::string& path) {
-  const FileDescriptor file(::open(unfinished.c_str(), O_RDONLY | O_CLOEXEC));
-  if (::syncfs(file.get()) != 0 || ::rename(unfinished.c_str(), path.c_str()) != 0 ||
-      ::syncfs(file.get()) != 0)
-    return cannot_make(path);
-  return {};
-}
-
 // ---- snapshots ----
 
-// Copies a consistent snapshot of a database, even while a node writes to it.
-Result<void> copy_database(const std::string& from, const std::string& to) {
-  DUNLIN_ASSIGN(auto db, storage::Connection::open(from, SQLITE_OPEN_READONLY));
-  if (const auto read = db.query_integer("SELECT count(*) FROM sqlite_schema"); !read.ok())
-    return {read.error().code, "cannot read " + from + ": " + sqlite3_errmsg(db.raw())};
-  DUNLIN_ASSIGN(storage::Statement copy, db.prepare("VACUUM INTO ?1"));
-  const Result<void> done = copy.bind(1, std::string_view(to)).run();
-  if (done.ok()) return {};
-  return {done.error().code, "cannot copy " + from + ": " + done.error().context};
-}
-
-// Makes a node that opens this copy of its log begin a new epoch.
-Result<void> end_epoch(const std::string& path) {
-  DUNLIN_ASSIGN(auto db, storage::Connection::open(path, SQLITE_OPEN_READWRITE));
-  return db.execute("REPLACE INTO meta SELECT 'restored', value FROM meta WHERE key = 'epoch'");
-}
-
-// Returns the files in which a gateway's sinks keep their progress, relative to `data_dir`.
-Result<std::vector<fs::path>> files_of_sinks(const fs::path& data_dir) {
-  std::vector<fs::path> names;
-  std::error_code error, absent;
-  if (!fs::exists(data_dir / "sinks", absent)) return names;
-  for (const fs::directory_entry& sink : fs::directory_iterator(data_dir / "sinks", error)) {
-    for (const char* const name : {kSinkProgressFile, "beat"}) {
-      if (fs::is_regular_file(sink.path() / name, absent))
-        names.push_back("sinks" / sink.path().filename() / name);
-    }
-  }
-  if (error) return {Errc::io, "cannot read " + data_dir.string() + "/sinks: " + error.message()};
-  return names;
-}
-
-// Copies key, certificates and databases into a new or empty folder. The folder's owner owns the
-// copies. Renames log.db into place last, so that an interrupted copy does not look complete.
-Result<void> copy_node(const fs::path& from, const fs::path& to) {
-  if (!storage::database_exists(from / kLogFile))
-    return {Errc::not_found,
-            from.string() + " is neither a data directory nor a complete snapshot"};
-  DUNLIN_TRY(storage::refuse_older_data(from));
-  struct stat owner {};
-  if ((::mkdir(to.c_str(), 0700) != 0 && errno != EEXIST) || ::stat(to.c_str(), &owner) != 0)
-    return cannot_make(to);
-  std::error_code error;
-  for (const fs::directory_entry& entry : fs::directory_iterator(to, error)) {
-    if (entry.path().filename() != "lost+found")
-      return {Errc::exists,
-              to.string() + " is not empty; a snapshot and a restore need an empty folder"};
-  }
-  std::vector<fs::path> names;
-  for (const fs::directory_entry& entry : fs::directory_iterator(from, error)) {
-    const std::string name = entry.path().filename();
-    // Do not copy tables.db, because the node rebuilds it from its log. Also skip files with a
-    // suffix after ".db", such as SQLite's write-ahead logs and damaged databases, and those
-    // that the node is still writing.
-    const bool wanted = name.ends_with(".db")
-                            ? name != kTablesFile
-                            : name.find(".db") == std::string::npos && !name.ends_with(".new");
-    if (std::error_code gone; wanted && entry.is_regular_file(gone)) names.emplace_back(name);
-  }
-  if (error) return {Errc::io, "cannot read " + from.string() + ": " + error.message()};
-  // Copy log.db after timeline.db, which notes how far it has read the logs.
-  std::ranges::sort(names, std::greater<>());
-  // Copy the progress of sinks first, so that it never covers entries that the copied logs lack.
-  // Without it, a sink would skip all stored readings.
-  DUNLIN_ASSIGN(const std::vector<fs::path> of_sinks, files_of_sinks(from));
-  names.insert(names.begin(), of_sinks.begin(), of_sinks.end());
-  for (const fs::path& name : names) {
-    fs::path folder = to;
-    for (const fs::path& part : name.parent_path()) {
-      folder /= part;
-      if ((::mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) ||
-          (::chown(folder.c_str(), owner.st_uid, owner.st_gid) != 0 && errno != EPERM))
-        return cannot_make(folder);
-    }
-    const fs::path copy = to / (name == kLogFile ? "log.db.unfinished" : name);
-    if (name.extension() == ".db") {
-      DUNLIN_TRY(copy_database(from / name, copy));
-      if (name == kLogFile) DUNLIN_TRY(end_epoch(copy));
-    } else if (!fs::copy_file(from / name, copy, error)) {
-      // A running node may have deleted the file since we listed it.
-      if (std::error_code failed; !fs::exists(from / name, failed) && !failed) continue;
-      return {Errc::io, "cannot copy " + (from / name).string() + ": " + error.message()};
-    }
-    // Some file systems, such as FAT, have no owners and modes.
-    if ((::chmod(copy.c_str(), 0600) != 0 ||
-         ::chown(copy.c_str(), owner.st_uid, owner.st_gid) != 0) &&
-        errno != EPERM)
-      return cannot_make(copy);
-  }
-  return put_in_place(to / "log.db.unfinished", to / kLogFile);
-}
-
 Result<int> save_snapshot(const NodeArguments& args) {
-  DUNLIN_TRY(copy_node(args.node.data_dir, args.file));
-  std::printf("Saved a snapshot in %s. It contains the node's secret key.\n", args.file.c_str());
+  DUNLIN_ASSIGN(const storage::KnownLosses lost,
+                storage::save_snapshot(args.node.data_dir, args.file));
+  std::printf("Saved a snapshot in %s, and verified it. It contains the node's secret key.\n",
+              args.file.c_str());
+  if (lost.places > 0) {
+    std::printf(
+        "It lacks readings that damage had destroyed in %s; see `dunlin gaps`. Keep your older "
+        "backups.\n",
+        count_of(lost.places, "place").c_str());
+  }
   return kOk;
 }
 
 Result<int> restore_snapshot(const NodeArguments& args) {
-  DUNLIN_TRY(copy_node(args.file, args.node.data_dir));
+  DUNLIN_ASSIGN(const bool sound, storage::restore_snapshot(args.file, args.node.data_dir));
+  if (!sound)
+    std::puts("The snapshot is damaged. The program will repair it; then see `dunlin gaps`.");
   std::printf("Restored %s. You can start the program now.\n", args.node.data_dir.c_str());
   return kOk;
 }
@@ -215,7 +121,7 @@ Result<int> export_segments(const NodeArguments& args) {
     ::unlink(unfinished.c_str());
     return count.error();
   }
-  DUNLIN_TRY(put_in_place(unfinished, args.file));
+  DUNLIN_TRY(storage::put_in_place(unfinished, args.file));
   std::printf("%s exported\n", count_of(*count, "segment").c_str());
   DUNLIN_ASSIGN(const std::uint64_t truncated, count_truncated(args.node.data_dir));
   if (truncated > 0) {

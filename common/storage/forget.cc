@@ -3,6 +3,7 @@
 #include <filesystem>
 #include <vector>
 
+#include "common/storage/history.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"
 #include "common/storage/schema.h"
@@ -81,6 +82,9 @@ Result<std::size_t> forget_logs(const std::string& path, const NodeId& self,
   if (!std::filesystem::exists(path)) return std::size_t{0};
   DUNLIN_ASSIGN(Connection db, Connection::open(path, SQLITE_OPEN_READWRITE));
   DUNLIN_TRY(check_schema(db, path));
+  // The file of a former gateway may have the only copy of its history, which needs its logs.
+  DUNLIN_ASSIGN(const bool was_gateway, has_history(db));
+  if (was_gateway) return std::size_t{0};
   DUNLIN_ASSIGN(const std::string own, read_meta(db, "own_nodes"));
   DUNLIN_ASSIGN(const std::string former, read_meta(db, "interest"));
   // Delete nothing if this node has not used the file before. The device's key may have changed:

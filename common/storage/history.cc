@@ -6,6 +6,7 @@
 #include "common/core/codec/wrapping.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/tags.h"
+#include "common/storage/page_file.h"
 #include "common/storage/row_values.h"
 #include "common/storage/schema.h"
 
@@ -27,6 +28,18 @@ Result<std::vector<std::int64_t>> keys_of(const SeriesKey& series) {
 
 std::int64_t derived_id(const ChunkInfo& chunk, History::Derived what) {
   return 2 * chunk.id + static_cast<int>(what);
+}
+
+// A leaf page holds the beginnings of several chunks, and its loss costs all of them. The padding
+// makes SQLite keep a 32nd of each chunk there, so a page of 2 KiB costs at most 64 KiB.
+std::size_t padding_for(std::size_t bytes) {
+  constexpr std::size_t kUsable = 2048 - kPageTrailerBytes, kRowHeaderMin = 4, kRowHeaderMax = 8;
+  const std::size_t wanted = std::min(bytes / 32, kUsable / 2);
+  std::size_t padding = 0;
+  while (local_bytes(bytes + padding + kRowHeaderMin, kUsable) < wanted ||
+         local_bytes(bytes + padding + kRowHeaderMax, kUsable) < wanted)
+    padding += 8;
+  return padding;
 }
 
 template <typename Record>
@@ -189,7 +202,8 @@ Result<ChunkInfo> History::add(const ChunkRecord& chunk) {
   owner->dirty.extend(chunk.times);
   DUNLIN_TRY(update(*owner));
   const Bytes bytes = encode_record(chunk);
-  DUNLIN_TRY(run("INSERT INTO history_chunks(record) VALUES(?1)", bytes));
+  DUNLIN_TRY(run("INSERT INTO history_chunks VALUES(NULL, ?1, zeroblob(?2))", bytes,
+                 padding_for(bytes.size())));
   ChunkInfo info{chunk, sqlite3_last_insert_rowid(db_->raw()), owner->id, bytes.size()};
   if (chunk.rollup) info.state = ChunkInfo::State::rollup;
   DUNLIN_TRY(update(info));

@@ -13,7 +13,9 @@
 #include "common/base/files.h"
 #include "common/base/stop_event.h"
 #include "common/base/wall_clock.h"
+#include "common/storage/history.h"
 #include "common/storage/log_store.h"
+#include "common/storage/repair.h"
 #include "common/storage/salvage.h"
 #include "common/storage/schema.h"
 #include "common/storage/set_aside.h"
@@ -54,6 +56,7 @@ Result<void> configure(Connection& db, const LogStore::Options& options) {
   // Packing frees most pages of a file, so a gateway's file must be able to shrink.
   DUNLIN_ASSIGN(const std::int64_t pages, db.query_integer("PRAGMA page_count"));
   if (pages == 0) {
+    enable_page_checksums(db);
     DUNLIN_TRY(db.execute(options.history ? "PRAGMA auto_vacuum = INCREMENTAL"
                                           : "PRAGMA auto_vacuum = NONE"));
   }
@@ -196,7 +199,8 @@ Result<LogStore> LogStore::open_file(const Options& options, const NodeId& node)
   DUNLIN_TRY(migrate(db, options));
   std::error_code ignored;
   const bool suspected = std::filesystem::exists(options.path + kSuspect, ignored);
-  DUNLIN_TRY(check(db, suspected));
+  // A gateway without room for a salvage had better run with its damage than not start.
+  DUNLIN_TRY(check(db, suspected && (!options.history || has_room_for_copy(options.path))));
   LogStore store(std::move(db), options);
   DUNLIN_ASSIGN(store.has_history_, has_history(store.db_));
   DUNLIN_TRY(store.prepare());
@@ -204,7 +208,10 @@ Result<LogStore> LogStore::open_file(const Options& options, const NodeId& node)
   DUNLIN_TRY(store.load_rows());
   // Check all segments of a suspect file. Any damage makes open() copy the intact segments to a new
   // file, so skip the check if the disk has no room for that copy.
-  if (suspected && has_room_for_copy(options.path)) DUNLIN_TRY(store.scrub(~std::uint64_t{0}));
+  if (suspected && has_room_for_copy(options.path)) {
+    DUNLIN_TRY(store.scrub(~std::uint64_t{0}));
+    if (store.has_history_) DUNLIN_TRY(verify_history_metadata(store.db_));
+  }
   DUNLIN_TRY(store.take_epoch(options.fresh_epoch));
   DUNLIN_TRY(store.load());
   DUNLIN_TRY(store.checkpoint(std::chrono::seconds(5)));
@@ -221,6 +228,7 @@ void LogStore::suspect(const std::string& path) {
 // between, the next start tries again and no reading is lost.
 Result<LogStore> LogStore::open(const Options& options, const NodeId& node, Verifier& verifier,
                                 std::optional<Salvage>* salvage) {
+  if (database_exists(options.path)) std::ignore = repair_header(options.path);
   DUNLIN_TRY(refuse_older_file(options.path, kLogFormat));
   const std::string salvaged = options.path + ".salvaged";
   Salvage report;
@@ -231,6 +239,10 @@ Result<LogStore> LogStore::open(const Options& options, const NodeId& node, Veri
     report.reason = "an earlier start was interrupted after it had salvaged the database";
   }
   Result<LogStore> store = open_file(options, node);
+  if (!store.ok() && store.error().code == Errc::corrupt) {
+    const Result<std::size_t> repaired = repair_pages(options.path);
+    if (repaired.ok() && *repaired > 0) store = open_file(options, node);
+  }
   if (!store.ok() && store.error().code == Errc::corrupt && salvage != nullptr) {
     report.reason = store.error().context;
     Options beside = options;
@@ -238,7 +250,9 @@ Result<LogStore> LogStore::open(const Options& options, const NodeId& node, Veri
     remove_database(beside.path);
     {
       DUNLIN_ASSIGN(LogStore fresh, open_file(beside, node));
-      DUNLIN_TRY(storage::salvage(options.path, fresh, verifier, report));
+      const Result<void> copied = storage::salvage(options.path, node, fresh, verifier, report);
+      if (!copied.ok()) remove_database(beside.path);  // it may have filled the disk
+      DUNLIN_TRY(copied);
       DUNLIN_TRY(fresh.db_.query_integer("PRAGMA wal_checkpoint(TRUNCATE)"));
     }
     if (std::filesystem::exists(beside.path + "-wal", ignored)) {

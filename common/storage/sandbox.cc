@@ -38,7 +38,7 @@ constexpr std::string_view kAllowedFunctions =
 
 constexpr std::string_view kLogTables =
     " history_chunks history_coverage history_derived history_gaps history_index history_ranges"
-    " history_series history_tags log_spans sqlite_sequence"
+    " history_copies history_series history_tags log_spans sqlite_sequence"
     " anchored_spans anchors boot_spans forks logs meta nodes quarantine revocations segments"
     " log_presence streams ";
 constexpr std::string_view kVirtualTables = " samples latest series json_each json_tree ";

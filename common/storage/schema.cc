@@ -10,6 +10,8 @@ namespace {
 //
 // `boot_spans` and `anchors` give a UTC time to readings that are timed since boot. The times in
 // `log_presence` change every few minutes, so they are stored apart from the large rows of `nodes`.
+//
+// A salvage recognises rows by the types of their columns, so remains.cc must follow each change.
 constexpr const char* kSteps[] = {
     R"sql(
 CREATE TABLE meta(key TEXT PRIMARY KEY, value NOT NULL) WITHOUT ROWID;
@@ -58,9 +60,11 @@ CREATE INDEX quarantine_released ON quarantine(id) WHERE released = 1;
 CREATE TABLE log_presence(node BLOB PRIMARY KEY, state BLOB NOT NULL) WITHOUT ROWID;
 )sql",
     // Only gateways take this step. It adds the history (history.h). Each `record` has a checksum,
-    // and the columns beside it serve only to find it.
+    // and the columns beside it serve only to find it. `history_copies` has a second copy of all
+    // that cannot be rebuilt, except readings. Only a salvage reads it. Ranges and gaps are never
+    // updated.
     R"sql(
-CREATE TABLE history_chunks(id INTEGER PRIMARY KEY AUTOINCREMENT, record BLOB);
+CREATE TABLE history_chunks(id INTEGER PRIMARY KEY AUTOINCREMENT, record BLOB, padding BLOB);
 CREATE TABLE history_ranges(
   log INTEGER, first INTEGER, last INTEGER, time_min INTEGER, time_max INTEGER, readings INTEGER,
   arrived INTEGER, record BLOB, clocks BLOB, UNIQUE(log, first));
@@ -84,12 +88,41 @@ CREATE TABLE history_index(
 CREATE TABLE history_derived(id INTEGER PRIMARY KEY, body BLOB);
 CREATE TABLE history_coverage(log INTEGER PRIMARY KEY, record BLOB);
 
-CREATE INDEX segments_head ON segments(log, first, last) WHERE compacted = 0;
+CREATE INDEX segments_head ON segments(log, first, last, time_min, time_max, readings)
+  WHERE compacted = 0;
 CREATE INDEX segments_by_time ON segments(time_max) WHERE compacted = 0;
 DROP VIEW log_spans;
 CREATE VIEW log_spans AS
   SELECT id, log, first, last, time_min, time_max, readings FROM segments WHERE compacted = 0
   UNION ALL SELECT -rowid, log, first, last, time_min, time_max, readings FROM history_ranges;
+
+CREATE TABLE history_copies(
+  kind TEXT, log INTEGER, number INTEGER, record BLOB, clocks BLOB, UNIQUE(kind, log, number));
+INSERT INTO history_copies SELECT 'segment', log, s.id, body, NULL
+  FROM segments s JOIN logs l ON l.id = log WHERE track IN (0, 2, 3);
+CREATE TRIGGER insert_segment_copy AFTER INSERT ON segments
+WHEN (SELECT track FROM logs WHERE id = NEW.log) IN (0, 2, 3) BEGIN
+  REPLACE INTO history_copies VALUES('segment', NEW.log, NEW.id, NEW.body, NULL);
+END;
+CREATE TRIGGER update_segment_copy AFTER UPDATE OF body ON segments
+WHEN (SELECT track FROM logs WHERE id = NEW.log) IN (0, 2, 3) BEGIN
+  REPLACE INTO history_copies VALUES('segment', NEW.log, NEW.id, NEW.body, NULL);
+END;
+CREATE TRIGGER delete_segment_copy AFTER DELETE ON segments BEGIN
+  DELETE FROM history_copies WHERE kind = 'segment' AND log = OLD.log AND number = OLD.id;
+END;
+CREATE TRIGGER insert_range_copy AFTER INSERT ON history_ranges BEGIN
+  REPLACE INTO history_copies VALUES('range', NEW.log, NEW.first, NEW.record, NEW.clocks);
+END;
+CREATE TRIGGER delete_range_copy AFTER DELETE ON history_ranges BEGIN
+  DELETE FROM history_copies WHERE kind = 'range' AND log = OLD.log AND number = OLD.first;
+END;
+CREATE TRIGGER insert_gap_copy AFTER INSERT ON history_gaps BEGIN
+  REPLACE INTO history_copies VALUES('gap', 0, NEW.id, NEW.record, NULL);
+END;
+CREATE TRIGGER delete_gap_copy AFTER DELETE ON history_gaps BEGIN
+  DELETE FROM history_copies WHERE kind = 'gap' AND log = 0 AND number = OLD.id;
+END;
 )sql",
 };
 static_assert(std::ssize(kSteps) == kLogFormat.newest - kLogFormat.oldest + 1);

@@ -4,6 +4,7 @@
 #include <mutex>
 
 #include "common/base/owned.h"
+#include "common/storage/page_checksums.h"
 #include "common/storage/sql_words.h"
 
 namespace dunlin::storage {
@@ -121,7 +122,7 @@ Result<Connection> Connection::open(const std::string& path, int flags) {
   const std::shared_lock lock(file_names_mutex());
   Connection connection;
   sqlite3* db = nullptr;
-  const int code = sqlite3_open_v2(path.c_str(), &db, flags | SQLITE_OPEN_NOMUTEX, nullptr);
+  const int code = sqlite3_open_v2(path.c_str(), &db, flags | SQLITE_OPEN_NOMUTEX, checksum_vfs());
   connection.db_.reset(db);
   if (code != SQLITE_OK) return sqlite_error(db, "cannot open " + path);
   sqlite3_extended_result_codes(db, 1);

@@ -11,6 +11,7 @@ dunlin_library(gateway_history
     peer_link.cc
     ranges.cc
     rollups.cc
+    scrubber.cc
     settle.cc
     transfer.cc
     truncate.cc

@@ -12,6 +12,7 @@
 #include "common/node/node.h"
 #include "gateway/history/compactor.h"
 #include "gateway/history/peer_link.h"
+#include "gateway/history/scrubber.h"
 
 namespace dunlin::gateway {
 
@@ -60,8 +61,21 @@ class Compaction {
     return {};
   }
 
+  // A failed step is repeated, and must not hold up compaction.
+  void scrub() {
+    const Result<void> done = scrubber_.tick(*compactor_, steady_now(), utc_now());
+    std::vector<Problem> problems = scrubber_.problems(utc_now());
+    if (!done.ok() && done.error().code == Errc::io) {
+      problems.push_back({Problem::Severity::warning, "scrub_failed",
+                          "Dunlin cannot check its database: " + done.error().context,
+                          "Check the disk."});
+    }
+    context_.problems().set("salvage", std::move(problems));  // replaces the warning of the start
+  }
+
   Result<void> tick(const std::stop_token& stop) {
     if (!compactor_) DUNLIN_TRY(open());
+    scrub();
     const char* const file = test_pack_file();
     if (file == nullptr) return compactor_->tick(steady_now(), utc_now(), stop);
     if (::access(file, F_OK) != 0) return {};
@@ -106,6 +120,9 @@ class Compaction {
 
   Context& context_;
   std::unique_ptr<history::PeerLink> peers_;
+  history::Scrubber scrubber_{context_.log_path(), [this](const auto& task) {
+                                return context_.disk().use_store(task, false);
+                              }};
   std::optional<history::Compactor> compactor_;
   std::atomic<std::size_t> pending_ = 1;
   std::jthread thread_;

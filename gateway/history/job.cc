@@ -3,6 +3,7 @@
 #include "common/base/telemetry/log.h"
 #include "common/core/codec/wrapping.h"
 #include "common/storage/rollbacks.h"
+#include "gateway/history/scrubber.h"
 
 namespace dunlin::gateway::history {
 
@@ -109,6 +110,11 @@ Result<std::vector<SeriesInfo>> Job::related(const storage::SeriesKey& key) {
 
 Result<std::optional<ChunkRecord>> Job::read(const SeriesInfo& series, const ChunkInfo& chunk) {
   Result<ChunkRecord> record = history.record(chunk);
+  while (!record.ok() && record.error().code == Errc::corrupt) {
+    DUNLIN_ASSIGN(const bool repaired, repair_met_page(options.use_store));
+    if (!repaired) break;
+    record = history.record(chunk);
+  }
   if (record.ok()) return std::optional(*std::move(record));
   if (record.error().code != Errc::corrupt) return record.error();
   log::error("chunk_damaged", {{"stream", series.key.stream}, {"readings", chunk.readings}});

@@ -14,7 +14,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr std::size_t kPage = 4096;
+constexpr std::size_t kPage = 2048;
 constexpr Seq kEntries = 2000;
 
 // A store with a hundred segments, whose file the test then damages.
@@ -201,7 +201,7 @@ TEST_F(SalvageTest, AFileThatEndsInTheMiddleGivesItsFirstHalf) {
   EXPECT_GE(salvaged(), 860u);
 }
 
-TEST_F(SalvageTest, ALostHeaderIsReplacedInACopy) {
+TEST_F(SalvageTest, ALostHeaderCostsNoEntry) {
   close();
   overwrite(0, 1);
   EXPECT_EQ(salvaged(), kEntries);

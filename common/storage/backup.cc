@@ -1,0 +1,208 @@
+#include "common/storage/backup.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/base/data_files.h"
+#include "common/base/files.h"
+#include "common/base/stop_event.h"
+#include "common/storage/file_version.h"
+#include "common/storage/history.h"
+#include "common/storage/log_store.h"
+#include "common/storage/repair.h"
+
+namespace dunlin::storage {
+
+namespace {
+
+namespace fs = std::filesystem;
+
+Error cannot_make(const std::string& path) {
+  return {Errc::io, "cannot make " + path + ": " + last_os_error()};
+}
+
+// `stop` must outlive the connection.
+void interrupt_at(Connection& db, std::stop_token& stop) {
+  const auto is_stopped = [](void* token) {
+    return static_cast<std::stop_token*>(token)->stop_requested() ? 1 : 0;
+  };
+  sqlite3_progress_handler(db.raw(), 1000, is_stopped, &stop);
+}
+
+// Reads the copy of a log.db back from its disk.
+Result<KnownLosses> verify_copy(const std::string& path, std::stop_token stop) {
+  {
+    const FileDescriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+    if (::fsync(file.get()) != 0) return os_error(path);
+    ::posix_fadvise(file.get(), 0, 0, POSIX_FADV_DONTNEED);
+  }
+  DUNLIN_ASSIGN(auto db, Connection::open(path, SQLITE_OPEN_READONLY));
+  interrupt_at(db, stop);
+  DUNLIN_ASSIGN(const std::string verdict, db.query_text("PRAGMA quick_check(1)"));
+  if (verdict != "ok") return Error{Errc::corrupt, "it is damaged: " + verdict};
+  KnownLosses lost;
+  DUNLIN_ASSIGN(const bool of_gateway, has_history(db));
+  if (!of_gateway) return lost;
+  DUNLIN_TRY(verify_history_metadata(db));
+  const History history(db);
+  const auto check_chunk = [&](const ChunkInfo& chunk) -> Result<void> {
+    const Result<ChunkRecord> record = history.record(chunk);
+    if (!record.ok() && record.error().code != Errc::corrupt) return record.error();
+    if (!record.ok()) lost = {lost.places + 1, lost.readings + chunk.readings};
+    return {};
+  };
+  DUNLIN_TRY(history.for_each<ChunkInfo>(check_chunk, "SELECT record FROM history_index"));
+  const auto count_gap = [&lost](const Gap& gap) -> Result<void> {
+    lost = {lost.places + 1, lost.readings + gap.readings};
+    return {};
+  };
+  DUNLIN_TRY(history.for_each<Gap>(
+      count_gap, "SELECT record, id FROM history_gaps WHERE reason = ?1", Gap::Reason::damaged));
+  return lost;
+}
+
+// Copies a consistent snapshot of a database, even while a node writes to it.
+Result<void> copy_database(const std::string& from, const std::string& to,
+                           std::stop_token stop = {}) {
+  DUNLIN_ASSIGN(auto db, Connection::open(from, SQLITE_OPEN_READONLY));
+  if (const auto read = db.query_integer("SELECT count(*) FROM sqlite_schema"); !read.ok())
+    return {read.error().code, "cannot read " + from + ": " + sqlite3_errmsg(db.raw())};
+  interrupt_at(db, stop);
+  const Result<void> done = vacuum_into(db, to);
+  if (done.ok()) return {};
+  return {done.error().code, "cannot copy " + from + ": " + done.error().context};
+}
+
+// Makes a node that opens this copy of its log begin a new epoch.
+Result<void> end_epoch(const std::string& path) {
+  DUNLIN_ASSIGN(auto db, Connection::open(path, SQLITE_OPEN_READWRITE));
+  return db.execute("REPLACE INTO meta SELECT 'restored', value FROM meta WHERE key = 'epoch'");
+}
+
+// Returns the files in which a gateway's sinks keep their progress, relative to `data_dir`.
+Result<std::vector<fs::path>> files_of_sinks(const fs::path& data_dir) {
+  std::vector<fs::path> names;
+  std::error_code error, absent;
+  if (!fs::exists(data_dir / "sinks", absent)) return names;
+  for (const fs::directory_entry& sink : fs::directory_iterator(data_dir / "sinks", error)) {
+    for (const char* const name : {kSinkProgressFile, "beat"}) {
+      if (fs::is_regular_file(sink.path() / name, absent))
+        names.push_back("sinks" / sink.path().filename() / name);
+    }
+  }
+  if (error) return {Errc::io, "cannot read " + data_dir.string() + "/sinks: " + error.message()};
+  return names;
+}
+
+Result<void> copy_node(
+    const fs::path& from, const fs::path& to,
+    const std::function<Result<void>(const fs::path&, const fs::path&)>& copy_log) {
+  if (!database_exists(from / kLogFile))
+    return {Errc::not_found,
+            from.string() + " is neither a data directory nor a complete snapshot"};
+  DUNLIN_TRY(refuse_older_data(from));
+  struct stat owner {};
+  if ((::mkdir(to.c_str(), 0700) != 0 && errno != EEXIST) || ::stat(to.c_str(), &owner) != 0)
+    return cannot_make(to);
+  std::error_code error;
+  for (const fs::directory_entry& entry : fs::directory_iterator(to, error)) {
+    if (entry.path().filename() != "lost+found")
+      return {Errc::exists,
+              to.string() + " is not empty; a snapshot and a restore need an empty folder"};
+  }
+  std::vector<fs::path> names;
+  for (const fs::directory_entry& entry : fs::directory_iterator(from, error)) {
+    const std::string name = entry.path().filename();
+    // Do not copy tables.db, because the node rebuilds it from its log. Also skip files with a
+    // suffix after ".db", such as SQLite's write-ahead logs and damaged databases, and those
+    // that the node is still writing.
+    const bool wanted = name.ends_with(".db")
+                            ? name != kTablesFile
+                            : name.find(".db") == std::string::npos && !name.ends_with(".new");
+    if (std::error_code gone; wanted && entry.is_regular_file(gone)) names.emplace_back(name);
+  }
+  if (error) return {Errc::io, "cannot read " + from.string() + ": " + error.message()};
+  // Copy log.db after timeline.db, which notes how far it has read the logs.
+  std::ranges::sort(names, std::greater<>());
+  // Copy the progress of sinks first, so that it never covers entries that the copied logs lack.
+  // Without it, a sink would skip all stored readings.
+  DUNLIN_ASSIGN(const std::vector<fs::path> of_sinks, files_of_sinks(from));
+  names.insert(names.begin(), of_sinks.begin(), of_sinks.end());
+  for (const fs::path& name : names) {
+    fs::path folder = to;
+    for (const fs::path& part : name.parent_path()) {
+      folder /= part;
+      if ((::mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) ||
+          (::chown(folder.c_str(), owner.st_uid, owner.st_gid) != 0 && errno != EPERM))
+        return cannot_make(folder);
+    }
+    const fs::path copy = to / (name == kLogFile ? "log.db.unfinished" : name);
+    if (name.extension() == ".db") {
+      DUNLIN_TRY(name == kLogFile ? copy_log(from / name, copy) : copy_database(from / name, copy));
+    } else if (!fs::copy_file(from / name, copy, error)) {
+      // A running node may have deleted the file since we listed it.
+      if (std::error_code failed; !fs::exists(from / name, failed) && !failed) continue;
+      return {Errc::io, "cannot copy " + (from / name).string() + ": " + error.message()};
+    }
+    // Some file systems, such as FAT, have no owners and modes.
+    if ((::chmod(copy.c_str(), 0600) != 0 ||
+         ::chown(copy.c_str(), owner.st_uid, owner.st_gid) != 0) &&
+        errno != EPERM)
+      return cannot_make(copy);
+  }
+  return put_in_place(to / "log.db.unfinished", to / kLogFile);
+}
+
+}  // namespace
+
+Result<void> put_in_place(const std::string& unfinished, const std::string& path) {
+  const FileDescriptor file(::open(unfinished.c_str(), O_RDONLY | O_CLOEXEC));
+  if (::syncfs(file.get()) != 0 || ::rename(unfinished.c_str(), path.c_str()) != 0 ||
+      ::syncfs(file.get()) != 0)
+    return cannot_make(path);
+  return {};
+}
+
+Result<KnownLosses> save_snapshot(const fs::path& data_dir, const fs::path& folder,
+                                  std::stop_token stop) {
+  KnownLosses lost;
+  const auto copy_log = [&](const fs::path& from, const fs::path& to) -> Result<void> {
+    if (Result<void> copied = copy_database(from, to, stop); !copied.ok()) {
+      if (copied.error().code != Errc::corrupt) return copied;
+      return {Errc::corrupt, from.string() +
+                                 " is damaged, so no snapshot was saved. Keep your older backups, "
+                                 "follow `dunlin status`, and try again"};
+    }
+    DUNLIN_TRY(end_epoch(to));
+    const Result<KnownLosses> verified = verify_copy(to, stop);
+    if (!verified.ok())
+      return {verified.error().code,
+              "cannot verify " + to.string() + ": " + verified.error().context};
+    lost = *verified;
+    return {};
+  };
+  DUNLIN_TRY(copy_node(data_dir, folder, copy_log));
+  return lost;
+}
+
+Result<bool> restore_snapshot(const fs::path& folder, const fs::path& data_dir) {
+  bool sound = true;
+  const auto copy_log = [&](const fs::path& from, const fs::path& to) -> Result<void> {
+    Result<void> copied = copy_database(from, to);
+    if (copied.ok()) return end_epoch(to);
+    if (copied.error().code != Errc::corrupt || database_exists(from.string() + "-wal"))
+      return copied;
+    sound = false;
+    DUNLIN_TRY(delete_database(to));
+    LogStore::suspect(data_dir / kLogFile);
+    if (std::error_code error; !fs::copy_file(from, to, error))
+      return {Errc::io, "cannot copy " + from.string() + ": " + error.message()};
+    // If this fails, the node will salvage the file, which begins a new epoch, too.
+    return repair_header(to).ok() && repair_pages(to).ok() ? end_epoch(to) : Result<void>();
+  };
+  DUNLIN_TRY(copy_node(folder, data_dir, copy_log));
+  return sound;
+}
+
+}  // namespace dunlin::storage

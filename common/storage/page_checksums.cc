@@ -1,0 +1,181 @@
+#include "common/storage/page_checksums.h"
+
+#include <atomic>
+#include <cstring>
+#include <map>
+#include <mutex>
+
+#include "common/core/codec/checksum.h"
+
+namespace dunlin::storage {
+
+namespace {
+
+std::atomic<std::uint32_t> last_damaged_page = 0;
+// SQLite writes the header of a copy last, so the header cannot say that the copy has checksums.
+thread_local int page_bytes_of_copy = 0;
+
+// The file of the wrapped VFS follows this struct in memory.
+struct alignas(8) CheckedFile : sqlite3_file {
+  CheckedFile* database;  // of a WAL; else this file
+  int page_bytes;         // 0 without checksums
+  bool in_checkpoint;
+
+  sqlite3_file* inner() { return reinterpret_cast<sqlite3_file*>(this + 1); }
+
+  // See the SQLite file format, 1.3.
+  void note_header(const std::uint8_t* bytes, int size, sqlite3_int64 offset) {
+    if (database == this && page_bytes == 0 && offset == 0 && size >= 100 &&
+        bytes[20] == kPageTrailerBytes)
+      page_bytes = bytes[16] << 8;
+  }
+  // A checkpoint moves pages as they are. So damage neither stops it nor gets a valid checksum.
+  bool checks(int size, sqlite3_int64 offset) const {
+    constexpr int kWalHeader = 32, kFrameHead = 24;
+    return size > 0 && size == database->page_bytes && !database->in_checkpoint &&
+           (database == this || (offset - kWalHeader) % (size + kFrameHead) == kFrameHead);
+  }
+};
+
+template <auto method, typename... Arguments>
+auto call_inner(sqlite3_file* file, Arguments... arguments) {
+  sqlite3_file* const inner = static_cast<CheckedFile*>(file)->inner();
+  return (inner->pMethods->*method)(inner, arguments...);
+}
+
+int read_checked(sqlite3_file* handle, void* out, int size, sqlite3_int64 offset) {
+  auto& file = *static_cast<CheckedFile*>(handle);
+  if (size < file.page_bytes && offset > 0 && offset % file.page_bytes == 0) {
+    // Since version 3.45, SQLite reads parts of overflow pages past its cache.
+    Bytes page(static_cast<std::size_t>(file.page_bytes));
+    const int code = read_checked(handle, page.data(), file.page_bytes, offset);
+    std::memcpy(out, page.data(), static_cast<std::size_t>(size));
+    return code;
+  }
+  const int code = call_inner<&sqlite3_io_methods::xRead>(handle, out, size, offset);
+  if (code != SQLITE_OK) return code;
+  const ByteView bytes(static_cast<const std::uint8_t*>(out), static_cast<std::size_t>(size));
+  file.note_header(bytes.data(), size, offset);
+  if (!file.checks(size, offset) || has_valid_checksum(bytes)) return SQLITE_OK;
+  if (file.database == &file) last_damaged_page = static_cast<std::uint32_t>(offset / size + 1);
+  return SQLITE_CORRUPT;
+}
+
+int write_checked(sqlite3_file* handle, const void* in, int size, sqlite3_int64 offset) {
+  auto& file = *static_cast<CheckedFile*>(handle);
+  // The reserved bytes of a page belong to the VFS, as in SQLite's own extension cksumvfs.
+  auto* const bytes = static_cast<std::uint8_t*>(const_cast<void*>(in));
+  file.note_header(bytes, size, offset);
+  if (file.checks(size, offset)) write_page_checksum({bytes, static_cast<std::size_t>(size)});
+  return call_inner<&sqlite3_io_methods::xWrite>(handle, in, size, offset);
+}
+
+int control_checked(sqlite3_file* handle, int operation, void* argument) {
+  if (operation == SQLITE_FCNTL_CKPT_START || operation == SQLITE_FCNTL_CKPT_DONE)
+    static_cast<CheckedFile*>(handle)->in_checkpoint = operation == SQLITE_FCNTL_CKPT_START;
+  return call_inner<&sqlite3_io_methods::xFileControl>(handle, operation, argument);
+}
+
+// Version 2 has no memory mapping, which would bypass the checks.
+#define DUNLIN_INNER(method)                                       \
+  [](sqlite3_file* file, auto... rest) {                           \
+    return call_inner<&sqlite3_io_methods::method>(file, rest...); \
+  }
+const sqlite3_io_methods kCheckedMethods = {2,
+                                            DUNLIN_INNER(xClose),
+                                            read_checked,
+                                            write_checked,
+                                            DUNLIN_INNER(xTruncate),
+                                            DUNLIN_INNER(xSync),
+                                            DUNLIN_INNER(xFileSize),
+                                            DUNLIN_INNER(xLock),
+                                            DUNLIN_INNER(xUnlock),
+                                            DUNLIN_INNER(xCheckReservedLock),
+                                            control_checked,
+                                            DUNLIN_INNER(xSectorSize),
+                                            DUNLIN_INNER(xDeviceCharacteristics),
+                                            DUNLIN_INNER(xShmMap),
+                                            DUNLIN_INNER(xShmLock),
+                                            DUNLIN_INNER(xShmBarrier),
+                                            DUNLIN_INNER(xShmUnmap),
+                                            nullptr,
+                                            nullptr};
+#undef DUNLIN_INNER
+
+struct CheckedVfs : sqlite3_vfs {
+  sqlite3_vfs* inner;
+  std::string name;
+};
+
+int open_checked(sqlite3_vfs* vfs, const char* name, sqlite3_file* handle, int flags, int* out) {
+  sqlite3_vfs* const inner = static_cast<CheckedVfs*>(vfs)->inner;
+  if ((flags & (SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_WAL)) == 0)
+    return inner->xOpen(inner, name, handle, flags, out);
+  auto& file = *new (handle) CheckedFile();
+  const bool is_wal = (flags & SQLITE_OPEN_WAL) != 0;
+  file.database = is_wal ? static_cast<CheckedFile*>(sqlite3_database_file_object(name)) : &file;
+  file.page_bytes = is_wal ? 0 : page_bytes_of_copy;
+  file.inner()->pMethods = nullptr;
+  const int code = inner->xOpen(inner, name, file.inner(), flags, out);
+  if (file.inner()->pMethods != nullptr) file.pMethods = &kCheckedMethods;
+  return code;
+}
+
+}  // namespace
+
+const char* checksum_vfs() {
+  static std::mutex mutex;
+  static auto& all = *new std::map<sqlite3_vfs*, CheckedVfs>();  // SQLite uses them until the exit
+  sqlite3_vfs* const inner = sqlite3_vfs_find(nullptr);
+  const std::lock_guard lock(mutex);
+  CheckedVfs& vfs = all[inner];
+  if (vfs.inner != nullptr) return vfs.zName;
+  vfs = {*inner, inner, std::string("dunlin-") + inner->zName};
+  vfs.zName = vfs.name.c_str();
+  vfs.szOsFile += static_cast<int>(sizeof(CheckedFile));
+  vfs.xOpen = open_checked;
+  sqlite3_vfs_register(&vfs, 0);
+  return vfs.zName;
+}
+
+void enable_page_checksums(Connection& db) {
+  int bytes = kPageTrailerBytes;
+  sqlite3_file_control(db.raw(), "main", SQLITE_FCNTL_RESERVE_BYTES, &bytes);
+}
+
+Result<void> vacuum_into(Connection& db, const std::string& path) {
+  sqlite3_file* file = nullptr;
+  sqlite3_file_control(db.raw(), "main", SQLITE_FCNTL_FILE_POINTER, &file);
+  if (file != nullptr && file->pMethods == &kCheckedMethods)
+    page_bytes_of_copy = static_cast<CheckedFile*>(file)->page_bytes;
+  Result<void> done = db.run("VACUUM INTO ?1", path);
+  page_bytes_of_copy = 0;
+  return done;
+}
+
+// SQLite has computed the checksum of a WAL frame before we see the page, and recovery would drop a
+// changed frame. That checksum is linear (SQLite file format, 4.2), so the last two words of the
+// trailer can cancel the change of the first two.
+void write_page_checksum(std::span<std::uint8_t> page) {
+  const std::size_t usable = page.size() - kPageTrailerBytes;
+  const std::uint64_t sum = xxh64(page.first(usable));
+  std::uint32_t old[4], words[4];
+  std::memcpy(old, &page[usable], sizeof old);
+  std::memcpy(words, &sum, sizeof sum);
+  const std::uint32_t first = words[0] - old[0], second = words[1] - old[1];
+  words[2] = old[2] - 2 * first - second;
+  words[3] = old[3] - first - second;
+  std::memcpy(&page[usable], words, sizeof words);
+}
+
+bool has_valid_checksum(ByteView page) {
+  const std::size_t usable = page.size() - kPageTrailerBytes;
+  const std::uint64_t sum = xxh64(page.first(usable));
+  return std::memcmp(&page[usable], &sum, sizeof sum) == 0;
+}
+
+std::uint32_t take_damaged_page() {
+  return last_damaged_page.exchange(0);
+}
+
+}  // namespace dunlin::storage
