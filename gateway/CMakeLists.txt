@@ -1,6 +1,7 @@
 # The gateway's features, in the order in which they start. Each has a folder of this name
 # (CONTRIBUTING.md, "Add an endpoint").
 set(features
+  retention
   history
   consensus
   manage
@@ -14,7 +15,7 @@ set(features
 
 dunlin_library(gateway COLD
   SOURCES feature.cc remote_server.cc
-  DEPS dunlin::api dunlin::appender dunlin::fleet dunlin::rule_engine dunlin::daemon dunlin::shared_tables dunlin::update
+  DEPS dunlin::api dunlin::appender dunlin::fleet dunlin::retention dunlin::rule_engine dunlin::daemon dunlin::shared_tables dunlin::update
   PRIVATE_DEPS CURL::libcurl nlohmann_json::nlohmann_json)
 
 # Each folder becomes the library dunlin::gateway_NAME, and may use the features before it.

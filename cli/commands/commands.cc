@@ -47,13 +47,13 @@ std::unique_ptr<CLI::App> make_parser(Command& chosen) {
   const std::string version = std::string("dunlin ") + kVersion + " (" + kRevision + ")";
   app->set_version_flag("--version", version, "Print the version");
   for (const auto add :
-       {add_status_commands, add_doctor_command,     add_console_command,     add_reading_commands,
-        add_export_command,  add_import_command,     add_correction_commands, add_table_commands,
-        add_schema_commands, add_key_value_commands, add_settings_commands,   add_rule_commands,
-        add_run_commands,    add_link_commands,      add_update_command,      add_sink_commands,
-        add_fleet_commands,  add_device_commands,    add_enrol_commands,      add_token_commands,
-        add_image_commands,  add_backup_commands,    add_quarantine_commands, add_context_commands,
-        add_shell_commands})
+       {add_status_commands,  add_doctor_command,  add_console_command,     add_reading_commands,
+        add_export_command,   add_import_command,  add_correction_commands, add_retention_commands,
+        add_table_commands,   add_schema_commands, add_key_value_commands,  add_settings_commands,
+        add_rule_commands,    add_run_commands,    add_link_commands,       add_update_command,
+        add_sink_commands,    add_fleet_commands,  add_device_commands,     add_enrol_commands,
+        add_token_commands,   add_image_commands,  add_backup_commands,     add_quarantine_commands,
+        add_context_commands, add_shell_commands})
     add(*app, chosen);
   app->add_subcommand("version", "Print the version")->callback([&chosen, version] {
     chosen = [version] {

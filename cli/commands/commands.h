@@ -39,6 +39,7 @@ void add_image_commands(CLI::App& app, Command& chosen);
 void add_table_commands(CLI::App& app, Command& chosen);
 void add_schema_commands(CLI::App& app, Command& chosen);
 void add_correction_commands(CLI::App& app, Command& chosen);
+void add_retention_commands(CLI::App& app, Command& chosen);
 void add_import_command(CLI::App& app, Command& chosen);
 void add_key_value_commands(CLI::App& app, Command& chosen);
 void add_settings_commands(CLI::App& app, Command& chosen);

@@ -39,6 +39,10 @@ dunlin rename air --tag room=kitchn kitchen
 dunlin corrections list
 dunlin corrections undo 1a1f2c3d4e5f60 --reason 'the sensor was right'
 dunlin corrections purge 1a1f2c3d4e5f60
+dunlin retention list
+dunlin retention set 'volt*' --raw 90d --hourly forever
+dunlin retention set '*' --database telegraf --raw 7d --hourly 365d --dry-run
+dunlin retention remove 'volt*'
 dunlin sql "UPDATE air SET temperature = temperature - 0.5 WHERE room = 'hall'" --reason offset
 dunlin sql "SELECT name, value FROM latest('air', 'temperature')"
 dunlin sql --wait-complete --format csv < report.sql

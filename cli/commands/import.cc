@@ -300,6 +300,16 @@ class ImportTarget {
   const std::string& node_id() const { return node_id_; }
   bool skips_known() const { return !force_; }
 
+  // See Destination::begin.
+  Result<std::string> begin(const std::string& database, const std::string& policy) const {
+    DUNLIN_ASSIGN(const nlohmann::json answer,
+                  node_->call("POST",
+                              "/v1/imports?db=" + client::escaped(database) + "&policy=" +
+                                  client::escaped(policy) + (force_ ? "&force=true" : ""),
+                              nlohmann::json::object()));
+    return answer.at("db").get<std::string>();
+  }
+
   Result<nlohmann::json> post(const std::string& parameters, std::string body, const char* type) {
     DUNLIN_ASSIGN(const client::Answer sent, node_->send({"POST",
                                                           "/v1/readings?import=" + id_ + parameters,
@@ -366,6 +376,10 @@ Result<TemporaryFile> plain_copy_of(InputFile& file) {
 Result<void> import_csv(const NodeArguments& args, InputFile& file, ImportOptions options,
                         ImportTarget& target) {
   options.file = options.name = args.file;
+  if (!options.database.empty() && !options.dry_run) {
+    DUNLIN_TRY(target.open(args, Needs::agent));
+    DUNLIN_ASSIGN(options.database, target.begin(options.database, ""));
+  }
   TemporaryFile copy;
   if (!file.is_plain_file()) {
     DUNLIN_ASSIGN(copy, plain_copy_of(file));
@@ -415,7 +429,8 @@ Result<Destination> destination_of(const NodeArguments& args, ImportTarget& targ
       .journal = state.starts_with('/') ? state + "/dunlin/imported"
                  : home.empty()         ? ""
                                         : home + "/.local/state/dunlin/imported",
-      .again = again};
+      .again = again,
+      .begin = std::bind_front(&ImportTarget::begin, &target)};
 }
 
 void print_report(const std::string& file, const LineReport& report, bool dry_run) {
@@ -469,9 +484,9 @@ Result<void> import_line_file(const NodeArguments& args, InputFile& file, FileFo
   const auto draw = [&](std::optional<double> fraction, std::uint64_t values) {
     bar->draw(fraction, count_of(values, "value"));
   };
-  const Result<void> done = import_lines(
-      file, {format, options.database, given.default_policy, given.precision, draw, given.force},
-      std::move(destination), report);
+  const Result<void> done =
+      import_lines(file, {format, options.database, given.default_policy, given.precision, draw},
+                   std::move(destination), report);
   bar.reset();
   if (!done.ok() && done.error().code == Errc::invalid_argument && report.databases.empty())
     return done;

@@ -24,8 +24,35 @@ Result<SqlResult> fields_of(const Target& target) {
   return rows_in(fields);
 }
 
+// Adds each stream's size and retention, which only a running gateway knows.
+Result<void> add_stream_sizes(const NodeArguments& args, SqlResult& fields) {
+  DUNLIN_ASSIGN(const auto node, open_node(args.node));
+  DUNLIN_ASSIGN(const json answer, node->ask("/v1/streams"));
+  std::map<SqlValue, SqlValues> sizes;
+  for (const json& row : answer.at("rows"))
+    sizes[row.at(0).get<std::string>()] = {
+        row.at(2).get<std::int64_t>() + row.at(3).get<std::int64_t>(),
+        row.at(4).get<std::string>()};
+  if (answer.at("truncated") == true)
+    std::fputs("Note: The sizes leave out some readings that arrived in the last day.\n", stderr);
+  fields.columns.insert(fields.columns.end(), {"stream_bytes", "retention"});
+  for (SqlValues& row : fields.rows) {
+    SqlValues& size = sizes[row.at(0)];
+    size.resize(2);
+    row.insert(row.end(), size.begin(), size.end());
+    if (args.format == "text") size.assign(2, std::string());  // once for each stream
+  }
+  return {};
+}
+
 Result<int> print_streams(const NodeArguments& args) {
-  DUNLIN_TRY(daemon::print_result(fields_of(args.node), args.format));
+  DUNLIN_ASSIGN(SqlResult fields, fields_of(args.node));
+  const Result<void> added = add_stream_sizes(args, fields);
+  if (!added.ok() && added.error().code != Errc::not_found &&
+      added.error().code != Errc::not_connected)
+    std::fprintf(stderr, "Note: The sizes are unknown: %s\n",
+                 query::printable(added.error().context).c_str());
+  DUNLIN_TRY(daemon::print_result(fields, args.format));
   return kOk;
 }
 
@@ -197,7 +224,9 @@ Result<int> append_reading(const AppendOptions& options, const NodeArguments& ar
 }  // namespace
 
 void add_reading_commands(CLI::App& app, Command& chosen) {
-  NodeCommand(app, chosen, "streams", "List the streams with their tags, fields, types and units",
+  NodeCommand(app, chosen, "streams",
+              "List the streams with their tags, fields, types and units. A gateway adds their "
+              "size and retention",
               print_streams)
       .with_format();
 

@@ -64,6 +64,11 @@ Result<int> print_status(const NodeArguments& args) {
   const std::int64_t more =
       status.at("problems_total").get<std::int64_t>() - std::ssize(status.at("problems"));
   if (more > 0) text += "\nThis list leaves out " + count_of(more, "less urgent problem") + ".\n";
+  if (const json room = status.value("storage", json::object());
+      room.value("days_left", json()) > 0)
+    text += std::string("\nAt the present rate, ") +
+            (room.at("limit") == "disk" ? "the disk" : "max_bytes") + " has room for " +
+            count_of(room.at("days_left").get<std::int64_t>(), "more day") + ".\n";
   for (const json& node : status.at("nodes")) {
     if (node.at(0) == status.at("self"))
       text += "\nThe " + query::printable(node.at(3)) + " \"" + query::printable(node.at(1)) +
@@ -139,6 +144,30 @@ SqlResult gap_rows(const json& report) {
   return table;
 }
 
+Result<void> print_gone(const json& report, const std::string& format) {
+  if (report.contains("gone_error"))
+    return {Errc::io, "cannot list the readings that are gone: " + report.value("gone_error", "")};
+  if (!report.contains("gone")) return {};
+  if (format != "text") {
+    std::fputs("Some readings are gone. The formats text and json list them.\n", stderr);
+    return {};
+  }
+  SqlResult table{{"stream", "name", "from", "to", "readings", "reason", "left"}, {}};
+  for (const json& gap : report.at("gone")) {
+    const auto at = [&](const char* key) { return value_from(gap.at(key)); };
+    const auto time = [&](const char* key) {
+      return gap.at(key).is_null() ? "unknown" : utc_second_text(gap.at(key));
+    };
+    table.rows.push_back({gap.at("stream") == "" ? "*" : at("stream"),
+                          at(gap.at("name") == "" ? "node" : "name"), time("first_us"),
+                          time("last_us"), at("readings"), at("reason"),
+                          gap.at("rolled_up") == true ? "rollups" : "nothing"});
+  }
+  std::puts(report.contains("gone_truncated") ? "\nThese readings are gone, among others:"
+                                              : "\nThese readings are gone:");
+  return daemon::print_result(table, format);
+}
+
 }  // namespace
 
 void add_status_commands(CLI::App& app, Command& chosen) {
@@ -166,6 +195,7 @@ void add_status_commands(CLI::App& app, Command& chosen) {
             query::printable(each.at("name")).c_str(),
             count_of(each.at("readings").get<std::uint64_t>(), "withheld reading").c_str());
       }
+      DUNLIN_TRY(print_gone(report, args.format));
       return kOk;
     };
     return NodeCommand(app, chosen, name, help, run).with_format();
@@ -180,7 +210,8 @@ void add_status_commands(CLI::App& app, Command& chosen) {
       "node, and the longest wait for one",
       lag_rows, "No other node has reported yet.");
   add("gaps",
-      "List the log entries that exist but have not arrived yet. The node fetches them by itself",
+      "List the log entries that have not arrived yet, and the readings that are gone. The node "
+      "fetches the entries by itself",
       gap_rows, "No entries are missing.");
 }
 

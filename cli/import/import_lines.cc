@@ -1,7 +1,6 @@
 #include "cli/import/import_lines.h"
 
 #include <algorithm>
-#include <fstream>
 #include <nlohmann/json.hpp>
 
 #include "cli/import/annotated_csv.h"
@@ -261,40 +260,26 @@ class LineImport {
                 values);
   }
 
-  // Notes beside the journal which retention policy goes into `target`. Fails if an earlier import
-  // has sent another one there.
-  Result<void> record_policy(const std::string& target) const {
+  // Returns the name under which the node takes the points of `target`.
+  Result<std::string> announce(const std::string& target) {
+    if (!destination_.begin || target.empty()) return target;
+    DUNLIN_TRY(uploader_.await_answer());  // the node gets one request at a time
     const auto source = sources_.find(target);
-    if (destination_.journal.empty() || target.empty()) return {};
-    // Lines that name no policy belong to the one that --database names.
-    const bool named = source != sources_.end();
-    const std::string full = named                             ? source->second
-                             : target.find('/') == target.npos ? target + "/autogen"
-                                                               : target;
-    const std::string path = destination_.journal + "-policies";
-    const std::string key = destination_.node_id + "\t" + target + "\t";
-    const std::string policy = full.substr(full.find('/') + 1);
-    std::string earlier;
-    std::ifstream file(path);
-    for (std::string line; std::getline(file, line);) {
-      if (line.starts_with(key)) earlier = line.substr(key.size());
-    }
-    if (earlier == policy || (!named && !earlier.empty())) return {};
-    if (!earlier.empty() && !options_.force)
-      return {Errc::invalid_argument, "an earlier import has stored the retention policy " +
-                                          earlier + " as " + target + ", so " + policy +
-                                          " would be merged with it. Choose another --database, or "
-                                          "delete those points and add --force"};
-    std::ofstream(path, std::ios::app) << key << policy << '\n';
-    return {};
+    const bool names_policy = options_.database.find('/') != std::string::npos;
+    return destination_.begin(
+        names_policy ? options_.database : target,
+        source == sources_.end() ? "" : source->second.substr(source->second.find('/') + 1));
   }
 
-  Result<void> send(const Uploader::Line& line, std::size_t values) {
+  Result<void> send(Uploader::Line line, std::size_t values) {
     if (found_ == nullptr || found_->first != line.database) {
       const std::string target(line.database);
-      if (!report_.databases.contains(target)) DUNLIN_TRY(record_policy(target));
+      if (!report_.databases.contains(target)) {
+        DUNLIN_ASSIGN(posted_as_[target], announce(target));
+      }
       found_ = &*report_.databases.try_emplace(target).first;
     }
+    line.database = posted_as_.at(found_->first);
     found_->second.readings += 1;
     found_->second.values += values;
     return uploader_.add(line);
@@ -326,7 +311,8 @@ class LineImport {
   AnnotatedCsv csv_;
   std::string file_database_, file_policy_;
   bool in_ddl_ = false, has_default_policy_ = false;
-  std::map<std::string, std::string> sources_;  // the file's DATABASE/POLICY for each tag `_db`
+  std::map<std::string, std::string> sources_;    // the file's DATABASE/POLICY for each tag `_db`
+  std::map<std::string, std::string> posted_as_;  // the results of announce()
 
   // The present record, and its line in the file.
   std::string converted_;

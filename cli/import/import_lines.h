@@ -25,7 +25,6 @@ struct LineOptions {
   std::string precision = {};  // of line protocol: s, ms, us or ns; "" means ns, if that is likely
   // Gets the share of the work that is done, if known, and the number of values that were read.
   std::function<void(std::optional<double> fraction, std::uint64_t values)> on_progress = {};
-  bool force = false;  // ignore which retention policies earlier imports have stored
 };
 
 struct LineReport {

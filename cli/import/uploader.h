@@ -37,6 +37,10 @@ struct Destination {
   // The file that lists the batches which nodes have confirmed; "" for none.
   std::string journal = {};
   bool again = false;  // also send the batches that the journal lists
+  // Announces points for `database`, which had the retention policy `policy` if that is known.
+  // Returns the name to post them under. Fails if that would merge two policies. May be empty.
+  std::function<Result<std::string>(const std::string& database, const std::string& policy)> begin =
+      {};
 };
 
 // Sends lines in large batches, while the caller prepares the next one. The journal knows a batch

@@ -45,6 +45,12 @@ inline constexpr FleetTable kFleetTables[] = {
                    " streams TEXT, details TEXT, reason TEXT, readings INTEGER, requested_by TEXT)"
                    " WRITERS operator",
      .reaches_devices = true},
+    {.name = "fleet_retention",
+     .definition = "CREATE TABLE fleet_retention(streams TEXT, db TEXT, raw INTEGER,"
+                   " hourly INTEGER, strict INTEGER, policy TEXT, default_since INTEGER,"
+                   " renames_until INTEGER, requested_by TEXT, time INTEGER,"
+                   " PRIMARY KEY(streams, db)) WRITERS operator",
+     .replaces_rows = true},
     {"fleet_dashboards",
      "CREATE TABLE fleet_dashboards(id TEXT PRIMARY KEY, dashboard TEXT, position INTEGER,"
      " kind TEXT, title TEXT, query TEXT, wide INTEGER, requested_by TEXT, time INTEGER)"

@@ -93,6 +93,12 @@ Result<void> check_names(const DatabaseOptions& options) {
     return {Errc::invalid_argument, "a node announces at most 8 capabilities of 128 bytes"};
   if (options.tracks.empty()) return {Errc::invalid_argument, "a node needs at least one track"};
   for (const TrackOptions& track : options.tracks) {
+    // Only dunlin-gateway has a compactor, and it sets `may_expire`.
+    if (options.role == Role::gateway && !options.may_expire &&
+        (options.size_limit() > 0 || track.bytes_max > 0 || track.age_max.count() > 0))
+      return {Errc::invalid_argument,
+              "a gateway in the library deletes no readings; leave out bytes_max and age_max, or "
+              "run dunlin-gateway"};
     if (track.flush_readings == 0 || track.flush_readings > kEntryReadingsMax) {
       return {Errc::invalid_argument, "track " + track.name +
                                           ": flush_readings must be from 1 to " +
@@ -250,7 +256,6 @@ void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& f
   // Retention by age deletes whole segments, so a segment may span only a fraction of age_max.
   for (const TrackOptions& track : options.tracks) {
     const Track id = replication::track_of(track.name);
-    if (gateway && track.bytes_max > 0) node.disk.retain_track_bytes[id] = track.bytes_max;
     if (track.age_max.count() == 0) continue;
     node.disk.retain_age[id] = track.age_max;
     file.compaction.span_max[id] = track.age_max / kAgeShare;
@@ -263,7 +268,6 @@ void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& f
   }
   if (gateway) {
     node.disk.free_min = options.disk_free_min;
-    node.disk.may_expire = options.may_expire;
     node.disk.retain_bytes = bound;
     return;
   }

@@ -13,6 +13,7 @@
 #include "common/base/check.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
+#include "common/node/write_stall.h"
 
 namespace dunlin::node {
 
@@ -268,6 +269,12 @@ Result<std::vector<WriteOutcome>> Disk::commit(const std::vector<Write>& batch) 
         return {Errc::storage_full, "the disk has less free space than storage.min_free_bytes"};
     }
   }
+  // Other nodes keep their readings until we acknowledge them, so a refusal loses nothing.
+  const auto can_wait = [this](const SegmentRecord& segment) {
+    return segment.info.log.node != options_.node && !is_kept_whole(segment.info.log.track);
+  };
+  if (options_.role == Role::gateway && std::ranges::any_of(changes.segments, can_wait))
+    DUNLIN_TRY(check_write_stall(*store_, options_.retain_bytes));
   if (changes.epoch) next_epoch_ = changes.epoch;
   Result<std::vector<WriteOutcome>> outcomes = store_->commit(changes);
   if (outcomes.ok() && changes.epoch) epoch_ = *changes.epoch;
@@ -342,7 +349,7 @@ void Disk::write(std::vector<Write> batch) {
     const Result<bool> room = has_room();
     full_ = !(room.ok() && *room) && std::ranges::none_of(batch, deletes);
   }
-  if (!outcomes.ok() || storing > 0) {
+  if (outcomes.ok() ? storing > 0 : outcomes.error().reason != kWriteStall) {
     const std::lock_guard lock(mutex_);
     state_.writable = outcomes.ok() && !full_;
     // A full disk is a transient failure: the periodic space check sets `writable` again.
@@ -427,16 +434,6 @@ void Disk::retire(std::uint64_t used) {
     if (found.ok()) std::move(found->begin(), found->end(), std::back_inserter(due));
     if (!found.ok()) log::warn("retention_failed", {{"error", found.error().message()}});
   };
-  const auto may_expire = [&](const LogId& log, const Interval& entries) {
-    return !options_.may_expire || options_.may_expire(log, entries);
-  };
-  const auto add_expired = [&](Result<std::vector<OldSegment>> found) {
-    if (found.ok())
-      std::erase_if(*found, [&](const OldSegment& old) {
-        return !may_expire(old.release.log, old.release.interval);
-      });
-    add(std::move(found));
-  };
   const auto ask = [&](Retire::Reason reason) {
     if (due.empty()) return false;
     reply_(Retire{std::exchange(due, {}), reason});
@@ -447,22 +444,11 @@ void Disk::retire(std::uint64_t used) {
   if (options_.role == Role::gateway) return;  // its readings expire in its history
   for (const LogId& id : store_->logs()) {
     const auto age = options_.retain_age.find(id.track);
-    if (age == options_.retain_age.end()) continue;
-    // While the log's first entry must stay, spare the disk the search for old segments.
-    const std::vector<LogState::Run>& runs = store_->state(id)->runs();
-    if (!runs.empty() && may_expire(id, {runs[0].first, runs[0].first}))
-      add_expired(store_->held_for(id, age->second));
+    if (age != options_.retain_age.end()) add(store_->held_for(id, age->second));
   }
   const bool aged = ask(Retire::Reason::age);
-  for (const auto& [track, bound] : options_.retain_track_bytes) {
-    add_expired(store_->overtaken(track));
-    const auto held = store_->track_bytes().find(track);
-    const std::uint64_t bytes = held == store_->track_bytes().end() ? 0 : held->second;
-    if (const std::uint64_t excess = excess_of(bytes, bound); !aged && excess > 0)
-      add(store_->first_arrived(excess, track));
-  }
   if (options_.retain_bytes > 0) {
-    add_expired(store_->overtaken());
+    add(store_->overtaken());
     const std::uint64_t excess = excess_of(used, options_.retain_bytes);
     if (!aged && excess > 0) add(store_->first_arrived(excess));
   }

@@ -26,13 +26,10 @@ struct DiskOptions {
   Role role = Role::agent;
   // For gateways: the database stops growing when the free disk space falls to this many bytes.
   std::uint64_t free_min = 0;
-  std::uint64_t retain_bytes = 0;  // size limit of the database; 0 = none
-  // Size limit for each kind of log (track). A track that is not listed has no size limit.
-  std::map<Track, std::uint64_t> retain_track_bytes;
-  // Age limit for each kind of log (track). A track that is not listed has no age limit.
+  // The size limit of the database (0 = none), and the age limits of some tracks. Only an agent's
+  // Disk deletes by them. A gateway's compactor does that, and its Disk stalls writes meanwhile.
+  std::uint64_t retain_bytes = 0;
   std::map<Track, Duration> retain_age;
-  // Retention by age keeps entries while this function returns false.
-  std::function<bool(const LogId&, const Interval&)> may_expire;
   std::uint64_t check_bytes = 512 * 1024;  // bytes written between two checks of the space
 };
 

@@ -7,3 +7,7 @@ dunlin_library(series CORE
     tail.cc time_functions.cc time_scan.cc totals.cc read_set.cc withheld.cc
   DEPS dunlin::storage
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
+
+dunlin_library(retention COLD
+  SOURCES retention.cc
+  DEPS dunlin::storage)

@@ -358,7 +358,7 @@ paths:
       summary: Stores points as InfluxDB 1 does.
       parameters:
         - {name: db, in: query, required: true, schema: {type: string}, example: home}
-        - {name: rp, in: query, schema: {type: string, default: autogen}}
+        - {name: rp, in: query, schema: {type: string}}
         - $ref: "#/components/parameters/precision"
         - $ref: "#/components/parameters/password"
       requestBody: &lines
@@ -481,7 +481,7 @@ paths:
     get:
       operationId: listGaps
       tags: [status]
-      summary: Lists the entries that are known but missing here in `gaps`.
+      summary: Lists the entries that are known but missing here in `gaps`, and the readings that are `gone`.
       responses: *object
   /metrics:
     get:
@@ -525,6 +525,53 @@ paths:
               properties: {segment: {type: string, description: hex}, certificate: {type: string, description: hex}}
       responses: *object
 
+  /v1/streams:
+    get: {operationId: listStreams, tags: [readings, gateway], summary: Lists the size and the retention of each stream., responses: *rows}
+  /v1/retention:
+    get: {operationId: listRetention, tags: [readings, gateway], summary: Lists the rules of retention., responses: *rows}
+    post:
+      operationId: setRetention
+      tags: [readings, gateway]
+      summary: Sets a rule of retention, and returns its effect on each stream.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [streams, raw]
+              properties:
+                streams: {type: string, example: "volt*"}
+                database: {type: string}
+                raw: {type: string, example: 90d}
+                hourly: {type: string, default: forever}
+                strict: {type: boolean}
+                dry_run: {type: boolean}
+      responses: *object
+  /v1/retention/remove:
+    post:
+      operationId: removeRetention
+      tags: [readings, gateway]
+      summary: Removes a rule of retention, and returns the effect on each stream.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [streams]
+              properties: {streams: {type: string}, database: {type: string}, dry_run: {type: boolean}}
+      responses: *object
+  /v1/imports:
+    post:
+      operationId: beginImport
+      tags: [readings]
+      summary: Returns the `db` for an import of points, or refuses to merge two retention policies.
+      parameters:
+        - {name: db, in: query, required: true, schema: {type: string}, example: home}
+        - {name: policy, in: query, description: The former policy of the points., schema: {type: string}}
+        - {name: force, in: query, schema: {type: boolean}}
+      responses: *object
   /v1/sinks:
     get: {operationId: listSinks, tags: [sinks, gateway], summary: Lists the sinks., responses: *rows}
   /v1/sinks/check:
@@ -1102,6 +1149,7 @@ components:
               advice: {type: string}
               since_us: {type: integer, format: int64}
         sinks: {type: array, items: {type: object}}
+        storage: {type: object, description: A gateway's forecast of its room.}
         nodes: {$ref: "#/components/schemas/Values"}
     Node:
       type: object

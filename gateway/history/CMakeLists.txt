@@ -16,4 +16,4 @@ dunlin_library(gateway_history
     transfer.cc
     truncate.cc
     feature.cc
-  DEPS dunlin::gateway)
+  DEPS dunlin::gateway_retention)

@@ -227,7 +227,8 @@ Result<void> Compactor::compact_head(Job& job, Haste haste) {
 Result<void> Compactor::expire(Job& job, bool now) {
   const Duration running = job.now.running;
   if (retention_.shortest > Duration() &&
-      (now || !expired_ || running >= *expired_ + expiry_step(retention_.shortest))) {
+      (now || !expired_ || running >= *expired_ + expiry_step(retention_.shortest)) &&
+      retention_.is_current()) {
     DUNLIN_TRY(compact_head(job, Haste::all));
     DUNLIN_TRY(expire_by_age(job, retention_));
     expired_ = running;

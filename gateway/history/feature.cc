@@ -13,6 +13,7 @@
 #include "gateway/history/compactor.h"
 #include "gateway/history/peer_link.h"
 #include "gateway/history/scrubber.h"
+#include "gateway/retention/rules.h"
 
 namespace dunlin::gateway {
 
@@ -28,15 +29,20 @@ const char* test_pack_file() {
 class Compaction {
  public:
   explicit Compaction(Context& context)
-      : context_(context), thread_(background_thread(std::bind_front(&Compaction::run, this))) {}
+      : context_(context),
+        rules_(*context.find<retention::Rules>()),
+        thread_(background_thread(std::bind_front(&Compaction::run, this))) {}
   std::size_t pending() const { return pending_; }
 
  private:
   Result<void> open() {
     node::Disk& disk = context_.disk();
     history::Options options{.bytes_max = disk.options().retain_bytes,
-                             .raw_bytes_max = disk.options().retain_track_bytes,
                              .merges = test_pack_file() == nullptr};
+    for (const TrackOptions& track : context_.config().database.tracks) {
+      if (track.bytes_max > 0)
+        options.raw_bytes_max[replication::track_of(track.name)] = track.bytes_max;
+    }
     // Compaction frees more than it takes, so it may use the reserve of the disk.
     options.use_store = [&disk](const auto& task) { return disk.use_store(task, false); };
     if (!peers_) {
@@ -44,20 +50,8 @@ class Compaction {
     }
     options.may_truncate = std::bind_front(&history::Copier::may_truncate, &peers_->copier());
     options.release = std::bind_front(&node::Disk::truncate, &disk);
-    options.may_expire = disk.options().may_expire;
+    options.may_expire = context_.config().database.may_expire;
     DUNLIN_ASSIGN(compactor_, history::Compactor::open(context_.log_path(), std::move(options)));
-
-    // PLACEHOLDER: only [[track]] max_age.
-    history::Retention retention;
-    const auto ages = disk.options().retain_age;
-    retention.keep = [ages](const std::string&, std::optional<std::string_view>, Track track) {
-      return history::Keep{.raw = ages.contains(track) ? ages.at(track) : Duration(),
-                           .strict = true};
-    };
-    for (const auto& [track, age] : ages)
-      retention.shortest =
-          retention.shortest == Duration() ? age : std::min(age, retention.shortest);
-    compactor_->set_retention(std::move(retention));
     return {};
   }
 
@@ -73,9 +67,20 @@ class Compaction {
     context_.problems().set("salvage", std::move(problems));  // replaces the warning of the start
   }
 
+  void follow_rules() {
+    // After an error, the former rules are not current, so nothing expires by them.
+    Result<query::RetentionRules> present = rules_.get();
+    if (!present.ok() || *present == followed_) return;
+    followed_ = *std::move(present);
+    compactor_->set_retention({.keep = std::bind_front(&query::RetentionRules::keep, &followed_),
+                               .shortest = followed_.shortest(),
+                               .is_current = [this] { return rules_.are_current(followed_); }});
+  }
+
   Result<void> tick(const std::stop_token& stop) {
     if (!compactor_) DUNLIN_TRY(open());
     scrub();
+    follow_rules();
     const char* const file = test_pack_file();
     if (file == nullptr) return compactor_->tick(steady_now(), utc_now(), stop);
     if (::access(file, F_OK) != 0) return {};
@@ -123,6 +128,8 @@ class Compaction {
   history::Scrubber scrubber_{context_.log_path(), [this](const auto& task) {
                                 return context_.disk().use_store(task, false);
                               }};
+  retention::Rules& rules_;
+  query::RetentionRules followed_;
   std::optional<history::Compactor> compactor_;
   std::atomic<std::size_t> pending_ = 1;
   std::jthread thread_;

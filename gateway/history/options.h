@@ -3,16 +3,12 @@
 #include <functional>
 #include <map>
 
+#include "common/series/retention.h"
 #include "common/storage/log_store.h"
 
 namespace dunlin::gateway::history {
 
-// How long the readings of a series stay. A duration of 0 means for ever.
-struct Keep {
-  Duration raw = {}, hourly = {};
-  bool strict = false;  // old raw readings go even where their rollups take more room
-  bool operator==(const Keep&) const = default;
-};
+using query::Keep;
 
 struct Retention {
   // `stream` and `database` (the tag `_db`, or "") are as queries show them. Without a database,
@@ -20,6 +16,8 @@ struct Retention {
   std::function<Keep(const std::string& stream, std::optional<std::string_view> database, Track)>
       keep = {};
   Duration shortest = {};  // of all durations that `keep` returns, but 0
+  // Nothing expires by age while this returns false. It runs after a job has read the corrections.
+  std::function<bool()> is_current = [] { return true; };
 };
 
 struct Options {

@@ -5,6 +5,7 @@
 #include "common/base/wall_clock.h"
 #include "common/rules/alert_state.h"
 #include "common/series/correction.h"
+#include "common/series/retention.h"
 #include "common/tables/change.h"
 #include "common/tables/schema.h"
 
@@ -107,6 +108,14 @@ TimelineEntry entry_of_row(const std::string& name, const WrittenRow& row) {
     out.action = row.deleted ? "removed" : "sent";
     out.subject = row.text("id");
     out.detail = row.text("name") + prefixed(" ", row.text("argument"));
+  } else if (name == "fleet_retention") {
+    const query::Keep keep{Duration(row.number("raw")), Duration(row.number("hourly")),
+                           row.number("strict") != 0};
+    out.kind = "retention";
+    out.action = row.deleted ? "removed" : "set";
+    out.subject = row.text("streams");
+    out.detail = row.deleted ? prefixed("in ", row.text("db"))
+                             : keep.describe() + prefixed(" in ", row.text("db"));
   } else if (name == "fleet_silences") {
     describe_silence(row, out);
   } else if (name == "fleet_rollouts") {
@@ -174,6 +183,8 @@ Result<void> ChangeRecorder::read_log(const query::FollowedLog& log, const table
       TimelineEntry entry = entry_of_change(*changed, change, part, row);
       if (entry.kind == "rule" && entry.action == "removed")
         entry.requested_by = deletions_.user_of("/v1/rules/" + entry.subject, entry.time);
+      if (entry.kind == "retention" && entry.action == "removed")
+        entry.requested_by = deletions_.user_of("/v1/retention/" + entry.subject, entry.time);
       if (!entry.kind.empty()) store_.add(std::move(entry));
     }
   };

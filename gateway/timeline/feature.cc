@@ -34,8 +34,8 @@ Result<TimelineStore::Filter> filter_of(const http::Request& request) {
   if (filter.limit < 1 || filter.limit > kTimelineRowsMax)
     return {Errc::invalid_argument, "limit must be between 1 and 1000"};
   constexpr std::string_view kKinds[] = {
-      "setting", "rule",        "silence",    "command",    "rollout", "update", "alert",
-      "device",  "replacement", "correction", "revocation", "problem", "program"};
+      "setting", "rule",        "silence",    "command",    "rollout", "update",  "alert",
+      "device",  "replacement", "correction", "revocation", "problem", "program", "retention"};
   for (const auto& [name, value] : request.query) {
     if (name != "kind") continue;
     if (std::ranges::count(kKinds, value) == 0)

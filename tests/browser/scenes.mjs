@@ -100,7 +100,7 @@ const SIGNS = {
   dashboards: '.legend li, .placeholder', alerts: 'main li, .placeholder', devices: 'td a',
   device: 'dd', 'add-device': '.arrival', rollouts: '.rollout-legend, .copyable, .placeholder',
   sinks: 'dd, .placeholder',
-  events: '.timeline-text', sql: '.names h2', tables: 'th',
+  storage: 'th', events: '.timeline-text', sql: '.names h2', tables: 'th',
 };
 
 // Returns the name and the address of each page. The device is the first one by name.

@@ -86,8 +86,7 @@ std::string difference_where_both_hold(const Member& one, const Member& other) {
 
 const std::string kByAge = "flush_interval = \"20ms\"\nmax_age = \"2s\"\n";
 
-// Retention measures age from arrival, so even readings dated yesterday stay for the configured two
-// seconds.
+// The arrival must be old too, so even readings dated yesterday stay for two seconds.
 TEST(Retention, GatewayDeletesByAge) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway({.track_keys = kByAge});
@@ -95,7 +94,6 @@ TEST(Retention, GatewayDeletesByAge) {
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(a.say(dated_numbers(1, 100, 24 * kHour)));
   ASSERT_TRUE(holds(gateway, "1..100:100")) << range(gateway);
-  // An idle gateway checks its disk every ten seconds.
   const auto retired = [&] { return gateway.readings() == 0; };
   EXPECT_TRUE(test::eventually(retired, std::chrono::minutes(1))) << range(gateway);
   EXPECT_TRUE(holds(a, "1..100:100"));

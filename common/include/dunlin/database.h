@@ -62,6 +62,7 @@ struct DatabaseOptions {
   // `keep_alive` itself.
   TransportOptions transport{};
   // The size limit of the database; 0 = none. By default an agent has 64 MiB, and a gateway none.
+  // open() refuses limits of size and age for a gateway; only dunlin-gateway enforces them.
   std::optional<std::uint64_t> bytes_max{};
   std::uint64_t size_limit() const {
     return bytes_max.value_or(role == Role::gateway ? 0 : 64 << 20);

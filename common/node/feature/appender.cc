@@ -8,6 +8,7 @@
 #include "common/core/log/limits.h"
 #include "common/node/new_rows.h"
 #include "common/node/node.h"
+#include "common/node/write_stall.h"
 
 namespace dunlin::feature {
 
@@ -65,6 +66,7 @@ class OwnLog final : public Appender {
     if (!turn.owns_lock())
       return Error{Errc::backpressure, "the disk is behind; try again", "busy"};
     if (options_.role == Role::gateway && !has_room_now()) return no_room();
+    if (options_.role == Role::gateway) DUNLIN_TRY(await_compaction());
     if (on_readings_) on_readings_(posted.schema, posted.rows, posted.since_boot);
     const std::size_t count = posted.rows.size();
     if (posted.since_boot) {
@@ -111,6 +113,23 @@ class OwnLog final : public Appender {
       use_openssl_sha256();
     DUNLIN_TRY(node_.append(posted.schema, std::move(posted.rows), false, stop_, posted.import));
     return count;
+  }
+
+  // Waits before it refuses, because a client would have to send its whole request again.
+  Result<void> await_compaction() const {
+    constexpr int kTries = 400;
+    const std::uint64_t bound = node_.disk().options().retain_bytes;
+    if (bound == 0 || node_.disk_state().database_bytes <= bound) return {};
+    const auto check = [bound](storage::LogStore& store) {
+      return node::check_write_stall(store, bound);
+    };
+    for (int tries = 1;; ++tries) {
+      const Result<void> done = node_.disk().use_store(check, /*grows=*/false);
+      if (done.ok() || done.error().reason != node::kWriteStall || tries == kTries ||
+          stop_.stop_requested())
+        return done;
+      std::this_thread::sleep_for(std::chrono::milliseconds(50));
+    }
   }
 
   // An append cannot be taken back, and the disk's last measurement may be ten seconds old.

@@ -8,6 +8,7 @@ namespace {
 
 Result<void> run_statement(const Statement& statement, Session& session) {
   if (statement.deletes()) return invalid("this caller cannot delete");
+  if (statement.changes()) return invalid("this caller cannot change retention policies");
   if (statement.kind == Statement::Kind::create_database) {
     if (session.request.created == nullptr) return {};
     return session.request.created->add(statement.database);

@@ -6,6 +6,7 @@
 #include "common/query/influxql/parser.h"
 #include "common/query/influxql/writer.h"
 #include "common/query/sql/samples_table.h"
+#include "common/series/retention.h"
 
 namespace dunlin::influxql {
 
@@ -31,6 +32,7 @@ struct Request {
   CreatedDatabases* created = nullptr;     // may be null
   // If set, it returns the warning for a SELECT, whose scans are in Snapshot::read_set.
   std::function<std::string()> warning = {};
+  query::RetentionWatch::Rules policies = std::make_shared<const query::RetentionRules>();
 };
 
 // Runs statements on a snapshot (query::Reader::scan()), and writes their results. The error of a

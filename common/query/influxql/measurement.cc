@@ -114,12 +114,13 @@ Result<std::vector<Measurement>> Measurement::find(const Statement& statement, S
     DUNLIN_TRY(session.check_time());
     DUNLIN_ASSIGN(std::string database,
                   source.database.empty() ? database_of(statement, session) : source.database);
-    const std::string& policy =
-        source.policy.empty() && selects ? session.request.policy : source.policy;
-    database = database_name(database, policy);
+    const std::string& policy = !source.policy.empty() ? source.policy
+                                : selects              ? session.request.policy
+                                                       : statement.policy;
+    const bool all_policies = !selects && policy.empty() && database.find('/') == database.npos;
+    if (!all_policies) database = session.request.policies->tag_of(database, policy);
     const auto add = [&](const Catalog::Stream& stream, const std::string& name) -> Result<void> {
-      const auto known =
-          found.try_emplace(name, session, stream, name, database, !selects && policy.empty());
+      const auto known = found.try_emplace(name, session, stream, name, database, all_policies);
       if (known.first->second.database_ == database) return {};
       return invalid("a statement can read " + excerpt(name) +
                      " from only one database and policy; send a statement for each");

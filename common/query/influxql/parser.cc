@@ -33,9 +33,6 @@ constexpr Operator kOperators[] = {
     {"*", Op::multiply, 5},    {"/", Op::divide, 5},       {"%", Op::modulo, 5},
     {"&", Op::bit_and, 5}};
 
-constexpr const char* kNoPolicies =
-    "Dunlin has no retention policies; limit the age or size of readings in [storage] of the "
-    "configuration";
 constexpr const char* kNoContinuousQueries =
     "Dunlin has no continuous queries and no SELECT INTO; it keeps hourly summaries by itself, so "
     "query the measurement with GROUP BY time(1h) or more";
@@ -47,7 +44,6 @@ constexpr const char* kNoInsight =
 
 // Maps the keyword of an unsupported statement to the advice in its error message.
 constexpr std::pair<std::string_view, const char*> kInstead[] = {
-    {"retention", kNoPolicies},
     {"continuous", kNoContinuousQueries},
     {"user", kNoUsers},
     {"users", kNoUsers},
@@ -171,17 +167,71 @@ class Parser {
     if (creates && take("database")) {
       out.kind = Statement::Kind::create_database;
       DUNLIN_ASSIGN(out.database, name());
-      if (word() == "with") return {Errc::unsupported, kNoPolicies};
-      return {};
+      if (!take("with")) return {};
+      out.kind = Statement::Kind::create_policy;
+      out.makes_default = true;
+      if (word() != "name") DUNLIN_TRY(policy_options(out));
+      DUNLIN_ASSIGN(out.policy, take("name") ? name() : std::string("autogen"));
+      return check_policy(out);
     }
+    if (creates && take("retention")) return policy(Statement::Kind::create_policy, out);
     if (!creates && take("delete")) return deletion(Statement::Kind::remove, out);
     if (!creates && take("drop")) return drop(out);
-    if (!creates && !take("alter")) take("set");
+    const bool alters = !creates && take("alter");
+    if (alters && take("retention")) return policy(Statement::Kind::alter_policy, out);
+    if (!creates && !alters) take("set");
     return lacking().value_or(
         expected(creates ? "DATABASE" : "SELECT, DELETE, SHOW, CREATE, DROP"));
   }
 
+  Result<void> policy(Statement::Kind kind, Statement& out) {
+    out.kind = kind;
+    DUNLIN_TRY(expect("policy"));
+    DUNLIN_ASSIGN(out.policy, name());
+    DUNLIN_TRY(expect("on"));
+    DUNLIN_ASSIGN(out.database, name());
+    if (kind == Statement::Kind::create_policy && word() != "duration") return expected("DURATION");
+    if (kind != Statement::Kind::drop_policy) DUNLIN_TRY(policy_options(out));
+    return check_policy(out);
+  }
+
+  Result<void> check_policy(const Statement& parsed) const {
+    if (parsed.database.empty() || parsed.policy.empty() ||
+        (parsed.database + parsed.policy).find('/') != std::string::npos)
+      return fail("the name of a database or a retention policy is empty, or has a slash");
+    if (parsed.policy == "default")
+      return fail("\"default\" stands for whichever retention policy is the default; use its name");
+    return {};
+  }
+
+  // Parses at least one option. Replication and shards have no effect.
+  Result<void> policy_options(Statement& out) {
+    for (bool first = true;; first = false) {
+      if (take("duration")) {
+        DUNLIN_ASSIGN(out.duration, policy_duration());
+      } else if (take("shard")) {
+        DUNLIN_TRY(expect("duration"));
+        DUNLIN_TRY(policy_duration());
+      } else if (std::int64_t copies = 0; word() == "replication") {
+        DUNLIN_TRY(count("replication", copies));
+      } else if (take("default")) {
+        out.makes_default = true;
+      } else {
+        return first ? expected("DURATION, REPLICATION, SHARD, DEFAULT") : Result<void>();
+      }
+    }
+  }
+
+  Result<std::int64_t> policy_duration() {
+    if (take("inf")) return std::int64_t{0};
+    if (token().kind != Token::Kind::duration) return expected("duration");
+    const std::int64_t nanos = token().value.integer;
+    lexer_.advance();
+    return nanos;
+  }
+
   Result<void> drop(Statement& out) {
+    if (take("retention")) return policy(Statement::Kind::drop_policy, out);
     if (take("series")) return deletion(Statement::Kind::drop_series, out);
     if (take("measurement")) {
       out.kind = Statement::Kind::drop_measurement;

@@ -82,6 +82,9 @@ Result<void> show_databases(const Statement& statement, Session& session) {
   if (session.request.created != nullptr) {
     for (std::string& name : session.request.created->names()) names.insert(std::move(name));
   }
+  for (const query::RetentionRule& rule : session.request.policies->rules) {
+    if (!rule.policy.empty()) names.insert(rule.database.substr(0, rule.database.find('/')));
+  }
   // Every name works, and clients check that theirs is in the list.
   if (!session.request.database.empty()) names.insert(session.request.database);
   if (names.empty()) names.insert("dunlin");
@@ -92,16 +95,23 @@ Result<void> show_databases(const Statement& statement, Session& session) {
 
 Result<void> show_policies(const Statement& statement, Session& session) {
   DUNLIN_ASSIGN(const std::string database, database_of(statement, session));
-  DUNLIN_ASSIGN(const auto stored, stored_databases(session));
-  std::vector<std::string> policies{"autogen"};
-  for (const std::string& name : stored) {
-    if (name.starts_with(database + "/")) policies.push_back(name.substr(database.size() + 1));
-  }
+  const query::RetentionRules& rules = *session.request.policies;
+  DUNLIN_ASSIGN(auto tags, stored_databases(session));
+  tags.insert(database);
+  for (const query::RetentionRule& rule : rules.rules) tags.insert(rule.database);
   const std::string columns[] = {"name", "duration", "shardGroupDuration", "replicaN", "default"};
   session.out.begin_series("", {}, columns);
-  for (const std::string& policy : policies) {
-    const Datum row[] = {Datum::of_text(policy), Datum::of_text("0s"), Datum::of_text("168h0m0s"),
-                         Datum::of_integer(1), Datum::of_boolean(&policy == &policies.front())};
+  for (const std::string& tag : tags) {
+    if (tag != database && !tag.starts_with(database + "/")) continue;
+    const std::int64_t seconds = rules.keep("*", tag, kSamplesTrack).raw / std::chrono::seconds(1);
+    const std::string policy = rules.policy_of(tag);
+    const std::string duration = seconds == 0 ? "0s"
+                                              : std::to_string(seconds / 3600) + "h" +
+                                                    std::to_string(seconds / 60 % 60) + "m" +
+                                                    std::to_string(seconds % 60) + "s";
+    const Datum row[] = {Datum::of_text(policy), Datum::of_text(duration),
+                         Datum::of_text("168h0m0s"), Datum::of_integer(1),
+                         Datum::of_boolean(tag == rules.tag_of(database))};
     DUNLIN_TRY(session.out.add_row(std::nullopt, row));
   }
   return {};

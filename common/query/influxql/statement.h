@@ -94,9 +94,12 @@ struct Statement {
     show_tag_values,
     show_field_keys,
     show_series,
+    create_policy,  // also CREATE DATABASE ... WITH; the kinds from here on need an operator
+    alter_policy,
     remove,  // DELETE; the kinds from here on delete
     drop_series,
     drop_measurement,
+    drop_policy,
     drop_database
   };
 
@@ -117,6 +120,12 @@ struct Statement {
   std::shared_ptr<const Pattern> key_pattern = {};
   bool other_keys = false;
 
+  // These members describe a retention policy.
+  std::string policy = {};
+  std::optional<std::int64_t> duration = {};  // in nanoseconds; 0: for ever
+  bool makes_default = false;
+
+  bool changes() const { return kind >= Kind::create_policy; }
   bool deletes() const { return kind >= Kind::remove; }
   // Returns whether the series come in the opposite order of their names and tags.
   bool reverses_series() const { return descending && series_limit == 0 && series_offset == 0; }

@@ -5,6 +5,9 @@
 
 #include "common/core/log/internal_stream.h"
 #include "common/query/aggregate.h"
+#include "common/storage/gap_names.h"
+#include "common/storage/history.h"
+#include "common/storage/log_file.h"
 #include "common/storage/quarantine.h"
 #include "common/tables/service/table_endpoints.h"
 #include "common/web/api/console.h"
@@ -149,7 +152,46 @@ http::Response lag(const NodeReport& report) {
   return answer({{"cells", std::move(out)}});
 }
 
-http::Response gaps(const NodeReport& report) {
+// Lists what a gateway's history remembers as gone, by device, stream and reason. Losses come
+// before retention, so that a long list keeps them.
+Result<void> add_gone(const NodeReport& report, const std::string& log_path, json& out) {
+  using storage::Gap;
+  constexpr std::size_t kRowsMax = 1000;
+  DUNLIN_ASSIGN(storage::Connection db, storage::open_for_reading(log_path));
+  DUNLIN_ASSIGN(const bool has_history, storage::has_history(db));
+  if (!has_history) return {};
+  std::map<std::tuple<bool, std::string, NodeId, Gap::Reason, bool>, Gap> joined;
+  const auto add = [&](const Gap& gap) -> Result<void> {
+    if (gap.is_retention() && is_internal_stream(gap.series.stream)) return {};
+    const auto [known, fresh] = joined.try_emplace(
+        {gap.is_retention(), gap.series.stream, gap.series.node, gap.reason, gap.rolled_up}, gap);
+    known->second.times.extend(gap.times);
+    if (!fresh) known->second.readings += gap.readings;
+    if (joined.size() <= kRowsMax) return {};
+    joined.erase(std::prev(joined.end()));
+    out["gone_truncated"] = true;
+    return {};
+  };
+  DUNLIN_TRY(storage::History(db).for_each<Gap>(add, "SELECT record, id FROM history_gaps"));
+  std::map<NodeId, std::string> names;
+  for (const NodeStatus& node : report.nodes) names[node.node] = node.name;
+  const auto known = [](UtcMicros time) {
+    return time == kAllTimes.first || time == kAllTimes.last ? json() : json(time);
+  };
+  for (const auto& [key, gap] : joined) {
+    out["gone"].push_back({{"node", gap.series.node.to_string()},
+                           {"name", names[gap.series.node]},
+                           {"stream", gap.series.stream},
+                           {"first_us", known(gap.times.first)},
+                           {"last_us", known(gap.times.last)},
+                           {"reason", std::string(storage::name_of(gap.reason))},
+                           {"readings", gap.readings},
+                           {"rolled_up", gap.rolled_up}});
+  }
+  return {};
+}
+
+http::Response gaps(const NodeReport& report, const std::string& log_path) {
   json out = json::array(), reduced = json::array();
   for (const NodeStatus& node : report.nodes) {
     if (const std::uint64_t readings = reduced_readings_of(node); readings > 0)
@@ -167,7 +209,10 @@ http::Response gaps(const NodeReport& report) {
       }
     }
   }
-  return answer({{"gaps", std::move(out)}, {"reduced", std::move(reduced)}});
+  json all{{"gaps", std::move(out)}, {"reduced", std::move(reduced)}};
+  const Result<void> added = add_gone(report, log_path, all);
+  if (!added.ok()) all["gone_error"] = added.error().context;
+  return answer(all);
 }
 
 http::Response ready(NodeView& node) {
@@ -233,11 +278,6 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
   const auto get = [&](const char* path, http::Handler handler) {
     routes.push_back({"GET", path, Permission::read, std::move(handler)});
   };
-  const auto with_report = [&](http::Response (*make)(const NodeReport&)) {
-    return [&node, &log_path, make](const Request&) {
-      return make(in_service(node.report(), log_path));
-    };
-  };
   // Makes the handler for an endpoint that reports on all nodes, or on the one node that the URL
   // parameter `node` names.
   const auto about_nodes = [&](const auto& make) {
@@ -255,8 +295,11 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
   get("/v1/stream", [&events](const Request&) { return events.open(); });
   get("/v1/nodes", about_nodes(&nodes));
   add_device_list(routes, context, queries);
-  get("/v1/lag", with_report(lag));
-  get("/v1/gaps", with_report(gaps));
+  get("/v1/lag",
+      [&node, &log_path](const Request&) { return lag(in_service(node.report(), log_path)); });
+  get("/v1/gaps", [&node, &log_path](const Request&) {
+    return gaps(in_service(node.report(), log_path), log_path);
+  });
   // Only the statement tells whether the request writes, so this handler asks the guard itself.
   routes.push_back({"POST", "/v1/sql", Permission::read,
                     [queries, &guard, tables, &node](const Request& request) {

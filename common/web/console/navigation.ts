@@ -13,6 +13,7 @@ import { overview } from "./pages/overview";
 import { query } from "./pages/query";
 import { rollouts } from "./pages/rollouts";
 import { sinks } from "./pages/sinks";
+import { storage } from "./pages/storage";
 import { browse } from "./pages/tables";
 
 interface Entry {
@@ -39,6 +40,8 @@ export const PAGES = new Map<string, Entry>([
     icon: "M12 16V4M7 9l5-5 5 5M4 15v5h16v-5" }],
   ["/sinks", { title: "Sinks", show: sinks, offered: () => status.sinks.length > 0,
     icon: "M5 6c0-4 14-4 14 0s-14 4-14 0v12c0 4 14 4 14 0V6M5 12c0 4 14 4 14 0" }],
+  ["/storage", { title: "Storage", show: storage, offered: isGateway,
+    icon: "M4 4h16v5H4zM6 9v11h12V9M10 13h4" }],
   ["/events", { title: "Events", show: events, icon: "M3 12a9 9 0 1018 0 9 9 0 10-18 0M12 7v5l3 3" }],
   ["/sql", { title: "SQL", show: query, icon: "M5 7l5 5-5 5M13 18h6" }],
   ["/tables", { title: "Tables", show: browse, icon: "M4 5h16v14H4zM4 10h16M10 5v14" }],

@@ -20,13 +20,15 @@ struct InfluxQuery {
   std::vector<influxql::Statement> statements;
   influxql::Request request;
   influxql::Format format;
-  std::optional<CorrectionWriter> corrector = {};  // set if a statement deletes
+  std::optional<CorrectionWriter> corrector = {};  // set if a statement needs an operator
   bool lenient = false;                            // see header_suffices()
+  query::RetentionWatch* retention = nullptr;      // null on an agent
 };
 
 // What all requests have in common.
 struct InfluxState {
   influxql::CreatedDatabases databases;
+  std::optional<query::RetentionWatch> retention;
   std::once_flag asked;
   std::string self;  // the node's id
 };
@@ -117,14 +119,20 @@ Result<InfluxQuery> read_influx_query(const http::Request& request) {
   return query;
 }
 
-// Makes the corrections for a DELETE or DROP. Returns the warning for its result.
-Result<std::string> delete_points(const influxql::Statement& statement, const InfluxQuery& query,
-                                  query::Reader& reader) {
+Result<influxql::Deletion> plan_deletion(const influxql::Statement& statement,
+                                         const influxql::Request& request, query::Reader& reader) {
   influxql::Deletion deletion;
   DUNLIN_TRY(reader.scan(kInfluxQlTimeMax, [&](query::Snapshot& context) -> Result<void> {
-    DUNLIN_ASSIGN(deletion, influxql::plan_deletion(statement, query.request, context));
+    DUNLIN_ASSIGN(deletion, influxql::plan_deletion(statement, request, context));
     return {};
   }));
+  return deletion;
+}
+
+// Makes the corrections for a DELETE or DROP. Returns the warning for its result.
+Result<std::string> delete_points(const influxql::Statement& statement, const InfluxQuery& query,
+                                  const influxql::Request& request, query::Reader& reader) {
+  DUNLIN_ASSIGN(const influxql::Deletion deletion, plan_deletion(statement, request, reader));
   // A statement that fails should delete nothing, so first try all its parts.
   for (const bool trial : {true, false}) {
     if (trial && deletion.corrections.size() == 1) continue;
@@ -136,6 +144,87 @@ Result<std::string> delete_points(const influxql::Statement& statement, const In
   if (statement.kind == influxql::Statement::Kind::drop_database)
     query.request.created->remove(statement.database);
   return deletion.warning;
+}
+
+// Returns the rule that a CREATE or ALTER asks for.
+Result<query::RetentionRule> policy_rule(const influxql::Statement& statement,
+                                         const InfluxQuery& query, const influxql::Request& request,
+                                         query::Reader& reader) {
+  using Kind = influxql::Statement::Kind;
+  const query::RetentionRules& rules = *request.policies;
+  const std::string& database = statement.database;
+  const Duration raw(statement.duration.value_or(0) / 1000);
+  if (statement.duration > 0 && raw < std::chrono::hours(1))
+    return influxql::invalid("retention policy duration must be at least 1h0m0s");
+  std::string tag = rules.tag_of(database, statement.policy);
+  DUNLIN_ASSIGN(
+      const influxql::Deletion points,
+      plan_deletion({.kind = Kind::drop_policy, .database = database, .policy = statement.policy},
+                    request, reader));
+  bool exists = rules.find("*", tag) != nullptr || !points.corrections.empty();
+  // An import with --default-policy has stored this policy under the name of the database.
+  DUNLIN_ASSIGN(const std::string imported, query.retention->imported_policy(database));
+  if (!exists && imported == statement.policy && rules.policy_of(database) == "autogen") {
+    tag = database;
+    exists = true;
+  }
+  const query::RetentionRule* const old = rules.find("*", tag);
+  query::RetentionRule rule =
+      old != nullptr
+          ? *old
+          : query::RetentionRule{.database = tag, .keep = rules.keep("*", tag, kSamplesTrack)};
+  if (statement.kind == Kind::alter_policy && !exists && tag != database)
+    return influxql::invalid("retention policy not found: " + statement.policy);
+  if (statement.duration && raw != rule.keep.raw) {
+    if (statement.kind == Kind::create_policy && exists)
+      return influxql::invalid("retention policy already exists; change its duration with ALTER");
+    rule.keep = {raw, rule.keep.at_least({raw, raw}).hourly, raw > Duration()};
+  }
+  rule.policy = statement.policy;
+  if (statement.makes_default && rules.tag_of(database) != tag) {
+    rule.default_since = utc_now();
+    for (const query::RetentionRule& other : rules.rules)
+      rule.default_since = std::max(rule.default_since, saturating_add(other.default_since, 1));
+  }
+  return rule;
+}
+
+// Runs a statement that needs an operator, and updates the request's policies. Returns a warning.
+Result<std::string> run_change(const influxql::Statement& statement, const InfluxQuery& query,
+                               influxql::Request& request, query::Reader& reader) {
+  using Kind = influxql::Statement::Kind;
+  const std::string& database = statement.database;
+  if (query.retention == nullptr && !statement.policy.empty())
+    return influxql::invalid("send changes of retention policies to a gateway");
+  if (query.retention == nullptr ||
+      (statement.policy.empty() && statement.kind != Kind::drop_database))
+    return delete_points(statement, query, request, reader);
+  DUNLIN_ASSIGN(request.policies, query.retention->get());
+  query::RetentionRules rules = *request.policies;
+  const std::string tag = rules.tag_of(database, statement.policy);
+  if (!statement.policy.empty() && rules.policy_of(tag) != statement.policy)
+    return influxql::invalid("this retention policy has the name " + rules.policy_of(tag));
+  const query::RetentionWriter writer{query.corrector->tables, query.corrector->user};
+  std::string warning;
+  if (statement.deletes()) {
+    DUNLIN_ASSIGN(warning, delete_points(statement, query, request, reader));
+    for (const query::RetentionRule& rule : request.policies->rules) {
+      if (statement.policy.empty() ? (rule.database + "/").starts_with(database + "/")
+                                   : rule.database == tag)
+        DUNLIN_TRY(writer.remove(rules, rule));
+    }
+    if (!statement.policy.empty() && request.policies->tag_of(database) == tag)
+      warning = "The default policy is now " + rules.policy_of(rules.tag_of(database)) + ".";
+  } else {
+    DUNLIN_ASSIGN(const query::RetentionRule rule, policy_rule(statement, query, request, reader));
+    if (rule.redirects()) DUNLIN_TRY(query.retention->note_redirection());
+    // Clients repeat their CREATE at each start.
+    if (std::ranges::count(rules.rules, rule) == 0) DUNLIN_TRY(writer.set(rules, rule, utc_now()));
+    if (statement.duration && rule.keep.hourly != rule.keep.raw)
+      warning = "Hourly rollups outlast the points. `dunlin retention set` can limit them, too.";
+  }
+  request.policies = std::make_shared<const query::RetentionRules>(std::move(rules));
+  return warning;
 }
 
 void answer_influx_query(const InfluxQuery& query, const node::AssessAnswer& assess,
@@ -175,11 +264,11 @@ void answer_influx_query(const InfluxQuery& query, const node::AssessAnswer& ass
     announced = 0;
     return completeness ? completeness->note() : "";
   };
-  // The statements between two deletions share a snapshot.
+  // The statements between two changes share a snapshot.
   bool failed = false;
   for (auto next = query.statements.begin(); next != query.statements.end();) {
-    if (next->deletes() && !failed) {
-      const Result<std::string> warning = delete_points(*next++, query, reader);
+    if (next->changes() && !failed) {
+      const Result<std::string> warning = run_change(*next++, query, request, reader);
       failed = !warning.ok();
       if (!failed) add_note(*warning);
       writer.begin_statement();
@@ -187,7 +276,7 @@ void answer_influx_query(const InfluxQuery& query, const node::AssessAnswer& ass
       continue;
     }
     const auto end = std::find_if(next + 1, query.statements.end(),
-                                  [](const influxql::Statement& each) { return each.deletes(); });
+                                  [](const influxql::Statement& each) { return each.changes(); });
     const Result<void> done =
         reader.scan(kInfluxQlTimeMax, [&](query::Snapshot& context) -> Result<void> {
           failed = influxql::run({next, end}, request, context, writer, failed);
@@ -207,18 +296,28 @@ void answer_influx_query(const InfluxQuery& query, const node::AssessAnswer& ass
 std::vector<feature::Route> influx_query_routes(const feature::Context& context, Guard& guard,
                                                 const std::shared_ptr<Queries>& queries) {
   const auto shared = std::make_shared<InfluxState>();
+  if (context.config().database.role == Role::gateway)
+    shared->retention.emplace(context.log_path());
   const auto answer = [queries, shared, &context, &guard](const http::Request& request) {
     Result<InfluxQuery> read = read_influx_query(request);
     if (!read.ok()) return influx_refusal(read.error());
-    if (std::ranges::any_of(read->statements, &influxql::Statement::deletes)) {
+    if (std::ranges::any_of(read->statements, &influxql::Statement::changes)) {
       if (request.method != "POST")
-        return influx_refusal({Errc::invalid_argument, "send DELETE and DROP with POST"});
+        return influx_refusal(
+            {Errc::invalid_argument, "send retention policies, DELETE and DROP with POST"});
       // Ask for the name first: a session that has expired by then is also refused below.
       const std::string user = guard.writer_of(request).value_or("anonymous");
       if (std::optional<http::Response> refused = guard.write_refusal(request)) return *refused;
       if (context.tables() == nullptr)
-        return influx_refusal({Errc::invalid_argument, "send DELETE and DROP to a gateway"});
+        return influx_refusal(
+            {Errc::invalid_argument, "send retention policies, DELETE and DROP to a gateway"});
       read->corrector.emplace(CorrectionWriter{*context.tables(), user, &context.node()});
+    }
+    if (shared->retention) {
+      const auto policies = shared->retention->get_policies();
+      if (!policies.ok()) return influx_refusal(policies.error());
+      read->request.policies = *policies;
+      read->retention = &*shared->retention;
     }
     read->request.now = utc_now() * 1000;
     std::call_once(shared->asked,

@@ -35,17 +35,34 @@ std::string text_of(const PostedBody::Refusal& refusal) {
   return (refusal.line > 0 ? "line " + std::to_string(refusal.line) + ", " : "") + refusal.error;
 }
 
+}  // namespace
+
 // Returns the value of the tag `_db` for a request; "" if the request names no database.
-Result<std::string> database_of(const http::Request& request) {
+Result<std::string> WriteEndpoints::database_of(const http::Request& request) {
   const std::string given =
       request.parameter(request.path == "/api/v2/write" ? "bucket" : "db").value_or("");
   if (given.empty()) return given;
-  const std::string name = database_name(given, request.parameter("rp").value_or(""));
+  const std::string policy = request.parameter("rp").value_or("");
+  std::string name = database_name(given, policy);
+  // An import has got its tag from begin_import().
+  if (context_.config().database.role == Role::gateway && !request.parameter("import")) {
+    DUNLIN_ASSIGN(const auto policies, retention_.get_policies());
+    name = policies->tag_of(given, policy);
+  }
   if (check_field_name(name).ok()) return name;
   return {Errc::invalid_argument, "the name of a database has up to 128 printable bytes"};
 }
 
-}  // namespace
+http::Response WriteEndpoints::begin_import(const http::Request& request) {
+  const std::string database = request.parameter("db").value_or("");
+  const std::string policy = request.parameter("policy").value_or("");
+  if (!check_field_name(database).ok() || (!policy.empty() && !check_field_name(policy).ok()))
+    return http::problem({Errc::invalid_argument, "db and policy have up to 128 printable bytes"});
+  const Result<std::string> tag =
+      retention_.begin_import(database, policy, request.parameter("force") == "true");
+  if (!tag.ok()) return http::problem(tag.error());
+  return {.body = as_influxdb(200, {{"db", *tag}}).body};
+}
 
 WriteEndpoints::WriteEndpoints(feature::Context& context) : context_(context) {
   context.on_status(std::bind_front(&WriteEndpoints::add_problem, this));
@@ -77,6 +94,7 @@ std::vector<feature::Route> WriteEndpoints::routes() {
                         {"version", "1.8.10"}});
   };
   return {{"POST", "/v1/readings", append, std::bind_front(&WriteEndpoints::post, this)},
+          {"POST", "/v1/imports", append, std::bind_front(&WriteEndpoints::begin_import, this)},
           {"POST", "/write", append, std::bind_front(&WriteEndpoints::write, this)},
           {"POST", "/api/v2/write", append, std::bind_front(&WriteEndpoints::write, this)},
           {"GET", "/ping", anybody, ping},

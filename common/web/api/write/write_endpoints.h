@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "common/node/feature/context.h"
+#include "common/series/retention.h"
 #include "common/web/api/write/posted_body.h"
 
 namespace dunlin::api {
@@ -28,6 +29,8 @@ class WriteEndpoints {
     std::shared_ptr<http::Deferred> deferred;
   };
 
+  Result<std::string> database_of(const http::Request& request);
+  http::Response begin_import(const http::Request& request);
   http::Response write(const http::Request& request);
   http::Response post(const http::Request& request);
   http::Response receive(Api api, const http::Request& request, PostedBody::Options options);
@@ -36,6 +39,7 @@ class WriteEndpoints {
   void add_problem(feature::Status& status);
 
   feature::Context& context_;
+  query::RetentionWatch retention_{context_.log_path()};
   std::mutex mutex_;
   std::condition_variable_any wake_;
   std::vector<Waiting> waiting_;

@@ -21,6 +21,7 @@ const FILTERS: [name: string, label: string, kinds: string[]][] = [
   ["commands", "Commands", ["command"]],
   ["updates", "Updates", ["rollout", "update"]],
   ["corrections", "Corrections", ["correction"]],
+  ["retention", "Retention", ["retention"]],
   ["starts", "Starts", ["program"]],
 ];
 const ONLY_IN_FLEETS = ["devices", "settings", "commands", "updates"];

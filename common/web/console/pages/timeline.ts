@@ -18,6 +18,7 @@ const ICONS = new Map([
   ["rollout", "M12 16V4M7 9l5-5 5 5M4 15v5h16v-5"],
   ["update", "M12 16V4M7 9l5-5 5 5M4 15v5h16v-5"],
   ["correction", "M9 20l-5-5L15 4l6 6-10 10zM9 10l6 6M9 20h11"],
+  ["retention", "M4 4h16v5H4zM6 9v11h12V9M10 13h4"],
   ["problem", "M12 4l9 16H3zM12 10v4M12 17v.1"],
   ["program", "M12 3v9M7 6a8 8 0 1010 0"],
 ]);
@@ -78,6 +79,8 @@ function sentence(entry: Entry, many?: string): Child {
     case "correction made": return [user, " corrected readings"];
     case "correction undone": return [user, " undid a correction"];
     case "correction purged": return [user, " purged deleted readings"];
+    case "retention set": return [user, " set the retention of ", code(subject)];
+    case "retention removed": return [user, " removed the rule of retention for ", code(subject)];
     case "revocation revoked": return ["The fleet's authority revoked ", device];
     case "alert fired": return ["An alert of ", rule, " fired on ", device];
     case "alert ended": return ["An alert of ", rule, " ended on ", device];

@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 
 #include "common/ingest/formats/export_format.h"
+#include "common/series/retention.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::cli {
@@ -115,9 +116,17 @@ TEST_F(ImportLines, NeverMergesTwoRetentionPolicies) {
 
 TEST_F(ImportLines, NeverMergesAPolicyWithThatOfAnEarlierImport) {
   destination_.journal = folder_.file("state/imported");
+  bool forced = false;
+  destination_.begin = [&](const std::string& database, const std::string& policy) {
+    const std::string log = folder_.file(destination_.node_id + "log.db");
+    auto db = storage::Connection::open(log, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE).value();
+    EXPECT_TRUE(db.execute("CREATE TABLE IF NOT EXISTS meta(key PRIMARY KEY, value)").ok());
+    return query::RetentionWatch(log).begin_import(database, policy, forced);
+  };
   const auto import = [&](const std::string& policy, bool force = false) {
+    forced = force;
     return sent("# DML\n# CONTEXT-RETENTION-POLICY:" + policy + "\nm v=\"" + policy + "\" 5\n",
-                {.database = "d", .default_policy = policy, .precision = "ns", .force = force});
+                {.database = "d", .default_policy = policy, .precision = "ns"});
   };
   EXPECT_EQ(import("raw"), "[d]\nm v=\"raw\" 5\n");
   EXPECT_THAT(import("sums"), testing::StartsWith("an earlier import has stored"));

@@ -137,7 +137,8 @@ class DiskTest : public testing::Test {
     std::ifstream file(path_ + "-wal", std::ios::binary);
     const std::string wal{std::istreambuf_iterator<char>(file), {}};
     std::size_t found = 0;
-    for (std::size_t at = 32; at + 24 + 4096 <= wal.size(); at += 24 + 4096) {
+    const std::size_t frame = 24 + storage::LogStore::Options().page_bytes;
+    for (std::size_t at = 32; at + frame <= wal.size(); at += frame) {
       if (wal.substr(at + 4, 4) != std::string(4, '\0')) found += 1;
     }
     return found;
@@ -515,13 +516,21 @@ TEST_F(DiskTest, RetiresTheEarliestArrivalsAboveTheByteLimit) {
   }));
 }
 
-TEST_F(DiskTest, RetiresByBytesOfATrack) {
-  start({.retain_track_bytes = {{kSamplesTrack, 100'000}}, .check_bytes = 1});
-  ASSERT_TRUE(finished(write({maker_.samples(10, 3000)})).ok());
+TEST_F(DiskTest, AGatewayStallsOthersWhileItsLogsAreFarBeyondItsBound) {
+  start({.role = Role::gateway, .retain_bytes = 256 * 1024, .check_bytes = 1});
+  test::SegmentMaker other;
+  const auto large = [&] { return other.samples(10, 3000); };
+  std::vector<Release> stored;
+  SegmentRecord next = large();
+  for (; stored.size() < 200 && finished(write({next})).ok(); next = large())
+    stored.push_back({next.info.log, next.info.interval(), next.info.before, next.info.after});
+  ASSERT_LT(stored.size(), 200U);
+  EXPECT_EQ(finished(write({next})).error().code, Errc::backpressure);
+  EXPECT_TRUE(disk_->state().writable);
   EXPECT_TRUE(replies_.of<Retire>().empty());
-  for (int i = 0; i < 10; ++i) ASSERT_TRUE(finished(write({maker_.samples(10, 3000)})).ok());
-  EXPECT_TRUE(eventually([&] { return !replies_.of<Retire>().empty(); }));
-  EXPECT_EQ(replies_.of<Retire>().front().segments.front().release.log, maker_.log());
+  EXPECT_TRUE(finished(write({other.open(), maker_.samples(1, 10)})).ok());
+  ASSERT_TRUE(finished(write({}, stored)).ok());
+  EXPECT_TRUE(finished(write({next})).ok());
 }
 
 // The size limit must hold while a backlog of old segments arrives together with new ones.

@@ -62,9 +62,6 @@ TEST(InfluxQlParser, SaysWhatIsWrongAndWhere) {
 
 TEST(InfluxQlParser, SaysWhatToUseInsteadOfWhatDunlinLacks) {
   for (const auto& [query, instead] : std::map<std::string, std::string>{
-           {"CREATE DATABASE d WITH DURATION 30d", "[storage]"},
-           {"CREATE RETENTION POLICY p ON d DURATION 1w REPLICATION 1", "[storage]"},
-           {"ALTER RETENTION POLICY p ON d DEFAULT", "[storage]"},
            {"CREATE USER a WITH PASSWORD 'b'", "dunlin token add"},
            {"SET PASSWORD FOR a = 'b'", "dunlin token add"},
            {"GRANT ALL TO a", "dunlin token add"},
@@ -72,7 +69,6 @@ TEST(InfluxQlParser, SaysWhatToUseInsteadOfWhatDunlinLacks) {
            {"SELECT mean(a) INTO n FROM m", "hourly summaries"},
            {"SELECT a FROM (SELECT a FROM m)", "/v1/sql"},
            {"SHOW SERIES CARDINALITY", "/v1/sql"},
-           {"DROP RETENTION POLICY p ON d", "[storage]"},
            {"CREATE SUBSCRIPTION s ON d.p DESTINATIONS ALL 'udp://h:1'", "[[sink]]"},
            {"from(bucket: \"b\") |> range(start: -1h)", "no Flux"}}) {
     EXPECT_THAT(parse_error(query), HasSubstr(instead)) << query;

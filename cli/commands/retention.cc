@@ -1,0 +1,109 @@
+// The command retention (docs/guides/operate.md, "Choose how long readings stay").
+#include <cstdio>
+
+#include "cli/commands/scope.h"
+#include "common/base/text.h"
+#include "common/ingest/formats/format_table.h"
+#include "common/node/daemon/print_sql.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+struct RetentionOptions {
+  std::string database, raw, hourly = "forever";
+  bool strict = false, yes = false;
+};
+
+Result<int> list_retention(const NodeArguments& args) {
+  DUNLIN_ASSIGN(const SqlResult rules, ask_gateway(args, "/v1/retention"));
+  if (rules.rows.empty() && args.format == "text") {
+    std::puts("There are no rules, so no reading expires by age.");
+    return kOk;
+  }
+  DUNLIN_TRY(daemon::print_result(rules, args.format));
+  return kOk;
+}
+
+Result<void> print_retention_preview(const nlohmann::json& preview, const std::string& format) {
+  if (format == "json") {
+    daemon::print_line(preview.dump());
+    return {};
+  }
+  std::int64_t readings = 0, bytes = 0;
+  for (const nlohmann::json& row : preview.at("rows")) {
+    readings += row.at(5).get<std::int64_t>();
+    bytes += row.at(6).get<std::int64_t>();
+  }
+  if (!preview.at("rows").empty()) DUNLIN_TRY(daemon::print_result(rows_in(preview), format));
+  if (bytes > 0 || readings > 0)
+    daemon::print_line("Older than the rules allow: about " + count_of(readings, "raw reading") +
+                       ", and " + count_of(bytes, "byte") +
+                       ".\nThey expire once the gateway has also held them that long. Nobody can "
+                       "undo that.");
+  if (preview.at("warning").is_string())
+    daemon::print_line("Warning: " + query::printable(preview.at("warning")));
+  return {};
+}
+
+Result<int> change_retention(const NodeArguments& args, const RetentionOptions& options,
+                             bool removes) {
+  const char* const path = removes ? "/v1/retention/remove" : "/v1/retention";
+  nlohmann::json body{{"streams", args.stream},
+                      {"database", options.database},
+                      {"dry_run", args.dry_run || !options.yes}};
+  if (!removes)
+    body.update({{"raw", options.raw}, {"hourly", options.hourly}, {"strict", options.strict}});
+  DUNLIN_ASSIGN(const nlohmann::json preview, call_gateway(args, "POST", path, body));
+  DUNLIN_TRY(print_retention_preview(preview, args.format));
+  if (args.dry_run) return kOk;
+  if (!options.yes) {
+    DUNLIN_ASSIGN(const bool agreed, confirms("Change the retention on all gateways?"));
+    if (!agreed) return {Errc::closed, "nothing was changed"};
+    body["dry_run"] = false;
+    DUNLIN_TRY(call_gateway(args, "POST", path, body));
+  }
+  if (args.format != "json") std::puts(removes ? "The rule is removed." : "The rule is set.");
+  return kOk;
+}
+
+}  // namespace
+
+void add_retention_commands(CLI::App& app, Command& chosen) {
+  CLI::App& group = *app.add_subcommand("retention", "Choose how long the gateways keep readings")
+                         ->require_subcommand(1);
+  NodeCommand(group, chosen, "list", "List the rules of the fleet, and those of this gateway",
+              list_retention)
+      .with_format();
+  const auto options = std::make_shared<RetentionOptions>();
+  const auto add = [&](const char* name, const char* help, bool removes) {
+    NodeCommand command(group, chosen, name, help, [options, removes](const NodeArguments& args) {
+      return change_retention(args, *options, removes);
+    });
+    command.with("stream", &NodeArguments::stream, "Name of a stream, or a pattern such as 'volt*'")
+        .with_json();
+    // An empty value would select everything, and mostly comes from an unset variable.
+    command.app
+        ->add_option("--database", options->database,
+                     "Select only the points of this database or policy, such as home/year")
+        ->check([](const std::string& text) {
+          return std::string(text.empty() ? "the value is empty" : "");
+        });
+    command.app->add_flag("--dry-run", command.arguments->dry_run,
+                          "Show the effect, and change nothing");
+    command.app->add_flag("--yes", options->yes, "Do not ask for confirmation");
+    return command.app;
+  };
+  CLI::App* const set = add(
+      "set", "Set how long some streams stay. The command shows the effect and asks first", false);
+  set->add_option("--raw", options->raw, "Keep raw readings this long, such as 90d, or forever")
+      ->option_text("LENGTH")
+      ->required();
+  set->add_option("--hourly", options->hourly, "Keep hourly rollups this long (default: forever)")
+      ->option_text("LENGTH");
+  set->add_flag("--strict", options->strict,
+                "Delete old raw readings even where their rollups take more room");
+  add("remove", "Remove a rule. The command shows which rules then apply, and asks first", true);
+}
+
+}  // namespace dunlin::cli

@@ -1,0 +1,118 @@
+// Shows the size of each stream, and changes the rules of retention.
+import { Rows, records, request, send, session } from "../api";
+import { ask, field, notify } from "../dialog";
+import { Child, button, fill, h, heading, muted, placeholder, table, update } from "../dom";
+import { isGateway, status } from "../fleet";
+import { bytes, count, number } from "../format";
+import { Page } from "../page";
+import { shortLists } from "./short_list";
+
+interface Rule {
+  streams: string; database: string; raw: string; hourly: string; strict: number; source: string;
+}
+interface Stream {
+  stream: string; readings: number; raw_bytes: number; rollup_bytes: number; retention: string;
+}
+interface Effect {
+  stream: string; before: string; after: string; old_readings: number; old_bytes: number;
+}
+type Preview = Rows & { warning: string | null };
+
+function describe(preview: Preview): Child {
+  const all = records<Effect>(preview).sort((a, b) => b.old_bytes - a.old_bytes);
+  const sum = (key: "old_readings" | "old_bytes") => all.reduce((total, each) => total + each[key], 0);
+  return [
+    preview.warning && h("p", { class: "error" }, preview.warning),
+    all.length > 0 && [
+      h("p", {}, `This affects ${count(all.length, "stream")}. Older than the rules allow: about ` +
+        `${count(sum("old_readings"), "raw reading")}, and ${bytes(sum("old_bytes"))}. They expire ` +
+        "once they have also been stored that long. Nobody can undo that."),
+      table("Affected streams", ["Stream", "Before", "After", "Old readings"], all.slice(0, 200)
+        .map(each => [each.stream, each.before, each.after, number(each.old_readings)]))],
+  ];
+}
+
+// Shows the effect of a change, and makes it if the user agrees.
+async function confirmChange(path: string, body: object, action: string, changed: () => unknown) {
+  const preview = await send<Preview>("POST", path, { ...body, dry_run: true });
+  ask({
+    title: "Change the retention?", body: describe(preview), action, danger: true, wide: true,
+    async submit() {
+      await send("POST", path, body);
+      notify("The retention is changed.");
+      changed();
+    },
+  });
+}
+
+function editRule(changed: () => unknown, rule?: Rule) {
+  const streams = h("input", { value: rule?.streams ?? "", required: true, readonly: !!rule });
+  const database = h("input", { value: rule?.database ?? "", readonly: !!rule });
+  const raw = h("input", { value: rule?.raw ?? "90d", required: true });
+  const hourly = h("input", { value: rule?.hourly ?? "forever", required: true });
+  const strict = h("input", { type: "checkbox", checked: !!rule?.strict });
+  ask({
+    title: rule ? "Change a rule" : "Add a rule", action: "Show the effect",
+    body: [
+      field("Streams", streams, "A name, or a pattern such as volt*"),
+      field("Database", database, "Optional: only the points of this InfluxDB database"),
+      field("Keep raw readings", raw, "Such as 90d, or forever"),
+      field("Keep hourly rollups", hourly),
+      h("label", { class: "row" }, strict, "Delete raw readings even where rollups take more room")],
+    submit: () => confirmChange("v1/retention", {
+      streams: streams.value.trim(), database: database.value.trim(), raw: raw.value.trim(),
+      hourly: hourly.value.trim(), strict: strict.checked,
+    }, "Set the rule", changed),
+  });
+}
+
+function forecast() {
+  const room = status.storage;
+  return room?.days_left != null && h("p", {}, "At the present rate, " +
+    `${room.limit === "disk" ? "the disk" : "max_bytes"} has room for ${count(room.days_left, "more day")}.`);
+}
+
+export function storage(page: Page) {
+  if (!isGateway()) {
+    return fill(page.root, heading("Storage"),
+      placeholder("An agent has no rules of retention", "Open the console of a gateway."));
+  }
+  const content = h("div", { class: "page" }), short = shortLists(show);
+  let rules: Rule[] = [], streams: Stream[] = [], partial = false;
+  const load = page.task(async () => {
+    rules = records(await request<Rows>("GET", "v1/retention"));
+    const sizes = await request<Rows>("GET", "v1/streams");
+    partial = sizes.truncated;
+    streams = records<Stream>(sizes)
+      .sort((a, b) => b.raw_bytes + b.rollup_bytes - a.raw_bytes - a.rollup_bytes);
+    show();
+  });
+
+  function controls(rule: Rule): Child {
+    if (rule.source !== "fleet") return `${rule.source} in the configuration`;
+    const remove = () => confirmChange("v1/retention/remove",
+      { streams: rule.streams, database: rule.database }, "Remove the rule", load.now)
+      .catch(error => notify(error.message));
+    return session.may_manage && h("div", { class: "row" },
+      button("Change", () => editRule(load.now, rule)), button("Remove", remove));
+  }
+
+  function show() {
+    update(content, forecast(), h("h2", {}, "Retention"),
+      rules.length ? table("Rules of retention", ["Streams", "Database", "Raw", "Hourly", "Edit"],
+        rules.map(rule => [rule.streams, rule.database || "all",
+          rule.raw + (rule.strict ? " (strict)" : ""), rule.hourly, controls(rule)]))
+        : placeholder("There are no rules", "No reading expires by age."),
+      h("h2", {}, "Streams"),
+      partial && muted("The sizes leave out some readings that arrived in the last day."),
+      short("streams", streams, 50, shown => table("Sizes of streams",
+        ["Stream", "Raw readings", "Raw size", "Rollups", "Retention"],
+        shown.map(each => [each.stream, number(each.readings), bytes(each.raw_bytes),
+          bytes(each.rollup_bytes), each.retention]))));
+  }
+
+  fill(page.root, heading("Storage",
+    session.may_manage && button("Add a rule", () => editRule(load.now), { class: "primary" })), content);
+  page.on("tables", tables => (!tables.length || tables.includes("fleet_retention")) && load.soon());
+  page.every(60_000, load.soon);
+}

@@ -1,0 +1,155 @@
+#include "gateway/retention/rules.h"
+
+#include "common/base/data_files.h"
+#include "common/base/wall_clock.h"
+#include "common/core/codec/log_state_codec.h"
+#include "common/storage/log_file.h"
+
+namespace dunlin::gateway::retention {
+
+namespace {
+
+// Fails if tables.db lacks changes of a log whose author may be an operator (role 2).
+Result<void> check_applied(storage::Connection& tables, const query::FollowedLog& log) {
+  DUNLIN_ASSIGN(storage::Statement select, tables.cached(R"sql(
+SELECT role, taken FROM dunlin_logs WHERE node = ?1 AND
+  iif(role = 2, epoch = ?2 AND track = ?3 AND rollbacks = ?4, bytes > 0 OR taken <> x'80'))sql"));
+  select.with(log.log, log.rollbacks.times);
+  IntervalSet settled = log.held.complement({1, kSeqMax});
+  DUNLIN_FOR_EACH_ROW(select) {
+    if (select.integer(0) != 2) return {};
+    CborReader reader(select.blob(1));
+    DUNLIN_ASSIGN(const IntervalSet taken, decode_intervals(reader));
+    settled.insert(taken);
+  }
+  if (settled.prefix() == kSeqMax) return {};
+  return {Errc::backpressure, "tables.db has not applied all changes"};
+}
+
+// Fails if changes of a gateway or an operator have not arrived. They may be rules or renames.
+Result<void> check_arrived(storage::Connection& tables, const replication::NodeStatus& node) {
+  const auto lacks = [](const replication::LogStatus& log) {
+    return holds_tables(log.log.track) && !log.missing.empty();
+  };
+  if (node.revoked || std::ranges::none_of(node.logs, lacks)) return {};
+  DUNLIN_ASSIGN(storage::Statement select,
+                tables.cached("SELECT 1 FROM dunlin_logs WHERE node = ?1 AND role = 2"));
+  DUNLIN_ASSIGN(const bool is_operator, select.with(node.node.bytes).step());
+  if (!is_operator && node.role != Role::gateway) return {};
+  return {Errc::backpressure, "changes from " + foreign_text(node.name) + " have not all arrived"};
+}
+
+}  // namespace
+
+std::vector<RetentionRule> local_rules(const DatabaseOptions& options) {
+  using Source = RetentionRule::Source;
+  std::vector<RetentionRule> rules;
+  bool expires = false;
+  for (const TrackOptions& track : options.tracks) {
+    const Keep keep{.raw = track.age_max, .strict = track.age_max > Duration()};
+    for (const auto& [pattern, name] : options.stream_tracks) {
+      if (name == track.name)
+        rules.push_back({.streams = pattern, .keep = keep, .source = Source::stream});
+    }
+    if (track.age_max == Duration()) continue;
+    expires = true;
+    rules.push_back({.keep = keep,
+                     .source = Source::track,
+                     .track = replication::track_of(track.name),
+                     .track_name = track.name});
+  }
+  if (!expires) rules.clear();
+  return rules;
+}
+
+std::string CatchUp::awaited(const node::NodeReport& report) {
+  // Gateways announce themselves within the first time, and compare their logs within the second.
+  constexpr Duration kHello = std::chrono::seconds(3), kDigest = std::chrono::seconds(10);
+  // The other gateways may be gone for good.
+  constexpr Duration kWaitMax = std::chrono::hours(7 * 24);
+  const Instant now = report.now.mono;
+  if (!started_) started_ = now;
+  done_ = done_ || !report.broker.configured || now >= *started_ + kWaitMax;
+  if (done_) return "";
+  bool knows = false, hears = false;
+  for (const replication::NodeStatus& node : report.nodes) {
+    if (node.role != Role::gateway || node.node == report.self || node.revoked) continue;
+    knows = true;
+    hears = hears || node.state == replication::PeerState::up;
+  }
+  if (report.broker.missing() || knows != hears) {
+    in_touch_.reset();
+    return std::string("since its start it has not reached ") +
+           (report.broker.missing() ? "the broker" : "another gateway") +
+           ", and it waits up to 7 days for that";
+  }
+  if (!in_touch_) in_touch_ = now;
+  done_ = now >= *in_touch_ + (knows ? kDigest : kHello);
+  return done_ ? "" : "it is catching up";
+}
+
+Rules::Rules(Context& context)
+    : context_(context),
+      local_(local_rules(context.config().database)),
+      watch_(context.log_path()),
+      sure_at_(steady_now()) {
+  tick();
+}
+
+Result<RetentionRules> Rules::get() {
+  DUNLIN_ASSIGN(const auto of_fleet, watch_.get());
+  RetentionRules all = *of_fleet;
+  all.rules.insert(all.rules.end(), local_.begin(), local_.end());
+  return all;
+}
+
+Result<void> Rules::check_current() {
+  if (!awaited_.empty()) return {Errc::backpressure, awaited_};
+  const node::NodeReport report = context_.node().gaps_report();
+  next_check_ = steady_now() + node::routine_pause(report.nodes.size());
+  DUNLIN_ASSIGN(storage::Connection tables,
+                storage::open_for_reading(tables_file_in(context_.config().database.data_dir)));
+  for (const replication::NodeStatus& node : report.nodes) DUNLIN_TRY(check_arrived(tables, node));
+  DUNLIN_ASSIGN(auto follower,
+                query::Follower::open(context_.log_path(), query::Follower::Logs::tables));
+  DUNLIN_ASSIGN(const std::vector<query::FollowedLog> logs, follower.poll());
+  for (const query::FollowedLog& log : logs) {
+    if (log.log.track == kManagementTrack) DUNLIN_TRY(check_applied(tables, log));
+  }
+  return {};
+}
+
+bool Rules::are_current(const RetentionRules& rules) {
+  const std::lock_guard lock(mutex_);
+  if (!doubt_.empty() && steady_now() < next_check_) return false;
+  const Result<void> checked = check_current();
+  const Result<RetentionRules> present = checked.ok() ? get() : checked.error();
+  doubt_ = present.ok() ? "" : present.error().context;
+  return present.ok() && *present == rules;
+}
+
+void Rules::tick() {
+  constexpr Duration kUsualDoubt = std::chrono::minutes(5);
+  const std::lock_guard lock(mutex_);
+  const Instant now = steady_now();
+  if (!catch_up_.is_done() && now >= next_report_) {
+    const node::NodeReport report = context_.node().gaps_report();
+    awaited_ = catch_up_.awaited(report);
+    next_report_ = now + node::routine_pause(report.nodes.size());
+  }
+  const Result<RetentionRules> rules = get();
+  if (doubt_.empty() && rules.ok()) sure_at_ = now;
+  if (rules.ok() && rules->shortest() == Duration()) doubt_.clear();
+  if (!noted_ && rules.ok() && std::ranges::any_of(rules->rules, &RetentionRule::redirects))
+    noted_ = watch_.note_redirection().ok();
+  const std::string doubt = rules.ok() ? doubt_ : rules.error().context;
+  if (doubt.empty() || now < sure_at_ + kUsualDoubt) return context_.problems().clear("retention");
+  context_.problems().set(
+      "retention",
+      Problem{
+          Problem::Severity::warning, "retention_paused",
+          "No readings expire, because this gateway may not know the latest rules: " + doubt + ".",
+          "Bring the broker and the other gateways back, or revoke gateways that are gone."});
+}
+
+}  // namespace dunlin::gateway::retention

@@ -1,0 +1,122 @@
+#include "gateway/retention/usage.h"
+
+#include "common/base/wall_clock.h"
+#include "common/core/log/points.h"
+#include "common/core/log/summary_stream.h"
+#include "common/core/log/tags.h"
+#include "common/series/catalog.h"
+#include "common/storage/history.h"
+#include "common/storage/row_values.h"
+
+namespace dunlin::gateway::retention {
+
+namespace {
+
+using storage::ChunkInfo;
+
+Result<void> survey_chunks(storage::Connection& db, const RetentionRules& rules,
+                           const VisitPiece& visit) {
+  const storage::History history(db);
+  const auto of_series = [&](const storage::SeriesInfo& series) -> Result<void> {
+    Group group{rules.shown_name(summarised_stream(series.key.stream)), {}, {}};
+    if (!series.key.is_mixed()) {
+      DUNLIN_ASSIGN(const Tags tags, tags_from_json(series.key.tags));
+      group.database = tag_value(tags, kDatabaseTag);
+    }
+    const auto of_chunk = [&](const ChunkInfo& chunk) {
+      group.track = chunk.log.track;
+      const bool shows = chunk.state == ChunkInfo::State::visible;
+      visit(group, {chunk.times, shows ? static_cast<double>(chunk.readings) : 0,
+                    static_cast<double>(chunk.bytes), !chunk.has_readings()});
+      return Result<void>();
+    };
+    return history.for_each<ChunkInfo>(
+        of_chunk, "SELECT record FROM history_index WHERE series = ?1", series.id);
+  };
+  return history.for_each<storage::SeriesInfo>(of_series, "SELECT record FROM history_series");
+}
+
+void survey_samples(const query::Catalog::Log& log, const Samples& samples, double bytes_each,
+                    const RetentionRules& rules, const VisitPiece& visit) {
+  const auto found = log.definitions->find(samples.stream);
+  if (found == log.definitions->end()) return;
+  const query::Catalog::Shape& shape = *found->second;
+  const Rows& rows = samples.rows;
+  const auto tag = static_cast<std::size_t>(shape.database_tag);
+  Group group{rules.shown_name(summarised_stream(shape.stream->name)), "", log.log.track};
+  for (std::size_t row = 0; row < rows.size(); ++row) {
+    if (shape.has_points() && tag < rows.fields()) {
+      const Cell& cell = rows.cell(row, tag);
+      group.database = cell.kind == Cell::Kind::text ? rows.text(cell) : "";
+    }
+    visit(group,
+          {samples.boot ? TimeSpan() : TimeSpan{rows.time(row), rows.time(row)}, 1, bytes_each});
+  }
+}
+
+Result<bool> survey_head(storage::Connection& db, const query::Catalog& catalog,
+                         const RetentionRules& rules, Instant deadline, const VisitPiece& visit) {
+  DUNLIN_ASSIGN(auto select, db.prepare("SELECT first, last, readings, body FROM segments"
+                                        " WHERE log = ?1 AND compacted = 0 AND readings > 0"));
+  for (const query::Catalog::Log& log : catalog.logs()) {
+    select.with(log.id);
+    DUNLIN_FOR_EACH_ROW(select) {
+      if (steady_now() > deadline) return false;
+      query::FollowedSegment segment;
+      segment.interval = {storage::loaded(select.integer(0)), storage::loaded(select.integer(1))};
+      segment.fresh.insert(segment.interval);
+      segment.body = select.blob(3);
+      const double bytes_each =
+          static_cast<double>(segment.body.size()) / static_cast<double>(select.integer(2));
+      DUNLIN_ASSIGN(const std::vector<Entry> entries, segment.entries());
+      for (const Entry& entry : entries) {
+        for (const Op& op : entry.ops) {
+          if (const auto* const samples = std::get_if<Samples>(&op))
+            survey_samples(log, *samples, bytes_each, rules, visit);
+        }
+      }
+    }
+  }
+  return true;
+}
+
+}  // namespace
+
+double Piece::share_older(Duration age, UtcMicros now) const {
+  if (age == Duration() || times.empty()) return 0;
+  const auto first = static_cast<double>(times.first);
+  return std::clamp((static_cast<double>(now - age.count()) - first) /
+                        (static_cast<double>(times.last) - first + 1),
+                    0.0, 1.0);
+}
+
+Result<std::set<std::string>> stream_names(storage::Connection& db, const RetentionRules& rules) {
+  DUNLIN_ASSIGN(auto select, db.prepare("SELECT DISTINCT name FROM streams"));
+  std::set<std::string> names;
+  DUNLIN_FOR_EACH_ROW(select) {
+    names.insert(rules.shown_name(summarised_stream(select.text(0))));
+  }
+  return names;
+}
+
+Result<bool> survey(const std::string& log_path, const RetentionRules& rules, Duration head_time,
+                    const VisitPiece& visit) {
+  DUNLIN_ASSIGN(query::Follower follower, query::Follower::open(log_path));
+  DUNLIN_TRY(follower.poll());
+  DUNLIN_ASSIGN(const auto catalog, follower.catalog());
+  storage::Connection& db = follower.db();
+  // One snapshot, so that compaction cannot move readings past the survey.
+  DUNLIN_TRY(db.execute("BEGIN"));
+  DUNLIN_ASSIGN(std::set<std::string> unseen, stream_names(db, rules));
+  const VisitPiece noting = [&](const Group& group, const Piece& piece) {
+    unseen.erase(group.stream);
+    visit(group, piece);
+  };
+  DUNLIN_TRY(survey_chunks(db, rules, noting));
+  DUNLIN_ASSIGN(const bool whole,
+                survey_head(db, *catalog, rules, steady_now() + head_time, noting));
+  for (const std::string& stream : unseen) visit({stream, std::nullopt, kSamplesTrack}, {});
+  return whole;
+}
+
+}  // namespace dunlin::gateway::retention
