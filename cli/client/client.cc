@@ -183,6 +183,19 @@ Result<std::unique_ptr<SharedTables>> open_tables(const Target& target) {
   return node.error();
 }
 
+bool has_archive(const Target& target) {
+  if (std::error_code ignored; !std::filesystem::exists(target.data_dir + "/sinks", ignored))
+    return false;
+  const auto node = open_node(target);
+  const auto answer = node.ok() ? (*node)->send({"GET", "/v1/sinks"}) : node.error();
+  nlohmann::json sinks = nlohmann::json::parse(answer.ok() ? answer->body : "", nullptr, false);
+  if (!sinks.contains("rows")) return false;
+  for (nlohmann::json& row : sinks["rows"]) {
+    if (row[1] == "postgresql" || row[1] == "clickhouse") return true;
+  }
+  return false;
+}
+
 Result<RowSource> open_rows(const Target& target) {
   const auto say = [said = std::make_shared<std::set<std::string>>()](const std::string& note) {
     if (!note.empty() && said->insert(note).second)

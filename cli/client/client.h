@@ -18,6 +18,9 @@ Result<std::shared_ptr<NodeClient>> open_node(const Target& target);
 // also works while the node is stopped. Otherwise it asks the node.
 Result<std::unique_ptr<SharedTables>> open_tables(const Target& target);
 
+// Returns whether a gateway runs on these files and has a sink that it can ask for older readings.
+bool has_archive(const Target& target);
+
 // Runs a query without a limit of rows, and passes them to a sink. Not thread-safe.
 using RowSource = std::function<Result<void>(const std::string& sql, const SqlValues& values,
                                              query::RowSink& sink)>;

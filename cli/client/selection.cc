@@ -53,10 +53,10 @@ Result<std::vector<query::TagCondition>> tag_conditions_from(
   return conditions;
 }
 
-Result<Exporter> open_export(const Target& target) {
+Result<Exporter> open_export(const Target& target, bool archives) {
   using nlohmann::json;
   std::function<Result<std::string>(const json&)> fetch;
-  if (target.has_files()) {
+  if (target.has_files() && !(archives && has_archive(target))) {
     DUNLIN_ASSIGN(query::Reader opened, query::Reader::open(log_file_in(target.data_dir)));
     fetch = [reader = std::make_shared<query::Reader>(std::move(opened))](const json& request) {
       return query::export_page(*reader, request, 8 << 20);

@@ -19,6 +19,7 @@ Result<UtcMicros> time_from(const std::string& text, const TimeZone& zone = {});
 using TakePage = std::function<Result<void>(std::string_view text, std::int64_t rows)>;
 using Exporter = std::function<Result<void>(nlohmann::json request, const TakePage& take)>;
 // Reads the node's files if it may. Warnings go to standard error, each one once.
-Result<Exporter> open_export(const Target& target);
+// With `archives`, a running gateway that has some answers in place of its files.
+Result<Exporter> open_export(const Target& target, bool archives = false);
 
 }  // namespace dunlin::cli

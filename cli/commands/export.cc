@@ -81,7 +81,8 @@ Result<int> export_readings(const ExportOptions& options, const NodeArguments& a
     return {Errc::invalid_argument, "compressed output is not readable; add > FILE"};
   query::ReadSet question;
   DUNLIN_ASSIGN(const nlohmann::json request, export_request(options, args, question));
-  DUNLIN_ASSIGN(const Exporter read, open_export(args.node));
+  DUNLIN_ASSIGN(const Exporter read,
+                open_export(args.node, !options.every.empty() && options.timezone != "local"));
   CompletenessCheck completeness(args);
   if (completeness.waits()) {  // do not wait for a misspelt stream
     const Result<void> found =

@@ -11,6 +11,7 @@
 #include "cli/commands/sql_advice.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
+#include "common/base/text.h"
 #include "common/node/daemon/print_sql.h"
 #include "common/query/correction_request.h"
 #include "common/query/sql/statement.h"
@@ -31,6 +32,20 @@ class NoRows final : public query::RowSink {
   void begin(const std::vector<std::string>&) override {}
   Result<bool> add(std::span<const query::ValueView>) override { return false; }
 };
+
+// Only the running gateway can ask its archives, but it limits the time of a query. So it gets only
+// the queries that call series() or the table of a stream.
+bool prefers_files(const NodeArguments& args, const std::string& sql) {
+  if (!args.node.has_files()) return false;
+  const std::string text = lower(sql);
+  for (const char* const name : {"series", "stream_"}) {
+    for (auto at = text.find(name); at != text.npos; at = text.find(name, at + 1)) {
+      const auto next = text.find_first_not_of(" \t\n", text.find_first_of(" \t\n(),", at));
+      if (next != text.npos && text[next] == '(') return !has_archive(args.node);
+    }
+  }
+  return true;
+}
 
 // Only a run of the query tells what it reads, so --wait-complete runs it twice.
 Result<int> query_files(const NodeArguments& args, const std::string& sql,
@@ -125,7 +140,7 @@ Result<int> run_statement(const NodeArguments& args, SharedTables& tables, const
   if (!args.reason.empty() && !query::may_correct(sql))
     return {Errc::invalid_argument, "--reason is for statements that correct readings"};
   if (reads && args.as_of.empty())
-    return args.node.has_files() ? query_files(args, sql) : query_remotely(args, sql);
+    return prefers_files(args, sql) ? query_files(args, sql) : query_remotely(args, sql);
   if (reads) return query_as_of(args, sql);
   if (!args.as_of.empty()) return {Errc::invalid_argument, "--as-of works only with SELECT"};
   if (query::may_correct(sql)) return change_rows_or_readings(args, sql);

@@ -1,5 +1,7 @@
 #include "common/query/aggregate_scan.h"
 
+#include <numeric>
+
 #include "common/base/wall_clock.h"
 #include "common/storage/row_values.h"
 
@@ -18,6 +20,21 @@ SeriesRequest with_labels(SeriesRequest request) {
     return std::optional(std::string(by_device ? series.node : "") + tags_json(*tags));
   };
   return request;
+}
+
+// Returns the buckets for archives, or nothing if those cannot answer the request. They count
+// buckets from 1970 in UTC, so several of theirs may make up one of ours.
+std::optional<SeriesCursor::Hints::Buckets> archive_buckets(BucketLayout& layout) {
+  const SeriesRequest& request = layout.request;
+  std::int64_t step = request.bucket > 0 ? request.bucket : kDayMicros;
+  if (request.has_calendar()) {
+    const bool hours =
+        request.has_whole_hours(request.time_min) && request.has_whole_hours(request.time_max);
+    const std::int64_t unit = !request.zone ? kDayMicros : kHourMicros / (hours ? 1 : 4);
+    step = std::gcd(std::gcd(step, request.offset), unit);
+  }
+  if (step % 1000 != 0) return std::nullopt;
+  return {{step, std::bind_front(&BucketLayout::bucket_at, &layout)}};
 }
 
 }  // namespace
@@ -92,7 +109,8 @@ void AggregateScan::open_totals() {
                           .accepts = accepts,
                           .hourly = request_.bucket == 0 || request_.bucket >= kHourMicros,
                           .expired = layout_.counts_expired(),
-                          .joined = true});
+                          .joined = true,
+                          .buckets = archive_buckets(layout_)});
 }
 
 Result<void> AggregateScan::add_totals(const Batch& batch) {

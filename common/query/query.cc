@@ -303,6 +303,7 @@ struct Reader::Impl {
   Result<void> corrections_known;    // an error keeps the present statement from the readings
   bool originals = false;            // the catalog leaves out the corrections
   std::int64_t tables_version = -1;  // the data_version of tables.db when we read the replacements
+  Archives archives;
   Snapshot context;
   // Member order matters: the connection must close after the statements below are destroyed, and
   // before the members above, which its virtual tables use.
@@ -780,7 +781,8 @@ Result<std::optional<Reader::Span>> Reader::span_of_one(const std::string& strea
     if (!gaps.ok()) return gaps.error();
     for (const ChunkIndex::FoundGap& each : *gaps) {
       const auto [first, last] = each.gap.times;
-      if (each.gap.rolled_up)
+      if (each.gap.rolled_up ||
+          (context.archives != nullptr && each.gap.is_retention() && !is_open_end(first)))
         span = span ? Span{std::min(first, span->first), std::max(last, span->last)}
                     : Span{first, last};
     }
@@ -816,7 +818,22 @@ void Reader::restart_clock() {
   impl_->used_before = processor_time();
 }
 
+void Reader::use_archives(Archives archives) {
+  for (Archive& each : archives) {
+    each.ask = [ask = each.ask, impl = impl_.get()](const Archive::Question& question) {
+      const Instant asked = steady_now();
+      Archive::Answer answer = ask(question);
+      impl->began += steady_now() - asked;
+      return answer;
+    };
+  }
+  impl_->archives = std::move(archives);
+  show_originals(impl_->originals);
+}
+
 void Reader::show_originals(bool shown) {
+  // Archives have only corrected readings.
+  impl_->context.archives = shown || impl_->archives.empty() ? nullptr : &impl_->archives;
   if (std::exchange(impl_->originals, shown) == shown || impl_->corrections->empty()) return;
   impl_->data_version = -1;
   impl_->counts.fill(-1);

@@ -26,6 +26,7 @@ inline constexpr const char* kSyntaxError = "syntax_error";
 
 using Table = SqlResult;
 
+struct Archive;
 class Catalog;
 struct Snapshot;
 struct ReadSet;
@@ -101,6 +102,9 @@ class Reader {
 
   // Makes later queries show the readings as they were written, without corrections.
   void show_originals(bool shown);
+
+  // Lets later questions by series ask these archives. Their time does not count against a query.
+  void use_archives(std::vector<Archive> archives);
 
   // Makes latest() and the other questions by series keep only the first series that they find,
   // which are the established ones. has_cut_series() says whether the last query left any out.

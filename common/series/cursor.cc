@@ -1,6 +1,7 @@
 #include "common/series/cursor.h"
 
 #include "common/core/log/summary_stream.h"
+#include "common/series/archive_scan.h"
 #include "common/series/withheld.h"
 
 namespace dunlin::query {
@@ -64,7 +65,8 @@ Result<void> SeriesCursor::start() {
                  ? SummaryScan(set_.context()).run(raw, true, take_summary)
                  : note_withheld(set_.context(), raw));
   DUNLIN_TRY(set_.open());
-  DUNLIN_ASSIGN(const auto gaps, set_.gaps(selector.range()));
+  DUNLIN_ASSIGN(auto gaps, set_.gaps(selector.range()));
+  DUNLIN_TRY(read_archives(set_, hints_, gaps));
   for (const ChunkIndex::FoundGap& gap : gaps) set_.index().note(gap);
   if (hints_.order == Order::any) return start_unordered();
   if (hints_.order == Order::by_series) return start_by_series();

@@ -56,6 +56,13 @@ class SeriesCursor {
     bool raw_only = false;        // in the order `latest`, ignore rollups and summaries
     bool empty_readings = false;  // a merged group also has the readings without a chosen value
     std::size_t bytes_max = 0;    // of sorted readings in memory; 0 chooses it
+
+    // In the order `any`, lets archives add the count, sum, minimum and maximum of each bucket.
+    struct Buckets {
+      std::int64_t step;  // each bucket begins at a multiple of it
+      std::function<TimeSpan(UtcMicros)> at;
+    };
+    std::optional<Buckets> buckets = {};
   };
 
   // `context` must outlive the cursor.

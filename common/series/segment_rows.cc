@@ -9,6 +9,7 @@
 #include "common/core/codec/chunk.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/core/codec/wrapping.h"
+#include "common/series/rebuilt_entries.h"
 
 namespace dunlin::query {
 
@@ -186,6 +187,67 @@ Result<void> SegmentRows::decode(ByteView body, const Catalog::Log& log, Seq fir
   if (read_back.ok()) return {};
   parts_.clear();
   return damaged(read_back.error().message());
+}
+
+void SegmentRows::copy_rows(const ChunkRows& from, std::span<const std::size_t> rows, Columns& to) {
+  to.fields.resize(from.columns.size());
+  for (std::size_t i = 0; i < from.columns.size(); ++i) {
+    CellColumn& cells = to.fields[i].cells_;
+    std::unordered_map<std::int64_t, std::int64_t> texts;
+    for (const std::size_t row : rows) {
+      const CellTag tag = cells.tags.emplace_back(from.columns[i].tags[row]);
+      const std::int64_t value = from.columns[i].values[row];
+      if (tag == CellTag::integer) cells.integers.push_back(value);
+      if (tag == CellTag::real) cells.reals.push_back(value);
+      if (tag != CellTag::text) continue;
+      const auto [text, fresh] = texts.try_emplace(value, std::ssize(cells.dictionary));
+      const std::string& written = from.texts[static_cast<std::size_t>(value)];
+      if (fresh) cells.dictionary.emplace_back(texts_.emplace_back(written));
+      cells.texts.push_back(text->second);
+    }
+    if (std::ranges::count(cells.tags, cells.tags.front()) == std::ssize(rows))
+      cells.only = std::exchange(cells.tags, {}).front();
+    to.fields[i].index();
+    to.fields[i].decoded_ = true;
+  }
+  widen(to);
+  for (std::size_t i = 0; const std::uint64_t hash : to.series_hashes({}, true)) {
+    to.times.push_back(from.times[rows[i]]);
+    to.numbers.push_back(wrapping_add(from.ranks[rows[i++]], to_signed(hash >> kRowNumberShift)));
+  }
+}
+
+Result<void> SegmentRows::decode(const FollowedSegment& segment, const Catalog::Log& log,
+                                 const WantedFields& wanted) {
+  if (segment.rebuilt == nullptr)
+    return decode(segment.body, log, segment.interval.first, segment.interval.last, wanted);
+  clear();
+  const std::span<const Picked> readings = segment.rebuilt->readings(segment.interval);
+  std::map<const ChunkRows*, std::vector<std::size_t>> rows;
+  for (const Picked& each : readings) rows[each.rows].push_back(each.row);
+  columns_.assign(rows.size(), {});
+  std::map<const ChunkRows*, Part> next;  // the next part of each shape that is defined
+  for (const auto& [from, some] : rows) {
+    const auto defined = log.definitions->find(from->shape.stream);
+    if (defined == log.definitions->end()) continue;
+    Columns& to = columns_[next.size()];
+    to.shape = defined->second;
+    to.rows = some.size();
+    copy_rows(*from, some, to);
+    next[from].columns = &to;
+    if (const auto boot = from->shape.boot; !boot || log.boots->contains(*boot))
+      next[from].started = boot ? log.boots->at(*boot) : 0;
+  }
+  for (const Picked& each : readings) {
+    const auto found = next.find(each.rows);
+    if (found == next.end()) continue;
+    Part& part = found->second;
+    if (const Seq seq = to_unsigned(each.rows->entries[each.row]);
+        std::exchange(part.seq, seq) != seq)
+      parts_.push_back(part);
+    parts_.back().end = ++part.begin;
+  }
+  return {};
 }
 
 Result<void> SegmentRows::read(ByteView payload, const Catalog::Log& log, Seq first,

@@ -10,7 +10,13 @@
 #include "common/core/log/tags.h"
 #include "common/series/catalog.h"
 
+namespace dunlin {
+struct ChunkRows;
+}
+
 namespace dunlin::query {
+
+struct FollowedSegment;
 
 // Which readings and fields of a segment a query needs.
 struct WantedFields {
@@ -130,9 +136,13 @@ class SegmentRows {
 
     // Returns SQL's column `row`, which tells apart the readings of a stream in one entry. It
     // counts those of one series, from 52 bits of a hash of its written tags, or from 0 without
-    // tags. So it stays the same when retention takes other readings of the entry.
+    // tags. So it stays the same when retention takes other readings of the entry. A renamed
+    // stream adds a hash of its written name, because it may have joined another one.
     std::uint64_t row_at(std::size_t at) const {
-      return static_cast<std::uint64_t>(columns->numbers[at]);
+      const Catalog::Shape& shape = *columns->shape;
+      const bool renamed = shape.written != shape.stream->name;
+      return static_cast<std::uint64_t>(columns->numbers[at]) +
+             (renamed ? series_hash(shape.written, {}) >> 13 : 0);
     }
     Seq seq_at(std::size_t at) const {
       return columns->entries.empty() ? seq : static_cast<Seq>(columns->entries[at]);
@@ -149,6 +159,14 @@ class SegmentRows {
   // its Catalog must outlive this object.
   Result<void> decode(ByteView body, const Catalog::Log& log, Seq first, Seq last,
                       const WantedFields& wanted);
+  // Does the same for the result of a Follower. Rebuilt entries get all streams and columns.
+  Result<void> decode(const FollowedSegment& segment, const Catalog::Log& log,
+                      const WantedFields& wanted);
+  // A reading among decoded chunks.
+  struct Picked {
+    const ChunkRows* rows;
+    std::size_t row;
+  };
   // Decodes a chunk of `log` without its revoked entries, or returns `corrupt`. A `patched` chunk
   // may have the fields that corrections add.
   Result<void> decode_chunk(Bytes chunk, const Catalog::Log& log, const WantedFields& wanted,
@@ -176,6 +194,7 @@ class SegmentRows {
  private:
   static void widen(Columns& columns, bool patched = false);
   void number_rows();
+  void copy_rows(const ChunkRows& from, std::span<const std::size_t> rows, Columns& to);
   Result<void> read_chunk(const Catalog::Log& log, const WantedFields& wanted, bool patched);
   void set_values(FieldColumn& column, std::size_t rows,
                   const std::vector<std::pair<std::size_t, Value*>>& values);

@@ -2,6 +2,7 @@
 
 #include <functional>
 
+#include "common/series/archive.h"
 #include "common/series/catalog.h"
 #include "common/series/read_set.h"
 
@@ -18,6 +19,8 @@ struct Snapshot {
   ReadSet read_set = {};          // each scan adds its question and its warnings
   std::optional<Error> failure;   // the error of a failed statement
   std::function<bool()> expired;  // whether the statement has used up its time
+  const Archives* archives = nullptr;
+  std::map<std::string, Catalog::Log> archived_devices = {};  // names those that the catalog lacks
 
   Result<void> check_time() const {
     if (expired()) return {Errc::timeout, "the query took too long"};

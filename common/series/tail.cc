@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "common/base/telemetry/log.h"
+#include "common/base/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "common/series/corrector.h"
 
@@ -76,7 +78,9 @@ Result<std::vector<Reading>> Tail::next() {
     }
     const FollowedLog log = changed_.front();
     changed_.pop_front();
-    DUNLIN_ASSIGN(const auto segment, follower_.next(log, taken_[log.log]));
+    const auto found = follower_.next(log, taken_[log.log]);
+    if (!found.ok()) follower_.rescan();
+    DUNLIN_ASSIGN(const auto segment, found);
     if (!segment) continue;
     DUNLIN_ASSIGN(const std::vector<Entry> entries, segment->entries());
     // No correction touches a track of reports.
@@ -92,7 +96,11 @@ Result<std::vector<Reading>> Tail::next() {
       continue;
     }
     taken_[log.log].insert(segment->fresh);
-    changed_.push_back(log);
+    changed_.insert(segment->continues ? changed_.begin() : changed_.end(), log);
+    if (!track_ && !segment->lack.streams.empty()) {
+      if (const auto repeated = warnings_.pass("missed", steady_now()))
+        log::warn("readings_missed", {{"log", log.log.to_string()}, {"repeated", *repeated}});
+    }
     if (known == nullptr) return std::vector<Reading>();
     return readings_of(*catalog, *known, *segment, entries);
   }
@@ -120,7 +128,7 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Cat
                                                const FollowedSegment& segment,
                                                const std::vector<Entry>& entries) {
   SegmentRows rows;
-  DUNLIN_TRY(rows.decode(segment.body, log, segment.interval.first, segment.interval.last, {}));
+  DUNLIN_TRY(rows.decode(segment, log, {}));
   Corrector corrector(follower_.db(), catalog);
   DUNLIN_ASSIGN(const bool corrected, corrector.touches(log, segment.interval));
   if (corrected) DUNLIN_TRY(corrector.apply(log, rows));

@@ -3,6 +3,7 @@
 #include <deque>
 #include <set>
 
+#include "common/base/telemetry/rate_limit.h"
 #include "common/series/catalog.h"
 #include "common/series/follower.h"
 #include "common/series/reading.h"
@@ -10,8 +11,8 @@
 namespace dunlin::query {
 
 // Follows a database like `tail -f`. It returns each reading that is stored after open() once,
-// including old readings that arrive late. It follows the corrections that exist by then. Not
-// thread-safe.
+// including old readings that arrive late. It follows the corrections that exist by then. If
+// readings are deleted before it gets to them, it logs `readings_missed`. Not thread-safe.
 class Tail {
  public:
   // An empty `stream` selects all streams. Returns the errors of Reader::open().
@@ -48,6 +49,7 @@ class Tail {
   Follower follower_;
   CorrectionWatch watch_;
   std::shared_ptr<const Corrections> corrections_;
+  RateLimit warnings_;
   std::string stream_;
   std::optional<Track> track_;
   bool summaries_ = false;

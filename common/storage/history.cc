@@ -421,6 +421,22 @@ Result<std::optional<Gap>> History::gap_to_join(const Gap& gap) const {
   return apart ? std::nullopt : std::optional(nearest);
 }
 
+Result<std::vector<Gap>> History::gaps_of_author(const NodeId& node) const {
+  std::vector<Gap> all;
+  DUNLIN_ASSIGN(Statement streams,
+                db_->cached("SELECT name FROM streams WHERE node = ?1 UNION SELECT ''"));
+  streams.with(node.bytes);
+  const auto take = [&](Gap& gap) {
+    if (gap.series.node == node) all.push_back(std::move(gap));
+    return Result<void>();
+  };
+  DUNLIN_FOR_EACH_ROW(streams) {
+    DUNLIN_TRY(for_each<Gap>(take, "SELECT record, id FROM history_gaps WHERE author = ?1",
+                             series_key({node, std::string(streams.text(0)), ""})));
+  }
+  return all;
+}
+
 Result<void> History::add(Gap gap) {
   constexpr std::int64_t kOfStreamMax = 2000;  // for one node; further gaps name no tags
   if (gap.series.tags == SeriesKey::kUntimed) gap.times = {kAllTimes.first, kAllTimes.first};

@@ -108,6 +108,7 @@ class History {
   // Returns the gaps that overlap some times: those of a stream as it was written, or all.
   Result<std::vector<Gap>> gaps(const std::optional<std::string>& stream = {},
                                 TimeSpan times = kAllTimes) const;
+  Result<std::vector<Gap>> gaps_of_author(const NodeId& node) const;
   // A gap without a `log` joins its neighbour of the same kind, so that they stay few.
   Result<void> add(Gap gap);
   Result<void> remove(const Gap& gap);

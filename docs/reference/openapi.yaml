@@ -1048,7 +1048,6 @@ components:
         columns: {$ref: "#/components/schemas/Texts"}
         rows: {$ref: "#/components/schemas/Values"}
         truncated: {type: boolean}
-        incomplete: {type: string, description: Why older readings may be missing.}
         completeness: {$ref: "#/components/schemas/Completeness"}
     Completeness:
       type: object

@@ -38,7 +38,7 @@ Backlog::Log& Backlog::log_of(const LogId& log) {
 bool Backlog::is_idle(const Log& log) {
   const Progress& progress = log.progress;
   return !log.waits_since && !log.aside_since && !log.adopted_until && log.aside.empty() &&
-         progress.to_erase.empty() && progress.refused.readings == 0 &&
+         progress.to_erase.empty() && progress.lost.empty() && progress.refused.readings == 0 &&
          without(log.stored.held, without(progress.taken, progress.skipped)).empty() &&
          progress.undelivered(log.stored.released).empty();
 }
@@ -65,8 +65,11 @@ const Output::Writer* Backlog::owner_of(std::string_view name,
 void Backlog::stored(const StoredLog& stored, bool live, Instant now) {
   Log& log = log_of(stored.log);
   Progress& progress = log.progress;
-  const IntervalSet gained = without(stored.held, log.stored.held);
+  const IntervalSet gained = without(without(stored.held, log.stored.held), log.gone);
+  if (now - log.gone_at > std::chrono::minutes(10)) log.gone = {};
   log.stored = stored;
+  log.stored.held.erase(log.gone);
+  log.stored.released.insert(log.gone);
   if (log.highest == 0) log.highest = progress.taken.last().value_or(0);
   const std::uint64_t rollbacks = stored.rollbacks.times;
   if (std::exchange(progress.rollbacks, rollbacks) != rollbacks) {
@@ -119,6 +122,7 @@ void Backlog::set_cursors(const Entries& cursors, const std::vector<LogId>& logs
     // Entries after the first of them were waiting for the output, and must not stay skipped.
     if (progress.taken.empty() && !taken.empty())
       progress.skipped.erase(entries_after(*taken.first()));
+    progress.lost.erase(without(taken, progress.taken));  // another gateway has delivered them
     forget_refusals(progress, without(progress.taken, taken));
     progress.taken = taken;
     // Entries that the output holds no longer count as skipped, even if another gateway sent them.
@@ -140,9 +144,51 @@ void Backlog::interrupted(const Entries& entries) {
   for (const auto& [id, sent] : entries) log_of(id).interrupted.insert(sent);
 }
 
-void Backlog::delivered(const Entries& entries) {
+std::vector<StoredLogs::Request> Backlog::at_risk() const {
+  std::vector<StoredLogs::Request> all;
+  for (const auto& [id, log] : active_) {
+    if (log.stored.excluded || !log.ours()) continue;
+    const Progress& progress = log.progress;
+    IntervalSet entries = progress.undelivered(log.stored.truncated);
+    for (const IntervalSet* known : {&progress.replayed, &progress.lost, &progress.taken})
+      entries.erase(*known);
+    entries.insert(both(progress.refused.entries, log.stored.truncated));
+    if (!entries.empty()) all.push_back({log.stored, std::move(entries)});
+  }
+  return all;
+}
+
+void Backlog::incomplete(const LogId& log, const IntervalSet& entries) {
+  Progress& progress = log_of(log).progress;
+  progress.lost.insert(without(progress.undelivered(entries), progress.replayed));
+  forget_refusals(progress, entries);
+}
+
+void Backlog::gone(const LogId& id, const IntervalSet& entries, Instant now) {
+  if (entries.empty()) return;
+  Log& log = log_of(id);
+  log.progress.skipped.insert(both(entries, log.progress.replayed));
+  log.progress.replayed.erase(entries);
+  log.gone.insert(entries);
+  log.gone_at = now;
+  log.stored.held.erase(entries);
+  log.stored.released.insert(entries);
+}
+
+void Backlog::keep(const LogId& log, const IntervalSet& entries) {
+  log_of(log).progress.to_erase.erase(entries);
+  log_of(log).progress.replaced.erase(entries);
+}
+
+void Backlog::delivered(const Entries& entries, const Entries& incomplete) {
   for (const auto& [id, sent] : entries) {
     Log& log = log_of(id);
+    log.progress.lost.erase(sent);
+    log.progress.partial.erase(sent);
+    if (const auto found = incomplete.find(id); found != incomplete.end()) {
+      log.progress.partial.insert(both(found->second, sent));
+      log.progress.lost.insert(without(both(found->second, sent), log.progress.replayed));
+    }
     log.progress.taken.insert(sent);
     log.progress.replayed.erase(sent);
     log.live.erase(sent);
@@ -233,19 +279,28 @@ IntervalSet Backlog::wanted(const Log& log, Lane lane) {
 std::optional<StoredLogs::Request> Backlog::next(Lane lane) {
   Queue& waiting = queue(lane);
   while (!waiting.logs.empty()) {
-    const auto after = waiting.logs.upper_bound(waiting.last);
+    const auto after = std::exchange(waiting.repeats, false)
+                           ? waiting.logs.lower_bound(waiting.last)
+                           : waiting.logs.upper_bound(waiting.last);
     waiting.last =
         waiting.logs.extract(after != waiting.logs.end() ? after : waiting.logs.begin()).value();
     Log& log = log_of(waiting.last);
     IntervalSet entries = wanted(log, lane);
     if (lane == Lane::live) log.live = {};
-    if (!entries.empty()) return {{log.stored, std::move(entries), log.overdue}};
+    if (entries.empty()) continue;
+    StoredLogs::Request request{log.stored, std::move(entries), log.overdue};
+    request.shared = !others_.empty() && lane != Lane::replay;
+    return request;
   }
   return std::nullopt;
 }
 
-void Backlog::put_back(const LogId& log, Lane lane) {
-  queue(lane == Lane::live ? Lane::backlog : lane).logs.insert(log);
+void Backlog::put_back(const LogId& log, Lane lane, bool first) {
+  Queue& waiting = queue(lane == Lane::live ? Lane::backlog : lane);
+  waiting.logs.insert(log);
+  if (!first) return;
+  waiting.last = log;
+  waiting.repeats = true;
 }
 
 std::vector<LogId> Backlog::logs_to_verify(Instant now) const {
@@ -289,8 +344,8 @@ Backlog::Totals Backlog::review(Instant now) {
         progress.skipped.empty() ? 0 : both(log.stored.held, progress.skipped).count();
     // If another gateway owns the log, our copy of its cursor is some seconds old. So count only
     // those deleted entries as lost that the output already lacked when we last asked.
-    const IntervalSet lost = progress.undelivered(log.stored.released);
-    totals.lost += (log.ours() ? lost : both(lost, log.lacking)).count();
+    const IntervalSet lost = without(progress.undelivered(log.stored.released), progress.lost);
+    totals.lost += progress.lost.count() + (log.ours() ? lost : both(lost, log.lacking)).count();
     const IntervalSet undelivered = progress.undelivered(log.stored.held);
     const std::uint64_t waiting = log.ours() ? without(undelivered, progress.replayed).count() : 0;
     if (waiting == 0) log.waits_since.reset();
@@ -315,8 +370,26 @@ bool Backlog::is_settled(const LogId& log, const Interval& entries, bool may_rep
   if (may_replay && found->second.progress.skipped.intersects(entries)) return false;
   IntervalSet asked;
   asked.insert(entries);
+  asked.erase(found->second.gone);
   asked.erase(entries_after(found->second.stored.last));
   return found->second.progress.undelivered(asked).empty();
+}
+
+Entries Backlog::whole_entries() const {
+  Entries all;
+  for (const auto& [id, log] : logs_) {
+    const Progress& progress = log.progress;
+    if (!log.stored.excluded)
+      all[id] = without(without(progress.taken, progress.partial), progress.refused.entries);
+  }
+  return all;
+}
+
+bool Backlog::output_is_older() const {
+  return std::ranges::any_of(logs_, [](const auto& each) {
+    return each.second.progress.taken.first().value_or(kSeqMax) <
+           each.second.stored.held.first().value_or(kSeqMax);
+  });
 }
 
 ProgressByLog Backlog::progress(bool unconfirmed) const {
@@ -325,7 +398,6 @@ ProgressByLog Backlog::progress(bool unconfirmed) const {
     all[id] = log.progress;
     if (!unconfirmed) continue;
     IntervalSet sent = log.stored.held;
-    sent.insert(log.stored.purged);
     for (const IntervalSet* unsent : {&log.progress.skipped, &log.live, &log.aside, &log.overdue})
       sent.erase(without(*unsent, log.interrupted));
     all[id].taken.insert(sent);

@@ -34,7 +34,16 @@ class Backlog {
   // Records the output's cursors, which say which entries it holds. Updates the cursors of `logs`,
   // or of all logs if `logs` is empty.
   void set_cursors(const Entries& cursors, const std::vector<LogId>& logs);
-  void delivered(const Entries& entries);
+  // `incomplete` are those of the entries that lacked readings.
+  void delivered(const Entries& entries, const Entries& incomplete = {});
+  // Returns the entries in history whose loss the sink must notice without sending them.
+  std::vector<StoredLogs::Request> at_risk() const;
+  // Notes that history lacks readings of these entries, or with gone(), all their readings.
+  void incomplete(const LogId& log, const IntervalSet& entries);
+  void gone(const LogId& log, const IntervalSet& entries, Instant now);
+  // Takes back the request to erase some entries, because the output has their only whole copy.
+  void keep(const LogId& log, const IntervalSet& entries);
+  const StoredLog& stored(const LogId& log) const { return logs_.at(log).stored; }
   // Notes that a write of these entries has failed. The output may have some of their rows.
   void interrupted(const Entries& entries);
   // Notes readings that the output has refused among the entries that were just delivered.
@@ -61,8 +70,8 @@ class Backlog {
   std::optional<StoredLogs::Request> next(Lane lane);
   bool has_work(Lane lane) const { return !lanes_[static_cast<std::size_t>(lane)].logs.empty(); }
   // Queues a log again because a batch had no room for all its entries. A log from Lane::live moves
-  // to Lane::backlog.
-  void put_back(const LogId& log, Lane lane);
+  // to Lane::backlog. With `first`, the log keeps its turn.
+  void put_back(const LogId& log, Lane lane, bool first = false);
   // Returns the entries that the output must erase, for at most `logs_max` logs. Logs take turns.
   Entries to_erase(std::size_t logs_max);
   // Returns whether this gateway, among all writers, is responsible for a log or table. The
@@ -92,6 +101,9 @@ class Backlog {
   // Returns whether the sink no longer needs these entries: they are delivered, excluded, revoked
   // or skipped. With `may_replay`, it still needs skipped entries.
   bool is_settled(const LogId& log, const Interval& entries, bool may_replay = false) const;
+  Entries whole_entries() const;  // those of which the output has all readings
+  // Returns whether the output has entries of a log before the first that the gateway holds.
+  bool output_is_older() const;
   // Returns the progress of all logs. With `unconfirmed`, an entry also counts as taken if it may
   // have reached the output without an acknowledgement.
   ProgressByLog progress(bool unconfirmed = false) const;
@@ -109,6 +121,8 @@ class Backlog {
     // `overdue`, and are then sent even if their readings still have no time.
     IntervalSet aside, overdue;
     IntervalSet interrupted;
+    IntervalSet gone;  // counts as released for a while; a peer may bring the readings back
+    Instant gone_at{};
     IntervalSet offered;  // entries that the output lacked at the last verified()
     IntervalSet lacking;  // entries that retention deleted and the output lacked at verified()
     std::optional<Instant> waits_since, aside_since, adopted_until;
@@ -119,7 +133,8 @@ class Backlog {
   };
   struct Queue {
     std::set<LogId> logs;
-    LogId last{};  // the log that next() returned last
+    LogId last{};          // the log that next() returned last
+    bool repeats = false;  // that log has the next turn, too
   };
   Log& log_of(const LogId& log);  // also makes the log active
   static bool is_idle(const Log& log);

@@ -2,6 +2,7 @@
 
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <tuple>
 #include <vector>
@@ -65,6 +66,10 @@ struct Batch {
   std::size_t readings = 0;
   // Only on request: the readings of all streams, with those that corrections have deleted.
   std::vector<Block> with_deleted;
+  // The next members concern entries that were rebuilt from history.
+  dunlin::TimeSpan rebuilt_times;  // also covers their purged readings
+  Entries incomplete;              // they may lack readings that pass the filter
+  std::set<std::string> lacking;   // the streams of these readings
 
   // The blocks point into these objects.
   std::shared_ptr<const query::Catalog> catalog;

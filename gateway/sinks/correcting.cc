@@ -34,8 +34,6 @@ using query::Correction;
 using query::Corrections;
 using Action = Correction::Action;
 
-// Retention cannot have deleted an entry that was written after a correction as young as this.
-constexpr UtcMicros kCorrectionIsNewFor = 60'000'000;
 constexpr UtcMicros kFailureShownFor = 7 * kUtcDay;
 // How long a pass waits for entries that another gateway has delivered to reach this one, too.
 constexpr Duration kAbsentAwaitedFor = std::chrono::seconds(30);
@@ -181,21 +179,44 @@ void remove_from(Entries& entries, const Entries& gone) {
   }
 }
 
-// Fills a batch with some of the `wanted` entries. Returns those that cannot be read.
+// Fills a batch with some of the `wanted` entries. Returns those that cannot be read, or that may
+// lack readings of `streams`.
 Result<Entries> collect_some(StoredLogs& from, const std::map<LogId, StoredLog>& logs,
-                             const Entries& wanted, std::size_t weight_max, Batch& batch) {
+                             const Entries& wanted, const std::set<std::string>& streams,
+                             std::size_t weight_max, Batch& batch) {
   Entries unreadable;
   std::size_t weight = 0;
   for (auto next = wanted.begin(); next != wanted.end() && weight < weight_max; ++next) {
     const auto& [log, entries] = *next;
     DUNLIN_ASSIGN(
         const StoredLogs::Collected found,
-        from.collect({logs.at(log), entries, entries, weight_max - weight, true, true}, batch));
+        from.collect({logs.at(log), entries, entries, weight_max - weight, true, true, &streams},
+                     batch));
     weight += found.weight;
     add_entries(unreadable, log,
                 found.more ? found.unready : without(entries, entries_of(batch.entries, log)));
   }
   return unreadable;
+}
+
+// Returns the entries of which no clock tells whether they were written before a correction. The
+// clock of a log never goes back, so all earlier entries were, and no later one.
+Result<Interval> undecided_entries(StoredLogs& logs, const StoredLog& log,
+                                   const Correction& correction) {
+  const IntervalSet unknown = log.held.complement({1, kSeqMax});
+  Interval open{1, kSeqMax}, search{1, log.held.last().value_or(0)};
+  for (Seq middle = search.last; search.first <= search.last;
+       middle = search.first + (search.last - search.first) / 2) {
+    const Seq seq = unknown.first_absent(middle);
+    DUNLIN_ASSIGN(const std::optional<bool> before, logs.is_before(log, seq, correction));
+    if (before.value_or(false)) {
+      open.first = search.first = seq + 1;
+    } else {
+      if (before.has_value()) open.last = seq - 1;
+      search.last = middle - 1;
+    }
+  }
+  return open;
 }
 
 }  // namespace
@@ -221,15 +242,8 @@ void Correcting::review() {
   due_since_ = due ? std::optional(due_since_.value_or(steady_now())) : std::nullopt;
 }
 
-void Correcting::learn(std::shared_ptr<const Corrections> corrections,
-                       const std::vector<StoredLog>& logs) {
+void Correcting::learn(std::shared_ptr<const Corrections> corrections) {
   pass_.reset();
-  const auto released = std::make_shared<Entries>();
-  for (const StoredLog& log : logs) add_entries(*released, log.log, log.released);
-  for (const Correction& each : *corrections) {
-    if (is_due(each) && std::abs(utc_now() - each.time) < kCorrectionIsNewFor)
-      released_before_.try_emplace(each.id, released);
-  }
   std::unique_lock lock(mutex_);
   corrections_ = std::move(corrections);
   lock.unlock();
@@ -334,18 +348,17 @@ Result<void> Correcting::begin(const Means& means) {
   for (const auto& [id, each] : progress) {
     const auto stored = pass.logs.find(id);
     IntervalSet absent = without(each.taken, each.to_erase);
-    if (stored != pass.logs.end())
-      absent = without(without(absent, stored->second.held), stored->second.purged);
+    if (stored != pass.logs.end()) absent.erase(stored->second.held);
     if (stored == pass.logs.end() || !stored->second.excluded) add_entries(pass.absent, id, absent);
   }
   for (Due& due : pass.due) {
-    plan(due, in_time, progress);
+    DUNLIN_TRY(plan(due, in_time, progress));
     if (config_.output.replaces) DUNLIN_TRY(means.output.end_series(*due.correction));
   }
   return {};
 }
 
-void Correcting::plan(Due& due, const Entries& in_time, const ProgressByLog& progress) {
+Result<void> Correcting::plan(Due& due, const Entries& in_time, const ProgressByLog& progress) {
   Pass& pass = *pass_;
   const Correction& correction = *due.correction;
   // Rows under a name whose readings the filter no longer takes could not be sent again.
@@ -362,25 +375,29 @@ void Correcting::plan(Due& due, const Entries& in_time, const ProgressByLog& pro
     const bool widened = !correction.entries.empty() && defines(*log, taken, true);
     if (!widened && !pass.probe->selects(correction, id)) continue;
     const IntervalSet delivered = without(sent->second.taken, sent->second.to_erase);
-    IntervalSet changed = correction.purged ? both(delivered, stored.purged) : IntervalSet();
-    const IntervalSet held = both(delivered, stored.held);
-    if (takes_whole_streams(correction)) {
-      changed = held;
-    } else {
-      // The period of a summary may begin before the correction's range.
-      add_entries(pass.to_probe, id,
-                  id.track == kSummariesTrack ? held : both(held, entries_of(in_time, id)));
+    IntervalSet held = both(delivered, stored.held);
+    // The period of a summary may begin before the correction's range.
+    if (!takes_whole_streams(correction) && id.track != kSummariesTrack)
+      held = both(held, entries_of(in_time, id));
+    DUNLIN_ASSIGN(const IntervalSet incomplete, pass.probe->incomplete(stored, held, &taken));
+    add_entries(pass.unreadable, id, incomplete);
+    held.erase(incomplete);
+    // The probe cannot find readings that a purge has taken out of history.
+    if (!takes_whole_streams(correction) && !correction.purged) {
+      add_entries(pass.to_probe, id, held);
+      continue;
     }
-    add_entries(due.changed, id, changed);
-    if (config_.output.replaces) add_entries(pass.to_replace, id, changed);
+    add_entries(due.changed, id, held);
+    if (config_.output.replaces) add_entries(pass.to_replace, id, held);
   }
+  return {};
 }
 
 Result<void> Correcting::probe(const Means& means) {
   Pass& pass = *pass_;
   Batch batch;
-  DUNLIN_ASSIGN(const Entries unreadable,
-                collect_some(*pass.probe, pass.logs, pass.to_probe, means.weight_max, batch));
+  DUNLIN_ASSIGN(const Entries unreadable, collect_some(*pass.probe, pass.logs, pass.to_probe,
+                                                       pass.streams, means.weight_max, batch));
   std::map<const query::SegmentRows::Columns*, std::vector<bool>> kept;
   for (const auto& segment : batch.segments) {
     for (const query::SegmentRows::Part& part : segment->parts()) {
@@ -424,28 +441,22 @@ Result<void> Correcting::probe(const Means& means) {
 Result<void> Correcting::replace(const Means& means) {
   Pass& pass = *pass_;
   ProgressByLog progress = means.progress();
-  Entries lacking, purged;
+  Entries lacking;
   for (const auto& [log, entries] : pass.to_replace) {
     // The sink sends what the output has lost meanwhile like any other backlog.
     add_entries(lacking, log, without(entries, progress[log].taken));
-    add_entries(purged, log, both(both(entries, progress[log].taken), pass.logs.at(log).purged));
   }
   remove_from(pass.to_replace, lacking);
+  remove_from(pass.to_replace, pass.unreadable);
   Batch batch;
-  batch.entries = purged;
-  if (purged.empty()) {
-    DUNLIN_ASSIGN(const Entries unreadable,
-                  collect_some(means.logs, pass.logs, pass.to_replace, means.weight_max, batch));
-    // A purge may have taken some of them just now. The next call deletes their rows.
-    if (!unreadable.empty()) {
-      DUNLIN_ASSIGN(const std::vector<StoredLog> logs, pass.probe->changed(true));
-      for (const StoredLog& log : logs) pass.logs[log.log] = log;
-    }
-    for (const auto& [log, entries] : unreadable)
-      add_entries(pass.unreadable, log, without(entries, pass.logs.at(log).purged));
-    remove_from(pass.to_replace, pass.unreadable);
-    if (batch.entries.empty()) return {};
-    DUNLIN_TRY(means.admit(batch));
+  DUNLIN_ASSIGN(const Entries unreadable, collect_some(means.logs, pass.logs, pass.to_replace,
+                                                       pass.streams, means.weight_max, batch));
+  for (const auto& [log, entries] : unreadable) add_entries(pass.unreadable, log, entries);
+  if (batch.entries.empty()) return {};
+  DUNLIN_TRY(means.admit(batch));
+  // The output has more of these streams than the batch, if its cursors vouch for the entries.
+  for (const std::string& stream : batch.lacking) {
+    if (!config_.output.keeps_unconfirmed) batch.streams.erase(stream);
   }
   DUNLIN_TRY(means.output.replace(batch, pass.streams));
   remove_from(pass.to_replace, batch.entries);
@@ -493,7 +504,6 @@ Result<bool> Correcting::finish(const Means& means) {
   for (const Due& due : pass_->due) {
     const std::string& id = due.correction->id;
     const std::string& failure = pass_->outcomes->at(id).failure;
-    released_before_.erase(id);
     if (failure.empty()) continue;
     log::warn("sink_not_corrected",
               {{"sink", config_.name}, {"correction", id}, {"error", failure}});
@@ -508,14 +518,11 @@ Result<bool> Correcting::finish(const Means& means) {
   return due_since_.has_value();
 }
 
-// The clock of a log never goes back. So a stored entry tells whether those on one side of it were
-// written before the correction.
 Result<Correcting::Unsent> Correcting::unsent_of(const Due& due) {
   Pass& pass = *pass_;
   const Correction& correction = *due.correction;
   Entries all = pass.absent;
   for (const auto& [log, entries] : pass.unreadable) add_entries(all, log, entries);
-  const auto early = released_before_.find(correction.id);
   Unsent unsent;
   for (auto& [id, entries] : all) {
     const query::Catalog::Log* const log = pass.probe->catalog().find(id);
@@ -531,27 +538,17 @@ Result<Correcting::Unsent> Correcting::unsent_of(const Due& due) {
       add_entries(unsent.covered, id, entries);
       continue;
     }
-    if (early != released_before_.end()) {
-      add_entries(unsent.covered, id, both(entries, entries_of(*early->second, id)));
-      entries.erase(entries_of(*early->second, id));
-    }
     const auto stored = pass.logs.find(id);
-    for (const Interval& range : entries.intervals()) {
-      std::optional<bool> next, previous;
-      if (stored != pass.logs.end()) {
-        const IntervalSet& held = stored->second.held;
-        const Seq later = held.complement({1, kSeqMax}).first_absent(range.last + 1);
-        if (later <= kSeqMax) {
-          DUNLIN_ASSIGN(next, pass.probe->is_before(stored->second, later, correction));
-        }
-        if (held.contains(range.first - 1)) {
-          DUNLIN_ASSIGN(previous,
-                        pass.probe->is_before(stored->second, range.first - 1, correction));
-        }
-      }
-      if (previous.value_or(true))
-        (next.value_or(false) ? unsent.covered : unsent.doubtful)[id].insert(range);
+    if (stored != pass.logs.end()) {
+      DUNLIN_ASSIGN(const Interval open,
+                    undecided_entries(*pass.probe, stored->second, correction));
+      if (open.last < kSeqMax) entries.erase({open.last + 1, kSeqMax});
+      IntervalSet before = entries;
+      if (open.first <= open.last) before.erase(open);
+      add_entries(unsent.covered, id, before);
+      entries.erase(before);
     }
+    add_entries(unsent.doubtful, id, entries);
   }
   return unsent;
 }
@@ -699,7 +696,7 @@ Correcting::Outcomes Correcting::outcomes() const {
 
 std::string Correcting::screen(const Outcomes& outcomes, const Corrections& corrections,
                                const query::Replacements& replaced,
-                               const query::SeriesRequest& question,
+                               const query::Archive::Question& question,
                                std::vector<Output::Line>& lines) {
   const std::set<std::string> streams = related_names(corrections, {question.stream});
   const auto is_asked = [&streams](const std::string& name) { return streams.contains(name); };

@@ -31,9 +31,8 @@ class Correcting {
 
   // Takes the text that the sink has saved in its progress.db.
   void restore(const std::string& saved);
-  // Takes the present corrections. `logs` must be all logs, as they are now.
-  void learn(std::shared_ptr<const query::Corrections> corrections,
-             const std::vector<StoredLog>& logs);
+  // Takes the present corrections.
+  void learn(std::shared_ptr<const query::Corrections> corrections);
   // Reads which corrections the output has followed. Call it whenever the cursors are read anew.
   Result<void> read(Output& output, const std::string& writer);
   // Begins the pass anew, because the output has lost writes.
@@ -62,7 +61,8 @@ class Correcting {
   // Take `outcomes` before you ask the output.
   static std::string screen(const Outcomes& outcomes, const query::Corrections& corrections,
                             const query::Replacements& replaced,
-                            const query::SeriesRequest& question, std::vector<Output::Line>& lines);
+                            const query::Archive::Question& question,
+                            std::vector<Output::Line>& lines);
 
  private:
   struct Due {
@@ -75,7 +75,7 @@ class Correcting {
     std::unique_ptr<StoredLogs> probe;
     std::map<LogId, StoredLog> logs;
     Entries to_probe, to_replace;
-    Entries absent, unreadable;     // the output has them, but the gateway cannot send them
+    Entries absent, unreadable;     // the output has them, but the gateway cannot send them whole
     std::set<std::string> streams;  // whose rows the pass replaces
     std::optional<Outcomes> outcomes;
     std::size_t concluded = 0;    // this many of `due` are in `outcomes`
@@ -90,7 +90,7 @@ class Correcting {
   bool is_due(const query::Correction& correction) const;
   void review();
   Result<void> begin(const Means& means);
-  void plan(Due& due, const Entries& in_time, const ProgressByLog& progress);
+  Result<void> plan(Due& due, const Entries& in_time, const ProgressByLog& progress);
   Result<void> probe(const Means& means);
   Result<void> replace(const Means& means);
   Result<bool> finish(const Means& means);
@@ -103,8 +103,6 @@ class Correcting {
   const SinkConfig& config_;
   const std::string log_path_;
   std::optional<Pass> pass_;
-  // For corrections that were new when we learnt them: the entries that retention had deleted.
-  std::map<std::string, std::shared_ptr<const Entries>> released_before_;
   bool unread_ = true, unsaved_ = false;
   std::set<std::pair<std::string, bool>> by_others_;  // followed by another gateway: id and undone
 

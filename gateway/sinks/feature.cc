@@ -31,9 +31,9 @@ class Deadline {
   std::stop_callback<std::function<void()>> on_outer_;
 };
 
-// A check must end before the command `dunlin` gives up, which it does after 60 s. A history query
-// must end sooner, because it holds up all other queries.
-constexpr std::chrono::seconds kCheckTimeout{50}, kHistoryTimeout{10};
+// A check must end before the command `dunlin` gives up, which it does after 60 s. A question to an
+// archive must end sooner, because a query waits for it.
+constexpr std::chrono::seconds kCheckTimeout{50}, kArchiveTimeout{10};
 
 constexpr Duration kSinkLagMax = std::chrono::minutes(10);  // as in docker/prometheus/rules
 
@@ -53,12 +53,12 @@ class Sinks {
   Result<SqlResult> list() const;
   Result<SqlResult> check(const http::Request& request);
   Result<SqlResult> replay(const http::Request& request);
-  query::HistoryAnswer history(const query::SeriesRequest& question) const;
+  query::Archive::Answer ask(const Sink* sink, const query::Archive::Question& question) const;
 
   const std::vector<SinkConfig> configs_;
   std::string log_path_;
   std::vector<std::unique_ptr<Sink>> sinks_;
-  std::stop_token stopping_;  // cancels running checks and history queries at shutdown
+  std::stop_token stopping_;  // cancels running checks and questions at shutdown
   std::atomic<bool> checking_ = false;
 };
 
@@ -88,8 +88,12 @@ Result<void> Sinks::start(Context& context) {
   auto& threads = context.keep(std::make_unique<std::vector<std::jthread>>());
   for (const std::unique_ptr<Sink>& each : sinks_) {
     Sink* const sink = each.get();
-    if (sink->config().output.answers_series)
-      context.history = std::bind_front(&Sinks::history, this);
+    if (sink->config().output.answers_series) {
+      context.archives.push_back(
+          {[sink](const std::string& stream) { return sink->config().filter.takes_stream(stream); },
+           std::bind_front(&Sink::output_is_older, sink),
+           std::bind_front(&Sinks::ask, this, sink)});
+    }
     context.on_readings([sink](const NodeId&, UtcMicros) { sink->readings_stored(); });
     context.on_event([sink](const Event& event) {
       if (event.kind == Event::Kind::change) sink->table_changed(event.subject);
@@ -232,40 +236,28 @@ Result<SqlResult> Sinks::replay(const http::Request& request) {
   return SqlResult{{"entries"}, {{static_cast<std::int64_t>(count)}}};
 }
 
-// Requests old readings from every external database that stores the stream, because a database
-// that was added later has less history.
-query::HistoryAnswer Sinks::history(const query::SeriesRequest& question) const {
-  query::HistoryAnswer answer;
-  const Deadline deadline(kHistoryTimeout, stopping_);
-  for (const std::unique_ptr<Sink>& sink : sinks_) {
-    const SinkConfig& config = sink->config();
-    if (!config.output.answers_series || !config.filter.takes_stream(question.stream)) continue;
-    const Correcting::Outcomes followed = sink->correcting().outcomes();
-    const auto output = sink->state().up ? sink->connect(deadline.token())
-                                         : Error{Errc::not_connected, "it is not connected"};
-    auto lines = output.ok() ? (*output)->series(question) : output.error();
-    if (!lines.ok()) {
-      const bool late = deadline.token().stop_requested();
-      answer.failure = "the sink " + config.name + " did not answer" +
-                       (late ? " in time" : ": " + lines.error().context);
-      continue;
-    }
-    // Read the corrections anew, because the sink may not have noticed the latest one yet.
-    const auto corrections = query::CorrectionWatch(log_path_).get();
-    const auto replaced = query::Replacements::beside(log_path_);
-    if (!corrections.ok() || !replaced.ok()) {
-      answer.failure = "the corrections cannot be read";
-      continue;
-    }
-    // An answer that was cut must keep its length.
-    const std::string doubt =
-        lines->size() >= query::kHistoryLinesMax
-            ? ""
-            : Correcting::screen(followed, **corrections, *replaced, question, *lines);
-    if (!doubt.empty()) answer.failure = "the sink " + config.name + " " + doubt;
-    answer.outputs.push_back(*std::move(lines));
+query::Archive::Answer Sinks::ask(const Sink* sink,
+                                  const query::Archive::Question& question) const {
+  const std::string subject = "the sink " + sink->config().name + " ";
+  const Deadline deadline(kArchiveTimeout, stopping_);
+  const Correcting::Outcomes followed = sink->correcting().outcomes();
+  Entries whole = sink->whole_entries();
+  const auto output = sink->state().up ? sink->connect(deadline.token())
+                                       : Error{Errc::not_connected, "it is not connected"};
+  auto lines = output.ok() ? (*output)->series(question) : output.error();
+  if (!lines.ok()) {
+    const bool late = deadline.token().stop_requested();
+    return {.failure =
+                subject + "did not answer" + (late ? " in time" : ": " + lines.error().context)};
   }
-  return answer;
+  if (lines->size() >= query::Archive::kLinesMax) return {.lines = *std::move(lines), .cut = true};
+  // Read the corrections anew, because the sink may not have noticed the latest one yet.
+  const auto corrections = query::CorrectionWatch(log_path_).get();
+  const auto replaced = query::Replacements::beside(log_path_);
+  if (!corrections.ok() || !replaced.ok()) return {.failure = "the corrections cannot be read"};
+  const std::string doubt =
+      Correcting::screen(followed, **corrections, *replaced, question, *lines);
+  return {*std::move(lines), std::move(whole), doubt.empty() ? "" : subject + doubt};
 }
 
 }  // namespace

@@ -6,8 +6,8 @@
 #include <stop_token>
 
 #include "common/base/config/table.h"
-#include "common/query/history.h"
 #include "common/query/query.h"
+#include "common/series/archive.h"
 #include "gateway/sinks/selection.h"
 
 namespace dunlin::gateway {
@@ -78,7 +78,7 @@ class Output {
   // three are called only with OutputConfig::replaces.
 
   // Like write(), for entries that the output has already. Their rows in `streams` go first, also
-  // where the batch has none. The batch has `with_deleted`, except for entries that are purged.
+  // where the batch has none. The batch has `with_deleted`, but no purged readings.
   // Returns `exists` if the cursors lack one of the entries.
   virtual Result<Refused> replace(const Batch&, const std::set<std::string>& /*streams*/) {
     return Refused{};
@@ -105,10 +105,9 @@ class Output {
   using Counts = std::map<LogId, std::uint64_t>;
   virtual Result<std::optional<Counts>> count(const Entries&) { return {std::nullopt}; }
 
-  using Line = query::HistoryLine;
-  // Answers a request in the form that query::History describes. Returns at most kHistoryLinesMax
-  // lines in any order, and none for an unknown stream or field.
-  virtual Result<std::vector<Line>> series(const query::SeriesRequest&) {
+  using Line = query::Archive::Line;
+  // Returns at most Archive::kLinesMax lines in any order, and none for an unknown stream or field.
+  virtual Result<std::vector<Line>> series(const query::Archive::Question&) {
     return std::vector<Line>();
   }
 };

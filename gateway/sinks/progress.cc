@@ -13,9 +13,9 @@ namespace dunlin::gateway {
 namespace {
 
 // The column `entries` holds these sets, one after the other.
-constexpr IntervalSet Progress::*kSavedSets[] = {&Progress::taken, &Progress::skipped,
-                                                 &Progress::replayed, &Progress::to_erase,
-                                                 &Progress::replaced};
+constexpr IntervalSet Progress::*kSavedSets[] = {
+    &Progress::taken,    &Progress::skipped, &Progress::replayed, &Progress::to_erase,
+    &Progress::replaced, &Progress::lost,    &Progress::partial};
 
 constexpr char kProgressSchema[] =
     "CREATE TABLE logs(node BLOB, epoch INTEGER, track INTEGER, rollbacks INTEGER, entries BLOB,"

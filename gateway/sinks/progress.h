@@ -20,6 +20,8 @@ struct Progress {
   // Of the delivered entries that the gateway still stores. The count may be too high once some of
   // these entries have been erased or deleted.
   RefusedReadings refused = {};
+  IntervalSet lost = {};     // entries that lost readings while they waited for the output
+  IntervalSet partial = {};  // entries that the output got without some of their readings
 
   bool operator==(const Progress&) const = default;
   // Returns those of `entries` that the output should have, but lacks.

@@ -170,7 +170,7 @@ Result<void> Sink::poll_logs(bool all) {
   const Instant now = steady_now();
   if (corrected) {
     corrections_ = *corrections;
-    correcting_.learn(corrections_, *changed);
+    correcting_.learn(corrections_);
     next_correction_ = {};
   }
   const Duration lag = std::exchange(lag_at_start_, {});
@@ -181,9 +181,23 @@ Result<void> Sink::poll_logs(bool all) {
   if (first) review();
   if (!all) return {};
   next_scan_ = now + kScanEvery + node::routine_pause(changed->size() / 4);
+  if (const Result<void> found = find_losses(); !found.ok())
+    complain("cannot read the history: " + found.error().context);
   // Go on if saving fails. The disk may be full, and delivering entries lets retention delete them.
   if (const Result<void> saved = save(); !saved.ok())
     complain("cannot save the sink's progress: " + saved.error().context);
+  return {};
+}
+
+// Finds the waiting entries that have lost readings, even while the output is away.
+Result<void> Sink::find_losses() {
+  const Instant began = steady_now();
+  if (began < next_losses_) return {};
+  for (const StoredLogs::Request& each : locked(std::mem_fn(&Backlog::at_risk))) {
+    DUNLIN_ASSIGN(const IntervalSet lost, logs_->incomplete(each.log, each.wanted));
+    locked([&](Backlog& backlog) { backlog.incomplete(each.log.log, lost); });
+  }
+  next_losses_ = steady_now() + kTableRest * (steady_now() - began);
   return {};
 }
 
@@ -308,8 +322,21 @@ void Sink::list_problems() {
 // Makes the output erase invalid entries. After a failure, the sink waits before it tries again, so
 // that it can deliver other entries meanwhile.
 Result<void> Sink::erase() {
-  const Entries invalid = locked(
+  Entries invalid = locked(
       [&](Backlog& backlog) { return backlog.to_erase(erase_failed_ ? 1 : kErasedLogsMax); });
+  for (auto& each : invalid) {
+    const StoredLog log = locked([&](Backlog& backlog) { return backlog.stored(each.first); });
+    IntervalSet valid = each.second;
+    if (log.last < kSeqMax) valid.erase(Interval{log.last + 1, kSeqMax});
+    DUNLIN_ASSIGN(const IntervalSet kept, logs_->incomplete(log, valid));
+    if (kept.empty()) continue;
+    each.second.erase(kept);
+    locked([&](Backlog& backlog) { backlog.keep(each.first, kept); });
+    complain("the output keeps its rows of " + count_of(kept.count(), "entry", "entries") + " of " +
+             logs_->name_of(each.first.node) +
+             ", because the gateway no longer has all readings to send them again");
+  }
+  std::erase_if(invalid, [](const auto& each) { return each.second.empty(); });
   if (invalid.empty()) {
     erase_failed_ = false;
     return {};
@@ -401,8 +428,11 @@ Result<void> Sink::send(Lane lane, std::size_t weight_max) {
     request->weight_max = weight_max - weight;
     DUNLIN_ASSIGN(const StoredLogs::Collected found, logs_->collect(*request, batch));
     weight += found.weight;
-    if (found.more) locked(put_back);
-    locked([&](Backlog& backlog) { backlog.set_aside(log, found.unready, false, steady_now()); });
+    locked([&](Backlog& backlog) {
+      if (found.more) backlog.put_back(log, lane, found.continues);
+      backlog.set_aside(log, found.unready, false, steady_now());
+      backlog.gone(log, found.gone, steady_now());
+    });
     if (!found.damage.empty()) complain("cannot read " + found.damage);
     if (alone) break;
   }
@@ -439,7 +469,7 @@ Result<void> Sink::write(const Batch& batch, Lane lane) {
     last_write_ = steady_now();
     for (const LogId& log : logs) suspects_.erase(log);
     const std::uint64_t total = locked([&](Backlog& backlog) {
-      backlog.delivered(batch.entries);
+      backlog.delivered(batch.entries, batch.incomplete);
       for (const auto& [log, of_log] : refused->by_log) backlog.refused(log, of_log);
       state_.readings += batch.readings - refused->readings;
       return state_.refused_readings += refused->readings;
@@ -520,6 +550,16 @@ bool Sink::is_settled(const LogId& log, const Interval& entries) const {
   if (config_.output.deletes && correcting_.due_since()) return false;
   const std::lock_guard lock(mutex_);
   return backlog_ && backlog_->is_settled(log, entries, utc_now() - added_ < kTimeToReplay.count());
+}
+
+Entries Sink::whole_entries() const {
+  const std::lock_guard lock(mutex_);
+  return backlog_ ? backlog_->whole_entries() : Entries();
+}
+
+bool Sink::output_is_older() const {
+  const std::lock_guard lock(mutex_);
+  return backlog_ && backlog_->output_is_older();
 }
 
 Result<ProgressByLog> Sink::progress() const {

@@ -42,6 +42,9 @@ class Sink {
   const Correcting& correcting() const { return correcting_; }
   // Returns whether the sink no longer needs these entries, so that retention may delete them.
   bool is_settled(const LogId& log, const Interval& entries) const;
+  // See the functions of Backlog.
+  Entries whole_entries() const;
+  bool output_is_older() const;
 
   // The next three functions return `backpressure` until run() has read the sink's progress.
 
@@ -56,6 +59,7 @@ class Sink {
   Result<void> step(const std::stop_token& stop);
   Result<void> open();
   Result<void> poll_logs(bool all);
+  Result<void> find_losses();
   Result<void> heartbeat();
   Result<void> erase();
   Result<void> correct(std::size_t weight_max);
@@ -94,7 +98,7 @@ class Sink {
   bool cursors_read_ = false;  // the backlog has the cursors of this connection
   std::set<LogId> suspects_;   // logs of a batch that the output refused; each is now sent alone
   Instant next_heartbeat_{}, next_scan_{}, next_cursors_{}, next_erase_{}, next_table_{};
-  Instant next_replay_{}, next_live_{}, last_live_{}, last_write_{};
+  Instant next_losses_{}, next_replay_{}, next_live_{}, last_live_{}, last_write_{};
   bool erase_failed_ = false;  // erasing has failed, so we now erase one log at a time
   bool more_tables_ = false;   // further tables may have changed
   Duration lag_at_start_{0};   // how long entries had waited before this run

@@ -23,6 +23,7 @@ Result<std::int64_t> count_readings_of(StoredLogs& logs, const query::FollowedLo
     Batch batch;
     DUNLIN_ASSIGN(const StoredLogs::Collected found, logs.collect(request, batch));
     request.wanted.erase(found.unready);
+    request.wanted.erase(found.gone);
     readings += static_cast<std::int64_t>(batch.readings);
     entries.insert(batch.entries[log.log]);
     request.wanted.erase(entries);
@@ -66,6 +67,8 @@ Result<SqlResult> check_sink(const Sink& sink, const std::string& log_path, UtcM
     const IntervalSet held = both(log.held, recent[id]);
     IntervalSet waiting = progress.undelivered(held), skipped = both(held, progress.skipped);
     IntervalSet taken = without(without(held, waiting), skipped);
+    DUNLIN_ASSIGN(const IntervalSet incomplete, logs->incomplete(log, taken));
+    taken.erase(incomplete);
     DUNLIN_ASSIGN(const std::int64_t waits, count_readings_of(*logs, log, waiting, stop));
     DUNLIN_ASSIGN(const std::int64_t skips, count_readings_of(*logs, log, skipped, stop));
     DUNLIN_ASSIGN(expected[id], count_readings_of(*logs, log, taken, stop));
@@ -74,7 +77,8 @@ Result<SqlResult> check_sink(const Sink& sink, const std::string& log_path, UtcM
     counts.waiting += waits;
     counts.skipped += skips;
     counts.delivered += expected[id];
-    counts.lost += static_cast<std::int64_t>(progress.undelivered(log.released).count());
+    counts.lost += static_cast<std::int64_t>(progress.undelivered(log.released).count() +
+                                             progress.lost.count());
     if (!both(progress.refused.entries, held).empty())
       counts.refused += static_cast<std::int64_t>(progress.refused.readings);
   }

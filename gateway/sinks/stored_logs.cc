@@ -5,6 +5,7 @@
 #include "common/base/wall_clock.h"
 #include "common/core/log/points.h"
 #include "common/series/corrector.h"
+#include "common/storage/history.h"
 #include "common/storage/row_values.h"
 #include "gateway/sinks/progress.h"
 
@@ -52,6 +53,12 @@ Result<std::map<Seq, std::int64_t>> logged_times(const query::FollowedSegment& s
   return times;
 }
 
+bool lacks_any(const std::set<std::string>& lacking, const std::set<std::string>& streams) {
+  return std::ranges::any_of(lacking, [&streams](const std::string& name) {
+    return name.empty() || streams.contains(name);
+  });
+}
+
 }  // namespace
 
 Result<std::unique_ptr<StoredLogs>> StoredLogs::open(const std::string& path, SinkFilter filter) {
@@ -79,17 +86,35 @@ bool StoredLogs::selects(const query::Correction& correction, const LogId& log) 
 
 Result<std::optional<bool>> StoredLogs::is_before(const query::FollowedLog& log, Seq seq,
                                                   const query::Correction& correction) {
-  IntervalSet wanted;
-  wanted.insert(Interval{seq, seq});
-  DUNLIN_ASSIGN(const auto segment, follower_.next(log, wanted.complement({1, kSeqMax})));
-  if (!segment) return {std::nullopt};
-  const Result<std::vector<Entry>> entries = segment->entries();
-  if (!entries.ok() || entries->empty()) return {std::nullopt};
+  DUNLIN_ASSIGN(const std::optional<Hlc> written, follower_.clock_of(log, seq));
+  if (!written) return {std::nullopt};
   const auto lag = correction.lags.find(log.log.node.to_string());
-  const UtcMicros clock = static_cast<UtcMicros>(entries->front().hlc.millis()) * 1000;
+  const UtcMicros clock = static_cast<UtcMicros>(written->millis()) * 1000;
   const UtcMicros behind =
       lag == correction.lags.end() ? 0 : std::clamp<UtcMicros>(lag->second, 0, kLatestUtc);
   return std::optional(clock + behind < correction.written_before);
+}
+
+std::set<std::string> StoredLogs::lacking(const LogId& log, const query::Lack& lack) const {
+  std::set<std::string> names;
+  for (const std::string& written : lack.streams) {
+    const query::Catalog::Shape* const shape = catalog_->find(log.node, written).second;
+    const std::string& name = shape != nullptr ? shape->stream->name : written;
+    if (name.empty() || filter_.takes_stream(name)) names.insert(name);
+  }
+  return names;
+}
+
+Result<IntervalSet> StoredLogs::incomplete(const query::FollowedLog& log,
+                                           const IntervalSet& entries,
+                                           const std::set<std::string>* streams) {
+  DUNLIN_ASSIGN(const auto found, follower_.incomplete(log, entries));
+  IntervalSet all;
+  for (const query::IncompleteEntries& each : found) {
+    const std::set<std::string> names = lacking(log.log, each.lack);
+    if (streams != nullptr ? lacks_any(names, *streams) : !names.empty()) all.insert(each.entries);
+  }
+  return all;
 }
 
 Result<std::vector<StoredLog>> StoredLogs::changed(bool all) {
@@ -131,7 +156,7 @@ Result<std::vector<query::SegmentRows::Part>> StoredLogs::decode(
   }
   values = values || touched;
   DUNLIN_TRY(
-      rows.decode(segment.body, log, segment.interval.first, segment.interval.last,
+      rows.decode(segment, log,
                   {.columns = std::vector<bool>(values ? 0 : 1), .times = values, .rows = values}));
   std::vector<query::SegmentRows::Part> parts = rows.parts();
   if (touched) DUNLIN_TRY(corrector.apply(*shown, rows));
@@ -212,7 +237,26 @@ Result<StoredLogs::Collected> StoredLogs::collect(const Request& request, Batch&
     DUNLIN_ASSIGN(const auto segment, follower_.next(request.log, unwanted));
     if (!segment) break;  // retention has just deleted the rest
     unwanted.insert(segment->fresh);
-    const std::optional<std::size_t> weight = add(*segment, request, batch, out);
+    out.continues = segment->continues;
+    std::set<std::string> lacks = lacking(request.log.log, segment->lack);
+    if (!lacks.empty() && segment->readings == 0 && request.whole == nullptr) {
+      out.gone.insert(segment->fresh);
+      out.weight += kSegmentWeight;
+      continue;
+    }
+    // Once the cursor has an entry, nobody sends its other readings. So give the peers some time.
+    const bool waits = request.whole != nullptr
+                           ? lacks_any(lacks, *request.whole)
+                           : !lacks.empty() && (request.shared || segment->lack.may_return) &&
+                                 !request.overdue.contains(segment->interval.first);
+    const std::optional<std::size_t> weight =
+        waits ? std::nullopt : add(*segment, request, batch, out);
+    if (waits) out.weight += static_cast<std::size_t>(segment->readings);
+    if (weight) {
+      if (!lacks.empty()) batch.incomplete[request.log.log].insert(segment->fresh);
+      batch.lacking.merge(lacks);
+      batch.rebuilt_times.extend(segment->times);
+    }
     (weight ? batch.entries[request.log.log] : out.unready).insert(segment->fresh);
     out.weight += weight.value_or(kSegmentWeight);
   }
@@ -223,7 +267,7 @@ Result<Entries> StoredLogs::entries_since(UtcMicros time, UtcMicros until) {
   // Some readings have only a time since their device's boot. Include their segments if their UTC
   // time is still unknown, or is not before `time`.
   DUNLIN_ASSIGN(storage::Statement select, follower_.db().prepare(R"sql(
-SELECT node, epoch, track, first, last FROM segments s JOIN logs l ON l.id = s.log
+SELECT node, epoch, track, first, last FROM log_spans s JOIN logs l ON l.id = s.log
 WHERE track NOT IN (0, 2) AND (time_max >= ?1 AND time_min <= min(?2, time_max) OR readings = 0
   OR s.id IN (SELECT segment FROM boot_spans LEFT JOIN anchored_spans a USING (segment)
    WHERE ifnull(a.time_max >= ?1, true))))sql",
@@ -233,6 +277,16 @@ WHERE track NOT IN (0, 2) AND (time_max >= ?1 AND time_min <= min(?2, time_max) 
     DUNLIN_ASSIGN(const LogId log, storage::read_log_id(select, 0));
     entries[log].insert(
         Interval{storage::loaded(select.integer(3)), storage::loaded(select.integer(4))});
+  }
+  DUNLIN_ASSIGN(const bool has_history, storage::has_history(follower_.db()));
+  if (!has_history) return entries;
+  const storage::History history(follower_.db());
+  DUNLIN_ASSIGN(const auto mixed, history.select<storage::SeriesInfo>(
+                                      "SELECT record FROM history_series WHERE mixed"));
+  for (const storage::SeriesInfo& series : mixed) {
+    if (series.key.tags != storage::SeriesKey::kUntimed) continue;
+    DUNLIN_ASSIGN(const auto chunks, history.chunks(series));
+    for (const storage::ChunkInfo& chunk : chunks) entries[chunk.log].insert(chunk.entries);
   }
   return entries;
 }

@@ -9,8 +9,7 @@ namespace dunlin::gateway {
 
 // What the gateway stores of one log of readings.
 struct StoredLog : query::FollowedLog {
-  bool excluded = false;    // the sink's filter leaves the device out
-  IntervalSet purged = {};  // a purge has deleted these entries; `released` leaves them out
+  bool excluded = false;  // the sink's filter leaves the device out
 };
 
 // Reads the gateway's logs of readings for a sink, with a read-only connection of its own. Not
@@ -31,6 +30,10 @@ class StoredLogs {
   // Returns whether a stored entry was written before a correction; nothing if it is not stored.
   Result<std::optional<bool>> is_before(const query::FollowedLog& log, Seq seq,
                                         const query::Correction& correction);
+  // Returns those of some entries that may lack readings which pass the filter. Only the output
+  // has these readings, if anybody. `streams`, if given, narrows the filter.
+  Result<IntervalSet> incomplete(const query::FollowedLog& log, const IntervalSet& entries,
+                                 const std::set<std::string>* streams = nullptr);
   // Counts how often streams, clocks or names of devices have changed.
   std::uint64_t catalog_version() const { return catalog_version_; }
   std::string name_of(const NodeId& node) const;
@@ -43,19 +46,24 @@ class StoredLogs {
     std::size_t weight_max = std::numeric_limits<std::size_t>::max();
     bool values = true;         // false decodes only enough to count readings
     bool with_deleted = false;  // fills Batch::with_deleted
+    // Entries that may lack readings of these streams count as unready.
+    const std::set<std::string>* whole = nullptr;
+    bool shared = false;  // another gateway may deliver the entries whole
   };
   struct Collected {
     // The work for an output, in readings. A wide reading or a small segment counts as several.
     std::size_t weight = 0;
-    bool more = false;    // the call stopped at weight_max
-    IntervalSet unready;  // entries with readings whose time or stream is still unknown
-    std::string damage;   // why a segment cannot be decoded; its entries are in `unready`
+    bool more = false;       // the call stopped at weight_max
+    IntervalSet unready;     // entries with readings whose time or stream is still unknown
+    IntervalSet gone;        // entries of which history has lost all readings
+    bool continues = false;  // as in query::FollowedSegment
+    std::string damage;      // why a segment cannot be decoded; its entries are in `unready`
   };
   // Adds the wanted entries of one log to a batch, lowest first. Do not call changed() between two
   // calls for one batch.
   Result<Collected> collect(const Request& request, Batch& batch);
 
-  // Returns the entries of all segments that may have readings from `time` to `until`.
+  // Returns the entries of all segments and ranges that may have readings from `time` to `until`.
   Result<Entries> entries_since(UtcMicros time, UtcMicros until = TimeSpan().last);
 
  private:
@@ -66,6 +74,8 @@ class StoredLogs {
   std::optional<std::size_t> add(const query::FollowedSegment& segment, const Request& request,
                                  Batch& batch, Collected& out);
 
+  // Returns the present names of those streams of a Lack that pass the filter; "" stands for any.
+  std::set<std::string> lacking(const LogId& log, const query::Lack& lack) const;
   // Decodes and corrects a segment. Returns the parts as they were before any was deleted.
   Result<std::vector<query::SegmentRows::Part>> decode(const query::FollowedSegment& segment,
                                                        const query::Catalog::Log& log, bool values,

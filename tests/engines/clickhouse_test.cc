@@ -59,7 +59,8 @@ TEST_F(ClickHouseSink, NewFieldsBecomeColumnsAndNoValueIsLost) {
                   "SELECT a, b, c, c__text, d, d__text, f FROM dunlin.stream_air ORDER BY time", 1),
               "1\t1\t\\N\toff\t-0.05\t\\N\t\\N\n1.5\t7\t3\t\\N\t\\N\tn/a\t2");
   EXPECT_EQ(sql("SELECT engine, sorting_key FROM system.tables WHERE name = 'stream_air__local'"),
-            "ReplicatedReplacingMergeTree\tnode, epoch, track, seq, row");
+            std::string(servers_->is_cluster() ? "Replicated" : "") +
+                "ReplacingMergeTree\tnode, epoch, track, seq, row");
 
   // These names and times are hostile, and the servers must still start afterwards.
   nlohmann::json rows = {{-100'000'000'000'000'000, 1, std::string("a\tb\0'", 5), 2, 3, 4, 21.5}};
@@ -318,6 +319,14 @@ TEST_F(ClickHouseSink, AnswersForReadingsThatTheGatewayLacks) {
             row + "1, 1), " + row + "2, 4)"),
         "");
   }
+  // The cursors tell that an earlier gateway has delivered them.
+  const std::string log = "('" + agent_->node() + "', '0000000000000001', 1, 0, ";
+  ASSERT_EQ(
+      sql("INSERT INTO dunlin.dunlin_cursors__local VALUES " + log + "1, 1), " + log + "3, -1)"),
+      "");
+  ASSERT_EQ(gateway_->stop(), 0);
+  DUNLIN_ASSERT_OK(gateway_->start());
+  ASSERT_TRUE(await_metric("up", 1));
   EXPECT_THAT(
       gateway_
           ->get("/v1/series?stream=air&field=n&bucket=1h&from=2026-06-01&to=2026-06-02&format=csv")

@@ -116,7 +116,7 @@ class CorrectedSink : public FedByGateway {
       sum += row[5].get<std::int64_t>();
     }
     return std::to_string(count) + " " + std::to_string(sum) +
-           (answer.contains("incomplete") ? " incomplete" : "");
+           (warnings_in(answer).empty() ? "" : " incomplete");
   }
 
   // Goes on when retention has left the readings only to the output.
@@ -148,6 +148,48 @@ class CorrectedSink : public FedByGateway {
     EXPECT_EQ(charted(), "0 0 incomplete");
     undo(*gateway_, hard);
     EXPECT_SOON(charted(), "23 386");
+    EXPECT_EQ(problems_of(*gateway_, "sink_not_corrected"), "");
+
+    gateway_->dunlin({"sink", "replay", "store", "--from", "2020-01-01", "--again"});
+    ASSERT_TRUE(await_log("the output keeps its rows"));
+    EXPECT_EQ(charted(), "23 386");
+  }
+
+  // Adds the sink when the log is truncated. Each entry has two streams, which a rename then joins.
+  void expect_rows_from_history(const EngineServer& server) {
+    start_fleet(server.sink_keys());
+    const auto restart = [&](const std::string& sinks) {
+      ASSERT_EQ(gateway_->stop(), 0);
+      gateway_->configure([&](Member::Options& options) { options.more = sinks; });
+      DUNLIN_ASSERT_OK(gateway_->start());
+    };
+    restart("");
+    std::mt19937_64 random(1);
+    for (int n = 0; n < 40'000;) {
+      std::string lines;
+      for (const int end = n + 400; n < end; ++n) {
+        lines += std::string(n % 2 == 0 ? "air" : "wind") + ",room=r" + std::to_string(n % 3) +
+                 " n=" + std::to_string(n) + "i,noise=" + std::to_string(random() >> 1) + "i " +
+                 time_of(-n) + "000\n";
+      }
+      ASSERT_TRUE(write(lines));
+    }
+    ASSERT_TRUE(
+        eventually([&] { return gateway_->readings() == 40'000; }, std::chrono::seconds(60)));
+    const auto is_truncated = [&] {
+      return gateway_->sql_integer("SELECT sum(readings) FROM segments") < 30'000;
+    };
+    ASSERT_TRUE(eventually(is_truncated, std::chrono::seconds(120)));
+    restart(sink_section(server, "", "late"));
+    ASSERT_TRUE(eventually([&] {
+      return gateway_->dunlin({"sink", "replay", "late", "--from", "2020-01-01"}).code == 0;
+    }));
+    expect_same();
+    expect_same("wind");
+    correct(*gateway_, R"({"action":"delete","streams":["air"],"where":"n % 10 = 0"})");
+    correct(*gateway_, R"({"action":"rename_stream","streams":["wind"],"new_name":"air"})");
+    EXPECT_THAT(expect_same(), HasSubstr("r0|12000|"));
+    EXPECT_TRUE(eventually([&] { return gateway_->dunlin({"sink", "check"}).code == 0; }));
     EXPECT_EQ(problems_of(*gateway_, "sink_not_corrected"), "");
   }
 
@@ -196,6 +238,20 @@ TEST_F(CorrectedSink, ClickHouseCorrectsWhatOnlyItHasOrSaysSo) {
   expect_old_rows_follow(server);
 }
 
+TEST_F(CorrectedSink, PostgresGetsAndCorrectsEntriesFromHistory) {
+  PostgresServer server;
+  DUNLIN_START_ENGINE(server);
+  ask_ = [&server](const std::string& sql) { return server.sql(sql); };
+  expect_rows_from_history(server);
+}
+
+TEST_F(CorrectedSink, ClickHouseGetsAndCorrectsEntriesFromHistory) {
+  ClickHouseServers server(ClickHouseServers::Shape::single);
+  DUNLIN_START_ENGINE(server);
+  ask_ = [&server](const std::string& sql) { return server.sql(sql); };
+  expect_rows_from_history(server);
+}
+
 TEST_F(CorrectedSink, APurgeWhileTheOutputIsAwayLosesNothing) {
   PostgresServer server;
   DUNLIN_START_ENGINE(server);
@@ -207,7 +263,13 @@ TEST_F(CorrectedSink, APurgeWhileTheOutputIsAwayLosesNothing) {
   take(30, 60);
   ASSERT_EQ(fleet_->converge(), "");
   purge(*gateway_, correct(*gateway_, R"({"action":"delete","streams":["air","other"]})"));
-  ASSERT_TRUE(eventually([&] { return !gateway_->events("purged").empty(); }));
+  const auto is_purged = [&] {
+    return gateway_->sql_integer("SELECT count(*) FROM history_ranges") > 0 &&
+           gateway_->sql_integer(
+               "SELECT count(*) FROM history_series s JOIN history_index"
+               " ON series = s.id WHERE stream = 'air'") == 0;
+  };
+  ASSERT_TRUE(eventually(is_purged, std::chrono::seconds(60)));
   DUNLIN_ASSERT_OK(server.start());
   EXPECT_SOON(in_output(), "");
   EXPECT_TRUE(has_followed(*gateway_));

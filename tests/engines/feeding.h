@@ -33,6 +33,12 @@ inline double sink_metric(const Member& gateway, const std::string& metric,
   return gateway.metric("dunlin_sink_" + metric + "{sink=\"" + name + "\"}");
 }
 
+// Returns the warnings in an answer of the HTTP API as JSON, or "" if it has none.
+inline std::string warnings_in(nlohmann::json answer) {
+  const nlohmann::json& warnings = answer["completeness"]["warnings"];
+  return warnings.empty() ? "" : warnings.dump();
+}
+
 // Waits until the engine has each number from 0 to count - 1 once. Returns "", or what is wrong.
 inline std::string await_numbers(EngineServer& server, std::int64_t count) {
   std::string wrong;

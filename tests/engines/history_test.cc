@@ -81,7 +81,7 @@ class HistoryByTag : public FedByGateway {
     if (question.by_device) path += "&by_device=true";
     if (!question.device.empty()) path += "&name=" + question.device;
     const nlohmann::json json = gateway_->get_json(path);
-    EXPECT_TRUE(json.contains("rows") && !json.contains("incomplete")) << path << ": " << json;
+    EXPECT_TRUE(json.contains("rows") && warnings_in(json).empty()) << path << ": " << json;
     Answer answer;
     for (const nlohmann::json& row : json.value("rows", nlohmann::json::array())) {
       const auto tags = nlohmann::json::parse(row[8].get<std::string>());
@@ -104,6 +104,24 @@ class HistoryByTag : public FedByGateway {
         {.group_by = Keys{}}};
     for (std::size_t i = 0; i < questions.size(); ++i)
       EXPECT_EQ(answered(questions[i]), expected(questions[i])) << "question " << i;
+  }
+
+  void expect_same_past_everywhere() const {
+    const auto post = [this](const char* path, const std::string& body) {
+      return http_post(gateway_->http_port(), path, body).value().body;
+    };
+    using testing::HasSubstr;
+    const std::string sql = "SELECT sum(n) FROM stream_air('1m', 'count')";
+    EXPECT_THAT(post("/v1/sql", nlohmann::json{{"sql", sql}}.dump()), HasSubstr("[[300]]"));
+    EXPECT_THAT(gateway_
+                    ->get("/query?db=dunlin&q=SELECT+count(n)+FROM+air+WHERE+time>0"
+                          "+AND+time<now()+GROUP+BY+time(100000001m)")
+                    .body,
+                HasSubstr(",300]]"));
+    EXPECT_THAT(gateway_->dunlin({"export", "air", "--every", "1m"}).text, HasSubstr("south,"));
+    EXPECT_THAT(gateway_->dunlin({"sql", sql}).text, HasSubstr("300"));
+    EXPECT_THAT(warnings_in(gateway_->get_json("/v1/series?stream=air&bucket=1m&values=median")),
+                HasSubstr("Retention has"));
   }
 
   void restart_gateway(const std::string& track_keys) {
@@ -129,6 +147,7 @@ class HistoryByTag : public FedByGateway {
     {
       SCOPED_TRACE("only the output has the readings");
       expect_right_answers();
+      expect_same_past_everywhere();
     }
     restart_gateway("");
     take_readings(west);

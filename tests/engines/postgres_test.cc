@@ -316,7 +316,7 @@ TEST_F(PostgresSink, KeepsReadingsBeyondTheirAgeUntilTheEngineHasThemAndThenAsks
       "/v1/"
       "series?stream=air&bucket=1m&from=2026-05-01&to=2026-06-02&name=north&values=max,count,mean";
   const nlohmann::json before = gateway_->get_json(series);
-  EXPECT_THAT(before.value("incomplete", ""), HasSubstr("the sink store did not answer"));
+  EXPECT_EQ(warnings_in(before), "");
   ASSERT_EQ(before["rows"].size(), 2U) << before;
 
   DUNLIN_ASSERT_OK(server_.start());
@@ -325,7 +325,7 @@ TEST_F(PostgresSink, KeepsReadingsBeyondTheirAgeUntilTheEngineHasThemAndThenAsks
   const nlohmann::json after = gateway_->get_json(series);
   EXPECT_EQ(after["rows"], before["rows"]) << after;
   EXPECT_EQ(after["columns"], before["columns"]);
-  EXPECT_FALSE(after.contains("incomplete"));
+  EXPECT_EQ(warnings_in(after), "");
   EXPECT_EQ(gateway_->get_json("/v1/series?stream=air&bucket=1s")["rows"].size(), 120U);
   EXPECT_EQ(gateway_->get_json("/v1/series?stream=air&name=south")["rows"].size(), 0U);
   EXPECT_EQ(sink_metric(*gateway_, "lost_entries"), 0);
@@ -337,6 +337,17 @@ TEST_F(PostgresSink, KeepsReadingsBeyondTheirAgeUntilTheEngineHasThemAndThenAsks
   ASSERT_TRUE(await_metric("up", 1) &&
               eventually([&] { return sink_metric(*gateway_, "up", "later") == 1; }));
   EXPECT_EQ(gateway_->get_json(series)["rows"], before["rows"]);
+  server_.kill(0);
+  EXPECT_THAT(warnings_in(gateway_->get_json(series)), HasSubstr("the sink store did not answer"));
+}
+
+TEST_F(PostgresSink, RefusesATableWithNarrowRowNumbers) {
+  DUNLIN_ASSERT_OK(fleet_->start());
+  count(*agent_, 0, 1);
+  ASSERT_EQ(await_numbers(server_, 1), "");
+  server_.sql("ALTER TABLE dunlin.stream_air ALTER \"row\" TYPE integer");
+  restart_gateway([](auto&) {});
+  EXPECT_TRUE(eventually([&] { return gateway_->log().find("TYPE bigint") != std::string::npos; }));
 }
 
 TEST_F(PostgresSink, ReportsEntriesLostToTheDiskBoundAndDeliversTheRest) {
@@ -352,12 +363,17 @@ TEST_F(PostgresSink, ReportsEntriesLostToTheDiskBoundAndDeliversTheRest) {
   ASSERT_TRUE(
       eventually([&] { return gateway_->sql_integer("SELECT max(n) FROM stream_air") == 99'999; }));
   DUNLIN_ASSERT_OK(server_.start());
-  // Each entry is in the output or counted as lost.
+  // Each entry is in the output or counted as lost. One that has lost a part is both.
   const std::int64_t entries = gateway_->sql_integer("SELECT max(seq) FROM stream_air");
   EXPECT_TRUE(eventually([&] {
     const std::string delivered = server_.sql("SELECT count(DISTINCT seq) FROM dunlin.stream_air");
-    return std::atof(delivered.c_str()) + sink_metric(*gateway_, "lost_entries") ==
+    return std::atof(delivered.c_str()) + sink_metric(*gateway_, "lost_entries") >=
            static_cast<double>(entries);
+  }));
+  EXPECT_TRUE(eventually([&] {
+    const std::int64_t first = gateway_->sql_integer("SELECT min(n) FROM stream_air");
+    return server_.sql("SELECT count(*) FROM dunlin.stream_air WHERE n >= " +
+                       std::to_string(first)) == std::to_string(100'000 - first);
   }));
   const auto check = gateway_->dunlin({"sink", "check"});
   EXPECT_EQ(check.code, 1);

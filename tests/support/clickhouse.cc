@@ -15,6 +15,10 @@ constexpr char kZooKeeperJar[] = "/usr/share/java/zookeeper.jar";
 constexpr const char* kShardTables[] = {"stream_air__local", "dunlin_cursors__local",
                                         "dunlin_feeders__local"};
 
+const char* chdb_script() {
+  return std::getenv("DUNLIN_CHDB");
+}
+
 std::string xml(const std::string& tag, const std::string& content) {
   return "<" + tag + ">" + content + "</" + tag + ">";
 }
@@ -41,7 +45,9 @@ std::string last_messages(const std::string& path) {
 }  // namespace
 
 ClickHouseServers::ClickHouseServers(Shape shape, std::string more_keys)
-    : shape_(shape), more_keys_(std::move(more_keys)), servers_(shape == Shape::single ? 1 : 2) {
+    : shape_(chdb_script() ? Shape::single : shape),
+      more_keys_(std::move(more_keys)),
+      servers_(shape_ == Shape::single ? 1 : 2) {
   folder_.write("password", kPassword);
 }
 
@@ -113,7 +119,7 @@ Result<void> ClickHouseServers::start_zookeeper() {
 }
 
 Result<void> ClickHouseServers::start() {
-  if (!find_program("clickhouse-server"))
+  if (!chdb_script() && !find_program("clickhouse-server"))
     return {Errc::not_found, "clickhouse-server is not installed"};
   DUNLIN_TRY(start_zookeeper());
   for (std::size_t i = 0; i < servers_.size(); ++i) {
@@ -121,9 +127,12 @@ Result<void> ClickHouseServers::start() {
     std::filesystem::create_directories(data(i));
     const std::string file =
         folder_.write("server-" + std::to_string(i) + ".xml", configuration(i));
-    DUNLIN_ASSIGN(servers_[i].process, ChildProcess::start({.program = "clickhouse-server",
-                                                            .args = {"--config-file=" + file},
-                                                            .output_file = folder_.file("log")}));
+    std::vector<std::string> args{"--config-file=" + file};
+    if (chdb_script()) args = {chdb_script(), std::to_string(servers_[i].http), data(i)};
+    DUNLIN_ASSIGN(servers_[i].process,
+                  ChildProcess::start({.program = chdb_script() ? "node" : "clickhouse-server",
+                                       .args = args,
+                                       .output_file = folder_.file("log")}));
   }
   for (std::size_t i = 0; i < servers_.size(); ++i) {
     const auto answers = [&] { return sql("SELECT 1", i) == "1"; };
@@ -190,7 +199,7 @@ Result<std::vector<std::int64_t>> ClickHouseServers::numbers() {
 }
 
 std::string ClickHouseServers::sql(const std::string& query, std::size_t server) const {
-  const Result<HttpReply> reply = http_post(servers_[server].http, "/", query);
+  const Result<HttpReply> reply = http_post(servers_[is_cluster() ? server : 0].http, "/", query);
   if (!reply.ok()) return reply.error().message();
   return reply->body.substr(0, reply->body.find_last_not_of('\n') + 1);
 }

@@ -8,7 +8,8 @@
 namespace dunlin::test {
 
 // Debian's ClickHouse: one server, or the cluster `fleet` of two servers with ZooKeeper. The sink's
-// user `dunlin` has a password.
+// user `dunlin` has a password. If DUNLIN_CHDB names tests/engines/chdb/server.mjs, that is the
+// only server, whatever the shape.
 class ClickHouseServers final : public EngineServer {
  public:
   static constexpr char kPassword[] = "s3cret-of-the-sink";
@@ -31,6 +32,7 @@ class ClickHouseServers final : public EngineServer {
 
   // Returns the rows with tabs between their values and without the last newline, or the error.
   std::string sql(const std::string& query, std::size_t server = 0) const;
+  bool is_cluster() const { return shape_ != Shape::single; }
   std::uint16_t native_port() const { return servers_[0].native; }
   // Returns the folder of a server's files, with a slash at its end.
   std::string data(std::size_t server) const;

@@ -13,7 +13,7 @@
 #include "common/node/daemon/node_config.h"
 #include "common/node/feature/appender.h"
 #include "common/node/node_view.h"
-#include "common/query/history.h"
+#include "common/series/archive.h"
 #include "common/series/follower.h"
 #include "common/web/http/router.h"
 #include "dunlin/tables.h"
@@ -114,7 +114,7 @@ class Context {
   void on_status(std::function<void(Status&)> callback);
 
   // A feature may set the next five members, which the HTTP API uses.
-  query::History history;              // lets /v1/series ask a sink for older readings
+  query::Archives archives;            // queries ask them for older readings
   std::unique_ptr<Appender> appender;  // stores what clients post; null only in tests
   std::size_t agreed_writes_max = 0;  // this many writes may wait for etcd, on threads of their own
   std::function<std::string()> inputs;  // describes the own inputs, as fleet::inputs_text() does

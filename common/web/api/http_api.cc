@@ -163,7 +163,7 @@ class Serving final : public HttpApi {
   WriteEndpoints writes_{context_};
   // All servers share the queries, so that their limits hold for the whole program.
   const std::shared_ptr<Queries> queries_ =
-      std::make_shared<Queries>(context_.log_path(), context_.history, context_.agreed_writes_max,
+      std::make_shared<Queries>(context_.log_path(), context_.archives, context_.agreed_writes_max,
                                 context_.stopping(), pool_for(config_.database.role));
   const std::vector<feature::Route> influx_routes_ =
       influx_query_routes(context_, guard_, queries_);

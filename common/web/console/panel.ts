@@ -290,10 +290,9 @@ export class Panel {
       muted([symbol(unit), !this.extras.title && origin].filter(Boolean).join(" · ")));
     this.chart.show(drawing);
     this.chart.shade(Math.min(...all.map(each => each.changesFrom)));
-    const incomplete = all.find(each => each.incomplete)?.incomplete;
     update(this.note, [
       !this.field!.type && `No stream "${stream}" with a field "${field}" is known here.`,
-      ...new Set(all.map(each => each.note)), incomplete && `Note: ${incomplete}.`,
+      ...new Set(all.map(each => each.note)),
       drawing.lanes && this.lines.length > LANES_MAX &&
         `The timeline shows ${LANES_MAX} of ${number(this.lines.length)} series. ` +
         "Filter to see the others.",

@@ -27,7 +27,7 @@ interface Completeness {
 }
 type Row = [time: number, node: string | null, name: string, field: string, count: number,
   ...valuesAndTags: Value[]];
-type Answer = Rows<Row> & { incomplete?: string; completeness?: Completeness };
+type Answer = Rows<Row> & { completeness?: Completeness };
 
 // The lengths of time over which a chart may average readings. Above ten minutes we use only whole
 // hours, which the node answers quickly from hourly summaries. Twelve hours is left out, because
@@ -122,7 +122,6 @@ export class Series {
   private loaded: Range = [0, 0];
   private staleFrom = 0;
   private warned = false;  // the last answer had warnings
-  incomplete = "";  // why older readings may be missing
   note = "";  // which devices are late or have lost readings, and the warnings
   changesFrom = Infinity;  // readings from this time on may still arrive
   withheld: string[] = [];  // the devices whose raw readings the points do not show
@@ -177,8 +176,7 @@ export class Series {
     const earlier = ([time]: Row) => kept && time / 1000 > from - bucket && time / 1000 < start;
     this.rows = this.rows.filter(earlier).concat(answer.rows);
     this.index(selection, aggregate);
-    this.incomplete = answer.incomplete ?? "";
-    if (!this.incomplete) this.key = key;  // otherwise the next load asks for older readings again
+    this.key = key;
     this.loaded = [from, to];
     return true;
   }

@@ -213,7 +213,7 @@ class ClickHouse final : public Output {
     return {std::move(counts)};
   }
 
-  Result<std::vector<Line>> series(const query::SeriesRequest& question) override {
+  Result<std::vector<Line>> series(const query::Archive::Question& question) override {
     return readings_.series(question);
   }
 

@@ -184,7 +184,7 @@ class ReadingsBlock {
                       &name_ = native.add("name", "String"),
                       &epoch_ = native.add("epoch", "FixedString(16)"),
                       &track_ = native.add("track", "UInt64"), &seq_ = native.add("seq", "UInt64"),
-                      &row_ = native.add("row", "UInt64");
+                      &row_ = native.add("row", kRowType);
 };
 
 // Returns conditions on `seq` that together select these entries. ClickHouse needs seconds to
@@ -242,7 +242,7 @@ std::string is_one_of(const std::string& value, const std::vector<std::string>& 
 }
 
 // Returns the clauses that select the readings of a request, or nothing if no row can match.
-std::optional<std::string> selection_of(const query::SeriesRequest& request,
+std::optional<std::string> selection_of(const query::Archive::Question& request,
                                         const std::set<std::string>& columns) {
   // The condition on `time` lets ClickHouse skip whole months.
   std::vector<std::string> wanted{
@@ -533,7 +533,7 @@ Result<Output::Counts> Readings::count(const Entries& entries) {
   return counts;
 }
 
-Result<std::vector<Output::Line>> Readings::series(const query::SeriesRequest& request) {
+Result<std::vector<Output::Line>> Readings::series(const query::Archive::Question& request) {
   DUNLIN_TRY(schema_.read(client_));
   std::vector<Output::Line> lines;
   const auto table = schema_.streams().find(table_of_stream(request.stream));
@@ -543,7 +543,7 @@ Result<std::vector<Output::Line>> Readings::series(const query::SeriesRequest& r
   const std::string bucket = "toInt64(" + std::to_string(request.bucket) + ")";
   std::vector<std::string> tags;
   std::string tag_cells, groups = "bucket__, node";
-  for (const std::string& tag : *request.group_by) {
+  for (const std::string& tag : request.tags) {
     if (!tag_sql(column_of_field(tag), table->second)) continue;
     const std::string alias = "tag__" + std::to_string(tags.size());
     tag_cells += ", hex(" + alias + ")";
@@ -552,7 +552,7 @@ Result<std::vector<Output::Line>> Readings::series(const query::SeriesRequest& r
   }
   for (const std::string& field : request.fields) {
     const std::string column = number_column(field);
-    if (!table->second.contains(column) || lines.size() >= query::kHistoryLinesMax) continue;
+    if (!table->second.contains(column) || lines.size() >= query::Archive::kLinesMax) continue;
     const std::string from = client_.table(schema_.all(table->first)) + " FINAL" + *wanted;
     DUNLIN_ASSIGN(
         const std::vector<Row> rows,
@@ -561,7 +561,7 @@ Result<std::vector<Output::Line>> Readings::series(const query::SeriesRequest& r
                            " max(value__), sum(value__)" +
                            tag_cells + " FROM (" + values_sql(from, column, tags, table->second) +
                            ") WHERE NOT isNaN(value__) GROUP BY " + groups + " LIMIT " +
-                           std::to_string(query::kHistoryLinesMax - lines.size()),
+                           std::to_string(query::Archive::kLinesMax - lines.size()),
                        kFirstTagCell + tags.size()));
     for (const Row& row : rows) {
       DUNLIN_ASSIGN(lines.emplace_back(), line_of(row, field, tags));

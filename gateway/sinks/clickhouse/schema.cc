@@ -40,7 +40,7 @@ Layout readings_layout(const std::set<std::string>& fields) {
                  {"epoch", "FixedString(16)"},
                  {"track", "UInt64"},
                  {"seq", "UInt64"},
-                 {"row", "UInt64"}},
+                 {"row", kRowType}},
                 "ReplacingMergeTree",
                 "time",
                 "PARTITION BY toYYYYMM(time) * (1 - time__odd)"
@@ -207,6 +207,11 @@ Result<Schema::Found> Schema::read_tables(Client& server, const std::string& onl
     const std::string &table = row.cells[0], &column = row.cells[1];
     found[table].insert(column);
     if (!table.starts_with("stream_") || !table.ends_with(kLocal)) continue;
+    // Earlier versions numbered rows in another way, so a reading that is sent again would double.
+    if (column == "row" && row.cells[2] != kRowType)
+      return {Errc::config,
+              "the table " + table +
+                  " is from an earlier version of Dunlin; give the sink a new database"};
     std::set<std::string>& fields = streams_[table.substr(0, table.size() - kLocal.size())];
     // Only columns with our types and without a default are fields. The user has added any others.
     const char* const type =

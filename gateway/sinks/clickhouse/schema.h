@@ -10,6 +10,8 @@ namespace dunlin::gateway::clickhouse {
 inline constexpr char kCursors[] = "dunlin_cursors", kWritersTable[] = "dunlin_feeders",
                       kFields[] = "dunlin_fields", kFollowed[] = "dunlin_corrections";
 
+inline constexpr char kRowType[] = "Int64";
+
 struct Layout;
 
 struct Options {

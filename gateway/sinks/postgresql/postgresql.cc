@@ -97,7 +97,7 @@ class Postgres final : public Output {
   Result<std::optional<Notes>> followed() override;
   Result<bool> set_followed(const std::string& text) override;
   Result<std::optional<Counts>> count(const Entries& entries) override;
-  Result<std::vector<Line>> series(const query::SeriesRequest& question) override {
+  Result<std::vector<Line>> series(const query::Archive::Question& question) override {
     return PgStreamTable(*db_, pg_name(schema_), question.stream).series(question);
   }
 
@@ -142,6 +142,14 @@ Result<Output::Heartbeat> Postgres::heartbeat(bool behind) {
                   db_->run("SELECT 1 WHERE to_regclass(" + pg_literal(table("dunlin_corrections")) +
                            ") IS NOT NULL"));
     if (found.empty()) DUNLIN_TRY(create_bookkeeping());
+    DUNLIN_ASSIGN(const auto narrow,
+                  db_->run("SELECT oid::regclass FROM pg_class JOIN pg_attribute ON attrelid = oid"
+                           " WHERE relkind = 'p' AND relname ^@ 'stream_' AND attname = 'row' AND"
+                           " atttypid = 'integer'::regtype AND relnamespace = to_regnamespace(" +
+                           pg_literal(pg_name(schema_)) + ") LIMIT 1"));
+    if (!narrow.empty())
+      return {Errc::config, "a table is from an earlier version of Dunlin; run ALTER TABLE " +
+                                query::printable(narrow[0].at(0)) + " ALTER \"row\" TYPE bigint"};
   }
   const std::string feeders = table("dunlin_feeders"), self = pg_literal(user_.writer);
   DUNLIN_ASSIGN(const auto others,
@@ -231,7 +239,9 @@ Result<Output::Refused> Postgres::replace(const Batch& batch,
                         of_entries + ";";
   std::set<std::string> all = streams;
   for (const auto& [stream, blocks] : batch.streams) all.insert(stream);
-  const TimeSpan times = batch.with_deleted.empty() ? TimeSpan() : span_of(batch.with_deleted);
+  TimeSpan times = span_of(batch.with_deleted);
+  times = {std::min(times.first, batch.rebuilt_times.first),
+           std::max(times.last, batch.rebuilt_times.last)};
   for (const std::string& stream : all) {
     // A table that is missing now may get rows from another gateway before we have the lock.
     if (const auto blocks = batch.streams.find(stream); blocks != batch.streams.end())

@@ -218,7 +218,7 @@ Result<void> PgStreamTable::change(const TableNeeds& needs) {
     sql = "CREATE TABLE " + quoted() +
           " (time timestamptz, node text COLLATE \"C\" NOT NULL, name text NOT NULL, epoch text "
           "NOT NULL,"
-          " track bigint NOT NULL, seq bigint NOT NULL, \"row\" integer NOT NULL)"
+          " track bigint NOT NULL, seq bigint NOT NULL, \"row\" bigint NOT NULL)"
           " PARTITION BY RANGE (time); CREATE INDEX " +
           pg_name(name_ + "__index") + " ON " + quoted() +
           " (node, time);"
@@ -499,21 +499,22 @@ Result<bool> PgStreamTable::change_rows(const Selection& selection, const std::s
                                                                    : done.error();
 }
 
-Result<std::vector<query::HistoryLine>> PgStreamTable::series(const query::SeriesRequest& request) {
+Result<std::vector<query::Archive::Line>> PgStreamTable::series(
+    const query::Archive::Question& request) {
   DUNLIN_TRY(read_columns());
   std::string values;
   for (std::size_t i = 0; i < request.fields.size(); ++i) {
     const std::string number = number_sql(request.fields[i]);
     if (!number.empty()) append_to_list(values, "(" + std::to_string(i) + ", " + number + ")");
   }
-  std::vector<query::HistoryLine> lines;
+  std::vector<query::Archive::Line> lines;
   if (values.empty()) return lines;
   std::string wanted = "v.value <> 'NaN' AND t.time BETWEEN " + pg_time(request.time_min) +
                        " AND " + pg_time(request.time_max);
   if (!request.nodes.empty()) wanted += " AND t.node IN " + pg_list(request.nodes);
   for (const query::TagCondition& condition : request.where) wanted += condition_sql(condition);
   constexpr std::size_t kFirstTag = 8;  // the position in a row of the answer
-  const std::vector<std::string>& tags = *request.group_by;
+  const std::vector<std::string>& tags = request.tags;
   std::string tag_values, groups = "1, 2, 4";
   for (std::size_t i = 0; i < tags.size(); ++i) {
     tag_values += ", " + tag_sql(column_of_field(tags[i]));
@@ -529,7 +530,7 @@ Result<std::vector<query::HistoryLine>> PgStreamTable::series(const query::Serie
               " max(t.name), v.field, count(*), min(v.value), max(v.value), sum(v.value)" +
               tag_values + " FROM " + quoted() + " t, LATERAL (VALUES " + values +
               ") v (field, value) WHERE " + wanted + " GROUP BY " + groups + " LIMIT " +
-              std::to_string(query::kHistoryLinesMax) + ") buckets"));
+              std::to_string(query::Archive::kLinesMax) + ") buckets"));
   for (const auto& row : rows) {
     // The row has the bucket twice: in microseconds, and as the inner query returns it.
     const auto cell = [&](std::size_t i) -> const std::string& { return row.at(i + 1); };

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/query/history.h"
+#include "common/series/archive.h"
 #include "gateway/sinks/postgresql/connection.h"
 #include "gateway/sinks/postgresql/rows.h"
 #include "gateway/sinks/selection.h"
@@ -25,7 +25,7 @@ class PgStreamTable {
   // Inserts blocks with COPY, and removes the values that later points replace. Pass the same
   // blocks to prepare() first. Runs the SQL `before` first, and must run in a transaction.
   Result<void> copy(const std::vector<Block>& blocks, const std::string& before);
-  Result<std::vector<query::HistoryLine>> series(const query::SeriesRequest& request);
+  Result<std::vector<query::Archive::Line>> series(const query::Archive::Question& request);
 
   // In the next three functions, `of_entries` is a condition on the row `t`.
 

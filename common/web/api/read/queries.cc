@@ -173,11 +173,11 @@ http::Response Queries::fields(const http::Request& request) {
 }
 
 http::Response Queries::series(const http::Request& request) {
-  return stream(request, QueryPool::Kind::chart,
-                [this, asked = http::Request{.query = request.query}](query::Reader& reader,
-                                                                      ResultStream& out) {
-                  return send_series(asked, reader, path_, history_, out);
-                });
+  return stream(
+      request, QueryPool::Kind::chart,
+      [asked = http::Request{.query = request.query}](query::Reader& reader, ResultStream& out) {
+        return send_series(asked, reader, out);
+      });
 }
 
 }  // namespace dunlin::api

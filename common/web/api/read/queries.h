@@ -5,7 +5,7 @@
 #include <string>
 
 #include "common/node/completeness.h"
-#include "common/query/history.h"
+#include "common/series/archive.h"
 #include "common/web/api/auth/guard.h"
 #include "common/web/api/read/query_pool.h"
 #include "common/web/http/message.h"
@@ -19,13 +19,13 @@ class ResultStream;
 // and "Series"), and forwards SQL writes to the shared tables. Thread-safe.
 class Queries {
  public:
-  // See feature::Context for `history` and `agreed_writes_max`. `stop` ends all running queries.
-  explicit Queries(std::string path, query::History history = {}, std::size_t agreed_writes_max = 0,
-                   std::stop_token stop = {}, const QueryPool::Options& pool = {})
+  // See feature::Context for `archives` and `agreed_writes_max`. `stop` ends all running queries.
+  explicit Queries(std::string path, query::Archives archives = {},
+                   std::size_t agreed_writes_max = 0, std::stop_token stop = {},
+                   const QueryPool::Options& pool = {})
       : path_(std::move(path)),
-        history_(std::move(history)),
         agreed_writes_max_(agreed_writes_max),
-        pool_(path_, pool, std::move(stop)) {}
+        pool_(path_, pool, std::move(stop), std::move(archives)) {}
 
   // Runs an SQL statement. A write gets an error response if `tables` is null or `guard` refuses.
   // A write to the table of a stream becomes a correction.
@@ -62,7 +62,6 @@ class Queries {
   Result<void> refresh(SharedTables& tables);
 
   const std::string path_;
-  const query::History history_;
   const std::size_t agreed_writes_max_;
   std::optional<node::MissingReadingsWatch> missing_;
   std::mutex mutex_;

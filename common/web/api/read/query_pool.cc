@@ -22,8 +22,10 @@ http::Response too_many_queries() {
 
 }  // namespace
 
-QueryPool::QueryPool(std::string path, Options options, std::stop_token stop)
-    : path_(std::move(path)),
+QueryPool::QueryPool(std::string path, Options options, std::stop_token stop,
+                     query::Archives archives)
+    : archives_(std::move(archives)),
+      path_(std::move(path)),
       options_(options),
       stop_(std::move(stop)),
       workers_(options.readers_max) {}
@@ -186,6 +188,7 @@ void QueryPool::run(Worker& worker) {
     Result<query::Reader> opened = query::Reader::open(path_);
     if (!opened.ok()) return out.fail(http::problem(opened.error()));
     worker.reader = *std::move(opened);
+    worker.reader->use_archives(archives_);
   }
   std::stop_source stop;
   const auto end_query = [&stop] { stop.request_stop(); };

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/query/query.h"
+#include "common/series/archive.h"
 #include "common/web/http/deferred.h"
 
 namespace dunlin::api {
@@ -37,7 +38,7 @@ class QueryPool {
       std::function<void(query::Reader& reader, http::Deferred& out, const std::stop_token& stop)>;
 
   // `path` is that of log.db. `stop` ends all queries.
-  QueryPool(std::string path, Options options, std::stop_token stop);
+  QueryPool(std::string path, Options options, std::stop_token stop, query::Archives archives = {});
   ~QueryPool();  // ends all queries, and waits for the threads
 
   // Returns a deferred response at once, or 503 `busy` if the queue is full.
@@ -82,6 +83,7 @@ class QueryPool {
   void serve(Worker& worker);
   void run(Worker& worker);
 
+  const query::Archives archives_;
   const std::string path_;
   const Options options_;
   const std::stop_token stop_;

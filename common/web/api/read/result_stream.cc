@@ -40,18 +40,9 @@ ResultStream::ResultStream(query::RowWriter::Format format, http::Deferred& out,
 http::Response ResultStream::head(const std::optional<node::Completeness>& completeness) {
   http::Response response;
   if (csv_) response.content_type = "text/csv; charset=utf-8";
-  std::string why = completeness ? completeness->note() : "";
-  why += (why.empty() || incomplete_.empty() ? "" : " ") + incomplete_;
-  add_note_header(response, std::move(why));
+  add_note_header(response, completeness ? completeness->note() : "");
   announced_ = completeness ? completeness->findings() : 0;
   return response;
-}
-
-Result<void> ResultStream::set_incomplete(std::string reason) {
-  if (!incomplete_.empty()) return {};
-  if (begun_ && csv_) return {Errc::not_connected, reason};
-  incomplete_ = std::move(reason);
-  return {};
 }
 
 Result<void> ResultStream::write(std::string part) {
@@ -68,10 +59,6 @@ void ResultStream::finish(const Result<void>& outcome, bool truncated) {
   if (csv_ && !lenient_ && completeness && completeness->findings() > announced_)
     return out_.fail(http::problem(late_warning(completeness->note())), writer_.rest());
   std::string members = completeness ? ",\"completeness\":" + completeness->to_json() : "";
-  if (!incomplete_.empty()) {
-    members += ",\"incomplete\":";
-    query::append_json(members, incomplete_);
-  }
   std::string last = writer_.finish(truncated, members);
   if (!csv_) last += '\n';
   out_.end(std::move(last));

@@ -32,8 +32,6 @@ class ResultStream {
   ResultStream& operator=(const ResultStream&) = delete;
 
   query::RowWriter& rows() { return writer_; }
-  // Tells the client why rows may be missing. Returns an error if it is too late for that.
-  Result<void> set_incomplete(std::string reason);
   // Makes the response say how complete the rows are. The header tells about the scans that have
   // begun before the first part of the rows, and the JSON member about all of them. See
   // header_suffices() for `lenient`.
@@ -53,7 +51,6 @@ class ResultStream {
   const std::stop_token stop_;
   const std::chrono::steady_clock::time_point deadline_;
   query::RowWriter writer_;
-  std::string incomplete_;
   node::AssessAnswer assess_ = [] { return std::optional<node::Completeness>(); };
   std::size_t announced_ = 0;  // the findings in the header
   bool begun_ = false, lenient_ = false;

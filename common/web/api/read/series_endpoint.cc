@@ -5,7 +5,6 @@
 
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
-#include "common/web/api/status/replaced_nodes.h"
 
 namespace dunlin::api {
 
@@ -136,19 +135,13 @@ Result<SeriesRequest> question_of(query::Reader& reader, const http::Request& re
 
 class SeriesAnswer {
  public:
-  SeriesAnswer(query::Reader& reader, const std::string& database, const query::History& history,
-               std::vector<std::size_t> columns, ResultStream& out, std::size_t rows_in_memory)
-      : reader_(reader),
-        database_(database),
-        history_(history),
-        columns_(std::move(columns)),
-        out_(out),
-        rows_in_memory_(rows_in_memory) {}
+  SeriesAnswer(query::Reader& reader, std::vector<std::size_t> columns, ResultStream& out,
+               std::size_t rows_in_memory)
+      : reader_(reader), columns_(std::move(columns)), out_(out), rows_in_memory_(rows_in_memory) {}
 
   // Sends the rows for a request. If they do not fit into memory, sends each half of its time.
   Result<void> send(const SeriesRequest& question) {
     Result<query::Table> table = reader_.series(question, {.rows_max = rows_in_memory_});
-    if (table.ok() && !table->truncated && history_) DUNLIN_TRY(add_older(*table, question));
     if (table.ok() && !table->truncated) return send_rows(*table);
     if (!table.ok() && table.error().code != Errc::too_large) return table.error();
     table = Error{
@@ -187,21 +180,6 @@ class SeriesAnswer {
                     question.bucket_at(first).last + 1);
   }
 
-  // Adds the readings that only the output of a sink still has.
-  Result<void> add_older(query::Table& table, const SeriesRequest& question) {
-    if (!query::outputs_can_answer(question)) {
-      DUNLIN_ASSIGN(const UtcMicros complete, query::complete_since(reader_));
-      if (question.time_min >= complete) return {};
-      return out_.set_incomplete(
-          "only count, mean, min, max and sum without fill cover more than the gateway's own "
-          "readings");
-    }
-    const Result<void> added =
-        query::add_history(table, reader_, history_, replacements_of(database_), question);
-    if (added.ok()) return {};
-    return out_.set_incomplete("older readings may be missing, because " + added.error().context);
-  }
-
   Result<void> send_rows(query::Table& table) {
     const auto key = [](const SqlValues& row) { return std::tie(row[0], row[2], row[1]); };
     if (!std::ranges::is_sorted(table.rows, {}, key)) std::ranges::stable_sort(table.rows, {}, key);
@@ -214,8 +192,6 @@ class SeriesAnswer {
   }
 
   query::Reader& reader_;
-  const std::string& database_;
-  const query::History& history_;
   const std::vector<std::size_t> columns_;
   ResultStream& out_;
   const std::size_t rows_in_memory_;
@@ -236,7 +212,7 @@ std::vector<query::TagCondition> tag_conditions_of(const http::Request& request)
 }
 
 Result<void> send_series(const http::Request& request, query::Reader& reader,
-                         const std::string& database, const query::History& history,
+
                          ResultStream& out, std::size_t rows_in_memory) {
   DUNLIN_ASSIGN(SeriesRequest question, question_of(reader, request));
   std::vector<std::string> names =
@@ -245,7 +221,7 @@ Result<void> send_series(const http::Request& request, query::Reader& reader,
   names.insert(names.begin(), {"time", "node", "name", "field"});
   names.emplace_back("tags");
   out.rows().begin(names);
-  return SeriesAnswer(reader, database, history, columns, out, rows_in_memory).send(question);
+  return SeriesAnswer(reader, columns, out, rows_in_memory).send(question);
 }
 
 }  // namespace dunlin::api

@@ -1,16 +1,14 @@
 #pragma once
 
-#include "common/query/history.h"
 #include "common/query/query.h"
 #include "common/web/api/read/result_stream.h"
 
 namespace dunlin::api {
 
-// Answers GET /v1/series (docs/reference/http.md, "Series"). `database` is the path of the reader's
-// log.db. `history` may be empty. The caller finishes `out`. An answer with more than
-// `rows_in_memory` rows is computed in parts.
+// Answers GET /v1/series (docs/reference/http.md, "Series"). The caller finishes `out`. An answer
+// with more than `rows_in_memory` rows is computed in parts.
 Result<void> send_series(const http::Request& request, query::Reader& reader,
-                         const std::string& database, const query::History& history,
+
                          ResultStream& out, std::size_t rows_in_memory = 100'000);
 
 // Returns the conditions of a request's parameters tag.KEY=VALUE, one for each key.

@@ -18,6 +18,7 @@ class BacklogTest : public testing::Test {
                       log_,
                       {},
                       entries(released + 1, last),
+                      {},
                       released ? entries(1, released) : IntervalSet()}},
                     is_live, now_);
   }
@@ -143,6 +144,18 @@ TEST_F(BacklogTest, ErasesOnlyItsOwnLosingBranchAndAgainAfterARestore) {
   EXPECT_EQ(backlog_.to_erase(9), replaced);
 }
 
+TEST_F(BacklogTest, CountsIncompleteEntriesAsLostUntilAnotherGatewayDeliversThem) {
+  store(20, true);
+  backlog_.incomplete(log_, entries(1, 16));
+  backlog_.gone(log_, entries(11, 13), now_);
+  EXPECT_EQ(next(Backlog::Lane::live), entries(14, 20));
+  backlog_.delivered({{log_, entries(14, 20)}}, {{log_, entries(14, 16)}});
+  EXPECT_EQ(backlog_.review(now_).lost, 6U);
+  EXPECT_EQ(backlog_.whole_entries().at(log_), entries(17, 20));
+  backlog_.set_cursors({{log_, entries(11, 20)}}, {});
+  EXPECT_EQ(backlog_.review(now_).lost, 3U);
+}
+
 TEST_F(BacklogTest, DoesNotEraseEntriesThatItCanNoLongerResend) {
   store(20, false);
   backlog_.delivered({{log_, entries(11, 20)}});
@@ -163,7 +176,7 @@ TEST(SinkProgress, HasTheDocumentedBytesAndSurvivesDamage) {
   EXPECT_EQ(progress, saved);
   {
     auto db = storage::Connection::open(path, SQLITE_OPEN_READWRITE).value();
-    EXPECT_EQ(db.query_text("SELECT hex(entries) FROM logs").value(), "820B04820109808080");
+    EXPECT_EQ(db.query_text("SELECT hex(entries) FROM logs").value(), "820B048201098080808080");
     ASSERT_TRUE(db.execute("UPDATE logs SET entries = x'82'").ok());
   }
   ASSERT_TRUE(ProgressFile::open(path, progress).ok());

@@ -199,7 +199,7 @@ TEST_F(SeriesEndpoint, HasNoRowLimit) {
   const auto with_little_memory = [&](query::Reader& reader, http::Deferred& out,
                                       const std::stop_token& stop) {
     ResultStream result(query::RowWriter::Format::csv, out, stop);
-    result.finish(send_series(request, reader, path_, {}, result, 6'000));
+    result.finish(send_series(request, reader, result, 6'000));
   };
   const std::string in_parts =
       whole(queries_.submit(QueryPool::Kind::chart, with_little_memory)).body;
