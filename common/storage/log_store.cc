@@ -116,7 +116,7 @@ Result<void> LogStore::prepare() {
   DUNLIN_TRY(prepare_into(select_first_arrived_,
                           "SELECT s.log, length(s.body) FROM segments s CROSS JOIN logs l"
                           " ON l.id = s.log WHERE l.track NOT IN (0, 2)"
-                          " AND (?1 < 0 OR l.track = ?1) ORDER BY s.id"));
+                          " ORDER BY s.id"));
   DUNLIN_TRY(prepare_into(delete_boot_spans_, "DELETE FROM boot_spans WHERE segment = ?1"));
   DUNLIN_TRY(prepare_into(delete_one_, "DELETE FROM segments WHERE id = ?1"));
   DUNLIN_TRY(prepare_into(update_segment_,
@@ -671,12 +671,10 @@ Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, cons
   return found;
 }
 
-Result<std::vector<OldSegment>> LogStore::first_arrived(std::uint64_t bytes_min,
-                                                        std::optional<Track> track) {
+Result<std::vector<OldSegment>> LogStore::first_arrived(std::uint64_t bytes_min) {
   // First work out how many bytes to delete from each log, by counting the segments that arrived
   // earliest. Then take that many bytes from the start of each log, where its oldest entries are.
   std::map<std::int64_t, std::uint64_t> shares;
-  select_first_arrived_.with(track ? stored(track->value) : -1);
   std::uint64_t total = 0;
   while (total < bytes_min) {
     DUNLIN_ASSIGN(const bool more, select_first_arrived_.step());
@@ -695,13 +693,12 @@ Result<std::vector<OldSegment>> LogStore::first_arrived(std::uint64_t bytes_min,
   return found;
 }
 
-Result<std::vector<OldSegment>> LogStore::overtaken(std::optional<Track> track) {
+Result<std::vector<OldSegment>> LogStore::overtaken() {
   constexpr std::uint64_t kBytesOfEach = 256 * 1024;
   std::vector<OldSegment> found;
   for (const auto& [log, row] : rows_) {
     const LogState& state = row.state;
-    if (log.node == node_ || is_kept_whole(log.track) || log.track != track.value_or(log.track))
-      continue;
+    if (log.node == node_ || is_kept_whole(log.track)) continue;
     if (state.released().empty() || state.runs().empty()) continue;
     const Seq released = *state.released().last();
     if (state.runs().front().first > released) continue;

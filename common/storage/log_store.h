@@ -83,13 +83,11 @@ class LogStore {
   // The store records the arrival times of segments with a resolution of `spacing`.
   Result<void> pass(Duration running, Duration spacing);
 
-  // Returns the earliest-arrived segments, until they add up to `bytes_min` bytes. Searches one
-  // kind of log (`track`), or by default all logs with readings.
-  Result<std::vector<OldSegment>> first_arrived(std::uint64_t bytes_min,
-                                                std::optional<Track> track = std::nullopt);
+  // Returns the earliest-arrived segments, until they add up to `bytes_min` bytes.
+  Result<std::vector<OldSegment>> first_arrived(std::uint64_t bytes_min);
   // Returns some segments of other nodes that arrived after newer entries of their log had already
-  // been deleted. Searches one kind of log (`track`), or by default all logs with readings.
-  Result<std::vector<OldSegment>> overtaken(std::optional<Track> track = std::nullopt);
+  // been deleted. Both functions search the logs with readings.
+  Result<std::vector<OldSegment>> overtaken();
   // Returns the ranges of logged table changes that a later snapshot has made obsolete, so that
   // they can be deleted. The ranges may include entries that never arrived. On an agent, its own
   // entries are left out until a gateway has acknowledged them. The caller must check the rights of

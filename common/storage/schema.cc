@@ -90,7 +90,6 @@ CREATE TABLE history_coverage(log INTEGER PRIMARY KEY, record BLOB);
 
 CREATE INDEX segments_head ON segments(log, first, last, time_min, time_max, readings)
   WHERE compacted = 0;
-CREATE INDEX segments_by_time ON segments(time_max) WHERE compacted = 0;
 DROP VIEW log_spans;
 CREATE VIEW log_spans AS
   SELECT id, log, first, last, time_min, time_max, readings FROM segments WHERE compacted = 0

@@ -14,7 +14,7 @@ using storage::loaded;
 using storage::SeriesKey;
 
 // One step holds about this much in memory, or six times as much for a log with very many series.
-constexpr std::size_t kSorterMemory = 16 << 20;
+constexpr std::size_t kSorterMemory = 12 << 20;
 constexpr std::size_t kIndexedTagsBytesMax = 4096;
 
 // Sorts readings of one log into their series, and makes chunks of them.
@@ -118,12 +118,14 @@ TimeSpan Sorter::add(Seq seq, const Samples& samples, std::optional<std::int64_t
     Group& group = shaped.groups[to.groups.back()];
     Series& series = group.series->second;
     if (std::exchange(series.seq, seq) != seq) series.rank = 0;
+    const std::size_t before = group.rows.empty() ? SIZE_MAX : group.rows.back();
     group.rows.push_back(static_cast<std::uint32_t>(to.times.size()));
     times.extend({rows.time(row), rows.time(row)});
     to.times.push_back(rows.time(row));
     to.entries.push_back(storage::stored(seq));
     to.ranks.push_back(rank.value_or(series.rank++));
-    for (const std::size_t field : shaped.fields) to.add_cell(field, rows, rows.cell(row, field));
+    for (const std::size_t field : shaped.fields)
+      to.add_cell(field, rows, rows.cell(row, field), before);
   }
   memory_ += rows.size() * (32 + 9 * shaped.fields.size()) + to.text_bytes - text_bytes;
   if (!shaped.started) return {};

@@ -64,6 +64,7 @@ class Expirer {
   // The first time of each hour that must stay. The rest of that hour waits for it, because a point
   // among the times of a rollup would count as late.
   std::map<UtcMicros, UtcMicros> stays_from_;
+  std::vector<Gap> gaps_;  // they come last, because chunks between two gaps keep them apart
   bool changed_ = false;
 };
 
@@ -171,7 +172,7 @@ void Expirer::take(Source& source) {
   job_.remove(source.info);
   add_chunks(job_, source.record, source.written, staying, source.started);
   for (const Gap& gap : {gone, refused}) {
-    if (!gap.times.empty()) job_.add(gap);
+    if (!gap.times.empty()) gaps_.push_back(gap);
   }
   if (expiry_.how == Expiry::How::roll_up ||
       (expiry_.reason == Gap::Reason::age && expiry_.how == Expiry::How::erase))
@@ -196,7 +197,7 @@ Result<void> Expirer::erase_rollups(const SeriesInfo& series, const ChunkInfo& i
     job_.add(trimmed.first);
   }
   job_.remove(info);
-  job_.add(gap);
+  gaps_.push_back(gap);
   job_.write([id = series.id, gap](History& to) { return to.invalidate(id, gap.times); });
   changed_ = true;
   return {};
@@ -233,6 +234,7 @@ Result<bool> Expirer::run(const SeriesInfo& series) {
   while (!slice_.empty()) {
     DUNLIN_ASSIGN(const std::vector<SeriesInfo> related, job_.related(series.key));
     DUNLIN_TRY(take_slice(related));
+    for (const Gap& gap : std::exchange(gaps_, {})) job_.add(gap);
     const UtcMicros reached = std::exchange(slice_, {}).last;
     if (reached < expiry_.times.last) {
       DUNLIN_ASSIGN(slice_, next_slice(series, {reached + 1, expiry_.times.last}));

@@ -142,6 +142,11 @@ void add_chunks(Job& job, const ChunkRecord& like, const ChunkRows& rows,
   const auto window = [&](std::uint32_t row) {
     return window_of(saturating_add(rows.times[row], started.value_or(0)));
   };
+  // A sample spares most long series a second attempt.
+  if (constexpr std::size_t kSample = 256; order.size() > 12 * kSample) {
+    rows_max = std::clamp<std::size_t>(
+        kSample * kChunkBytesMax / rows.encode(order.first(kSample)).size(), 1, rows_max);
+  }
   while (!order.empty()) {
     const auto in_window = static_cast<std::size_t>(
         std::ranges::upper_bound(order, window(order[0]), {}, window) - order.begin());

@@ -71,6 +71,15 @@ std::size_t place_in(const ChunkRows& rows, const ChunkRows::Column& column, std
   return column.by_group ? rows.groups[row] : row;
 }
 
+bool has_one_text(const ChunkRows& all, const ChunkRows::Column& column,
+                  std::span<const std::uint32_t> rows) {
+  const std::int64_t first = column.values[place_in(all, column, rows.front())];
+  return std::ranges::all_of(rows, [&](std::uint32_t row) {
+    const std::size_t at = place_in(all, column, row);
+    return column.tags[at] == CellTag::text && column.values[at] == first;
+  });
+}
+
 constexpr std::uint8_t kEmptyColumn[] = {0};
 
 // Returns the header of `other`, and what `choose` makes of each pair of columns.
@@ -177,7 +186,7 @@ Result<void> ChunkReader::skip() {
   return {};
 }
 
-void ChunkRows::add_cell(std::size_t column, const Rows& rows, const Cell& cell) {
+void ChunkRows::add_cell(std::size_t column, const Rows& rows, const Cell& cell, std::size_t like) {
   Column& to = columns[column];
   CellTag tag = CellTag::missing;
   std::int64_t value = 0;
@@ -191,9 +200,10 @@ void ChunkRows::add_cell(std::size_t column, const Rows& rows, const Cell& cell)
     tag = cell.boolean ? CellTag::yes : CellTag::no;
   } else if (cell.kind == Cell::Kind::text) {
     tag = CellTag::text;
-    const bool follows = !to.tags.empty() && to.tags.back() == CellTag::text;
-    if (follows && texts[static_cast<std::size_t>(to.values.back())] == rows.text(cell)) {
-      value = to.values.back();
+    const std::size_t before = std::min(like, to.tags.size() - 1);
+    if (!to.tags.empty() && to.tags[before] == CellTag::text &&
+        texts[static_cast<std::size_t>(to.values[before])] == rows.text(cell)) {
+      value = to.values[before];
     } else {
       value = std::ssize(texts);
       text_bytes += sizeof(std::string) + texts.emplace_back(rows.text(cell)).size();
@@ -275,8 +285,11 @@ Bytes ChunkRows::encode(std::span<const std::uint32_t> rows) const {
     cells.reals.clear();
     cells.texts.clear();
     cells.dictionary.clear();
+    // A column of one text, such as a tag, has the same bytes for any number of readings.
+    const std::span<const std::uint32_t> differing =
+        has_one_text(*this, column, rows) ? rows.first(1) : rows;
     std::int64_t last_text = -1;
-    for (const std::uint32_t row : rows) {
+    for (const std::uint32_t row : differing) {
       const std::size_t at = place_in(*this, column, row);
       const CellTag tag = column.tags[at];
       const std::int64_t value = column.values[at];
@@ -288,7 +301,7 @@ Bytes ChunkRows::encode(std::span<const std::uint32_t> rows) const {
         cells.dictionary.emplace_back(texts[static_cast<std::size_t>(value)]);
       cells.texts.push_back(std::ssize(cells.dictionary) - 1);
     }
-    append_column(cells, rows.size(), out);
+    append_column(cells, differing.size(), out);
   }
   return out;
 }

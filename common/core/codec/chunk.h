@@ -13,7 +13,7 @@
 // docs/reference/log_format.md, "Chunks", describes the bytes.
 namespace dunlin {
 
-inline constexpr std::size_t kChunkRowsMax = 4000;
+inline constexpr std::size_t kChunkRowsMax = 16'000;
 
 // What all readings of a chunk have in common.
 struct ChunkShape {
@@ -61,8 +61,9 @@ struct ChunkRows {
   explicit ChunkRows(const ChunkShape& of)
       : shape(of), columns(static_cast<std::size_t>(of.fields)) {}
 
-  // Appends a cell to a column.
-  void add_cell(std::size_t column, const Rows& rows, const Cell& cell);
+  // Appends a cell to a column. It shares its text with the cell `like`, or the last, if it can.
+  void add_cell(std::size_t column, const Rows& rows, const Cell& cell,
+                std::size_t like = SIZE_MAX);
   static Result<ChunkRows> decode(ByteView chunk);
   // Appends the readings of a chunk of this shape. No column may be `by_group`.
   Result<void> add_chunk(ChunkReader chunk);
