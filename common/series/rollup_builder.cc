@@ -34,8 +34,9 @@ void mark_strays(std::vector<CounterEnds>& all, std::size_t edge) {
   };
   std::size_t front = edge, back = edge;
   for (std::size_t n = edge + 1; n <= ReboundDetector::kValuesMax && n < size; ++n) {
-    if (jumps(n)) front = n;
-    if (jumps(size - n)) back = n;
+    if (jumps(n) && std::ranges::all_of(std::span(all).first(n), &CounterEnds::single)) front = n;
+    if (jumps(size - n) && std::ranges::all_of(std::span(all).last(n), &CounterEnds::single))
+      back = n;
   }
   for (std::size_t i = 0; i < std::min(front, size) && all[i].single; ++i) all[i].edge = true;
   for (std::size_t i = size; i > 0 && size - i < back && all[i - 1].single; --i)

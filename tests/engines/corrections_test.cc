@@ -260,8 +260,8 @@ TEST_F(CorrectedSink, APurgeWhileTheOutputIsAwayLosesNothing) {
   take(0, 30);
   ASSERT_TRUE(await_metric("readings_total", 31));
   server.kill(0);
-  take(30, 60);
-  ASSERT_EQ(fleet_->converge(), "");
+  take(30, 600);  // enough for a compaction
+  ASSERT_TRUE(eventually([&] { return gateway_->readings() == 602; }));
   purge(*gateway_, correct(*gateway_, R"({"action":"delete","streams":["air","other"]})"));
   const auto is_purged = [&] {
     return gateway_->sql_integer("SELECT count(*) FROM history_ranges") > 0 &&

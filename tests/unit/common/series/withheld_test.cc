@@ -106,12 +106,14 @@ class WithheldReadings : public storage::fleet::FleetTest {
   void retire(Track track) {
     ASSERT_TRUE(test::compact_all(*store_, {.raw_bytes_max = {{track, 1}}}).ok());
   }
-  void correct(const std::string& sql) {
+  void correct(
+      const std::string& sql, const std::function<void()>& after_preview = [] {}) {
     auto request = correction_in_sql(reader_of(), sql, {});
     ASSERT_TRUE(request.ok() && *request) << sql;
     (*request)->correction.time = kStart + kHour;
     const Result<Preview> preview = preview_correction(reader_of(), **request);
     ASSERT_TRUE(preview.ok()) << preview.error().message();
+    after_preview();
     const Correction& made = preview->correction;
     ASSERT_TRUE(tables_
                     .run("INSERT INTO fleet_corrections VALUES (?1 || '', ?1, ?2, ?3, ?4, '', '')",
@@ -254,6 +256,15 @@ TEST_F(WithheldReadings, SummariesOutliveRetentionAsHours) {
   correct("DELETE FROM air WHERE t > 15");
   EXPECT_THAT(totals("1h"), ElementsAre());
   EXPECT_TRUE(said().corrected);
+}
+
+TEST_F(WithheldReadings, ACorrectionThatRacesWithRetentionWarns) {
+  fetch(withhold_two_minutes());
+  correct("DELETE FROM air WHERE t > 15", [this] { retire(kWithheldTrack); });
+  for (int round = 0; round < 2; ++round, pack()) {
+    EXPECT_THAT(reader_of().query("SELECT t FROM air('1h')")->warnings,
+                ElementsAre(HasSubstr("cannot follow the correction")));
+  }
 }
 
 TEST_F(WithheldReadings, ARetiredPartOfABatchIsNotCountedTwice) {
