@@ -4,6 +4,7 @@
 #include <cmath>
 #include <cstdio>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "common/base/text.h"
@@ -11,7 +12,8 @@
 #include "common/core/log/points.h"
 #include "common/core/log/tags.h"
 #include "common/query/query.h"
-#include "common/series/correction.h"
+#include "common/series/chunk_index.h"
+#include "common/series/rollup_codec.h"
 #include "common/storage/log_file.h"
 
 namespace dunlin::node {
@@ -113,11 +115,50 @@ Result<ReadingsByPlace> shown_readings(query::Reader& reader, const NodeId& node
   return found;
 }
 
+// The times among which only rollups are left, by the tags of the series and by field. Both the
+// written and the present names count.
+using RolledUp = std::map<std::pair<Tags, std::string>, std::vector<TimeSpan>>;
+
+Result<void> find_rollups(const NodeId& node, const std::string& stream, TimeSpan times,
+                          RolledUp& out, query::Snapshot& snapshot) {
+  query::ChunkIndex index(snapshot);
+  DUNLIN_TRY(
+      index.start({.wanted = {stream},
+                   .logs = [id = node.to_string()](const auto& log) { return log.node == id; },
+                   .tags = {},
+                   .timed = true,
+                   .time_min = times.first,
+                   .time_max = times.last,
+                   .rollups = true}));
+  return index.for_each_rollup([&](const query::Chunk& chunk, const auto& found) -> Result<void> {
+    const Tags& written = chunk.series.corrections ? chunk.series.corrections->tags : found.tags;
+    for (std::size_t i = 0; i < chunk.shape->as_written().size(); ++i) {
+      DUNLIN_ASSIGN(const std::vector<TimeSpan> spans, query::read_spans(found.hours, i));
+      for (const auto& key : std::set{std::pair(found.tags, chunk.shape->fields[i].name),
+                                      std::pair(written, chunk.shape->as_written()[i].name)})
+        out[key].insert(out[key].end(), spans.begin(), spans.end());
+    }
+    return {};
+  });
+}
+
+bool may_be_counted(const RolledUp& rolled_up, const StreamSchema& schema, const Rows& rows,
+                    std::size_t row) {
+  for (std::size_t i = 0; i < rows.fields() && !rolled_up.empty(); ++i) {
+    const auto spans = rolled_up.find({tags_of(schema.fields, rows, row), schema.fields[i].name});
+    if (spans != rolled_up.end() && rows.cell(row, i).kind != Cell::Kind::missing &&
+        std::ranges::any_of(spans->second,
+                            [&](TimeSpan each) { return each.contains(rows.time(row)); }))
+      return true;
+  }
+  return false;
+}
+
 // Returns the stored readings at `times`. A reading that corrections have renamed or changed also
 // counts as it was written. A deleted one does not count.
 Result<Readings> stored_readings(const std::string& path, const NodeId& node,
                                  const std::string& stream, const std::vector<std::int64_t>& times,
-                                 const std::stop_token& stop) {
+                                 const std::stop_token& stop, RolledUp& rolled_up) {
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(path));
   std::string name = stream;
   bool changed = false;
@@ -132,6 +173,11 @@ Result<Readings> stored_readings(const std::string& path, const NodeId& node,
     if (each.action == query::Correction::Action::rename_stream) name = each.new_name;
   }
   DUNLIN_ASSIGN(ReadingsByPlace shown, shown_readings(reader, node, name, times, stop));
+  if (reader.read_set().expired) {
+    DUNLIN_TRY(reader.scan(kExportTimeout, std::bind_front(find_rollups, node, name,
+                                                           TimeSpan{times.front(), times.back()},
+                                                           std::ref(rolled_up))));
+  }
   reader.show_originals(true);
   DUNLIN_ASSIGN(const ReadingsByPlace written,
                 changed ? shown_readings(reader, node, stream, times, stop) : ReadingsByPlace());
@@ -200,13 +246,15 @@ Result<Rows> new_rows(const std::string& path, const NodeId& node, const StreamS
     return rows;  // do not put such a stream name into SQL; append() will refuse it anyway
   std::vector<std::int64_t> times = rows.times();
   std::ranges::sort(times);
-  DUNLIN_ASSIGN(Readings known, stored_readings(path, node, schema.name, times, stop));
-  if (known.empty()) return rows;
+  RolledUp rolled_up;
+  DUNLIN_ASSIGN(Readings known, stored_readings(path, node, schema.name, times, stop, rolled_up));
+  if (known.empty() && rolled_up.empty()) return rows;
   Rows fresh(rows.fields());
   for (std::size_t row = 0; row < rows.size(); ++row) {
     const auto same = known.find({rows.time(row), values_of_row(schema, rows, row)});
     const std::int64_t matched_earlier = row < copies.size() ? copies[row] : 0;
     if (same != known.end() && same->second-- > matched_earlier) continue;
+    if (may_be_counted(rolled_up, schema, rows, row)) continue;
     fresh.add_row(rows, row);
     if (!rows.source().empty()) fresh.reached(rows.source(), rows.reached(row));
   }

@@ -9,7 +9,8 @@
 namespace dunlin::node {
 
 // Returns those `rows` that `node` has not yet stored in the database at `path`, comparing time,
-// tags and values. Each stored reading matches at most one row. For `copies`, see
+// tags and values. A row among the times of a rollup counts as stored.
+// Each stored reading matches at most one row. For `copies`, see
 // Database::append_new(). Errors: `io`, `corrupt`, `timeout`, and `closed` after a stop request.
 Result<Rows> new_rows(const std::string& path, const NodeId& node, const StreamSchema& schema,
                       const Rows& rows, const std::vector<std::uint32_t>& copies,

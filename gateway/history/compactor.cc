@@ -139,7 +139,12 @@ Result<void> Compactor::follow_catalog(Job& job) {
     stamp += 2 * stream.corrections.size() + (stream.joins ? 1 : 0);
   for (const Catalog::Log& log : catalog_->logs())
     stamp += log.stamp + (log.corrected ? xxh64(as_bytes(log.name)) : 0);
-  if (stamp != followed_stamp_) DUNLIN_TRY(find_outdated(job));
+  if (stamp != followed_stamp_) {
+    DUNLIN_TRY(find_outdated(job));
+    // Only chunks can be purged.
+    if (std::ranges::any_of(*corrections_, &query::Correction::purged))
+      DUNLIN_TRY(compact_head(job, Haste::all));
+  }
   DUNLIN_TRY(place_untimed(job));
   followed_stamp_ = stamp;
   followed_ = catalog_;

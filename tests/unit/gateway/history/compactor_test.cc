@@ -4,6 +4,7 @@
 #include <rapidcheck/gtest.h>
 
 #include "common/base/random.h"
+#include "common/node/new_rows.h"
 #include "common/query/query.h"
 #include "common/series/read_set.h"
 #include "common/series/rollup_codec.h"
@@ -252,6 +253,20 @@ TEST_F(HistoryTest, AFewLateReadingsRewriteOnlyTheirChunks) {
   EXPECT_EQ(answer("SELECT id FROM history_chunks WHERE id <= 6"), "2 3 4 5");
   EXPECT_EQ(answer("SELECT sum(t) FROM air('1d', 'count')"), "24002");
   EXPECT_EQ(decoded_, 0U);
+}
+
+TEST_F(HistoryTest, AnImportSkipsWhatARollupCounts) {
+  write_day(1);
+  release();
+  Rows rows(2);
+  for (const auto& [time, room] :
+       {std::pair(kDayMicros, "hall"), {kDayMicros, "car"}, {kDayMicros + 1, "hall"}}) {
+    rows.begin_row(time);
+    rows.add_integer(10);
+    rows.add_text(room);
+  }
+  const StreamSchema schema{"air", {{"t", FieldType::decimal, "Cel", 1}, {"room", FieldType::tag}}};
+  EXPECT_EQ(node::new_rows(path_, origin_.log().node, schema, rows, {}, {})->size(), 2U);
 }
 
 TEST_F(HistoryTest, ALongTextStaysOutOfTheIndex) {

@@ -203,12 +203,17 @@ class Lifetime : public testing::TestWithParam<bool> {
     start(added);
     deliver(added, false);
   }
-  // Without `readings`, their devices no longer have them.
+  // Without `readings`, their devices no longer have them, and only the logs of peers do.
   void deliver(Gateway& gateway, bool readings = true) {
     Changes all;
     for (; gateway.delivered < changes_.size(); ++gateway.delivered) {
       const Changes& each = changes_[gateway.delivered];
-      if (readings || each.segments.empty() || each.segments[0].info.readings == 0)
+      const auto holds = [&](const Gateway& peer) {
+        const LogState* const state = peer.store->state(each.segments[0].info.log);
+        return state != nullptr && state->held().contains(each.segments[0].info.first);
+      };
+      if (readings || each.segments.empty() || each.segments[0].info.readings == 0 ||
+          std::ranges::any_of(gateways_, holds))
         all.append(each);
     }
     if (one_in(4)) std::ranges::reverse(all.segments);  // a backlog comes newest first
@@ -534,6 +539,7 @@ TEST_P(Lifetime, EachAnswerIsRightOrNamesWhatItLacks) {
   for (int step = 1; step <= kSteps && !HasFailure(); ++step) {
     SCOPED_TRACE("seed " + std::to_string(seed()) + ", step " + std::to_string(step));
     live(step);
+    if (step % 18 == 0) std::cout << utc_text(now_) << testing::PrintToString(counts_) << std::endl;
   }
   if (HasFailure()) return;
 
@@ -551,7 +557,6 @@ TEST_P(Lifetime, EachAnswerIsRightOrNamesWhatItLacks) {
                     ->rows,
                 testing::IsEmpty());
   }
-  std::cout << testing::PrintToString(counts_) << "\n";
   EXPECT_GT(counts_["hours right"], counts_["hours expired"]);
   EXPECT_GT(counts_["hours right"], (is_fleet() ? 20 : 5) * counts_["hours lost"]);
   for (const char* each :
