@@ -32,30 +32,8 @@ Result<void> LatestValues::start(bool summaries) {
       std::ranges::any_of(set_.fields().stream->columns, &Catalog::Column::is_tag);
   DUNLIN_TRY(set_.open(has_tags ? SegmentScan::Enough()
                                 : std::bind_front(&LatestValues::knows_all, this)));
-  DUNLIN_ASSIGN(losses_, set_.gaps(set_.selector().range()));
-  std::erase_if(losses_, [](const auto& each) { return each.gap.is_retention(); });
-  for (const ChunkIndex::FoundGap& loss : losses_) {
-    // A gap without tags may hide series of which nothing else is known.
-    if (loss.tags.empty()) set_.index().note(loss);
-    for (const std::string& tags : loss.tags) DUNLIN_TRY(set_.find(*loss.log, tags));
-  }
+  DUNLIN_TRY(values_.find_gaps());
   return read_head();
-}
-
-// Warns of the gaps that may have had newer values than those that were found.
-Result<void> LatestValues::note_losses(const Series& series) {
-  TimeSpan found;
-  for (const NearValue& value : values_.of(series)) {
-    if (value.exists()) found.extend({value.time, value.time});
-  }
-  for (const ChunkIndex::FoundGap& loss : losses_) {
-    if (!found.empty() && loss.gap.times.last < found.first) continue;
-    for (const std::string& tags : loss.tags) {
-      DUNLIN_ASSIGN(const Series* const owner, set_.find(*loss.log, tags));
-      if (owner == &series) set_.index().note(loss);
-    }
-  }
-  return {};
 }
 
 Result<void> LatestValues::read_head() {
@@ -128,7 +106,6 @@ Result<void> LatestValues::complete(std::span<Series* const> series) {
       if (found[i].shape != nullptr) set_.note_unit(*found[i].shape, i);
       if (found[i].exists() && found[i].value == Value()) set_.context().read_set.expired = true;
     }
-    DUNLIN_TRY(note_losses(*each));
     if (const auto newest = summarised_.find(each); newest != summarised_.end())
       DUNLIN_TRY(note_summaries(*each, newest->second));
   }

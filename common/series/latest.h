@@ -28,7 +28,6 @@ class LatestValues {
   bool knows_all(const ChunkIndex::Log& log, UtcMicros up_to);
   Result<void> read_index(Series& series, Series::Indexed& indexed);
   Result<void> read_head();
-  Result<void> note_losses(const Series& series);
   Result<void> add_means(const Catalog::Stream& summaries);
   Result<void> add_means(const Series& of_summaries, std::span<const NearValue> totals);
   Result<void> note_summaries(const Series& series, const Summarised& newest);
@@ -37,7 +36,6 @@ class LatestValues {
   NearestValues values_;
   bool summaries_ = false, merges_ = false;
   std::map<const Series*, Summarised> summarised_;
-  std::vector<ChunkIndex::FoundGap> losses_;
 };
 
 }  // namespace dunlin::query

@@ -111,7 +111,38 @@ SeriesSet::HeadReader NearestValues::head_reader() {
   return {batch_, [this] { return offer_batch(0); }};
 }
 
+Result<void> NearestValues::find_gaps() {
+  if (times_.empty()) return {};
+  DUNLIN_ASSIGN(const std::vector<ChunkIndex::FoundGap> all, set_.gaps(times_));
+  for (const ChunkIndex::FoundGap& found : all) {
+    // A gap without tags may hide series of which nothing else is known.
+    if (found.tags.empty() && !set_.is_closed()) set_.index().note(found);
+    if (found.tags.empty() && set_.is_closed()) gaps_[nullptr].push_back(found);
+    for (const std::string& tags : found.tags) {
+      DUNLIN_ASSIGN(const Series* const series, set_.find(*found.log, tags));
+      if (series != nullptr) gaps_[series].push_back(found);
+    }
+  }
+  return {};
+}
+
+void NearestValues::note_gaps(const Series& series) {
+  TimeSpan nearest, between = times_;
+  const std::span<const NearValue> known = of(series);
+  for (std::size_t i = 0; i < known.size(); i += count_) {
+    if (known[i].exists()) nearest.extend({known[i].time, known[i].time});
+  }
+  if (!nearest.empty()) newest_ ? between.first = nearest.first : between.last = nearest.last;
+  for (const Series* const owner : {&series, static_cast<const Series*>(nullptr)}) {
+    if (!gaps_.contains(owner)) continue;
+    for (const ChunkIndex::FoundGap& found : gaps_[owner]) {
+      if (found.gap.times.overlaps(between)) set_.index().note(found);
+    }
+  }
+}
+
 Result<void> NearestValues::search_head() {
+  DUNLIN_TRY(find_gaps());
   // Most series have values near the range, which spares us the other segments.
   TimeSpan rest = times_;
   for (const std::int64_t length : {kHourMicros, 8 * kDayMicros, kAnyDistance}) {
@@ -136,7 +167,7 @@ Result<void> NearestValues::search_chunks(std::span<Series* const> series) {
        .needs = [this](const Series& each, TimeSpan times) { return may_improve(each, times); }});
   for (std::vector<SeriesChunk> chunks;;) {
     DUNLIN_ASSIGN(const bool more, queue.pop(chunks));
-    if (!more) return {};
+    if (!more) break;
     for (const SeriesChunk& source : chunks) {
       if (!may_improve(*source.series, source.times(), source.chunk.shape,
                        source.chunk.resolved ? source.chunk.info.fields : ~std::uint64_t{0}))
@@ -149,6 +180,8 @@ Result<void> NearestValues::search_chunks(std::span<Series* const> series) {
       DUNLIN_TRY(offer_batch(source.chunk.info.id));
     }
   }
+  for (const Series* const each : series) note_gaps(*each);
+  return {};
 }
 
 void NearestValues::add_rollups(const Series& series, std::vector<Rollup>& out) const {

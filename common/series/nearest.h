@@ -20,6 +20,8 @@ class NearestValues {
   // `set` must outlive this object.
   NearestValues(SeriesSet& set, TimeSpan times, bool newest, std::size_t count);
 
+  // Lets search_chunks() warn of the gaps that may have had nearer values. It finds further series.
+  Result<void> find_gaps();
   // Reads ever more distant parts of the head, until all values are known.
   Result<void> search_head();
   // Returns a reader that offers all readings that it gets.
@@ -39,6 +41,7 @@ class NearestValues {
   void forget(const Series& series);
 
  private:
+  void note_gaps(const Series& series);
   Result<void> offer_batch(std::int64_t chunk);
   Result<void> offer_rollups(const SeriesChunk& source);
 
@@ -46,7 +49,8 @@ class NearestValues {
   const TimeSpan times_;
   const bool newest_;
   const std::size_t count_;
-  std::vector<std::vector<NearValue>> values_;  // by the id of the series
+  std::vector<std::vector<NearValue>> values_;                       // by the id of the series
+  std::map<const Series*, std::vector<ChunkIndex::FoundGap>> gaps_;  // under null: of any series
   std::size_t held_ = 0;
   Batch batch_;
   std::vector<std::size_t> best_;

@@ -98,6 +98,7 @@ class SeriesSet {
   Result<Series*> find(const Catalog::Log& log, std::string_view tags);
   void close() { closed_ = true; }            // makes find() add no further series
   void stop() { closed_ = stopped_ = true; }  // also ends read_head()
+  bool is_closed() const { return closed_; }
   bool is_stopped() const { return stopped_; }
   std::deque<Series>& series() { return series_; }  // by id
   // Returns whether the head can have no other series than those that were found.

@@ -27,6 +27,7 @@ namespace {
 // Files above this size skip the full integrity check, which would delay start-up too much. Log
 // states and the newest segments are still read at every start.
 constexpr std::int64_t kFullCheckBytesMax = 256 * 1024 * 1024;
+constexpr std::int64_t kScrubbedCheckBytesMax = 2 * 1024 * 1024;  // a gateway scrubs while it runs
 constexpr int kChecksMax = 3;
 constexpr const char* kSuspect = ".suspect";
 constexpr const char* kRoom = ".room";
@@ -112,10 +113,10 @@ void write_ahead(const std::string& path, std::uint64_t bytes, bool in_part = fa
 
 // Checks the database's integrity. Retries before reporting corruption, because a transient read
 // error looks the same.
-Result<void> check(Connection& db, bool whole) {
+Result<void> check(Connection& db, bool whole, std::int64_t bytes_max) {
   DUNLIN_ASSIGN(const std::int64_t pages, db.query_integer("PRAGMA page_count"));
   DUNLIN_ASSIGN(const std::int64_t page_size, db.query_integer("PRAGMA page_size"));
-  if (!whole && pages > kFullCheckBytesMax / page_size) return {};
+  if (!whole && pages > bytes_max / page_size) return {};
   std::string verdict;
   for (int n = 0; n < kChecksMax; ++n) {
     DUNLIN_ASSIGN(verdict, db.query_text("PRAGMA quick_check(1)"));
@@ -200,7 +201,8 @@ Result<LogStore> LogStore::open_file(const Options& options, const NodeId& node)
   std::error_code ignored;
   const bool suspected = std::filesystem::exists(options.path + kSuspect, ignored);
   // A gateway without room for a salvage had better run with its damage than not start.
-  DUNLIN_TRY(check(db, suspected && (!options.history || has_room_for_copy(options.path))));
+  DUNLIN_TRY(check(db, suspected && (!options.history || has_room_for_copy(options.path)),
+                   options.history ? kScrubbedCheckBytesMax : kFullCheckBytesMax));
   LogStore store(std::move(db), options);
   DUNLIN_ASSIGN(store.has_history_, has_history(store.db_));
   DUNLIN_TRY(store.prepare());

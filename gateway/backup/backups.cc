@@ -67,8 +67,10 @@ Result<void> Backups::save(const std::string& date, const std::stop_token& stop)
   const auto good = std::ranges::find(all, 0UL, losses_of);
   const auto better = std::ranges::find_if(
       all, [&](const fs::path& each) { return losses_of(each) < lost->places; });
+  // Nobody knows which clock was wrong, so backups with later dates have places of their own.
+  std::size_t earlier = 0, later = 0;
   for (auto each = all.begin(); each != all.end(); ++each) {
-    if (static_cast<std::size_t>(each - all.begin()) < keep || each == good || each == better)
+    if ((*each > all.front() ? later : earlier)++ < keep || each == good || each == better)
       continue;
     fs::rename(*each, unfinished, error);  // so that a crash leaves no part of a snapshot
     if (!error) fs::remove_all(unfinished, error);

@@ -303,20 +303,25 @@ IntervalSet all_of(Interval entries) {
 Result<std::map<Track, Keep>> keeps_of(Job& job, const Retention& retention,
                                        const SeriesInfo& series) {
   DUNLIN_ASSIGN(const auto stored, job.open(series));
-  std::optional<std::string> database;
+  // A correction that moves points to another database does not shorten their life.
+  std::set<std::optional<std::string>> databases{std::nullopt};
   if (!series.key.is_mixed()) {
     DUNLIN_ASSIGN(const Tags written, tags_from_json(series.key.tags));
-    std::set<std::string> all;
-    for (const Tags& each : stored && stored->corrections ? stored->corrections->outcomes
-                                                          : std::vector<Tags>(1, written))
-      all.emplace(tag_value(each, kDatabaseTag));
-    if (all.size() == 1) database = *all.begin();
+    databases = {std::string(tag_value(written, kDatabaseTag))};
+    if (stored && stored->corrections) {
+      for (const Tags& each : stored->corrections->outcomes)
+        databases.emplace(tag_value(each, kDatabaseTag));
+    }
   }
+  const std::string& stream = stored ? stored->shape->stream->name : series.key.stream;
   std::map<Track, Keep> keeps;
   for (const Catalog::Log& log : job.catalog.logs_of(series.key.node)) {
     if (holds_tables(log.log.track) || keeps.contains(log.log.track)) continue;
-    keeps[log.log.track] = retention.keep(stored ? stored->shape->stream->name : series.key.stream,
-                                          database, log.log.track);
+    for (const std::optional<std::string>& database : databases) {
+      const Keep one = retention.keep(stream, database, log.log.track);
+      Keep& all = keeps.try_emplace(log.log.track, one).first->second;
+      all = all.at_least(one);
+    }
   }
   return keeps;
 }

@@ -34,8 +34,8 @@ void Room::measure(Instant now, std::uint64_t used) {
 }
 
 void Room::note(Instant now, const Taken& taken) {
-  if (std::exchange(noted_, true) &&
-      ((taken.raw_from && !taken_.raw_from) || (taken.rollups_from && !taken_.rollups_from)))
+  // After a start, nobody knows how long the deletions have gone on, or whether the bound is new.
+  if ((taken.raw_from && !taken_.raw_from) || (taken.rollups_from && !taken_.rollups_from))
     began_ = now;
   taken_ = taken;
 }
@@ -76,7 +76,9 @@ std::vector<Problem> Room::problems(Instant now, UtcMicros utc, const Use& use) 
     const bool rollups_next =
         !taken_.rollups_from && use.bound > 0 && taken_.rollup_bytes > use.bound / 2;
     all.push_back(
-        {rollups_next || (began_ && now < *began_ + kOneDay) ? warning : notice,
+        {rollups_next || (began_ && now < *began_ + kOneDay && taken_.at > utc - kOneDay.count())
+             ? warning
+             : notice,
          "max_bytes_reached",
          "max_bytes has deleted the oldest readings. Raw readings reach back to " +
              utc_second_text(*taken_.raw_from) + ", and hourly rollups to " +

@@ -39,7 +39,6 @@ class Room {
  private:
   std::deque<std::pair<Instant, std::uint64_t>> sizes_;
   Taken taken_;
-  bool noted_ = false;
   std::optional<Instant> began_;  // when the bound began to take raw readings, or rollups
 };
 

@@ -229,6 +229,17 @@ TEST_F(HistoryTest, ASeriesLeavesTheIndexWithItsLastRollupButIsRemembered) {
   EXPECT_EQ(answer("SELECT count(*) FROM history_tags"), "2");
   EXPECT_EQ(answer("SELECT t FROM air('1d') WHERE room = 'car'"), "");
   EXPECT_THAT(warnings_, testing::ElementsAre(HasSubstr("1970-01-02")));
+  const auto warns = [this](const std::string& from) {
+    EXPECT_EQ(answer("SELECT count(*) FROM air" + from), "1");
+    return !warnings_.empty();
+  };
+  EXPECT_TRUE(warns("('latest')"));
+  EXPECT_FALSE(warns("('latest') WHERE room = 'hall'"));
+  EXPECT_TRUE(warns(
+      "('1h', 'increase') WHERE t NOT NULL AND room = 'hall' AND time BETWEEN days(8) AND days(9)"))
+      << "the value before is gone";
+  EXPECT_FALSE(
+      warns("('1h', 'increase') WHERE t NOT NULL AND room = 'hall' AND time = days(9) + hours(5)"));
 }
 
 TEST_F(HistoryTest, ABoundTakesTheOldestRawReadingsAndLittleMore) {

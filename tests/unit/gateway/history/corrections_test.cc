@@ -356,6 +356,23 @@ TEST_F(CorrectedReadings, APointThatARollupMayCountIsLeftOutWithAWarning) {
   }
 }
 
+TEST_F(CorrectedReadings, AMoveToAnotherDatabaseDoesNotShortenTheLifeOfPoints) {
+  define(true);
+  write({{kStart, "hall", 20}});
+  deliver();
+  correct("UPDATE air SET _db = 'short'", true);
+  pack();
+  constexpr Duration kShort(kSecond);
+  ASSERT_TRUE(store_->pass(10 * kShort, {}).ok());
+  Compactor compactor = *test::open_compactor(*store_);
+  compactor.set_retention({[&](auto, auto database, auto) {
+                             return database == "short" ? Keep{kShort, kShort} : Keep();
+                           },
+                           kShort});
+  ASSERT_TRUE(compactor.compact_all(utc_now()).ok());
+  EXPECT_THAT(values(), ElementsAre("hall 20 -"));
+}
+
 TEST_F(CorrectedReadings, ACorrectionNamesADeviceWhoseBacklogMayEscape) {
   define();
   write({{kStart, "hall", 127, 2}});

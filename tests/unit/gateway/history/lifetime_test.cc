@@ -266,6 +266,8 @@ class Lifetime : public testing::TestWithParam<bool> {
     std::fstream file(gateway.path, std::ios::in | std::ios::out | std::ios::binary);
     const int byte = file.seekg(place).get();
     file.seekp(place).put(static_cast<char>(byte ^ 1 << below(8))).flush();
+    // A single bit can be corrected, but a sector cannot.
+    if (one_in(2)) file.seekp(place / 512 * 512) << std::string(512, '\0') << std::flush;
     counts_["flipped bits"] += 1;
     start(gateway);
     damaged_ = true;
