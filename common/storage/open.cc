@@ -54,7 +54,7 @@ Result<void> configure(Connection& db, const LogStore::Options& options) {
   // Setting the page size has no effect on an existing file.
   const std::string of_new_file = "PRAGMA page_size = " + std::to_string(options.page_bytes);
   DUNLIN_TRY(db.execute(of_new_file.c_str()));
-  // Packing frees most pages of a file, so a gateway's file must be able to shrink.
+  // Compaction frees most pages of a file, so a gateway's file must be able to shrink.
   DUNLIN_ASSIGN(const std::int64_t pages, db.query_integer("PRAGMA page_count"));
   if (pages == 0) {
     enable_page_checksums(db);

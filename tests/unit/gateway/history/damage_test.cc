@@ -284,6 +284,15 @@ TEST_F(HistoryDamageTest, AFileThatAnotherProgramHasCopiedOrEditedLosesNothing) 
   }
 }
 
+TEST_F(HistoryDamageTest, BackupsOfAWrongClockTakeNoPlaceOfTheOthers) {
+  const test::TempDir target;
+  const Backups backups{folder_.file(""), target.file(""), "b-", 2};
+  for (const char* date : {"2035-01-01", "2027-01-01", "2027-01-02", "2027-01-03"})
+    EXPECT_TRUE(backups.save(date).ok());
+  EXPECT_EQ(backups.list().size(), 3U);
+  EXPECT_EQ(backups.list().back().filename(), "b-2027-01-02");
+}
+
 TEST_F(HistoryDamageTest, BackupsRefuseDamageAndKeepTheLastOneWithoutLosses) {
   const test::TempDir target;
   const Backups backups{folder_.file(""), target.file(""), "b-", 2};

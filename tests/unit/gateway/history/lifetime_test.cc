@@ -486,7 +486,11 @@ class Lifetime : public testing::TestWithParam<bool> {
     }
   }
 
+  // The keys are random, and so the number of transactions varies. That must not change the life.
+  void reseed() { random_ = Random(seed() << 32 | ++draws_); }
+
   void live(int step) {
+    reseed();
     if (step > 15 && one_in(12)) {
       const UtcMicros raw = one_in(5) ? 0 : (50 + below(300)) * kDay;
       keep_[random_.below(2)] = {Duration(raw), Duration(raw > 0 && one_in(4) ? 2000 * kDay : 0),
@@ -512,6 +516,7 @@ class Lifetime : public testing::TestWithParam<bool> {
       add_gateway();
       exchange();
     }
+    reseed();
     if (one_in(15)) flip_bit(any_gateway());
     if (step % 20 == 5 || step % 20 == 9) back_up_or_restore(gateways_[0], step % 20 == 9);
     step % 45 == 0 ? check(gateways_.back()) : check(any_gateway(), 2);
@@ -530,7 +535,7 @@ class Lifetime : public testing::TestWithParam<bool> {
   std::array<Keep, 2> keep_;
   // Some rule has allowed to take what is older than these times.
   std::array<UtcMicros, 2> raw_until_{}, hourly_until_{};
-  std::uint64_t bound_ = 0;
+  std::uint64_t bound_ = 0, draws_ = 0;
   bool was_bounded_ = false, damaged_ = false;  // while damage is not repaired, queries may fail
   std::map<std::string, std::int64_t> counts_;
 };
