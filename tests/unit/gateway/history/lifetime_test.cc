@@ -541,6 +541,8 @@ class Lifetime : public testing::TestWithParam<bool> {
 };
 
 TEST_P(Lifetime, EachAnswerIsRightOrNamesWhatItLacks) {
+  if (is_fleet() && std::getenv("DUNLIN_LIFETIME_SEED") == nullptr)
+    GTEST_SKIP() << "./check lifetime runs the fleet";
   for (Device& device : devices_) boot(device);
   for (int i = 0; i < (is_fleet() ? 2 : 1); ++i) add_gateway();
   for (int step = 1; step <= kSteps && !HasFailure(); ++step) {

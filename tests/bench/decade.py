@@ -1,0 +1,87 @@
+#!/usr/bin/env python3
+"""Compares a gateway that has ten years of 50 slow sensors with one that has one year.
+
+usage: decade.py BIN_DIR [SECONDS_BETWEEN_READINGS]
+"""
+import json, random, socket, subprocess, sys, tempfile, time
+from urllib.parse import quote
+from urllib.request import urlopen
+
+PAUSE = int(sys.argv[2]) if len(sys.argv) > 2 else 1800
+END = int(time.time()) // 3600 * 3600
+DAY = f"time >= {END - 86400}s AND time < {END}s"
+PANELS = ["SELECT last(t) FROM air GROUP BY room",
+          f"SELECT mean(t) FROM air WHERE {DAY} GROUP BY time(1h), room",
+          f"SELECT t FROM air WHERE room = '7' AND {DAY}",
+          "SHOW TAG VALUES WITH KEY = room"]
+
+
+class Gateway:
+    def __init__(self):
+        self.folder = tempfile.TemporaryDirectory()
+        with socket.socket() as probe:
+            probe.bind(("127.0.0.1", 0))
+            self.address = "127.0.0.1:%d" % probe.getsockname()[1]
+        self.config = self.folder.name + "/gateway.toml"
+        with open(self.config, "w") as file:
+            file.write(f'[node]\ndata_dir = "{self.folder.name}/data"\n'
+                       f'[http]\nlisten = "{self.address}"\n')
+
+    def call(self, path, body=None):
+        return urlopen(f"http://{self.address}{path}", body).read()
+
+    def __enter__(self):
+        command = [sys.argv[1] + "/dunlin-gateway", "run", "--config", self.config]
+        self.process = subprocess.Popen(command, stderr=subprocess.DEVNULL)
+        while self.process.poll() is None:
+            try:
+                return self.call("/ping")
+            except OSError:
+                time.sleep(0.002)
+        sys.exit("the gateway does not start")
+
+    def __exit__(self, *error):
+        self.process.terminate()
+        self.process.wait()
+
+    def settle(self):
+        while True:
+            time.sleep(2)
+            if any(line.startswith(b"dunlin_compaction_pending") and line.endswith(b" 0")
+                   for line in self.call("/metrics").splitlines()):
+                return
+
+    def fill(self, years):
+        values = [f"{random.gauss(20, 3):.1f}" for _ in range(1024)]
+        times = range(END - years * 365 * 86400, END, PAUSE)
+        with self:
+            for i in range(0, len(times), 200):
+                lines = (f"air,room={room} t={values[random.getrandbits(10)]} {at}"
+                         for at in times[i:i + 200] for room in range(50))
+                self.call("/write?db=home&precision=s", "\n".join(lines).encode())
+            self.settle()
+
+    def panel(self, query):
+        began = time.time()
+        assert b"series" in self.call("/query?db=home&q=" + quote(query)), query
+        return time.time() - began
+
+    def measure(self):
+        began = time.time()
+        with self:
+            start = time.time() - began
+            self.settle()
+            dashboard = sum(min(self.panel(query) for _ in range(20)) for query in PANELS)
+            with open(f"/proc/{self.process.pid}/status") as status:
+                peak = next(int(line.split()[1]) for line in status if line.startswith("VmHWM"))
+        return {"start_ms": start * 1000, "dashboard_ms": dashboard * 1000, "memory_mb": peak / 1000}
+
+
+young, old = Gateway(), Gateway()
+young.fill(1)
+old.fill(10)
+runs = [(young.measure(), old.measure()) for _ in range(4)]
+for figure in runs[0][0]:
+    one, ten = (min(run[i][figure] for run in runs) for i in (0, 1))
+    print(json.dumps({"figure": figure, "one_year": round(one, 1), "ten_years": round(ten, 1),
+                      "ratio": round(ten / one, 2)}))
