@@ -9,6 +9,7 @@
 
 #include "common/base/text.h"
 #include "common/base/utf8.h"
+#include "common/base/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
 #include "common/query/sql/case_check.h"
@@ -160,6 +161,29 @@ Result<void> read_clauses(const std::string& sql, const Words& words, std::size_
   return {};
 }
 
+// ---- rollups ----
+
+// A check of rollups must finish, so it gets more time than a count.
+constexpr std::chrono::seconds kCheckTimeMax(20);
+
+// Visits the chunks of rollups of some times. It applies no corrections, so none can make it fail.
+Result<void> visit_rollups(
+    Snapshot& context, TimeSpan times,
+    const std::function<Result<void>(const Catalog::Log&, const Catalog::Stream&,
+                                     const storage::ChunkInfo&)>& take) {
+  if (!context.catalog->has_history()) return {};
+  const auto visit = [&](const storage::ChunkInfo& chunk) -> Result<void> {
+    const Catalog::Log* const log = context.catalog->find(chunk.log);
+    if (log == nullptr || !log->definitions->contains(chunk.definition)) return {};
+    return take(*log, *log->definitions->at(chunk.definition)->stream, chunk);
+  };
+  return storage::History(*context.db)
+      .for_each<storage::ChunkInfo>(
+          visit,
+          "SELECT record FROM history_index WHERE state = ?1 AND time_max >= ?2 AND time_min <= ?3",
+          storage::ChunkInfo::State::rollup, times.first, times.last);
+}
+
 // ---- completing a request ----
 
 class Planner {
@@ -185,6 +209,8 @@ class Planner {
     };
     DUNLIN_TRY(reader_.scan(kCountTimeMax, count_all));
     if (!inexact_.empty()) return refusal_for_rollups();
+    if (!unchecked_.empty() && !out_.drops_streams())
+      DUNLIN_TRY(reader_.scan(kCheckTimeMax, std::bind_front(&Planner::refuse_unchecked, this)));
     preview.correction = std::move(out_);
     return preview;
   }
@@ -602,11 +628,10 @@ class Planner {
                          .timed = out_.has_time_range(),
                          .time_min = out_.time_min,
                          .time_max = out_.time_max};
-    if (!few) DUNLIN_TRY(count_readings(context, corrector, all, preview));
+    std::vector<ScanFilter> filters;
     for (const std::string& stream : out_.streams) {
       const auto found = context.catalog->streams().find(stream);
-      preview.counted_all = preview.counted_all && !context.expired();
-      if (found == context.catalog->streams().end() || !preview.counted_all) continue;
+      if (found == context.catalog->streams().end()) continue;
       ScanFilter filter = all;
       filter.wanted.stream = stream;
       filter.tags = out_.tags;
@@ -615,14 +640,31 @@ class Planner {
             column.name == out_.old_name ||
             std::ranges::count(out_.columns, column.name, &SqlColumn::declared) > 0);
       }
-      if (few) DUNLIN_TRY(count_readings(context, corrector, filter, preview));
       DUNLIN_TRY(count_hours(context, corrector, filter, preview));
+      filters.push_back(std::move(filter));
     }
-    if (out_.action != Correction::Action::rename_stream ||
-        std::ranges::binary_search(out_.streams, out_.new_name))
-      return {};
-    Preview of_target;
-    return count_hours(context, corrector, {.wanted = {.stream = out_.new_name}}, of_target);
+    if (Preview of_target; out_.action == Correction::Action::rename_stream &&
+                           !std::ranges::binary_search(out_.streams, out_.new_name))
+      DUNLIN_TRY(count_hours(context, corrector, {.wanted = {.stream = out_.new_name}}, of_target));
+    if (!few) filters = {all};
+    for (const ScanFilter& filter : filters) {
+      preview.counted_all = preview.counted_all && !context.expired();
+      if (preview.counted_all) DUNLIN_TRY(count_readings(context, corrector, filter, preview));
+    }
+    return {};
+  }
+
+  Result<void> refuse_unchecked(Snapshot& context) const {
+    const auto refuse = [this](const Catalog::Log& log, const Catalog::Stream& stream,
+                               const storage::ChunkInfo&) -> Result<void> {
+      if (!unchecked_.contains(stream.name) || !selects_log(out_, log)) return {};
+      return Error{
+          Errc::invalid_argument,
+          "it takes too long to check whether the rollups of " + stream.name +
+              " can follow this correction; try again, or select fewer streams, devices or times",
+          "retention"};
+    };
+    return visit_rollups(context, out_.times(), refuse);
   }
 
   Result<void> count_readings(Snapshot& context, Corrector& corrector, const ScanFilter& filter,
@@ -644,7 +686,10 @@ class Planner {
 
   Result<void> count_hours(Snapshot& context, Corrector& corrector, ScanFilter filter,
                            Preview& preview) {
-    if (!context.catalog->streams().contains(*filter.wanted.stream)) return {};
+    const std::string stream = *filter.wanted.stream;
+    if (!context.catalog->streams().contains(stream)) return {};
+    unchecked_.insert(stream);
+    if (context.expired()) return {};
     const bool joins = out_.is_standing() || out_.sets_tags();
     std::erase_if(filter.tags,
                   [&](const TagCondition& tag) { return joins && out_.column(tag.key); });
@@ -662,8 +707,10 @@ class Planner {
         }
         if (reached == Reach::some) inexact_.extend({hour.first, hour.first + kHourMicros - 1});
       };
+      if (steady_now() < check_until_) reader_.restart_clock();
       return corrector.try_on_hours(step_for(*chunk.shape), chunk, each, take);
     });
+    if (counted.ok()) unchecked_.erase(stream);
     if (counted.ok() || counted.error().code != Errc::timeout) return counted;
     preview.counted_all = false;
     return {};
@@ -711,6 +758,8 @@ class Planner {
   Correction out_;
   TimeSpan inexact_;  // covers the hours whose rollups cannot follow the correction
   bool joins_points_ = false;
+  std::set<std::string> unchecked_;  // streams for whose rollups the time has not sufficed
+  const Instant check_until_ = steady_now() + kCheckTimeMax;
   // The times of the rollups of points: by their new series, their field, and their old series.
   std::map<std::pair<std::uint64_t, std::string>, std::map<std::uint64_t, std::vector<TimeSpan>>>
       points_;
@@ -815,33 +864,29 @@ Result<Preview> preview_correction(Reader& reader, CorrectionRequest request) {
 
 Result<void> check_undo(Reader& reader, const std::string& id) {
   TimeSpan lost;
-  const auto search = [&](Snapshot& context, const std::string& stream,
-                          TimeSpan times) -> Result<void> {
-    ChunkIndex index(context);
-    DUNLIN_TRY(index.start({.wanted = {.stream = stream, .columns = {false}}, .rollups = true}));
-    DUNLIN_ASSIGN(const std::vector<StoredSeries> all, index.series());
-    ChunkQueue queue(index, {times});
-    for (const StoredSeries& each : all) queue.add(each);
-    for (std::vector<Chunk> chunks; !queue.empty() && lost.empty();) {
+  const auto search = [&](Snapshot& context) -> Result<void> {
+    const Corrections& all = context.catalog->corrections();
+    const auto found = std::ranges::find(all, id, &Correction::id);
+    // An undo is the only way out of a correction that cannot be read.
+    if (found == all.end() || found->action == Correction::Action::unknown) return {};
+    const auto look = [&](const Catalog::Log& log, const Catalog::Stream& stream,
+                          const storage::ChunkInfo& chunk) -> Result<void> {
+      if (!lost.empty() || !selects_log(*found, log) ||
+          std::ranges::count(stream.corrections, id, &Correction::id) == 0)
+        return {};
       DUNLIN_TRY(context.check_time());
-      DUNLIN_TRY(queue.pop(chunks));
-      for (const Chunk& chunk : chunks) {
-        if (chunk.has_readings()) continue;
-        const auto record = storage::History(*context.db).record(chunk.info);
-        Result<RollupBody> body = record.ok() ? RollupBody::decode(record->body) : record.error();
-        if (body.ok()) lost.extend(body->followed[id]);
-      }
-    }
-    return {};
+      DUNLIN_ASSIGN(const auto record, storage::History(*context.db).record(chunk));
+      DUNLIN_ASSIGN(RollupBody body, RollupBody::decode(record.body));
+      lost.extend(body.followed[id]);
+      return {};
+    };
+    return visit_rollups(context, found->times(), look);
   };
-  // An undo is the way out of a correction that makes scans fail. Answers warn of what it misses.
-  (void)reader.scan(kCountTimeMax, [&](Snapshot& context) -> Result<void> {
-    for (const auto& [name, stream] : context.catalog->streams()) {
-      const auto found = std::ranges::find(stream.corrections, id, &Correction::id);
-      if (found != stream.corrections.end()) DUNLIN_TRY(search(context, name, (*found)->times()));
-    }
-    return {};
-  });
+  if (const Result<void> done = reader.scan(kCheckTimeMax, search); !done.ok() && lost.empty()) {
+    return Error{done.error().code,
+                 "cannot check whether the original readings still exist; try again: " +
+                     done.error().context};
+  }
   if (lost.empty()) return {};
   return Error{Errc::invalid_argument,
                "retention has deleted the original readings between " +

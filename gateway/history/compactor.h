@@ -14,6 +14,7 @@ class Compactor {
   // Returns the errors of query::Follower::open().
   static Result<Compactor> open(const std::string& path, Options options);
   void set_retention(Retention retention);
+  const Retention& retention() const { return retention_; }
 
   // Does the work that is due. Call it about once a second, and at once while is_behind(). After
   // `backpressure`, which also means that the corrections are not known yet, simply call it again.

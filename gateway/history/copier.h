@@ -23,6 +23,8 @@ class Copier {
   void set_peers(const std::vector<Gateway>& gateways);
   // Without room on the disk, it fetches no records.
   void set_room(bool has_room) { has_room_ = has_room; }
+  // Once it knows the rules, it fetches what they keep and the sender of a copy had let expire.
+  void set_retention(Retention retention) { retention_ = std::move(retention); }
 
   // Handles authenticated messages, does the work that is due, and returns the messages to send.
   // Call it when messages have come, and about once a second. An error loses only messages.
@@ -67,12 +69,15 @@ class Copier {
   Result<void> review(Job& job);
   Result<void> plan_copy(Job& job, const LogId& log);
   Result<void> plan_filling(Job& job, const Gap& gap);
+  Result<void> plan_refills(Job& job);
+  void plan_refill(const Refill& refill, const Gap& gap);
   bool enqueue(Transfer transfer);
   void send(Request& request, const NodeId& peer, CopyMessage message);
 
   Random random_;
   std::uint64_t generation_;
-  Instant now_{}, review_at_{};
+  Instant now_{}, review_at_{}, refill_at_{};
+  Retention retention_;
   bool has_room_ = true, started_ = false;
   std::map<NodeId, Peer> peers_;
   std::map<NodeId, Revoke> revoked_;
@@ -80,6 +85,8 @@ class Copier {
   std::map<LogId, Lack> lacks_;
   std::set<NodeId> coming_, stuck_;   // the authors of missing readings
   std::optional<LogId> last_copied_;  // followers have yet to learn of it
+  std::set<std::string> expired_;     // streams with less than the rules keep
+  std::set<std::string> unasked_;     // peers that may have more of them
   std::deque<Transfer> queue_;
   std::optional<Transfer> transfer_;
   Request fetching_;

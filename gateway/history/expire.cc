@@ -299,33 +299,6 @@ IntervalSet all_of(Interval entries) {
   return all;
 }
 
-// Returns how long a series stays, for each track of its node.
-Result<std::map<Track, Keep>> keeps_of(Job& job, const Retention& retention,
-                                       const SeriesInfo& series) {
-  DUNLIN_ASSIGN(const auto stored, job.open(series));
-  // A correction that moves points to another database does not shorten their life.
-  std::set<std::optional<std::string>> databases{std::nullopt};
-  if (!series.key.is_mixed()) {
-    DUNLIN_ASSIGN(const Tags written, tags_from_json(series.key.tags));
-    databases = {std::string(tag_value(written, kDatabaseTag))};
-    if (stored && stored->corrections) {
-      for (const Tags& each : stored->corrections->outcomes)
-        databases.emplace(tag_value(each, kDatabaseTag));
-    }
-  }
-  const std::string& stream = stored ? stored->shape->stream->name : series.key.stream;
-  std::map<Track, Keep> keeps;
-  for (const Catalog::Log& log : job.catalog.logs_of(series.key.node)) {
-    if (holds_tables(log.log.track) || keeps.contains(log.log.track)) continue;
-    for (const std::optional<std::string>& database : databases) {
-      const Keep one = retention.keep(stream, database, log.log.track);
-      Keep& all = keeps.try_emplace(log.log.track, one).first->second;
-      all = all.at_least(one);
-    }
-  }
-  return keeps;
-}
-
 // `limit` is Keep::raw or Keep::hourly.
 Result<void> expire_series(Job& job, const Retention& retention, Duration Keep::*limit, Ages& ages,
                            const SeriesInfo& series) {
@@ -450,6 +423,32 @@ class Oldest {
 };
 
 }  // namespace
+
+Result<std::map<Track, Keep>> keeps_of(Job& job, const Retention& retention,
+                                       const SeriesInfo& series) {
+  DUNLIN_ASSIGN(const auto stored, job.open(series));
+  // A correction that moves points to another database does not shorten their life.
+  std::set<std::optional<std::string>> databases{std::nullopt};
+  if (!series.key.is_mixed()) {
+    DUNLIN_ASSIGN(const Tags written, tags_from_json(series.key.tags));
+    databases = {std::string(tag_value(written, kDatabaseTag))};
+    if (stored && stored->corrections) {
+      for (const Tags& each : stored->corrections->outcomes)
+        databases.emplace(tag_value(each, kDatabaseTag));
+    }
+  }
+  const std::string& stream = stored ? stored->shape->stream->name : series.key.stream;
+  std::map<Track, Keep> keeps;
+  for (const Catalog::Log& log : job.catalog.logs_of(series.key.node)) {
+    if (holds_tables(log.log.track) || keeps.contains(log.log.track)) continue;
+    for (const std::optional<std::string>& database : databases) {
+      const Keep one = retention.keep(stream, database, log.log.track);
+      Keep& all = keeps.try_emplace(log.log.track, one).first->second;
+      all = all.at_least(one);
+    }
+  }
+  return keeps;
+}
 
 Duration expiry_step(Duration age) {
   constexpr int kSteps = 16;

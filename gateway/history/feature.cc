@@ -70,7 +70,7 @@ class Compaction {
   void follow_rules() {
     // After an error, the former rules are not current, so nothing expires by them.
     Result<query::RetentionRules> present = rules_.get();
-    if (!present.ok() || *present == followed_) return;
+    if (!present.ok() || (compactor_->retention().keep && *present == followed_)) return;
     followed_ = *std::move(present);
     compactor_->set_retention({.keep = std::bind_front(&query::RetentionRules::keep, &followed_),
                                .shortest = followed_.shortest(),

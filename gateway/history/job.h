@@ -113,6 +113,9 @@ Result<void> settle(Job& job, const std::set<NodeId>& quiet = {});
 
 // ---- expire.cc ----
 
+// Returns how long a series stays, for each track of its node.
+Result<std::map<Track, Keep>> keeps_of(Job& job, const Retention& retention,
+                                       const SeriesInfo& series);
 Result<void> expire_by_age(Job& job, const Retention& retention);
 // Returns how often that is worth doing for readings that stay this long.
 Duration expiry_step(Duration age);

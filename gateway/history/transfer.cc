@@ -219,7 +219,7 @@ Result<Transfer::Neighbours> Transfer::neighbours(Job& job, const ChunkRecord& r
 // so it records that part of the record as expired.
 Result<TimeSpan> Transfer::erased_times(Job& job, const ChunkRecord& record) const {
   TimeSpan times;
-  if (!gap_) return times;
+  if (!gap_ || refill_) return times;
   DUNLIN_ASSIGN(const auto gaps, gaps_of(job.history, record.log.node, record.stream));
   for (const Gap& gap : gaps) {
     // Expiry has passed over the damaged times without noticing them.
@@ -286,16 +286,19 @@ Result<void> Transfer::take_readings(Job& job, const ChunkRecord& record, bool i
       return !each.second.has_readings() && may_share(each.second, one) &&
              each.first.key.tags == given.tags_of(row);
     };
-    if (std::ranges::any_of(stored, may_count)) {
+    if (!refill_ && std::ranges::any_of(stored, may_count)) {
       leave_out(record, one.times);
     } else {
       order.push_back(row);
     }
   }
   if (order.empty()) return {};
-  return store(job, order.size() == record.readings
-                        ? record
-                        : storage::record_of(record, given.rows, order, given.started));
+  ChunkRecord taken = order.size() == record.readings
+                          ? record
+                          : storage::record_of(record, given.rows, order, given.started);
+  if (!refill_) return store(job, std::move(taken));
+  refilled_.push_back(std::move(taken));
+  return {};
 }
 
 // A rollup cannot be split by entry. So it replaces what we have of its readings, or stays out.
@@ -420,6 +423,56 @@ Result<void> Transfer::finish(Job& job) {
   return {};
 }
 
+Transfer Transfer::refilling(const NodeId& peer, Refill refill, const Gap& gap) {
+  Transfer out(peer, refill.fetches.back(), gap);
+  out.refill_ = std::move(refill);
+  return out;
+}
+
+Result<void> Transfer::take_refill(Job& job, RecordPage page) {
+  constexpr std::size_t kBytesMax = 64 << 20;
+  std::size_t bytes = 0;
+  for (const ChunkRecord& each : refilled_) bytes += each.body.size() + sizeof(each);
+  const auto concerns = [this](const Gap& gap) { return gap.times.overlaps(fetch_.times); };
+  const auto is_rollup = [](const RecordPage::Chunk& chunk) { return chunk.record.rollup; };
+  declined_ = bytes > kBytesMax || std::ranges::any_of(page.gaps, concerns) ||
+              std::ranges::any_of(page.chunks, is_rollup);
+  fetch_.cursor = declined_ ? CopyCursor{CopyCursor::kEnd} : page.next;
+  if (declined_) return {};
+  for (RecordPage::Chunk& chunk : page.chunks) {
+    if (chunk.rewritten) return history_changed();  // it may repeat readings that wait
+    DUNLIN_TRY(take_chunk(job, std::move(chunk)));
+  }
+  DUNLIN_TRY(job.commit());
+  if (!is_done()) return {};
+  refill_->fetches.pop_back();
+  if (refill_->fetches.empty()) return finish_refill(job);
+  fetch_ = refill_->fetches.back();
+  log_ = job.catalog.find(fetch_.log);
+  return log_ != nullptr ? begin(job) : history_changed();
+}
+
+Result<void> Transfer::finish_refill(Job& job) {
+  std::uint64_t counted = 0, received = 0;
+  for (const ChunkInfo& each : refill_->rollups) counted += each.readings;
+  for (const ChunkRecord& each : refilled_) {
+    const Catalog::Log* const log = job.catalog.find(each.log);
+    if (log == nullptr || !log->definitions->contains(each.definition)) return history_changed();
+    received += each.readings;
+  }
+  declined_ = received < counted;
+  if (declined_) return {};
+  DUNLIN_ASSIGN(const bool unchanged, refill_->make_way(job, *gap_));
+  if (!unchanged) return history_changed();
+  for (ChunkRecord& each : refilled_) {
+    log_ = job.catalog.find(each.log);
+    // The caller commits after some errors, and that would lose the rollups.
+    if (const Result<void> stored = store(job, std::move(each)); !stored.ok())
+      return {Errc::io, stored.error().context};
+  }
+  return job.commit();
+}
+
 // Nobody knows how far an interrupted copy has come, so it starts over.
 Result<void> Transfer::begin(Job& job) {
   DUNLIN_ASSIGN(local_, LocalLog::read(job, fetch_.log));
@@ -442,6 +495,7 @@ Result<void> Transfer::take(Job& job, RecordPage page) {
   DUNLIN_ASSIGN(local_, LocalLog::read(job, fetch_.log));
   if (!gap_) fetch_.entries = (fetch_.entries & local_.missing) - local_.whole();
   if (fetch_.entries.empty()) return history_changed();
+  if (refill_) return take_refill(job, std::move(page));
   for (const RecordPage::Range& range : page.ranges) DUNLIN_TRY(take_range(job, range));
   for (RecordPage::Chunk& chunk : page.chunks) DUNLIN_TRY(take_chunk(job, std::move(chunk)));
   for (Gap& gap : page.gaps) take_gap(std::move(gap));

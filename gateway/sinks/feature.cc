@@ -167,8 +167,10 @@ void Sinks::add_status(feature::Status& status) const {
     if (sink.lost_entries > 0)
       out.push_back(
           {notice, "sink_lost",
-           subject + " has lost readings, because retention deleted them first.",
-           "Run `dunlin sink check` to see the devices. Raise `max_bytes` in [storage]."});
+           subject + " lacks readings that were damaged, missing or expired before it sent them.",
+           "`dunlin sink check` names the devices, and `dunlin gaps` the cause. If that is size, "
+           "raise `max_bytes` in [storage]. If the readings are back, run `dunlin sink replay "
+           "--again`."});
   }
   status.members["sinks"] = rows.dump();
 }

@@ -239,16 +239,18 @@ Result<StoredLogs::Collected> StoredLogs::collect(const Request& request, Batch&
     unwanted.insert(segment->fresh);
     out.continues = segment->continues;
     std::set<std::string> lacks = lacking(request.log.log, segment->lack);
-    if (!lacks.empty() && segment->readings == 0 && request.whole == nullptr) {
+    const bool overdue = request.overdue.contains(segment->interval.first);
+    if (!lacks.empty() && segment->readings == 0 && request.whole == nullptr &&
+        (overdue || !segment->lack.may_return)) {
       out.gone.insert(segment->fresh);
       out.weight += kSegmentWeight;
       continue;
     }
     // Once the cursor has an entry, nobody sends its other readings. So give the peers some time.
-    const bool waits = request.whole != nullptr
-                           ? lacks_any(lacks, *request.whole)
-                           : !lacks.empty() && (request.shared || segment->lack.may_return) &&
-                                 !request.overdue.contains(segment->interval.first);
+    const bool waits =
+        request.whole != nullptr
+            ? lacks_any(lacks, *request.whole)
+            : !lacks.empty() && (request.shared || segment->lack.may_return) && !overdue;
     const std::optional<std::size_t> weight =
         waits ? std::nullopt : add(*segment, request, batch, out);
     if (waits) out.weight += static_cast<std::size_t>(segment->readings);

@@ -118,9 +118,9 @@ TEST(RetentionPolicies, KeepTheirPointsApartAndNeedAnOperator) {
         "# DML\n# CONTEXT-DATABASE:old\n# CONTEXT-RETENTION-POLICY:" + policy + "\nm v=7 0\n");
     return gateway.dunlin({"import", file, "--default-policy", policy}).text;
   };
+  ask("CREATE RETENTION POLICY week ON old DURATION 7d DEFAULT");
   EXPECT_THAT(import("week"), HasSubstr("1 reading was stored"));
   EXPECT_THAT(import("year"), HasSubstr("would be merged"));
-  ask("ALTER RETENTION POLICY week ON old DURATION 7d DEFAULT");
   for (const std::string source : {"old.week.m", "old..m"})
     EXPECT_THAT(ask("SELECT v FROM " + source), HasSubstr("[[0,7]]"));
 
@@ -134,6 +134,25 @@ TEST(RetentionPolicies, KeepTheirPointsApartAndNeedAnOperator) {
   EXPECT_THAT(ask_influxql(gateway, "CREATE DATABASE new WITH DURATION 1d", token),
               HasSubstr("error"));
   EXPECT_THAT(gateway.get("/v1/retention").body, testing::Not(HasSubstr("new")));
+}
+
+TEST(RetentionPolicies, NoWriterRedirectsOrBlocksThem) {
+  const test::TempDir folder;
+  Member gateway(folder, test::lone_gateway(folder));
+  DUNLIN_ASSERT_OK(gateway.start());
+  ASSERT_EQ(write_points(gateway, "tank v=1 0"), 204);
+  ASSERT_EQ(write_points(gateway, "", "/v1/imports?db=home&policy=short"), 200);
+  ASSERT_EQ(write_points(gateway, R"({"stream":"plain","v":1})", "/v1/readings?stream=plain"), 200);
+  ASSERT_TRUE(comes_to_count(gateway, "plain", 1));
+  const std::string rest = " RETENTION POLICY short ON home DURATION 1h";
+  EXPECT_THAT(ask_influxql(gateway, "ALTER" + rest), HasSubstr("not found"));
+  EXPECT_THAT(ask_influxql(gateway, "CREATE" + rest), HasSubstr("stay in autogen"));
+  EXPECT_THAT(gateway.dunlin({"retention", "list", "-o", "csv"}).text,
+              HasSubstr("*,home/short,1h"));
+  EXPECT_THAT(
+      ask_influxql(gateway,
+                   "CREATE DATABASE other WITH DURATION 30d; DROP RETENTION POLICY short ON home"),
+      testing::Not(HasSubstr("error")));
 }
 
 }  // namespace

@@ -139,7 +139,9 @@ Result<Deletion> plan_deletion(const Statement& statement, const Request& reques
     }
   }
   DUNLIN_TRY(session.check_time());
-  if (spared.empty() || statement.kind == Statement::Kind::drop_database) return deletion;
+  if (spared.empty() || statement.kind == Statement::Kind::drop_database ||
+      statement.kind == Statement::Kind::drop_policy)
+    return deletion;
   deletion.warning = "the readings of inputs in " + spared +
                      " belong to no database, so they stay; `dunlin delete` deletes them";
   if (deletion.corrections.empty()) return invalid(deletion.warning);

@@ -148,26 +148,19 @@ Result<std::string> delete_points(const influxql::Statement& statement, const In
 
 // Returns the rule that a CREATE or ALTER asks for.
 Result<query::RetentionRule> policy_rule(const influxql::Statement& statement,
-                                         const InfluxQuery& query, const influxql::Request& request,
-                                         query::Reader& reader) {
+                                         const influxql::Request& request, query::Reader& reader) {
   using Kind = influxql::Statement::Kind;
   const query::RetentionRules& rules = *request.policies;
   const std::string& database = statement.database;
   const Duration raw(statement.duration.value_or(0) / 1000);
   if (statement.duration > 0 && raw < std::chrono::hours(1))
     return influxql::invalid("retention policy duration must be at least 1h0m0s");
-  std::string tag = rules.tag_of(database, statement.policy);
+  const std::string tag = rules.tag_of(database, statement.policy);
   DUNLIN_ASSIGN(
       const influxql::Deletion points,
       plan_deletion({.kind = Kind::drop_policy, .database = database, .policy = statement.policy},
                     request, reader));
-  bool exists = rules.find("*", tag) != nullptr || !points.corrections.empty();
-  // An import with --default-policy has stored this policy under the name of the database.
-  DUNLIN_ASSIGN(const std::string imported, query.retention->imported_policy(database));
-  if (!exists && imported == statement.policy && rules.policy_of(database) == "autogen") {
-    tag = database;
-    exists = true;
-  }
+  const bool exists = rules.find("*", tag) != nullptr || !points.corrections.empty();
   const query::RetentionRule* const old = rules.find("*", tag);
   query::RetentionRule rule =
       old != nullptr
@@ -216,12 +209,18 @@ Result<std::string> run_change(const influxql::Statement& statement, const Influ
     if (!statement.policy.empty() && request.policies->tag_of(database) == tag)
       warning = "The default policy is now " + rules.policy_of(rules.tag_of(database)) + ".";
   } else {
-    DUNLIN_ASSIGN(const query::RetentionRule rule, policy_rule(statement, query, request, reader));
+    DUNLIN_ASSIGN(const query::RetentionRule rule, policy_rule(statement, request, reader));
+    // A write token can leave this name, so it must never decide which points a rule concerns.
+    DUNLIN_ASSIGN(const std::string imported, query.retention->imported_policy(database));
     if (rule.redirects()) DUNLIN_TRY(query.retention->note_redirection());
     // Clients repeat their CREATE at each start.
     if (std::ranges::count(rules.rules, rule) == 0) DUNLIN_TRY(writer.set(rules, rule, utc_now()));
     if (statement.duration && rule.keep.hourly != rule.keep.raw)
       warning = "Hourly rollups outlast the points. `dunlin retention set` can limit them, too.";
+    if (imported == statement.policy && tag != database) {
+      warning += std::string(warning.empty() ? "" : " ") +
+                 "Points that were imported before this policy existed stay in autogen.";
+    }
   }
   request.policies = std::make_shared<const query::RetentionRules>(std::move(rules));
   return warning;

@@ -160,6 +160,21 @@ TEST_F(TruncatedLog, ASinkKnowsWhichEntriesHaveLostReadings) {
   EXPECT_EQ(replaced.entries[log.log].intervals(), (Intervals{{61, 180}}));
 }
 
+TEST_F(TruncatedLog, ASinkWaitsForEntriesThatAPeerMayHeal) {
+  add_hour(0);
+  ASSERT_TRUE(store_
+                  ->change_history([](Connection& db) {
+                    return db.run("UPDATE history_chunks SET record = x'00'");
+                  })
+                  .ok());
+  const auto logs = *gateway::StoredLogs::open(path_, {});
+  const gateway::StoredLog log = logs->changed(true)->at(0);
+  gateway::Batch sent;
+  EXPECT_EQ(logs->collect({log, log.held}, sent)->unready, log.held);
+  EXPECT_EQ(logs->collect({.log = log, .wanted = log.held, .overdue = log.held}, sent)->gone,
+            log.held);
+}
+
 TEST_F(TruncatedLog, AnArchiveFillsAGapOrTheAnswerWarns) {
   add_hour(0);
   add_hour(1);

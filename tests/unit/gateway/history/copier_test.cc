@@ -288,6 +288,56 @@ TEST_F(CopierTest, RollupsThatOverlapInPartNeverCountTwice) {
   EXPECT_THAT(new_.hours(), testing::AllOf(testing::StartsWith(hours_), HasSubstr("Damage")));
 }
 
+TEST_F(CopierTest, ReadingsReplaceCopiedRollupsIfTheRulesKeepThem) {
+  must(test::roll_up_until(old_.store, end_of_hour(30)));
+  join();
+  new_.copier.set_retention({[](auto&&...) { return Keep{.raw = std::chrono::hours(1)}; }});
+  pass();
+  EXPECT_EQ(new_.problems(), "");
+  new_.copier.set_retention({[](auto&&...) { return Keep(); }});
+  pass();
+  ASSERT_EQ(new_.problems(), "history_expired");
+  EXPECT_EQ(new_.copier.problems()[0].severity, Problem::Severity::notice);
+  old_.up = false;
+  restart(new_);
+  new_.copier.set_retention({[](auto&&...) { return Keep(); }});
+  pass(1);
+  EXPECT_EQ(new_.copier.problems().at(0).severity, Problem::Severity::warning);
+
+  CopyingGateway damaged(3), full(4);
+  for (CopyingGateway* const peer : {&damaged, &full}) {
+    EXPECT_THAT(new_.ask(), HasSubstr("Retention has deleted"));
+    replicate(*peer, {1, kEntries});
+    peer->compact();
+    if (peer == &damaged) peer->damage(1);
+    for (int i = 0; i < 30; ++i, now_ += std::chrono::seconds(1)) {
+      step(*peer, new_);
+      step(new_, *peer);
+      ASSERT_EQ(new_.hours(), hours_);
+    }
+  }
+  new_.compact();
+  EXPECT_EQ(new_.ask() + new_.problems(), whole_);
+}
+
+TEST_F(CopierTest, ReadingsThatTheSenderHadErasedComeFromAnotherPeer) {
+  join();
+  constexpr Duration kAge = std::chrono::seconds(1);
+  must(old_.store.pass(std::chrono::hours(1), {}));
+  old_.compactor.set_retention({[kAge](auto&&...) { return Keep{kAge, kAge}; }, kAge});
+  old_.compact();
+  new_.copier.set_retention({[](auto&&...) { return Keep(); }});
+  pass();
+  EXPECT_EQ(new_.problems(), "history_expired");
+  CopyingGateway full(3);
+  replicate(full, {1, kEntries});
+  for (int i = 0; i < 30; ++i, now_ += std::chrono::seconds(1)) {
+    step(full, new_);
+    step(new_, full);
+  }
+  EXPECT_EQ(new_.ask() + new_.problems(), whole_);
+}
+
 TEST_F(CopierTest, FollowersLearnOfACopy) {
   join();
   query::Follower follower = *query::Follower::open(new_.store.options().path);

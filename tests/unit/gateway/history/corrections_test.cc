@@ -526,5 +526,24 @@ TEST_F(CorrectedReadings, ACorrectionThatCannotBeReadStopsTheQueriesOfItsStream)
   EXPECT_THAT(values(), ElementsAre("hall 20 -"));
 }
 
+TEST_F(CorrectedReadings, RollupsThatWereNotCheckedRefuseTheRequest) {
+  define();
+  write({{kMidnight, "hall", 1}, {kMidnight + kSecond, "hall", 2}});
+  deliver();
+  pack();
+  const auto use_up_time = [](query::Snapshot& context) {
+    context.expired = [] { return true; };
+    return Result<void>();
+  };
+  ASSERT_TRUE(reader().scan(std::chrono::minutes(1), use_up_time).ok());
+  EXPECT_FALSE(try_correct("UPDATE air SET a = a * a").value().counted_all);
+  EXPECT_TRUE(query::check_undo(reader(), "1").ok());
+  expire();
+  EXPECT_THAT(refusal("UPDATE air SET a = a * a"), HasSubstr("too long"));
+  EXPECT_FALSE(query::check_undo(reader(), "1").ok());
+  EXPECT_EQ(refusal("DELETE FROM air WHERE time > " + std::to_string(kMidnight + kHour)),
+            "accepted");
+}
+
 }  // namespace
 }  // namespace dunlin::gateway::history
