@@ -6,7 +6,7 @@ dunlin_library(series CORE
     segment_rows.cc segment_scan.cc series_set.cc summary_head.cc
     tail.cc time_functions.cc time_scan.cc totals.cc read_set.cc withheld.cc
     archive_scan.cc rebuilt_entries.cc
-  DEPS dunlin::storage
+  DEPS dunlin::storage dunlin::telemetry
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 
 dunlin_library(retention COLD

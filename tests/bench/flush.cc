@@ -140,8 +140,11 @@ class Pair {
     const auto value = db->query_integer(query);
     return value.ok() ? static_cast<double>(*value) : 0;
   }
-  static double segment_bytes(const test::Member& member) {
-    return number(member, "SELECT ifnull(sum(length(body)), 0) FROM segments WHERE readings > 0");
+  static double encoded_bytes(const test::Member& member) {
+    return number(member,
+                  "SELECT total(length(body)) FROM segments WHERE readings > 0 AND id IN (SELECT "
+                  "id FROM log_spans)") +
+           number(member, "SELECT total(bytes) FROM history_index");  // only a gateway has chunks
   }
   static double used_bytes(const test::Member& member) {
     return (number(member, "PRAGMA page_count") - number(member, "PRAGMA freelist_count")) *
@@ -201,7 +204,7 @@ Result<void> measure(const FlushOptions& options, std::uint64_t interval,
   for (std::uint64_t i = 1; i <= options.flushes; ++i) {
     DUNLIN_TRY(pair.flush(sensor.lines(batch)));
     if (i == std::min(kFresh, options.flushes)) {
-      fresh = Pair::segment_bytes(pair.agent()) / static_cast<double>((i + 1) * batch);
+      fresh = Pair::encoded_bytes(pair.agent()) / static_cast<double>((i + 1) * batch);
     }
   }
   const auto on_wire = static_cast<double>(pair.wire() - wire);
@@ -218,7 +221,7 @@ Result<void> measure(const FlushOptions& options, std::uint64_t interval,
   int side = 0;
   for (const test::Member* member : {&pair.agent(), &pair.gateway()}) {
     add("merged_bytes_per_reading",
-        Pair::segment_bytes(*member) / (readings + static_cast<double>(batch)), "B",
+        Pair::encoded_bytes(*member) / (readings + static_cast<double>(batch)), "B",
         member->name());
     add("disk_bytes_per_reading", (Pair::used_bytes(*member) - empty[side++]) / readings, "B",
         member->name());

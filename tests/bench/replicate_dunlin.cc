@@ -212,7 +212,7 @@ class DunlinRun {
     Result<storage::Connection> db =
         storage::Connection::open(folder_.file(name) + "/log.db", SQLITE_OPEN_READONLY);
     if (!db.ok()) return 0;
-    const auto sum = db->query_integer("SELECT ifnull(sum(readings), 0) FROM segments");
+    const auto sum = db->query_integer("SELECT ifnull(sum(readings), 0) FROM log_spans");
     return sum.ok() ? *sum : 0;
   }
 

@@ -112,7 +112,7 @@ async function year(fleet, browser) {
   const agent = await fleet.agent('mast', { toml: history(READINGS, 1), flush: '' });
   await eventually(async () => {
     await sleep(1000);
-    return (await gateway.sql('SELECT sum(readings) FROM segments'))[0][0] === READINGS;
+    return (await gateway.sql('SELECT sum(readings) FROM log_spans'))[0][0] === READINGS;
   }, 600);
   await agent.stop();
   await gateway.stop();

@@ -53,7 +53,7 @@ TEST(BrokerAway, ABacklogLargerThanAnyBufferArrivesNewestFirst) {
   const std::string middle = std::to_string(head / 2);
   const std::string held =
       "SELECT ifnull(max(last), 0), min(first), sum((last - first + 1) * (first > " + middle +
-      ")), sum((last - first + 1) * (first <= " + middle + ")) FROM segments s" +
+      ")), sum((last - first + 1) * (first <= " + middle + ")) FROM log_spans s" +
       " JOIN logs l ON l.id = s.log WHERE l.track = 1 AND l.node = x'" + agent.node() + "'";
   ASSERT_TRUE(test::eventually(
       [&] {
@@ -67,11 +67,12 @@ TEST(BrokerAway, ABacklogLargerThanAnyBufferArrivesNewestFirst) {
       std::chrono::seconds(60)));
   ASSERT_TRUE(test::eventually([&] { return fleet.behind().empty(); }, std::chrono::seconds(60)))
       << fleet.behind();
+  // Sums of whole numbers do not depend on the order of the rows.
   const std::string digest =
       "SELECT count(*), min(time), max(time), sum(time % 1000000007 * (seq * 1000 + row) % "
       "1000000007),"
-      " total(temperature), total(humidity), total(light), total(battery) FROM "
-      "stream_greenhouse_model";
+      " total(round(temperature * 1000)), total(round(humidity * 1000)),"
+      " total(round(light * 1000)), total(round(battery * 1000)) FROM stream_greenhouse_model";
   EXPECT_EQ(agent.sql(digest).rows.size(), 1u);
   EXPECT_EQ(gateway.sql(digest).rows, agent.sql(digest).rows);
   EXPECT_EQ(gateway.readings(), kReadings);

@@ -57,9 +57,12 @@ void pause(std::mt19937& random, int ms_max) {
 
 // Everything that was readable in the database before the kill is there after it.
 void kill_agent(Member& agent) {
-  const auto durable = agent.samples();
+  const std::string all =
+      "SELECT epoch, seq, row, time, field, value FROM samples WHERE stream = 'numbers'";
+  const auto durable = agent.sql(all).rows;
   agent.kill();
-  EXPECT_TRUE(starts_with(agent.samples(), durable)) << agent.name() << " lost what was durable";
+  EXPECT_TRUE(starts_with(agent.sql(all).rows, durable))
+      << agent.name() << " lost what was durable";
 }
 
 // Everything that the gateway acknowledged before the kill is there after it.

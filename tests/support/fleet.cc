@@ -204,10 +204,12 @@ std::int64_t Member::sql_integer(const std::string& query) const {
 
 std::vector<std::vector<query::Value>> Member::samples(const std::string& node) const {
   // An agent may write a report at any time, so only the readings of sensors count.
-  return sql("SELECT * FROM (SELECT stream, node, epoch, seq, row, time, field, value FROM "
-             "samples" +
-             where_node(node) + ") WHERE stream NOT GLOB '@*'")
-      .rows;
+  auto rows = sql("SELECT * FROM (SELECT seq, row, epoch, node, stream, time, field, value FROM "
+                  "samples" +
+                  where_node(node) + ") WHERE stream NOT GLOB '@*'")
+                  .rows;
+  std::stable_sort(rows.begin(), rows.end());  // compaction changes the order
+  return rows;
 }
 
 std::int64_t Member::readings(const std::string& node) const {

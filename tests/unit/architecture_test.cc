@@ -65,7 +65,9 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
     // Verifier.
     {"common/security", {"common/base", "common/core/log"}},
     {"common/storage", {"common/base", "common/core/log", "common/core/codec"}},
-    {"common/series", {"common/base", "common/core/log", "common/core/codec", "common/storage"}},
+    {"common/series",
+     {"common/base", "common/base/telemetry", "common/core/log", "common/core/codec",
+      "common/storage"}},
     {"common/rules",
      {"common/base", "common/base/config", "common/core/log", "common/storage", "common/series",
       "common/query", "common/core/codec", "common/security"}},

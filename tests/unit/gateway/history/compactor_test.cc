@@ -258,10 +258,11 @@ TEST_F(HistoryTest, ABoundTakesTheOldestRawReadingsAndLittleMore) {
 TEST_F(HistoryTest, AFewLateReadingsRewriteOnlyTheirChunks) {
   for (int day = 1; day <= 6; ++day) write_noise(day, "hall", 4000);
   pack();
+  ASSERT_EQ(answer("SELECT id FROM history_chunks"), "1 2 3 4");
   for (const int day : {1, 6}) append(day * kDayMicros + 5, 1, {"hall"});
   origin_.flush();
   pack();
-  EXPECT_EQ(answer("SELECT id FROM history_chunks WHERE id <= 6"), "2 3 4 5");
+  EXPECT_EQ(answer("SELECT id FROM history_chunks WHERE id <= 4"), "2 3");
   EXPECT_EQ(answer("SELECT sum(t) FROM air('1d', 'count')"), "24002");
   EXPECT_EQ(decoded_, 0U);
 }
