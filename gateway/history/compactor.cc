@@ -9,7 +9,6 @@ namespace dunlin::gateway::history {
 
 namespace {
 
-using std::chrono::hours;
 using std::chrono::seconds;
 using storage::loaded;
 using storage::LogStore;
@@ -19,9 +18,9 @@ using storage::Statement;
 constexpr Duration kSettle = seconds(5);
 // A log that has been quiet this long after that is tidied: compacted to its end, and merged.
 constexpr Duration kQuiet = seconds(5);
-constexpr Duration kTidyAgain = hours(1);
+constexpr Duration kTidyAgain = std::chrono::hours(1);
 constexpr std::uint64_t kTidiedReadingsMin = 256;
-constexpr Duration kDay = hours(24);
+constexpr Duration kDay = std::chrono::hours(24);
 
 // Gives the series of a node that have had readings lately a last turn to merge their chunks.
 Result<void> mark_for_merging(Job& job, const NodeId& node) {
