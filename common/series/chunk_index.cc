@@ -60,6 +60,8 @@ Result<void> ChunkIndex::start(ScanFilter filter) {
       has_tag_as_field_ = has_tag_as_field_ || has_as_field(*shape, filter_.tags);
     }
   }
+  // The log of tables shares the definitions of its epoch, but has no readings.
+  std::erase_if(logs_, [](const Log& each) { return holds_tables(each.log->log.track); });
   for (Log& log : logs_) by_id_.emplace_back(log.log->id, &log);
   std::ranges::sort(by_id_);
   return catalog.has_history() ? find_heads() : Result<void>();
@@ -193,9 +195,10 @@ Result<bool> ChunkIndex::has_tags(std::string_view json) const {
 }
 
 Result<void> ChunkIndex::for_each_series(const TakeSeries& take) {
+  const bool has_fields = std::ranges::count(filter_.wanted.columns, true) > 0;
   return for_each_indexed(true, [&](const SeriesInfo& info, StoredSeries& series) -> Result<void> {
     ByteView newest;
-    if (filter_.as_written && info.dirty.empty() && info.stamp == series.stamp())
+    if (filter_.as_written && has_fields && info.dirty.empty() && info.stamp == series.stamp())
       newest = info.newest;
     if (series.stamp() == series.log->stamp) {
       DUNLIN_ASSIGN(const bool wanted, has_tags(info.key.tags));

@@ -137,15 +137,19 @@ Result<std::vector<StoredSeries>> Resolver::related(const Catalog::Log& log,
 // ---- where duplicates may be ----
 
 Result<void> Resolver::list_segments(const Catalog::Log& log, Device& out) {
+  DUNLIN_ASSIGN(
+      storage::Statement any,
+      snapshot_.db->cached(
+          catalog_.has_history()
+              ? "SELECT 1 FROM segments INDEXED BY segments_head WHERE compacted = 0 AND log = ?1"
+              : "SELECT ?1"));
+  DUNLIN_ASSIGN(const bool has_head, any.with(log.id).step());
+  if (!has_head) return {};
   std::vector<std::uint64_t> points;
   for (const auto& [id, shape] : *log.definitions) {
     if (shape->has_points() && all_.includes(*shape)) points.push_back(id);
   }
   if (points.empty()) return {};
-  if (catalog_.has_history()) {
-    DUNLIN_ASSIGN(const storage::Coverage coverage, history_.coverage(log.id));
-    out.compacted.extend(coverage.times);
-  }
   const auto anchored = [&log](const std::string& extreme) {
     const std::string column = "time_" + extreme;
     if (log.boots->empty()) return column;
@@ -186,6 +190,10 @@ Result<const Resolver::Device*> Resolver::listed_device(const Catalog::Log& log)
       if (found && found->shape->has_points())
         device.mixed.push_back({found->times(), {found->log}, std::make_shared<Chunk>(*found)});
     }
+  }
+  for (std::size_t i = 0; i < device.logs.size() && !device.mixed.empty(); ++i) {
+    DUNLIN_ASSIGN(const storage::Coverage coverage, history_.coverage(device.logs[i]->id));
+    device.compacted.extend(coverage.times);
   }
   return &device;
 }
@@ -410,9 +418,16 @@ Result<void> Resolver::read(const HeadSegment& segment, const WantedFields& want
   WantedFields needed = wanted;
   DUNLIN_ASSIGN(needed.corrected, corrector_.touches(*segment.log, segment.entries, wanted));
   DUNLIN_TRY(decode(own, needed, out));
-  const auto merges = [merge](const SegmentRows::Part& part) {
+  const auto merges = [&](const SegmentRows::Part& part) {
     const Catalog::Shape& shape = *part.columns->shape;
-    return shape.has_points() && (merge || !shape.stream->corrections.empty());
+    if (merge || !shape.has_points() || !needed.corrected) return merge && shape.has_points();
+    // If a correction deletes the last write of a point, the earlier ones must not show.
+    TimeSpan times;
+    for (std::size_t row = part.begin; row < part.end; ++row) {
+      if (const std::optional<UtcMicros> time = part.time(row)) times.extend({*time, *time});
+    }
+    return std::ranges::any_of(shape.stream->corrections,
+                               [times](const auto* each) { return each->times().overlaps(times); });
   };
   Neighbours neighbours;
   if (std::ranges::any_of(out.parts(), merges)) DUNLIN_TRY(add_neighbours(own, neighbours));

@@ -19,7 +19,7 @@ constexpr Duration kSettle = seconds(5);
 // A log that has been quiet this long after that is tidied: compacted to its end, and merged.
 constexpr Duration kQuiet = seconds(5);
 constexpr Duration kTidyAgain = std::chrono::hours(1);
-constexpr std::uint64_t kTidiedReadingsMin = 256;
+constexpr std::uint64_t kTidiedReadingsMin = 256, kHeadReadingsMin = 1024;
 constexpr Duration kDay = std::chrono::hours(24);
 
 // Gives the series of a node that have had readings lately a last turn to merge their chunks.
@@ -46,12 +46,12 @@ Result<void> mark_for_merging(Job& job, const NodeId& node) {
 
 // Head readings make queries slow, and short chunks make compaction slow.
 std::uint64_t Compactor::Log::threshold() const {
-  return std::clamp<std::uint64_t>(16 * series, 1024, 500'000);
+  return std::clamp<std::uint64_t>(16 * series, kHeadReadingsMin, 500'000);
 }
 
 bool Compactor::Log::wants_tidying(Instant now) const {
   return since_tidied >= kTidiedReadingsMin &&
-         (!tidied || now >= *tidied + kTidyAgain || since_tidied >= 4 * threshold());
+         (!tidied || now >= *tidied + kTidyAgain || since_tidied >= threshold());
 }
 
 Compactor::Compactor(const std::string& path, query::Follower follower, Options options)
@@ -204,7 +204,10 @@ Result<void> Compactor::compact(Job& job, Haste haste) {
     const bool tidy = haste == Haste::all_and_merge ||
                       (log.head_readings > 0 && log.oldest <= overdue) ||
                       (log.wants_tidying(now_) && log.arrived + kQuiet <= now_);
-    const bool full = log.head_readings >= log.threshold() && now_ >= log.not_before;
+    // A log that fills slowly can afford shorter chunks.
+    const bool full = (log.head_readings >= log.threshold() && now_ >= log.not_before) ||
+                      (log.head_readings >= std::max(log.threshold() / 8, kHeadReadingsMin) &&
+                       now_ >= log.not_before + std::chrono::minutes(5));
     if (haste == Haste::due && !tidy && !full && log.resume == 1) continue;
     log.not_before = now_ + kSettle;
     DUNLIN_TRY(append(job, known, log));
