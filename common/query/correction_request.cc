@@ -654,10 +654,18 @@ class Planner {
     return {};
   }
 
+  // The points of some entries may have merged into the rollups of another log.
+  bool concerns_rollups(const Catalog::Log& log) const {
+    const auto may_merge = [&log](const auto& each) {
+      return each.first.node == log.log.node || log.stamp != 0;
+    };
+    return selects_log(out_, log) || std::ranges::any_of(out_.entries, may_merge);
+  }
+
   Result<void> refuse_unchecked(Snapshot& context) const {
     const auto refuse = [this](const Catalog::Log& log, const Catalog::Stream& stream,
                                const storage::ChunkInfo&) -> Result<void> {
-      if (!unchecked_.contains(stream.name) || !selects_log(out_, log)) return {};
+      if (!unchecked_.contains(stream.name) || !concerns_rollups(log)) return {};
       return Error{
           Errc::invalid_argument,
           "it takes too long to check whether the rollups of " + stream.name +
@@ -694,6 +702,7 @@ class Planner {
     std::erase_if(filter.tags,
                   [&](const TagCondition& tag) { return joins && out_.column(tag.key); });
     filter.rollups = true;
+    filter.logs = [this](const Catalog::Log& log) { return concerns_rollups(log); };
     ChunkIndex index(context);
     DUNLIN_TRY(index.start(std::move(filter)));
     const Result<void> counted = index.for_each_rollup([&](const Chunk& chunk,
@@ -746,6 +755,8 @@ class Planner {
             "retention has left only rollups of hours between " + utc_second_text(inexact_.first) +
                 " and " + end + ", and they cannot follow this correction exactly; " +
                 (joins_points_ ? "first delete these hours in one of the series that it joins"
+                 : !out_.entries.empty()
+                     ? "they also count other writes, so delete whole hours of UTC by time and tag"
                  : out_.action == Correction::Action::rename_field
                      ? "first set one of the two fields to NULL in these hours"
                      : "limit it to the times from " + end +

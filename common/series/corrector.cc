@@ -8,6 +8,7 @@
 #include "common/core/codec/checksum.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/series/datum.h"
+#include "common/series/rolled_points.h"
 #include "common/series/rollup_codec.h"
 #include "common/series/summary_head.h"
 #include "common/storage/history.h"
@@ -143,7 +144,9 @@ bool has_column(const Correction& correction, ColumnKind kind) {
 
 bool selects_author(const Correction& correction, const Catalog::Log& log) {
   const auto is_own = [&log](const auto& each) { return each.first.node == log.log.node; };
-  return (correction.entries.empty() || std::ranges::any_of(correction.entries, is_own)) &&
+  // The points of a replaced device merge with those of its successor.
+  return (correction.entries.empty() || log.stamp != 0 ||
+          std::ranges::any_of(correction.entries, is_own)) &&
          (correction.nodes.empty() || std::ranges::count(correction.nodes, log.node) > 0 ||
           std::ranges::count(correction.nodes, log.log.node.to_string()) > 0);
 }
@@ -151,6 +154,27 @@ bool selects_author(const Correction& correction, const Catalog::Log& log) {
 void add_to_stamp(storage::Stamp& stamp, const Correction& correction, const Catalog::Log& log) {
   stamp = xxh64(as_bytes(correction.id), stamp + (correction.purged ? 1 : 0));
   if (has_column(correction, ColumnKind::device)) stamp = xxh64(as_bytes(log.name), stamp);
+}
+
+// Returns how many of the writes behind an hour a step covers. `in_log` is like reach_in_log().
+template <typename InLog>
+Result<Reach> reach_in_writes(const Catalog& catalog, const Catalog::Step& step, const Chunk& chunk,
+                              const RolledPoints& points, const RolledHour& hour, InLog in_log) {
+  DUNLIN_ASSIGN(const Reach own, in_log(*step.correction, *chunk.log, chunk.info.entries));
+  if (points.writes.empty() || !points.merged.overlaps(hour.times())) return own;
+  // Of two joined fields, that of the later write counts.
+  const auto has = [&hour](int field) {
+    return hour.fields.contains(static_cast<std::size_t>(field));
+  };
+  if (step.correction->action == Action::rename_field &&
+      std::ranges::count_if(step.fields, has) == 2)
+    return Reach::some;
+  for (const auto& [log, entries] : points.writes) {
+    DUNLIN_ASSIGN(const Reach other,
+                  in_log(*step.correction, log_of_writes(catalog, chunk, log), entries));
+    if (other != own) return Reach::some;
+  }
+  return own;
 }
 
 }  // namespace
@@ -648,13 +672,14 @@ Result<Reach> Corrector::correct_hour(const Step& step, const Chunk& chunk, Reac
     return correct_hour_of_summaries(step, chunk, tags, hour);
   if (correction.action == Action::rename_field && tag_value(tags, correction.old_name).empty()) {
     if (step.fields.empty()) return Reach::none;
+    if (in_log == Reach::some && !chunk.shape->summary) return Reach::some;
     return join_fields(hour.second, static_cast<std::size_t>(step.fields[0]),
                        static_cast<std::size_t>(step.fields[1]));
   }
   TimeSpan times = hour.second.times();
   if (times.empty()) times = {hour.first, hour.first};  // its readings have no values
   if (in_log == Reach::none || !correction.times().overlaps(times)) return Reach::none;
-  DUNLIN_ASSIGN(const bool selected, selects_series(step, *chunk.log, tags));
+  DUNLIN_ASSIGN(const bool selected, selects_tags(correction, *chunk.log, tags));
   if (!selected) return Reach::none;
   DUNLIN_ASSIGN(CorrectionSql::Compiled* const sql, compiled(correction));
   const auto of_series = [&](std::size_t i) {
@@ -674,12 +699,16 @@ Result<Reach> Corrector::correct_hour(const Step& step, const Chunk& chunk, Reac
 Result<void> Corrector::try_on_hours(const Step& step, const Chunk& chunk,
                                      const TaggedHours& rollups, const TakeHour& take) {
   DUNLIN_ASSIGN(RolledHours hours, decode_hours(rollups.hours));
-  DUNLIN_ASSIGN(const Reach in_log,
-                step.correction->entries.empty()
-                    ? Reach::all
-                    : reach_in_log(*step.correction, *chunk.log, chunk.info.entries));
+  DUNLIN_ASSIGN(const RolledPoints points, RolledPoints::of_chunk(db_, chunk));
+  const auto covered = [this](const Correction& correction, const Catalog::Log& log,
+                              Interval entries) -> Result<Reach> {
+    if (!correction.entries.empty()) return reach_in_log(correction, log, entries);
+    return selects_log(correction, log) ? Reach::all : Reach::none;
+  };
   for (RolledHours::value_type& hour : hours) {
     Tags tags = rollups.tags;
+    DUNLIN_ASSIGN(const Reach in_log,
+                  reach_in_writes(catalog_, step, chunk, points, hour.second, covered));
     DUNLIN_ASSIGN(const Reach reached, correct_hour(step, chunk, in_log, tags, hour));
     take(reached, tags, hour);
   }
@@ -714,7 +743,8 @@ Result<Corrector::CorrectedRollups> Corrector::rollups(const Chunk& chunk, Rollu
     if (known == all.end() || known->undone) out.irreversible.insert(id);
     if (known != all.end()) newest = std::max(newest, &*known);
   }
-  DUNLIN_ASSIGN(const std::vector<const Step*> steps, steps_for(chunk, record.followed));
+  DUNLIN_ASSIGN(const RolledPoints points, RolledPoints::of_chunk(db_, chunk));
+  DUNLIN_ASSIGN(const auto steps, points.steps(*this, catalog_, chunk, record.followed));
   if (steps.empty()) return out;
   DUNLIN_ASSIGN(RolledHours hours, decode_hours(out.series[0].hours));
   std::map<Tags, RolledHours> outcomes;
@@ -722,7 +752,9 @@ Result<Corrector::CorrectedRollups> Corrector::rollups(const Chunk& chunk, Rollu
     Tags tags = out.series[0].tags;
     for (std::size_t i = 0; i < steps.size() && hour.second.readings > 0; ++i) {
       const Correction& correction = *steps[i]->correction;
-      DUNLIN_ASSIGN(const Reach in_log, reach_in_log(correction, *chunk.log, chunk.info.entries));
+      DUNLIN_ASSIGN(const Reach in_log,
+                    reach_in_writes(catalog_, *steps[i], chunk, points, hour.second,
+                                    std::bind_front(&Corrector::reach_in_log, this)));
       DUNLIN_ASSIGN(const Reach reached, correct_hour(*steps[i], chunk, in_log, tags, hour));
       // A correction that comes before one that the readings have followed sees the wrong values.
       if (reached == Reach::some || &correction < newest) out.ignored.insert(correction.id);

@@ -1,6 +1,7 @@
 #include "common/series/resolver.h"
 
 #include "common/core/codec/cbor.h"
+#include "common/series/rolled_points.h"
 #include "common/series/rollup_codec.h"
 #include "common/storage/row_values.h"
 
@@ -490,15 +491,23 @@ Result<void> Resolver::read(const Chunk& chunk, const WantedFields& wanted, Segm
 }
 
 Result<std::vector<TaggedHours>> Resolver::read_rollups(const Chunk& chunk) {
+  if (chunk.log->stamp != 0) {
+    DUNLIN_ASSIGN(const RolledPoints points, RolledPoints::of_chunk(*snapshot_.db, chunk));
+    const Reach revoked = points.revoked(catalog_, chunk);
+    if (revoked == Reach::some) note_gap(chunk, storage::Gap::Reason::rolled_back);
+    if (revoked != Reach::none) return std::vector<TaggedHours>();
+  }
   if (chunk.resolved && chunk.info.has_hours) {
     const Result<Bytes> cached = history_.derived(chunk.info, storage::History::Derived::hours);
     Result<RollupBody> body = cached.ok() ? RollupBody::decode(*cached) : cached.error();
     if (body.ok()) return std::move(body->series);
   }
-  DUNLIN_ASSIGN(const storage::ChunkRecord record, history_.record(chunk.info));
-  DUNLIN_ASSIGN(RollupBody body, RollupBody::of_record(record.body));
-  if (chunk.resolved && !chunk.info.has_hours) return std::move(body.series);
-  DUNLIN_ASSIGN(Corrector::CorrectedRollups found, corrector_.rollups(chunk, std::move(body)));
+  if (chunk.resolved && !chunk.info.has_hours) {
+    DUNLIN_ASSIGN(const storage::ChunkRecord record, history_.record(chunk.info));
+    DUNLIN_ASSIGN(RollupBody body, RollupBody::of_record(record.body));
+    return std::move(body.series);
+  }
+  DUNLIN_ASSIGN(Corrector::CorrectedRollups found, correct_rollups(*this, *snapshot_.db, chunk));
   for (const std::string& id : found.ignored) {
     snapshot_.read_set.warn(
         "Retention has left only rollups of some hours, and they cannot follow the correction", id);
@@ -513,11 +522,6 @@ Result<std::vector<TaggedHours>> Resolver::read_rollups(const Chunk& chunk) {
 }
 
 Result<std::vector<TaggedHours>> Resolver::rollups(const Chunk& chunk) {
-  if (chunk.info.entries.last > chunk.log->last) {
-    if (chunk.info.entries.first <= chunk.log->last)
-      note_gap(chunk, storage::Gap::Reason::rolled_back);
-    return std::vector<TaggedHours>();
-  }
   Result<std::vector<TaggedHours>> found = read_rollups(chunk);
   if (found.ok() || found.error().code != Errc::corrupt) return found;
   note_gap(chunk, storage::Gap::Reason::damaged);

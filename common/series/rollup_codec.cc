@@ -5,6 +5,7 @@
 #include "common/core/codec/int_column.h"
 #include "common/core/codec/wrapping.h"
 #include "common/series/counter.h"
+#include "common/series/rolled_points.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {
@@ -372,7 +373,7 @@ Result<void> for_each_table(ByteView hours, std::size_t last, Take take) {
   return done.ok() ? done : storage::as_corrupt(done.error());
 }
 
-Result<RollupBody> read_rollup_body(PayloadReader in) {
+Result<RollupBody> read_rollup_body(PayloadReader& in) {
   RollupBody out;
   DUNLIN_ASSIGN(std::uint64_t count, in.varint());
   for (; count > 0; --count) {
@@ -385,10 +386,34 @@ Result<RollupBody> read_rollup_body(PayloadReader in) {
   }
   while (!in.at_end()) {
     DUNLIN_ASSIGN(const ByteView json, read_sized(in));
+    if (json.empty()) break;  // RolledPoints follow
     DUNLIN_ASSIGN(Tags tags, tags_from_json(as_text(json)));
     DUNLIN_ASSIGN(const ByteView hours, read_sized(in));
     out.series.push_back({std::move(tags), Bytes(hours.begin(), hours.end())});
   }
+  return out;
+}
+
+Result<RolledPoints> read_rolled_points(PayloadReader in, const LogId& own) {
+  RolledPoints out;
+  DUNLIN_TRY(read_rollup_body(in));
+  if (in.at_end()) return out;
+  DUNLIN_ASSIGN(const ByteView stream, read_sized(in));
+  out.stream = as_text(stream);
+  if (in.at_end()) return out;
+  DUNLIN_ASSIGN(const std::uint64_t from, in.varint());
+  DUNLIN_ASSIGN(const std::uint64_t length, in.varint());
+  const TimeSpan times{unzigzag(from), wrapping_add(unzigzag(from), to_signed(length))};
+  do {
+    DUNLIN_ASSIGN(const ByteView id, read_sized(in));
+    DUNLIN_ASSIGN(const LogId log,
+                  id.empty() ? Result<LogId>(own) : LogId::from_string(as_text(id)));
+    DUNLIN_ASSIGN(const Seq first, in.varint());
+    DUNLIN_ASSIGN(const Seq last, in.varint());
+    if (times.empty() || first == 0 || first > last || last > kSeqMax)
+      return in.error(Errc::malformed, "invalid writes of merged points");
+    out.add(times, log, {first, last});
+  } while (!in.at_end());
   return out;
 }
 
@@ -498,7 +523,8 @@ Bytes RollupBody::encode() const {
 }
 
 Result<RollupBody> RollupBody::decode(ByteView bytes) {
-  Result<RollupBody> body = read_rollup_body(PayloadReader(bytes));
+  PayloadReader in(bytes);
+  Result<RollupBody> body = read_rollup_body(in);
   if (!body.ok()) return storage::as_corrupt(body.error());
   return body;
 }
@@ -507,6 +533,29 @@ Result<RollupBody> RollupBody::of_record(ByteView bytes) {
   Result<RollupBody> body = decode(bytes);
   if (body.ok() && body->series.size() != 1) return {Errc::corrupt, "rollups of no single series"};
   return body;
+}
+
+void RolledPoints::append_to(storage::ChunkRecord& record) const {
+  const TimeSpan times = merged.intersection(record.times);
+  if (stream.empty() && times.empty()) return;
+  Bytes& out = record.body;
+  out.push_back(0);
+  append_sized(out, as_bytes(stream));
+  if (times.empty()) return;
+  append_varint(out, zigzag(times.first));
+  append_varint(out, to_unsigned(wrapping_sub(times.last, times.first)));
+  for (const auto& [log, entries] : writes) {
+    const std::string id = log == record.log ? "" : log.to_string();
+    append_sized(out, as_bytes(id));
+    append_varint(out, entries.first);
+    append_varint(out, entries.last);
+  }
+}
+
+Result<RolledPoints> RolledPoints::of_record(const storage::ChunkRecord& record) {
+  Result<RolledPoints> points = read_rolled_points(PayloadReader(record.body), record.log);
+  if (!points.ok()) return storage::as_corrupt(points.error());
+  return points;
 }
 
 }  // namespace dunlin::query

@@ -1,4 +1,5 @@
 // Makes, merges and corrects the records of rollups.
+#include "common/series/rolled_points.h"
 #include "common/series/rollup_builder.h"
 #include "common/series/summary_head.h"
 #include "gateway/history/job.h"
@@ -8,6 +9,7 @@ namespace dunlin::gateway::history {
 namespace {
 
 using query::RolledHours;
+using query::RolledPoints;
 using query::RollupBody;
 
 // A revocation or a fork among the entries of a record loses all of it. So only tiny records reach
@@ -23,11 +25,14 @@ struct Rollups {
   Tags tags = {};      // as the followed corrections leave them
   RollupBody::Followed followed = {};
   RolledHours hours = {};
+  RolledPoints points = {};
 
   static Result<Rollups> decode(ChunkRecord from) {
+    DUNLIN_ASSIGN(RolledPoints rolled, RolledPoints::of_record(from));
     DUNLIN_ASSIGN(RollupBody body, RollupBody::of_record(std::exchange(from.body, {})));
     DUNLIN_ASSIGN(RolledHours all, query::decode_hours(body.series[0].hours));
-    return Rollups{std::move(from), body.series[0].tags, std::move(body.followed), std::move(all)};
+    return Rollups{std::move(from), body.series[0].tags, std::move(body.followed), std::move(all),
+                   std::move(rolled)};
   }
 
   // Its times also cover what corrections have deleted, so that readers can warn of an undo.
@@ -45,12 +50,13 @@ struct Rollups {
     for (auto& [id, changed] : body.followed)
       out.times.extend(changed = changed.intersection(record.times));
     out.body = body.encode();
+    points.append_to(out);
     return out;
   }
 
   // Takes out the hours before the one that begins at `start`.
   Rollups take_before(UtcMicros start) {
-    Rollups early{record, tags, followed};
+    Rollups early{record, tags, followed, {}, points};
     early.record.times.last = start - 1;
     record.times.first = std::max(record.times.first, start);
     while (!hours.empty() && hours.begin()->first < start)
@@ -97,22 +103,52 @@ Result<std::optional<Rollups>> read_rollups(Job& job, const SeriesInfo& series,
 Result<std::vector<const Catalog::Step*>> open_steps(Job& job, query::Chunk like,
                                                      const Rollups& rollups) {
   like.info = {rollups.record};
-  return job.resolver().corrector().steps_for(like, rollups.followed);
+  return rollups.points.steps(job.resolver().corrector(), job.catalog, like, rollups.followed);
 }
 
 // ---- from readings ----
+
+struct PointWrite {
+  std::pair<UtcMicros, std::int64_t> time;  // with the nanoseconds
+  const Catalog::Log* log;
+  Seq seq;
+};
+
+// Returns the writes of points in some chunks, also the hidden ones, in the order of their times.
+std::vector<PointWrite> point_writes(const std::deque<ResolvedChunk>& chunks) {
+  std::vector<PointWrite> writes;
+  for (const ResolvedChunk& each : chunks) {
+    const Catalog::Log& log = *each.chunk.log;
+    if (!each.chunk.shape->has_points() || each.record.entries.first > log.last) continue;
+    const query::SegmentRows::Columns& columns = each.rows.chunk();
+    const UtcMicros started = each.record.times.first - columns.times[0];
+    for (std::size_t row = 0; row < columns.rows; ++row) {
+      const auto seq = static_cast<Seq>(columns.entries[row]);
+      if (columns.is_point(row) && seq <= log.last)
+        writes.push_back({{started + columns.times[row], columns.nanos(row)}, &log, seq});
+    }
+  }
+  std::ranges::sort(writes, {}, &PointWrite::time);
+  return writes;
+}
 
 // Rolls up the readings of one period.
 class PeriodRoller {
  public:
   void add(const ResolvedChunk& source, const query::SegmentRows::Part& part, std::size_t row,
-           std::uint64_t series) {
+           std::uint64_t series, std::span<const PointWrite> writes) {
     const UtcMicros time = *part.time(row);
     const auto nanos = static_cast<std::uint16_t>(part.columns->nanos(row));
     const query::Provenance from{source.chunk.log, part.seq_at(row), 0, nanos};
     const std::size_t owner = owner_of(source, series, row, {time, time}, {from.seq, from.seq});
     owners_[owner].rollups.hours[query::start_of_hour(time)].readings += 1;
     readings_[series].push_back({time, from, part.columns, row, owner});
+    const std::pair<UtcMicros, std::int64_t> at(time, nanos);
+    const std::span same(std::ranges::lower_bound(writes, at, {}, &PointWrite::time),
+                         std::ranges::upper_bound(writes, at, {}, &PointWrite::time));
+    if (same.size() < 2) return;
+    for (const PointWrite& each : same)
+      owners_[owner].rollups.points.add({time, time}, each.log->log, {each.seq, each.seq});
   }
   void add_shadowed(const ResolvedChunk& source, std::uint64_t series) {
     const std::size_t owner = owner_of(source, series, 0, source.shadowed, source.record.entries);
@@ -156,6 +192,9 @@ class PeriodRoller {
                              source.record.stream,
                              source.record.tags};
       owners_.push_back({&source.chunk, {like, source.rows.chunk().tags(row)}});
+      const Catalog::Shape& shape = *source.chunk.shape;
+      if (shape.has_points() && shape.stream->name != shape.written)
+        owners_.back().rollups.points.stream = shape.stream->name;
     }
     Owner& owner = owners_[place->second];
     owner.patched = owner.patched || !source.chunk.resolved || info.has_patch;
@@ -234,6 +273,9 @@ struct MergedRollups {
     all.record.entries = {std::min(all.record.entries.first, source.entries.first),
                           std::max(all.record.entries.last, source.entries.last)};
     for (const auto& [id, changed] : next.followed) all.followed[id].extend(changed);
+    all.points.stream = next.points.stream;
+    for (const auto& [log, entries] : next.points.writes)
+      all.points.add(next.points.merged, log, entries);
     for (const auto& [start, hour] : next.hours) {
       all.hours[start].readings += hour.readings;
       for (const auto& [field, rollups] : hour.fields)
@@ -267,15 +309,18 @@ struct MergedRollups {
 // Merges those of some records of one log, schema and sender that later corrections treat alike.
 Result<void> merge_records(Job& job, const SeriesInfo& series, std::span<const ChunkInfo> chunks) {
   DUNLIN_ASSIGN(const auto stored, job.open(series));
-  const auto like = stored ? job.resolver().chunk(*stored, chunks[0]) : std::nullopt;
+  auto like = stored ? job.resolver().chunk(*stored, chunks[0]) : std::nullopt;
   if (!like) return {};
-  std::map<std::pair<Tags, std::vector<const Catalog::Step*>>, MergedRollups> alike;
+  using Names = std::pair<std::string, Tags>;
+  std::map<std::pair<Names, std::vector<const Catalog::Step*>>, MergedRollups> alike;
   for (const ChunkInfo& chunk : chunks) {
-    if (chunk.entries.last > like->log->last) continue;
+    like->info = chunk;
     DUNLIN_ASSIGN(const std::optional<Rollups> next, read_rollups(job, series, chunk));
-    if (!next) continue;
+    if (!next || next->points.revoked(job.catalog, *like) != query::Reach::none) continue;
     DUNLIN_ASSIGN(const auto steps, open_steps(job, *like, *next));
-    alike.try_emplace({next->tags, steps}, MergedRollups{{next->record, next->tags}})
+    alike
+        .try_emplace({Names(next->points.stream, next->tags), steps},
+                     MergedRollups{{next->record, next->tags}})
         .first->second.add(chunk, *next);
   }
   for (auto& [key, merged] : alike) {
@@ -305,6 +350,7 @@ Result<void> merge_tier(Job& job, const SeriesInfo& series, std::span<const Chun
 
 Result<std::vector<ChunkRecord>> roll_up(Job& job, const std::deque<ResolvedChunk>& chunks) {
   std::map<Period, PeriodRoller> periods;
+  const std::vector<PointWrite> writes = point_writes(chunks);
   for (const ResolvedChunk& each : chunks) {
     // Replaced points leave nothing to remember.
     const bool deleted =
@@ -314,7 +360,7 @@ Result<std::vector<ChunkRecord>> roll_up(Job& job, const std::deque<ResolvedChun
     for (const query::SegmentRows::Part& part : each.rows.parts()) {
       for (std::size_t row = part.begin; row < part.end; ++row) {
         if (const auto time = part.time(row); time && !query::is_open_end(*time))
-          periods[period_of(*time)].add(each, part, row, hashes[row]);
+          periods[period_of(*time)].add(each, part, row, hashes[row], writes);
       }
     }
     if (deleted) periods[period_of(each.shadowed.first)].add_shadowed(each, hashes[0]);
@@ -356,9 +402,7 @@ Result<void> merge_rollups(Job& job, const SeriesInfo& series, std::span<const C
 Result<void> resolve_rollups(Job& job, const SeriesInfo& series, const query::Chunk& chunk) {
   DUNLIN_ASSIGN(std::optional<Rollups> stored, read_rollups(job, series, chunk.info));
   if (!stored) return {};
-  DUNLIN_ASSIGN(const ChunkRecord record, job.history.record(chunk.info));
-  DUNLIN_ASSIGN(RollupBody body, RollupBody::of_record(record.body));
-  DUNLIN_ASSIGN(const auto found, job.resolver().corrector().rollups(chunk, std::move(body)));
+  DUNLIN_ASSIGN(const auto found, query::correct_rollups(job.resolver(), job.db, chunk));
   bool purges = !found.purged.empty();
   for (const UtcMicros hour : found.purged)
     job.removed[series.key.node].extend(stored->hours.extract(hour).mapped().times());

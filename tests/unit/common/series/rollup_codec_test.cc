@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/random.h"
+#include "common/series/rolled_points.h"
 #include "common/series/rollup_builder.h"
 #include "tests/vectors/golden.h"
 
@@ -64,11 +65,18 @@ TEST(RollupCodec, HasItsGoldenBytes) {
   append_field(totals, 0, std::vector{rollups[3]}, Detail::totals);
   append_field(order, 0, roll_up_values(counter_values(), Detail::order), Detail::order);
   const RollupBody body{{{"a", {}}, {"b", {5, 9}}}, {{{{"room", "hall"}}, stored_hours(rollups)}}};
+  const RolledPoints points{"air", {5, 9}, {{LogId{}, {1, 3}}}};
+  storage::ChunkRecord record{};
+  record.times = {0, 10};
+  record.body = RollupBody{{}, {TaggedHours{}}}.encode();
+  points.append_to(record);
+  EXPECT_EQ(RolledPoints::of_record(record)->writes, points.writes);
   test::expect_golden(
       "rollups.txt", "Rollups of a counter with a stray value and a word (log_format.md).",
       {{"totals", "the totals of 58 values", totals},
        {"order", "three cached hours", order},
-       {"record", "these hours as a record that follows two corrections", body.encode()}});
+       {"record", "these hours as a record that follows two corrections", body.encode()},
+       {"points", "a record of merged points of a renamed stream, without hours", record.body}});
   EXPECT_EQ(RollupBody::of_record(body.encode())->followed, body.followed);
   EXPECT_EQ(encode_hours(*decode_hours(body.series[0].hours)), body.series[0].hours);
 }

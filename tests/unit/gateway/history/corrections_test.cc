@@ -356,6 +356,100 @@ TEST_F(CorrectedReadings, APointThatARollupMayCountIsLeftOutWithAWarning) {
   }
 }
 
+class RolledUpPoints : public CorrectedReadings {
+ protected:
+  // Returns the warnings of a query, which compaction must not change.
+  Lines warnings() {
+    const auto warned = [this] {
+      reader().read_set() = {};
+      ask("SELECT ifnull(a, '') || '' FROM air('1d', 'sum')");
+      const auto all = reader().read_set().warnings();
+      return Lines(all.begin(), all.end());
+    };
+    const Lines before = warned();
+    pack();
+    EXPECT_EQ(warned(), before);
+    return before;
+  }
+  // Writes one point in two entries, and returns them.
+  std::vector<std::pair<LogId, Seq>> write_twice(bool in_two_logs) {
+    std::vector<std::pair<LogId, Seq>> entries;
+    define(true);
+    write({{kMidnight, "hall", 1}});
+    origin_.flush();
+    entries.emplace_back(origin_.log(), written_);
+    if (in_two_logs) {
+      origin_.set_epoch(11);
+      define(true);
+    }
+    write({{kMidnight, "hall", {}, 2}});
+    origin_.flush();
+    entries.emplace_back(origin_.log(), written_);
+    // expire() would also age the ranges, which then forget the clocks of single entries.
+    EXPECT_TRUE(test::roll_up_until(*store_, kStart + kHour).ok());
+    return entries;
+  }
+  void expect_no_entry_can_go(bool in_two_logs) {
+    for (const auto& [log, seq] : write_twice(in_two_logs)) {
+      auto request = **query::correction_in_sql(reader(), "DELETE FROM air WHERE time > 0", {});
+      request.correction.entries[log].insert(Interval{seq, seq});
+      const auto preview = query::preview_correction(reader(), request);
+      ASSERT_FALSE(preview.ok());
+      EXPECT_THAT(preview.error().context, HasSubstr("other writes"));
+      query::Correction elsewhere;
+      elsewhere.entries = request.correction.entries;
+      ASSERT_TRUE(record("delete", R"(["air"])", elsewhere.details()).ok());
+      EXPECT_THAT(warnings(), ElementsAre(HasSubstr("cannot follow")));
+      undo(records_);
+      EXPECT_THAT(warnings(), ElementsAre());
+    }
+  }
+};
+
+TEST_F(RolledUpPoints, CannotLoseOneOfTheirWrites) {
+  expect_no_entry_can_go(false);
+}
+
+TEST_F(RolledUpPoints, CannotLoseAWriteOfAnotherLog) {
+  expect_no_entry_can_go(true);
+}
+
+TEST_F(RolledUpPoints, WarnOfACorrectionBetweenTheirWrites) {
+  write_twice(false);
+  const std::string details = R"({"written_before": )" + std::to_string(kStart + 1500) + "}";
+  ASSERT_TRUE(record("delete", R"(["air"])", details).ok());
+  EXPECT_THAT(warnings(), ElementsAre(HasSubstr("cannot follow")));
+}
+
+TEST_F(RolledUpPoints, WarnOfARevocationBetweenTheirWrites) {
+  write_twice(false);
+  const Revoke revoke{origin_.log().node, {{origin_.log().epoch, kSamplesTrack, 1, {}}}};
+  ASSERT_TRUE(store_->commit({.revocations = {{Hlc::of(1, 0), revoke}}}).ok());
+  EXPECT_THAT(warnings(), testing::SizeIs(1));
+}
+
+TEST_F(RolledUpPoints, WarnIfAnotherGatewayJoinsThem) {
+  define(true);
+  origin_.define(3, 1,
+                 {"luft",
+                  {{"_db", FieldType::tag},
+                   {"room", FieldType::tag},
+                   {"a", FieldType::int64},
+                   {"b", FieldType::decimal, "", 1}}});
+  write({{kMidnight, "hall", 1}, {kMidnight, "hal", 2}});
+  write({{kMidnight, "hall", 3}}, 3);
+  deliver();
+  const auto retag = try_correct("UPDATE air SET room = 'hall' WHERE room = 'hal'", true);
+  undo(1);
+  expire();
+  ASSERT_TRUE(record("rename_tag", R"(["air"])", retag->correction.details()).ok());
+  EXPECT_THAT(warnings(), ElementsAre(HasSubstr("cannot follow")));
+  undo(records_);
+  EXPECT_THAT(warnings(), ElementsAre());
+  ASSERT_TRUE(record("rename_stream", R"(["luft"])", R"({"new_name": "air"})").ok());
+  EXPECT_THAT(warnings(), ElementsAre(HasSubstr("cannot follow")));
+}
+
 TEST_F(CorrectedReadings, AMoveToAnotherDatabaseDoesNotShortenTheLifeOfPoints) {
   define(true);
   write({{kStart, "hall", 20}});
