@@ -67,7 +67,7 @@ std::string complaint(const Member& gateway, const Member& agent) {
   return {};
 }
 
-// Returns "" if the two nodes agree on every entry that both store.
+// Returns "" if the two nodes agree from the oldest reading on that both store.
 std::string difference_where_both_hold(const Member& one, const Member& other) {
   const auto numbers_of = [](const Member& member, const std::string& from) {
     return member
@@ -80,8 +80,12 @@ std::string difference_where_both_hold(const Member& one, const Member& other) {
       std::to_string(std::max(one.sql_integer(oldest), other.sql_integer(oldest)));
   const auto here = numbers_of(one, from);
   const auto there = numbers_of(other, from);
-  if (here.empty()) return one.name() + " holds nothing from entry " + from;
-  return here == there ? "" : "they differ from entry " + from;
+  if (here.empty() || there.empty()) return "a node holds nothing from entry " + from;
+  // A gateway expires by time, so it may keep a part of an entry. It may also be expiring now.
+  const auto both = std::min(std::ssize(here), std::ssize(there));
+  return std::equal(here.end() - both, here.end(), there.end() - both)
+             ? ""
+             : "they differ from entry " + from;
 }
 
 const std::string kByAge = "flush_interval = \"20ms\"\nmax_age = \"2s\"\n";
