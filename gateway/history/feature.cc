@@ -25,16 +25,21 @@ const char* test_pack_file() {
   return std::getenv("DUNLIN_TEST_PACK_FILE");
 }
 
-// Runs the compactor on a thread of low priority.
+// Runs the compactor on a thread of its own.
 class Compaction {
  public:
   explicit Compaction(Context& context)
-      : context_(context),
-        rules_(*context.find<retention::Rules>()),
-        thread_(background_thread(std::bind_front(&Compaction::run, this))) {}
+      : context_(context), rules_(*context.find<retention::Rules>()), thread_(start()) {}
   std::size_t pending() const { return pending_; }
 
  private:
+  // A bound on the disk must hold on a busy machine, too.
+  std::jthread start() {
+    const auto work = std::bind_front(&Compaction::run, this);
+    return context_.disk().options().retain_bytes > 0 ? std::jthread(work)
+                                                      : background_thread(work);
+  }
+
   Result<void> open() {
     node::Disk& disk = context_.disk();
     history::Options options{.bytes_max = disk.options().retain_bytes,

@@ -32,7 +32,8 @@ class Gateway:
 
     def __enter__(self):
         command = [sys.argv[1] + "/dunlin-gateway", "run", "--config", self.config]
-        self.process = subprocess.Popen(command, stderr=subprocess.DEVNULL)
+        self.process = subprocess.Popen(command, stdout=subprocess.DEVNULL,
+                                        stderr=subprocess.DEVNULL)
         while self.process.poll() is None:
             try:
                 return self.call("/ping")
