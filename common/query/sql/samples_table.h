@@ -34,8 +34,7 @@ namespace dunlin::query {
 // A bucket has a row if one of the fields that the statement reads has a value in it.
 //
 // The scan skips data using equality constraints on stream, node, name, epoch, seq, time and tags,
-// and range constraints on seq and time. Rows come in no particular order. A statement that reads
-// `row` makes a gateway rebuild its packed segments, which is slow.
+// and range constraints on seq and time. Rows come in no particular order.
 
 // A column of a stream's table.
 struct TableColumn : Correction::Column {

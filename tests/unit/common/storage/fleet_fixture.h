@@ -132,7 +132,7 @@ class FleetTest : public testing::Test {
         std::make_unique<LogStore>(*LogStore::open(options, own_key_->node(), *verifier_, nullptr));
   }
 
-  // Opens the store again as a gateway does, with the tables of blocks. Origins stay valid.
+  // Opens the store again as a gateway does, with the tables of history. Origins stay valid.
   void open_as_gateway() {
     *store_ = *LogStore::open({.path = path_, .fresh_epoch = Epoch{1}, .history = true},
                               own_key_->node(), *verifier_, nullptr);
