@@ -128,12 +128,12 @@ TEST(GatewayDiskFull, KeepsItsHistoryAndRefusesNewReadings) {
   }
   DUNLIN_ASSERT_OK(gateway.start());
   disk.fill_up_to(4 << 20);
-  // The first readings may still fit into free pages of the file.
+  // Readings may still fit into free pages of the file, and compaction frees further ones.
   ASSERT_TRUE(test::eventually([&] {
     said += 1'000;
-    return a.say(bulky_numbers(said - 999, said)) && gateway.get("/readyz").status == 503;
+    return a.say(bulky_numbers(said - 999, said)) && gateway.get("/readyz").status == 503 &&
+           gateway.get("/v1/status").body.find("store_not_writable") != std::string::npos;
   })) << gateway.log();
-  EXPECT_NE(gateway.get("/v1/status").body.find("store_not_writable"), std::string::npos);
   disk.empty();
   ASSERT_TRUE(say(1)) << gateway.log();
   EXPECT_TRUE(test::eventually([&] { return gateway.readings() == said; })) << gateway.readings();
