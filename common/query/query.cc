@@ -21,6 +21,7 @@
 #include "common/query/sql/series_table.h"
 #include "common/query/sql/statement.h"
 #include "common/query/sql/time_check.h"
+#include "common/series/scan_cache.h"
 #include "common/series/time_functions.h"
 #include "common/storage/log_file.h"
 #include "common/storage/sandbox.h"
@@ -555,7 +556,12 @@ Result<void> Reader::Impl::begin_current(int kibibytes, const std::string* sql) 
     DUNLIN_TRY(db.execute("BEGIN"));
     const Result<bool> current = catalog_is_current();
     const bool serves = !catalog->is_partial() || (sql != nullptr && *sql == catalog_sql);
-    if (current.ok() && *current && serves) return {};
+    if (current.ok() && *current && serves) {
+      if (!catalog->has_history()) return {};
+      // Without a cache, the scans meet the error themselves if it concerns them.
+      if (const auto cache = ScanCache::open(db); cache.ok()) context.cache = *cache;
+      return {};
+    }
     end();
     if (!current.ok()) return current.error();
     DUNLIN_TRY(reload_catalog(!*current || catalog_sql.empty() ? sql : nullptr));
@@ -577,6 +583,7 @@ Result<void> Reader::Impl::begin_for(const std::string& sql) {
 
 // Ends the transaction, unless a failed statement already did.
 void Reader::Impl::end() {
+  context.cache.reset();
   if (!sqlite3_get_autocommit(db.raw())) (void)db.execute("ROLLBACK");
 }
 

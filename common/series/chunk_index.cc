@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "common/series/scan_cache.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {
@@ -82,8 +83,10 @@ const Catalog::Log* ChunkIndex::log_of(const NodeId& author) const {
 // In a large fleet, one statement for all logs is cheaper than one for each log.
 Result<void> ChunkIndex::find_heads() {
   constexpr std::size_t kFewLogs = 16;
-  if (logs_.size() <= kFewLogs) return {};
+  const bool none = snapshot_->cache && !snapshot_->cache->has_head;
+  if (logs_.size() <= kFewLogs && !none) return {};
   for (Log& log : logs_) log.has_head = false;
+  if (none) return {};
   DUNLIN_ASSIGN(storage::Statement select,
                 snapshot_->db->cached("SELECT DISTINCT log FROM segments INDEXED BY segments_head"
                                       " WHERE compacted = 0"));
@@ -233,9 +236,11 @@ Result<std::vector<StoredSeries>> ChunkIndex::series() {
     if (wanted && (series.untimed || !filter_.untimed)) found.push_back(std::move(series));
     return {};
   };
-  DUNLIN_TRY(storage::History(*snapshot_->db)
-                 .for_each<SeriesInfo>([&](const SeriesInfo& info) { return offer(info, take); },
-                                       "SELECT record FROM history_series WHERE mixed"));
+  if (!snapshot_->cache || snapshot_->cache->has_mixed_series) {
+    DUNLIN_TRY(storage::History(*snapshot_->db)
+                   .for_each<SeriesInfo>([&](const SeriesInfo& info) { return offer(info, take); },
+                                         "SELECT record FROM history_series WHERE mixed"));
+  }
   if (!filter_.only_unindexed && !filter_.untimed)
     DUNLIN_TRY(for_each_indexed(!has_tag_as_field_, take));
   std::ranges::stable_sort(found, {}, &StoredSeries::log);
@@ -332,7 +337,7 @@ Result<void> ChunkIndex::for_each_rollup(
 Result<std::vector<ChunkIndex::FoundGap>> ChunkIndex::gaps(TimeSpan times) {
   const Catalog& catalog = *snapshot_->catalog;
   std::vector<FoundGap> out;
-  if (!catalog.has_history()) return out;
+  if (!catalog.has_history() || (snapshot_->cache && !snapshot_->cache->has_gaps)) return out;
   if (filter_.timed) times.first = std::max(times.first, kAllTimes.first + 1);
   if (filter_.untimed) times.last = kAllTimes.first;
   std::vector<std::optional<std::string>> streams(1);

@@ -29,7 +29,8 @@ SeriesSet::Options options_for(TimeSpan range, const SeriesCursor::Hints& hints)
           .joined = hints.joined,
           .latest = hints.order == latest,
           .empty_readings = hints.empty_readings,
-          .join = hints.join};
+          .join = hints.join,
+          .with_values = hints.with_values};
 }
 
 }  // namespace

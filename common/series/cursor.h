@@ -52,8 +52,11 @@ class SeriesCursor {
     Neighbours before = {}, after = {};
     bool silent_series = false;  // also find the series that have only values before the range
 
-    bool joined = false;          // in the orders `any` and `latest`, treat a group as one series
-    bool raw_only = false;        // in the order `latest`, ignore rollups and summaries
+    bool joined = false;    // in the orders `any` and `latest`, treat a group as one series
+    bool raw_only = false;  // in the order `latest`, ignore rollups and summaries
+    // In the order `latest`, this function takes the series that the index knows to have a value,
+    // in any field and at any time. They form a group only if the head has them too.
+    std::function<Result<void>(const SeriesName&)> with_values = {};
     bool empty_readings = false;  // a merged group also has the readings without a chosen value
     std::size_t bytes_max = 0;    // of sorted readings in memory; 0 chooses it
 

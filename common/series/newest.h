@@ -17,5 +17,8 @@ Point newest_in(const SegmentRows& chunk, const Catalog::Log& log, std::size_t f
 Bytes encode_newest(const std::vector<Newest>& values);  // never empty
 // The caller must give the points their logs. Returns `corrupt` for invalid input.
 Result<std::vector<Newest>> decode_newest(ByteView bytes);
+inline bool has_newest(ByteView bytes) {
+  return !bytes.empty() && bytes[0] != 0;
+}
 
 }  // namespace dunlin::query

@@ -3,6 +3,7 @@
 #include "common/core/codec/cbor.h"
 #include "common/series/rolled_points.h"
 #include "common/series/rollup_codec.h"
+#include "common/series/scan_cache.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {
@@ -177,6 +178,8 @@ Result<void> Resolver::list_segments(const Catalog::Log& log, Device& out) {
 Result<const Resolver::Device*> Resolver::listed_device(const Catalog::Log& log) {
   Device& device = device_of(log);
   if (std::exchange(device.listed, true)) return &device;
+  const ScanCache* const cache = snapshot_.cache.get();
+  if (cache != nullptr && !cache->has_head && !cache->has_mixed_series) return &device;
   for (const Catalog::Log* const each : device.logs) DUNLIN_TRY(list_segments(*each, device));
   if (!catalog_.has_history()) return &device;
   DUNLIN_ASSIGN(const auto mixed, history_.select<storage::SeriesInfo>(
@@ -213,11 +216,20 @@ Result<void> Resolver::decode_neighbour(const Chunk& chunk, const WantedFields& 
 Result<void> Resolver::decode(const Mixed& source, const WantedFields& wanted, SegmentRows& out) {
   if (source.chunk) return decode_neighbour(*source.chunk, wanted, out);
   const auto& [log, id, entries] = source.segment;
-  DUNLIN_ASSIGN(storage::Statement select,
-                snapshot_.db->cached("SELECT body FROM segments WHERE id = ?1"));
-  DUNLIN_ASSIGN(const bool found, select.with(id).step());
-  if (!found) return {Errc::corrupt, "segment " + std::to_string(id) + " has no body"};
-  return out.decode(select.blob(0), *log, entries.first, entries.last, wanted);
+  ScanCache* const cache = wanted.stream ? snapshot_.cache.get() : nullptr;
+  if (cache == nullptr || cache->find(id) == nullptr) {
+    DUNLIN_ASSIGN(storage::Statement select,
+                  snapshot_.db->cached("SELECT body FROM segments WHERE id = ?1"));
+    DUNLIN_ASSIGN(const bool found, select.with(id).step());
+    if (!found) return {Errc::corrupt, "segment " + std::to_string(id) + " has no body"};
+    if (cache == nullptr || !cache->wants(id))
+      return out.decode(select.blob(0), *log, entries.first, entries.last, wanted);
+    const auto whole = std::make_shared<SegmentRows>();
+    DUNLIN_TRY(whole->decode(select.blob(0), *log, entries.first, entries.last, {.entries = true}));
+    cache->add(id, whole);
+  }
+  out.select(cache->find(id), wanted);
+  return {};
 }
 
 Result<std::shared_ptr<const Resolver::Digest>> Resolver::digest_of(const Mixed& source) {

@@ -118,6 +118,7 @@ SegmentRows::Value SegmentRows::Columns::value(std::size_t field, std::size_t ro
 void SegmentRows::clear() {
   parts_.clear();
   texts_.clear();
+  whole_.reset();
   changes_ = 0;
 }
 
@@ -187,6 +188,30 @@ Result<void> SegmentRows::decode(ByteView body, const Catalog::Log& log, Seq fir
   if (read_back.ok()) return {};
   parts_.clear();
   return damaged(read_back.error().message());
+}
+
+void SegmentRows::select(std::shared_ptr<const SegmentRows> whole, const WantedFields& wanted) {
+  clear();
+  columns_.clear();
+  whole_ = std::move(whole);
+  std::vector<std::optional<std::size_t>> places(whole_->columns_.size());
+  for (const Columns& each : whole_->columns_) {
+    if (each.shape == nullptr || !wanted.includes(*each.shape)) continue;
+    places[whole_->index_of(each)] = columns_.size();
+    columns_.push_back(each);
+  }
+  for (const Part& part : whole_->parts_) {
+    if (const auto place = places[whole_->index_of(*part.columns)])
+      parts_.emplace_back(part).columns = &columns_[*place];
+  }
+  if (wanted.rows) number_rows();
+}
+
+std::size_t SegmentRows::bytes() const {
+  std::size_t all = payload_.size() + parts_.size() * sizeof(Part);
+  for (const Columns& each : columns_)
+    all += (each.fields.size() + 2) * (each.rows * sizeof(std::int64_t) + sizeof(FieldColumn));
+  return all;
 }
 
 void SegmentRows::copy_rows(const ChunkRows& from, std::span<const std::size_t> rows, Columns& to) {

@@ -162,6 +162,9 @@ class SegmentRows {
   // Does the same for the result of a Follower. Rebuilt entries get all streams and columns.
   Result<void> decode(const FollowedSegment& segment, const Catalog::Log& log,
                       const WantedFields& wanted);
+  // Copies the wanted stream of a segment that was decoded with all streams and fields.
+  void select(std::shared_ptr<const SegmentRows> whole, const WantedFields& wanted);
+  std::size_t bytes() const;  // estimates the memory of a segment
   // A reading among decoded chunks.
   struct Picked {
     const ChunkRows* rows;
@@ -203,8 +206,9 @@ class SegmentRows {
   Result<void> read_fields(ColumnReader& in, const WantedFields& wanted, std::size_t rows,
                            Columns& out);
 
-  Bytes payload_;                 // the fields' text values point into this buffer
-  std::list<std::string> texts_;  // or into these, after change()
+  Bytes payload_;                             // the fields' text values point into this buffer
+  std::list<std::string> texts_;              // or into these, after change()
+  std::shared_ptr<const SegmentRows> whole_;  // or into this, after select()
   std::vector<Columns> columns_;
   std::vector<Part> parts_;
   std::size_t changes_ = 0;

@@ -1,6 +1,7 @@
 #include "common/series/series_set.h"
 
 #include "common/core/log/points.h"
+#include "common/series/newest.h"
 #include "common/series/rollup_codec.h"
 #include "common/storage/row_values.h"
 
@@ -122,6 +123,8 @@ Result<void> SeriesSet::open(SegmentScan::Enough enough) {
   std::size_t newest_bytes = 0;
   return index().for_each_series(
       [&](const StoredSeries& found, std::string_view tags, ByteView newest) -> Result<void> {
+        if (options_.with_values && has_newest(newest))
+          return options_.with_values({found.log->node, found.log->name, tags});
         DUNLIN_ASSIGN(Series* const series, find(*found.log, tags));
         if (series == nullptr) return {};
         Series::Indexed& indexed = series->indexed.emplace_back(Series::Indexed{found});

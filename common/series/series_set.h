@@ -72,6 +72,7 @@ class SeriesSet {
     bool latest = false;
     bool empty_readings = false;  // keep readings without a value in spite of `provenance`
     JoinUntil join = {};          // see SeriesCursor::Hints
+    std::function<Result<void>(const SeriesName&)> with_values = {};  // the same
   };
   // `context` must outlive the set.
   SeriesSet(Snapshot& context, Selector selector, ChosenFields fields, Options options);

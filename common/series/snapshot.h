@@ -8,6 +8,8 @@
 
 namespace dunlin::query {
 
+class ScanCache;
+
 // A read transaction with its catalog and its limits. All scans of a query share it, on one thread.
 struct Snapshot {
   storage::Connection* db = nullptr;
@@ -21,6 +23,7 @@ struct Snapshot {
   std::function<bool()> expired;  // whether the statement has used up its time
   const Archives* archives = nullptr;
   std::map<std::string, Catalog::Log> archived_devices = {};  // names those that the catalog lacks
+  std::shared_ptr<ScanCache> cache = {};  // null on an agent, and outside of a transaction
 
   Result<void> check_time() const {
     if (expired()) return {Errc::timeout, "the query took too long"};

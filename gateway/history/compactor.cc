@@ -46,12 +46,13 @@ Result<void> mark_for_merging(Job& job, const NodeId& node) {
 
 // Head readings make queries slow, and short chunks make compaction slow.
 std::uint64_t Compactor::Log::threshold() const {
-  return std::clamp<std::uint64_t>(16 * series, kHeadReadingsMin, 500'000);
+  return std::clamp<std::uint64_t>(32 * series, kHeadReadingsMin, 500'000);
 }
 
 bool Compactor::Log::wants_tidying(Instant now) const {
   return since_tidied >= kTidiedReadingsMin &&
-         (!tidied || now >= *tidied + kTidyAgain || since_tidied >= threshold());
+         (!tidied || now >= *tidied + kTidyAgain ||
+          since_tidied >= std::max(threshold() / 2, kHeadReadingsMin));
 }
 
 Compactor::Compactor(const std::string& path, query::Follower follower, Options options)

@@ -307,7 +307,9 @@ query::SeriesRequest Measurement::request(TimeRange range, const Expr* condition
 
 // The index keeps a series whose readings were deleted one by one, so this looks for a value.
 Result<void> Measurement::for_each_series_left(const Where& where, const Take& take) const {
-  DUNLIN_ASSIGN(const bool is_left, session_->streams_left.has(*stream_));
+  const bool may_be_gone =
+      !std::ranges::all_of(stream_->corrections, &query::Correction::has_time_range);
+  DUNLIN_ASSIGN(const bool is_left, may_be_gone ? session_->streams_left.has(*stream_) : true);
   if (!is_left) return {};
   Slots slots{{stream_, {}}};
   std::optional<Expr> condition = where.rest;
@@ -320,13 +322,27 @@ Result<void> Measurement::for_each_series_left(const Where& where, const Take& t
   const auto apart = [](const query::SeriesName& series, const SeriesTags&) {
     return std::string(series.node) + std::string(series.tags);
   };
+  bool wants_more = true;
+  const auto take_now = [&](const query::SeriesName& series, const SeriesTags& tags) {
+    wants_more = wants_more && take(series, tags);
+    return std::nullopt;
+  };
+  const auto offer = request({}, condition ? &*condition : nullptr, slots, take_now).label;
+  query::SeriesCursor::Hints hints{.order = query::SeriesCursor::Order::latest};
+  // The index would count the nanoseconds of a point as a value.
+  if (where.range.is_open() && !has_nanos()) {
+    hints.with_values = [&offer](const query::SeriesName& series) -> Result<void> {
+      DUNLIN_TRY(offer(series));
+      return {};
+    };
+  }
   query::SeriesCursor cursor(session_->context,
                              request(where.range, condition ? &*condition : nullptr, slots, apart),
-                             slots.fields, {.order = query::SeriesCursor::Order::latest});
+                             slots.fields, hints);
   SeriesTags tags;
   while (true) {
     DUNLIN_ASSIGN(const bool more, cursor.next_group());
-    if (!more) return {};
+    if (!more || !wants_more) return {};
     const query::Series& series = *cursor.group().front();
     if (cursor.latest(series).empty()) continue;
     const query::SeriesName name{series.log->node, series.log->name, series.tags};
