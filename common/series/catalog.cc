@@ -4,9 +4,10 @@
 #include <functional>
 #include <set>
 #include <tuple>
+#include <unordered_map>
+#include <unordered_set>
 #include <utility>
 
-#include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/codec/entry_codec.h"
@@ -17,6 +18,7 @@
 #include "common/series/corrector.h"
 #include "common/storage/history.h"
 #include "common/storage/row_values.h"
+#include "common/storage/unused_definitions.h"
 
 namespace dunlin::query {
 
@@ -25,9 +27,6 @@ namespace {
 // The columns that every stream table has. A field with one of these names is renamed in SQL.
 constexpr const char* kFixedColumns[] = {"node", "name",    "epoch",      "seq",     "row",
                                          "time", "$bucket", "$aggregate", "$surplus"};
-
-// Definitions of a schema that the node has had before take no quota, but 80 bytes of memory each.
-constexpr std::size_t kRepeatedDefinitionsMax = 2'000'000;
 
 std::string sql_name_of(std::string name) {
   std::ranges::replace(name, '\0', '_');
@@ -415,7 +414,7 @@ class Catalog::Builder {
     DUNLIN_TRY(read_by_node(db,
                             "SELECT node, epoch, id, definition, name FROM streams WHERE node > ?1"
                             " ORDER BY node, epoch, id",
-                            std::bind_front(&Builder::read_definition, this)));
+                            std::bind_front(&Builder::read_definition, this, std::ref(db))));
     name_tables();
     for (const auto& [name, layout] : stream_layouts_)
       layout.build(false, catalog_.streams_.at(name), catalog_.over_quota_);
@@ -494,10 +493,14 @@ class Catalog::Builder {
           *log.definitions, [](const auto& each) { return !each.second->steps.empty(); });
     }
     std::erase_if(catalog_.logs_, [](const Log& log) { return log.definitions == nullptr; });
+    std::unordered_map<const Stream*, Stream*> writable;
+    for (auto* const all : {&catalog_.streams_, &catalog_.tables_}) {
+      for (auto& [name, stream] : *all) writable[&stream] = &stream;
+    }
     for (std::size_t i = 0; i < catalog_.logs_.size(); ++i) {
       for (const auto& [id, shape] : *catalog_.logs_[i].definitions) {
-        catalog_.streams_.at(shape->stream->name).definitions.emplace_back(i, id);
-        catalog_.tables_.at(shape->table->name).definitions.emplace_back(i, id);
+        writable[shape->stream]->definitions.emplace_back(i, id);
+        writable[shape->table]->definitions.emplace_back(i, id);
       }
     }
   }
@@ -527,46 +530,98 @@ class Catalog::Builder {
   }
 
  private:
-  // What the definitions of one node have cost so far.
-  struct Account {
-    NodeId node;
+  // What some definitions of one node have cost so far.
+  struct Usage {
     std::size_t cost = 0, repeats = 0;
-    std::set<const Shape*> shapes = {};
+    bool fits() const {
+      return cost <= kOriginDefinitionsMax && repeats <= kRepeatedDefinitionsMax;
+    }
+  };
+  struct Account {
+    std::optional<NodeId> node = {};
+    storage::DefinitionIds unused = {};
+    // `with_unused` begins with all used definitions, so the others get only the room that is left.
+    Usage used = {}, with_unused = {};
+    std::unordered_set<const Shape*> shapes = {};
   };
 
+  // The next three functions take a row of the table `streams`.
+  bool is_unused(const storage::Statement& row) const {
+    return storage::has_definition(account_.unused, read_epoch(row, 1),
+                                   storage::loaded(row.integer(2)));
+  }
+
+  // Returns the bytes of the definition after its code, id and version.
+  static std::string schema_key(const storage::Statement& row) {
+    CborReader in(row.blob(3));
+    const bool valid = in.array().ok() && in.uint().ok() && in.uint().ok() && in.uint().ok();
+    return valid ? std::string(as_text(row.blob(3).subspan(in.offset()))) : "";
+  }
+
+  Result<StreamSchema> read_schema(const storage::Statement& row) const {
+    Result<Op> op = decode_op(row.blob(3));
+    if (auto* const define = op.ok() ? std::get_if<Define>(&*op) : nullptr)
+      return std::move(define->schema);
+    return {Errc::corrupt, "cannot read the definition of stream " +
+                               std::to_string(row.integer(2)) + " of node " +
+                               account_.node->to_string()};
+  }
+
+  Result<void> open_account(storage::Connection& db, const NodeId& node) {
+    account_ = {node};
+    if (catalog_.partial_) return {};  // all definitions fit
+    DUNLIN_ASSIGN(account_.unused, storage::unused_definitions(db, node));
+    if (account_.unused.empty()) return {};
+    DUNLIN_ASSIGN(
+        storage::Statement select,
+        db.prepare("SELECT node, epoch, id, definition FROM streams WHERE node = ?1", node.bytes));
+    std::unordered_set<std::string> seen;
+    DUNLIN_FOR_EACH_ROW(select) {
+      if (!account_.with_unused.fits()) return {};
+      if (is_unused(select)) continue;
+      if (seen.insert(schema_key(select)).second) {
+        DUNLIN_ASSIGN(const StreamSchema schema, read_schema(select));
+        account_.with_unused.cost += definition_cost(schema);
+      } else {
+        account_.with_unused.repeats += 1;
+      }
+    }
+    return {};
+  }
+
   // Adds a row of the table `streams`. Returns false if the node has used up its quota.
-  Result<bool> read_definition(const storage::Statement& select, const NodeId& node) {
+  Result<bool> read_definition(storage::Connection& db, const storage::Statement& select,
+                               const NodeId& node) {
     if (catalog_.partial_ &&
         mentions_.find(lower(summarised_stream(select.text(4)))) == mentions_.npos)
       return true;
     const Origin origin{node, read_epoch(select, 1)};
     if (revoked_.contains(node) && !counting_.contains(origin)) return true;
-    const Result<Op> op = decode_op(select.blob(3));
-    const auto* define = op.ok() ? std::get_if<Define>(&*op) : nullptr;
-    if (define == nullptr) {
-      return {Errc::corrupt, "cannot read the definition of stream " +
-                                 std::to_string(select.integer(2)) + " of node " +
-                                 node.to_string()};
+    if (account_.node != node) DUNLIN_TRY(open_account(db, node));
+    const bool unused = is_unused(select);
+    Usage& usage = unused ? account_.with_unused : account_.used;
+    std::string key = schema_key(select);
+    const auto known = shapes_.find(key);
+    Shape* shape = known != shapes_.end() ? known->second : nullptr;
+    StreamSchema schema;
+    if (account_.shapes.contains(shape)) {
+      usage.repeats += 1;
+    } else if (usage.fits()) {
+      DUNLIN_ASSIGN(schema, read_schema(select));
+      usage.cost += definition_cost(schema);
     }
-    if (account_.node != node) account_ = {node};
-    Bytes key;
-    CborWriter writer(key);
-    encode_op(writer, Define{.id = 0, .version = 0, .schema = define->schema});
-    Shape*& shape = shapes_[sha256(key)];
-    const bool repeated = account_.shapes.contains(shape);
-    account_.cost += repeated ? 0 : definition_cost(define->schema);
-    if (account_.cost > kOriginDefinitionsMax ||
-        (repeated && ++account_.repeats > kRepeatedDefinitionsMax)) {
+    if (!usage.fits()) {
       cut_off_.insert(node);
-      catalog_.over_quota_.insert(node);
-      return false;
+      if (!unused) catalog_.over_quota_.insert(node);
+      return unused;
     }
-    if (shape == nullptr) shape = add_shape(define->schema);
+    if (shape == nullptr) shapes_[std::move(key)] = shape = add_shape(schema);
     if (account_.shapes.insert(shape).second) {
       stream_layouts_[shape->stream->name].add(node, *shape);
       declarations_.emplace_back(node, shape);
     }
-    catalog_.definitions_[origin][define->id] = shape;
+    Definitions& definitions = catalog_.definitions_[origin];
+    definitions.emplace_hint(definitions.end(), storage::loaded(select.integer(2)), shape);
     return true;
   }
 
@@ -644,14 +699,13 @@ class Catalog::Builder {
   }
 
   Catalog& catalog_;
-  // Lets nodes that declare identical streams share one schema object. The key is the hash of the
-  // stream definition without its id and version.
-  std::map<Hash, Shape*> shapes_;
+  // Lets nodes that declare identical streams share one schema object, by schema_key().
+  std::unordered_map<std::string, Shape*> shapes_;
   std::map<std::string, ColumnLayout> stream_layouts_, table_layouts_;
   std::vector<std::pair<NodeId, Shape*>> declarations_;
   std::string mentions_;  // the SQL of a partial catalog, in lower case
   Account account_;
-  std::set<NodeId> cut_off_;   // the nodes whose further definitions were not read
+  std::set<NodeId> cut_off_;   // the nodes of which some definitions were left out
   std::set<Origin> counting_;  // the epochs in which readings count
   std::map<NodeId, Revoke> revoked_;
   std::map<std::string, std::string> names_of_nodes_;

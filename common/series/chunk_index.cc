@@ -350,14 +350,17 @@ Result<std::vector<ChunkIndex::FoundGap>> ChunkIndex::gaps(TimeSpan times) {
       const storage::SeriesKey& key = gap.series;
       const Catalog::Log* const log = log_of(key.node);
       // Without the author's definitions, nobody can say which streams it has.
-      if (log == nullptr && !catalog.logs_of(key.node).empty()) continue;
+      const auto logs = catalog.logs_of(key.node);
+      if (log == nullptr && !logs.empty() &&
+          !(logs[0].over_quota && (!filter_.logs || filter_.logs(logs[0]))))
+        continue;
       const Catalog::Shape* const shape = catalog.find(key.node, key.stream).second;
       FoundGap found{gap, log, shape != nullptr ? shape->stream->name : key.stream, {}};
       const auto drops = [&gap](const Catalog::Step& step) {
         return step.correction->drops_streams() && step.correction->time > gap.at;
       };
       if (shape != nullptr && gap.at > 0 && std::ranges::any_of(shape->steps, drops)) continue;
-      if (shape != nullptr && !key.tags.empty() && !key.is_mixed()) {
+      if (log != nullptr && shape != nullptr && !key.tags.empty() && !key.is_mixed()) {
         DUNLIN_ASSIGN(const auto series, resolver_->corrector().series(*log, *shape, key.tags));
         for (const Tags& each : series->outcomes) {
           if (has_tag_as_field_ || matches(each, filter_.tags))

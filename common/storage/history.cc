@@ -9,6 +9,7 @@
 #include "common/storage/page_file.h"
 #include "common/storage/row_values.h"
 #include "common/storage/schema.h"
+#include "common/storage/unused_definitions.h"
 
 namespace dunlin::storage {
 
@@ -191,6 +192,7 @@ Result<Bytes> History::derived(const ChunkInfo& chunk, Derived what) const {
 }
 
 Result<ChunkInfo> History::add(const ChunkRecord& chunk) {
+  DUNLIN_TRY(mark_used(*db_, chunk.log, {&chunk.definition, 1}));
   DUNLIN_ASSIGN(std::optional<SeriesInfo> owner, series(chunk.key()));
   if (!owner) {
     DUNLIN_ASSIGN(owner, add_series(chunk.key()));

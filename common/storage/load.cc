@@ -7,29 +7,49 @@
 #include "common/storage/log_store.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"
+#include "common/storage/unused_definitions.h"
 
 namespace dunlin::storage {
 
 namespace {
 
 // Adds the latest definition of each stream that only former epochs of a node have, with the id 0.
-Result<void> add_former_streams(Connection& db, const NodeId& node, std::vector<Define>& streams) {
-  std::map<std::string, std::pair<std::int64_t, Bytes>> latest;
+// Takes the fields from unused definitions, except from the latest one of a stream with readings.
+Result<void> review_own_streams(Connection& db, const NodeId& node, Contents& contents) {
+  struct Latest {
+    std::uint64_t version = 0;
+    Bytes definition;
+    bool used = false, present = false;  // true of any version
+  };
+  std::map<std::string, Latest> latest;
+  DUNLIN_ASSIGN(const DefinitionIds unused, unused_definitions(db, node));
   DUNLIN_ASSIGN(
       Statement select,
-      db.prepare("SELECT name, version, definition FROM streams WHERE node = ?1", node.bytes));
+      db.prepare("SELECT name, version, definition, epoch, id FROM streams WHERE node = ?1",
+                 node.bytes));
   DUNLIN_FOR_EACH_ROW(select) {
-    auto& known = latest[std::string(select.text(0))];
+    Latest& known = latest[std::string(select.text(0))];
+    known.used = known.used || !has_definition(unused, Epoch{loaded(select.integer(3))},
+                                               loaded(select.integer(4)));
+    if (!known.definition.empty() && loaded(select.integer(1)) <= known.version) continue;
     const ByteView bytes = select.blob(2);
-    if (known.second.empty() || select.integer(1) > known.first)
-      known = {select.integer(1), Bytes(bytes.begin(), bytes.end())};
+    known.version = loaded(select.integer(1));
+    known.definition.assign(bytes.begin(), bytes.end());
   }
-  for (const Define& present : streams) latest.erase(present.schema.name);
+  for (Define& define : contents.own_streams) {
+    Latest& known = latest[define.schema.name];
+    known.present = true;
+    if (has_definition(unused, contents.epoch, define.id) &&
+        (!known.used || define.version < known.version))
+      define.schema.fields.clear();
+  }
   for (const auto& [name, known] : latest) {
-    const Result<Op> op = decode_op(known.second);
+    if (known.present) continue;
+    const Result<Op> op = decode_op(known.definition);
     const auto* const define = op.ok() ? std::get_if<Define>(&*op) : nullptr;
     if (define == nullptr) return {Errc::corrupt, "cannot read the definition of a stream"};
-    streams.push_back({0, define->version, define->schema});
+    contents.own_streams.push_back(
+        {0, define->version, known.used ? define->schema : StreamSchema{name, {}}});
   }
   return {};
 }
@@ -79,10 +99,11 @@ Result<LogStore::Contents> LogStore::load() {
   }
 
   for (const auto& [log, row] : rows_) {
-    if (log.node == node_ && log.track == kControlTrack)
+    // A gateway has an epoch for each start, and declares nothing lost in them.
+    if (log.node == node_ && log.track == kControlTrack && (!has_history_ || log.epoch == epoch_))
       DUNLIN_TRY(load_own_control(row, contents));
   }
-  if (has_history_) DUNLIN_TRY(add_former_streams(db_, node_, contents.own_streams));
+  if (has_history_) DUNLIN_TRY(review_own_streams(db_, node_, contents));
   for (const auto& [log, row] : rows_) {
     if (!is_own(log) || row.state.head() == 0) continue;
     DUNLIN_ASSIGN(const std::vector<StoredSegment> newest,

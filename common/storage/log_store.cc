@@ -18,6 +18,7 @@
 #include "common/storage/schema.h"
 #include "common/storage/sources.h"
 #include "common/storage/table_snapshots.h"
+#include "common/storage/unused_definitions.h"
 
 namespace dunlin::storage {
 
@@ -296,6 +297,7 @@ Result<void> LogStore::insert(LogRow& row, const SegmentRecord& segment) {
   row.bytes += segment.bytes->size();
   row.segments += 1;
   DUNLIN_TRY(note_snapshot(db_, info));
+  if (has_history_) DUNLIN_TRY(mark_used(db_, info.log, info.streams));
   return insert_boot_spans(last_segment_, info);
 }
 
@@ -433,7 +435,7 @@ Result<void> LogStore::keep_revocation(Hlc hlc, const Op& op) {
   CborWriter writer(operation);
   encode_op(writer, op);
   DUNLIN_TRY(insert_revocation_.run(std::get<Revoke>(op).node.bytes, hlc.value, operation));
-  return note_redefined();
+  return storage::note_redefined(db_);
 }
 
 // Stores a stream's schema or the UTC time of a device's boot. Queries need both to interpret
@@ -453,17 +455,11 @@ Result<void> LogStore::apply_definition(const LogId& log, Seq seq, const Op& op)
                             anchor->monotonic_us, anchor->utc_us, anchor->uncertainty_us);
 }
 
-// Increments a counter in `meta` that makes open readers reload their cached schemas.
-Result<void> LogStore::note_redefined() {
-  DUNLIN_ASSIGN(const std::uint64_t times, read_meta_number(db_, "redefined"));
-  return write_meta(db_, "redefined", std::to_string(times + 1));
-}
-
 // Rebuilds a node's stream definitions and boot times from its log of metadata, after a rollback
 // has removed entries from that log.
 Result<void> LogStore::apply_definitions_again(const LogRow& row) {
   const LogId& log = row.state.id();
-  DUNLIN_TRY(note_redefined());
+  DUNLIN_TRY(storage::note_redefined(db_));
   for (const char* sql : {"DELETE FROM streams WHERE node = ?1 AND epoch = ?2",
                           "DELETE FROM anchors WHERE node = ?1 AND epoch = ?2"}) {
     DUNLIN_TRY(db_.run(sql, log.node.bytes, log.epoch.value));

@@ -24,4 +24,9 @@ Result<void> write_meta(Connection& db, std::string_view key, std::string_view v
       key, value);
 }
 
+Result<void> note_redefined(Connection& db) {
+  DUNLIN_ASSIGN(const std::uint64_t times, read_meta_number(db, "redefined"));
+  return write_meta(db, "redefined", std::to_string(times + 1));
+}
+
 }  // namespace dunlin::storage

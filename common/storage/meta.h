@@ -14,5 +14,7 @@ Result<std::string> read_meta(Connection& db, std::string_view key);
 Result<std::uint64_t> read_meta_number(Connection& db,
                                        std::string_view key);  // returns 0 for an absent key
 Result<void> write_meta(Connection& db, std::string_view key, std::string_view value);
+// Makes open readers load their catalogs again, and look at all logs.
+Result<void> note_redefined(Connection& db);
 
 }  // namespace dunlin::storage

@@ -3,7 +3,9 @@
 #include <malloc.h>
 
 #include "common/core/codec/checksum.h"
+#include "common/core/log/stream_quota.h"
 #include "common/storage/row_values.h"
+#include "common/storage/unused_definitions.h"
 
 namespace dunlin::gateway::history {
 
@@ -254,7 +256,41 @@ Result<void> Compactor::expire(Job& job, bool now) {
   }
   DUNLIN_TRY(settle(job));
   DUNLIN_TRY(truncate_logs(job));
-  return options_.bytes_max > 0 ? keep_bound(job) : Result<void>();
+  if (options_.bytes_max > 0) DUNLIN_TRY(keep_bound(job));
+  return mark_unused_definitions(job, now);
+}
+
+// That reads the index of all chunks of a node, so it leaves out the nodes with ample room.
+Result<void> Compactor::mark_unused_definitions(Job& job, bool now) {
+  const auto purges = std::ranges::count_if(*corrections_, &query::Correction::purged);
+  std::set<NodeId> nodes = catalog_->over_quota();
+  const Duration pause = std::chrono::minutes(nodes.empty() ? 60 : 1);
+  if (!now && marked_ && now_ < *marked_ + pause && purges == marked_purges_) return {};
+  for (std::span<const Catalog::Log> left = catalog_->logs(); !left.empty();) {
+    const NodeId node = left.front().log.node;
+    std::set<const Catalog::Shape*> shapes;
+    std::size_t cost = 0, count = 0;
+    for (const Catalog::Log& log : catalog_->logs_of(node)) {
+      left = left.subspan(1);
+      count += log.definitions->size();
+      for (const auto& [id, shape] : *log.definitions) {
+        if (shapes.insert(shape).second)
+          cost += definition_cost(StreamSchema{shape->written, shape->as_written()});
+      }
+    }
+    if (cost > kOriginDefinitionsMax - kOwnDefinitionsMax ||
+        count > kRepeatedDefinitionsMax / 8 * 7)
+      nodes.insert(node);
+  }
+  for (const NodeId& node : nodes) {
+    DUNLIN_TRY(job.commit());
+    DUNLIN_ASSIGN(const auto ids, storage::definitions_without_chunks(job.db, node));
+    job.write([node, ids](History& to) { return storage::mark_unused(to.db(), node, ids); });
+  }
+  DUNLIN_TRY(job.commit());
+  marked_ = now_;
+  marked_purges_ = purges;
+  return {};
 }
 
 // Segments that came during this job do not count, because compaction will make them smaller.

@@ -59,6 +59,7 @@ class Compactor {
   Result<std::uint64_t> excess_bytes();
   Result<void> discard_stuck(Job& job);
   Result<void> keep_bound(Job& job);
+  Result<void> mark_unused_definitions(Job& job, bool now);
   Result<void> shrink();
 
   std::string path_;
@@ -80,7 +81,8 @@ class Compactor {
   std::int64_t counted_ = 0;                             // segments up to this id are in `logs_`
   std::map<std::int64_t, Log> logs_;                     // by row id
   std::optional<Duration> expired_, thinned_;            // when that was last done, in running time
-  std::optional<Instant> limited_;
+  std::optional<Instant> limited_, marked_;
+  std::ptrdiff_t marked_purges_ = 0;  // the number of purges at `marked_`
   bool behind_ = false, freed_ = true, over_bound_ = false;
 };
 

@@ -40,8 +40,7 @@ Result<bool> release_copied(Job& job, const LocalLog& local) {
 
 // Makes sinks and catalogs look at all logs again. By themselves they notice only new segments.
 Result<void> wake_followers(History& to) {
-  DUNLIN_ASSIGN(const std::uint64_t count, storage::read_meta_number(to.db(), "redefined"));
-  return storage::write_meta(to.db(), "redefined", std::to_string(count + 1));
+  return storage::note_redefined(to.db());
 }
 
 // Replaces all that some gateways have sent with gaps.

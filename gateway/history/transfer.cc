@@ -1,5 +1,6 @@
 // Checks the records of a peer, and adds those readings that history lacks.
 #include "common/storage/row_values.h"
+#include "common/storage/unused_definitions.h"
 #include "gateway/history/copy.h"
 
 namespace dunlin::gateway::history {
@@ -8,6 +9,21 @@ namespace {
 
 using storage::loaded;
 using storage::SeriesKey;
+
+// Makes the next catalog load those definitions of a page that are marked as unused.
+// Returns whether there are any.
+Result<bool> recall_definitions(Job& job, const Catalog::Log& log, const RecordPage& page) {
+  if (!log.over_quota) return false;
+  DUNLIN_ASSIGN(const auto unused, storage::unused_definitions(job.db, log.log.node));
+  std::vector<std::uint64_t> ids;
+  for (const RecordPage::Chunk& chunk : page.chunks) {
+    if (storage::has_definition(unused, log.log.epoch, chunk.record.definition))
+      ids.push_back(chunk.record.definition);
+  }
+  if (ids.empty()) return false;
+  job.write([id = log.log, ids](History& to) { return storage::mark_used(to.db(), id, ids); });
+  return true;
+}
 
 Error bad_record(const std::string& what) {
   return {Errc::malformed, "it has sent " + what};
@@ -495,6 +511,8 @@ Result<void> Transfer::take(Job& job, RecordPage page) {
   DUNLIN_ASSIGN(local_, LocalLog::read(job, fetch_.log));
   if (!gap_) fetch_.entries = (fetch_.entries & local_.missing) - local_.whole();
   if (fetch_.entries.empty()) return history_changed();
+  DUNLIN_ASSIGN(const bool recalled, recall_definitions(job, *log_, page));
+  if (recalled) return job.commit();  // the next request asks for the same page
   if (refill_) return take_refill(job, std::move(page));
   for (const RecordPage::Range& range : page.ranges) DUNLIN_TRY(take_range(job, range));
   for (RecordPage::Chunk& chunk : page.chunks) DUNLIN_TRY(take_chunk(job, std::move(chunk)));

@@ -183,6 +183,12 @@ std::optional<std::size_t> StoredLogs::add(const query::FollowedSegment& segment
     defined += part.end - part.begin;
     timed = timed && (part.started || !segment.fresh.contains(part.seq));
   }
+  // The catalog leaves out a definition of compacted readings only after they are gone.
+  if (defined < segment.readings && log != nullptr && log->over_quota &&
+      !catalog_->over_quota().contains(log->log.node)) {
+    const auto covered = storage::History(follower_.db()).coverage(log->id);
+    if (covered.ok() && covered->entries.contains(segment.interval)) defined = segment.readings;
+  }
   const bool overdue = request.overdue.contains(*segment.fresh.first());
   if (overdue && defined < segment.readings)
     out.damage = "readings of log " + request.log.log.to_string() + ": their stream is not defined";

@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "common/base/wall_clock.h"
+#include "tests/support/corrections.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"
 #include "tests/support/small_disk.h"
@@ -144,6 +145,33 @@ TEST(Write, ANearlyFullDiskRefusesClientsButKeepsTheReadingsOfInputs) {
   EXPECT_TRUE(eventually([&] { return gateway.sql_integer(later) > 0; }));
   EXPECT_EQ(gateway.get("/health").status, 503);
   EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM streams WHERE name = 'cpu'"), 0);
+}
+
+TEST(Write, APurgeGivesTheQuotaOfAStreamBack) {
+  const test::TempDir folder;
+  // With a bound, compaction does not wait for an idle processor.
+  Member gateway(folder, {.name = "home", .gateway = true, .storage_keys = "max_bytes = '1GiB'\n"});
+  DUNLIN_ASSERT_OK(gateway.start());
+  const auto takes = [&](const std::string& lines) {
+    return post(gateway, kSeconds, lines).status == 204;
+  };
+  const auto field = [](int i) { return std::string(120, 'f') + std::to_string(i) + "=1"; };
+  std::string wide = field(0);
+  for (int i = 1; i < 150; ++i) wide += "," + field(i);
+  ASSERT_TRUE(takes("air t=1 1\njunk0 " + wide + "\njunk1 " + wide));
+  for (int i = 300; takes("junk" + std::to_string(i % 2) + " " + field(i / 2));) ++i;
+  const std::string more = "air t=1," + wide + " 2\nsoil " + wide;
+  ASSERT_FALSE(takes(more));
+
+  test::purge(gateway,
+              test::correct(gateway, R"({"action":"delete","streams":["junk0","junk1"]})"));
+  ASSERT_TRUE(eventually([&] {
+    return gateway.sql_integer("SELECT count(*) FROM meta WHERE key GLOB 'unused *'") > 0;
+  }));
+  ASSERT_EQ(gateway.stop(), 0);
+  DUNLIN_ASSERT_OK(gateway.start());
+  EXPECT_TRUE(takes(more + "\njunk0 n=7i"));
+  EXPECT_EQ(gateway.sql_integer("SELECT count(t) + (SELECT sum(n) FROM junk0) FROM air"), 2 + 7);
 }
 
 TEST(Write, AFullDiskIsAServerErrorUntilThereIsRoom) {

@@ -5,7 +5,8 @@
 #include "dunlin/stream.h"
 
 // Every node that stores a log keeps the log's stream definitions in memory, in all their versions.
-// These quotas bound that memory for each origin, in the bytes of definition_cost().
+// These quotas bound that memory for each origin, in the bytes of definition_cost(). On a gateway,
+// definitions that no stored reading uses do not count (storage/unused_definitions.h).
 namespace dunlin {
 
 // An input defines no more than this in one run, so that one sensor leaves room for the others.
@@ -18,6 +19,8 @@ inline constexpr std::size_t kInputNewStreamsMax = kInputDefinitionsMax / 8 * 7;
 inline constexpr std::size_t kOwnNewStreamsMax = kOwnDefinitionsMax / 4 * 3;
 // Queries, rules and sinks ignore the further definitions of one node, counted over all its epochs.
 inline constexpr std::size_t kOriginDefinitionsMax = 12 << 20;
+// Definitions of a schema that the node has had before take no quota, but 96 bytes of memory each.
+inline constexpr std::size_t kRepeatedDefinitionsMax = 2'000'000;
 
 inline std::size_t definition_cost(const Field& field) {
   return 96 + field.name.size() + field.unit.size();

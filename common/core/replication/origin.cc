@@ -109,20 +109,23 @@ Result<void> Origin::start(const Moment& now, const std::vector<Define>& streams
   if (c_.role == Role::gateway && std::ranges::any_of(tracks_, has_readings))
     epoch_wanted_ = std::exchange(perhaps_copied_, false);
   for (const Define& define : streams) {
-    if (!define.schema.name.starts_with(kSummaryPrefix))
+    const bool unused = define.schema.fields.empty();
+    if (!unused && !define.schema.name.starts_with(kSummaryPrefix))
       c_.inputs.took(define.schema.name, now.mono);
     const auto [known, fresh] = streams_.try_emplace(define.schema.name);
     Define& latest = known->second.latest;
     if (fresh || define.version > latest.version) latest = define;
     // A gateway begins many epochs, so each defines a stream only with its first reading.
-    if (epoch_wanted_) latest.id = 0;
+    if (epoch_wanted_ || latest.schema.fields.empty()) latest.id = 0;
     if (epoch_wanted_ || define.id == 0) continue;
+    last_stream_id_ = std::max(last_stream_id_, define.id);
+    if (unused) continue;
     defines_.push_back(define);
     defines_cost_ += definition_cost(define.schema);
-    last_stream_id_ = std::max(last_stream_id_, define.id);
   }
   for (const auto& [name, known] : streams_) {
-    if (known.latest.id == 0) defines_cost_ += definition_cost(known.latest.schema);
+    if (known.latest.id == 0 && !known.latest.schema.fields.empty())
+      defines_cost_ += definition_cost(known.latest.schema);
   }
   const bool renamed =
       std::exchange(c_.table.nodes[c_.self()], {c_.signer.public_key(), options_.name}).name !=
@@ -171,7 +174,9 @@ Result<void> Origin::append(const Moment& now, const Append& append) {
 }
 
 bool Origin::admits(const std::string& stream, bool may_be_new) const {
-  return streams_.contains(stream) || (may_be_new && defines_cost_ < kOwnNewStreamsMax);
+  const auto known = streams_.find(stream);
+  return (known != streams_.end() && !known->second.latest.schema.fields.empty()) ||
+         (may_be_new && defines_cost_ < kOwnNewStreamsMax);
 }
 
 Result<void> Origin::take(const Moment& now, const Append& append) {
@@ -256,11 +261,14 @@ Result<void> Origin::buffer(const Moment& now, const Append& append, OwnTrack& h
   if (cost > 0 && defines_cost_ + cost > kOwnDefinitionsMax)
     return {Errc::too_large,
             "this node has used up its quota of streams and fields, so it cannot add to " +
-                append.schema.name};
+                append.schema.name +
+                (c_.role == Role::gateway
+                     ? "; delete and purge unwanted streams, then restart the gateway"
+                     : "")};
   // All checks are done. From here on nothing fails.
   if (c_.role == Role::gateway && std::exchange(perhaps_copied_, false)) epoch_wanted_ = true;
   if (fresh) {
-    if (fresh->defines || inherited) {
+    if (fresh->latest.id > last_stream_id_) {
       last_stream_id_ = fresh->latest.id;
       defines_.push_back(fresh->latest);
       defines_cost_ += cost;

@@ -19,9 +19,8 @@ void QuotaWatch::add_to(node::NodeReport& report) {
          .code = "stream_quota",
          .cause =
              "The node has too many streams, fields or boots, so queries leave some of them out.",
-         .advice =
-             "Look at its streams in the console. If they are junk, run `dunlin device revoke "
-             "NAME --invalidate-all`.",
+         .advice = "Look at its streams in the console. If they are junk, delete and purge them, "
+                   "or run `dunlin device revoke NAME --invalidate-all`.",
          .node = node});
   }
   const auto corrections = query::CorrectionWatch(database_).applied();

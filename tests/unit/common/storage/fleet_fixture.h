@@ -10,6 +10,7 @@
 
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/chain.h"
+#include "common/core/log/stream_quota.h"
 #include "common/security/keys.h"
 #include "common/storage/log_store.h"
 #include "tests/support/temp_dir.h"
@@ -40,6 +41,20 @@ class Origin {
   void define(std::uint64_t id, std::uint64_t version, StreamSchema schema) {
     append(kControlTrack, {Define{id, version, std::move(schema)}});
     flush(kControlTrack);
+  }
+
+  // Defines a few more streams of 200 integers than a node's quota holds. Returns the last id.
+  std::uint64_t define_beyond_quota(std::uint64_t first) {
+    StreamSchema wide;
+    for (int i = 0; i < 200; ++i)
+      wide.fields.push_back({std::to_string(i), FieldType::int64, std::string(128, 'u'), 0});
+    const std::uint64_t last = first + kOriginDefinitionsMax / definition_cost(wide) + 3;
+    for (std::uint64_t id = first; id <= last; ++id) {
+      wide.name = "wide" + std::to_string(id);
+      append(kControlTrack, {Define{id, 1, wide}});
+    }
+    flush(kControlTrack);
+    return last;
   }
 
   Seq append(Track track, std::vector<Op> ops) {

@@ -8,6 +8,7 @@
 #include "common/query/query.h"
 #include "common/series/read_set.h"
 #include "common/series/rollup_codec.h"
+#include "common/storage/log_file.h"
 #include "tests/support/compaction.h"
 #include "tests/support/generators.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
@@ -116,6 +117,36 @@ class HistoryTest : public FleetTest {
   std::vector<std::string> warnings_;
   std::uint64_t decoded_ = 0;
 };
+
+TEST_F(HistoryTest, DefinitionsTakeQuotaOnlyWhileReadingsUseThem) {
+  const std::uint64_t last = origin_.define_beyond_quota(2);
+  const auto write = [this](std::uint64_t id, std::int64_t day) {
+    origin_.append(
+        {storage::fleet::integers(id, {{day * kDayMicros, std::vector<std::int64_t>(200)}})});
+  };
+  const auto catalog = [this] {
+    storage::Connection db = storage::open_log_file(path_).value();
+    return Catalog::load(db).value();
+  };
+  const auto is_loaded = [&](std::uint64_t id) {
+    return catalog()->find(origin_.log())->definitions->contains(id);
+  };
+  for (std::uint64_t id = 2; id < last - 10; ++id) write(id, 0);
+  origin_.flush();
+  for (std::uint64_t id = last - 10; id < last; ++id) write(id, 100);
+  origin_.flush();
+  pack();
+  EXPECT_EQ(catalog()->over_quota().size(), 1U);
+  EXPECT_FALSE(is_loaded(last - 1));
+
+  expire({.raw = kDay, .hourly = kDay, .strict = true}, 50, 50);
+  EXPECT_TRUE(catalog()->over_quota().empty());
+  EXPECT_TRUE(is_loaded(last - 1));
+  EXPECT_FALSE(is_loaded(last)) << "the quota still bounds the memory";
+  write(last, 100);
+  origin_.flush();
+  EXPECT_TRUE(is_loaded(last)) << "a reading needs no compaction to get its definition back";
+}
 
 TEST_F(HistoryTest, WaitsUntilALogHasEnoughReadingsOrGoesQuiet) {
   Compactor compactor = *test::open_compactor(*store_);

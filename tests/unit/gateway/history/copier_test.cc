@@ -116,7 +116,7 @@ class CopierTest : public testing::Test {
   void replicate(CopyingGateway& to, Interval entries) {
     Changes changes;
     for (const auto& [log, wanted] :
-         {std::pair(log().control(), Interval{1, 2}), std::pair(log(), entries)}) {
+         {std::pair(log().control(), Interval{1, last_control_}), std::pair(log(), entries)}) {
       const auto stored = device_.store.read(log, wanted, 1 << 30);
       for (const StoredSegment& each : *stored) {
         DecodedSegment decoded = *decode_segment(*parse_segment(each.bytes));
@@ -175,10 +175,29 @@ class CopierTest : public testing::Test {
   Random random_{1};
   Instant now_{};
   std::string whole_, hours_;
+  Seq last_control_ = 2;
   bool lossy_ = false;
   int pages_ = 0;
   std::function<void(ChunkRecord&)> forge_ = [](ChunkRecord&) {};
 };
+
+TEST_F(CopierTest, ACopyBringsBackADefinitionThatWasLeftOutAsUnused) {
+  const std::uint64_t last = origin_.define_beyond_quota(2) + 1;
+  origin_.define(last, 1, {"soil", {{"n", FieldType::int64, "", 0}}});
+  last_control_ = last + 1;
+  origin_.append({storage::fleet::integers(last, {{kFirstHour, {7}}})});
+  origin_.flush();
+  write(1);
+  constexpr Seq kLast = 2 * kEntries + 1;
+  replicate(old_, {kEntries + 1, kEntries + 1});
+  old_.compact();
+  replicate(old_, {kEntries + 2, kLast});
+  replicate(new_, {kLast, kLast});
+  for (CopyingGateway* const each : {&old_, &new_}) each->compact();
+  ASSERT_TRUE(released(old_).contains(kEntries + 1));
+  pass(60);
+  EXPECT_THAT(new_.ask("SELECT n || ';' FROM stream_soil"), testing::StartsWith("7;"));
+}
 
 TEST_F(CopierTest, TruncationWaitsForPeersAndSinks) {
   const Options with_peers{.may_truncate = std::bind_front(&Copier::may_truncate, &old_.copier)};
