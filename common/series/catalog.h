@@ -151,7 +151,7 @@ class Catalog {
     Seq last = kSeqMax;
     // Orders the logs of a device with points: the clock (Hlc) at which the epoch began. Else 0.
     std::uint64_t began = 0;
-    bool over_quota = false;  // some definitions of the node are ignored, and will stay unknown
+    bool over_quota = false;  // some definitions of the node are left out, perhaps only unused ones
     bool corrected = false;   // some of the definitions have `steps`
     std::uint64_t stamp = 0;  // a hash of the device's revocations and replacements; 0 without any
   };

@@ -159,7 +159,6 @@ class LogStore {
   Result<void> set_aside(LogRow& row, Seq from, const SegmentInfo& winner, Seq parting);
   Result<void> apply_control(const SegmentRecord& segment, std::map<LogId, LogRow>& changed);
   Result<void> keep_revocation(Hlc hlc, const Op& op);
-  Result<void> note_redefined();
   Result<void> apply_definition(const LogId& log, Seq seq, const Op& op);
   Result<void> apply_definitions_again(const LogRow& row);
   Result<void> roll_back(const Rollback& rollback, std::map<LogId, LogRow>& changed);
