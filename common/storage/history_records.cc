@@ -32,7 +32,7 @@ void members(auto& io, Is<SeriesKey> auto& of) {
 }
 void chunk_members(auto& io, char letter, auto& of) {
   io.type(letter);
-  io(of.log, of.definition, of.boot, of.times, of.entries, of.readings, of.sender);
+  io(of.log, of.definition, of.boot, of.times, of.entries, of.readings, of.senders);
   io.require(!of.times.empty());
 }
 void members(auto& io, Is<ChunkRecord> auto& of) {
@@ -46,7 +46,7 @@ void members(auto& io, Is<ChunkInfo> auto& of) {
 }
 void members(auto& io, Is<EntryRange> auto& of) {
   io.type('R');
-  io(of.log, of.entries, of.times, of.readings, of.arrived, of.arrived_utc, of.before, of.sender,
+  io(of.log, of.entries, of.times, of.readings, of.arrived, of.arrived_utc, of.before, of.senders,
      of.thinned);
 }
 void members(auto& io, Is<Gap> auto& of) {
@@ -92,6 +92,10 @@ class RecordWriter {
   void put(const std::optional<Type>& value) {
     put(value.has_value());
     if (value) put(*value);
+  }
+  void put(const Senders& senders) {
+    put(senders.size());
+    for (const NodeId& each : senders) put(each);
   }
   void put(const IntervalSet& set) {
     put(set.intervals().size());
@@ -150,6 +154,13 @@ class RecordReader {
   template <typename Type>
   void get(std::optional<Type>& value) {
     if (number() != 0) get(value.emplace());
+  }
+  void get(Senders& senders) {
+    for (std::uint64_t left = number(); left > 0 && ok_; --left) {
+      NodeId each;
+      get(each);
+      senders.insert(each);
+    }
   }
   void get(IntervalSet& set) {
     for (std::uint64_t left = number(); left > 0 && ok_; --left) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <optional>
+#include <set>
 #include <string>
 
 #include "common/base/sha256.h"
@@ -28,6 +29,10 @@ struct SeriesKey {
   auto operator<=>(const SeriesKey&) const = default;
 };
 
+// All gateways through which a copy has come. Without any, this gateway has verified the author's
+// signature.
+using Senders = std::set<NodeId>;
+
 // What the readings of a chunk have in common, and where they lie.
 struct ChunkMeta {
   LogId log = {};
@@ -36,8 +41,7 @@ struct ChunkMeta {
   TimeSpan times = {};                     // UTC
   Interval entries = {};                   // the readings are of some of these entries
   std::uint64_t readings = 0;
-  // The gateway that sent the chunk. Without one, this gateway has verified the author's signature.
-  std::optional<NodeId> sender = {};
+  Senders senders = {};
 };
 
 // Readings of one series and log as they were written, or the rollups that have replaced them.
@@ -59,7 +63,7 @@ struct EntryRange {
   Duration arrived = {};  // by Arrivals::running(), which no jump of the clock moves
   UtcMicros arrived_utc = 0;
   Hash before = {};  // the hash of the entry before the first; zeros if it is unknown
-  std::optional<NodeId> sender = {};
+  Senders senders = {};
   bool thinned = false;  // its clocks are only as exact as the known corrections need
 };
 // The logical clocks of a range, by entry. Each holds until the next one.

@@ -20,8 +20,8 @@ constexpr std::size_t kIndexedTagsBytesMax = 4096;
 // Sorts readings of one log into their series, and makes chunks of them.
 class Sorter {
  public:
-  Sorter(Job& job, const Catalog::Log& log, std::optional<NodeId> sender = {})
-      : job_(job), log_(log), sender_(sender) {}
+  Sorter(Job& job, const Catalog::Log& log, storage::Senders senders = {})
+      : job_(job), log_(log), senders_(std::move(senders)) {}
 
   // The log must define the stream. `rank` is that of a single reading, if it has one already.
   // Returns the UTC of the readings.
@@ -64,7 +64,7 @@ class Sorter {
 
   Job& job_;
   const Catalog::Log& log_;
-  const std::optional<NodeId> sender_;
+  const storage::Senders senders_;
   std::map<ChunkShape, Shaped> shapes_;
   std::map<std::string, Stream> streams_;
   std::optional<std::int64_t> all_series_;
@@ -170,7 +170,7 @@ Result<void> Sorter::add_series(const Shaped& shaped, const std::string& tags,
     return saturating_add(shaped.rows.times[row], shaped.started.value_or(0));
   };
   const ChunkRecord like{
-      {.log = log_.log, .times = {job_.now.utc, job_.now.utc}, .sender = sender_},
+      {.log = log_.log, .times = {job_.now.utc, job_.now.utc}, .senders = senders_},
       shaped.schema->written,
       tags};
   while (!order.empty()) {
@@ -337,7 +337,7 @@ Result<void> place_untimed(Job& job) {
       DUNLIN_ASSIGN(const std::optional<ChunkRecord> record, job.read(series, chunk));
       if (!record) continue;
       DUNLIN_ASSIGN(const ChunkRows rows, ChunkRows::decode(record->body));
-      Sorter sorter(job, *log, chunk.sender);
+      Sorter sorter(job, *log, chunk.senders);
       TimeSpan times;
       for (std::size_t row = 0; row < rows.times.size(); ++row) {
         Samples one{chunk.definition, chunk.boot, 0, Rows(rows.columns.size())};

@@ -31,7 +31,7 @@ Result<bool> release_copied(Job& job, const LocalLog& local) {
   std::vector<OldSegment> all;
   for (const Interval& each : copied.intervals()) {
     DUNLIN_ASSIGN(const auto ranges, job.history.ranges(local.id, each));
-    if (std::ranges::any_of(ranges, [](const auto& range) { return range.sender.has_value(); }))
+    if (std::ranges::any_of(ranges, [](const auto& range) { return !range.senders.empty(); }))
       all.push_back({{local.state.id(), each}});
   }
   if (!all.empty()) DUNLIN_TRY(job.options.release(all));
@@ -43,14 +43,21 @@ Result<void> wake_followers(History& to) {
   return storage::note_redefined(to.db());
 }
 
+bool came_through(const storage::Senders& senders, const std::set<NodeId>& gateways) {
+  return std::ranges::any_of(senders, [&](const NodeId& each) { return gateways.contains(each); });
+}
+
+bool came_through(const RecordPage& page, const std::set<NodeId>& gateways) {
+  const auto range = [&](const auto& each) { return came_through(each.range.senders, gateways); };
+  const auto chunk = [&](const auto& each) { return came_through(each.record.senders, gateways); };
+  return std::ranges::any_of(page.ranges, range) || std::ranges::any_of(page.chunks, chunk);
+}
+
 // Replaces all that some gateways have sent with gaps.
 Result<void> remove_sent(Job& job, const std::set<NodeId>& senders) {
-  const auto is_sent = [&](const auto& record) {
-    return record.sender && senders.contains(*record.sender);
-  };
   std::map<LogId, IntervalSet> sent;
   const auto note_range = [&](const storage::EntryRange& range) -> Result<void> {
-    if (is_sent(range)) sent[range.log].insert(range.entries);
+    if (came_through(range.senders, senders)) sent[range.log].insert(range.entries);
     return {};
   };
   DUNLIN_TRY(
@@ -59,7 +66,7 @@ Result<void> remove_sent(Job& job, const std::set<NodeId>& senders) {
   for (const auto& [log, each] : sent) DUNLIN_TRY(take_back(job, log, each, kAllTimes));
   std::vector<ChunkInfo> chunks;
   const auto note_chunk = [&](const ChunkInfo& chunk) -> Result<void> {
-    if (is_sent(chunk)) chunks.push_back(chunk);
+    if (came_through(chunk.senders, senders)) chunks.push_back(chunk);
     return {};
   };
   DUNLIN_TRY(job.history.for_each<ChunkInfo>(note_chunk, "SELECT record FROM history_index"));
@@ -120,18 +127,18 @@ Result<void> Copier::follow_revocations(Job& job) {
       job.db.query_text("SELECT count(*) || ' ' || ifnull(max(hlc), 0) FROM main.revocations"));
   if (present == revocations_) return {};
   DUNLIN_ASSIGN(revoked_, storage::read_revocations(job.db));
-  std::set<NodeId> distrusted;
+  distrusted_.clear();
   std::uint64_t hash = 0;
   for (const auto& [node, revoke] : revoked_) {
     if (!revoke.ends.empty()) continue;
-    distrusted.insert(node);
+    distrusted_.insert(node);
     hash = xxh64(node.bytes, hash) >> 1;
   }
   DUNLIN_ASSIGN(const std::uint64_t done, storage::read_meta_number(job.db, "distrusted"));
   if (hash != done) {
     transfer_.reset();
     generation_ += 1;
-    DUNLIN_TRY(remove_sent(job, distrusted));
+    DUNLIN_TRY(remove_sent(job, distrusted_));
     job.write([hash](History& to) {
       return storage::write_meta(to.db(), "distrusted", std::to_string(hash));
     });
@@ -352,7 +359,11 @@ Result<void> Copier::take_page(Job& job, Peer& peer, RecordPage page) {
     return job.commit();
   }
   if (!peer.manages) return {};
-  const Result<void> taken = transfer.take(job, std::move(page));
+  // The peer may not know of a revocation yet.
+  const Result<void> taken =
+      came_through(page, distrusted_)
+          ? Error{Errc::malformed, "it has sent copies from a revoked gateway"}
+          : transfer.take(job, std::move(page));
   if (!taken.ok()) {
     const Errc code = taken.error().code;
     retry_at = now_ + seconds(code == Errc::backpressure ? 5 : 60);

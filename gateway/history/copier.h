@@ -81,6 +81,7 @@ class Copier {
   bool has_room_ = true, started_ = false;
   std::map<NodeId, Peer> peers_;
   std::map<NodeId, Revoke> revoked_;
+  std::set<NodeId> distrusted_;             // those of them whose copies are invalid
   std::optional<std::string> revocations_;  // changes with `revoked_`
   std::map<LogId, Lack> lacks_;
   std::set<NodeId> coming_, stuck_;   // the authors of missing readings

@@ -56,7 +56,7 @@ Result<bool> PageReader::add_ranges() {
   for (storage::EntryRange& range : ranges) {
     if (fetch_.entries.intersects(range.entries)) {
       DUNLIN_ASSIGN(storage::EntryClocks clocks, job_.history.clocks(log_.id, range));
-      if (!take_room(kRecordBytes +
+      if (!take_room(kRecordBytes + sizeof(NodeId) * range.senders.size() +
                      std::max(storage::encode_record(clocks).size(), clocks.size() / 2)))
         return false;
       range.arrived = job_.now.running - range.arrived;
@@ -180,7 +180,7 @@ Result<LocalLog> LocalLog::read(Job& job, const LogId& log) {
     out.missing_times.extend(gap.times);
     DUNLIN_ASSIGN(const auto ranges, job.history.ranges(out.id, gap.entries));
     for (const storage::EntryRange& range : ranges) {
-      if (range.sender) out.partial.insert(range.entries);
+      if (!range.senders.empty()) out.partial.insert(range.entries);
     }
   }
   out.partial = out.partial & out.missing;

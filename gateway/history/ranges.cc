@@ -55,7 +55,7 @@ Result<void> thin_ranges(Job& job, const Catalog::Log& log, bool short_of_room) 
     EntryRange joined = ranges[begin];
     for (; end < ranges.size(); ++end) {
       const EntryRange& next = ranges[end];
-      if (next.entries.first != joined.entries.last + 1 || next.sender != joined.sender ||
+      if (next.entries.first != joined.entries.last + 1 || next.senders != joined.senders ||
           !arrived_together(joined, next, job.now.running) ||
           (!short_of_room && joined.readings + next.readings > kJoinedReadingsMax))
         break;

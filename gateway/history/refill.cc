@@ -60,7 +60,7 @@ Result<std::optional<Refill>> Refill::plan(Job& job, const Retention& retention,
     DUNLIN_ASSIGN(const auto ranges, job.history.ranges(log->id, {1, log->last}));
     for (const storage::EntryRange& range : ranges) {
       if (!range.times.overlaps(gap.times) && !range.times.overlaps(out.times)) continue;
-      copied = copied || range.sender;
+      copied = copied || !range.senders.empty();
       fetch.entries.insert(range.entries);
     }
     fetch.entries = fetch.entries & to_set({1, log->last});

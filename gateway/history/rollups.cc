@@ -186,9 +186,9 @@ class PeriodRoller {
                        TimeSpan times, Interval entries) {
     const ChunkInfo& info = source.chunk.info;
     const auto [place, fresh] = places_.try_emplace(
-        {series, info.series, source.chunk.log, info.definition, info.sender}, owners_.size());
+        {series, info.series, source.chunk.log, info.definition, info.senders}, owners_.size());
     if (fresh) {
-      const ChunkRecord like{{info.log, info.definition, {}, times, entries, 0, info.sender},
+      const ChunkRecord like{{info.log, info.definition, {}, times, entries, 0, info.senders},
                              source.record.stream,
                              source.record.tags};
       owners_.push_back({&source.chunk, {like, source.rows.chunk().tags(row)}});
@@ -252,9 +252,9 @@ class PeriodRoller {
   }
 
   std::vector<Owner> owners_;
-  std::map<std::tuple<std::uint64_t, std::int64_t, const Catalog::Log*, std::uint64_t,
-                      std::optional<NodeId>>,
-           std::size_t>
+  std::map<
+      std::tuple<std::uint64_t, std::int64_t, const Catalog::Log*, std::uint64_t, storage::Senders>,
+      std::size_t>
       places_;
   std::map<std::uint64_t, std::vector<Reading>> readings_;  // by the hash of their shown tags
 };
@@ -375,7 +375,7 @@ Result<void> merge_rollups(Job& job, const SeriesInfo& series, std::span<const C
   std::vector<ChunkInfo> all;
   std::ranges::remove_copy_if(chunks, std::back_inserter(all), &ChunkInfo::has_readings);
   const auto kind = [](const ChunkInfo& each) {
-    return std::tuple(each.log, each.definition, each.sender, window_of(each.times.first));
+    return std::tuple(each.log, each.definition, each.senders, window_of(each.times.first));
   };
   std::ranges::sort(all, {}, [&](const ChunkInfo& each) {
     return std::tuple(kind(each), each.times.first, each.entries.first, each.id);

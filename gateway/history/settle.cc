@@ -106,7 +106,7 @@ Result<void> merge_series(Job& job, const SeriesInfo& series, bool eagerly) {
     more = more && std::ssize(found) == kAround;
   }
   const auto kind = [](const ChunkInfo* each) {
-    return std::tie(each->log, each->definition, each->boot, each->sender, each->state,
+    return std::tie(each->log, each->definition, each->boot, each->senders, each->state,
                     each->shown_tags);
   };
   std::vector<const ChunkInfo*> raw;

@@ -32,6 +32,13 @@ Error history_changed() {
   return {Errc::backpressure, "the history has changed during the copy"};
 }
 
+Result<void> add_sender(storage::Senders& senders, const NodeId& peer) {
+  constexpr std::size_t kSendersMax = 256;
+  senders.insert(peer);
+  if (senders.size() > kSendersMax) return bad_record("a record with too many senders");
+  return {};
+}
+
 bool is_written_tags(const std::string& json) {
   const Result<Tags> tags = tags_from_json(json);
   return tags.ok() && tags_json(*tags) == json;
@@ -189,7 +196,7 @@ Result<void> Transfer::take_range(Job& job, const RecordPage::Range& given) {
     part.arrived = job.now.running - age;
     part.arrived_utc = std::clamp<UtcMicros>(range.arrived_utc, -kAgeMax.count(),
                                              std::max<UtcMicros>(job.now.utc - age.count(), 0));
-    part.sender = peer_;
+    DUNLIN_TRY(add_sender(part.senders, peer_));
     if (each.first != range.entries.first) part.before = {};
     storage::EntryClocks clocks;
     for (const auto& [seq, clock] : given.clocks) {
@@ -374,7 +381,7 @@ Result<void> Transfer::merge_rollup(Job& job, RecordPage::Chunk chunk) {
 
 Result<void> Transfer::take_chunk(Job& job, RecordPage::Chunk chunk) {
   ChunkRecord& record = chunk.record;
-  record.sender = peer_;
+  DUNLIN_TRY(add_sender(record.senders, peer_));
   const auto shape = log_->definitions->find(record.definition);
   if (shape == log_->definitions->end())
     return bad_record("readings whose definition this gateway lacks");

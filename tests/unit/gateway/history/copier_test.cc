@@ -454,6 +454,26 @@ TEST_F(CopierTest, OnlyARevocationThatInvalidatesAllRemovesCopies) {
               testing::AllOf(testing::StartsWith("3000 "), HasSubstr("lacks readings")));
 }
 
+TEST_F(CopierTest, ARevocationRemovesACopyOfACopyAndKeepsItOut) {
+  join();
+  pass();
+  CopyingGateway third(3);
+  replicate(third, {kEntries - 2, kEntries});
+  const auto exchange = [&] {
+    for (int i = 0; i < 30; ++i, now_ += std::chrono::seconds(1)) {
+      step(new_, third);
+      step(third, new_);
+    }
+    third.compact();
+  };
+  exchange();
+  ASSERT_EQ(third.ask(), whole_);
+  third.revoke({old_.id, {}});
+  exchange();
+  EXPECT_THAT(third.ask(),
+              testing::AllOf(testing::StartsWith("3000 "), HasSubstr("lacks readings")));
+}
+
 TEST_F(CopierTest, ARevokedLogIsCopiedWithoutAnySegment) {
   old_.compact();
   replicate(new_, {kSeqMax, kSeqMax});
