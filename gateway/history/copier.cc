@@ -17,6 +17,8 @@ using std::chrono::seconds;
 constexpr Duration kSignedFirst = seconds(3);
 // Replication brings a new log within this time, unless it refuses the log.
 constexpr Duration kNewLogWithin = seconds(12);
+// After this time the source of missing readings may be gone for good, so only a notice stays.
+constexpr Duration kWarnOfMissing = std::chrono::days(7);
 constexpr int kTriesMax = 8;
 constexpr std::size_t kListedLogsMax = 100'000, kMissingIntervalsMax = 4096;
 
@@ -336,6 +338,10 @@ Result<void> Copier::review(Job& job) {
   for (const Gap& gap : gaps) {
     if (awaits_copy(gap) && logs.insert(*gap.log).second) DUNLIN_TRY(plan_copy(job, *gap.log));
   }
+  newly_stuck_ = std::ranges::any_of(gaps, [&](const Gap& gap) {
+    return gap.reason == Gap::Reason::missing && stuck_.contains(gap.series.node) &&
+           std::chrono::abs(Duration(job.now.utc - gap.at)) < kWarnOfMissing;
+  });
   DUNLIN_TRY(plan_refills(job));
   std::erase_if(lacks_, [&logs](const auto& each) { return !logs.contains(each.first); });
   review_at_ = now_ + seconds(coming_.empty() && !last_copied_ ? 10 : 1) +
@@ -485,11 +491,14 @@ std::vector<Problem> Copier::problems() const {
          "Keep the other gateways running until it has finished."});
   }
   if (!stuck_.empty()) {
-    all.push_back({Problem::Severity::warning, "history_missing",
-                   "This gateway lacks older readings of " + count_of(stuck_.size(), "device") +
-                       ", such as " + stuck_.begin()->to_string() +
-                       ", and cannot copy them. Answers name what they lack.",
-                   advice});
+    if (newly_stuck_ && has_room_) advice += " After 7 days this warning becomes a notice.";
+    all.push_back(
+        {newly_stuck_ || !has_room_ ? Problem::Severity::warning : Problem::Severity::notice,
+         "history_missing",
+         "This gateway lacks older readings of " + count_of(stuck_.size(), "device") +
+             ", such as " + stuck_.begin()->to_string() +
+             ", and cannot copy them. Answers name what they lack.",
+         advice});
   }
   if (!expired_.empty()) {
     all.push_back(

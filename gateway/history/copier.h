@@ -84,7 +84,8 @@ class Copier {
   std::set<NodeId> distrusted_;             // those of them whose copies are invalid
   std::optional<std::string> revocations_;  // changes with `revoked_`
   std::map<LogId, Lack> lacks_;
-  std::set<NodeId> coming_, stuck_;   // the authors of missing readings
+  std::set<NodeId> coming_, stuck_;  // the authors of missing readings
+  bool newly_stuck_ = false;
   std::optional<LogId> last_copied_;  // followers have yet to learn of it
   std::set<std::string> expired_;     // streams with less than the rules keep
   std::set<std::string> unasked_;     // peers that may have more of them

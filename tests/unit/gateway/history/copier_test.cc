@@ -29,7 +29,7 @@ struct CopyingGateway {
         copier(number) {}
 
   void run(const std::function<Result<void>(Job&)>& work) {
-    must(compactor.with_job(utc_now(), work));
+    must(compactor.with_job(utc_now() + ahead.count(), work));
   }
   void compact() { must(compactor.compact_all(utc_now())); }
   // Returns one text, followed by the warnings.
@@ -78,6 +78,7 @@ struct CopyingGateway {
   storage::LogStore store;
   Compactor compactor;
   Copier copier;
+  Duration ahead{};  // of the real clock
   bool up = true, manages = true;
   std::vector<PeerMessage> inbox;
 };
@@ -383,6 +384,15 @@ TEST_F(CopierTest, WithoutAManagingPeerAnswersNameTheLackForEver) {
               testing::AllOf(testing::StartsWith("3000 "), HasSubstr("lacks readings")));
   EXPECT_EQ(new_.problems(), "history_missing");
   EXPECT_EQ(new_.store.state(log())->missing(), to_set({1, kEntries - 3}));
+
+  for (const int days : {6, 8}) {
+    new_.ahead = std::chrono::days(days);
+    restart(new_);
+    pass();
+    ASSERT_EQ(new_.problems(), "history_missing");
+    EXPECT_EQ(new_.copier.problems()[0].severity == Problem::Severity::notice, days == 8);
+    EXPECT_THAT(new_.ask(), HasSubstr("lacks readings"));
+  }
 }
 
 TEST_F(CopierTest, ALogThatNeverArrivesIsMissing) {
