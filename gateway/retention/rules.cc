@@ -68,24 +68,41 @@ std::string CatchUp::awaited(const node::NodeReport& report) {
   // The other gateways may be gone for good.
   constexpr Duration kWaitMax = std::chrono::hours(7 * 24);
   const Instant now = report.now.mono;
-  if (!started_) started_ = now;
-  done_ = done_ || !report.broker.configured || now >= *started_ + kWaitMax;
-  if (done_) return "";
   bool knows = false, hears = false;
   for (const replication::NodeStatus& node : report.nodes) {
     if (node.role != Role::gateway || node.node == report.self || node.revoked) continue;
     knows = true;
     hears = hears || node.state == replication::PeerState::up;
   }
-  if (report.broker.missing() || knows != hears) {
-    in_touch_.reset();
-    return std::string("since its start it has not reached ") +
-           (report.broker.missing() ? "the broker" : "another gateway") +
-           ", and it waits up to 7 days for that";
-  }
   if (!in_touch_) in_touch_ = now;
-  done_ = now >= *in_touch_ + (knows ? kDigest : kHello);
-  return done_ ? "" : "it is catching up";
+  if (report.broker.missing() || knows != hears) in_touch_.reset();
+  done_ = !report.broker.configured ||
+          (in_touch_ && (done_ || now >= *in_touch_ + (knows ? kDigest : kHello)));
+  if (!waits_since_) waits_since_ = now;
+  if (done_) waits_since_.reset();
+  gave_up_ = !done_ && now >= *waits_since_ + kWaitMax;
+  if (done_ || gave_up_) return "";
+  if (in_touch_) return "it is catching up";
+  return std::string("it cannot reach ") +
+         (report.broker.missing() ? "the broker" : "another gateway") +
+         ", and it waits up to 7 days for that";
+}
+
+std::vector<Problem> CatchUp::problems(const std::string& doubt, Duration lasted) const {
+  constexpr Duration kUsualDoubt = std::chrono::minutes(5);
+  constexpr char kAdvice[] =
+      "Bring the broker and the other gateways back, or revoke gateways that are gone.";
+  if (!doubt.empty() && lasted >= kUsualDoubt) {
+    return {
+        {Problem::Severity::warning, "retention_paused",
+         "No readings expire, because this gateway may not know the latest rules: " + doubt + ".",
+         kAdvice}};
+  }
+  if (!gave_up_) return {};
+  return {{Problem::Severity::warning, "retention_unconfirmed",
+           "Readings expire by rules that may be outdated, because this gateway has been cut off "
+           "from its fleet for over 7 days.",
+           kAdvice}};
 }
 
 Rules::Rules(Context& context)
@@ -107,6 +124,8 @@ Result<void> Rules::check_current() {
   if (!awaited_.empty()) return {Errc::backpressure, awaited_};
   const node::NodeReport report = context_.node().gaps_report();
   next_check_ = steady_now() + node::routine_pause(report.nodes.size());
+  awaited_ = catch_up_.awaited(report);
+  if (!awaited_.empty()) return {Errc::backpressure, awaited_};
   DUNLIN_ASSIGN(storage::Connection tables,
                 storage::open_for_reading(tables_file_in(context_.config().database.data_dir)));
   for (const replication::NodeStatus& node : report.nodes) DUNLIN_TRY(check_arrived(tables, node));
@@ -129,27 +148,22 @@ bool Rules::are_current(const RetentionRules& rules) {
 }
 
 void Rules::tick() {
-  constexpr Duration kUsualDoubt = std::chrono::minutes(5);
   const std::lock_guard lock(mutex_);
   const Instant now = steady_now();
-  if (!catch_up_.is_done() && now >= next_report_) {
+  const Result<RetentionRules> rules = get();
+  const bool keeps_all = rules.ok() && rules->shortest() == Duration();
+  if (!(keeps_all && catch_up_.is_done()) && now >= next_report_) {
     const node::NodeReport report = context_.node().gaps_report();
     awaited_ = catch_up_.awaited(report);
     next_report_ = now + node::routine_pause(report.nodes.size());
   }
-  const Result<RetentionRules> rules = get();
   if (doubt_.empty() && rules.ok()) sure_at_ = now;
-  if (rules.ok() && rules->shortest() == Duration()) doubt_.clear();
+  if (keeps_all) doubt_.clear();
   if (!noted_ && rules.ok() && std::ranges::any_of(rules->rules, &RetentionRule::redirects))
     noted_ = watch_.note_redirection().ok();
   const std::string doubt = rules.ok() ? doubt_ : rules.error().context;
-  if (doubt.empty() || now < sure_at_ + kUsualDoubt) return context_.problems().clear("retention");
-  context_.problems().set(
-      "retention",
-      Problem{
-          Problem::Severity::warning, "retention_paused",
-          "No readings expire, because this gateway may not know the latest rules: " + doubt + ".",
-          "Bring the broker and the other gateways back, or revoke gateways that are gone."});
+  if (keeps_all) return context_.problems().clear("retention");
+  context_.problems().set("retention", catch_up_.problems(doubt, now - sure_at_));
 }
 
 }  // namespace dunlin::gateway::retention

@@ -80,7 +80,7 @@ TEST(RetentionRules, WritesWaitForTheTablesOnlyIfAPolicyRedirectsThem) {
   EXPECT_EQ(watch.get_policies().error().code, Errc::backpressure);
 }
 
-TEST(RetentionRules, AStartedGatewayWaitsForTheOthers) {
+TEST(RetentionRules, AGatewayThatStartsOrIsCutOffWaitsForTheOthers) {
   node::NodeReport report;
   replication::NodeStatus& peer = report.nodes.emplace_back();
   peer.node.bytes[0] = 1;
@@ -97,10 +97,17 @@ TEST(RetentionRules, AStartedGatewayWaitsForTheOthers) {
   EXPECT_TRUE(waits_after({}));
   EXPECT_FALSE(waits_after(std::chrono::minutes(1)));
 
-  catch_up = {};
+  EXPECT_FALSE(waits_after(days(30)));
   peer.state = replication::PeerState::down;
   EXPECT_TRUE(waits_after({}) && waits_after(days(6)));
+  EXPECT_TRUE(catch_up.problems(catch_up.awaited(report), std::chrono::minutes(1)).empty());
+  EXPECT_EQ(catch_up.problems(catch_up.awaited(report), days(6)).at(0).code, "retention_paused");
   EXPECT_FALSE(waits_after(days(1)));
+  EXPECT_EQ(catch_up.problems("", {}).at(0).code, "retention_unconfirmed");
+
+  peer.revoked = true;
+  EXPECT_FALSE(waits_after({}) || waits_after(std::chrono::minutes(1)));
+  EXPECT_TRUE(catch_up.problems("", {}).empty());
 }
 
 TEST(RetentionRules, AGatewayInTheLibraryRefusesLimits) {
