@@ -3,6 +3,7 @@
 
 #include <filesystem>
 
+#include "common/base/wall_clock.h"
 #include "common/web/client/node_client.h"
 #include "tests/integration/desk.h"
 #include "tests/support/lone_gateway.h"
@@ -134,6 +135,24 @@ TEST(RetentionPolicies, KeepTheirPointsApartAndNeedAnOperator) {
   EXPECT_THAT(ask_influxql(gateway, "CREATE DATABASE new WITH DURATION 1d", token),
               HasSubstr("error"));
   EXPECT_THAT(gateway.get("/v1/retention").body, testing::Not(HasSubstr("new")));
+}
+
+TEST(RetentionPolicies, TheStatusNamesRulesThatMissTheirReadings) {
+  const test::TempDir folder;
+  Member gateway(folder, test::lone_gateway(folder));
+  DUNLIN_ASSERT_OK(gateway.start());
+  ASSERT_EQ(write_points(gateway, "tank v=1 0"), 204);
+  ASSERT_EQ(gateway.dunlin({"retention", "set", "volts", "--raw", "1s", "--yes"}).code, 0);
+  EXPECT_TRUE(comes_to_answer(gateway, "/v1/status", "retention_unmatched"));
+
+  ask_influxql(gateway, "CREATE RETENTION POLICY month ON home DURATION 30d REPLICATION 1 DEFAULT");
+  EXPECT_THAT(gateway.get("/v1/status").body, testing::Not(HasSubstr("policy_bypassed")));
+  // Points of the policy's first minute do not count.
+  ASSERT_TRUE(gateway.say("volts,_db=home v=2 " + std::to_string(utc_now() + 120'000'000) + "\n"));
+  EXPECT_TRUE(comes_to_answer(gateway, "/v1/status", "policy_bypassed"));
+  EXPECT_TRUE(eventually([&] {
+    return gateway.get("/v1/status").body.find("retention_unmatched") == std::string::npos;
+  }));
 }
 
 TEST(RetentionPolicies, NoWriterRedirectsOrBlocksThem) {
