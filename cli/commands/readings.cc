@@ -120,6 +120,7 @@ Result<int> tail_readings(TailOptions options, const NodeArguments& args) {
   // Query the stored readings only after the live feed has started, so that no reading is missed in
   // between. The query and the feed may then both return the same reading.
   std::optional<std::multiset<json>> shown;
+  std::set<std::string> warned;
   const auto take = [&](const std::string& line) -> Result<bool> {
     if (!shown) {
       DUNLIN_ASSIGN(const auto lines,
@@ -130,7 +131,17 @@ Result<int> tail_readings(TailOptions options, const NodeArguments& args) {
       if (lines.empty()) std::fputs("Waiting for readings; Ctrl-C stops.\n", stderr);
       pause_progress();
     }
-    if (!line.empty() && shown->extract(json::parse(line)).empty()) print(line);
+    const json parsed = line.empty() ? json() : json::parse(line);
+    if (parsed.contains("missed")) {
+      // A copy of expired history would repeat the warning thousands of times.
+      if (warned.insert(parsed.at("missed").get<std::string>()).second)
+        std::fprintf(
+            stderr,
+            "Some readings of %s were gone before they could be shown. See `dunlin gaps`.\n",
+            query::printable(parsed.at("missed")).c_str());
+    } else if (!line.empty() && shown->extract(parsed).empty()) {
+      print(line);
+    }
     return !output_ended(0) && options.count > 0;
   };
   DUNLIN_ASSIGN(const auto node, open_node(args.node));

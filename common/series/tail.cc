@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "common/series/corrector.h"
@@ -97,11 +96,8 @@ Result<std::vector<Reading>> Tail::next() {
     }
     taken_[log.log].insert(segment->fresh);
     changed_.insert(segment->continues ? changed_.begin() : changed_.end(), log);
-    if (!track_ && !segment->lack.streams.empty()) {
-      if (const auto repeated = warnings_.pass("missed", steady_now()))
-        log::warn("readings_missed", {{"log", log.log.to_string()}, {"repeated", *repeated}});
-    }
     if (known == nullptr) return std::vector<Reading>();
+    if (!segment->lack.streams.empty()) note_missed(*known, *segment);
     return readings_of(*catalog, *known, *segment, entries);
   }
   return std::vector<Reading>();
@@ -122,6 +118,16 @@ bool Tail::wants(const Catalog::Shape& shape) const {
   if (summaries_ && shape.summary) return true;
   return stream_.empty() ? track_ || !is_internal_stream(shape.stream->name)
                          : shape.stream->name == stream_;
+}
+
+void Tail::note_missed(const Catalog::Log& log, const FollowedSegment& segment) {
+  const std::set<std::string>& lacking = segment.lack.streams;
+  const UtcMicros now = utc_now();
+  for (const auto& [id, shape] : *log.definitions) {
+    if (!wants(*shape) || !(lacking.contains("") || lacking.contains(shape->written))) continue;
+    UtcMicros& latest = missed_[shape->stream->name];
+    latest = std::max(latest, segment.times.empty() ? now : std::min(segment.times.last, now));
+  }
 }
 
 Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Catalog::Log& log,

@@ -2,8 +2,8 @@
 
 #include <deque>
 #include <set>
+#include <utility>
 
-#include "common/base/telemetry/rate_limit.h"
 #include "common/series/catalog.h"
 #include "common/series/follower.h"
 #include "common/series/reading.h"
@@ -11,8 +11,8 @@
 namespace dunlin::query {
 
 // Follows a database like `tail -f`. It returns each reading that is stored after open() once,
-// including old readings that arrive late. It follows the corrections that exist by then. If
-// readings are deleted before it gets to them, it logs `readings_missed`. Not thread-safe.
+// including old readings that arrive late. It follows the corrections that exist by then.
+// Not thread-safe.
 class Tail {
  public:
   // An empty `stream` selects all streams. Returns the errors of Reader::open().
@@ -35,6 +35,9 @@ class Tail {
   // Returns whether stored segments may still be unread, so that the caller should call next()
   // again without waiting.
   bool has_more() const { return !changed_.empty(); }
+  // Returns the streams of which readings were gone before next() got to them, since the previous
+  // call. Each has the latest time that these readings may have had.
+  std::map<std::string, UtcMicros> take_missed() { return std::exchange(missed_, {}); }
 
  private:
   Tail(Follower follower, const std::string& path) : follower_(std::move(follower)), watch_(path) {}
@@ -42,6 +45,7 @@ class Tail {
   // Returns whether the definitions of the entries' streams have arrived.
   static bool is_defined(const Catalog::Log* log, const std::vector<Entry>& entries);
   bool wants(const Catalog::Shape& shape) const;
+  void note_missed(const Catalog::Log& log, const FollowedSegment& segment);
   Result<std::vector<Reading>> readings_of(const Catalog& catalog, const Catalog::Log& log,
                                            const FollowedSegment& segment,
                                            const std::vector<Entry>& entries);
@@ -49,7 +53,7 @@ class Tail {
   Follower follower_;
   CorrectionWatch watch_;
   std::shared_ptr<const Corrections> corrections_;
-  RateLimit warnings_;
+  std::map<std::string, UtcMicros> missed_;
   std::string stream_;
   std::optional<Track> track_;
   bool summaries_ = false;

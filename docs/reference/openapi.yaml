@@ -22,7 +22,15 @@ paths:
       responses:
         "200":
           description: Empty lines keep the connection alive.
-          content: {application/x-ndjson: {schema: {$ref: "#/components/schemas/Reading"}}}
+          content:
+            application/x-ndjson:
+              schema:
+                oneOf:
+                  - $ref: "#/components/schemas/Reading"
+                  - type: object
+                    description: Readings of this stream were gone before they could be sent.
+                    required: [missed]
+                    properties: {missed: {type: string}}
         default: {$ref: "#/components/responses/Problem"}
     post:
       operationId: appendReadings

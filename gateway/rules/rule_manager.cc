@@ -341,6 +341,7 @@ Result<void> RuleManager::update(bool fresh) {
       if (!of_device.empty()) each.problem() = of_device;
     }
   }
+  report_missed(now.utc);
   if (now.mono >= check_at_) check_at_ = now.mono + kCheckVoidEvery;
   return {};
 }
@@ -391,6 +392,8 @@ Result<bool> RuleManager::read_readings() {
   const Instant until = steady_now() + kReadAtMost;
   do {
     DUNLIN_ASSIGN(const std::vector<query::Reading> readings, readings_->next());
+    for (const auto& [stream, time] : readings_->take_missed())
+      missed_[stream] = std::max(missed_[stream], time);
     if (readings.empty()) continue;
     DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(readings[0].node));
     const auto evaluator = evaluators_.find(node);
@@ -399,6 +402,23 @@ Result<bool> RuleManager::read_readings() {
     for (const query::Reading& reading : readings) evaluator->second.take(reading, now);
   } while (readings_->has_more() && steady_now() < until);
   return !readings_->has_more();
+}
+
+// Only the last day counts, because a new gateway also copies history that expired long ago.
+void RuleManager::report_missed(UtcMicros now) {
+  const UtcMicros since = now - Duration(std::chrono::days(1)).count();
+  std::erase_if(missed_, [since](const auto& each) { return each.second < since; });
+  const auto runs_here = [](const auto& each) { return each.second.evaluator == "gateway"; };
+  for (auto& [name, rule] : rules_) {
+    for (const auto& [stream, time] : missed_) {
+      if (!rule.condition.ok() || time < rule.row.time || !rule.condition->concerns(stream) ||
+          std::ranges::none_of(rule.instances, runs_here))
+        continue;
+      rule.problems.push_back("readings of " + stream +
+                              " from the last day were gone before it could test them");
+      break;
+    }
+  }
 }
 
 // Tells the evaluators which streams their devices have had, and gives new conditions their stored

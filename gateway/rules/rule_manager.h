@@ -84,6 +84,7 @@ class RuleManager {
   Result<void> follow_evaluated(Instant now);
   // Returns whether it has read all stored readings.
   Result<bool> read_readings();
+  void report_missed(UtcMicros now);
   Result<void> read_streams(bool has_new);
   // Gives the engines of a condition the stored readings, and the episodes that channels know.
   void read_stored(query::Reader& reader, const std::string& text, rules::CatchUp& request,
@@ -115,8 +116,9 @@ class RuleManager {
   // Null while the fleet has no rule. A device's first readings may arrive before its evaluator
   // exists.
   std::shared_ptr<query::Tail> readings_;
-  Instant streams_at_{};  // when to ask again which devices have which streams
-  Instant skip_at_{};     // when to skip the readings that wait for an evaluator in vain
+  std::map<std::string, UtcMicros> missed_;  // see Tail::take_missed()
+  Instant streams_at_{};                     // when to ask again which devices have which streams
+  Instant skip_at_{};  // when to skip the readings that wait for an evaluator in vain
   const Instant started_at_;
   std::uint64_t connects_ = 0;
   Instant listening_since_;  // since when the link to the broker has been up

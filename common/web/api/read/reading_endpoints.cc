@@ -1,5 +1,7 @@
 #include "common/web/api/read/reading_endpoints.h"
 
+#include <nlohmann/json.hpp>
+
 #include "common/base/telemetry/log.h"
 #include "common/ingest/formats/format_table.h"
 #include "common/series/tail.h"
@@ -29,6 +31,11 @@ http::Response ReadingEndpoints::follow(const http::Request& request) {
       return std::nullopt;
     }
     std::string lines;
+    for (const auto& [stream, time] : tail->take_missed()) {
+      lines += nlohmann::json{{"missed", stream}}.dump(-1, ' ', false,
+                                                       nlohmann::json::error_handler_t::replace) +
+               "\n";
+    }
     for (const query::Reading& reading : *readings) {
       if (query::has_tags(reading, where)) lines += query::format_json(reading) + "\n";
     }

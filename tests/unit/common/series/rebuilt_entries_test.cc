@@ -139,6 +139,18 @@ TEST_F(TruncatedLog, TailGetsEntriesThatCameAndWentBetweenTwoPolls) {
   EXPECT_TRUE(tail->next()->empty());
 }
 
+TEST_F(TruncatedLog, TailNamesTheStreamsWhoseReadingsItHasMissed) {
+  const auto air = *query::Tail::open(path_, "air"), soil = *query::Tail::open(path_, "soil");
+  add_hour(0);
+  ASSERT_TRUE(test::roll_up_until(*store_).ok());
+  EXPECT_TRUE(air->next()->empty() && soil->next()->empty());
+  EXPECT_EQ(air->take_missed()["air"], kBegin + kHour - 60 * kSecond);
+  EXPECT_TRUE(soil->take_missed().empty());
+  add_hour(1);
+  EXPECT_EQ(air->next()->size(), 60U);
+  EXPECT_TRUE(air->take_missed().empty());
+}
+
 TEST_F(TruncatedLog, ASinkKnowsWhichEntriesHaveLostReadings) {
   add_hour(0);
   add_hour(1);
