@@ -32,10 +32,11 @@ std::int64_t derived_id(const ChunkInfo& chunk, History::Derived what) {
 }
 
 // A leaf page holds the beginnings of several chunks, and its loss costs all of them. The padding
-// makes SQLite keep a 32nd of each chunk there, so a page of 2 KiB costs at most 64 KiB.
+// makes SQLite keep a 16th of each chunk there, so the two pages of a 4 KiB sector cost at most
+// 64 KiB. No other chunk fits beside the longest beginning.
 std::size_t padding_for(std::size_t bytes) {
   constexpr std::size_t kUsable = 2048 - kPageTrailerBytes, kRowHeaderMin = 4, kRowHeaderMax = 8;
-  const std::size_t wanted = std::min(bytes / 32, kUsable / 2);
+  const std::size_t wanted = std::min(bytes / 16, kUsable - 64);
   std::size_t padding = 0;
   while (local_bytes(bytes + padding + kRowHeaderMin, kUsable) < wanted ||
          local_bytes(bytes + padding + kRowHeaderMax, kUsable) < wanted)

@@ -180,6 +180,47 @@ TEST_F(HistoryDamageTest, ASectorOfAnyPageCostsLittleAndTheLossIsNamed) {
   }
 }
 
+TEST_F(HistoryDamageTest, ASectorOfTwoPagesCostsLittle) {
+  std::set<std::size_t> sectors;
+  for (const std::size_t page : pages()) sectors.insert(page - page % (2 * kPage));
+  for (const std::size_t at : sectors) {
+    SCOPED_TRACE("page " + std::to_string(at / kPage + 1));
+    start_again();
+    overwrite(path_, at, std::string(2 * kPage, '\0'));
+    open();
+    scrub();
+    EXPECT_LE(ask().value_or(written_).size() * 52 / 8, 64U * 1024);
+  }
+}
+
+TEST_F(HistoryDamageTest, NoPageHoldsTheBeginningsOfMoreThan32KiB) {
+  open();
+  std::map<std::uint64_t, std::size_t> sizes;  // by row id
+  const auto fill = [&](storage::Connection& db) -> Result<void> {
+    ChunkRecord chunk{{.times = {1, 2}, .entries = {1, 1}}, "s4", "{}"};
+    for (std::size_t size = kChunkBytesMax; size > 100; size -= 97) {
+      chunk.body.resize(size);
+      DUNLIN_ASSIGN(const ChunkInfo added, History(db).add(chunk));
+      sizes[static_cast<std::uint64_t>(added.id)] = size;
+    }
+    return {};
+  };
+  ASSERT_TRUE(store_->change_history(fill).ok());
+  store_.reset();
+  PageFile file = PageFile::open(path_, PageFile::Mode::read).value();
+  std::size_t most = 0;
+  file.walk(file.roots()["history_chunks"], [&](storage::PageNumber, const PageFile::Page& page) {
+    std::size_t bytes = 0;
+    for (std::size_t cell = 0; !page.is_interior() && cell < page.number(3, 2); ++cell) {
+      std::size_t at = page.cell_at(cell);
+      page.varint(at);  // the size precedes the id
+      bytes += sizes[page.varint(at)];
+    }
+    most = std::max(most, bytes);
+  });
+  EXPECT_EQ(most, 32U * 1024);
+}
+
 TEST_F(HistoryDamageTest, ABitOfAnyPageCostsNothing) {
   std::vector<std::size_t> bits{16 * 8 + 3, 20 * 8 + 4, 63 * 8, 63 * 8 + 1, 70 * 8};  // the header
   for (const std::size_t page : pages())
