@@ -12,7 +12,7 @@ inline constexpr char kWriteStall[] = "write_stall";  // the reason of the error
 // faster than it compacts them. A file that is too large for another reason stalls no write, since
 // waiting would not help.
 inline Result<void> check_write_stall(storage::LogStore& store, std::uint64_t bound) {
-  const std::uint64_t slack = std::max<std::uint64_t>(bound / 2, 2 << 20);
+  const std::uint64_t slack = std::max<std::uint64_t>(bound / 4, 2 << 20);
   std::uint64_t logged = 0;
   for (const auto& [track, bytes] : store.track_bytes()) logged += is_kept_whole(track) ? 0 : bytes;
   if (bound == 0 || logged <= slack) return {};

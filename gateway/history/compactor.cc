@@ -311,7 +311,7 @@ Result<std::uint64_t> Compactor::excess_bytes() {
 }
 
 // Gives up the oldest segments that cannot be compacted, such as those without definitions, so
-// that they take at most a quarter of the room.
+// that they take at most an eighth of the room, and cannot stall writes.
 Result<void> Compactor::discard_stuck(Job& job) {
   DUNLIN_ASSIGN(Statement select, job.db.prepare(R"sql(
 SELECT node, epoch, track, log, first, last, time_min, time_max, readings, length(body)
@@ -321,7 +321,7 @@ ORDER BY s.id DESC)sql",
   std::uint64_t bytes = 0;
   DUNLIN_FOR_EACH_ROW(select) {
     DUNLIN_ASSIGN(const LogId log, storage::read_log_id(select, 0));
-    if (is_kept_whole(log.track) || (bytes += loaded(select.integer(9))) <= options_.bytes_max / 4)
+    if (is_kept_whole(log.track) || (bytes += loaded(select.integer(9))) <= options_.bytes_max / 8)
       continue;
     const storage::EntryRange whole{log,
                                     {loaded(select.integer(4)), loaded(select.integer(5))},

@@ -517,14 +517,15 @@ TEST_F(DiskTest, RetiresTheEarliestArrivalsAboveTheByteLimit) {
 }
 
 TEST_F(DiskTest, AGatewayStallsOthersWhileItsLogsAreFarBeyondItsBound) {
-  start({.role = Role::gateway, .retain_bytes = 256 * 1024, .check_bytes = 1});
+  start({.role = Role::gateway, .retain_bytes = 12 << 20, .check_bytes = 1});
   test::SegmentMaker other;
   const auto large = [&] { return other.samples(10, 3000); };
   std::vector<Release> stored;
   SegmentRecord next = large();
-  for (; stored.size() < 200 && finished(write({next})).ok(); next = large())
+  for (; stored.size() < 2000 && finished(write({next})).ok(); next = large())
     stored.push_back({next.info.log, next.info.interval(), next.info.before, next.info.after});
-  ASSERT_LT(stored.size(), 200U);
+  ASSERT_LT(stored.size(), 2000U);
+  EXPECT_LT(disk_->state().database_bytes, 16U << 20);
   EXPECT_EQ(finished(write({next})).error().code, Errc::backpressure);
   EXPECT_TRUE(disk_->state().writable);
   EXPECT_TRUE(replies_.of<Retire>().empty());
