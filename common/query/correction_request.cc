@@ -705,8 +705,10 @@ class Planner {
     filter.logs = [this](const Catalog::Log& log) { return concerns_rollups(log); };
     ChunkIndex index(context);
     DUNLIN_TRY(index.start(std::move(filter)));
-    const Result<void> counted = index.for_each_rollup([&](const Chunk& chunk,
-                                                           const TaggedHours& each) {
+    parts_.clear();
+    Result<void> counted = index.for_each_rollup([&](const Chunk& chunk,
+                                                     const TaggedHours& each) -> Result<void> {
+      std::set<UtcMicros> selected;
       const auto take = [&](Reach reached, const Tags& tags, const RolledHours::value_type& hour) {
         preview.summarised_hours += reached == Reach::all ? 1 : 0;
         if (joins && !tag_value(tags, kDatabaseTag).empty() &&
@@ -714,15 +716,82 @@ class Planner {
           joins_points_ = true;
           reached = Reach::some;
         }
+        if (reached != Reach::none) selected.insert(hour.first);
         if (reached == Reach::some) inexact_.extend({hour.first, hour.first + kHourMicros - 1});
       };
       if (steady_now() < check_until_) reader_.restart_clock();
-      return corrector.try_on_hours(step_for(*chunk.shape), chunk, each, take);
+      DUNLIN_TRY(corrector.try_on_hours(step_for(*chunk.shape), chunk, each, take));
+      return add_parts(chunk, each, selected);
     });
+    if (counted.ok() && !parts_.empty())
+      counted = meet_raw_parts(context, corrector, index.filter());
     if (counted.ok()) unchecked_.erase(stream);
     if (counted.ok() || counted.error().code != Errc::timeout) return counted;
     preview.counted_all = false;
     return {};
+  }
+
+  // A field that is written after its point was rolled up stays apart from it. These functions find
+  // the hours in which the correction would have to see both parts as one point.
+  struct PointParts {
+    TimeSpan times;
+    std::uint64_t fields;  // a hash of the names of those with values
+    bool selected;
+  };
+  std::ptrdiff_t fields_used() const {
+    return std::ranges::count(out_.columns, SqlColumn::Kind::field, &SqlColumn::kind);
+  }
+  void meet_parts(const std::vector<PointParts>& known, const PointParts& next) {
+    for (const PointParts& each : known) {
+      if (each.fields == next.fields || !each.times.overlaps(next.times) ||
+          (fields_used() == 1 && !each.selected && !next.selected))
+        continue;
+      const UtcMicros hour = start_of_hour(next.times.first);
+      inexact_.extend({hour, hour + kHourMicros - 1});
+    }
+  }
+  Result<void> add_parts(const Chunk& chunk, const TaggedHours& rollups,
+                         const std::set<UtcMicros>& selected) {
+    const bool sets_fields = !out_.set.empty() && !out_.sets_tags();
+    if (fields_used() < (sets_fields ? 2 : 1) || tag_value(rollups.tags, kDatabaseTag).empty())
+      return {};
+    DUNLIN_ASSIGN(const RolledHours hours, decode_hours(rollups.hours));
+    for (const auto& [start, hour] : hours) {
+      PointParts next{hour.times().intersection(out_.times()), 0, selected.contains(start)};
+      if (next.times.empty()) continue;
+      for (std::size_t i = 0; i < chunk.shape->fields.size(); ++i) {
+        if (hour.fields.contains(i)) next.fields += series_hash(chunk.shape->fields[i].name, {});
+      }
+      std::vector<PointParts>& known = parts_[{start, series_hash(chunk.log->node, rollups.tags)}];
+      meet_parts(known, next);
+      known.push_back(next);
+    }
+    return {};
+  }
+  Result<void> meet_raw_parts(Snapshot& context, Corrector& corrector, ScanFilter filter) {
+    filter.rollups = false;
+    filter.timed = true;
+    filter.time_min = parts_.begin()->first.first;
+    filter.time_max = parts_.rbegin()->first.first + kHourMicros - 1;
+    SegmentScan scan(context);
+    DUNLIN_TRY(scan.start(std::move(filter)));
+    while (true) {
+      if (steady_now() < check_until_) reader_.restart_clock();
+      DUNLIN_TRY(context.check_time());
+      DUNLIN_ASSIGN(const bool more, scan.next());
+      if (!more) return {};
+      for (SegmentRows::Part one = scan.part(); one.begin < scan.part().end; ++one.begin) {
+        one.end = one.begin + 1;
+        const std::optional<UtcMicros> time = one.time(one.begin);
+        if (!time || is_open_end(*time)) continue;
+        const auto known = parts_.find(
+            {start_of_hour(*time), series_hash(scan.log().node, one.columns->tags(one.begin))});
+        if (known == parts_.end()) continue;
+        DUNLIN_ASSIGN(const std::size_t selected,
+                      corrector.count(step_for(*one.columns->shape), scan.log(), one));
+        meet_parts(known->second, {{*time, *time}, 0, selected > 0});
+      }
+    }
   }
 
   // Returns whether an hour of points gets among the rollups of another series. Its points would
@@ -769,6 +838,7 @@ class Planner {
   Correction out_;
   TimeSpan inexact_;  // covers the hours whose rollups cannot follow the correction
   bool joins_points_ = false;
+  std::map<std::pair<UtcMicros, std::uint64_t>, std::vector<PointParts>> parts_;  // by hour, series
   std::set<std::string> unchecked_;  // streams for whose rollups the time has not sufficed
   const Instant check_until_ = steady_now() + kCheckTimeMax;
   // The times of the rollups of points: by their new series, their field, and their old series.

@@ -746,6 +746,10 @@ Result<Corrector::CorrectedRollups> Corrector::rollups(const Chunk& chunk, Rollu
   DUNLIN_ASSIGN(const RolledPoints points, RolledPoints::of_chunk(db_, chunk));
   DUNLIN_ASSIGN(const auto steps, points.steps(*this, catalog_, chunk, record.followed));
   if (steps.empty()) return out;
+  for (const Step* const step : steps) {
+    if (points.revives(*step->correction, all, record.followed))
+      out.ignored.insert(step->correction->id);
+  }
   DUNLIN_ASSIGN(RolledHours hours, decode_hours(out.series[0].hours));
   std::map<Tags, RolledHours> outcomes;
   for (RolledHours::value_type& hour : hours) {

@@ -80,6 +80,22 @@ Reach RolledPoints::revoked(const Catalog& catalog, const Chunk& chunk) const {
   return all ? Reach::all : any ? Reach::some : Reach::none;
 }
 
+bool RolledPoints::revives(const Correction& correction, const Corrections& all,
+                           const RollupBody::Followed& followed) const {
+  bool any = false, every = true;
+  for (const auto& [log, entries] : writes) {
+    const auto named = correction.entries.find(log);
+    any = any || (named != correction.entries.end() && named->second.intersects(entries));
+    every = every && named != correction.entries.end() && named->second.contains(entries);
+  }
+  const TimeSpan times = merged.intersection(correction.times());
+  return any && !every && !times.empty() && std::ranges::any_of(all, [&](const Correction& each) {
+           const auto changed = followed.find(each.id);
+           return each.action == Correction::Action::remove && !each.condition.empty() &&
+                  changed != followed.end() && changed->second.overlaps(times);
+         });
+}
+
 Result<std::vector<const Catalog::Step*>> RolledPoints::steps(
     Corrector& corrector, const Catalog& catalog, const Chunk& chunk,
     const RollupBody::Followed& followed) const {

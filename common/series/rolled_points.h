@@ -17,6 +17,10 @@ struct RolledPoints {
   void add(TimeSpan times, const LogId& log, Interval entries);
   // Returns how many of the entries of a chunk and of the `writes` are revoked.
   Reach revoked(const Catalog& catalog, const Chunk& chunk) const;
+  // Returns whether a correction withdraws some writes of points that a followed one has deleted by
+  // their values. The other writes might have stayed.
+  bool revives(const Correction& correction, const Corrections& all,
+               const RollupBody::Followed& followed) const;
   // Returns Corrector::steps_for(), and the steps that may select any of the `writes`.
   Result<std::vector<const Catalog::Step*>> steps(Corrector& corrector, const Catalog& catalog,
                                                   const Chunk& chunk,

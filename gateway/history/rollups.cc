@@ -35,7 +35,7 @@ struct Rollups {
                    std::move(rolled)};
   }
 
-  // Its times also cover what corrections have deleted, so that readers can warn of an undo.
+  // Its times also cover deleted and replaced readings, so that readers can warn of an undo.
   ChunkRecord encode() const {
     ChunkRecord out = record;
     out.rollup = true;
@@ -49,6 +49,7 @@ struct Rollups {
     RollupBody body{followed, {{tags, query::encode_hours(hours)}}};
     for (auto& [id, changed] : body.followed)
       out.times.extend(changed = changed.intersection(record.times));
+    out.times.extend(points.merged.intersection(record.times));
     out.body = body.encode();
     points.append_to(out);
     return out;
@@ -110,9 +111,33 @@ Result<std::vector<const Catalog::Step*>> open_steps(Job& job, query::Chunk like
 
 struct PointWrite {
   std::pair<UtcMicros, std::int64_t> time;  // with the nanoseconds
-  const Catalog::Log* log;
+  const query::Chunk* chunk;
   Seq seq;
 };
+
+// Returns the corrections without which the points of two chunks may be of different series.
+std::vector<const query::Correction*> joins_of(const query::Chunk& a, const query::Chunk& b) {
+  std::vector<const query::Correction*> joins;
+  if (!a.series.corrections || !b.series.corrections) return joins;
+  std::array names{a.shape->written, b.shape->written};
+  for (const query::Correction* const each : a.shape->stream->corrections) {
+    if (each->action != query::Correction::Action::rename_stream || names[0] == names[1]) continue;
+    for (std::string& name : names) {
+      if (!std::ranges::binary_search(each->streams, name)) continue;
+      name = each->new_name;
+      joins.push_back(each);
+    }
+  }
+  if (a.series.corrections->tags == b.series.corrections->tags) return joins;
+  for (const query::Chunk* const chunk : {&a, &b}) {
+    for (const std::size_t i : chunk->series.corrections->steps) {
+      const query::Correction* const each = chunk->shape->steps[i].correction;
+      if (each->sets_tags() || !tag_value(chunk->series.corrections->tags, each->old_name).empty())
+        joins.push_back(each);
+    }
+  }
+  return joins;
+}
 
 // Returns the writes of points in some chunks, also the hidden ones, in the order of their times.
 std::vector<PointWrite> point_writes(const std::deque<ResolvedChunk>& chunks) {
@@ -125,7 +150,7 @@ std::vector<PointWrite> point_writes(const std::deque<ResolvedChunk>& chunks) {
     for (std::size_t row = 0; row < columns.rows; ++row) {
       const auto seq = static_cast<Seq>(columns.entries[row]);
       if (columns.is_point(row) && seq <= log.last)
-        writes.push_back({{started + columns.times[row], columns.nanos(row)}, &log, seq});
+        writes.push_back({{started + columns.times[row], columns.nanos(row)}, &each.chunk, seq});
     }
   }
   std::ranges::sort(writes, {}, &PointWrite::time);
@@ -146,9 +171,14 @@ class PeriodRoller {
     const std::pair<UtcMicros, std::int64_t> at(time, nanos);
     const std::span same(std::ranges::lower_bound(writes, at, {}, &PointWrite::time),
                          std::ranges::upper_bound(writes, at, {}, &PointWrite::time));
-    if (same.size() < 2) return;
-    for (const PointWrite& each : same)
-      owners_[owner].rollups.points.add({time, time}, each.log->log, {each.seq, each.seq});
+    if (same.size() > 1) owners_[owner].remember(same);
+  }
+  // Remembers the writes of a point, although `source` may add nothing to the rollups.
+  void add_hidden(const ResolvedChunk& source, std::uint64_t series, const PointWrite& own,
+                  std::span<const PointWrite> same) {
+    const UtcMicros time = own.time.first;
+    const std::size_t owner = owner_of(source, series, 0, {time, time}, {own.seq, own.seq});
+    owners_[owner].remember(same);
   }
   void add_shadowed(const ResolvedChunk& source, std::uint64_t series) {
     const std::size_t owner = owner_of(source, series, 0, source.shadowed, source.record.entries);
@@ -162,6 +192,12 @@ class PeriodRoller {
       for (const Catalog::Step* const step : steps) {
         owner.rollups.followed[step->correction->id] = changed_by(*step, owner);
       }
+      for (const auto& [other, times] : owner.joined) {
+        for (const query::Correction* const each : joins_of(*owner.like, *other)) {
+          if (each->times().overlaps(times))
+            owner.rollups.followed[each->id].extend(each->times().intersection(times));
+        }
+      }
       append_records(std::move(owner.rollups), out);
     }
     return {};
@@ -174,6 +210,15 @@ class PeriodRoller {
     Rollups rollups;
     TimeSpan shadowed = {};
     bool patched = false;  // some cells may differ from the written ones
+    std::map<const query::Chunk*, TimeSpan> joined = {};  // other series with the same points
+
+    void remember(std::span<const PointWrite> same) {
+      for (const PointWrite& each : same) {
+        const TimeSpan time{each.time.first, each.time.first};
+        rollups.points.add(time, each.chunk->log->log, {each.seq, each.seq});
+        if (each.chunk->series.id != like->series.id) joined[each.chunk].extend(time);
+      }
+    }
   };
   struct Reading {
     UtcMicros time;
@@ -352,10 +397,9 @@ Result<std::vector<ChunkRecord>> roll_up(Job& job, const std::deque<ResolvedChun
   std::map<Period, PeriodRoller> periods;
   const std::vector<PointWrite> writes = point_writes(chunks);
   for (const ResolvedChunk& each : chunks) {
-    // Replaced points leave nothing to remember.
     const bool deleted =
         !each.shadowed.empty() && query::stamp_of(each.chunk) != each.chunk.log->stamp;
-    if (each.rows.parts().empty() && !deleted) continue;
+    if (each.rows.parts().empty() && each.shadowed.empty()) continue;
     const std::vector<std::uint64_t> hashes = each.rows.chunk().series_hashes({}, false);
     for (const query::SegmentRows::Part& part : each.rows.parts()) {
       for (std::size_t row = part.begin; row < part.end; ++row) {
@@ -364,6 +408,19 @@ Result<std::vector<ChunkRecord>> roll_up(Job& job, const std::deque<ResolvedChun
       }
     }
     if (deleted) periods[period_of(each.shadowed.first)].add_shadowed(each, hashes[0]);
+    // A hidden write would show again without the log or the correction that hides it.
+    auto own = std::ranges::partition_point(
+        writes, [&](const PointWrite& write) { return write.time.first < each.shadowed.first; });
+    for (; own != writes.end() && own->time.first <= each.shadowed.last; ++own) {
+      if (own->chunk != &each.chunk) continue;
+      const std::span same(std::ranges::lower_bound(writes, own->time, {}, &PointWrite::time),
+                           std::ranges::upper_bound(writes, own->time, {}, &PointWrite::time));
+      const auto is_foreign = [&](const PointWrite& other) {
+        return other.chunk->log != each.chunk.log;
+      };
+      if (same.size() > 1 && (deleted || std::ranges::any_of(same, is_foreign)))
+        periods[period_of(own->time.first)].add_hidden(each, hashes[0], *own, same);
+    }
   }
   std::vector<ChunkRecord> all;
   for (auto& [period, roller] : periods) DUNLIN_TRY(roller.finish(job, all));
@@ -413,6 +470,7 @@ Result<void> resolve_rollups(Job& job, const SeriesInfo& series, const query::Ch
   query::Chunk left = chunk;
   std::optional<ChunkRecord> rest;
   if (purges) {
+    if (stored->hours.empty()) stored->points = {};
     job.remove(chunk.info);
     left.info = {rest.emplace(stored->encode())};
     if (rest->times.empty()) return {};

@@ -428,6 +428,62 @@ TEST_F(RolledUpPoints, WarnOfARevocationBetweenTheirWrites) {
   EXPECT_THAT(warnings(), testing::SizeIs(1));
 }
 
+TEST_F(RolledUpPoints, WarnIfTheEpochThatReplacedThemIsRevoked) {
+  const LogId first = write_twice(true)[0].first;
+  EXPECT_THAT(warnings(), ElementsAre());
+  const Revoke revoke{first.node, {{first.epoch, kSamplesTrack, 1, {}}}};
+  ASSERT_TRUE(store_->commit({.revocations = {{Hlc::of(1, 0), revoke}}}).ok());
+  EXPECT_THAT(warnings(), ElementsAre(HasSubstr("revoked")));
+}
+
+TEST_F(RolledUpPoints, CannotLeaveAStreamInWhichTheyReplacedOthers) {
+  define(true);
+  origin_.define(3, 1,
+                 {"luft",
+                  {{"_db", FieldType::tag},
+                   {"room", FieldType::tag},
+                   {"a", FieldType::int64},
+                   {"b", FieldType::decimal, "", 1}}});
+  write({{kMidnight, "hall", 1}});
+  write({{kMidnight, "hall", 3}}, 3);
+  deliver();
+  ASSERT_TRUE(record("rename_stream", R"(["luft"])", R"({"new_name": "air"})").ok());
+  expire();
+  EXPECT_THAT(warnings(), ElementsAre());
+  EXPECT_FALSE(query::check_undo(reader(), "1").ok());
+  undo(1);
+  EXPECT_THAT(warnings(), ElementsAre(HasSubstr("still follow")));
+}
+
+TEST_F(RolledUpPoints, WarnIfTheWriteThatGotThemDeletedIsWithdrawn) {
+  define(true);
+  write({{kMidnight, "hall", 1}});
+  write({{kMidnight, "hall", 300}});
+  deliver();
+  correct("DELETE FROM air WHERE a > 100");
+  expire();
+  EXPECT_THAT(warnings(), ElementsAre());
+  query::Correction withdrawal;
+  withdrawal.entries[origin_.log()].insert(Interval{written_, written_});
+  ASSERT_TRUE(record("delete", R"(["air"])", withdrawal.details()).ok());
+  EXPECT_THAT(warnings(), ElementsAre(HasSubstr("cannot follow")));
+}
+
+TEST_F(RolledUpPoints, CannotBeSelectedByAFieldThatCameLater) {
+  define(true);
+  write({{kMidnight, "hall", 1}}, 1);
+  deliver();
+  expire();
+  write({{kMidnight, "hall", {}, 7}});
+  deliver();
+  for (int step = 0; step < 2; ++step) {
+    for (const std::string test : {"b = 7", "a = 1", "b IS NULL", "a = 1 AND b = 7"})
+      EXPECT_THAT(refusal("DELETE FROM air WHERE " + test), HasSubstr("rollups")) << test << step;
+    EXPECT_EQ(refusal("DELETE FROM air WHERE b > 100"), "accepted");
+    expire();
+  }
+}
+
 TEST_F(RolledUpPoints, WarnIfAnotherGatewayJoinsThem) {
   define(true);
   origin_.define(3, 1,
