@@ -318,8 +318,10 @@ class ImportTarget {
     nlohmann::json answer = nlohmann::json::parse(sent.body);
     marked_ = answer.contains("marked");
     stored_ = stored_ || answer.at("stored") != 0;
+    uncertain_ += answer.value("uncertain", 0U);
     return answer;
   }
+  std::uint64_t uncertain() const { return uncertain_; }
 
   void print_advice() const {
     if (!marked_) return;
@@ -334,6 +336,7 @@ class ImportTarget {
   const bool force_;
   std::shared_ptr<NodeClient> node_;
   std::string node_id_, id_;
+  std::uint64_t uncertain_ = 0;
   bool is_agent_ = false, marked_ = false, stored_ = false;
 };
 
@@ -398,6 +401,7 @@ Result<void> import_csv(const NodeArguments& args, InputFile& file, ImportOption
     if (!target.is_open()) DUNLIN_TRY(target.open(args, Needs::agent));
     return post_new(target, schema, rows, copies);
   };
+  options.uncertain = [&target] { return target.uncertain(); };
   return import_readings(std::move(options), store);
 }
 
@@ -409,7 +413,8 @@ Result<LineCounts> post_lines(ImportTarget& target, const std::string& database,
   if (database.empty() && target.skips_known()) parameters += "&skip_known=true";
   DUNLIN_ASSIGN(const nlohmann::json answer, target.post(parameters, body, "text/plain"));
   LineCounts counts{.stored = answer.at("stored").get<std::uint64_t>(),
-                    .refused = answer.at("refused").get<std::uint64_t>()};
+                    .refused = answer.at("refused").get<std::uint64_t>(),
+                    .uncertain = answer.value("uncertain", 0U)};
   for (const nlohmann::json& each : answer.at("errors"))
     counts.name_error(each.at("line").get<std::uint64_t>(), each.at("error").get<std::string>());
   return counts;
@@ -540,6 +545,13 @@ Result<int> import_file(const NodeArguments& args, const ImportOptions& options,
   const Result<void> done = format == FileFormat::csv
                                 ? import_csv(args, *file, options, target)
                                 : import_line_file(args, *file, format, options, given, target);
+  if (target.uncertain() > 0) {
+    std::printf(
+        "%s left out. Retention has kept only rollups of their times, which may count "
+        "them already. If they are new, import only them with --force. Or delete these "
+        "hours, and import again.\n",
+        count_of(target.uncertain(), "reading was", "readings were").c_str());
+  }
   if (done.ok()) return kOk;
   if (done.error().code != Errc::storage_full) return done.error();
   return {Errc::storage_full, done.error().context +

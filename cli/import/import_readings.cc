@@ -310,7 +310,8 @@ Result<void> import_readings(ImportOptions options, const StoreNew& store) {
   DUNLIN_ASSIGN(const std::unique_ptr<Input> input, make_input(options));
   const Result<void> done = input->run(taken, {});
   if (options.on_progress) options.on_progress(1, sent);
-  const std::uint64_t before = readings - std::min(readings, taken.stored);
+  const std::uint64_t uncertain = options.uncertain ? options.uncertain() : 0;
+  const std::uint64_t before = readings - std::min(readings, taken.stored + uncertain);
   std::printf("%s stored, and %s already there\n",
               count_of(taken.stored, "reading was", "readings were").c_str(),
               count_of(done.ok() ? before : 0, "was", "were").c_str());

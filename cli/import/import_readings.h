@@ -20,6 +20,8 @@ struct ImportOptions {
   std::string name = {};                         // of the file for the user; default: `file`
   // Runs before each batch is stored, and with the fraction 1 before the counts are printed.
   std::function<void(double fraction, std::uint64_t readings)> on_progress = {};
+  // Returns how many readings the node has left out without knowing whether it has them.
+  std::function<std::uint64_t()> uncertain = {};
 };
 
 // Stores the readings of a batch that the database lacks, and returns their number. `copies` gives,

@@ -103,7 +103,7 @@ Result<void> Uploader::await_answer() {
   const std::uint64_t lines = sent_.lines.size();
   counts_.stored += answer.stored;
   counts_.refused += answer.refused;
-  counts_.known += lines - std::min(lines, answer.stored + answer.refused);
+  counts_.known += lines - std::min(lines, answer.stored + answer.refused + answer.uncertain);
   for (const auto& [in_body, why] : answer.errors) {
     const auto behind = std::ranges::upper_bound(sent_.lines, in_body, {},
                                                  &std::pair<std::uint64_t, std::uint64_t>::first);
@@ -113,6 +113,7 @@ Result<void> Uploader::await_answer() {
       counts_.name_error((behind - 1)->second, why);
     }
   }
+  if (answer.uncertain > 0) return {};  // a repeat must send them again
   journal_ << to_hex(chain_) << ' ' << answer.refused << ".\n" << std::flush;
   return {};
 }

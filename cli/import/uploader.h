@@ -22,6 +22,7 @@ struct LineCounts {
   std::uint64_t known = 0;                           // the node had these readings already
   std::uint64_t resumed = 0;                         // an earlier import has sent these lines
   std::map<std::uint64_t, std::string> errors = {};  // of the first refused lines, by their number
+  std::uint64_t uncertain = 0;                       // left out, because a rollup may count them
 
   void name_error(std::uint64_t line, const std::string& why);
 };

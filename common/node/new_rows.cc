@@ -241,7 +241,7 @@ Result<void> check_tags(const std::string& path, const NodeId& node, const Strea
 
 Result<Rows> new_rows(const std::string& path, const NodeId& node, const StreamSchema& schema,
                       const Rows& rows, const std::vector<std::uint32_t>& copies,
-                      const std::stop_token& stop) {
+                      const std::stop_token& stop, std::uint64_t* uncertain) {
   if (rows.empty() || schema.name.find('\'') != std::string::npos)
     return rows;  // do not put such a stream name into SQL; append() will refuse it anyway
   std::vector<std::int64_t> times = rows.times();
@@ -254,7 +254,10 @@ Result<Rows> new_rows(const std::string& path, const NodeId& node, const StreamS
     const auto same = known.find({rows.time(row), values_of_row(schema, rows, row)});
     const std::int64_t matched_earlier = row < copies.size() ? copies[row] : 0;
     if (same != known.end() && same->second-- > matched_earlier) continue;
-    if (may_be_counted(rolled_up, schema, rows, row)) continue;
+    if (may_be_counted(rolled_up, schema, rows, row)) {
+      if (uncertain != nullptr) *uncertain += 1;
+      continue;
+    }
     fresh.add_row(rows, row);
     if (!rows.source().empty()) fresh.reached(rows.source(), rows.reached(row));
   }

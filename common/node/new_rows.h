@@ -9,12 +9,13 @@
 namespace dunlin::node {
 
 // Returns those `rows` that `node` has not yet stored in the database at `path`, comparing time,
-// tags and values. A row among the times of a rollup counts as stored.
+// tags and values. A row among the times of a rollup may be stored or new. It is left out, and adds
+// to `uncertain`.
 // Each stored reading matches at most one row. For `copies`, see
 // Database::append_new(). Errors: `io`, `corrupt`, `timeout`, and `closed` after a stop request.
 Result<Rows> new_rows(const std::string& path, const NodeId& node, const StreamSchema& schema,
                       const Rows& rows, const std::vector<std::uint32_t>& copies,
-                      const std::stop_token& stop);
+                      const std::stop_token& stop, std::uint64_t* uncertain = nullptr);
 
 // Returns a hash of a row's values. Rows that new_rows() takes for equal have the same hash.
 std::size_t hash_of_values(const StreamSchema& schema, const Rows& rows, std::size_t row);

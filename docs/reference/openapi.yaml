@@ -75,6 +75,7 @@ paths:
                 properties:
                   stored: {type: integer}
                   refused: {type: integer}
+                  uncertain: {type: integer, description: Rows left out because a rollup may count them.}
                   errors:
                     type: array
                     items: {type: object, properties: {line: {type: integer}, error: {type: string}}}

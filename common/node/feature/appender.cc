@@ -71,11 +71,8 @@ class OwnLog final : public Appender {
     const std::size_t count = posted.rows.size();
     if (posted.since_boot) {
       DUNLIN_TRY(database_.append_since_boot(posted.schema, std::move(posted.rows), stop_));
-    } else if (posted.import != 0) {
+    } else if (posted.import != 0 || posted.skip_known) {
       return append_imported(std::move(posted));
-    } else if (posted.skip_known) {
-      DUNLIN_TRY(flush());
-      return database_.append_new(posted.schema, std::move(posted.rows), stop_, posted.copies);
     } else {
       DUNLIN_TRY(database_.append(posted.schema, std::move(posted.rows), stop_));
     }
@@ -105,7 +102,7 @@ class OwnLog final : public Appender {
       DUNLIN_TRY(flush());
       DUNLIN_ASSIGN(const NodeId self, NodeId::from_string(database_.node_id()));
       DUNLIN_ASSIGN(posted.rows, node::new_rows(database_.path(), self, posted.schema, posted.rows,
-                                                posted.copies, stop_));
+                                                posted.copies, stop_, posted.uncertain));
     }
     const std::size_t count = posted.rows.size();
     if (count == 0) return count;

@@ -19,6 +19,7 @@ struct PostedReadings {
   // For each row, the number of identical rows in earlier batches; see Database::append_new().
   std::vector<std::uint32_t> copies = {};
   std::int64_t import = 0;  // if not 0, the id with which the log marks them (log/import_marks.h)
+  std::uint64_t* uncertain = nullptr;  // for `skip_known`; see new_rows()
 };
 
 // Stores the readings that clients post in the node's own log. This is an interface because the

@@ -174,6 +174,7 @@ Result<void> PostedBody::take_json() {
 Result<void> PostedBody::take_columns(feature::PostedReadings posted, bool timed) {
   DUNLIN_TRY(appender_.check_tags(posted.schema));
   posted.import = options_.import;
+  posted.uncertain = &counts_.uncertain;
   if (posted.skip_known || posted.import != 0) DUNLIN_TRY(appender_.check_room());
   for (std::size_t row = 0; !timed && row < posted.rows.size(); ++row)
     posted.rows.set_time(row, stamp_.time_us);
@@ -215,6 +216,7 @@ std::vector<std::uint32_t> PostedBody::count_copies(const StreamSchema& schema, 
 Result<void> PostedBody::store(const StreamSchema& schema, Rows rows, bool since_boot) {
   feature::PostedReadings posted{schema, std::move(rows), since_boot, options_.skip_known};
   posted.import = options_.import;
+  posted.uncertain = &counts_.uncertain;
   if (posted.skip_known) posted.copies = count_copies(schema, posted.rows);
   const Result<std::size_t> stored = appender_.append(std::move(posted));
   if (stored.ok()) {

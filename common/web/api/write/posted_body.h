@@ -35,6 +35,7 @@ class PostedBody final : private inputs::InputSink {
     std::uint64_t stored = 0;
     std::uint64_t refused = 0;    // readings that were not stored, or not with all their values
     std::vector<Refusal> errors;  // the first of them
+    std::uint64_t uncertain = 0;  // left out, because a rollup may count them
   };
 
   // Returns `invalid_argument` for an unknown precision. `appender` must outlive the result.

@@ -156,6 +156,7 @@ http::Response WriteEndpoints::finish(Api api, const PostedBody& body, const Res
   http::Response response;
   if (api == Api::own) {
     nlohmann::json answer{{"stored", counts.stored}};
+    if (counts.uncertain > 0) answer["uncertain"] = counts.uncertain;
     if (body.is_import()) answer["marked"] = true;
     if (!body.is_json() || counts.refused > 0) {
       answer["refused"] = counts.refused;

@@ -309,7 +309,10 @@ TEST_F(HistoryTest, AnImportSkipsWhatARollupCounts) {
     rows.add_text(room);
   }
   const StreamSchema schema{"air", {{"t", FieldType::decimal, "Cel", 1}, {"room", FieldType::tag}}};
-  EXPECT_EQ(node::new_rows(path_, origin_.log().node, schema, rows, {}, {})->size(), 2U);
+  std::uint64_t uncertain = 0;
+  EXPECT_EQ(node::new_rows(path_, origin_.log().node, schema, rows, {}, {}, &uncertain)->size(),
+            2U);
+  EXPECT_EQ(uncertain, 1U);
 }
 
 TEST_F(HistoryTest, ALongTextStaysOutOfTheIndex) {
