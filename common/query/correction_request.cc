@@ -12,6 +12,7 @@
 #include "common/base/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
+#include "common/core/log/repeat_marks.h"
 #include "common/query/sql/case_check.h"
 #include "common/query/sql/samples_table.h"
 #include "common/query/sql/time_check.h"
@@ -231,9 +232,11 @@ class Planner {
     const auto& all = context.catalog->streams();
     std::set<std::string> found;
     for (const std::string& pattern : out_.streams) {
+      const bool ends_warning =
+          pattern == kRepeatMarks && out_.action == Correction::Action::remove;
       bool any = false;
       for (const auto& [name, stream] : all) {
-        if (is_internal_stream(name) ||
+        if ((is_internal_stream(name) && !ends_warning) ||
             (all.contains(pattern) ? name != pattern
                                    : ::fnmatch(pattern.c_str(), name.c_str(), 0) != 0))
           continue;

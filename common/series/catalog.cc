@@ -13,6 +13,7 @@
 #include "common/core/codec/entry_codec.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/points.h"
+#include "common/core/log/repeat_marks.h"
 #include "common/core/log/stream_quota.h"
 #include "common/core/log/summary_stream.h"
 #include "common/series/corrector.h"
@@ -592,7 +593,7 @@ class Catalog::Builder {
   // Adds a row of the table `streams`. Returns false if the node has used up its quota.
   Result<bool> read_definition(storage::Connection& db, const storage::Statement& select,
                                const NodeId& node) {
-    if (catalog_.partial_ &&
+    if (catalog_.partial_ && select.text(4) != kRepeatMarks &&
         mentions_.find(lower(summarised_stream(select.text(4)))) == mentions_.npos)
       return true;
     const Origin origin{node, read_epoch(select, 1)};

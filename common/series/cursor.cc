@@ -2,6 +2,7 @@
 
 #include "common/core/log/summary_stream.h"
 #include "common/series/archive_scan.h"
+#include "common/series/repeats.h"
 #include "common/series/withheld.h"
 
 namespace dunlin::query {
@@ -65,6 +66,7 @@ Result<void> SeriesCursor::start() {
   DUNLIN_TRY(hints_.order == Order::any && hints_.accepts
                  ? SummaryScan(set_.context()).run(raw, true, take_summary)
                  : note_withheld(set_.context(), raw));
+  DUNLIN_TRY(note_repeats(set_.context(), raw));
   DUNLIN_TRY(set_.open());
   DUNLIN_ASSIGN(auto gaps, set_.gaps(selector.range()));
   DUNLIN_TRY(read_archives(set_, hints_, gaps));

@@ -4,6 +4,7 @@
 
 #include "common/core/codec/checksum.h"
 #include "common/core/log/stream_quota.h"
+#include "common/series/repeats.h"
 #include "common/storage/row_values.h"
 #include "common/storage/unused_definitions.h"
 
@@ -368,6 +369,17 @@ Result<void> Compactor::keep_bound(Job& job) {
   }
 }
 
+Result<void> Compactor::find_repeats(Job& job) {
+  if (repeats_read_ && now_ < *repeats_read_ + kSettle) return {};
+  repeats_read_ = now_;
+  query::Snapshot snapshot;
+  snapshot.db = &job.db;
+  snapshot.catalog = &job.catalog;
+  snapshot.expired = [] { return false; };
+  DUNLIN_ASSIGN(repeating_, query::note_repeats(snapshot, {}));
+  return {};
+}
+
 Result<void> Compactor::tick(Instant now, UtcMicros utc, const std::stop_token& stop) {
   now_ = now;
   stop_ = stop;
@@ -376,7 +388,9 @@ Result<void> Compactor::tick(Instant now, UtcMicros utc, const std::stop_token& 
       DUNLIN_TRY(count_arrivals(newest_.front().second));
     DUNLIN_TRY(follow_catalog(job));
     DUNLIN_TRY(compact(job, Haste::due));
-    return expire(job, false);
+    DUNLIN_TRY(expire(job, false));
+    DUNLIN_TRY(job.commit());
+    return find_repeats(job);
   };
   DUNLIN_TRY(with_job(utc, work));
   // While segments come quickly, they will use the free pages.
@@ -430,6 +444,14 @@ std::vector<Problem> Compactor::problems() const {
                    "The database is larger than max_bytes, although few readings are left. "
                    "Definitions, tables and indexes take the room.",
                    "Raise max_bytes in [storage]."});
+  }
+  for (const std::string& device : repeating_) {
+    all.push_back(
+        {Problem::Severity::warning, "readings_repeated",
+         device +
+             " was restored from an old backup, and has sent readings again. They may count twice.",
+         "The table \"stream_@repeats\" has their streams, times and epoch. Delete the copies in "
+         "that epoch, and then the rows of that table."});
   }
   for (const auto& [id, log] : logs_) {
     if (log.failure) all.push_back(*log.failure);

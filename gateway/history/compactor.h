@@ -61,6 +61,7 @@ class Compactor {
   Result<void> keep_bound(Job& job);
   Result<void> mark_unused_definitions(Job& job, bool now);
   Result<void> shrink();
+  Result<void> find_repeats(Job& job);
 
   std::string path_;
   query::Follower follower_;
@@ -83,6 +84,8 @@ class Compactor {
   std::optional<Duration> expired_, thinned_;            // when that was last done, in running time
   std::optional<Instant> limited_, marked_;
   std::ptrdiff_t marked_purges_ = 0;  // the number of purges at `marked_`
+  std::optional<Instant> repeats_read_;
+  std::set<std::string> repeating_;  // the devices that may have sent readings twice
   bool behind_ = false, freed_ = true, over_bound_ = false;
 };
 

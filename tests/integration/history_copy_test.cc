@@ -21,6 +21,46 @@ bool say_noise(const Member& agent, int first, int count) {
   return agent.say(lines);
 }
 
+TEST(Truncation, MakesAGatewayWarnOfWhatARestoredCardSendsAgain) {
+  using testing::HasSubstr;
+  constexpr std::chrono::minutes kLong(2);
+  DUNLIN_FLEET(fleet);
+  Member& gateway = fleet.add_gateway({.name = "first", .manages = true});
+  Member& agent = fleet.add_agent("north");
+  fleet.broker().kill();
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(say_noise(agent, 0, 100));
+  ASSERT_TRUE(eventually([&] { return agent.readings() == 100; }));
+  ASSERT_EQ(agent.stop(), 0);
+  const std::string card = fleet.folder().file("card.db");
+  std::filesystem::copy_file(agent.database(), card);
+  DUNLIN_ASSERT_OK(fleet.broker().restart());
+  DUNLIN_ASSERT_OK(agent.start());
+  ASSERT_TRUE(eventually([&] { return gateway.readings() == 100; }, kLong));
+  ASSERT_TRUE(say_noise(agent, 100, 4900));
+  const auto is_truncated = [&] {
+    return gateway.readings() == 5000 &&
+           gateway.sql_integer("SELECT sum(readings) FROM segments") < 2500;
+  };
+  ASSERT_TRUE(eventually(is_truncated, kLong)) << gateway.log();
+  ASSERT_EQ(agent.stop(), 0);
+  std::filesystem::rename(card, agent.database());
+  DUNLIN_ASSERT_OK(agent.start());
+
+  const auto complains = [&] {
+    return gateway.get("/v1/status").body.find("readings_repeated") != std::string::npos;
+  };
+  ASSERT_TRUE(eventually(complains, kLong)) << agent.log();
+  const auto sql = [&](const char* text) { return gateway.dunlin({"sql", text}).text; };
+  EXPECT_THAT(sql("SELECT count(*) FROM air"), HasSubstr("twice"));
+  EXPECT_THAT(sql("SELECT n FROM air('1d', 'count')"), HasSubstr("twice"));
+  EXPECT_THAT(
+      sql("SELECT count(*) FROM air WHERE time > (SELECT max(last) FROM \"stream_@repeats\")"),
+      testing::Not(HasSubstr("twice")));
+  EXPECT_THAT(sql("DELETE FROM \"stream_@repeats\" WHERE time > 0"), HasSubstr("undo"));
+  EXPECT_TRUE(eventually([&] { return !complains(); }, kLong));
+}
+
 TEST(HistoryCopy, FillsNewGatewaysOnlyFromOneThatManages) {
   constexpr std::chrono::minutes kLong(2);
   DUNLIN_FLEET(fleet);

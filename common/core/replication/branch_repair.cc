@@ -78,6 +78,9 @@ bool BranchRepair::take_theirs(const SegmentHeader& header) {
   if (!hashes.ok()) return false;
   const Bytes statement = head_statement(header.log, header.last, hashes->at(header.last));
   if (!c_.verifier.verify(c_.signer.public_key(), statement, header.signature).ok()) return false;
+  const Result<std::vector<Entry>> entries = decode_entries(header);
+  if (!entries.ok() || entries->empty()) return false;
+  job_->their_clock = entries->front().hlc;
   job_->theirs = *std::move(hashes);
   return true;
 }
@@ -115,6 +118,7 @@ void BranchRepair::denied(const Moment& now) {
   // copy equals ours up to our last acknowledged entry, because gateways once stored those entries.
   const Seq acked = c_.table.log(job_->said.log).state.acked().last().value_or(0);
   job_->at = std::min(job_->at, acked);
+  job_->uncompared = job_->their_clock;
   job_->first.reset();
   if (job_->at > 0 && !job_->own.covers(job_->at)) return read(job_->said.log, job_->at);
   found(now, job_->at, job_->at == 0 ? chain_start(job_->said.log) : job_->own.at(job_->at));
@@ -136,7 +140,7 @@ Result<void> BranchRepair::on_own(const Moment& now, const std::vector<StoredSeg
     skip_absent(now);
     return {};
   }
-  if (job_->found) return origin_.move(now, segments.front(), job_->at);
+  if (job_->found) return origin_.move(now, segments.front(), job_->at, job_->uncompared);
   DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(segments.front().bytes));
   DUNLIN_ASSIGN(job_->own, entry_hashes(header));
   if (job_->needs_beyond && header.needs <= *std::exchange(job_->needs_beyond, {})) {

@@ -48,6 +48,8 @@ class BranchRepair {
     Seq at = 0;
     EntryHashes own;  // hashes of our entries near the current search position
     EntryHashes theirs;
+    Hlc their_clock{};  // of the first of these entries
+    Hlc uncompared{};   // the gateway has truncated its entries before this clock
     struct Difference {
       Seq seq = 0;
       Hash own{};

@@ -4,12 +4,16 @@
 
 #include "common/base/backoff.h"
 #include "common/base/check.h"
+#include "common/base/time_span.h"
 #include "common/core/codec/table_ops.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/import_marks.h"
 #include "common/core/log/limits.h"
+#include "common/core/log/points.h"
+#include "common/core/log/repeat_marks.h"
 #include "common/core/log/stream_quota.h"
 #include "common/core/log/summary_stream.h"
+#include "common/core/log/tags.h"
 
 namespace dunlin::replication {
 
@@ -676,7 +680,43 @@ void Origin::cut_again(const Moment& now, OwnTrack& track, std::vector<Op> ops) 
   if (!ops.empty()) cut_entry(now, track, std::move(ops));
 }
 
-Result<void> Origin::move(const Moment& now, const StoredSegment& segment, Seq last) {
+// Tells the gateways which readings may now count twice. Points replace their copies.
+void Origin::mark_repeats(const Moment& now, const std::vector<Entry>& entries, Seq last,
+                          Hlc uncompared) {
+  std::map<std::string, TimeSpan> repeated;
+  for (const Entry& entry : entries) {
+    if (entry.seq <= last || entry.hlc >= uncompared) continue;
+    for (const Op& op : entry.ops) {
+      const auto* const samples = std::get_if<Samples>(&op);
+      if (samples == nullptr) continue;
+      const auto define = std::ranges::find(defines_, samples->stream, &Define::id);
+      if (define == defines_.end() || define->schema.name.starts_with('@')) continue;
+      for (std::size_t row = 0; row < samples->rows.size(); ++row) {
+        if (!tag_value(tags_of(define->schema.fields, samples->rows, row), kDatabaseTag).empty())
+          continue;
+        const UtcMicros time = samples->rows.time(row);
+        repeated[define->schema.name].extend(samples->boot ? TimeSpan{0, kAllTimes.last}
+                                                           : TimeSpan{time, time});
+      }
+    }
+  }
+  if (repeated.empty()) return;
+  const StreamSchema schema = repeat_marks_schema();
+  OwnTrack& track = track_for(schema.name);
+  if (const auto defined = buffer(now, {schema, Rows(schema.fields.size())}, track, {});
+      !defined.ok())
+    return c_.notice(Notice::Kind::fork, c_.self(), defined.error().message());
+  for (const auto& [stream, times] : repeated) {
+    Samples mark{streams_.at(schema.name).latest.id, {}, times.first, Rows(schema.fields.size())};
+    mark.rows.begin_row(times.first);
+    mark.rows.add_text(stream);
+    mark.rows.add_integer(times.last);
+    cut_entry(now, track, {std::move(mark)});
+  }
+}
+
+Result<void> Origin::move(const Moment& now, const StoredSegment& segment, Seq last,
+                          Hlc uncompared) {
   DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(segment.bytes));
   DUNLIN_ASSIGN(std::vector<Entry> entries, decode_entries(header));
   Chain kept;
@@ -690,6 +730,7 @@ Result<void> Origin::move(const Moment& now, const StoredSegment& segment, Seq l
     DUNLIN_ASSIGN(kept_, build_segments(header.log, header.before, header.needs, kept, c_.signer));
   }
   // From here on nothing fails.
+  mark_repeats(now, entries, last, uncompared);
   OwnTrack& track = header.log.track == kControlTrack ? control_ : owner_of(header.log);
   for (Entry& entry : entries) {
     // Skip entries that stay in the old log. Also skip the entries that end a snapshot of the

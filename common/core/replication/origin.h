@@ -75,8 +75,8 @@ class Origin {
   // end_move(). Returns false while the log is current, or earlier changes are not yet durable.
   bool begin_move(const LogId& log);
   // Moves the segment's entries after `last` from their diverged log to a current log. An error
-  // changes nothing.
-  Result<void> move(const Moment& now, const StoredSegment& segment, Seq last);
+  // changes nothing. The gateways may have those whose clock is before `uncompared`.
+  Result<void> move(const Moment& now, const StoredSegment& segment, Seq last, Hlc uncompared);
   // Truncates a log after entry `last` without moving any entries to another log.
   void roll_back(const Moment& now, const LogId& log, Seq last, const Hash& hash);
   bool moves(const LogId& log) const { return moving_log_ == log; }
@@ -143,6 +143,7 @@ class Origin {
   bool has_work() const;
   void switch_epoch(const Moment& now);
   void cut_again(const Moment& now, OwnTrack& track, std::vector<Op> ops);
+  void mark_repeats(const Moment& now, const std::vector<Entry>& entries, Seq last, Hlc uncompared);
   void start_write(const Moment& now);
   Result<OwnWrite> build_write();
   void take_cut(OwnTrack& track, OwnWrite& write);

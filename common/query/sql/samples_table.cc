@@ -6,11 +6,13 @@
 
 #include "common/base/text.h"
 #include "common/core/log/import_marks.h"
+#include "common/core/log/repeat_marks.h"
 #include "common/query/aggregate_scan.h"
 #include "common/query/sql/constraints.h"
 #include "common/query/sql/table_function.h"
 #include "common/query/sql/time_check.h"
 #include "common/series/datum.h"
+#include "common/series/repeats.h"
 #include "common/series/time_scan.h"
 #include "common/series/withheld.h"
 
@@ -598,9 +600,10 @@ Result<void> next_reading(ReadingsCursor& cursor) {
 }
 
 // In the table `samples`, moves to the first field from `cursor.field` on that is not a tag. The
-// marks of imports are no measurements, and appear only in their own table.
+// marks of imports and repeats are no measurements, and appear only in their own tables.
 bool finds_field(ReadingsCursor& cursor) {
-  if (cursor.reading.part->columns->shape->stream->name == kImportMarks) return false;
+  const std::string& stream = cursor.reading.part->columns->shape->stream->name;
+  if (stream == kImportMarks || stream == kRepeatMarks) return false;
   const std::vector<Field>& fields = cursor.reading.part->columns->shape->fields;
   const int nanos = cursor.reading.part->columns->shape->nanos_field;
   while (cursor.field < cursor.fields &&
@@ -648,8 +651,10 @@ Result<void> start(ReadingsCursor& cursor, int order, Question question) {
                                         filter.time_min, filter.time_max});
   const std::tuple asked(filter.wanted.stream, question.node ? question.node : question.name,
                          filter.time_min, filter.time_max);
-  if (!filter.tags.empty() || std::exchange(cursor.noted, asked) != asked)
+  if (!filter.tags.empty() || std::exchange(cursor.noted, asked) != asked) {
     DUNLIN_TRY(note_withheld(*cursor.table().context, filter));
+    DUNLIN_TRY(note_repeats(*cursor.table().context, filter));
+  }
   cursor.timed = filter.timed;
   cursor.time_min = filter.time_min;
   cursor.time_max = filter.time_max;
