@@ -37,6 +37,7 @@ Result<void> ChunkIndex::start(ScanFilter filter) {
   filter_ = std::move(filter);
   if (!resolver_ || !resolver_->serves(filter_.wanted))
     resolver_ = std::make_unique<Resolver>(*snapshot_, filter_.wanted, true);
+  resolver_->allow_replaced_points(filter_.as_written);
   logs_.clear();
   by_id_.clear();
   written_.clear();
@@ -295,7 +296,7 @@ Result<void> ChunkIndex::decode(const Chunk& chunk, const WantedFields& wanted, 
 
 Result<void> ChunkIndex::decode(const HeadSegment& segment, SegmentRows& out) {
   snapshot_->segments_decoded += 1;
-  return resolver_->read(segment, filter_.wanted, !filter_.as_written, out);
+  return resolver_->read(segment, filter_.wanted, out);
 }
 
 Result<Bytes> ChunkIndex::hours(const Chunk& chunk) {

@@ -185,7 +185,7 @@ void PointReplay::refresh(bool purged) {
 
 // `writes` are those of one point, the latest first. A value moves to the latest write whose schema
 // has its field.
-void PointReplay::merge_point(std::span<Write* const> writes) {
+void PointReplay::merge_point(std::span<Write* const> writes, bool copy) {
   struct Holder {
     Write* write = nullptr;
     std::size_t field = 0, change = 0;
@@ -205,7 +205,11 @@ void PointReplay::merge_point(std::span<Write* const> writes) {
       Holder& holder = holders[static_cast<std::size_t>(names[i])];
       if (holder.write == nullptr) holder = {write, i, own, write->has(i)};
       if (holder.write == write || !write->has(i)) continue;
-      changes[own].values.emplace_back(i, SegmentRows::Value());
+      if (copy && !holder.filled) {
+        write->gone = false;
+      } else {
+        changes[own].values.emplace_back(i, SegmentRows::Value());
+      }
       if (std::exchange(holder.filled, true)) continue;
       holder.write->source->changes[holder.change].values.emplace_back(
           holder.field,
@@ -222,7 +226,7 @@ void PointReplay::merge_point(std::span<Write* const> writes) {
 }
 
 // Merges the duplicates that were written before a correction, or all.
-Result<void> PointReplay::merge(const Correction* before) {
+Result<void> PointReplay::merge(const Correction* before, bool copy) {
   const TimeSpan times = before != nullptr ? before->times() : kAllTimes;
   std::vector<Write*> same_time, point;
   auto next = std::ranges::lower_bound(writes_, times.first, {}, &Write::time);
@@ -246,19 +250,19 @@ Result<void> PointReplay::merge(const Correction* before) {
         if (covered) point.push_back(each);
       }
       std::ranges::stable_sort(point, [this](auto* a, auto* b) { return is_earlier(*b, *a); });
-      if (point.size() > 1) merge_point(point);
+      if (point.size() > 1) merge_point(point, copy);
     }
   }
   for (Source& source : sources_) source.rows->change(std::exchange(source.changes, {}));
   return failure_ ? Result<void>(*failure_) : Result<void>();
 }
 
-Result<std::vector<std::size_t>> PointReplay::run() {
+Result<std::vector<std::size_t>> PointReplay::run(bool copy) {
   for (Write& own : writes_) own.gone = false;
   for (std::size_t i = 1; i < sources_.size(); ++i) list(sources_[i], writes_);
   std::ranges::stable_sort(writes_, {}, &Write::time);
   for (const Correction* const correction : corrections_) {
-    if (!correction->is_standing()) DUNLIN_TRY(merge(correction));
+    if (!correction->is_standing()) DUNLIN_TRY(merge(correction, false));
     bool changed = false;
     for (const Source& source : sources_) {
       const std::size_t known = source.rows->changes();
@@ -267,7 +271,7 @@ Result<std::vector<std::size_t>> PointReplay::run() {
     }
     if (changed) refresh(correction->purged);
   }
-  DUNLIN_TRY(merge(nullptr));
+  DUNLIN_TRY(merge(nullptr, copy));
   std::vector<std::size_t> purged;
   for (const Write& write : writes_) {
     const Write* last = &write;

@@ -25,7 +25,9 @@ class PointReplay {
   // Copies the points of a neighbour that matter.
   Result<void> add(const Catalog::Log& log, SegmentRows& neighbour);
   // Changes the own readings. Returns the rows that purged deletions have removed.
-  Result<std::vector<std::size_t>> run();
+  // With `copy`, a value that a later write inherits also stays where it is. That is for readers
+  // that may take the later write as it was written.
+  Result<std::vector<std::size_t>> run(bool copy);
 
  private:
   struct Source {
@@ -55,8 +57,8 @@ class PointReplay {
   int place_in(const Write& write, int name);
   bool matters(const Write& other, Write& own);
   void refresh(bool purged);
-  Result<void> merge(const Correction* before);
-  void merge_point(std::span<Write* const> writes);
+  Result<void> merge(const Correction* before, bool copy);
+  void merge_point(std::span<Write* const> writes, bool copy);
 
   Corrector& corrector_;
   std::deque<Source> sources_;  // the own one comes first

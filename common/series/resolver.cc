@@ -415,7 +415,7 @@ Result<void> Resolver::replay(const Catalog::Log& log, const Neighbours& neighbo
     DUNLIN_TRY(decode_neighbour(each, all_, other));
     DUNLIN_TRY(points.add(*each.log, other));
   }
-  DUNLIN_ASSIGN(const std::vector<std::size_t> purged, points.run());
+  DUNLIN_ASSIGN(const std::vector<std::size_t> purged, points.run(as_written_));
   for (const std::size_t row : purged) {
     if (!states.empty()) states[row] = ChunkState::purged;
   }
@@ -425,7 +425,7 @@ Result<void> Resolver::replay(const Catalog::Log& log, const Neighbours& neighbo
   return {};
 }
 
-Result<void> Resolver::read(const HeadSegment& segment, const WantedFields& wanted, bool merge,
+Result<void> Resolver::read(const HeadSegment& segment, const WantedFields& wanted,
                             SegmentRows& out) {
   const Mixed own{kAllTimes, segment};
   WantedFields needed = wanted;
@@ -433,7 +433,8 @@ Result<void> Resolver::read(const HeadSegment& segment, const WantedFields& want
   DUNLIN_TRY(decode(own, needed, out));
   const auto merges = [&](const SegmentRows::Part& part) {
     const Catalog::Shape& shape = *part.columns->shape;
-    if (merge || !shape.has_points() || !needed.corrected) return merge && shape.has_points();
+    if (!as_written_ || !shape.has_points()) return shape.has_points();
+    if (!needed.corrected) return false;
     // If a correction deletes the last write of a point, the earlier ones must not show.
     TimeSpan times;
     for (std::size_t row = part.begin; row < part.end; ++row) {

@@ -48,9 +48,7 @@ class Resolver {
 
   // These functions decode at least the wanted fields.
   Result<void> read(const Chunk& chunk, const WantedFields& wanted, SegmentRows& out);
-  // Without `merge`, replaced points may stay.
-  Result<void> read(const HeadSegment& segment, const WantedFields& wanted, bool merge,
-                    SegmentRows& out);
+  Result<void> read(const HeadSegment& segment, const WantedFields& wanted, SegmentRows& out);
   // Works out what read() returns, without the results of compaction. Returns the state of each
   // written reading, or none if all show as they were written. With states, `out` has all columns.
   using States = std::vector<storage::ChunkInfo::State>;
@@ -60,6 +58,7 @@ class Resolver {
   // Returns the rollups of a chunk without readings, as corrections leave them.
   Result<std::vector<TaggedHours>> rollups(const Chunk& chunk);
   void note_gap(const Chunk& chunk, storage::Gap::Reason reason);
+  void allow_replaced_points(bool allow) { as_written_ = allow; }  // see ScanFilter::as_written
 
  private:
   // A head segment, or a chunk of mixed series.
@@ -121,6 +120,7 @@ class Resolver {
   Corrector corrector_;
   const WantedFields all_;
   const bool head_;
+  bool as_written_ = false;
   std::map<std::string_view, Device> devices_;  // by node; filled at the first point
   std::unordered_map<std::int64_t, std::shared_ptr<const Digest>> digests_;  // by Mixed::key()
   std::size_t digest_bytes_ = 0;
