@@ -649,6 +649,12 @@ class Planner {
     if (Preview of_target; out_.action == Correction::Action::rename_stream &&
                            !std::ranges::binary_search(out_.streams, out_.new_name))
       DUNLIN_TRY(count_hours(context, corrector, {.wanted = {.stream = out_.new_name}}, of_target));
+    for (const ScanFilter& filter : joined_) {
+      if (points_.empty() || (joined_.size() == 1 && !out_.sets_tags())) break;
+      const Result<void> met = meet_raw_points(context, corrector, filter);
+      if (!met.ok() && met.error().code != Errc::timeout) return met;
+      if (!met.ok()) unchecked_.insert(*filter.wanted.stream);
+    }
     if (!few) filters = {all};
     for (const ScanFilter& filter : filters) {
       preview.counted_all = preview.counted_all && !context.expired();
@@ -706,6 +712,8 @@ class Planner {
                   [&](const TagCondition& tag) { return joins && out_.column(tag.key); });
     filter.rollups = true;
     filter.logs = [this](const Catalog::Log& log) { return concerns_rollups(log); };
+    if (out_.action == Correction::Action::rename_stream || out_.sets_tags())
+      joined_.push_back(filter);
     ChunkIndex index(context);
     DUNLIN_TRY(index.start(std::move(filter)));
     parts_.clear();
@@ -771,11 +779,31 @@ class Planner {
     }
     return {};
   }
-  Result<void> meet_raw_parts(Snapshot& context, Corrector& corrector, ScanFilter filter) {
+  Result<void> meet_raw_parts(Snapshot& context, Corrector& corrector, const ScanFilter& filter) {
+    const auto meet = [&](const Catalog::Log& log, const SegmentRows::Part& one,
+                          UtcMicros time) -> Result<void> {
+      const auto known =
+          parts_.find({start_of_hour(time), series_hash(log.node, one.columns->tags(one.begin))});
+      if (known == parts_.end()) return {};
+      DUNLIN_ASSIGN(const std::size_t selected,
+                    corrector.count(step_for(*one.columns->shape), log, one));
+      meet_parts(known->second, {{time, time}, 0, selected > 0});
+      return {};
+    };
+    return for_each_reading(
+        context, filter,
+        {parts_.begin()->first.first, parts_.rbegin()->first.first + kHourMicros - 1}, meet);
+  }
+
+  // Calls `take` for the raw readings of some times, each as a part of its own.
+  using TakeReading =
+      std::function<Result<void>(const Catalog::Log&, const SegmentRows::Part&, UtcMicros)>;
+  Result<void> for_each_reading(Snapshot& context, ScanFilter filter, TimeSpan times,
+                                const TakeReading& take) {
     filter.rollups = false;
     filter.timed = true;
-    filter.time_min = parts_.begin()->first.first;
-    filter.time_max = parts_.rbegin()->first.first + kHourMicros - 1;
+    filter.time_min = times.first;
+    filter.time_max = times.last;
     SegmentScan scan(context);
     DUNLIN_TRY(scan.start(std::move(filter)));
     while (true) {
@@ -786,15 +814,48 @@ class Planner {
       for (SegmentRows::Part one = scan.part(); one.begin < scan.part().end; ++one.begin) {
         one.end = one.begin + 1;
         const std::optional<UtcMicros> time = one.time(one.begin);
-        if (!time || is_open_end(*time)) continue;
-        const auto known = parts_.find(
-            {start_of_hour(*time), series_hash(scan.log().node, one.columns->tags(one.begin))});
-        if (known == parts_.end()) continue;
-        DUNLIN_ASSIGN(const std::size_t selected,
-                      corrector.count(step_for(*one.columns->shape), scan.log(), one));
-        meet_parts(known->second, {{*time, *time}, 0, selected > 0});
+        if (time && times.contains(*time)) DUNLIN_TRY(take(scan.log(), one, *time));
       }
     }
+  }
+
+  std::uint64_t target_of(const Catalog::Log& log, const Catalog::Shape& shape,
+                          const Tags& tags) const {
+    const bool one_stream = out_.action == Correction::Action::rename_stream;
+    return series_hash(log.node + (one_stream ? "" : shape.stream->name), tags);
+  }
+
+  // Finds the raw points that would get among the rollups of another series, and so become late.
+  Result<void> meet_raw_points(Snapshot& context, Corrector& corrector, ScanFilter filter) {
+    filter.wanted.columns.clear();
+    const auto meet = [&](const Catalog::Log& log, const SegmentRows::Part& one,
+                          UtcMicros time) -> Result<void> {
+      const Catalog::Shape& shape = *one.columns->shape;
+      Tags tags = one.columns->tags(one.begin);
+      const std::uint64_t source = series_hash(shape.stream->name, tags);
+      DUNLIN_ASSIGN(const std::size_t selected,
+                    out_.sets_tags() ? corrector.count(step_for(shape), log, one) : 0);
+      if (selected > 0) tags = tags_after(out_, std::move(tags));
+      const std::uint64_t target = target_of(log, shape, tags);
+      for (std::size_t i = 0; i < std::min(shape.fields.size(), one.columns->fields.size()); ++i) {
+        const auto sources = points_.find({target, shape.fields[i].name});
+        if (sources == points_.end() || one.columns->fields[i].tag(one.begin) == CellTag::missing ||
+            !has_other_source(sources->second, source, {time, time}))
+          continue;
+        joins_points_ = true;
+        inexact_.extend({start_of_hour(time), start_of_hour(time) + kHourMicros - 1});
+      }
+      return {};
+    };
+    return for_each_reading(context, std::move(filter), point_times_, meet);
+  }
+
+  using Sources = std::map<std::uint64_t, std::vector<TimeSpan>>;
+  static bool has_other_source(const Sources& sources, std::uint64_t own, TimeSpan times) {
+    return std::ranges::any_of(sources, [&](const auto& each) {
+      return each.first != own &&
+             std::ranges::any_of(each.second, std::bind_front(&TimeSpan::overlaps, times));
+    });
   }
 
   // Returns whether an hour of points gets among the rollups of another series. Its points would
@@ -802,17 +863,14 @@ class Planner {
   bool meets_points(const Chunk& chunk, const Tags& before, const Tags& after,
                     const RolledHour& hour) {
     const std::uint64_t source = series_hash(chunk.shape->stream->name, before);
-    const bool one_stream = out_.action == Correction::Action::rename_stream;
-    const std::uint64_t target =
-        series_hash(chunk.log->node + (one_stream ? "" : chunk.shape->stream->name), after);
+    const std::uint64_t target = target_of(*chunk.log, *chunk.shape, after);
     const TimeSpan times = hour.times();
+    point_times_.extend(times);
     bool meets = false;
     for (const auto& [field, rollups] : hour.fields) {
       if (field >= chunk.shape->fields.size()) continue;
       auto& sources = points_[{target, chunk.shape->fields[field].name}];
-      for (const auto& [other, spans] : sources)
-        meets = meets || (other != source &&
-                          std::ranges::any_of(spans, std::bind_front(&TimeSpan::overlaps, times)));
+      meets = meets || has_other_source(sources, source, times);
       std::vector<TimeSpan>& own = sources[source];
       if (own.empty() || !own.back().overlaps({times.first - kHourMicros, times.last}))
         own.emplace_back();
@@ -845,8 +903,9 @@ class Planner {
   std::set<std::string> unchecked_;  // streams for whose rollups the time has not sufficed
   const Instant check_until_ = steady_now() + kCheckTimeMax;
   // The times of the rollups of points: by their new series, their field, and their old series.
-  std::map<std::pair<std::uint64_t, std::string>, std::map<std::uint64_t, std::vector<TimeSpan>>>
-      points_;
+  std::map<std::pair<std::uint64_t, std::string>, Sources> points_;
+  TimeSpan point_times_;            // covers them
+  std::vector<ScanFilter> joined_;  // the streams in which the correction may join series
   const bool prefixed_;
   std::optional<std::string> text_as_time_;  // a limit of the time that has turned out to be a text
   std::vector<Catalog::Stream> tables_;
@@ -953,6 +1012,8 @@ Result<void> check_undo(Reader& reader, const std::string& id) {
     const auto found = std::ranges::find(all, id, &Correction::id);
     // An undo is the only way out of a correction that cannot be read.
     if (found == all.end() || found->action == Correction::Action::unknown) return {};
+    Corrector corrector(*context.db, *context.catalog);
+    std::map<std::pair<std::uint64_t, bool>, std::vector<TimeSpan>> rolled;
     const auto look = [&](const Catalog::Log& log, const Catalog::Stream& stream,
                           const storage::ChunkInfo& chunk) -> Result<void> {
       if (!lost.empty() || !selects_log(*found, log) ||
@@ -962,6 +1023,21 @@ Result<void> check_undo(Reader& reader, const std::string& id) {
       DUNLIN_ASSIGN(const auto record, storage::History(*context.db).record(chunk));
       DUNLIN_ASSIGN(RollupBody body, RollupBody::decode(record.body));
       lost.extend(body.followed[id]);
+      // Points that were written anew would have to replace the deleted ones.
+      const Catalog::Shape& shape = *log.definitions->at(chunk.definition);
+      if (!deletes_values(*found) && !found->sets_tags()) return {};
+      for (const auto& [tags, hours] : body.series) {
+        if (hours.empty() || tag_value(tags, kDatabaseTag).empty() || !matches(tags, found->tags))
+          continue;
+        DUNLIN_ASSIGN(const bool covered,
+                      corrector.covers(*found, log, shape, chunk.entries.first));
+        const std::uint64_t series = series_hash(log.node + stream.name, tags);
+        const TimeSpan times = chunk.times.intersection(found->times());
+        for (const TimeSpan& other : rolled[{series, !covered}]) {
+          if (other.overlaps(times)) lost.extend(other.intersection(times));
+        }
+        rolled[{series, covered}].push_back(times);
+      }
       return {};
     };
     return visit_rollups(context, found->times(), look);

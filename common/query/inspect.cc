@@ -7,6 +7,7 @@
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
 #include "common/query/sql/samples_table.h"
+#include "common/series/corrector.h"
 #include "common/series/segment_scan.h"
 #include "common/storage/row_values.h"
 
@@ -52,9 +53,8 @@ Result<Table> inspect(const std::string& path) {
 }
 
 bool has_deletions(const Catalog::Shape& shape) {
-  return std::ranges::any_of(shape.steps, [](const Catalog::Step& step) {
-    return step.correction->action == Correction::Action::remove;
-  });
+  return std::ranges::any_of(
+      shape.steps, [](const Catalog::Step& step) { return deletes_values(*step.correction); });
 }
 
 Result<bool> StreamsLeft::has(const Catalog::Stream& stream) {

@@ -5,6 +5,7 @@
 #include <cmath>
 #include <set>
 
+#include "common/base/text.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/series/datum.h"
@@ -29,19 +30,6 @@ void set_tag(Tags& tags, const std::string& key, const std::string& value) {
   std::erase_if(tags, [&key](const auto& tag) { return tag.first == key; });
   if (!value.empty()) tags.emplace_back(key, value);
   std::ranges::sort(tags);
-}
-
-// Returns the tags that a selected reading gets.
-Tags tags_after(const Correction& correction, Tags tags) {
-  if (correction.action == Action::rename_field) {
-    const std::string value(tag_value(tags, correction.old_name));
-    set_tag(tags, correction.old_name, "");
-    if (tag_value(tags, correction.new_name).empty()) set_tag(tags, correction.new_name, value);
-  } else if (correction.sets_tags()) {
-    for (const auto& [name, value] : correction.set)
-      set_tag(tags, correction.column(name)->declared, value);
-  }
-  return tags;
 }
 
 // Returns a column that is the same for all readings of a log, or NULL for any other column.
@@ -178,6 +166,25 @@ Result<Reach> reach_in_writes(const Catalog& catalog, const Catalog::Step& step,
 }
 
 }  // namespace
+
+Tags tags_after(const Correction& correction, Tags tags) {
+  if (correction.action == Action::rename_field) {
+    const std::string value(tag_value(tags, correction.old_name));
+    set_tag(tags, correction.old_name, "");
+    if (tag_value(tags, correction.new_name).empty()) set_tag(tags, correction.new_name, value);
+  } else if (correction.sets_tags()) {
+    for (const auto& [name, value] : correction.set)
+      set_tag(tags, correction.column(name)->declared, value);
+  }
+  return tags;
+}
+
+bool deletes_values(const Correction& correction) {
+  const auto clears = [](const Correction::Assignment& each) {
+    return lower(each.value) == "null";
+  };
+  return correction.action == Action::remove || std::ranges::any_of(correction.set, clears);
+}
 
 UtcMicros clock_for(const Correction& correction, const Catalog::Log& log) {
   if (correction.lags.empty()) return correction.written_before;

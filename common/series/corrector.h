@@ -28,6 +28,10 @@ inline UtcMicros micros_of(Hlc clock) {
   return static_cast<UtcMicros>(clock.millis()) * 1000 + std::min<int>(clock.counter(), 999);
 }
 
+// Returns the tags that a selected reading gets.
+Tags tags_after(const Correction& correction, Tags tags);
+// Returns whether a correction deletes readings, or sets a field to NULL.
+bool deletes_values(const Correction& correction);
 // Returns whether the devices and the entries of a correction include any of a log.
 bool selects_log(const Correction& correction, const Catalog::Log& log);
 

@@ -455,6 +455,31 @@ TEST_F(RolledUpPoints, CannotLeaveAStreamInWhichTheyReplacedOthers) {
   EXPECT_THAT(warnings(), ElementsAre(HasSubstr("still follow")));
 }
 
+TEST_F(RolledUpPoints, CannotJoinRawPointsOfTheirTimes) {
+  define(true);
+  write({{kMidnight, "hall", 1}, {kMidnight + 9 * kSecond, "hall", 2}});
+  deliver();
+  expire();
+  write({{kMidnight + kSecond, "attic", 3}, {kMidnight + kHour, "cellar", 3}});
+  deliver();
+  EXPECT_THAT(refusal("UPDATE air SET room = 'hall' WHERE room = 'attic'"), HasSubstr("joins"));
+  EXPECT_THAT(refusal("UPDATE air SET room = 'attic' WHERE room = 'hall'"), HasSubstr("joins"));
+  EXPECT_EQ(refusal("UPDATE air SET room = 'hall' WHERE room = 'cellar'"), "accepted");
+}
+
+TEST_F(RolledUpPoints, CannotReturnAfterTheyWereWrittenAnew) {
+  define(true);
+  write({{kMidnight, "hall", 1}});
+  deliver();
+  expire();
+  correct("DELETE FROM air WHERE room = 'hall'");
+  EXPECT_TRUE(query::check_undo(reader(), "1").ok());
+  write({{kMidnight, "hall", 1}});
+  deliver();
+  expire();
+  EXPECT_FALSE(query::check_undo(reader(), "1").ok());
+}
+
 TEST_F(RolledUpPoints, WarnIfTheWriteThatGotThemDeletedIsWithdrawn) {
   define(true);
   write({{kMidnight, "hall", 1}});
