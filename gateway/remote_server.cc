@@ -1,5 +1,7 @@
 #include "gateway/remote_server.h"
 
+#include <algorithm>
+
 #include "common/base/files.h"
 #include "common/base/host_port.h"
 #include "common/ingest/formats/format_table.h"
@@ -90,6 +92,17 @@ RemoteServer::RemoteServer(config::Table& table, const std::string& scheme, Dura
       table.add_error(key, "is not encrypted; use https://, or allow it with plain = true");
   }
   needs_tls_ = !plain && !local_;
+  const auto is_http = [](const std::string& each) { return each.starts_with("http://"); };
+  for (const char* const file : {"ca_file", "cert_file"}) {
+    if (table.has(file) && std::ranges::all_of(urls_, is_http))
+      table.add_error(file, "has no effect with http://; use https://");
+  }
+  if (!key_file_.empty() && cert_file_.empty())
+    table.add_error("key_file", "has no effect without `cert_file`");
+  if (!password_.empty() && username_.empty())
+    table.add_error("password_file", "has no effect without `username`");
+  if (!token_.empty() && !username_.empty())
+    table.add_error("username", "has no effect with `token_file`; use one of the two");
 }
 
 Result<long> RemoteServer::request(const std::stop_token& stop,

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "common/core/codec/entry_codec.h"
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
@@ -112,16 +113,19 @@ Result<Table> inspect_streams(const std::string& path) {
 
 Result<Table> inspect_streams(Reader& reader, const std::string& node) {
   const Value only[] = {node};
-  // With max(), SQLite takes the other columns from the row of the maximum.
+  // With max(), SQLite takes the other columns from the row of the maximum. The definitions of
+  // tokens, which have six items, all come, because each token has its own versions.
   DUNLIN_ASSIGN(
       const Table latest,
-      reader.query("SELECT node, epoch, id, min(node) FROM (SELECT *, max(version) FROM streams"
-                   " WHERE ?1 IN ('', present_node(lower(hex(node))))"
-                   " AND present_definition(node, epoch, id)"
-                   " GROUP BY name, node)"
-                   " GROUP BY definition ORDER BY name, min(node)",
-                   only, {.rows_max = 1'000'000, .bytes_max = 64 << 20}));
-  std::set<std::vector<Value>> listed;
+      reader.query(
+          "SELECT node, epoch, id, min(node), name, of_token FROM (SELECT *, max(version),"
+          " iif(substr(definition, 1, 1) = x'86', definition, NULL) AS of_token FROM streams"
+          " WHERE ?1 IN ('', present_node(lower(hex(node))))"
+          " AND present_definition(node, epoch, id)"
+          " GROUP BY name, node, of_token)"
+          " GROUP BY definition ORDER BY name, min(node), version DESC",
+          only, {.rows_max = 1'000'000, .bytes_max = 64 << 20}));
+  std::set<std::vector<Value>> listed, of_tokens;
   Table out{{"stream", "field", "type", "unit"}, {}, latest.truncated};
   const auto add_fields = [&](const Catalog::Shape& shape) {
     for (std::size_t i = 0; i < shape.fields.size(); ++i) {
@@ -136,6 +140,12 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
   DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&](Snapshot& context) -> Result<void> {
     StreamsLeft left(context);
     for (const std::vector<Value>& row : latest.rows) {
+      const Bytes* const define = std::get_if<Bytes>(&row[5]);
+      if (define != nullptr &&
+          !of_tokens
+               .insert(std::vector<Value>{row[0], row[4], std::string(split_define(*define).token)})
+               .second)
+        continue;
       NodeId author;
       const Bytes& id = std::get<Bytes>(row[0]);
       std::copy_n(id.begin(), std::min(id.size(), author.bytes.size()), author.bytes.begin());

@@ -3,12 +3,15 @@
 #include <algorithm>
 #include <bit>
 #include <cmath>
+#include <mutex>
 #include <set>
 
-#include "common/base/text.h"
+#include "common/base/problem.h"
+#include "common/base/telemetry/log.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/series/datum.h"
+#include "common/series/read_set.h"
 #include "common/series/rolled_points.h"
 #include "common/series/rollup_codec.h"
 #include "common/series/summary_head.h"
@@ -120,8 +123,25 @@ std::vector<int> spoilt_fields(const Catalog::Step& step, const Catalog::Shape& 
   return fields;
 }
 
+// Queries, compaction, sinks and rules all apply corrections, and the status speaks for them all.
+struct FailedCorrections {
+  static FailedCorrections& all() {
+    static FailedCorrections instance;
+    return instance;
+  }
+  void add(const std::string& id, const std::string& why) {
+    const std::lock_guard lock(mutex);
+    if (reasons.try_emplace(id, why).second)
+      log::warn("correction_failed", {{"id", id}, {"reason", why}});
+  }
+
+  std::mutex mutex;
+  std::map<std::string, std::string> reasons;  // by id
+};
+
 Error failure_of(const Correction& correction, const Error& error) {
   if (correction.id.empty() || error.code != Errc::invalid_argument) return error;
+  FailedCorrections::all().add(correction.id, foreign_text(error.context, 100));
   return {Errc::invalid_argument, "the correction " + correction.id + " cannot be applied (" +
                                       error.context + "); undo it, or ask for the original values"};
 }
@@ -166,6 +186,25 @@ Result<Reach> reach_in_writes(const Catalog& catalog, const Catalog::Step& step,
 }
 
 }  // namespace
+
+std::string correction_failure(const std::string& id) {
+  FailedCorrections& failed = FailedCorrections::all();
+  const std::lock_guard lock(failed.mutex);
+  return failed.reasons.contains(id) ? failed.reasons.at(id) : "";
+}
+
+Result<void> Corrector::pass_over(const Correction& correction, const Catalog::Log& log,
+                                  const Error& error) {
+  if (correction.id.empty() || error.code != Errc::invalid_argument) return error;
+  ++failures_;
+  const std::string why =
+      foreign_text(error.context, 100) + ", in a reading of " + foreign_text(log.name);
+  FailedCorrections::all().add(correction.id, why);
+  if (read_set_ != nullptr)
+    read_set_->warn("Some readings stay unchanged by a correction that fails for them:",
+                    correction.id + " (" + why + ")");
+  return {};
+}
 
 Tags tags_after(const Correction& correction, Tags tags) {
   if (correction.action == Action::rename_field) {
@@ -416,8 +455,8 @@ Result<void> Corrector::select(const Step& step, const Catalog::Log& log,
     if (sql != nullptr) {
       if (!std::ranges::all_of(sql->ranges, in_ranges)) continue;
       const Result<bool> met = sql->run(value_at, values);
-      if (!met.ok()) return failure_of(correction, met.error());
-      if (!*met) continue;
+      if (!met.ok()) DUNLIN_TRY(pass_over(correction, log, met.error()));
+      if (!met.ok() || !*met) continue;
     }
     take(row, values);
   }
@@ -606,7 +645,7 @@ Result<bool> Corrector::selects_series(const Step& step, const Catalog::Log& log
 }
 
 Result<bool> Corrector::selects_tags(const Correction& correction, const Catalog::Log& log,
-                                     const Tags& tags) {
+                                     const Tags& tags, bool if_failed) {
   if (!matches(tags, correction.tags)) return false;
   if (correction.condition.empty() && correction.action != Action::unknown) return true;
   DUNLIN_ASSIGN(CorrectionSql::Compiled* const sql, compiled(correction));
@@ -616,7 +655,10 @@ Result<bool> Corrector::selects_tags(const Correction& correction, const Catalog
     return column.kind == ColumnKind::tag && !value.empty() ? Value(std::string(value))
                                                             : value_of_log(column, log);
   });
-  return allowed.ok() ? allowed : failure_of(correction, allowed.error());
+  if (allowed.ok()) return allowed;
+  // With `if_failed`, the caller goes on to the readings, which report the failure.
+  if (!if_failed) DUNLIN_TRY(pass_over(correction, log, allowed.error()));
+  return if_failed;
 }
 
 Result<std::shared_ptr<const SeriesCorrections>> Corrector::series(const Catalog::Log& log,
@@ -641,7 +683,7 @@ Result<std::shared_ptr<const SeriesCorrections>> Corrector::series(const Catalog
     for (Tags& outcome : series.outcomes) {
       DUNLIN_ASSIGN(const bool selects, has_column(correction, ColumnKind::epoch)
                                             ? true
-                                            : selects_tags(correction, log, outcome));
+                                            : selects_tags(correction, log, outcome, true));
       selected = selected || selects;
       if (selects && retags)
         (takes_all ? outcome : moved.emplace_back()) = tags_after(correction, outcome);
@@ -694,13 +736,15 @@ Result<Reach> Corrector::correct_hour(const Step& step, const Chunk& chunk, Reac
     return value.empty() ? value_of_log(correction.columns[i], *chunk.log) : Value(value);
   };
   RollupUpdate update(step, *chunk.shape, *sql, of_series, hour.second);
-  DUNLIN_ASSIGN(const Reach met, update.test());
-  if (met != Reach::all) return met;
+  const Result<Reach> met = update.test();
+  if (!met.ok()) DUNLIN_TRY(pass_over(correction, *chunk.log, met.error()));
+  if (!met.ok() || *met != Reach::all) return met.ok() ? *met : Reach::some;
   if (in_log != Reach::all || !correction.times().contains(times)) return Reach::some;
-  DUNLIN_ASSIGN(const bool exact, update.assign());
+  const Result<bool> exact = update.assign();
+  if (!exact.ok()) DUNLIN_TRY(pass_over(correction, *chunk.log, exact.error()));
   if (correction.action == Action::remove) hour.second = {};
   tags = tags_after(correction, std::move(tags));
-  return exact ? Reach::all : Reach::some;
+  return exact.ok() && *exact ? Reach::all : Reach::some;
 }
 
 Result<void> Corrector::try_on_hours(const Step& step, const Chunk& chunk,
@@ -766,9 +810,11 @@ Result<Corrector::CorrectedRollups> Corrector::rollups(const Chunk& chunk, Rollu
       DUNLIN_ASSIGN(const Reach in_log,
                     reach_in_writes(catalog_, *steps[i], chunk, points, hour.second,
                                     std::bind_front(&Corrector::reach_in_log, this)));
+      const std::uint64_t failed = failures_;
       DUNLIN_ASSIGN(const Reach reached, correct_hour(*steps[i], chunk, in_log, tags, hour));
       // A correction that comes before one that the readings have followed sees the wrong values.
-      if (reached == Reach::some || &correction < newest) out.ignored.insert(correction.id);
+      if (reached == Reach::some || &correction < newest || failures_ > failed)
+        out.ignored.insert(correction.id);
       out.changed = out.changed || reached == Reach::all;
       if (correction.purged && hour.second.readings == 0) out.purged.insert(hour.first);
     }

@@ -17,6 +17,10 @@ struct CorrectionCache {
 };
 
 struct SummaryHead;
+struct ReadSet;
+
+// Returns why a correction has failed in any reader of this process, or "". Thread-safe.
+std::string correction_failure(const std::string& id);
 
 // Returns a hash of the corrections, revocations and replacements that may change a chunk's
 // readings, or 0 if there are none.
@@ -39,7 +43,8 @@ bool selects_log(const Correction& correction, const Catalog::Log& log);
 // summaries (docs/internals/corrections.md). Resolver uses it below all scans.
 //
 // All Correctors of one catalog must run on one thread. Errors: those of SQLite, `corrupt`, and
-// `invalid_argument` if a correction cannot be evaluated.
+// `invalid_argument` if a correction cannot be compiled. If it fails for one reading, that
+// reading stays as it is; only a preview returns the error.
 class Corrector {
  public:
   using Step = Catalog::Step;
@@ -47,6 +52,12 @@ class Corrector {
   // The arguments must outlive the object. `sql` is for corrections that the catalog does not own.
   Corrector(storage::Connection& db, const Catalog& catalog, CorrectionSql* sql = nullptr)
       : db_(db), catalog_(catalog), sql_(sql) {}
+
+  // Adds a warning to `read_set` from now on, whenever a correction fails for a reading.
+  void warn_in(ReadSet& read_set) { read_set_ = &read_set; }
+  // Counts such failures. Do not cache a result while this grows, or later answers lack the
+  // warning.
+  std::uint64_t failures() const { return failures_; }
 
   // ---- decoded readings ----
 
@@ -103,8 +114,10 @@ class Corrector {
   Result<Reach> reach_in_log(const Correction& correction, const Catalog::Log& log,
                              Interval entries);
   Result<bool> selects_series(const Step& step, const Catalog::Log& log, const Tags& tags);
-  Result<bool> selects_tags(const Correction& correction, const Catalog::Log& log,
-                            const Tags& tags);
+  Result<bool> selects_tags(const Correction& correction, const Catalog::Log& log, const Tags& tags,
+                            bool if_failed = false);
+  // Reports that a correction has failed for a reading. Returns the error if the caller must stop.
+  Result<void> pass_over(const Correction& correction, const Catalog::Log& log, const Error& error);
   Result<Reach> correct_hour(const Step& step, const Chunk& chunk, Reach in_log, Tags& tags,
                              RolledHours::value_type& hour);
   Result<void> select(const Step& step, const Catalog::Log& log, const SegmentRows::Part& part,
@@ -126,6 +139,8 @@ class Corrector {
   storage::Connection& db_;
   const Catalog& catalog_;
   CorrectionSql* sql_;
+  ReadSet* read_set_ = nullptr;
+  std::uint64_t failures_ = 0;
 };
 
 }  // namespace dunlin::query

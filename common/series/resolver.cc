@@ -29,7 +29,9 @@ Resolver::Resolver(Snapshot& snapshot, const WantedFields& wanted, bool head)
       history_(*snapshot.db),
       corrector_(*snapshot.db, catalog_),
       all_(PointReplay::everything(wanted)),
-      head_(head) {}
+      head_(head) {
+  corrector_.warn_in(snapshot.read_set);
+}
 
 bool Resolver::serves(const WantedFields& wanted) const {
   return snapshot_.catalog == &catalog_ && wanted.stream == all_.stream &&

@@ -23,7 +23,9 @@ Duration interval_in(config::Table& table, const char* key) {
 Channels read_channels(config::Table& root) {
   Channels channels;
   for (config::Table& table : root.tables("channel")) {
-    const std::string name = table.required_text("name"), type = table.required_text("type");
+    const std::string name = table.required_text("name"),
+                      type = table.choice("type", "", {"webhook", "mail", "mqtt"});
+    if (!table.has("type")) table.add_error("type", "missing");
     ConfiguredChannel made{.timeout = table.duration("timeout", std::chrono::seconds(10))};
     if (made.timeout < std::chrono::seconds(1) || made.timeout > std::chrono::minutes(5))
       table.add_error("timeout", "should be between 1s and 5min");
@@ -36,7 +38,6 @@ Channels read_channels(config::Table& root) {
     if (type == "webhook") made.channel = make_webhook_channel(table, made.timeout);
     if (type == "mail") made.channel = make_mail_channel(table, made.timeout);
     if (type == "mqtt") made.channel = make_mqtt_channel(table, made.timeout);
-    if (!made.channel && !type.empty()) table.add_error("type", "should be webhook, mail or mqtt");
     if (!name.empty() && !node::is_topic_level(name))
       table.add_error("name", "should have 1 to 64 letters, digits, '_', '.' or '-'");
     if (!channels.emplace(name, std::move(made)).second)

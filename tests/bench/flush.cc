@@ -80,7 +80,7 @@ class Pair {
                                 std::to_string(wire_->port()),
                   .storage_keys = "max_bytes = 0\n",
                   .track_keys = "flush_readings = " + std::to_string(readings_per_flush) +
-                                "\nflush_bytes = \"46KiB\"\nflush_interval = \"1h\"\n",
+                                "\nflush_interval = \"1h\"\n",
                   .more = Sensor::input(),
                   .stdin_pipe = true});
     return fleet_->start();

@@ -19,8 +19,7 @@ constexpr std::uint64_t kAgentBytesMax = 20'000'000 + 4'000'000;  // unoptimised
 #endif
 
 std::string model(std::int64_t readings) {
-  return "[[input]]\ntype = \"model\"\nstream = \"greenhouse_model\"\nseed = 7\nspeed = 0\nbatch = "
-         "500\n"
+  return "[[input]]\ntype = \"model\"\nstream = \"greenhouse_model\"\nseed = 7\nspeed = 0\n"
          "readings = " +
          std::to_string(readings) + "\n";
 }

@@ -18,8 +18,7 @@ using test::Fleet;
 using test::Member;
 
 std::string fast_model(std::int64_t readings) {
-  return "[[input]]\ntype = \"model\"\nstream = \"greenhouse_model\"\nseed = 7\nspeed = 0\nbatch = "
-         "500\n"
+  return "[[input]]\ntype = \"model\"\nstream = \"greenhouse_model\"\nseed = 7\nspeed = 0\n"
          "readings = " +
          std::to_string(readings) + "\n";
 }

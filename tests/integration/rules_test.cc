@@ -137,7 +137,8 @@ TEST(Rules, TwoGatewaysNotifyOnceAndOneTakesOver) {
   DUNLIN_FLEET(fleet);
   Webhook webhook;
   const Desk desk(fleet);
-  Member& second = fleet.add_gateway({.name = "second", .more = webhook.channel("ops")});
+  Member& second =
+      fleet.add_gateway({.name = "second", .manages = true, .more = webhook.channel("ops")});
   add_sections(desk.gateway, webhook.channel("ops"));
   Member& agent = fleet.add_agent("pond");
   DUNLIN_ASSERT_OK(fleet.start());
@@ -181,7 +182,8 @@ TEST(Rules, AMessageWithANewIdCorrectsAGatewayThatWasCutOff) {
   Webhook late;  // stands for the same receiver
   late.status = 503;
   const Desk desk(fleet);
-  Member& stale = fleet.add_gateway({.name = "stale", .more = late.channel("ops")});
+  Member& stale =
+      fleet.add_gateway({.name = "stale", .manages = true, .more = late.channel("ops")});
   add_sections(desk.gateway, webhook.channel("ops"));
   Member& agent = fleet.add_agent("pond");
   DUNLIN_ASSERT_OK(fleet.start());

@@ -70,7 +70,7 @@ Result<Tree*> named_table(Tree& root, const std::string& section, const std::str
     if (own == nullptr) own = table.find("type");
     names.push_back(own == nullptr ? "" : own->text);
     if (names.back() != name) continue;
-    if (found != nullptr)
+    if (found != nullptr && section == "input")  // of other sections, the last one counts
       return {Errc::config, "several [[" + section + "]] are called " + name + "; give each an " +
                                 name_key + " in the device's configuration"};
     found = &table;

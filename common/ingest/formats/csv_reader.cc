@@ -29,6 +29,17 @@ bool has_digit(std::string_view text) {
   return std::any_of(text.begin(), text.end(), [](char c) { return c >= '0' && c <= '9'; });
 }
 
+// Returns whether a text is an integer such as "1.021". Three dots may be an IP address.
+bool has_thousands_dots(std::string_view text) {
+  if (text.starts_with('-') || text.starts_with('+')) text.remove_prefix(1);
+  if (text.size() < 5 || text.size() > 11 || text[0] == '0' || text[0] == '.') return false;
+  for (std::size_t i = 0; i < text.size(); ++i) {
+    const bool is_digit = text[i] >= '0' && text[i] <= '9';
+    if ((text.size() - i) % 4 == 0 ? text[i] != '.' : !is_digit) return false;
+  }
+  return true;
+}
+
 }  // namespace
 
 // Returns the columns that form the time. The key `time` is a column's name or several names
@@ -141,8 +152,14 @@ Result<std::int64_t> CsvReader::time_of_row(std::optional<Duration>* repeats_aft
   return format_.time_format.parse(time_text_, repeats_after);
 }
 
-// Converts "1.021,5" to "1021.5" if the format has decimal commas.
+// Converts "1.021,5" to "1021.5" if the format has decimal commas. Converts "1.021" to "1021" only
+// if the user has named the decimal sign.
 std::string_view CsvReader::number(std::string_view text) {
+  if (format_.decimal_comma.value_or(false) && has_thousands_dots(without_blanks(text))) {
+    number_.assign(text);
+    std::erase(number_, '.');
+    return number_;
+  }
   if (!decimal_comma_ || std::count(text.begin(), text.end(), ',') != 1) return text;
   if (without_blanks(text).find_first_not_of("0123456789.,+-eE") != std::string_view::npos)
     return text;

@@ -1,5 +1,6 @@
 #include "common/node/daemon/broker_access.h"
 
+#include <algorithm>
 #include <fstream>
 
 #include "common/node/transport/mqtt/diagnosis.h"
@@ -33,8 +34,9 @@ void read_broker_access(config::Table& table, TransportOptions& options) {
     const Result<void> read = check_authorities(options.ca_file);
     if (!read.ok()) table.add_error("ca_file", read.error().context);
   }
+  const auto is_plain = [](const std::string& url) { return url.starts_with("mqtt://"); };
   for (const char* const key : {"ca_file", "cert_file"}) {
-    if (options.url.starts_with("mqtt://") && options.more_urls.empty() && table.has(key))
+    if (is_plain(options.url) && std::ranges::all_of(options.more_urls, is_plain) && table.has(key))
       table.add_error(key, "has no effect with mqtt://; use mqtts://");
   }
   options.protocol = static_cast<int>(table.integer("protocol", 5, 4, 5));

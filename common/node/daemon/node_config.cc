@@ -156,6 +156,9 @@ void read_node(config::Table& root, Role role, NodeConfig& out) {
     }
   }
   if (member == nullptr) return;
+  // The record of a delivery keeps the other gateways silent, so it needs the right to manage.
+  if (role == Role::gateway && !member->may_manage() && root.has("channel"))
+    root.add_error("channel", "needs a gateway that may manage; see docs/guides/manage.md");
   certified("name", options.name, member->name);
   certified("fleet", options.fleet, member->fleet);
   std::vector<std::string> cells = security::cells_of(cell);
@@ -178,7 +181,7 @@ void read_broker(config::Table broker, NodeConfig& out) {
   // Default to the broker URL from the certificate bundle, or else to localhost.
   if (urls.empty())
     urls = {options.broker_url.empty() ? "mqtt://127.0.0.1:1883" : options.broker_url};
-  options.broker_url = urls.front();
+  options.transport.url = options.broker_url = urls.front();
   options.transport.more_urls.assign(urls.begin() + 1, urls.end());
   options.transport.plain = broker.boolean("plain", false);
   for (const std::string& text : urls) {
@@ -301,19 +304,54 @@ Overflow read_overflow(config::Table& table, Role role, Overflow standard) {
                        [&](Overflow each) { return to_string(each) == name; });
 }
 
-TrackOptions read_track(config::Table& track, Role role, Overflow overflow) {
-  TrackOptions out;
-  out.name = track.required_text("name");
-  out.flush_readings = static_cast<std::uint32_t>(track.integer("flush_readings", 1000, 1, 1000));
-  const std::uint64_t bytes = track.size("flush_bytes", out.flush_bytes);
-  if (bytes < 64 || bytes > 46 * 1024) track.add_error("flush_bytes", "should be from 64 to 46KiB");
-  out.flush_bytes = static_cast<std::uint32_t>(bytes);
+// Reads a [[track]]. Absent keys keep the values that `out` has.
+void read_track(config::Table& track, Role role, TrackOptions& out) {
+  out.flush_readings =
+      static_cast<std::uint32_t>(track.integer("flush_readings", out.flush_readings, 1, 1000));
   out.flush_interval = track.duration("flush_interval", out.flush_interval);
-  out.bytes_max = track.size("max_bytes", 0);
-  out.age_max = track.duration("max_age", std::chrono::microseconds{0});
-  out.overflow = read_overflow(track, role, overflow);
-  out.urgent = track.boolean("urgent", false);
-  return out;
+  out.bytes_max = track.size("max_bytes", out.bytes_max);
+  out.age_max = track.duration("max_age", out.age_max);
+  out.overflow = read_overflow(track, role, out.overflow);
+  out.urgent = track.boolean("urgent", out.urgent);
+  if (role == Role::gateway && track.has("urgent"))
+    track.add_error("urgent", "has no effect on a gateway, which has no [link]");
+}
+
+// Reads all [[track]]. Of two sections with one name, the later one replaces single keys.
+void read_tracks(config::Table& root, Overflow overflow, DatabaseOptions& options) {
+  const bool keeps_others = options.role == Role::gateway ||
+                            options.interest != InterestScope::own || !options.follows.empty();
+  std::vector<TrackOptions>& tracks = options.tracks;
+  TrackOptions standard;
+  standard.overflow = overflow;
+  tracks = {standard};  // streams without a [[stream]] use the first track
+  for (config::Table& table : root.tables("track")) {
+    const std::string name = table.required_text("name");
+    auto track = std::ranges::find(tracks, name, &TrackOptions::name);
+    if (track == tracks.end()) {
+      track = tracks.insert(track, standard);
+      track->name = name;
+      if (!name.empty() && !keeps_others && !root.has("stream"))
+        table.add_error("name", "has no effect without a [[stream]]; the default track is samples");
+    }
+    read_track(table, options.role, *track);
+  }
+}
+
+void read_stream_tracks(config::Table& root, DatabaseOptions& options) {
+  const auto has_age = [](const TrackOptions& each) { return each.age_max.count() > 0; };
+  const bool expires =
+      options.role == Role::gateway && std::ranges::any_of(options.tracks, has_age);
+  for (config::Table& stream : root.tables("stream")) {
+    const std::string name = stream.required_text("name");
+    const std::string& wanted = options.stream_tracks[name] = stream.text("track", "samples");
+    const auto track = std::ranges::find(options.tracks, wanted, &TrackOptions::name);
+    if (track == options.tracks.end()) {
+      stream.add_error("track", "no [[track]] has this name");
+    } else if (name.find('*') != name.npos && (!expires || track->bytes_max > 0)) {
+      stream.add_error("name", "has no effect: a pattern chooses only the max_age on a gateway");
+    }
+  }
 }
 
 void read_https(config::Table https, NodeConfig& out) {
@@ -400,27 +438,8 @@ NodeConfig read_node_config(config::Table& root, Role role) {
   options.table_quota = storage.size("table_quota", options.table_quota);
   if (options.table_quota < (64 << 10) || options.table_quota > (std::uint64_t{1} << 40))
     storage.add_error("table_quota", "must be between 64KiB and 1024GiB");
-  const Overflow overflow = read_overflow(storage, role, Overflow::drop_oldest);
-
-  options.tracks.clear();
-  bool samples = false;
-  for (config::Table& track : root.tables("track")) {
-    options.tracks.push_back(read_track(track, role, overflow));
-    samples = samples || options.tracks.back().name == "samples";
-  }
-  if (!samples) {
-    TrackOptions standard;
-    standard.overflow = overflow;
-    options.tracks.insert(options.tracks.begin(), standard);
-  }
-  for (config::Table& stream : root.tables("stream")) {
-    const std::string name = stream.required_text("name");
-    const std::string track = stream.text("track", "samples");
-    const bool known = std::any_of(options.tracks.begin(), options.tracks.end(),
-                                   [&](const TrackOptions& t) { return t.name == track; });
-    if (!known) stream.add_error("track", "no [[track]] has this name");
-    options.stream_tracks[name] = track;
-  }
+  read_tracks(root, read_overflow(storage, role, Overflow::drop_oldest), options);
+  read_stream_tracks(root, options);
 
   if (role == Role::agent) read_archive(root.table("archive"), options);
   if (role == Role::agent) read_link(root.table("link"), options);
@@ -433,6 +452,10 @@ NodeConfig read_node_config(config::Table& root, Role role) {
   out.http_hosts = http.texts("hosts");
   out.http_anonymous_writes = http.boolean("anonymous_writes", false);
   out.http_anonymous_readings = out.http_anonymous_writes || !http.has("anonymous_writes");
+  if (role == Role::agent && !http.has("listen")) {
+    for (const char* const key : {"plain", "hosts", "anonymous_writes"})
+      if (http.has(key)) http.add_error(key, "has no effect without listen");
+  }
   read_readings(http, out);
   if (role == Role::gateway) {
     read_https(root.table("https"), out);

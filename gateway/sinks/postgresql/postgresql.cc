@@ -470,7 +470,9 @@ OutputConfig read_postgresql(config::Table& table, Duration timeout) {
     table.add_error("url", "should look like postgresql://user@host/database");
   if (identifier(schema) != schema)
     table.add_error("schema", "should have 1 to 48 letters, digits, '_' or '-'");
-  const bool plain = table.boolean("plain", false) || local.value_or(false);
+  const bool plain =
+      table.boolean("plain", false) || (local.value_or(false) && !table.has("ca_file"));
+  if (plain && table.has("ca_file")) table.add_error("ca_file", "has no effect with plain = true");
   const std::string authorities = security::find_private_file(
       table.path("ca_file", plain ? "" : "/etc/ssl/certs/ca-certificates.crt"));
   // The URL, given as `dbname`, overrides the parameters listed before it. libpq ignores empty

@@ -15,11 +15,13 @@ namespace {
 constexpr std::size_t kSamplesInRequestMax = 20'000;
 // The most requests that we spend on finding the samples for which the server refused one request.
 constexpr int kSearchRequestsMax = 200;
+// Prometheus's rules look back this far, so they miss older readings.
+constexpr Duration kLateAfter = std::chrono::minutes(5);
 
 struct Options {
   RemoteServer server;
   std::optional<RemoteServer> query;
-  Duration settle, late_after;
+  Duration settle;
   // `limit` and `blind` outlive a connection, and only the sink's thread uses them.
   std::shared_ptr<SeriesLimit> limit;
   std::shared_ptr<int> blind = std::make_shared<int>(0);  // see the constructor of Markers
@@ -71,7 +73,7 @@ class RemoteWrite final : public Output {
 
   Result<Refused> write(const Batch& batch) override {
     const UtcMicros now = utc_now();
-    Samples samples(batch, *options_.limit, {now, now - options_.late_after.count()});
+    Samples samples(batch, *options_.limit, {now, now - kLateAfter.count()});
     const std::string crowded = options_.limit->take_refusals();
     for (std::span<Sample> rest = samples.all(); !rest.empty();) {
       const std::size_t size = std::min(rest.size(), kSamplesInRequestMax);
@@ -170,7 +172,6 @@ OutputConfig read_prometheus(config::Table& table, Duration timeout) {
   };
   remote_write::Options options{RemoteServer(table, "http", timeout), std::nullopt,
                                 read_settle(table),
-                                table.duration("late_after", std::chrono::minutes(5)),
                                 std::make_shared<SeriesLimit>(SeriesLimit::Limits{
                                     .per_device = count("series_per_device", 20'000),
                                     .total = count("series_max", 1'000'000),

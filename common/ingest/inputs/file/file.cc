@@ -27,6 +27,7 @@ constexpr int kLastPolls = 5;
 // Re-read this many bytes before the saved position. When daylight saving ends, an hour repeats.
 // The earlier rows tell whether the next row is in the first or the second of these hours.
 constexpr std::uint64_t kTimesBefore = 64 * 1024;
+constexpr std::size_t kFileBatchRows = 500;
 
 struct FileOptions {
   std::string file;
@@ -35,7 +36,6 @@ struct FileOptions {
   bool repeat = false;
   bool shift_to_now = false;
   std::chrono::microseconds interval{1'000'000};
-  std::size_t batch = 500;
   bool follow = false;
   std::uint64_t meaning = 0;  // hash of the settings; a change makes the input read the file again
 
@@ -272,7 +272,7 @@ class Replay {
     }
     // Keep readings with the same timestamp in one batch. Otherwise duplicate detection could drop
     // readings of the second batch as copies of those in the first.
-    const bool full = rows_since_flush_ >= options_.batch && before_last_us_ != last_us_;
+    const bool full = rows_since_flush_ >= kFileBatchRows && before_last_us_ != last_us_;
     // Store the streams in the file's order, because the log keeps one read position for all.
     if (full || reading.stream != last_stream_) {
       last_stream_ = reading.stream;
@@ -358,7 +358,8 @@ Result<std::unique_ptr<Input>> make_file_input(config::Table& table, const std::
   for (const std::string& setting : options.format.data.time_settings)
     options.meaning = mixed(options.meaning, setting);
   options.interval = interval_key(table, std::chrono::seconds(1));
-  options.batch = static_cast<std::size_t>(table.integer("batch", 500, 1, 100'000));
+  if (options.follow && table.has("interval"))
+    table.add_error("interval", "has no effect with follow; a row gets the time of its arrival");
   if (options.file.empty()) return Error{Errc::config, table.where("file") + ": missing"};
   return std::unique_ptr<Input>(std::make_unique<FileInput>(std::move(options)));
 }

@@ -13,6 +13,8 @@ namespace dunlin::inputs {
 
 namespace {
 
+constexpr std::size_t kModelBatchRows = 500;
+
 class ModelInput final : public Input {
  public:
   struct Options {
@@ -20,7 +22,6 @@ class ModelInput final : public Input {
     Greenhouse::Options greenhouse;
     std::uint64_t readings = 0;
     double speed = 1;
-    std::size_t batch = 500;
   };
   explicit ModelInput(Options options)
       : options_(std::move(options)),
@@ -42,7 +43,7 @@ class ModelInput final : public Input {
 
   Result<void> run_flat_out(InputSink& sink, const std::stop_token& stop) {
     while (!stop.stop_requested() && !finished()) {
-      std::size_t n = options_.batch;
+      std::size_t n = kModelBatchRows;
       if (options_.readings != 0)
         n = static_cast<std::size_t>(std::min<std::uint64_t>(n, options_.readings - done_));
       Rows rows(schema_.fields.size());
@@ -85,7 +86,6 @@ Result<std::unique_ptr<Input>> make_model_input(config::Table& table) {
   options.greenhouse.seed = static_cast<std::uint64_t>(table.integer("seed", 1, 0, INT64_MAX));
   options.readings = static_cast<std::uint64_t>(table.integer("readings", 0, 0, INT64_MAX));
   options.speed = table.real("speed", 1, 0, 1e6);
-  options.batch = static_cast<std::size_t>(table.integer("batch", 500, 1, 100'000));
   options.greenhouse.period_us = table.duration("period", std::chrono::seconds(1)).count();
   if (options.greenhouse.period_us < 10'000 || options.greenhouse.period_us > 86'400'000'000) {
     table.add_error("period", "should be within 10ms to 1d");
@@ -95,6 +95,8 @@ Result<std::unique_ptr<Input>> make_model_input(config::Table& table) {
       TimeFormat::from("iso8601").value().parse(table.text("start", "2026-01-01T00:00:00Z"));
   if (start.ok()) {
     options.greenhouse.start_us = start.value();
+    if (options.speed == 1 && table.has("start"))
+      table.add_error("start", "has no effect at speed 1, where readings get the present time");
   } else {
     table.add_error("start", start.error().context);
   }

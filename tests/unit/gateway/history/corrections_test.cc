@@ -701,6 +701,27 @@ TEST_F(CorrectedReadings, ACorrectionThatCannotBeReadStopsTheQueriesOfItsStream)
   EXPECT_THAT(values(), ElementsAre("hall 20 -"));
 }
 
+TEST_F(CorrectedReadings, ACorrectionThatFailsForALateReadingLeavesItAndWarns) {
+  define();
+  write({{kStart, "1", -20}});
+  deliver();
+  write({{kStart + 1, "1", INT64_MIN}, {kStart + 2, "{", -5}});
+  correct("UPDATE air SET a = abs(a) WHERE json(room) = '1'");
+  deliver();
+  for (int packed = 0; packed < 2; ++packed, pack()) {
+    EXPECT_THAT(values(), ElementsAre("1 -9223372036854775808 -", "1 20 -", "{ -5 -"));
+    for (const std::string table : {"air", "air('1h')", "latest('air')"}) {
+      reader().read_set() = {};
+      EXPECT_THAT(reader().query("SELECT * FROM " + table).value().warnings,
+                  ElementsAre(testing::AllOf(HasSubstr("overflow"), HasSubstr("JSON"))))
+          << table;
+    }
+  }
+  EXPECT_NE(query::correction_failure("1"), "");
+  expire();
+  EXPECT_THAT(values(), ElementsAre());
+}
+
 TEST_F(CorrectedReadings, RollupsThatWereNotCheckedRefuseTheRequest) {
   define();
   write({{kMidnight, "hall", 1}, {kMidnight + kSecond, "hall", 2}});

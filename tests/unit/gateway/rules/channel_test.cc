@@ -27,7 +27,7 @@ TEST(Channel, RefusesUnsafeSettingsWithoutQuotingSecrets) {
   EXPECT_THAT(channel_errors("type = 'mail'\nurl = 'smtp://a.org'\nfrom = 'a@a.org'\nto = 'b'"),
               HasSubstr("to: should be"));
   EXPECT_THAT(channel_errors("type = 'mqtt'\nurl = 'mqtt://example.org'"), HasSubstr("encryption"));
-  EXPECT_THAT(channel_errors("type = 'pigeon'"), HasSubstr("webhook, mail or mqtt"));
+  EXPECT_THAT(channel_errors("type = 'pigeon'"), HasSubstr("webhook, mail, mqtt"));
 }
 
 TEST(Channel, AFailureNamesTheServerUnlessItsUrlIsASecret) {
@@ -110,6 +110,32 @@ TEST(Notifier, AGroupWaitsUntilNoFurtherAlertJoinsIt) {
   ASSERT_EQ(ended.get_future().wait_for(std::chrono::minutes(1)), std::future_status::ready);
   EXPECT_EQ(counter->titles, "FIRING r on 6 sensors");
   EXPECT_EQ(notifier.collect({}).size(), 6U);
+}
+
+TEST(Notifier, TheAlertsOfANoisyDeviceHoldUpNoOthers) {
+  struct Small : Channel {
+    Result<void> deliver(const Message& message, const std::stop_token&) override {
+      EXPECT_LT(message.body.size(), 256U << 10);
+      if (message.body.size() > 10'000) return {Errc::too_large, "413"};
+      return {};
+    }
+  };
+  std::promise<void> ended;
+  Notifier notifier("ops", {std::make_shared<Small>(), {}, std::chrono::seconds(5)},
+                    [&] { ended.set_value(); });
+  Notifier::Notifications waiting;
+  for (int i = 0; i < 100; ++i) {
+    const rules::Alert alert{rules::State::firing};
+    const std::string device = i == 0 ? "pond" : "barn";
+    const std::string series = R"({"unit":")" + std::to_string(i) + std::string(3500, 'x') + "\"}";
+    waiting[{"ops", "r", device, series}] = {
+        alert, message_of({"f", "r", device, device, series}, alert, nullptr)};
+  }
+  for (const int second : {0, 5}) notifier.offer(waiting, 0, Instant(std::chrono::seconds(second)));
+  ASSERT_EQ(ended.get_future().wait_for(std::chrono::minutes(1)), std::future_status::ready);
+  const Notifier::Notifications delivered = notifier.collect({});
+  ASSERT_EQ(delivered.size(), 1U);
+  EXPECT_EQ(delivered.begin()->first.node, "pond");
 }
 
 TEST(TableWait, EndsAfterAMinuteOfNewGapsAndMayIgnoreAgents) {

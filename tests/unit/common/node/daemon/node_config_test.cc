@@ -306,7 +306,8 @@ TEST(NodeConfig, HttpsShowsTheMembersOwnCertificate) {
   const test::TempDir folder;
   const security::Bundle other = make_member({"valley", "south", "agent", "other"});
   const std::string ca = folder.write("ca", other.membership.authority.to_pem());
-  const std::string others = "[broker]\nca_file = \"" + ca + "\"\ncert_file = \"" +
+  const std::string others = "[broker]\nurl = 'mqtts://x'\nca_file = \"" + ca +
+                             "\"\ncert_file = \"" +
                              folder.write("cert", other.membership.certificate.to_pem()) +
                              "\"\nkey_file = \"" + folder.write("key", other.key_pem) + "\"\n";
   const std::string https = "[https]\nlisten = \"0.0.0.0:7443\"\n";
@@ -331,7 +332,7 @@ TEST(NodeConfig, EveryFileForTheBrokerMustBeReadable) {
   const std::string key =
       folder.write("key", make_member({"mountain", "north", "agent", "b"}).key_pem);
   const auto broker = [](const std::string& lines) {
-    return ReadConfig("[broker]\n" + lines).errors;
+    return ReadConfig("[broker]\nurl = 'mqtts://x'\n" + lines).errors;
   };
   const auto quoted = [](const std::string& file) { return " = \"" + file + "\"\n"; };
   EXPECT_THAT(broker("ca_file" + quoted(cert)), IsEmpty());
@@ -350,6 +351,7 @@ TEST(NodeConfig, ATrackInheritsTheOverflowPolicyByDefault) {
   EXPECT_EQ(ReadConfig("").options.tracks.at(0).overflow, Overflow::drop_oldest);
   const ReadConfig mixed(
       "[storage]\noverflow = \"drop_alternate\"\n"
+      "[[stream]]\nname = 'door'\ntrack = 'alarms'\n"
       "[[track]]\nname = \"alarms\"\noverflow = \"refuse_new\"\n");
   EXPECT_THAT(mixed.errors, IsEmpty());
   ASSERT_EQ(mixed.options.tracks.size(), 2u);

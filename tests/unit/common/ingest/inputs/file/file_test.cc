@@ -153,10 +153,10 @@ TEST_F(CsvInputTest, ShiftsRecordedTimesToNow) {
 
 TEST_F(CsvInputTest, BatchesAreBounded) {
   std::string text = "ts,v\n";
-  for (int i = 0; i < 25; ++i) text += std::to_string(i) + ",1\n";
-  ASSERT_TRUE(replay(text, "time = \"ts\"\ntime_format = \"unix\"\nbatch = 10\n").ok());
+  for (int i = 0; i < 1250; ++i) text += std::to_string(i) + ",1\n";
+  ASSERT_TRUE(replay(text, "time = \"ts\"\ntime_format = \"unix\"\n").ok());
   EXPECT_THAT(sink_.batches(), SizeIs(3));
-  EXPECT_EQ(sink_.rows(), 25u);
+  EXPECT_EQ(sink_.rows(), 1250u);
 }
 
 TEST_F(CsvInputTest, SpeedKeepsThePausesOfTheRecording) {

@@ -15,7 +15,7 @@ using ::testing::SizeIs;
 
 TEST(ModelInput, WritesBatchesAtFullSpeed) {
   auto made = test::make_input(
-      "type = \"model\"\nseed = 9\nreadings = 2500\nspeed = 0\nbatch = 1000\nstream = \"m\"\n"
+      "type = \"model\"\nseed = 9\nreadings = 1250\nspeed = 0\nstream = \"m\"\n"
       "start = \"1970-01-02\"\n");
   ASSERT_THAT(made.errors, IsEmpty());
   test::FakeSink sink;
@@ -23,7 +23,7 @@ TEST(ModelInput, WritesBatchesAtFullSpeed) {
   ASSERT_THAT(sink.batches(), SizeIs(3));
   Greenhouse model({.seed = 9, .start_us = 86'400'000'000});
   Rows expected(4), seen(4);
-  model.next(2500, expected);
+  model.next(1250, expected);
   for (const auto& batch : sink.batches()) {
     EXPECT_EQ(batch.schema.name, "m");
     EXPECT_FALSE(batch.since_boot);

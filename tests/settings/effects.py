@@ -1,0 +1,462 @@
+"""Shows the effect of the settings that no test of a feature covers."""
+import base64
+import contextlib
+import json
+import os
+import socket
+import socketserver
+import ssl
+import subprocess
+import termios
+import threading
+
+from rig import BIN, TIMEOUT_SECONDS, Client, Node, expect, same
+
+TESTS = {}
+SAMPLES_TRACK = 1
+
+
+def test(function):
+    TESTS[function.__name__] = function
+    return function
+
+
+def errors_of(rig, role, settings):
+    (rig.folder / "checked.toml").write_text(settings)
+    done = rig.run(f"dunlin-{role}", "check", "--config", "checked.toml")
+    return done.stdout + done.stderr
+
+
+def start_broker(rig):
+    """Starts a mosquitto that logs each packet, and returns its URL."""
+    port = rig.free_port()
+    (rig.folder / "broker.conf").write_text(
+        f"listener {port} 127.0.0.1\nallow_anonymous true\nset_tcp_nodelay true\nlog_type all\n")
+    rig.start_broker("broker.conf", port)
+    return f"mqtt://127.0.0.1:{port}"
+
+
+def await_text(rig, file, *texts):
+    for text in texts:
+        rig.eventually(lambda: expect(text in (rig.folder / file).read_text(), f"no {text!r}"))
+
+
+def await_rows(node, query, rows):
+    node.rig.eventually(lambda: same(f"{query} on {node.name}", node.sql(query), rows))
+
+
+def samples_log(node):
+    return next(log for log in node.knows(node)["logs"] if log["track"] == SAMPLES_TRACK)
+
+
+@test
+def keys_without_effect_are_refused(rig):
+    rig.dunlin("fleet", "init", "any")
+    pem = "'fleet/broker/fleet.crt'"
+    hook = "[[channel]]\nname = 'a'\ntype = 'webhook'\nurl = 'http://localhost'\n"
+    for role, valid, needless in [
+        ("agent", "[broker]\n", f"ca_file = {pem}"),
+        ("agent", "[broker]\nurl = ['mqtt://localhost', 'mqtt://[::1]']\n", f"ca_file = {pem}"),
+        ("agent", "[http]\n", "plain = true"),
+        ("agent", "[http]\n", "hosts = ['a']"),
+        ("agent", "[http]\n", "anonymous_writes = true"),
+        ("agent", "", "[[track]]\nname = 'sample'"),
+        ("agent", "", "[[stream]]\nname = 'door*'"),
+        ("agent", "[[input]]\ntype = 'model'\n", "start = '2026-06-01'"),
+        ("agent", "[[input]]\ntype = 'csv'\nfile = 'a'\nfollow = true\n", "interval = '1s'"),
+        ("gateway", "[[track]]\nname = 'samples'\n", "urgent = true"),
+        ("gateway", "[[stream]]\nname = 'a*'\n[[track]]\nname = 'samples'\nmax_age = '1d'\n",
+         "max_bytes = '1MB'"),
+        ("gateway", hook, f"ca_file = {pem}"),
+        ("gateway", hook, f"cert_file = {pem}"),
+        ("gateway", hook, f"key_file = {pem}"),
+        ("gateway", hook, f"password_file = {pem}"),
+        ("gateway", f"{hook}token_file = {pem}\n", "username = 'a'"),
+        ("gateway", "[[sink]]\nname = 'a'\ntype = 'postgresql'\nurl = 'postgresql://a/b'\n"
+         "plain = true\n", f"ca_file = {pem}"),
+    ]:
+        valid = "node.data_dir = 'data'\n" + valid
+        same(valid, errors_of(rig, role, valid), "")
+        expect("has no effect" in errors_of(rig, role, valid + needless), valid + needless)
+
+
+@test
+def a_channel_needs_the_right_to_manage(rig):
+    rig.dunlin("fleet", "init", "any")
+    for name, rights in [("plain", []), ("managing", ["--manage"])]:
+        rig.dunlin("device", "add", name, "--gateway", *rights)
+        errors = errors_of(rig, "gateway", f"""
+            node = {{data_dir = "data", bundle = "{name}.bundle"}}
+            channel = [{{name = "a", type = "webhook", url = "http://localhost"}}]""")
+        expect(not errors if rights else "may manage" in errors, f"{name}: {errors}")
+
+
+@test
+def the_broker_sees_the_options_of_each_connection(rig):
+    url = start_broker(rig)
+    Node(rig, "agent", "pond", f"""
+        node.fleet = "valley"
+        broker = {{url = "{url}", protocol = 4, keep_alive = "77s", qos = 0}}
+        [[input]]
+        type = "mqtt"
+        url = "{url}"
+        topics = ["a"]
+        client_id = "ear"
+        protocol = 4
+        persistent_session = false""").start()
+    await_text(rig, "broker.log", "(p2, c1, k77)", " as ear (p2, c1",
+               "q0, r1, m0, 'dunlin/v1/valley/default/hello/")
+
+
+def tls_server(rig):
+    """Demands the client certificate `own.crt`. Returns its port, and what each client says first."""
+    tls, said = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), []
+    tls.verify_mode = ssl.CERT_REQUIRED
+    tls.load_verify_locations(rig.folder / "own.crt")
+    tls.load_cert_chain(rig.folder / "own.crt", rig.folder / "own.key")
+
+    def listen(client, *_):
+        with contextlib.suppress(OSError), tls.wrap_socket(client, server_side=True) as secured:
+            said.append(first := secured.recv(1 << 16))
+            # An MQTT client waits for this refusal.
+            secured.sendall(b"\x20\x02\0\x05" if b"MQTT\x04" in first else b"\x20\x03\0\x87\0")
+
+    server = rig.enter_context(socketserver.ThreadingTCPServer(("127.0.0.1", 0), listen))
+    threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
+    rig.callback(server.shutdown)
+    return server.server_address[1], said
+
+
+@test
+def each_client_signs_in(rig):
+    subprocess.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a"
+                   " -addext subjectAltName=IP:127.0.0.1 -out own.crt -keyout own.key".split(),
+                   cwd=rig.folder, check=True, capture_output=True)
+    port, said = tls_server(rig)
+    (rig.folder / "url").write_text(f"https://127.0.0.1:{port}")
+    tls, wanted = "ca_file = 'own.crt', cert_file = 'own.crt', key_file = 'own.key'", []
+
+    def login(way):
+        """Returns the keys of a new login, and notes what the server must hear."""
+        secret = f"secret{len(wanted):02}"
+        (rig.folder / secret).write_text(secret)
+        wanted.append({"mqtt": f"ada\0\x08{secret}".encode(), "bearer": f"Bearer {secret}".encode(),
+                       "basic": base64.b64encode(f"ada:{secret}".encode())}[way])
+        url = f"url = 'mqtts://127.0.0.1:{port}'" if way == "mqtt" else "url_file = 'url'"
+        key = "token_file" if way == "bearer" else "username = 'ada', password_file"
+        return f"{tls}, {url}, {key} = '{secret}'"
+
+    Node(rig, "agent", "pond", f"broker = {{{login('mqtt')}}}").start()
+    prometheus = f"type = 'prometheus', url = '{rig.receiver()[0]}'"
+    gate = Node(rig, "gateway", "gate", f"""
+        input = [{{type = 'mqtt', topics = ['a'], {login('mqtt')}}}]
+        consensus = {{{login('bearer')}}}
+        channel = [{{name = 'a', type = 'mqtt', group_wait = 0, protocol = 4, {login('mqtt')}}},
+                   {{name = 'b', type = 'webhook', group_wait = 0, {login('basic')}}}]
+        sink = [{{name = 'a', type = 'home_assistant', {login('mqtt')}}},
+                {{name = 'b', type = 'clickhouse', {login('basic')}}},
+                {{name = 'c', type = 'prometheus', {login('bearer')}}},
+                {{name = 'd', {prometheus}, query = {{{login('basic')}}}}},
+                {{name = 'e', {prometheus}, query = {{{login('bearer')}}}}}]""").start()
+    gate.ask("/v1/rules/warm", {"condition": "air.t > 0", "scope": "fleet", "notify": "a,b"}, "PUT")
+    gate.write("air t=1")
+    wanted.append(b"MQTT\x04")
+    rig.eventually(lambda: same("unheard", [each for each in wanted if each not in b"".join(said)], []))
+
+
+@test
+def only_plain_allows_unencrypted_servers(rig):
+    sink = "[[sink]]\nname = 'a'\ntype = 'prometheus'\n"
+    for section in ["[consensus]", "[[channel]]\nname = 'a'\ntype = 'webhook'", sink,
+                    sink + "url = 'https://a.test'\n[sink.query]"]:
+        text = f"node.data_dir = 'data'\n{section}\nurl = 'http://a.test'\n"
+        expect("is not encrypted" in errors_of(rig, "gateway", text), section)
+        same(section, errors_of(rig, "gateway", text + "plain = true"), "")
+
+
+@test
+def home_assistant_gets_its_topics(rig):
+    Node(rig, "gateway", "gate", f"""
+        [[sink]]
+        name = "home"
+        type = "home_assistant"
+        url = "{start_broker(rig)}"
+        protocol = 4
+        interval = "10ms"
+        discovery_prefix = "found"
+        topic = "values" """).start().write("air t=1")
+    await_text(rig, "broker.log", "(p2, ", "'found/", "'values/")
+
+
+@test
+def only_the_stream_of_an_urgent_track_leaves_at_once(rig):
+    broker = f'broker.url = "{start_broker(rig)}"\n'
+    gate = Node(rig, "gateway", "gate", broker).start()
+    pond = Node(rig, "agent", "pond", broker + """
+        link.send_interval = "1d"
+        stream = [{name = "door", track = "alarms"}]
+        track = [{name = "alarms", urgent = true}, {name = "samples"}]""").start()
+    for count in (1, 2, 3):
+        pond.write("door open=1")
+        await_rows(gate, "SELECT count(*) FROM door", [[count]])
+    pond.write("air t=1")
+    same("entries of the default track", samples_log(pond)["head"], 1)
+
+
+@test
+def a_mirror_follows_one_track(rig):
+    broker = f'broker.url = "{start_broker(rig)}"\n'
+    gate = Node(rig, "gateway", "gate", broker).start()
+    pond = Node(rig, "agent", "pond", broker + """
+        stream = [{name = "door", track = "alarms"}]
+        track = [{name = "alarms"}]""").start()
+    pond.write("air t=1")
+    await_rows(gate, "SELECT t FROM air", [[1]])
+    mirror = Node(rig, "agent", "mirror", broker + 'follow = [{node = "pond", track = "alarms"}]')
+    pond.write("door open=1")
+    await_rows(mirror.start(), "SELECT stream FROM samples", [["door"]])
+
+
+@test
+def a_full_track_follows_its_own_policy(rig):
+    pond = Node(rig, "agent", "pond", f"""
+        broker.url = "mqtt://127.0.0.1:{rig.free_port()}"
+        track = [{{name = "samples", max_bytes = "4KiB", overflow = "refuse_new"}}]""").start()
+    rig.eventually(lambda: same("status", pond.status_of(
+        "/v1/readings", f'air note="{os.urandom(1500).hex()}"'), 507))
+
+
+@test
+def a_later_track_replaces_single_keys(rig):
+    pond = Node(rig, "agent", "pond", f"""
+        broker.url = "mqtt://127.0.0.1:{rig.free_port()}"
+        track = [{{name = "samples", flush_interval = "1d"}},
+                 {{name = "samples", flush_readings = 4}}]
+        input = [{{type = "model", speed = 0, readings = 12}}]""").start()
+    rig.eventually(lambda: same("entries", samples_log(pond)["head"], 3))
+
+
+@test
+def a_pattern_chooses_the_retention_on_a_gateway(rig):
+    gate = Node(rig, "gateway", "gate", """
+        track = [{name = "samples", max_age = "1s"}, {name = "forever"}]
+        stream = [{name = "energy*", track = "forever"}]""")
+    gate.start(DUNLIN_TEST_PACK_FILE="pack")
+    gate.write("energy_hall v=1 1700000000000000\nair v=1 1700000000000000")
+
+    def expired():
+        (rig.folder / "pack").touch()
+        same("streams", gate.sql("SELECT stream FROM samples"), [["energy_hall"]])
+    rig.eventually(expired)
+
+
+@test
+def only_the_acks_of_the_archive_count(rig):
+    broker = f'broker.url = "{start_broker(rig)}"\n'
+    gate = Node(rig, "gateway", "gate", broker).start()
+    archives = {"other": f"gateways = ['{'a' * 32}']", "two": "acks = 2",
+                "named": f"gateways = ['{gate.id}']"}
+    agents = [Node(rig, "agent", name, f"{broker}archive.{keys}").start()
+              for name, keys in archives.items()]
+    for count, agent in enumerate(agents, 1):
+        agent.write("air t=1")
+        await_rows(gate, "SELECT count(*) FROM air", [[count]])
+    rig.eventually(lambda: same("unacknowledged entries", [
+        samples_log(agent)["unacked_entries"] for agent in agents], [1, 1, 0]))
+
+
+@test
+def the_table_quota_bounds_a_device(rig):
+    rig.dunlin("fleet", "init", "any", "--port", rig.free_port())
+    for quota, fits in [("64KiB", False), ("1MiB", True)]:
+        rig.dunlin("device", "add", quota)
+        pond = Node(rig, "agent", quota,
+                    f'node.bundle = "{quota}.bundle"\nstorage.table_quota = "{quota}"\n[tables]')
+        pond.start().sql("INSERT INTO kv VALUES('first', 1)")
+        rows = [f"INSERT INTO kv VALUES('{key}', randomblob(10000))" for key in range(10)]
+        same(quota, all(pond.status_of("/v1/sql", {"sql": row}) == 200 for row in rows), fits)
+
+
+@test
+def http_admits_the_configured_clients(rig):
+    for name, keys, statuses in [
+            ("usual", "", [421, 401, 204, 403]),
+            ("closed", "http.anonymous_writes = false", [421, 401, 401, 403]),
+            ("open", "http.hosts = ['a.test']\nhttp.plain = true\nhttp.anonymous_writes = true",
+             [200, 200, 204, 200])]:
+        gate = Node(rig, "gateway", name, keys).start()
+        gate.dunlin("token", "add", "any", "--read")
+        client = Client(gate.port)
+        same(name, [client.status_of("/v1/status", headers={"Host": "a.test"}),
+                    client.status_of("/v1/status", headers={"X-Forwarded-For": "192.0.2.1"}),
+                    client.status_of("/write?db=home", "air t=1"),
+                    client.status_of("/v1/sql", {"sql": "DELETE FROM kv"})], statuses)
+
+
+@test
+def metrics_show_the_named_readings(rig):
+    gate = Node(rig, "gateway", "gate", "http.readings = ['air.shown']").start()
+    gate.write("air shown=1,hidden=2")
+
+    def shown():
+        with gate.open("/metrics") as response:
+            page = response.read()
+        same("fields", [b'"shown"' in page, b'"hidden"' in page], [True, False])
+    rig.eventually(shown)
+
+
+@test
+def the_log_has_its_level_and_format(rig):
+    for level in ("info", "error"):
+        Node(rig, "gateway", level, f"log = {{level = '{level}', format = 'json'}}").start()
+    await_text(rig, "info.log", '"level":"info"')
+    expect('"info"' not in (rig.folder / "error.log").read_text(), "the level has no effect")
+
+
+@test
+def only_the_newest_backups_stay(rig):
+    def await_backups(old):
+        def check():
+            found = sorted((rig.folder / "saved").glob("dunlin-*[0-9]"))
+            expect(len(found) == len(old) + 1 and found[:-1] == old, found)
+            return found[-1]
+        return rig.eventually(check)
+
+    gate, old = Node(rig, "gateway", "gate", "backup = {folder = 'saved', keep = 2}"), []
+    for date in ("2020-01-01", "2020-01-02", "2020-01-03"):
+        gate.start()
+        newest = await_backups(old)
+        gate.kill()
+        old = [newest.rename(str(newest)[:-len(date)] + date)]
+
+
+@test
+def prometheus_gets_at_most_series_max(rig):
+    url, _ = rig.receiver()
+    gate = Node(rig, "gateway", "gate",
+                f"sink = [{{name = 'a', type = 'prometheus', url = '{url}', series_max = 1}}]")
+    gate.start().write("air,room=a t=1\nair,room=b t=1")
+    await_text(rig, "gate.log", "series_max")
+
+
+@test
+def clickhouse_is_asked_about_its_database(rig):
+    url, bodies = rig.receiver(b"1700000000\t100\n")  # its time and uptime
+    Node(rig, "gateway", "gate",
+         f"sink = [{{name = 'a', type = 'clickhouse', url = '{url}', database = 'ours'}}]").start()
+    rig.eventually(lambda: expect(b"ours" in b"".join(bodies), bodies))
+
+
+@test
+def etcd_is_asked_below_the_prefix(rig):
+    url, bodies = rig.receiver()
+    Node(rig, "gateway", "gate", f"consensus = {{url = '{url}', prefix = 'ours/'}}").start()
+    rig.eventually(lambda: expect(base64.b64encode(b"ours/head") in b"".join(bodies), bodies))
+
+
+@test
+def postgresql_with_a_ca_file_needs_tls_on_this_machine(rig):
+    server = rig.enter_context(socket.create_server(("127.0.0.1", 0)))
+    server.settimeout(TIMEOUT_SECONDS)
+    url = f"postgresql://a@127.0.0.1:{server.getsockname()[1]}/b?gssencmode=disable"
+    Node(rig, "gateway", "gate",
+         f"sink = [{{name = 'a', type = 'postgresql', url = '{url}', ca_file = 'ca'}}]").start()
+    with server.accept()[0] as connection:
+        connection.recv(8)
+        connection.sendall(b"N")  # declines TLS
+        same("the unencrypted login", connection.recv(100), b"")
+
+
+def start_inputs(rig, *inputs):
+    """Starts a gateway with inputs, each given as the keys of an inline table."""
+    return Node(rig, "gateway", "gate", "track = [{name = 'samples', flush_interval = '10ms'}]\n"
+                f"input = [{', '.join('{%s}' % each for each in inputs)}]").start()
+
+
+@test
+def an_input_drops_rows_and_reads_decimal_commas(rig):
+    (rig.folder / "air").write_text("t;unit\n9;junk\n1.250;a\n")
+    gate = start_inputs(rig, "type = 'csv', file = 'air', decimal = ',', drop_where = 'unit = junk'")
+    await_rows(gate, "SELECT t FROM csv", [[1250]])
+
+
+@test
+def line_protocol_has_its_precision_and_decimals(rig):
+    (rig.folder / "air").write_text("air t=1.5 1700000000\n")
+    gate = start_inputs(
+        rig, "type = 'file', file = 'air', format = 'line_protocol', precision = 'ms', decimals = 3")
+    await_rows(gate, "SELECT time FROM air", [[1700000000_000]])
+    expect("decimal(3)" in gate.dunlin("streams"), gate.dunlin("streams"))
+
+
+@test
+def numbers_are_cleaned(rig):
+    steps = "missing = 5, scale = 10, offset = 1, min = 15, max = 80, deadband = 15"
+    for name in ("every", "one"):
+        (rig.folder / name).write_text("t\n1\n2\n3\n5\n9\n7\n")
+    gate = start_inputs(rig, f"type = 'csv', file = 'every', stream = 'every', {steps}",
+                        f"type = 'csv', file = 'one', stream = 'one', clean.t = {{{steps}}}")
+    for name in ("every", "one"):
+        await_rows(gate, f"SELECT t FROM {name} WHERE t NOT NULL ORDER BY t", [[21], [71]])
+
+
+@test
+def thermal_can_leave_out_hwmon(rig):
+    for folder, files in [("thermal/thermal_zone0", {"type": "cpu", "temp": "40000"}),
+                          ("hwmon/hwmon0", {"name": "disk", "temp1_input": "30000"})]:
+        (rig.folder / "class" / folder).mkdir(parents=True)
+        for name, text in files.items():
+            (rig.folder / "class" / folder / name).write_text(text)
+    gate = start_inputs(rig, "type = 'thermal', sys = '.', stream = 'both'",
+                        "type = 'thermal', sys = '.', stream = 'zones', hwmon = false")
+    await_rows(gate, "SELECT stream, min(value) FROM samples GROUP BY 1",
+               [["both", 30], ["zones", 40]])
+
+
+@test
+def a_serial_port_gets_its_speed_and_mode(rig):
+    ours, theirs = (rig.enter_context(open(end, "rb")) for end in os.openpty())
+    start_inputs(rig, f"type = 'serial', port = '{os.ttyname(theirs.fileno())}', baud = 1200, "
+                      "mode = '8N2'")
+
+    def is_set():
+        _, _, flags, _, _, speed, _ = termios.tcgetattr(ours)
+        same("the port", [speed, flags & termios.CSTOPB], [termios.B1200, termios.CSTOPB])
+    rig.eventually(is_set)
+
+
+@test
+def the_kernel_gets_the_options_of_a_gpio_line(rig):
+    (rig.folder / "chip").touch()
+    gate = Node(rig, "gateway", "gate", """
+        track = [{name = "samples", flush_interval = "10ms"}]
+        [[input]]
+        type = "gpio"
+        chip = "chip"
+        edge = "falling"
+        bias = "pull_up"
+        debounce = "5ms"
+        rates = true
+        interval = "50ms"
+        lines.rain = "17" """).start(LD_PRELOAD=str(BIN / "test-gpio-chip.so"))
+    is_input, falling, pull_up = 1 << 2, 1 << 5, 1 << 8  # from linux/gpio.h
+    await_text(rig, "chip", f"17 input flags={is_input | falling | pull_up:#x} debounce=5000")
+    await_rows(gate, "SELECT max(rain), max(rain_rate) FROM gpio", [[0, 0]])
+
+
+@test
+def a_setting_from_the_desk_changes_the_running_device(rig):
+    broker = f'broker.url = "{start_broker(rig)}"\n'
+    gate = Node(rig, "gateway", "gate", broker).start()
+    pond = Node(rig, "agent", "pond", broker + 'track = [{name = "samples"}, {name = "samples"}]')
+    rig.eventually(gate.knows, pond.start())
+    gate.dunlin("set", "--fleet", "broker.keep_alive=88s", "log.format=json",
+                "link.budget=900GB/month", "stream.door.track=alarms", "track.alarms.urgent=true",
+                "track.samples.flush_readings=4", "input.a.type=model", "input.a.readings=1")
+    await_text(rig, "broker.log", "k88")
+    await_text(rig, "pond.log", '"state":"applied"')
+    same("budget", pond.knows(pond)["link"]["budget_bytes"], 900 * 10**9)
+    pond.write("door open=1\n" + "\n".join(f"air t={n}" for n in range(12)))
+    expect(samples_log(pond)["head"] >= 3, json.dumps(pond.knows(pond)))
+    await_rows(gate, "SELECT open FROM door", [[1]])
+    await_rows(pond, "SELECT count(*) FROM greenhouse_model", [[1]])
