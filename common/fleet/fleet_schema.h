@@ -30,7 +30,7 @@ inline constexpr FleetTable kFleetTables[] = {
      "CREATE TABLE fleet_alerts(rule TEXT, node TEXT, channel TEXT, state TEXT, condition TEXT,"
      " evaluator TEXT, episode INTEGER, count INTEGER, began INTEGER, ended INTEGER, value TEXT,"
      " gateway TEXT, time INTEGER, PRIMARY KEY(rule, node, channel))"
-     " WRITERS gateways MERGE versions"},
+     " WRITERS operator MERGE versions"},
     {.name = "fleet_silences",
      .definition = "CREATE TABLE fleet_silences(rule TEXT, device TEXT, tags TEXT, kind TEXT,"
                    " expires INTEGER, reason TEXT, requested_by TEXT, time INTEGER,"

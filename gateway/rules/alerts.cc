@@ -25,6 +25,8 @@ constexpr std::size_t kNamesMax = 10;
 constexpr Duration kHearSeriesWithin = std::chrono::hours(1);
 // The table fleet_alerts keeps this many rows about ended series, and all rows of the last day.
 constexpr std::size_t kEndedRowsMax = 1000, kPrunedAtOnceMax = 200;
+// Bounds the rows of that table for one channel, rule and device.
+constexpr std::size_t kAlertRowsBytesMax = 8 << 20, kAlertRowBytes = 128;
 constexpr Duration kPruneEvery = std::chrono::minutes(1);
 
 bool has_channel(const NodeStatus& node, const std::string& channel) {
@@ -175,7 +177,7 @@ Result<void> Alerts::pass(const std::set<std::string>& changed) {
   for (auto& [name, notifier] : notifiers_)
     notifier.offer(notifications_for(name), rank_in(report, name), now);
   offered_at_ = now;
-  if (!recorded.ok() || now < prune_at_) return recorded;
+  if (!recorded.ok() || notifiers_.empty() || now < prune_at_) return recorded;
   prune_at_ = now + kPruneEvery;
   return prune();
 }
@@ -330,14 +332,30 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
     if (!notifies(rule)) continue;
     for (const auto& [node, each] : rule.instances) {
       fleet::AlertKey key{channel, name, node.to_string()};
+      std::size_t bytes = 0;
+      for (auto row = notified_.lower_bound(key);
+           row != notified_.end() && row->first.node == key.node && row->first.rule == name &&
+           row->first.channel == channel;
+           ++row)
+        bytes += kAlertRowBytes + row->first.series.size();
+      bool refused = false;
       for (const auto& [series, alert_state] : each.series) {
         key.series = series;
         const auto found = notified_.find(key);
         const rules::Alert* const notified = found == notified_.end() ? nullptr : &found->second;
         const auto alert =
             due_alert({rule, node, each, series}, alert_state, notified, notifier.channel().repeat);
-        if (alert) add(key, each.device, *alert, notified);
+        if (!alert) continue;
+        if (notified == nullptr && (bytes += kAlertRowBytes + series.size()) > kAlertRowsBytesMax) {
+          refused = true;
+        } else {
+          add(key, each.device, *alert, notified);
+        }
       }
+      if (refused)
+        problems_.share_exceeded(
+            {"the device " + foreign_text(each.device), "the alerts of the rule " + name,
+             "Its new series notify nobody. Check the tags that it sends.", node});
     }
   }
   std::map<NodeId, const NodeStatus*> nodes;
