@@ -94,11 +94,18 @@ STOPSIGNAL SIGINT
 HEALTHCHECK --interval=30s --timeout=10s --start-period=30s CMD ["pg_isready"]
 CMD ["dunlin-postgresql"]
 
+# This image also runs the broker, whose plugin needs Debian's libraries.
 FROM runtime AS tools
+USER root
+RUN apt-get update -q && \
+    DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends mosquitto && \
+    rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/cache/debconf/* /var/log/*
+USER 7380:7380
+COPY --from=binaries /dunlin/lib/dunlin/dunlin-mosquitto.so /usr/lib/dunlin/
 COPY --from=binaries /dunlin/bin/dunlin /usr/bin/
 COPY docker/init /usr/bin/dunlin-init
 LABEL org.opencontainers.image.title="dunlin-tools" \
-      org.opencontainers.image.description="The fleet's authority: members, certificates, rights"
+      org.opencontainers.image.description="The fleet's authority and broker: members, certificates, rights"
 WORKDIR /
 ENTRYPOINT ["dunlin"]
 CMD ["--help"]

@@ -83,10 +83,10 @@ services:
     volumes: [authority:/fleet, broker:/fleet/broker]
 
   broker:
-    <<: *service
-    image: ${DUNLIN_MOSQUITTO_IMAGE:-eclipse-mosquitto:2.0}
-    user: "7380:7380"
-    entrypoint: [mosquitto, -c, /fleet/broker/mosquitto.conf]
+    <<: *tools
+    restart: unless-stopped
+    entrypoint: [mosquitto]
+    command: [-c, /fleet/broker/mosquitto.conf]
     depends_on: *made
     ports: ["${DUNLIN_LISTEN:-127.0.0.1}:${DUNLIN_BROKER_PORT:-8883}:8883"]
     networks: [default, devices]

@@ -71,7 +71,11 @@ constexpr auto kTimeout = std::chrono::seconds(10);
 // Waits until the broker delivers our own published message back to us, which confirms its receipt.
 class Echo final : public TransportEvents {
  public:
-  explicit Echo(const Bytes& message) : message_(message) {}
+  void expect(const std::string& topic, const Bytes& message) {
+    const std::lock_guard lock(mutex_);
+    topic_ = topic;
+    message_ = message;
+  }
 
   void on_connected() override {
     const std::lock_guard lock(mutex_);
@@ -86,8 +90,7 @@ class Echo final : public TransportEvents {
   void on_message(std::string_view topic, ByteView payload, bool retained) override {
     if (retained) return;  // from an earlier run
     const std::lock_guard lock(mutex_);
-    if (std::equal(payload.begin(), payload.end(), message_.begin(), message_.end()))
-      heard_.emplace(topic);
+    if (topic == topic_ && std::ranges::equal(payload, message_)) topic_.clear();
     changed_.notify_all();
   }
 
@@ -97,13 +100,10 @@ class Echo final : public TransportEvents {
     if (connected_) return {};
     return reason_.value_or(Error{Errc::timeout, "the broker does not answer"});
   }
-  // Waits until we are connected, and the message has come back on all these topics.
-  bool hears(const std::set<std::string>& topics) {
+  // Waits until we are connected, and the expected message has come back.
+  bool hears() {
     std::unique_lock lock(mutex_);
-    return changed_.wait_for(lock, kTimeout, [&] {
-      return connected_ &&
-             std::includes(heard_.begin(), heard_.end(), topics.begin(), topics.end());
-    });
+    return changed_.wait_for(lock, kTimeout, [&] { return connected_ && topic_.empty(); });
   }
   Error failure(const std::string& what) {
     const std::lock_guard lock(mutex_);
@@ -111,15 +111,21 @@ class Echo final : public TransportEvents {
   }
 
  private:
-  const Bytes& message_;
   std::mutex mutex_;
   std::condition_variable changed_;
   bool connected_ = false;
-  std::set<std::string> heard_;
+  std::string topic_;
+  Bytes message_;
   std::optional<Error> reason_;
 };
 
 }  // namespace
+
+std::string broker_plugin() {
+  std::error_code unknown;
+  const auto program = std::filesystem::read_symlink("/proc/self/exe", unknown);
+  return program.parent_path().parent_path() / "lib/dunlin/dunlin-mosquitto.so";
+}
 
 std::string broker_configuration(const std::string& folder, const std::vector<std::string>& hosts,
                                  std::uint16_t port, const std::string& user) {
@@ -137,11 +143,15 @@ std::string broker_configuration(const std::string& folder, const std::vector<st
          "tls_version tlsv1.2\n"
          "require_certificate true\n"
          "use_identity_as_username true\n"
-         "use_username_as_clientid true\n" +
-         file("acl_file", "acl") +
+         "use_username_as_clientid true\n"
+         "plugin " +
+         broker_plugin() + "\n" + file("plugin_opt_acl_file", "acl") +
          "set_tcp_nodelay true\n"
          "message_size_limit 262144\n"
-         "max_queued_bytes 67108864\n"
+         "max_packet_size 266240\n"
+         // These two bound the messages of QoS 1 that a client does not acknowledge.
+         "max_inflight_bytes 16777216\n"
+         "max_queued_bytes 16777216\n"
          "memory_limit 536870912\n"
          // An agent on a paid link asks for 18 hours. With less, it would pay for many pings.
          "max_keepalive 65535\n";
@@ -227,22 +237,27 @@ std::string member_rights(const std::string& fleet, const NodeId& authority,
 }
 
 Result<void> publish(TransportOptions how, const std::string& fleet, const NodeId& authority,
-                     const std::set<std::string>& cells, const Bytes& message) {
-  std::set<std::string> topics;
-  std::vector<Transport::Subscription> subscriptions;
-  for (const std::string& cell : cells)
-    topics.insert(node::topic_name(fleet, cell, replication::TopicClass::authority, authority));
-  for (const std::string& topic : topics) subscriptions.push_back({topic, 1});
+                     const std::map<std::string, std::vector<Bytes>>& messages) {
+  const auto topic_in = [&](const std::string& cell) {
+    return node::topic_name(fleet, cell, replication::TopicClass::authority, authority);
+  };
+  const std::vector<Transport::Subscription> subscriptions{{topic_in("+"), 1}};
   const std::string broker = how.url;
-  Echo echo(message);
+  Echo echo;
   DUNLIN_ASSIGN(const std::unique_ptr<Transport> transport, make_transport(std::move(how)));
   DUNLIN_TRY(transport->start(echo, subscriptions, {}));
-  if (!echo.hears({})) return echo.failure("cannot reach the broker " + broker);
+  if (!echo.hears()) return echo.failure("cannot reach the broker " + broker);
   // The broker takes only a few unacknowledged messages, so send them one by one.
-  for (const std::string& topic : topics) {
-    DUNLIN_TRY(transport->publish(topic, message, {.qos = 1, .retain = true}));
-    if (!echo.hears({topic}))
-      return echo.failure(broker + " took the authority's log, but did not send it back");
+  for (const auto& [cell, list] : messages) {
+    for (const Bytes& message : list) {
+      const bool last = &message == &list.back();
+      echo.expect(topic_in(cell), message);
+      DUNLIN_TRY(transport->publish(topic_in(cell), message, {.qos = 1, .retain = last}));
+      if (!echo.hears())
+        return echo.failure(broker + " took the authority's log, but did not send it back");
+      // A gateway drops what does not fit into its mailbox.
+      if (!last) std::this_thread::sleep_for(std::chrono::milliseconds(10));
+    }
   }
   transport->stop(true);
   return {};
@@ -250,8 +265,7 @@ Result<void> publish(TransportOptions how, const std::string& fleet, const NodeI
 
 Result<void> try_broker(TransportOptions how) {
   how.client_id = "dunlin-doctor-" + std::to_string(::getpid());
-  const Bytes no_message;
-  Echo echo(no_message);
+  Echo echo;
   DUNLIN_ASSIGN(const std::unique_ptr<Transport> transport, make_transport(std::move(how)));
   DUNLIN_TRY(transport->start(echo, {}, {}));
   const Result<void> connected = echo.first_attempt();

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <set>
+#include <map>
 #include <span>
 #include <string>
 #include <vector>
@@ -12,6 +12,9 @@
 
 namespace dunlin::cli {
 
+// Returns the path of mosquitto's plugin in the installation or build tree of this program.
+std::string broker_plugin();
+
 // Returns mosquitto's configuration. It requires TLS with client certificates, and takes their node
 // ids as user names and client ids, so that no client can take over another one's session. `folder`
 // has fleet.crt, broker.crt, broker.key and acl. When started as root, mosquitto becomes `user`,
@@ -19,7 +22,8 @@ namespace dunlin::cli {
 std::string broker_configuration(const std::string& folder, const std::vector<std::string>& hosts,
                                  std::uint16_t port, const std::string& user);
 
-// Returns the beginning of a mosquitto acl_file, with the rights of the operator.
+// Returns the beginning of the access list, with the rights of the operator. Our plugin reads it,
+// and it has the syntax of mosquitto's acl_file.
 std::string operator_rights(const std::string& fleet, const NodeId& authority,
                             const NodeId& fleet_operator);
 
@@ -36,11 +40,11 @@ std::string member_rights(const std::string& fleet, const NodeId& authority,
                           std::span<const security::Certificate> members,
                           std::span<const security::Certificate> fetchers);
 
-// Publishes the authority's log of revocations as a retained MQTT message in each cell (group of
-// nodes). `how` has the broker's address and the login. Returns when the broker has delivered the
-// message back to us, or `timeout` after ten seconds.
+// Publishes the authority's messages in each cell (group of nodes), and retains the last one there.
+// `how` has the broker's address and the login. Returns when the broker has delivered all messages
+// back to us, or `timeout` after ten seconds without one.
 Result<void> publish(TransportOptions how, const std::string& fleet, const NodeId& authority,
-                     const std::set<std::string>& cells, const Bytes& message);
+                     const std::map<std::string, std::vector<Bytes>>& messages);
 
 // Connects to the broker once, and returns the reason if that fails.
 Result<void> try_broker(TransportOptions how);

@@ -1,121 +1,341 @@
-// A plugin for mosquitto 2 that enforces the fleet's access list in place of `acl_file`. mosquitto
-// itself searches all users for each line that it reads, and serves no client meanwhile. This
-// plugin has a hash table. It knows only the lines that broker.cc writes, and denies what they do
-// not allow.
+// A plugin for mosquitto 2 that admits only the members in the fleet's access list, enforces their
+// rights, and gives each a share of the memory (SECURITY.md, "The broker's memory").
+//
+// mosquitto asks no plugin about a client with a certificate, and does not count the bytes that
+// wait for a socket. So the plugin watches the connections through callbacks of OpenSSL. All
+// functions run on the broker's only thread.
+#include <openssl/ssl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+
 #include <algorithm>
-#include <fstream>
-#include <string>
-#include <unordered_map>
-#include <vector>
+#include <chrono>
+#include <cstdint>
+#include <tuple>
+#include <utility>
 
-#include "common/node/transport/topic_filter.h"
+#include "cli/broker/access_list.h"
 
-// Version 4 of the interface in mosquitto_plugin.h. Debian's package with that header would install
-// and start a broker on every machine that builds Dunlin.
+// Version 5 of the interface in mosquitto_broker.h. Debian's package with that header would install
+// and start a broker on every machine that builds Dunlin. Further members follow in the events.
 extern "C" {
 struct mosquitto;
 struct mosquitto_opt {
   const char *key, *value;
 };
-struct mosquitto_acl_msg {
-  const char* topic;  // further members follow
+struct mosquitto_evt_acl_check {
+  void* future;
+  mosquitto* client;
+  const char* topic;
+  const void *payload, *properties;
+  int access;
+  std::uint32_t payloadlen;
+  std::uint8_t qos;
+  bool retain;
+};
+struct mosquitto_evt_message {
+  void* future;
+  mosquitto* client;
+  const char* topic;
+  const void *payload, *properties, *reason_string;
+  std::uint32_t payloadlen;
+  std::uint8_t qos, reason_code;
+  bool retain;
 };
 const char* mosquitto_client_username(const mosquitto* client);
+int mosquitto_client_sub_count(const mosquitto* client);
 void mosquitto_log_printf(int level, const char* format, ...);
+char* mosquitto_strdup(const char* text);
+int mosquitto_broker_publish(const char* client, const char* topic, int size, void* payload,
+                             int qos, bool retain, void* properties);
+int mosquitto_callback_register(void* plugin, int event, int (*callback)(int, void*, void*),
+                                const void* event_data, void* user_data);
 }
 
+namespace dunlin::cli {
 namespace {
 
-constexpr int kRead = 1, kWrite = 2;  // the kinds of access
-constexpr int kSuccess = 0, kInvalid = 3, kDenied = 12;
-constexpr int kLogError = 8;
+constexpr int kRead = 1, kWrite = 2, kSubscribe = 4;  // the kinds of access
+constexpr int kSuccess = 0, kInvalid = 3, kDenied = 12, kDefer = 17;
+constexpr int kOnReload = 1, kOnAccess = 2, kOnMessage = 7, kOnTick = 9;
+constexpr int kLogWarning = 4, kLogError = 8;
 
-// Sorted topic filters.
-struct Rights {
-  std::vector<std::string> read, write;
+constexpr std::size_t kMiB = 1 << 20;
+constexpr std::size_t kTopicBytesMax = 256;
+constexpr std::ptrdiff_t kTopicLevelsMax = 8;
+constexpr std::size_t kRetainedOverhead = 2048;  // for the topic's place in mosquitto's tree
+
+struct Share {
+  int filters;  // a node that mutes another replaces up to 4096 filters, adding the new ones first
+  std::size_t retained_bytes, unsent_bytes;
 };
-using AccessList = std::unordered_map<std::string, Rights>;
 
-// Returns the reason if the file is unusable, else "".
-std::string read_list(const char* path, AccessList& list) {
-  std::ifstream file(path);
-  Rights* user = nullptr;
-  // `dunlin` may be appending, so a last line without its break does not count.
-  for (std::string line; std::getline(file, line) && !file.eof();) {
-    const bool both = line.starts_with("topic readwrite ");
-    const bool reads = both || line.starts_with("topic read ");
-    const bool writes = both || line.starts_with("topic write ");
-    if (line.starts_with("user ")) {
-      user = &list[line.substr(sizeof "user")];
-    } else if (user != nullptr && (reads || writes)) {
-      line.erase(0, line.find(' ', sizeof "topic") + 1);
-      if (reads) user->read.push_back(line);
-      if (writes) user->write.push_back(line);
-    } else if (!line.empty() && line[0] != '#') {
-      return "unknown line: " + line;
-    }
-  }
-  for (auto& [name, rights] : list) {
-    std::ranges::sort(rights.read);
-    std::ranges::sort(rights.write);
-  }
-  return file.eof() ? "" : "cannot read the file that plugin_opt_acl_file names";
+Share share_of(const Rights& rights) {
+  if (rights.size == Rights::Size::device) return {1024, kMiB, 4 * kMiB};
+  return {10'000, (rights.size == Rights::Size::manager ? 256 : 16) * kMiB, 64 * kMiB};
 }
 
-// A gateway has hundreds of filters. Wildcards sort before letters and digits, so the search begins
-// just before the topic's place.
-bool allows(const std::vector<std::string>& filters, std::string_view topic) {
-  const auto matches = [&](const std::string& each) { return dunlin::topic_matches(each, topic); };
-  const auto after = std::upper_bound(filters.begin(), filters.end(), topic);
-  return std::any_of(std::make_reverse_iterator(after), filters.rend(), matches) ||
-         std::any_of(after, filters.end(), matches);
+using Clock = std::chrono::steady_clock;
+
+// What a member takes of the broker. It outlives the member's rights and connections.
+struct Usage {
+  SSL* connection = nullptr;
+  bool uses_tls = false;
+  bool blocked = false;     // the socket did not take the last write
+  std::uint64_t round = 0;  // of the broker's loop, when `unsent_bytes` last grew
+  std::size_t unsent_bytes = 0, retained_bytes = 0;
+  Clock::time_point report_at{};
+};
+
+struct Retained {
+  Usage* owner = nullptr;
+  std::size_t bytes = 0;
+};
+
+using FileStamp = std::tuple<ino_t, off_t, time_t, long>;
+
+struct Broker {
+  std::string path;
+  FileStamp loaded{}, seen{};
+  Clock::time_point look_at{};
+  AccessList members;
+  std::unordered_map<std::string, Usage> usage;
+  std::unordered_map<std::string, Retained> retained;  // by topic
+  std::uint64_t round = 0;
+  int slot = -1;  // where an SSL object points to its Usage
+};
+Broker& broker = *new Broker;  // OpenSSL may call us while the process ends
+
+// ---- connections ----
+
+// mosquitto then reads the end of the stream, and frees the client.
+void hang_up(const SSL* connection) {
+  if (connection != nullptr) ::shutdown(SSL_get_fd(connection), SHUT_RDWR);
+}
+
+std::string node_of(const X509* certificate) {
+  char name[256] = "";
+  X509_NAME_get_text_by_NID(X509_get_subject_name(certificate), NID_commonName, name, sizeof name);
+  return name;
+}
+
+int verify_member(int valid, X509_STORE_CTX* chain) {
+  if (valid != 1 || X509_STORE_CTX_get_error_depth(chain) > 0) return valid;
+  const std::string node = node_of(X509_STORE_CTX_get0_cert(chain));
+  if (broker.members.contains(node)) return 1;
+  mosquitto_log_printf(kLogWarning, "dunlin: %s is revoked, or not yet in %s", node.c_str(),
+                       broker.path.c_str());
+  X509_STORE_CTX_set_error(chain, X509_V_ERR_CERT_REVOKED);
+  return 0;
+}
+
+long on_socket(BIO* socket, int operation, const char*, std::size_t, int, long, int result,
+               std::size_t* written) {
+  if (operation != (BIO_CB_WRITE | BIO_CB_RETURN)) return result;
+  Usage& usage = *reinterpret_cast<Usage*>(BIO_get_callback_arg(socket));
+  usage.blocked = result <= 0;
+  if (result > 0) usage.unsent_bytes -= std::min(usage.unsent_bytes, *written);
+  return result;
+}
+
+void on_handshake(const SSL* shown, int step, int) {
+  SSL* const connection = const_cast<SSL*>(shown);
+  if (SSL_is_server(connection) == 0) return;  // a bridge to another broker
+  if (step == SSL_CB_HANDSHAKE_START)
+    SSL_set_verify(connection, SSL_get_verify_mode(connection), verify_member);
+  if (step != SSL_CB_HANDSHAKE_DONE || SSL_get0_peer_certificate(connection) == nullptr) return;
+  const std::string node = node_of(SSL_get0_peer_certificate(connection));
+  // A resumed TLS session skips verify_member().
+  if (!broker.members.contains(node)) return hang_up(connection);
+  Usage& usage = broker.usage[node];
+  // A member has one connection, even if it never sends its CONNECT.
+  if (usage.connection != nullptr && usage.connection != connection) {
+    BIO_set_callback_ex(SSL_get_rbio(usage.connection), nullptr);
+    hang_up(usage.connection);
+  }
+  usage.connection = connection;
+  usage.uses_tls = true;
+  usage.blocked = false;
+  SSL_set_ex_data(connection, broker.slot, &usage);
+  BIO* const socket = SSL_get_rbio(connection);  // it writes, too
+  BIO_set_callback_arg(socket, reinterpret_cast<char*>(&usage));
+  BIO_set_callback_ex(socket, on_socket);
+}
+
+void on_new_connection(void* connection, void*, CRYPTO_EX_DATA*, int, long, void*) {
+  SSL_set_info_callback(static_cast<SSL*>(connection), on_handshake);
+}
+
+void on_freed_connection(void* connection, void* data, CRYPTO_EX_DATA*, int, long, void*) {
+  Usage* const usage = static_cast<Usage*>(data);
+  if (usage != nullptr && usage->connection == connection) usage->connection = nullptr;
+}
+
+// ---- the access list ----
+
+FileStamp stamp_of_list() {
+  struct stat file {};
+  std::ignore = ::stat(broker.path.c_str(), &file);
+  return {file.st_ino, file.st_size, file.st_ctim.tv_sec, file.st_ctim.tv_nsec};
+}
+
+void clear_retained_of(Usage& usage) {
+  if (std::exchange(usage.retained_bytes, 0) == 0) return;
+  std::erase_if(broker.retained, [&](const auto& each) {
+    if (each.second.owner != &usage) return false;
+    mosquitto_broker_publish(nullptr, each.first.c_str(), 0, nullptr, 0, true, nullptr);
+    return true;
+  });
+}
+
+// After an error nobody has rights, because the unread list may have revoked somebody.
+bool load_list() {
+  broker.loaded = stamp_of_list();
+  broker.members.clear();
+  const std::string error = read_access_list(broker.path, broker.members);
+  if (!error.empty()) {
+    broker.members.clear();
+    mosquitto_log_printf(kLogError, "Error: dunlin: %s: %s", broker.path.c_str(), error.c_str());
+  }
+  for (auto& [node, usage] : broker.usage) {
+    if (broker.members.contains(node)) continue;
+    hang_up(usage.connection);
+    if (!broker.members.empty()) clear_retained_of(usage);
+  }
+  return error.empty();
+}
+
+int on_reload(int, void*, void*) {
+  load_list();
+  return kDefer;  // lets other plugins reload
+}
+
+// A revocation must not depend on SIGHUP, which mosquitto loses during a reload. A changed file
+// must rest for a second, because somebody may still be copying it.
+int on_tick(int, void*, void*) {
+  broker.round += 1;
+  if (Clock::now() < broker.look_at) return kSuccess;
+  broker.look_at = Clock::now() + std::chrono::seconds(1);
+  const FileStamp before = std::exchange(broker.seen, stamp_of_list());
+  if (broker.seen == before && broker.seen != broker.loaded) load_list();
+  return kSuccess;
+}
+
+// ---- shares ----
+
+// Tells the gateways of an excess, at most once a minute for each member. They hear it on their
+// topic for history, from the sender "broker", which no member can be.
+int refuse(const Rights& rights, Usage& usage, const char* thing) {
+  if (Clock::now() < usage.report_at) return kDenied;
+  usage.report_at = Clock::now() + std::chrono::minutes(1);
+  mosquitto_log_printf(kLogWarning, "dunlin: %s exceeds its share of the %s", rights.name.c_str(),
+                       thing);
+  const std::string text = rights.name + "\n" + thing;
+  for (const auto& [node, reader] : broker.members) {
+    if (reader.size == Rights::Size::device) continue;
+    for (const std::string& filter : reader.read) {
+      if (!filter.ends_with("/history/" + node + "/+")) continue;
+      const std::string topic = filter.substr(0, filter.size() - 1) + "broker";
+      mosquitto_broker_publish(nullptr, topic.c_str(), static_cast<int>(text.size()),
+                               mosquitto_strdup(text.c_str()), 0, false, nullptr);
+    }
+  }
+  return kDenied;
+}
+
+// Counts bytes that will wait for the member's socket, unless `most` bytes wait already.
+bool enqueue(Usage& usage, std::size_t bytes, std::size_t most) {
+  // mosquitto writes until the socket blocks. So it has sent or dropped all of earlier rounds.
+  if (std::exchange(usage.round, broker.round) != broker.round && !usage.blocked)
+    usage.unsent_bytes = 0;
+  if (usage.unsent_bytes > most) return false;
+  usage.unsent_bytes += bytes;
+  return true;
+}
+
+int check_delivery(const Rights& rights, Usage& usage, std::string_view topic, std::size_t bytes) {
+  // A session without a connection collects nothing.
+  if (!allows(rights.read, topic) || (usage.uses_tls && usage.connection == nullptr))
+    return kDenied;
+  if (enqueue(usage, topic.size() + bytes, share_of(rights).unsent_bytes)) return kSuccess;
+  // Others fill the queue of a gateway, so it is not to blame.
+  return rights.size == Rights::Size::device ? refuse(rights, usage, "queues") : kDenied;
+}
+
+// mosquitto repeats this check whenever it delivers the retained message.
+int check_retaining(const Rights& rights, Usage& usage, const std::string& topic,
+                    std::size_t size) {
+  const auto found = broker.retained.find(topic);
+  const Retained before = found == broker.retained.end() ? Retained() : found->second;
+  // The topic of a cleared message stays in mosquitto's tree, so its owner goes on paying for that.
+  const Retained after{size == 0 ? before.owner : &usage, size + kRetainedOverhead};
+  if (after.owner == nullptr) return kSuccess;
+  const std::size_t others = usage.retained_bytes - (before.owner == &usage ? before.bytes : 0);
+  if (size > 0 && others + after.bytes > share_of(rights).retained_bytes)
+    return refuse(rights, usage, "retained messages");
+  if (before.owner != nullptr) before.owner->retained_bytes -= before.bytes;
+  after.owner->retained_bytes += after.bytes;
+  broker.retained[topic] = after;
+  return kSuccess;
+}
+
+int on_access(int, void* data, void*) {
+  const auto& event = *static_cast<const mosquitto_evt_acl_check*>(data);
+  const char* const node = mosquitto_client_username(event.client);
+  const auto member = node == nullptr ? broker.members.end() : broker.members.find(node);
+  if (member == broker.members.end()) return kDenied;
+  const Rights& rights = member->second;
+  Usage& usage = broker.usage[member->first];
+  const std::string_view topic = event.topic;
+  if (event.access == kRead) return check_delivery(rights, usage, topic, event.payloadlen);
+  const bool fits =
+      topic.size() <= kTopicBytesMax && std::ranges::count(topic, '/') < kTopicLevelsMax;
+  if (event.access == kWrite) {
+    if (!fits || !allows(rights.write, topic)) return kDenied;
+    return event.retain ? check_retaining(rights, usage, event.topic, event.payloadlen) : kSuccess;
+  }
+  // Even the answer to a refused filter takes a byte.
+  if (!enqueue(usage, 1, share_of(rights).unsent_bytes + kMiB)) hang_up(usage.connection);
+  if (event.access != kSubscribe) return kSuccess;
+  if (!fits || !allows(rights.read, topic)) return kDenied;
+  if (mosquitto_client_sub_count(event.client) < share_of(rights).filters) return kSuccess;
+  return refuse(rights, usage, "subscriptions");
+}
+
+int on_message(int, void* data, void*) {
+  auto& event = *static_cast<mosquitto_evt_message*>(data);
+  // Clearing a topic without a message would only add the topic to mosquitto's tree.
+  if (event.payloadlen == 0 && !broker.retained.contains(event.topic)) event.retain = false;
+  // Properties for the recipient take memory that nobody counts, and Dunlin sends none.
+  return event.properties == nullptr ? kSuccess : kDenied;
+}
+
+int start(void* plugin, const mosquitto_opt* options, int count) {
+  if (count == 1 && std::string_view(options->key) == "acl_file") broker.path = options->value;
+  broker.slot = SSL_get_ex_new_index(0, nullptr, on_new_connection, nullptr, on_freed_connection);
+  const auto listen = [&](int event, int (*callback)(int, void*, void*)) {
+    return mosquitto_callback_register(plugin, event, callback, nullptr, nullptr) == kSuccess;
+  };
+  const bool started = broker.slot >= 0 && load_list() && listen(kOnAccess, on_access) &&
+                       listen(kOnMessage, on_message) && listen(kOnReload, on_reload) &&
+                       listen(kOnTick, on_tick);
+  return started ? kSuccess : kInvalid;
 }
 
 }  // namespace
+}  // namespace dunlin::cli
 
 extern "C" {
 
-int mosquitto_auth_plugin_version() {
-  return 4;
+int mosquitto_plugin_version(int, const int*) {
+  return 5;
 }
 
-int mosquitto_auth_plugin_init(void** state, mosquitto_opt*, int) {
-  *state = new AccessList;
-  return kSuccess;
+int mosquitto_plugin_init(void* plugin, void**, mosquitto_opt* options, int count) {
+  return dunlin::cli::start(plugin, options, count);
 }
 
-int mosquitto_auth_plugin_cleanup(void* state, mosquitto_opt*, int) {
-  delete static_cast<AccessList*>(state);
-  return kSuccess;
-}
-
-// Runs at the start and after SIGHUP. After an error nobody has rights, because the unread list may
-// have revoked somebody.
-int mosquitto_auth_security_init(void* state, mosquitto_opt* options, int count, bool) {
-  AccessList& list = *static_cast<AccessList*>(state);
-  list.clear();
-  const char* const path =
-      count == 1 && std::string_view(options->key) == "acl_file" ? options->value : "";
-  const std::string error = read_list(path, list);
-  if (error.empty()) return kSuccess;
-  list.clear();
-  mosquitto_log_printf(kLogError, "Error: dunlin: %s: %s", path, error.c_str());
-  return kInvalid;
-}
-
-int mosquitto_auth_security_cleanup(void*, mosquitto_opt*, int, bool) {
-  return kSuccess;
-}
-
-// As with acl_file, anybody may subscribe, and the check applies to each delivery.
-int mosquitto_auth_acl_check(void* state, int access, mosquitto* client,
-                             const mosquitto_acl_msg* message) {
-  if (access != kRead && access != kWrite) return kSuccess;
-  const AccessList& list = *static_cast<AccessList*>(state);
-  const char* const name = mosquitto_client_username(client);
-  const auto user = name == nullptr ? list.end() : list.find(name);
-  if (user == list.end()) return kDenied;
-  return allows(access == kRead ? user->second.read : user->second.write, message->topic) ? kSuccess
-                                                                                          : kDenied;
+int mosquitto_plugin_cleanup(void*, mosquitto_opt*, int) {
+  return 0;
 }
 }

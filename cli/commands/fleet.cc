@@ -1,10 +1,12 @@
 #include <cstdio>
+#include <filesystem>
 #include <memory>
 #include <nlohmann/json.hpp>
 
 #include "cli/authority/device_list.h"
 #include "cli/authority/fleet_folder.h"
 #include "cli/authority/issuer.h"
+#include "cli/broker/broker.h"
 #include "cli/client/target.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/terminal.h"
@@ -43,6 +45,9 @@ Result<int> init(const FleetOptions& args) {
                                 : "mosquitto -c " + fleet.folder() + "/broker/mosquitto.conf";
   std::printf("fleet %s in %s\nStart its broker with: %s\n", fleet.name().c_str(),
               fleet.folder().c_str(), start.c_str());
+  if (std::error_code unknown; !std::filesystem::exists(broker_plugin(), unknown))
+    std::fprintf(stderr, "dunlin: the broker needs the plugin %s, which is missing\n",
+                 broker_plugin().c_str());
   return kOk;
 }
 
@@ -180,6 +185,8 @@ void add_fleet_commands(CLI::App& app, Command& chosen) {
   command = add("token", "Print a token with which one device can enrol", token);
   command->add_option("name", args->member.name, "Name of the device");
   command->add_option("--cell", args->member.cell, "Cell of the device (default: default)");
+  command->add_option("--class", args->member.device_class,
+                      "Class of the device, for settings, rules, commands and updates");
   command->add_option("--gateway", args->gateway,
                       "https://HOST:PORT of the gateway where the device enrols");
   command->add_flag_callback(

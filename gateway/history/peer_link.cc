@@ -34,6 +34,14 @@ PeerLink::~PeerLink() {
 
 void PeerLink::on_message(std::string_view topic, ByteView payload) {
   constexpr std::ptrdiff_t kOfPeerMax = 6, kInboxMax = 64;
+  // The broker's plugin reports here, because other brokers might refuse a topic of its own.
+  if (membership_ && topic.ends_with("/broker") && payload.size() <= 2 * kNameBytesMax) {
+    const std::string text(payload.begin(), payload.end());
+    const std::size_t line = text.find('\n');
+    context_.problems().share_exceeded({text.substr(0, line),
+                                        "the broker's " + text.substr(line + 1),
+                                        "Revoke the node if its key may be stolen."});
+  }
   const Result<NodeId> sender = NodeId::from_string(topic.substr(topic.rfind('/') + 1));
   const std::lock_guard lock(mutex_);
   if (!sender.ok() || payload.size() > 2 * kMessageBytesMax || std::ssize(inbox_) >= kInboxMax ||

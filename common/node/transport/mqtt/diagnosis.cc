@@ -139,6 +139,9 @@ Error explain_tls(const BrokerUrl& url, const TransportOptions& options, int fd)
   const int wait_ms = kObjectionMs + static_cast<int>(2 * round_trip.count() / 1000);
   if (::poll(&answer, 1, wait_ms) == 1 && SSL_read(session.get(), &byte, 1) <= 0) {
     const std::string why = last_error();
+    if (why.ends_with("certificate revoked"))
+      return {Errc::untrusted,
+              "the broker refuses our certificate: it is revoked, or not yet in the access list"};
     if (!why.empty()) return {Errc::untrusted, "the broker refuses our certificate: " + why};
   }
   return {Errc::not_connected, "TLS works, but the broker does not answer"};
