@@ -9,9 +9,9 @@
 
 namespace dunlin::cli {
 
-// The log in which the fleet's certificate authority records revoked nodes. It is a normal log.db
-// in the fleet's folder, and only the `dunlin` command writes it. After the initial `Open` entry,
-// it has one `Revoke` entry for each revocation.
+// The two logs in which the fleet's certificate authority records revoked nodes; see
+// replication/authority_relay.h. They are in a normal log.db in the fleet's folder, which only the
+// `dunlin` command writes.
 class AuthorityLog {
  public:
   // Creates the log and writes its first entry. Returns `exists` if the log exists already.
@@ -21,17 +21,23 @@ class AuthorityLog {
   // log, because a new one would lose all earlier revocations.
   static Result<AuthorityLog> open(const std::string& path, const NodeId& authority);
 
-  // Appends one entry, signed with the authority's key; it is durable on return. Returns
-  // `too_large` when the log would no longer fit into a message, `malformed` when other nodes could
-  // not read the entry.
-  Result<void> append(UtcMicros now, Op op, security::NodeKey& key);
-  // Returns, for each revoked node, the `Revoke` entry that is in effect.
+  // Appends a revocation of any size, signed with the authority's key; it is durable on return.
+  // Ordinary agents need not know of an `ordinary` agent. Returns `malformed` when other nodes
+  // could not read the entries.
+  Result<void> append(UtcMicros now, const Revoke& revoke, bool ordinary, security::NodeKey& key);
+  // Returns, for each revoked node, the `Revoke` that is in effect.
   Result<std::map<NodeId, Revoke>> revocations();
-  // Encodes the whole log as one message, to be published as a retained MQTT message.
-  Result<Bytes> message();
+  // Encodes the messages for a cell, or for the backbone, which gets all entries. The broker must
+  // retain the last one.
+  Result<std::vector<Bytes>> messages(bool backbone);
 
  private:
   static Result<AuthorityLog> open_store(const std::string& path, const NodeId& authority);
+  // Appends an entry for each operation, all or none.
+  struct Operations {
+    std::vector<Op> short_log, full_log;
+  };
+  Result<void> write(UtcMicros now, const Operations& operations, security::NodeKey& key);
   explicit AuthorityLog(storage::LogStore store) : store_(std::move(store)) {}
 
   storage::LogStore store_;

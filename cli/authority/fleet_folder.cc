@@ -260,6 +260,8 @@ Result<std::optional<Certificate>> Fleet::holder(const Member& member) {
       return {Errc::invalid_argument,
               "an agent has one cell; a mirror of all cells also has --backbone"};
   }
+  if (!member.device_class.empty() && !node::is_topic_level(member.device_class))
+    return {Errc::invalid_argument, "a class has 1 to 64 letters, digits, '_', '.' or '-'"};
   const auto printable = [](unsigned char c) { return c >= ' ' && c != 0x7f; };
   if (member.name.empty() || member.name.size() > kNameBytesMax || !is_utf8(member.name) ||
       !std::all_of(member.name.begin(), member.name.end(), printable))
@@ -289,7 +291,12 @@ Result<Certificate> Fleet::issue(ByteView public_key, const Member& member, UtcM
   DUNLIN_TRY(unlock());
   // Backdate the certificate by a day, because the broker's clock may be behind ours.
   const UtcMicros from = member.role == "gateway" ? 0 : now - kUtcDay;
-  return unlocked_->issue(public_key, member, {from, now + days * kUtcDay}, hosts);
+  UtcMicros until = now + days * kUtcDay;
+  // Nodes believe the certificate that expires last, so a changed one must outlast the former one.
+  if (const Result<Certificate> former = this->member(node_id_of(public_key));
+      former.ok() && (former->member() != member || former->hosts() != hosts))
+    until = std::max(until, former->validity().until + kUtcDay);
+  return unlocked_->issue(public_key, member, {from, until}, hosts);
 }
 
 Result<Certificate> Fleet::admit(ByteView public_key, const Member& member, UtcMicros now, int days,
@@ -380,7 +387,9 @@ Result<AuthorityLog> Fleet::log() const {
 Result<void> Fleet::append(UtcMicros now, Revoke revoke) {
   DUNLIN_TRY(unlock());
   DUNLIN_ASSIGN(AuthorityLog written, log());
-  return written.append(now, std::move(revoke), unlocked_->key());
+  DUNLIN_ASSIGN(const auto found, members_.with_id(revoke.node.to_string()));
+  const bool ordinary = !found.empty() && found[0].member()->role == "agent";
+  return written.append(now, revoke, ordinary, unlocked_->key());
 }
 
 Result<std::map<NodeId, Revoke>> Fleet::revocations() {
@@ -393,6 +402,11 @@ Result<void> Fleet::revoke(const NodeId& node, std::vector<Revoke::End> ends, Ut
   return write_rights();
 }
 
+Result<void> Fleet::lock_out(const NodeId& node, UtcMicros now) {
+  DUNLIN_TRY(append(now, {node, {}, 0, 0}));
+  return write_rights();
+}
+
 Result<void> Fleet::publish() && {
   // Rewrite the broker's ACL, in case an earlier command recorded a revocation and crashed before
   // it updated the ACL.
@@ -400,7 +414,10 @@ Result<void> Fleet::publish() && {
   DUNLIN_ASSIGN(const std::set<std::string> cells, members_.cells());
   if (cells.empty()) return {};
   DUNLIN_ASSIGN(AuthorityLog written, log());
-  DUNLIN_ASSIGN(const Bytes message, written.message());
+  DUNLIN_ASSIGN(const std::vector<Bytes> for_cells, written.messages(false));
+  std::map<std::string, std::vector<Bytes>> messages;
+  for (const std::string& cell : cells) messages[cell] = for_cells;
+  DUNLIN_ASSIGN(messages[std::string(kBackboneName)], written.messages(true));
   TransportOptions how;
   how.url = addresses_.broker;
   how.client_id = "dunlin-operator-" + authority().node().to_string().substr(0, 7);
@@ -409,7 +426,7 @@ Result<void> Fleet::publish() && {
   how.cert_file = operator_path(folder_, "crt");
   how.key_file = operator_path(folder_, "key");
   lock_.reset();
-  return cli::publish(std::move(how), name(), authority().node(), cells, message);
+  return cli::publish(std::move(how), name(), authority().node(), messages);
 }
 
 Result<std::string> Fleet::rights_stamp() {
@@ -423,20 +440,15 @@ Result<std::string> Fleet::rights_stamp() {
 }
 
 std::string Fleet::broker_advice() const {
-  constexpr std::uintmax_t kSlowBytes = 2'000'000;  // some 1,700 devices
+  constexpr std::uintmax_t kLargeBytes = 2'000'000;  // some 1,700 devices
   std::error_code failed;
   const std::string path = folder_ + "/broker/mosquitto.conf";
   const Result<std::string> text = read_file(path);
-  if (fs::file_size(rights_path(folder_), failed) < kSlowBytes || !text.ok() ||
-      text->find("\nacl_file ") == std::string::npos)
+  if (fs::file_size(rights_path(folder_), failed) < kLargeBytes || !text.ok() ||
+      text->find("\nmax_queued_messages ") != std::string::npos)
     return "";
-  const fs::path prefix = fs::read_symlink("/proc/self/exe", failed).parent_path().parent_path();
-  return "mosquitto stalls whenever it reads an access list of this size. In " + path +
-         ",\nreplace the line `acl_file` with these lines, and restart the broker:\n  plugin " +
-         (prefix / "lib/dunlin/dunlin-mosquitto.so").string() + "\n  plugin_opt_acl_file " +
-         rights_path(folder_) + "\n  max_queued_messages 100000\n" +
-         "The broker's machine needs that plugin from Dunlin's package; the Docker images lack "
-         "it.\n";
+  return "mosquitto drops messages in a fleet of this size. Add this line to " + path +
+         ",\nand restart the broker:\n  max_queued_messages 100000\n";
 }
 
 Result<void> Fleet::write_rights() {

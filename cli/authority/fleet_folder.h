@@ -93,6 +93,8 @@ class Fleet {
   // Revokes a node and removes it from the broker's files. `ends` gives the last valid entry of
   // each of its logs.
   Result<void> revoke(const NodeId& node, std::vector<Revoke::End> ends, UtcMicros now);
+  // Ends a node's membership, and leaves it to a later revoke() which of its entries stay valid.
+  Result<void> lock_out(const NodeId& node, UtcMicros now);
   Result<std::map<NodeId, Revoke>> revocations();
   // Writes the broker's files, and publishes the log of revocations to all groups of nodes (cells);
   // see cli/broker/broker.h. Releases the folder's lock before waiting for the broker.
@@ -100,7 +102,7 @@ class Fleet {
   // Writes broker/acl again unless it is up to date, and makes a broker on this machine reload it.
   // Only logs a failed reload; until the next one the broker uses the old rights.
   Result<void> write_rights();
-  // Returns what the operator should do if the fleet has outgrown mosquitto's acl_file, else "".
+  // Returns what the operator should do if the fleet has outgrown mosquitto's queues, else "".
   std::string broker_advice() const;
 
  private:

@@ -1,9 +1,7 @@
 #include "cli/client/log_ends.h"
 
 #include <algorithm>
-#include <map>
 #include <nlohmann/json.hpp>
-#include <set>
 
 #include "cli/client/client.h"
 #include "common/base/host_port.h"
@@ -32,28 +30,6 @@ Result<Revoke::End> end_of(const json& log, const json& place) {
   return end;
 }
 
-// Removes the metadata logs of epochs without readings. A gateway begins such an epoch at each
-// start. One metadata log stays in any case, because it has the node's key.
-void drop_needless_metadata(std::vector<Revoke::End>& ends) {
-  std::set<Epoch> needed;
-  for (const Revoke::End& end : ends) {
-    if (!is_kept_whole(end.track)) needed.insert(end.epoch);
-  }
-  const auto first = std::ranges::find(ends, kControlTrack, &Revoke::End::track);
-  const auto first_epoch = first == ends.end() ? std::nullopt : std::optional(first->epoch);
-  if (first_epoch) needed.insert(*first_epoch);
-  std::erase_if(ends, [&](const Revoke::End& end) {
-    return end.track == kControlTrack && !needed.contains(end.epoch);
-  });
-  // No log counts without its metadata log, so move that before the first log of its epoch.
-  std::map<Epoch, std::size_t> rank;
-  if (first_epoch) rank[*first_epoch] = 0;
-  for (const Revoke::End& end : ends) rank.try_emplace(end.epoch, rank.size());
-  std::ranges::stable_sort(ends, {}, [&](const Revoke::End& end) {
-    return std::pair(rank.at(end.epoch), end.track != kControlTrack);
-  });
-}
-
 }  // namespace
 
 Result<std::vector<Revoke::End>> ends_of(const Target& gateway, const NodeId& node) {
@@ -62,8 +38,10 @@ Result<std::vector<Revoke::End>> ends_of(const Target& gateway, const NodeId& no
   if (!url.empty() && !url.starts_with("https://") && !loopback)
     return {Errc::invalid_argument, url + ": use HTTPS, or a gateway on this machine"};
   DUNLIN_ASSIGN(const auto client, open_node(gateway));
-  DUNLIN_ASSIGN(const json report, client->ask("/v1/nodes"));
+  DUNLIN_ASSIGN(const json report, client->ask("/v1/nodes?node=" + node.to_string()));
   std::vector<Revoke::End> ends;
+  std::vector<std::pair<std::size_t, Revoke::End>>
+      further;  // with the number of the gap in its log
   try {
     for (const json& each : report.at("nodes")) {
       if (each.at("node").get<std::string>() != node.to_string()) continue;
@@ -71,8 +49,14 @@ Result<std::vector<Revoke::End>> ends_of(const Target& gateway, const NodeId& no
         if (log.at("proven").get<std::uint64_t>() == 0) continue;
         DUNLIN_ASSIGN(const Revoke::End end, end_of(log, log));
         ends.push_back(end);
+        std::size_t gap = 0;
         for (const json& place : log.value("before_gaps", json::array())) {
-          DUNLIN_ASSIGN(ends.emplace_back(), end_of(log, place));
+          DUNLIN_ASSIGN(const Revoke::End before, end_of(log, place));
+          if (gap++ == 0) {
+            ends.push_back(before);
+          } else {
+            further.emplace_back(gap, before);
+          }
         }
       }
     }
@@ -80,10 +64,12 @@ Result<std::vector<Revoke::End>> ends_of(const Target& gateway, const NodeId& no
     return {Errc::malformed,
             gateway.describe() + " sent an invalid list of nodes: " + error.what()};
   }
-  // A caller that must cut the list keeps the longest logs, so that an attacker with the node's key
-  // cannot crowd out the real logs by creating many short ones.
-  std::ranges::stable_sort(ends, std::ranges::greater(), &Revoke::End::last);
-  if (ends.size() > kRevokedLogsUsual) drop_needless_metadata(ends);
+  // A thief can only add gaps after the honest entries, so the oldest gaps go first. Entries before
+  // other gaps stay valid too, but reach new gateways only as copied history.
+  constexpr std::size_t kFurtherGaps = 128;
+  std::ranges::stable_sort(further, {}, [](const auto& each) { return each.first; });
+  further.resize(std::min(further.size(), kFurtherGaps));
+  for (const auto& each : further) ends.push_back(each.second);
   return ends;
 }
 

@@ -8,12 +8,9 @@
 
 namespace dunlin::cli {
 
-// All revocations share one message, so one that lists more logs than this is expensive.
-inline constexpr std::size_t kRevokedLogsUsual = 256;
-
 // Asks a gateway (GET /v1/nodes) for the last stored entry of each of a node's logs, and for the
-// last one before each gap. Returns the longest logs first, and none for an unknown node. If there
-// are over 256, leaves out the metadata logs that no reading needs.
+// entries before gaps: the first gap of each log, and 128 further ones. Returns none for an unknown
+// node.
 //
 // Returns `invalid_argument` for plain HTTP to another machine, because the authority will sign the
 // answer and nobody may alter it in transit. Other errors are those of NodeClient.

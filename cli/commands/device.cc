@@ -33,6 +33,7 @@ struct DeviceOptions {
   // and a search for a device looks in all cells.
   std::string cell;
   std::string role = "agent";
+  std::string device_class;
   std::vector<std::string> hosts;
   int days = 825;
   std::string out;
@@ -42,7 +43,6 @@ struct DeviceOptions {
   std::string wifi_passphrase_file;
   std::string gateway_url;
   bool invalidate_all = false;
-  std::size_t keep_logs = 0;
   bool manages = false;
   bool backbone = false;
 };
@@ -62,7 +62,7 @@ Result<security::Certificate> find_member(const DeviceOptions& args) {
     const bool by_id = each.node().to_string() == args.name;
     if (!by_id && !args.cell.empty() && member.cell != args.cell) continue;
     was_member = true;
-    if (revoked.contains(each.node())) continue;
+    if (revoked.contains(each.node()) && revoked.at(each.node()).whole()) continue;
     if (by_id) return each;
     found.push_back(each);
   }
@@ -83,19 +83,24 @@ Result<Target> gateway_for(const DeviceOptions& args) {
   return gateway;
 }
 
-// Cuts the list of logs that stay valid to `keep`, unless that is 0. Refuses a list that is too
-// long. All revocations share one message, so only a gateway gets a long list without being asked.
-Result<void> fit_into_revocation(std::vector<Revoke::End>& ends, std::size_t keep, bool gateway) {
-  if (keep == 0 && ends.size() > (gateway ? kRevokedLogsMax : kRevokedLogsUsual)) {
-    return {Errc::too_large,
-            "the node is not revoked, because it has " + std::to_string(ends.size()) +
-                " logs. Add --keep-logs N, where N is at most " + std::to_string(kRevokedLogsMax) +
-                ". The N longest logs stay valid; the readings and rows in all others are lost"};
-  }
-  if (keep == 0 || ends.size() <= keep) return {};
-  std::fprintf(stderr, "The readings and rows in the %zu shortest logs of the node are lost.\n",
-               ends.size() - keep);
-  ends.resize(keep);
+Result<int> publish_revocation(Fleet fleet) {
+  const Result<void> published = std::move(fleet).publish();
+  if (published.ok()) return kOk;
+  std::fprintf(
+      stderr,
+      "dunlin: the revocation is saved here, but not published; run `dunlin fleet publish`\n");
+  return published.error();
+}
+
+// Ends a membership although no gateway answers, which may be the thief's doing.
+Result<void> lock_out(const DeviceOptions& args, const NodeId& node) {
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
+  DUNLIN_TRY(fleet.lock_out(node, utc_now()));
+  std::fputs(
+      "dunlin: the device is locked out, and its stored readings stay. Run the command again when "
+      "a gateway answers, so that other nodes can copy them\n",
+      stderr);
+  DUNLIN_TRY(publish_revocation(std::move(fleet)));
   return {};
 }
 
@@ -109,6 +114,11 @@ Result<int> revoke(const DeviceOptions& args) {
   if (has_logs && !args.invalidate_all) {
     DUNLIN_ASSIGN(gateway, gateway_for(args));
     ends = ends_of(gateway, node);
+    if (!ends.ok() && ends.error().code != Errc::invalid_argument &&
+        ends.error().code != Errc::not_found) {
+      DUNLIN_TRY(lock_out(args, node));
+      return ends.error();
+    }
     if (ends.ok() && ends->empty())
       ends = Error{Errc::not_found, gateway.describe() + " has no log of " + node.to_string()};
   }
@@ -120,7 +130,6 @@ Result<int> revoke(const DeviceOptions& args) {
         "ran\n");
     return ends.error();
   }
-  DUNLIN_TRY(fit_into_revocation(*ends, args.keep_logs, member.member()->role == "gateway"));
   const std::size_t logs = ends->size();
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
   DUNLIN_TRY(fleet.revoke(node, *std::move(ends), utc_now()));
@@ -134,12 +143,7 @@ Result<int> revoke(const DeviceOptions& args) {
         "wrote to, run those definitions again to get their rows back.\n"
         "Gateways remove the history that they copied from it.\n",
         stderr);
-  const Result<void> published = std::move(fleet).publish();
-  if (published.ok()) return kOk;
-  std::fprintf(
-      stderr,
-      "dunlin: the revocation is saved here, but not published; run `dunlin fleet publish`\n");
-  return published.error();
+  return publish_revocation(std::move(fleet));
 }
 
 // Gives a file to the user who called sudo if it lies in that user's folder, so that scp can read
@@ -205,7 +209,8 @@ Result<int> add(const DeviceOptions& args) {
     return {Errc::invalid_argument,
             "add --manage, or the fleet would refuse the rules and settings that this gateway has"};
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
-  security::Member member{fleet.name(), args.cell, args.role, args.name, args.manages};
+  security::Member member{fleet.name(), args.cell,    args.role,
+                          args.name,    args.manages, args.device_class};
   if (args.backbone && args.role != "reader" && args.role != security::kMirrorRole)
     return {Errc::invalid_argument, "--backbone needs --reader or --mirror"};
   if (member.cell.empty() && !(args.backbone && args.role == "reader")) member.cell = "default";
@@ -249,15 +254,14 @@ Result<security::Certificate> lasting(const DeviceOptions& args,
   const UtcMicros third = args.days * kUtcDay / 3;
   security::Member member = *latest.member();
   member.manages = member.manages || args.manages;
+  if (!args.device_class.empty()) member.device_class = args.device_class;
   if (member.manages && member.role != "gateway")
     return {Errc::invalid_argument, "--manage is for gateways, but " + member.name + " is none"};
   const std::vector<std::string>& hosts = args.hosts.empty() ? latest.hosts() : args.hosts;
   const bool same = member == *latest.member() && hosts == latest.hosts();
   if (same && now < latest.validity().until - third) return latest;
   if (same && now < latest.validity().until) return fleet.renew(latest.node(), now, args.days);
-  // Nodes keep the certificate that expires last, so the new one must outlast the present one.
-  const auto days_left = static_cast<int>((latest.validity().until - now) / kUtcDay);
-  return fleet.admit(latest.public_key(), member, now, std::max(args.days, days_left + 2), hosts);
+  return fleet.admit(latest.public_key(), member, now, args.days, hosts);
 }
 
 Result<int> renew_device(const DeviceOptions& args) {
@@ -429,6 +433,8 @@ void add_device_commands(CLI::App& app, Command& chosen) {
       "--cell", args->cell,
       "Cell of the device (default: default). Gateways and readers may have several, separated by "
       "commas");
+  constexpr const char* kClass = "Class of the device, for settings, rules, commands and updates";
+  command->add_option("--class", args->device_class, kClass);
   command->add_option("--key", args->key_file,
                       "Certify this node.key of a node that has run already, so that it keeps its "
                       "id and its data");
@@ -466,6 +472,7 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   command->add_option("--days", args->days, "Days until the new certificate expires (default: 825)")
       ->check(CLI::Range(1, 7300));
   command->add_flag("--manage", args->manages, kManage);
+  command->add_option("--class", args->device_class, kClass);
   command->add_option("--host", args->hosts, "Replace the host names and addresses of a gateway");
 
   command = subcommand("revoke", "End a membership. Readings that a gateway already has stay valid",
@@ -473,11 +480,6 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   command->add_option("name", args->name, "Name or node id of the device")->required();
   command->add_flag("--invalidate-all", args->invalidate_all,
                     "Also hide all readings of the device that gateways already have");
-  command
-      ->add_option("--keep-logs", args->keep_logs,
-                   "Keep only this many logs valid, if the device has too many")
-      ->option_text("N")
-      ->check(CLI::Range(std::size_t{1}, kRevokedLogsMax));
   command->add_option("--cell", args->cell, "Cell of the device, if several cells have this name");
   command->add_option(
       "--gateway", args->gateway_url,

@@ -67,8 +67,6 @@ std::string_view notice_name(Notice::Kind kind) {
       return "tables_caught_up";
     case Notice::Kind::storage_failed:
       return "storage_failed";
-    case Notice::Kind::authority_log_too_long:
-      return "authority_log_too_long";
   }
   return "notice";
 }
@@ -116,6 +114,7 @@ Result<std::unique_ptr<Node>> Node::start(NodeOptions options, storage::LogStore
 
   std::unique_ptr<Node> node(
       new Node(std::move(options), std::move(transport), signer, verifier, std::move(ahead)));
+  node->options_.disk.problems = &node->problems_;
   node->disk_ = std::make_unique<Disk>(
       node->options_.disk, std::move(store), verifier, [n = node.get()](Input input) {
         n->post([n, input = std::move(input)](const Moment& now) { n->step(now, input); });
@@ -196,12 +195,13 @@ void Node::run_or_post(std::unique_lock<std::mutex> lock, Task task) {
 }
 
 Result<void> Node::append(StreamSchema schema, Rows rows, bool since_boot, std::stop_token stop,
-                          std::int64_t import) {
+                          std::int64_t import, std::string token) {
   auto result = std::make_shared<std::promise<Result<void>>>();
   std::future<Result<void>> done = result->get_future();
   // Callers block until their batch is accepted, so at most one batch per thread is queued.
   auto append = std::make_shared<Append>(Append{std::move(schema), std::move(rows), since_boot, 0});
   append->import = import;
+  append->token = std::move(token);
   const Task take = [this, append, result](const Moment& now) {
     parked_.push_back({std::move(*append), result});
     retry_parked(now);
@@ -898,10 +898,6 @@ void Node::report_notice(const Moment& now, const Notice& notice) {
   const std::string peer = notice.node.to_string();
   const auto repeated = notices_.pass(std::string(name) + peer, now.mono);
   if (!repeated) return;
-  if (notice.kind == Notice::Kind::authority_log_too_long)
-    problems_.set("authority", {Problem::Severity::critical, "authority_log_too_long",
-                                "The list of revocations no longer fits into a message.",
-                                "Make a new fleet, because devices cannot learn of revocations."});
   const bool good =
       notice.kind == Notice::Kind::reduced || (event && event->kind != Event::Kind::error);
   log::event(good ? log::Level::info : log::Level::warn, name,

@@ -15,41 +15,51 @@ namespace {
 
 // Adds the latest definition of each stream that only former epochs of a node have, with the id 0.
 // Takes the fields from unused definitions, except from the latest one of a stream with readings.
+// Of a token, it also adds the earlier versions that readings use, because they count as its share.
 Result<void> review_own_streams(Connection& db, const NodeId& node, Contents& contents) {
   struct Latest {
     std::uint64_t version = 0;
     Bytes definition;
-    bool used = false, present = false;  // true of any version
+    bool used = false, present = false;     // true of any version
+    std::map<std::uint64_t, Bytes> former;  // by version
   };
-  std::map<std::string, Latest> latest;
+  std::map<std::pair<std::string, std::string>, Latest> latest;  // by name and token
   DUNLIN_ASSIGN(const DefinitionIds unused, unused_definitions(db, node));
   DUNLIN_ASSIGN(
       Statement select,
       db.prepare("SELECT name, version, definition, epoch, id FROM streams WHERE node = ?1",
                  node.bytes));
   DUNLIN_FOR_EACH_ROW(select) {
-    Latest& known = latest[std::string(select.text(0))];
-    known.used = known.used || !has_definition(unused, Epoch{loaded(select.integer(3))},
-                                               loaded(select.integer(4)));
-    if (!known.definition.empty() && loaded(select.integer(1)) <= known.version) continue;
     const ByteView bytes = select.blob(2);
+    const std::string token(split_define(bytes).token);
+    Latest& known = latest[{std::string(select.text(0)), token}];
+    if (!has_definition(unused, Epoch{loaded(select.integer(3))}, loaded(select.integer(4)))) {
+      known.used = true;
+      if (!token.empty())
+        known.former.try_emplace(loaded(select.integer(1)), bytes.begin(), bytes.end());
+    }
+    if (!known.definition.empty() && loaded(select.integer(1)) <= known.version) continue;
     known.version = loaded(select.integer(1));
     known.definition.assign(bytes.begin(), bytes.end());
   }
   for (Define& define : contents.own_streams) {
-    Latest& known = latest[define.schema.name];
+    Latest& known = latest[{define.schema.name, define.token}];
     known.present = true;
     if (has_definition(unused, contents.epoch, define.id) &&
         (!known.used || define.version < known.version))
       define.schema.fields.clear();
+    if (!define.schema.fields.empty()) known.former.erase(define.version);
   }
-  for (const auto& [name, known] : latest) {
-    if (known.present) continue;
-    const Result<Op> op = decode_op(known.definition);
-    const auto* const define = op.ok() ? std::get_if<Define>(&*op) : nullptr;
-    if (define == nullptr) return {Errc::corrupt, "cannot read the definition of a stream"};
-    contents.own_streams.push_back(
-        {0, define->version, known.used ? define->schema : StreamSchema{name, {}}});
+  for (auto& [key, known] : latest) {
+    if (!known.present) known.former[known.version] = std::move(known.definition);
+    for (const auto& [version, bytes] : known.former) {
+      Result<Op> op = decode_op(bytes);
+      auto* const define = op.ok() ? std::get_if<Define>(&*op) : nullptr;
+      if (define == nullptr) return {Errc::corrupt, "cannot read the definition of a stream"};
+      define->id = 0;
+      if (!known.used) define->schema = {key.first, {}};
+      contents.own_streams.push_back(std::move(*define));
+    }
   }
   return {};
 }
@@ -129,7 +139,9 @@ Result<LogStore::Contents> LogStore::load() {
     DUNLIN_ASSIGN(const LogId log, read_log_id(forks, 0));
     contents.forked.push_back(log);
   }
-  DUNLIN_ASSIGN(Statement revocations, db_.prepare("SELECT operation, hlc FROM revocations"));
+  DUNLIN_ASSIGN(Statement revocations,
+                db_.prepare("SELECT operation, hlc FROM revocations UNION ALL"
+                            " SELECT operation, hlc + part FROM log_revocation_parts"));
   DUNLIN_FOR_EACH_ROW(revocations) {
     DUNLIN_ASSIGN(const Revoke revoke, revocation_of(revocations.blob(0)));
     contents.revocations.emplace_back(Hlc{loaded(revocations.integer(1))}, revoke);

@@ -74,9 +74,10 @@ Result<void> LogStore::prepare() {
                           " VALUES(?1, ?2, ?3, 0, 0, ?4)"));
   DUNLIN_TRY(prepare_into(update_log_,
                           "UPDATE logs SET bytes = ?2, segments = ?3, state = ?4 WHERE id = ?1"));
-  DUNLIN_TRY(prepare_into(insert_node_,
-                          "INSERT INTO nodes(node, public_key, name) VALUES(?1, ?2, ?3)"
-                          " ON CONFLICT(node) DO UPDATE SET name = excluded.name"));
+  DUNLIN_TRY(
+      prepare_into(insert_node_,
+                   "INSERT INTO nodes(node, public_key, name) VALUES(?1, ?2, iif(?4, ?3, ''))"
+                   " ON CONFLICT(node) DO UPDATE SET name = ?3 WHERE ?4"));
   DUNLIN_TRY(prepare_into(insert_member_,
                           "INSERT INTO nodes(node, public_key, name, certificate)"
                           " VALUES(?1, ?2, ?3, ?4) ON CONFLICT(node) DO UPDATE"
@@ -409,7 +410,11 @@ Result<void> LogStore::apply_control(const SegmentRecord& segment,
   for (const Entry& entry : segment.control) {
     for (const Op& op : entry.ops) {
       if (const auto* open = std::get_if<Open>(&op)) {
-        DUNLIN_TRY(insert_node_.run(log.node.bytes, open->public_key, open->name));
+        // In a fleet with an authority, only its certificate names another member.
+        const bool names_itself =
+            !options_.authority || log.node == options_.authority || log.node == node_;
+        DUNLIN_TRY(insert_node_.run(log.node.bytes, open->public_key, open->name,
+                                    std::int64_t{names_itself}));
       } else if (const auto* seal = std::get_if<Seal>(&op)) {
         const LogId target{log.node, seal->epoch, seal->track};
         DUNLIN_ASSIGN(LogRow row, row_of(target, changed));
@@ -434,8 +439,33 @@ Result<void> LogStore::keep_revocation(Hlc hlc, const Op& op) {
   Bytes operation;
   CborWriter writer(operation);
   encode_op(writer, op);
-  DUNLIN_TRY(insert_revocation_.run(std::get<Revoke>(op).node.bytes, hlc.value, operation));
-  return storage::note_redefined(db_);
+  const Revoke& revoke = std::get<Revoke>(op);
+  const auto& node = revoke.node.bytes;
+  const Hlc stamp = revoke.stamp(hlc);
+  if (revoke.whole()) {
+    DUNLIN_TRY(insert_revocation_.run(node, stamp.value, operation));
+    DUNLIN_ASSIGN(Statement erase,
+                  db_.prepare("DELETE FROM log_revocation_parts WHERE node = ?1 AND hlc <= ?2"));
+    DUNLIN_TRY(erase.run(node, stamp.value));
+    return storage::note_redefined(db_);
+  }
+  // Queries must not see a part, or they would hide the logs that the other parts name.
+  DUNLIN_ASSIGN(
+      Statement insert,
+      db_.prepare("INSERT OR IGNORE INTO log_revocation_parts SELECT ?1, ?2, ?3, ?4 WHERE"
+                  " NOT EXISTS(SELECT 1 FROM revocations WHERE node = ?1 AND hlc >= ?2)"));
+  DUNLIN_TRY(insert.run(node, stamp.value, revoke.part, operation));
+  DUNLIN_ASSIGN(
+      Statement select,
+      db_.prepare("SELECT operation FROM log_revocation_parts WHERE node = ?1 AND hlc = ?2"
+                  " AND ?3 = (SELECT count(*) FROM log_revocation_parts"
+                  " WHERE node = ?1 AND hlc = ?2) ORDER BY part"));
+  select.with(node, stamp.value, revoke.parts);
+  std::vector<Revoke> parts;
+  DUNLIN_FOR_EACH_ROW(select) {
+    DUNLIN_ASSIGN(parts.emplace_back(), revocation_of(select.blob(0)));
+  }
+  return parts.empty() ? Result<void>() : keep_revocation(stamp, Revoke::join(parts));
 }
 
 // Stores a stream's schema or the UTC time of a device's boot. Queries need both to interpret

@@ -52,6 +52,9 @@ CREATE VIEW anchored_spans(segment, time_min, time_max) AS
 CREATE VIEW log_spans AS SELECT id, log, first, last, time_min, time_max, readings FROM segments;
 CREATE TABLE revocations(
   node BLOB PRIMARY KEY, hlc INTEGER NOT NULL, operation BLOB NOT NULL) WITHOUT ROWID;
+CREATE TABLE log_revocation_parts(
+  node BLOB NOT NULL, hlc INTEGER NOT NULL, part INTEGER NOT NULL, operation BLOB NOT NULL,
+  PRIMARY KEY(node, hlc, part)) WITHOUT ROWID;
 CREATE TABLE quarantine(
   id INTEGER PRIMARY KEY, peer BLOB NOT NULL, reason TEXT NOT NULL, detail TEXT NOT NULL,
   at INTEGER NOT NULL, times INTEGER NOT NULL DEFAULT 1, released INTEGER NOT NULL DEFAULT 0,

@@ -67,18 +67,25 @@ TEST_F(Membership, ANodeWithoutACertificateStaysOutside) {
       security::Authority::create(security::NodeKey::generate().value(), "mountain", always)
           .value();
   EXPECT_FALSE(gets_in(as(issue(foreign, "foreign", always), "foreign")));
-  // The broker refuses an expired certificate, too.
-  EXPECT_TRUE(gets_in(as(issue(ours, "good", always), "good")));
-  EXPECT_FALSE(gets_in(as(issue(ours, "over", {0, 1'000'000}), "over")));
-  EXPECT_FALSE(
-      gets_in(as(issue(ours, "early", {always.until - 1'000'000, always.until}), "early")));
+  EXPECT_FALSE(gets_in(as(issue(ours, "unlisted", always), "unlisted")));
+  // The broker refuses a member's expired certificate, too.
+  const auto shown = security::Certificate::from_pem(read_file(a.data_dir() + "/node.crt")).value();
+  const auto gets_in_during = [&](security::Validity validity) {
+    std::ofstream(a.data_dir() + "/node.crt")
+        << ours.issue(shown.public_key(), *shown.member(), validity)->to_pem();
+    return gets_in(as(a, "a"));
+  };
+  EXPECT_TRUE(gets_in_during(always));
+  EXPECT_FALSE(gets_in_during({0, 1'000'000}));
+  EXPECT_FALSE(gets_in_during({always.until - 1'000'000, always.until}));
 }
 
 // A broker drops messages when the queue of a gateway is full. Here its access list does that.
 TEST_F(Membership, AGatewayRequestsAHelloThatTheBrokerDropped) {
   const std::string file = fleet_ + "/broker/acl", rights = read_file(file);
   broker_ = {};
-  std::ofstream(file) << std::regex_replace(rights, std::regex("topic read .*/hello/[+]\n"), "");
+  std::ofstream(file) << std::regex_replace(rights, std::regex("(topic read .*/hello/)[+]"),
+                                            "$1nobody");
   start_broker();
   Member gateway = make("gate", true), a = make("a");
   DUNLIN_ASSERT_OK(gateway.start());
@@ -113,7 +120,9 @@ TEST_F(Membership, HellosAndRevocationsReachTheLastOfManyCells) {
   for (Member* member : {&gateway, &y}) DUNLIN_ASSERT_OK(member->start());
   EXPECT_TRUE(test::eventually([&] { return !y.events("peer_up").empty(); }));
   EXPECT_EQ(dunlin({"device", "revoke", "x", "--invalidate-all"}), 0);
+  EXPECT_EQ(dunlin({"device", "revoke", "rogue", "--invalidate-all"}), 0);
   EXPECT_TRUE(test::eventually([&] { return !y.events("node_revoked").empty(); }));
+  EXPECT_EQ(y.events("node_revoked").size(), 1u) << "a device keeps nothing about other devices";
   EXPECT_EQ(dunlin({"fleet", "publish"}), 0);
 }
 
@@ -132,21 +141,69 @@ TEST_F(Membership, RenewingABundleFinishesAnInterruptedAddition) {
   EXPECT_NE(read_file(rights).find("# agent late\n"), std::string::npos);
 }
 
-// The parameter says whether our plugin reads the access list.
-class AccessList : public Membership, public testing::WithParamInterface<bool> {};
-INSTANTIATE_TEST_SUITE_P(Plugin, AccessList, testing::Bool());
+TEST_F(Membership, AMemberHasAShareOfTheBroker) {
+  Member gateway = make("gate", true);
+  DUNLIN_ASSERT_OK(gateway.start());
+  const Member a = stolen("a"), b = stolen("b"), c = stolen("c"), rogue = stolen("rogue", true);
+  ASSERT_TRUE(test::eventually([&] { return !gateway.events("broker_connected").empty(); }));
+  const std::string north = root_ + "north/",
+                    large = folder_.write("large", std::string(250'000, 'x'));
+  const auto run = [&](const char* program, const Member& member, std::vector<std::string> args) {
+    for (const std::string& each : as(member, "thief")) args.push_back(each);
+    test::run_program({.program = program, .args = args, .output_file = heard("thief")});
+  };
+  const auto names = [&](const std::string& member, const std::string& thing) {
+    return gateway.get("/v1/status")
+               .body.find(member + " exceeds its share of the broker's " + thing) !=
+           std::string::npos;
+  };
+  std::vector<std::string> filters{"-E"};
+  for (int n = 0; n < 1100; ++n)
+    filters.insert(filters.end(), {"-t", root_ + "south/gate/" + std::to_string(n)});
+  run("mosquitto_sub", c, filters);
+  EXPECT_TRUE(test::eventually([&] { return names("c", "subscriptions"); }));
+  run("mosquitto_sub", c,
+      {"-E", "-t", north + "#", "-t", root_ + "south/gate/" + std::string(999, 'x')});
+  EXPECT_TRUE(hears("thief", "All subscription requests were denied"));
 
-TEST_P(AccessList, BrokerEnforcesTheRightsOfEachMember) {
-  if (GetParam()) {
-    const std::string file = fleet_ + "/broker/mosquitto.conf";
-    const auto programs = std::filesystem::read_symlink("/proc/self/exe").parent_path();
-    std::string text = read_file(file);
-    text.insert(text.find("acl_file"),
-                "plugin " + programs.string() + "/../lib/dunlin/dunlin-mosquitto.so\nplugin_opt_");
-    std::ofstream(file) << text;
-    broker_ = {};
-    start_broker();
-  }
+  for (const char* topic : {"hello/", "live/", "bulk/", "gossip/", "want/"})
+    run("mosquitto_pub", a, {"-r", "-q", "1", "-f", large, "-t", north + topic + a.node()});
+  EXPECT_TRUE(test::eventually([&] { return names("a", "retained messages"); }));
+
+  ChildProcess deaf = subscribe(b, "b");
+  ASSERT_TRUE(hears("b", "gate/"));
+  deaf.kill(SIGSTOP);
+  EXPECT_TRUE(test::eventually([&] {
+    run("mosquitto_pub", rogue,
+        {"--repeat", "60", "-f", large, "-t", north + "inbox/" + b.node() + "/" + rogue.node()});
+    return names("b", "queues");
+  }));
+  deaf.kill(SIGKILL);
+}
+
+TEST_F(Membership, ADeviceIsLockedOutWithoutAGatewayOrASignal) {
+  Member gateway = make("gate", true), a = make("a");
+  for (Member* member : {&gateway, &a}) DUNLIN_ASSERT_OK(member->start());
+  ASSERT_TRUE(a.say("pond level=1i\n"));
+  ASSERT_TRUE(test::eventually([&] { return gateway.readings(a.node()) == 1; }));
+  const auto revoke = [&](int port) {
+    return dunlin(
+        {"device", "revoke", "a", "--gateway", "http://127.0.0.1:" + std::to_string(port)});
+  };
+  const auto incomplete = [&] {
+    return gateway.get("/v1/status").body.find("revocation_incomplete") != std::string::npos;
+  };
+  std::filesystem::remove(fleet_ + "/broker/mosquitto.pid");
+  EXPECT_NE(revoke(1), 0);
+  EXPECT_TRUE(test::eventually([&] { return incomplete() && !a.events("broker_lost").empty(); }));
+  EXPECT_NE(publish_with(as(a, "a"), root_ + "north/live/" + a.node(), "x"), 0);
+  EXPECT_EQ(gateway.readings(a.node()), 1);
+  EXPECT_EQ(revoke(gateway.http_port()), 0);
+  EXPECT_TRUE(test::eventually([&] { return !incomplete(); }));
+  EXPECT_EQ(gateway.readings(a.node()), 1);
+}
+
+TEST_F(Membership, BrokerEnforcesTheRightsOfEachMember) {
   Member gateway = make("gate", true), a = make("a");
   for (Member* member : {&gateway, &a}) ASSERT_TRUE(member->start().ok());
   const Member b = stolen("b"), c = stolen("c"), watch = stolen("watch", true),

@@ -126,6 +126,8 @@ inline Revoke any_revoke() {
   revoke.node.bytes.fill(static_cast<std::uint8_t>(below(256)));
   for (std::uint64_t n = below(4); n > 0; --n)
     revoke.ends.push_back({Epoch{any_uint()}, Track{any_uint()}, any_seq(), any_hash()});
+  revoke.parts = below(4);
+  revoke.part = revoke.parts / 2;
   return revoke;
 }
 

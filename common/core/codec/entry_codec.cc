@@ -28,7 +28,7 @@ struct OpEncoder {
     w.bytes(op.hash);
   }
   void operator()(const Define& op) {
-    w.array(5);
+    w.array(op.token.empty() ? 5 : 6);
     w.uint(Define::kCode);
     w.uint(op.id);
     w.uint(op.version);
@@ -41,6 +41,7 @@ struct OpEncoder {
       w.text(field.unit);
       w.uint(field.decimals);
     }
+    if (!op.token.empty()) w.text(op.token);
   }
   void operator()(const Samples& op) {
     w.array(4);
@@ -79,7 +80,7 @@ struct OpEncoder {
     w.uint(op.uncertainty_us);
   }
   void operator()(const Revoke& op) {
-    w.array(3);
+    w.array(5);
     w.uint(Revoke::kCode);
     w.bytes(op.node.bytes);
     w.array(op.ends.size());
@@ -90,6 +91,8 @@ struct OpEncoder {
       w.uint(end.last);
       w.bytes(end.hash);
     }
+    w.uint(op.part);
+    w.uint(op.parts);
   }
   void operator()(const UnknownOp& op) { w.raw(op.cbor); }
 };
@@ -140,6 +143,14 @@ Result<Op> decode_define(CborReader& r) {
     op.schema.fields.push_back(std::move(field));
   }
   return Op(std::move(op));
+}
+
+Result<Op> decode_define_with_token(CborReader& r) {
+  DUNLIN_ASSIGN(Op op, decode_define(r));
+  std::string& token = std::get<Define>(op).token;
+  DUNLIN_ASSIGN(token, read_name(r, "token name"));
+  if (token.empty()) return r.error(Errc::malformed, "an empty token name");
+  return op;
 }
 
 Result<void> decode_cell(CborReader& r, Rows& rows) {
@@ -234,8 +245,6 @@ Result<Op> decode_revoke(CborReader& r) {
   Revoke op;
   DUNLIN_TRY(r.bytes_into(op.node.bytes));
   DUNLIN_ASSIGN(const std::uint64_t count, r.array());
-  if (count > kRevokedLogsMax)
-    return r.error(Errc::malformed, "a revocation with " + std::to_string(count) + " logs");
   for (std::uint64_t i = 0; i < count; ++i) {
     Revoke::End end;
     DUNLIN_TRY(r.array_of(4));
@@ -244,8 +253,15 @@ Result<Op> decode_revoke(CborReader& r) {
     DUNLIN_ASSIGN(end.last, r.uint());
     DUNLIN_TRY(r.bytes_into(end.hash));
     if (end.last > kSeqMax) return r.error(Errc::malformed, "a log that ends beyond 2^62");
+    if (count > kRevokeEndsMax && i > 0 &&
+        std::pair(end.epoch, end.track) < std::pair(op.ends.back().epoch, op.ends.back().track))
+      return r.error(Errc::malformed, "a long revocation that is not sorted");
     op.ends.push_back(end);
   }
+  DUNLIN_ASSIGN(op.part, r.uint());
+  DUNLIN_ASSIGN(op.parts, r.uint());
+  if (op.part > 0 && op.part >= op.parts)
+    return r.error(Errc::malformed, "a part beyond the last one of its revocation");
   return Op(std::move(op));
 }
 
@@ -258,12 +274,24 @@ constexpr Layout kLayouts[] = {
     {Open::kCode, 3, decode_open},     {Seal::kCode, 5, decode_seal},
     {Define::kCode, 5, decode_define}, {Samples::kCode, 4, decode_samples},
     {Lost::kCode, 4, decode_lost},     {TimeAnchor::kCode, 6, decode_time_anchor},
-    {Revoke::kCode, 3, decode_revoke}};
+    {Revoke::kCode, 5, decode_revoke}, {Define::kCode, 6, decode_define_with_token}};
 
 }  // namespace
 
 void encode_op(CborWriter& writer, const Op& op) {
   std::visit(OpEncoder{writer}, op);
+}
+
+DefineParts split_define(ByteView cbor) {
+  CborReader r(cbor);
+  const Result<std::uint64_t> items = r.array();
+  if (!items.ok() || !r.uint().ok() || !r.uint().ok() || !r.uint().ok()) return {};
+  const std::size_t begin = r.offset();
+  if (*items == 5) return {as_text(cbor.subspan(begin)), {}};
+  if (!r.skip().ok() || !r.skip().ok()) return {};
+  const ByteView schema = cbor.subspan(begin, r.offset() - begin);
+  const Result<std::string_view> token = r.text();
+  return token.ok() ? DefineParts{as_text(schema), *token} : DefineParts();
 }
 
 Result<Op> decode_op(ByteView cbor) {

@@ -5,6 +5,7 @@
 
 #include "common/base/big_endian.h"
 #include "common/core/log/entry.h"
+#include "common/core/log/limits.h"
 
 namespace dunlin {
 
@@ -58,11 +59,39 @@ std::uint64_t count_readings(const Entry& entry) {
   return readings;
 }
 
+namespace {
+
+std::pair<Epoch, Track> log_of_end(const Revoke::End& end) {
+  return {end.epoch, end.track};
+}
+
+}  // namespace
+
 const Revoke::End* Revoke::end_of(const LogId& log) const {
-  const auto end = std::find_if(ends.begin(), ends.end(), [&](const End& each) {
-    return LogId{node, each.epoch, each.track} == log;
-  });
-  return end == ends.end() ? nullptr : &*end;
+  const std::pair wanted(log.epoch, log.track);
+  const auto end = ends.size() > kRevokeEndsMax
+                       ? std::ranges::lower_bound(ends, wanted, {}, log_of_end)
+                       : std::ranges::find(ends, wanted, log_of_end);
+  return log.node != node || end == ends.end() || log_of_end(*end) != wanted ? nullptr : &*end;
+}
+
+std::vector<Revoke> Revoke::split() const {
+  if (ends.size() <= kRevokeEndsMax) return {*this};
+  const std::size_t count = (ends.size() + kRevokeEndsMax - 1) / kRevokeEndsMax;
+  std::vector<Revoke> all;
+  for (std::size_t i = 0; i < ends.size(); ++i) {
+    if (i % kRevokeEndsMax == 0) all.push_back({node, {}, all.size(), count});
+    all.back().ends.push_back(ends[i]);
+  }
+  return all;
+}
+
+Revoke Revoke::join(const std::vector<Revoke>& all) {
+  Revoke joined{all.front().node, {}};
+  for (const Revoke& each : all)
+    joined.ends.insert(joined.ends.end(), each.ends.begin(), each.ends.end());
+  std::ranges::stable_sort(joined.ends, {}, log_of_end);
+  return joined;
 }
 
 std::uint64_t count_unknown(const Entry& entry) {

@@ -50,6 +50,9 @@ struct Define {
   std::uint64_t id = 0;
   std::uint64_t version = 1;  // counts the stream's schema versions, from 1
   StreamSchema schema;
+  // The name of the access token whose readings use this definition, or "". Each token has its own
+  // versions of a stream, so every stored reading has a known writer (log/writer.h).
+  std::string token = {};
   bool operator==(const Define&) const = default;
 };
 
@@ -99,6 +102,9 @@ struct TimeAnchor {
 // `ends` stays valid up to entry `last`, whose hash must be `hash`. All other logs of the node
 // become invalid. Further items for a log name lower entries, which prove the part before a gap.
 // A later Revoke for the same node replaces this one.
+//
+// A long list of ends comes in `parts` entries with consecutive stamps. Any part ends the node's
+// membership, but only all of them decide about its logs. With `parts` = 0, it decides nothing.
 struct Revoke {
   static constexpr std::uint64_t kCode = 9;
   struct End {
@@ -109,7 +115,16 @@ struct Revoke {
     bool operator==(const End&) const = default;
   };
   NodeId node;
-  std::vector<End> ends;
+  std::vector<End> ends;  // sorted by epoch and track if there are more than kRevokeEndsMax
+  std::uint64_t part = 0, parts = 1;
+
+  bool whole() const { return parts == 1; }
+  // Returns the stamp of the first part, given that of this one; 0 without parts.
+  Hlc stamp(Hlc own) const { return Hlc{parts == 0 ? 0 : own.value - part}; }
+  // Divides a whole revocation into parts that fit into an entry each.
+  std::vector<Revoke> split() const;
+  // Reverses split().
+  static Revoke join(const std::vector<Revoke>& all);
   // Returns the last valid entry of one of the revoked node's logs, or null if no entry is valid.
   const End* end_of(const LogId& log) const;
   bool operator==(const Revoke&) const = default;

@@ -14,11 +14,6 @@ inline constexpr std::size_t kSegmentDecodedBytesMax =
     1024 * 1024;  // uncompressed size of a segment's entries
 inline constexpr std::size_t kSegmentEntriesMax = 4096;
 inline constexpr std::size_t kMessageBytesMax = 128 * 1024;  // size of an encoded message
-// The log of the fleet's certificate authority must fit into one message. The log's limit is a
-// little lower than the message's, because other nodes may encode it as more segments, which takes
-// more bytes.
-inline constexpr std::size_t kAuthorityMessageBytesMax = 120 * 1024;
-inline constexpr std::size_t kAuthorityLogBytesMax = kAuthorityMessageBytesMax - 8 * 1024;
 // The greatest sequence number. It must fit a signed 64-bit integer, because SQLite stores it as
 // one.
 inline constexpr std::uint64_t kSeqMax = 1ULL << 62;
@@ -26,6 +21,6 @@ inline constexpr std::uint64_t kSeqMax = 1ULL << 62;
 inline constexpr std::size_t kFieldsMax = 256;     // maximum number of fields in a stream
 inline constexpr std::size_t kNameBytesMax = 128;  // longest name of a node, stream, field or unit
 inline constexpr std::size_t kEntryReadingsMax = 1000;
-inline constexpr std::size_t kRevokedLogsMax = 800;  // how many logs a revocation can list
+inline constexpr std::size_t kRevokeEndsMax = 256;  // ends in one part of a revocation
 
 }  // namespace dunlin

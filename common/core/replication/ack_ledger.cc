@@ -1,6 +1,7 @@
 #include "common/core/replication/ack_ledger.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "common/core/log/limits.h"
 
@@ -59,7 +60,8 @@ std::map<LogId, IntervalSet> AckLedger::forget(const NodeId& gateway) {
   std::erase(known_, gateway);
   std::map<LogId, IntervalSet> left;
   for (auto& [log, reports] : reports_) {
-    if (reports.by_gateway.erase(gateway) > 0) left[log] = acked(reports);
+    const bool unattributed = !std::exchange(reports.former, {}).empty();
+    if (reports.by_gateway.erase(gateway) > 0 || unattributed) left[log] = acked(reports);
   }
   return left;
 }

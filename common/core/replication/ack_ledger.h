@@ -40,7 +40,8 @@ class AckLedger {
   std::size_t holders(const LogId& log, Interval entries) const;
   // Returns whether entry `seq` was ever removed by truncating `log` with roll_back().
   bool rolled_back(const LogId& log, Seq seq) const;
-  // Discards a gateway's Acks. Returns the entries that remain acked in each affected log.
+  // Discards a gateway's Acks, and those whose gateways we no longer know.
+  // Returns the entries that remain acked in each affected log.
   std::map<LogId, IntervalSet> forget(const NodeId& gateway);
 
  private:

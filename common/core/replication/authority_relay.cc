@@ -2,6 +2,9 @@
 
 #include <algorithm>
 
+#include "common/base/backoff.h"
+#include "common/core/codec/segment_codec.h"
+#include "common/core/log/chain.h"
 #include "common/core/log/limits.h"
 
 namespace dunlin::replication {
@@ -13,56 +16,207 @@ using std::chrono::seconds;
 constexpr Duration kPublishDelay = seconds(5);  // minimum wait before publishing the log
 // A random extra wait keeps the gateways from all publishing the log at the same time.
 constexpr Duration kPublishSpread = seconds(5);
+// Every agent pays for the retained message of its cell at each connect.
+constexpr std::size_t kShortTailBytes = 4096, kFullTailBytes = 1024;
+constexpr std::uint64_t kAuthorityRequest = 2;  // the Fetcher's requests are odd
+constexpr std::uint64_t kAuthorityAnswerBytes = 16 * 1024;
+constexpr Duration kAuthorityAskDelay = std::chrono::milliseconds(100);
+constexpr Backoff kAuthorityBackoff{seconds(3), seconds(1800)};
 
-// Describes the broker's copy of a log: which entries it has, and the last hash of each segment.
-struct Extent {
-  IntervalSet entries;
-  std::set<Hash> ends;
-};
+// Cuts a segment down to its last entry, which is the one that the signature covers.
+Result<SegmentRecord> last_entry_of(const Bytes& segment) {
+  DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(segment));
+  DUNLIN_ASSIGN(const EntryHashes hashes, entry_hashes(header));
+  DUNLIN_ASSIGN(std::vector<Entry> entries, decode_entries(header));
+  const Hash& before = hashes.at(header.last - 1);
+  Chain chain;
+  DUNLIN_TRY(chain.add(std::move(entries.back()), before));
+  return build_signed_segment(header.log, before, 0, chain, header.signature);
+}
 
 }  // namespace
 
-Result<void> AuthorityRelay::on_segments(const Moment& now, const NodeId& topic_node,
-                                         const Segments& segments) {
-  const NodeId* authority = c_.members.authority();
-  if (authority == nullptr || topic_node != *authority)
-    return {Errc::untrusted, "another fleet's authority"};
-  std::map<LogId, Extent> shown;
+Result<Segments> authority_message(const AuthoritySegments& logs, bool backbone) {
+  Segments message{Lane::live, 0, true, {}};
+  // The short log ends up in front, because it more often has the entry with the key.
+  for (const bool full : {true, false}) {
+    for (const auto& [log, segments] : logs) {
+      if ((log.epoch == kFullAuthorityEpoch) != full || segments.empty()) continue;
+      std::size_t room = backbone ? kAuthorityTailBytes : full ? kFullTailBytes : kShortTailBytes;
+      if (segments.front().bytes.size() > room) {
+        DUNLIN_ASSIGN(const SegmentRecord last, last_entry_of(segments.front().bytes));
+        message.segments.push_back(last.bytes);
+      }
+      Seq oldest = kSeqMax;
+      for (const StoredSegment& segment : segments) {
+        if (segment.interval.first >= oldest) continue;  // a merged segment has its entries
+        if (segment.bytes.size() > room) break;
+        room -= segment.bytes.size();
+        oldest = segment.interval.first;
+        message.segments.push_back(std::make_shared<const Bytes>(segment.bytes));
+      }
+    }
+  }
+  std::ranges::reverse(message.segments);
+  return message;
+}
+
+// ---- receiving ----
+
+const Bytes* AuthorityRelay::key() const {
+  const auto node = c_.table.nodes.find(*c_.members.authority());
+  if (node == c_.table.nodes.end() || node->second.public_key.empty()) return nullptr;
+  return &node->second.public_key;
+}
+
+Result<std::set<LogId>> AuthorityRelay::take(const Moment& now, CellIndex cell,
+                                             const Segments& segments) {
+  const NodeId& authority = *c_.members.authority();
+  Segments needed{Lane::live, 0, true, {}};
+  std::map<LogId, std::pair<SegmentInfo, Signature>> newest;
   std::size_t decoded_bytes = 0;
   for (const auto& bytes : segments.segments) {
     DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(*bytes));
-    if (header.log != LogId{*authority, header.log.epoch, kControlTrack})
+    if (header.log != LogId{authority, header.log.epoch, kControlTrack})
       return {Errc::untrusted, header.log.to_string() + " is not the authority's log"};
+    if (!needs(header.log)) continue;
     DUNLIN_ASSIGN(const DecodedSegment decoded, decode_segment(header));
     c_.stats.decoded_bytes += decoded.canonical_bytes;
     decoded_bytes += decoded.canonical_bytes;
     if (decoded_bytes > kSegmentDecodedBytesMax)
-      return {Errc::too_large, "the authority's log is larger than 1 MiB when decoded"};
-    Extent& log = shown[header.log];
-    log.entries.insert(decoded.info.interval());
-    log.ends.insert(decoded.info.after);
+      return {Errc::too_large, "the authority's message is larger than 1 MiB when decoded"};
+    needed.segments.push_back(bytes);
+    newest[header.log] = {decoded.info, header.signature};
+    unverified_ = header.log;
   }
-  receiver_.on_segments(now, *authority, 0, segments);
-  // The broker's copy is complete if it has all entries of our copy and ends with the same hash.
-  const auto [begin, end] = c_.table.of(*authority);
-  const bool complete = std::all_of(begin, end, [&](const auto& item) {
-    const LogState& state = item.second.state;
-    const Extent& log = shown[item.first];
-    return state.head() == 0 ||
-           (log.entries.contains({1, state.head()}) && log.ends.contains(state.head_hash()));
+  receiver_.on_segments(now, authority, cell, needed);
+  std::set<LogId> current;
+  if (c_.role != Role::gateway || key() == nullptr) return current;
+  for (const auto& [log, shown] : newest) {
+    const auto& [info, signature] = shown;
+    const LogRecord* const known = c_.table.find(log);
+    // The Receiver does not verify a duplicate, but a new node would refuse a bad signature.
+    if (known != nullptr &&
+        (info.last > known->state.head() || info.after == known->state.head_hash()) &&
+        c_.verifier.verify(*key(), head_statement(log, info.last, info.after), signature).ok())
+      current.insert(log);
+  }
+  return current;
+}
+
+Result<void> AuthorityRelay::on_retained(const Moment& now, const Received& received,
+                                         const Segments& segments) {
+  if (!c_.members.is_authority(received.topic_node))
+    return {Errc::untrusted, "another fleet's authority"};
+  DUNLIN_ASSIGN(const std::set<LogId> current, take(now, received.cell, segments));
+  const auto [begin, end] = c_.table.of(received.topic_node);
+  const bool stale = std::any_of(begin, end, [&](const auto& log) {
+    return log.second.state.head() > 0 && !current.contains(log.first);
   });
-  if (!complete) publish_soon(now);
+  if (stale) publish_soon(now);
+  on_gateway_up(now);
   return {};
 }
 
+// ---- fetching older entries ----
+
+// Returns the newest range of entries that we lack, in the short log if that has one.
+std::optional<Fetch::Want> AuthorityRelay::missing() const {
+  if (c_.members.authority() == nullptr) return std::nullopt;
+  if (unverified_ && key() == nullptr)
+    return Fetch::Want{*unverified_, IntervalSet().complement({1, 1})};
+  std::optional<Fetch::Want> want;
+  const auto [begin, end] = c_.table.of(*c_.members.authority());
+  for (auto it = begin; it != end; ++it) {
+    IntervalSet have = it->second.state.held();
+    have.insert(it->second.writing());
+    if (!needs(it->first) || have.empty()) continue;
+    const IntervalSet gaps = have.complement({1, *have.last()});
+    if (!gaps.empty() && (!want || it->first.epoch != kFullAuthorityEpoch))
+      want = Fetch::Want{it->first, IntervalSet().complement(gaps.intervals().back())};
+  }
+  return want;
+}
+
+void AuthorityRelay::on_gateway_up(const Moment& now) {
+  if (missing())
+    c_.timers.pull_forward(Timer::ask_authority,
+                           now.mono + Duration(c_.random.below(kGreetingSpread)));
+}
+
+void AuthorityRelay::ask(const Moment& now) {
+  c_.timers[Timer::ask_authority].reset();
+  const std::set<NodeId>& gateways = c_.peers.gateways();
+  if (gateways.empty()) return;
+  std::uint64_t held = 0;
+  const auto [begin, end] = c_.table.of(*c_.members.authority());
+  for (auto it = begin; it != end; ++it) {
+    held += it->second.state.held().count();
+    if (it->second.writing().empty()) continue;
+    c_.timers[Timer::ask_authority] = now.mono + kAuthorityAskDelay;  // go at the pace of the disk
+    return;
+  }
+  const std::optional<Fetch::Want> want = missing();
+  if (!want) return;
+  // Stay with a gateway while its answers bring new entries.
+  const bool progressed = held > std::exchange(held_when_asked_, held);
+  if (!progressed || !gateways.contains(asked_)) {
+    const auto next = gateways.upper_bound(asked_);
+    asked_ = next == gateways.end() ? *gateways.begin() : *next;
+  }
+  back_off_ = progressed ? kAuthorityBackoff.first : kAuthorityBackoff.after(back_off_);
+  c_.timers[Timer::ask_authority] = now.mono + back_off_;
+  c_.send(TopicClass::inbox, asked_, Lane::bulk,
+          Fetch{kAuthorityRequest, kAuthorityAnswerBytes, {*want}});
+}
+
+bool AuthorityRelay::is_answer(const Received& received, const Segments& segments) const {
+  if (segments.request != kAuthorityRequest || segments.segments.empty() ||
+      !c_.peers.is_gateway(received.topic_node))
+    return false;
+  const Result<SegmentHeader> header = parse_segment(*segments.segments.front());
+  return header.ok() && c_.members.is_authority(header->log.node);
+}
+
+Result<void> AuthorityRelay::on_answer(const Moment& now, const Received& received,
+                                       const Segments& segments) {
+  DUNLIN_TRY(take(now, received.cell, segments));
+  // After useless answers or failed writes, the back-off applies.
+  if (back_off_ == kAuthorityBackoff.first)
+    c_.timers.pull_forward(Timer::ask_authority, now.mono + kAuthorityAskDelay);
+  return {};
+}
+
+// The Responder has one request for each peer, and a long backlog must not delay a revocation.
+bool AuthorityRelay::on_fetch(const NodeId& requester, const Fetch& fetch) {
+  if (c_.role != Role::gateway || fetch.request != kAuthorityRequest || fetch.wants.size() != 1)
+    return false;
+  const Fetch::Want& want = fetch.wants.front();
+  if (!c_.members.is_authority(want.log.node) || want.wanted.empty()) return false;
+  const Token token = answers_[requester] = c_.next_token();
+  c_.outputs.push_back(
+      Read{token, want.log, want.wanted.intervals().back(), kAuthorityAnswerBytes, Lane::bulk});
+  return true;
+}
+
+// ---- publishing ----
+
+void AuthorityRelay::on_link_down() {
+  c_.timers[Timer::authority].reset();
+  c_.timers[Timer::ask_authority].reset();
+  reads_.clear();
+  answers_.clear();
+}
+
 void AuthorityRelay::publish_soon(const Moment& now) {
-  if (!publishes_ || c_.timers[Timer::authority] || c_.members.authority() == nullptr) return;
+  if (c_.role != Role::gateway || c_.timers[Timer::authority] || c_.members.authority() == nullptr)
+    return;
   const auto spread = static_cast<std::uint64_t>(kPublishSpread.count());
   c_.timers[Timer::authority] =
       now.mono + kPublishDelay + Duration(static_cast<Duration::rep>(c_.random.below(spread)));
 }
 
-void AuthorityRelay::on_deadline() {
+void AuthorityRelay::publish() {
   c_.timers[Timer::authority].reset();
   reads_.clear();
   read_.clear();
@@ -71,42 +225,48 @@ void AuthorityRelay::on_deadline() {
     if (it->first.track != kControlTrack || it->second.state.head() == 0) continue;
     const Token token = c_.next_token();
     reads_.emplace(token, it->first);
-    c_.outputs.push_back(Read{
-        token, it->first, {1, it->second.state.head()}, kAuthorityMessageBytesMax, Lane::live});
+    // Stored segments may overlap, so read more than fits.
+    c_.outputs.push_back(
+        Read{token, it->first, {1, it->second.state.head()}, 4 * kAuthorityTailBytes, Lane::live});
   }
 }
 
-// Collects segments of the authority's log from storage, and publishes them after the last read.
-// Never publishes an incomplete log, because a new node needs all entries.
 bool AuthorityRelay::on_read_finished(const ReadFinished& finished) {
-  const auto read = reads_.find(finished.token);
-  if (read == reads_.end()) return false;
-  const LogState& state = c_.table.log(read->second).state;
-  reads_.erase(read);
-  if (!finished.segments.ok()) {
-    c_.notice(Notice::Kind::storage_failed, c_.self(), finished.segments.error().message());
+  const auto failed = [&](const Error& error) {
+    c_.notice(Notice::Kind::storage_failed, c_.self(), error.message());
     reads_.clear();
     return true;
-  }
-  const std::vector<StoredSegment>& segments = *finished.segments;
-  for (auto it = segments.rbegin(); it != segments.rend(); ++it)
-    read_.push_back(std::make_shared<const Bytes>(it->bytes));
-  std::size_t bytes = 0;
-  for (const auto& segment : read_) bytes += segment->size();
-  // Check that we read the whole log. Storage returns the newest segments first and stops at a size
-  // limit, so the oldest ones may be absent.
-  const bool whole = !segments.empty() && segments.back().interval.first == 1;
-  if (whole && bytes <= kAuthorityMessageBytesMax) {
-    if (!reads_.empty()) return true;
-    c_.send_in(
-        kEveryCell, TopicClass::authority, *c_.members.authority(), Lane::live,
-        {c_.nonce, ++c_.last_counter, Segments{Lane::live, 0, true, std::exchange(read_, {})}});
+  };
+  const auto answer = std::ranges::find_if(
+      answers_, [&](const auto& each) { return each.second == finished.token; });
+  if (answer != answers_.end()) {
+    const NodeId requester = answer->first;
+    answers_.erase(answer);
+    if (!finished.segments.ok()) return failed(finished.segments.error());
+    Segments message{Lane::bulk, kAuthorityRequest, true, {}};
+    for (const StoredSegment& segment : *finished.segments)
+      message.segments.push_back(std::make_shared<const Bytes>(segment.bytes));
+    if (!message.segments.empty())
+      c_.send(TopicClass::inbox, requester, Lane::bulk, std::move(message));
     return true;
   }
-  if (state.held().contains(1))
-    c_.notice(Notice::Kind::authority_log_too_long, *c_.members.authority(),
-              "the authority's log does not fit a message, so this gateway cannot publish it");
-  reads_.clear();
+  const auto read = reads_.find(finished.token);
+  if (read == reads_.end()) return false;
+  if (!finished.segments.ok()) return failed(finished.segments.error());
+  std::vector<StoredSegment>& segments = read_[read->second] = *finished.segments;
+  reads_.erase(read);
+  std::ranges::sort(segments, [](const StoredSegment& a, const StoredSegment& b) {
+    return std::pair(b.interval.last, a.interval.first) <
+           std::pair(a.interval.last, b.interval.first);
+  });
+  if (!reads_.empty()) return true;
+  const AuthoritySegments logs = std::exchange(read_, {});
+  for (CellIndex cell = 0; cell < c_.peers.cells(); ++cell) {
+    Result<Segments> message = authority_message(logs, cell == c_.peers.backbone());
+    if (!message.ok()) return failed(message.error());
+    c_.send_in(cell, TopicClass::authority, *c_.members.authority(), Lane::live,
+               {c_.nonce, ++c_.last_counter, *std::move(message)});
+  }
   return true;
 }
 

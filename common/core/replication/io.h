@@ -45,6 +45,7 @@ struct Append {
   Ticket ticket = 0;
   Instant since = {};       // when the caller submitted the readings; 0: now
   std::int64_t import = 0;  // if not 0, the id of an import (log/import_marks.h); needs UTC
+  std::string token = {};   // as in Define
 };
 // A change of the shared tables (docs/internals/tables.md). It is valid only in `log`, because it
 // stores a counter column as the running total of all increments made in that log.
@@ -192,8 +193,7 @@ struct Notice {
     peer_up,
     peer_down,
     caught_up,
-    storage_failed,
-    authority_log_too_long
+    storage_failed
   } kind;
   NodeId node;  // the node that the event concerns
   std::string detail;

@@ -92,25 +92,21 @@ bool Members::manages(const NodeId& node) const {
 }
 
 bool Members::is_gateway(const NodeId& node) const {
-  if (!shown_.contains(node)) return false;
-  const Result<const Admitted*> says = examine(node);
-  return says.ok() && (*says)->gateway;
+  const Admitted* const says = identity_of(node);
+  return says != nullptr && says->gateway;
 }
 
 bool Members::may_be_in(const NodeId& node, std::string_view cell) const {
   if (admission_ == nullptr) return true;
-  const auto shown = shown_.find(node);
-  return shown != shown_.end() && admission_->is_for(shown->second.certificate, cell);
+  const Admitted* const says = identity_of(node);
+  return says != nullptr && (says->cells.empty() || std::ranges::count(says->cells, cell) > 0 ||
+                             (says->gateway && cell == kBackboneName));
 }
 
-const std::string* Members::name_of(const NodeId& node) const {
-  const auto shown = shown_.find(node);
-  return shown == shown_.end() || !shown->second.says ? nullptr : &shown->second.says->name;
-}
-
-UtcMicros Members::certified_until(const NodeId& node) const {
-  const auto shown = shown_.find(node);
-  return shown == shown_.end() || !shown->second.says ? 0 : shown->second.says->until;
+const Admitted* Members::identity_of(const NodeId& node) const {
+  if (!shown_.contains(node)) return nullptr;
+  const Result<const Admitted*> says = examine(node);
+  return says.ok() ? *says : nullptr;
 }
 
 const Bytes* Members::certificate_of(const NodeId& node) {
@@ -119,9 +115,17 @@ const Bytes* Members::certificate_of(const NodeId& node) {
 }
 
 void Members::revoke(Hlc at, const Revoke& revoke) {
-  const auto [known, fresh] = revoked_.try_emplace(revoke.node, Revoked{at, revoke});
-  if (fresh) return news_.push_back(revoke.node);
-  if (known->second.at < at) known->second = {at, revoke};
+  const NodeId& node = revoke.node;
+  const auto [known, fresh] = revoked_.try_emplace(node, Revoked{{}, {node, {}, 0, 0}});
+  if (fresh) news_.push_back(node);
+  const Hlc stamp = revoke.stamp(at);
+  if (revoke.parts == 0 || (known->second.revoke.whole() && stamp <= known->second.at)) return;
+  std::vector<Revoke>& parts = parts_[{node, stamp}];
+  const auto place = std::ranges::lower_bound(parts, revoke.part, {}, &Revoke::part);
+  if (place == parts.end() || place->part != revoke.part) parts.insert(place, revoke);
+  if (parts.size() < revoke.parts) return;
+  known->second = {stamp, Revoke::join(parts)};
+  parts_.erase({node, stamp});
 }
 
 Result<void> Members::check(const NodeId& node) {

@@ -50,15 +50,19 @@ class Members {
   bool is_gateway(const NodeId& node) const;
   // Returns whether the node's certificate allows it to join `cell` (a group of nodes).
   bool may_be_in(const NodeId& node, std::string_view cell) const;
-  // Returns the name in the node's certificate, or null without a verified certificate.
-  const std::string* name_of(const NodeId& node) const;
-  // Returns when the node's certificate expires, or 0 without a verified certificate.
-  UtcMicros certified_until(const NodeId& node) const;
+  // Returns what the node's certificate says, even after a revocation; null without a certificate.
+  // In a fleet with an authority, this is the only source of a node's name, role, cell and class.
+  const Admitted* identity_of(const NodeId& node) const;
   // Returns the node's certificate, or null if it is unknown or invalid. The certificate of a
   // revoked node still says which of its valid changes of tables count.
   const Bytes* certificate_of(const NodeId& node);
   // Applies a revocation from the authority's log. If a node has several, the latest wins.
   void revoke(Hlc at, const Revoke& revoke);
+  // Returns whether the node is revoked, but we do not know yet which of its entries stay valid.
+  // Until then we neither accept nor offer any.
+  bool lacks_ends(const NodeId& node) const {
+    return revoked(node) && !revoked_.at(node).revoke.whole();
+  }
   // Returns the nodes that were revoked since the last call.
   std::vector<NodeId> take_revoked() { return std::exchange(news_, {}); }
   bool revoked(const NodeId& node) const { return revoked_.contains(node); }
@@ -97,7 +101,7 @@ class Members {
 
   Result<bool> examine(const Hello& hello);
   bool all_invalidated(const NodeId& node) const {
-    return revoked(node) && revoked_.at(node).revoke.ends.empty();
+    return revoked(node) && !lacks_ends(node) && revoked_.at(node).revoke.ends.empty();
   }
   // Returns what the node's stored certificate says, after verifying it on first use.
   Result<const Admitted*> examine(const NodeId& node) const;
@@ -105,6 +109,7 @@ class Members {
   std::shared_ptr<Admission> admission_;
   mutable std::map<NodeId, Shown> shown_;  // examine() fills in what a certificate says
   std::map<NodeId, Revoked> revoked_;
+  std::map<std::pair<NodeId, Hlc>, std::vector<Revoke>> parts_;  // of incomplete revocations
   std::vector<NodeId> news_;
   std::set<NodeId> turned_down_;
 };

@@ -37,7 +37,7 @@ class Origin {
   //   full after a failed write.
   // - `invalid_argument`, `too_large`: the schema or a row is invalid or exceeds a size limit.
   Result<void> append(const Moment& now, const Append& append);
-  // Returns whether the log has this stream, or may get it within kOwnNewStreamsMax.
+  // Returns whether the log has this stream, or may get it within the inputs' share.
   bool admits(const std::string& stream, bool may_be_new) const;
   void flush(const Moment& now);
   // Appends a table change as an entry and starts writing it. The replica outputs Changed when the
@@ -67,6 +67,8 @@ class Origin {
   // Call it when gateways have acknowledged other entries than before. Schedules storing that
   // state.
   void on_acks_changed(const Moment& now);
+  // Stores the acknowledgements without the usual delay.
+  void store_acks(const Moment& now) { acks_due_ = now.mono; }
 
   // Switches to a fresh set of logs (a new epoch) with the next write. Unwritten entries move into
   // the new logs.
@@ -133,6 +135,8 @@ class Origin {
   Result<void> take(const Moment& now, const Append& append);
   Result<void> buffer(const Moment& now, const Append& append, OwnTrack& home,
                       std::optional<std::uint64_t> boot);
+  Result<void> check_quota(const Define& define);
+  void charge(const Define& define);
   OwnTrack& track_for(const std::string& stream);
   bool withholds(const Append& append, const OwnTrack& home, const Define& define);
   Samples& pending_samples(OwnTrack& track, std::uint64_t stream, std::size_t fields,
@@ -183,9 +187,13 @@ class Origin {
   std::vector<OwnTrack> tracks_;   // one log per configured track, then the logs of table changes
   std::optional<Changed> change_;  // a table change whose entry is not durable yet
   // A stream of a former epoch has the id 0 until the current logs define it.
-  std::map<std::string, StreamMapping> streams_;
+  std::map<std::pair<std::string, std::string>, StreamMapping> streams_;  // by name and token
   std::vector<Define> defines_;   // the stream definitions in the current logs
   std::size_t defines_cost_ = 0;  // their definition_cost(), and that of the streams with the id 0
+  // The same by token. A token also pays for former epochs, so that a restart gives it no new
+  // share.
+  std::map<std::string, std::size_t> token_costs_;
+  std::set<Hash> token_schemas_;  // a schema of several tokens counts once in `defines_cost_`
   std::uint64_t last_stream_id_ = 0;
   std::map<std::uint64_t, bool> has_summaries_;  // caches summary_schema(), by the stream's id
   bool needs_summaries_ = false;

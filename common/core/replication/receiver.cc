@@ -148,7 +148,9 @@ Result<void> Receiver::take(const Moment& now, const std::shared_ptr<const Bytes
   DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(*bytes));
   const LogId& id = header.log;
   if (!c_.receives(id)) return {};  // ignore our own segment, which a gateway has forwarded
-  DUNLIN_TRY(c_.table.check_room(now.mono, {id}, options_.logs_max));
+  // Members must not keep their revocation out by filling the table of logs.
+  if (!c_.members.is_authority(id.node))
+    DUNLIN_TRY(c_.table.check_room(now.mono, {id}, options_.logs_max));
   const auto wait = [&]() -> Result<void> {
     if (batch.imported)
       return {Errc::not_found, "entries of " + id.control().to_string() + " must come first"};
@@ -237,7 +239,8 @@ Result<bool> Receiver::verify(const Moment& now, const SegmentHeader& header,
   const bool vouched = vouched_for(id, info.last, info.after);
   if (!proven_within(header)) DUNLIN_TRY(c_.members.check(info, vouched));
   DUNLIN_ASSIGN(const Bytes* const key, key_of(header, decoded));
-  DUNLIN_TRY(c_.table.check_room(now.mono, named, options_.logs_max));
+  if (!c_.members.is_authority(id.node))
+    DUNLIN_TRY(c_.table.check_room(now.mono, named, options_.logs_max));
   DUNLIN_TRY(check_lost(id, decoded.entries));
   if (const LogRecord* const known = c_.table.find(id)) {
     const Hash* const same = known->state.hash_after(info.last);
@@ -268,7 +271,7 @@ void Receiver::accept(const Moment& now, DecodedSegment decoded, const std::set<
     // Store the node's certificate now. If a peer relayed it, we may never receive the node's
     // Hello, which normally brings the certificate.
     if (const Bytes* certificate = c_.members.certificate_of(id.node))
-      batch.members.push_back({id.node, open.public_key, open.name, *certificate});
+      batch.members.push_back({id.node, open.public_key, c_.name_of(id.node), *certificate});
   }
   // Register new logs before the commit, so that they already count against our limit on the number
   // of logs when the next segment arrives.
@@ -292,9 +295,10 @@ void Receiver::accept(const Moment& now, DecodedSegment decoded, const std::set<
   // Apply revocations immediately, so that they take effect even if the write fails.
   for (const Entry& entry : decoded.entries) {
     for (const Op& op : entry.ops) {
-      if (const auto* revoke = std::get_if<Revoke>(&op);
-          revoke != nullptr && c_.members.is_authority(id.node))
-        c_.members.revoke(entry.hlc, *revoke);
+      const auto* const revoke = std::get_if<Revoke>(&op);
+      if (revoke == nullptr || !c_.members.is_authority(id.node)) continue;
+      c_.members.revoke(entry.hlc, *revoke);
+      c_.table.touch(revoke->node);  // rehash the node's logs without the revoked entries
     }
   }
   batch.segments.push_back({std::move(decoded.info), bytes, {}});
@@ -363,7 +367,7 @@ void Receiver::introduce(const Moment& now, const NodeId& peer, const Segments& 
     if (!met.ok() || !*met || !has_key(**met) || **met == c_.self()) continue;
     // We have stored this node's key, but with an older certificate or with none.
     const auto node = c_.table.nodes.find(**met);
-    keep({node->first, node->second.public_key, node->second.name, certificate});
+    keep({node->first, node->second.public_key, c_.name_of(node->first), certificate});
     retry_waiting(now, node->first);
   }
 }
@@ -554,7 +558,8 @@ void Receiver::admit(const Moment& now, const SegmentRecord& segment) {
     for (const Op& op : entry.ops) {
       if (const auto* open = std::get_if<Open>(&op)) {
         NodeRecord& node = c_.table.nodes[info.log.node];
-        node.name = open->name;
+        if (c_.members.authority() == nullptr || c_.members.is_authority(info.log.node))
+          node.name = open->name;
         node.present = info.log.epoch;
       } else if (const auto* seal = std::get_if<Seal>(&op)) {
         c_.table.log({info.log.node, seal->epoch, seal->track}).state.seal(seal->last, seal->hash);

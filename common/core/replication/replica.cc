@@ -24,7 +24,7 @@ Replica::Replica(ReplicaOptions options, Nonce nonce, Signer& signer, Verifier& 
       subscriber_(context_, fetcher_, options_.interest),
       anti_entropy_(context_, fetcher_, options_.role,
                     options_.role == Role::agent && !options_.interest.beyond_cell()),
-      authority_relay_(context_, receiver_, options_.role == Role::gateway),
+      authority_relay_(context_, receiver_, keeps_others()),
       responder_(context_, options_.link.catch_up_bytes_per_second),
       time_sync_(context_),
       pacer_(context_, origin_, uplink_, responder_, options_.link) {
@@ -196,7 +196,8 @@ void Replica::on_deadline(const Moment& now) {
   if (due(Timer::follow)) subscriber_.on_deadline(now);
   if (due(Timer::forward)) forwarder_.on_deadline(now);
   if (due(Timer::digest)) anti_entropy_.on_deadline(now);
-  if (due(Timer::authority)) authority_relay_.on_deadline();
+  if (due(Timer::authority)) authority_relay_.publish();
+  if (due(Timer::ask_authority)) authority_relay_.ask(now);
   if (due(Timer::respond)) responder_.on_deadline();
   if (due(Timer::ask_hello)) hello_requests_.on_deadline(now);
   presence_tracker_.on_deadline(now);

@@ -13,7 +13,7 @@ constexpr Duration kAllLogsPushedAfter = std::chrono::seconds(10);
 
 // Returns whether the protocol allows this type of message on this class of topic.
 bool belongs_on(TopicClass topic, const Message& message) {
-  if (std::holds_alternative<UnknownMessage>(message)) return true;
+  if (std::holds_alternative<UnknownMessage>(message)) return topic != TopicClass::authority;
   switch (topic) {
     case TopicClass::hello:
     case TopicClass::gate:
@@ -66,6 +66,8 @@ Result<void> Replica::on_received(const Moment& now, const Received& received) {
   }
   // Count and log an invalid message, but do not fail step(): the fault is the peer's.
   if (!result.ok()) context_.refuse(received.topic_node, result.error());
+  // Garbage may have replaced the retained revocations.
+  if (!result.ok() && received.topic == TopicClass::authority) authority_relay_.publish_soon(now);
   return {};
 }
 
@@ -266,6 +268,7 @@ Result<void> Replica::on_time_reply(const Moment& now, const NodeId& sender, con
 
 Result<void> Replica::on_fetch(const Moment& now, const NodeId& requester, const Fetch& fetch) {
   DUNLIN_TRY(context_.members.check(requester));
+  if (authority_relay_.on_fetch(requester, fetch)) return {};
   Fetch allowed = fetch;
   std::erase_if(allowed.wants,
                 [&](const Fetch::Want& want) { return !may_have(requester, want.log); });
@@ -309,7 +312,9 @@ std::vector<LogId> Replica::tables_of_epoch(const LogId& log) const {
 Result<void> Replica::on_segments(const Moment& now, const Received& received,
                                   const Segments& segments, Nonce instance, bool quiet) {
   if (received.topic == TopicClass::authority)
-    return authority_relay_.on_segments(now, received.topic_node, segments);
+    return authority_relay_.on_retained(now, received, segments);
+  if (authority_relay_.is_answer(received, segments))
+    return authority_relay_.on_answer(now, received, segments);
   if (options_.role == Role::agent && received.topic == TopicClass::inbox)
     branch_repair_.on_segments(now, segments);
   if (!keeps_others()) return {};

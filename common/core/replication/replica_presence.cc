@@ -161,6 +161,12 @@ Result<void> Replica::on_hello(const Moment& now, const Received& received, cons
     receiver_.keep({hello.node, hello.public_key, hello.name, hello.certificate});
   // A new member that connected before it had its rights has missed the retained revocations.
   if (new_certificate && hello_requests_.has_asked(hello.node)) authority_relay_.publish_soon(now);
+  // A Hello does not sign its topic, so a gateway or the broker can copy it into another cell.
+  if (!context_.members.may_be_in(hello.node, context_.peers.cell_name(received.cell))) {
+    if (received.retained) return {};  // the node may have moved
+    return {Errc::untrusted,
+            "node " + hello.node.to_string() + " has no certificate for this cell"};
+  }
 
   const PeerRecord* const known = context_.peers.find(hello.node);
   const bool same_instance = known != nullptr && known->nonce == hello.nonce;
@@ -254,7 +260,8 @@ Result<void> Replica::greet(const Moment& now, const Received& received, const H
   if (record != context_.table.nodes.end() && !hello.heads.empty())
     record->second.present = hello.heads.front().epoch;  // the current logs are listed first
   if (fresh) on_peer_up(now, hello.node, received.cell);
-  subscriber_.met(hello.node, hello.name);
+  const Admitted* const says = context_.members.identity_of(hello.node);
+  subscriber_.met(hello.node, says != nullptr ? says->name : hello.name);
   // A gateway that lost its connection may have lost our subscription as well.
   if (gateway && !received.retained) subscriber_.on_gateway_up(now, hello.node);
   Result<void> result;
@@ -313,7 +320,7 @@ void Replica::heard(const Moment& now, const Received& received, Nonce instance)
     const Result<PeerRecord*> added = context_.peers.add(node, received.cell);
     if (!added.ok()) return;
     peer = *added;
-    peer->name = record->second.name;
+    peer->name = context_.name_of(node);
     peer->nonce = instance;
   }
   peer->live = peer->role == Role::gateway || (peer->live && peer->up && peer->nonce == instance);
@@ -329,6 +336,7 @@ void Replica::heard(const Moment& now, const Received& received, Nonce instance)
 void Replica::on_peer_up(const Moment& now, const NodeId& node, CellIndex cell) {
   const bool gateway = context_.peers.is_gateway(node);
   if (gateway) subscriber_.on_gateway_up(now, node);
+  if (gateway) authority_relay_.on_gateway_up(now);
   if (!keeps_others()) return;
   fetcher_.on_peer_up(now, node);
   if (!gateway) answer_origin(node);
@@ -365,8 +373,10 @@ void Replica::meet(const Moment& now, const NodeId& node, CellIndex cell) {
 void Replica::expel(const Moment& now, const NodeId& node) {
   context_.notice(Notice::Kind::revoked, node, "the fleet's authority revoked the node");
   on_peer_down(now, node);
-  uplink_.forget(node);
-  context_.table.touch(node);  // rehash the node's logs without the revoked entries
+  // An ordinary agent stores no certificates, so it cannot tell whether the node was a gateway.
+  if (!keeps_others() || context_.members.is_gateway(node)) {
+    if (uplink_.forget(node)) origin_.store_acks(now);
+  }
   const PeerRecord* const peer = context_.peers.find(node);
   const bool kept_others =
       context_.peers.is_gateway(node) ||

@@ -8,6 +8,19 @@ namespace {
 
 constexpr std::uint64_t kLast = std::numeric_limits<std::uint64_t>::max();
 
+// A node chooses its gaps, so the status names only this many after the first one of each log.
+constexpr std::size_t kFurtherGapsMax = 1024;
+
+std::vector<std::pair<Seq, Hash>> entries_before_gaps(const LogState& state, std::size_t& further) {
+  std::vector<std::pair<Seq, Hash>> entries;
+  for (const LogState::Run& run : state.runs()) {
+    if (run.last >= state.head() || (!entries.empty() && further == 0)) break;
+    if (!entries.empty()) further -= 1;
+    entries.emplace_back(run.last, run.after);
+  }
+  return entries;
+}
+
 LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bool own) {
   const LogState& state = log.state;
   LogStatus status{.log = id, .missing = {}, .behind_since = {}};
@@ -16,9 +29,6 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
   if (!own && status.head == 0) status.head = log.writing().last().value_or(0);
   status.proven = state.head();
   status.proven_hash = state.head_hash();
-  for (const LogState::Run& run : state.runs()) {
-    if (run.last < state.head()) status.before_gaps.emplace_back(run.last, run.after);
-  }
   status.complete = state.complete();
   status.sealed = state.sealed().has_value();
   status.held_entries = state.held().count();
@@ -140,17 +150,28 @@ std::vector<NodeStatus> Replica::status(const Moment& now, const NodeId* after,
     const NodeId* const authority = context_.members.authority();
     status.authority = authority != nullptr && node == *authority;
     status.revoked = context_.members.revoked(node);
+    status.lacks_ends = context_.members.lacks_ends(node);
     status.tables_refused =
         node == self() ? context_.table_logs.full()
                        : !status.revoked && context_.table_logs.exceeded_by(node, context_.members);
-    status.certified_until = context_.members.certified_until(node);
+    if (authority != nullptr) status.certified_class = "";
+    if (const Admitted* const says = context_.members.identity_of(node)) {
+      status.certified_until = says->until;
+      status.certified_class = says->device_class;
+      status.name = says->name;
+      status.role = says->gateway ? Role::gateway : Role::agent;
+      if (!status.cell.empty() && !context_.members.may_be_in(node, status.cell))
+        status.cell = says->cells.front();
+    }
     const auto known = context_.peers.presence.find(node);
     const UtcMicros complete_until =
         known == context_.peers.presence.end() ? 0 : known->second.complete_until;
+    std::size_t further_gaps = kFurtherGapsMax;
     for (; log != context_.table.logs.end() && log->first.node == node; ++log) {
       const bool awaits_acks = node == self() && options_.role == Role::agent;
       status.logs.push_back(status_of(now, log->first, log->second, awaits_acks));
       status.logs.back().complete_until = log->second.complete_until(complete_until);
+      status.logs.back().before_gaps = entries_before_gaps(log->second.state, further_gaps);
       status.logs.back().forked = context_.table.forked.contains(log->first);
     }
   }

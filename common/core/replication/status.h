@@ -75,6 +75,7 @@ struct NodeStatus {
   UtcMicros certified_until = 0;                // when the node's certificate expires; 0: unknown
   bool cloned = false;                          // two machines run with this node's key
   bool revoked = false;                         // the fleet's authority has revoked the node
+  bool lacks_ends = false;  // it is not known yet which entries the revocation leaves valid
   // Since when we have refused new logs of this node, because our table of logs has no room.
   std::optional<Instant> turned_away = {};
   // We store no more of the node's changes of tables, because they exceed its quota. In our own
@@ -85,6 +86,8 @@ struct NodeStatus {
   std::optional<LinkReport> link = {};  // as the node last reported it
   // How long the node may be silent by its schedule, with a margin. Zero if it has no schedule.
   Duration silence_max{};
+  // The class in the node's certificate, which may be "". Nothing in a fleet without certificates.
+  std::optional<std::string> certified_class = {};
 
   // Returns whether the node takes readings: it is an agent, or a gateway that has had some.
   bool is_device() const;

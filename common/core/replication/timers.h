@@ -23,6 +23,7 @@ enum class Timer : std::uint8_t {
   stall,           // Forwarder: check whether this process was suspended
   digest,          // AntiEntropy: broadcast the hashes of our logs, or reply to a peer's hashes
   authority,       // AuthorityRelay: publish the certificate authority's log
+  ask_authority,   // AuthorityRelay: fetch missing revocations
   save_presence,   // PresenceTracker: store what has changed
   check_presence,  // PresenceTracker: look for news for other gateways
   roster,          // PresenceTracker: send the next Roster

@@ -561,7 +561,7 @@ void Uplink::on_ack(const Moment& now, const NodeId& gateway, const Ack& ack) {
   inquire(now);
 }
 
-void Uplink::forget(const NodeId& gateway) {
+bool Uplink::forget(const NodeId& gateway) {
   doubtful_.erase(gateway);
   doubtful_acks_.erase(gateway);
   for (auto& [log, acked] : ledger_.forget(gateway)) {
@@ -570,6 +570,7 @@ void Uplink::forget(const NodeId& gateway) {
     state.acknowledge(std::move(acked));
     news_.acks = true;
   }
+  return news_.acks;
 }
 
 // Returns how much a gateway's report says it has of each of our data logs in `epoch` (one

@@ -53,8 +53,9 @@ class Uplink {
   void on_vector(const Moment& now, const NodeId& gateway, const Vector& vector);
   // Records a gateway's Ack. The caller must have verified its signature.
   void on_ack(const Moment& now, const NodeId& gateway, const Ack& ack);
-  // Discards what a revoked gateway has told us since startup, including its acknowledgements.
-  void forget(const NodeId& gateway);
+  // Discards what a revoked gateway has told us. Returns whether entries are no longer
+  // acknowledged.
+  bool forget(const NodeId& gateway);
 
   // A log of this node that has diverged from a gateway's copy.
   struct Stray {

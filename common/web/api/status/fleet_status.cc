@@ -52,6 +52,23 @@ json most_urgent(std::vector<NodeProblem> all) {
   return out;
 }
 
+// Reports the revocations that a gateway has only in part.
+std::vector<Problem> incomplete_revocations(const node::NodeReport& report) {
+  const auto has_gaps = [](const replication::LogStatus& log) { return log.complete < log.proven; };
+  std::vector<Problem> problems;
+  for (const NodeStatus& node : report.nodes) {
+    if (node.authority && std::ranges::any_of(node.logs, has_gaps))
+      return {{Problem::Severity::critical, "revocation_incomplete",
+               "This gateway lacks revocations, so it may accept readings of revoked nodes.",
+               "Start another gateway, or run `dunlin fleet publish`."}};
+    if (node.lacks_ends)
+      problems.push_back({Problem::Severity::warning, "revocation_incomplete",
+                          "The revocation of " + node.name + " does not say which readings stay.",
+                          "Run `dunlin device revoke " + node.node.to_string() + "` again."});
+  }
+  return problems;
+}
+
 // Sorts the problems of the node's ProblemList by the node that has them.
 std::map<NodeId, std::vector<Problem>> listed_by_node(const node::NodeReport& report) {
   std::map<NodeId, std::vector<Problem>> by_node;
@@ -80,6 +97,7 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
     };
     if (node.node == report.self) {
       add(own_problems(report));
+      if (node.role == Role::gateway) add(incomplete_revocations(report));
       add(features.problems);
     }
     if (!node.revoked) add(problems_of(node, offline, report));

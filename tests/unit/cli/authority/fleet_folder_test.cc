@@ -367,75 +367,31 @@ TEST_F(FleetTest, ALostOrDamagedLogIsNotBegunAnew) {
   EXPECT_EQ(fleet.revocations()->size(), 1u);
 }
 
-// The log has room for some 900 revocations, as SECURITY.md says.
-TEST_F(FleetTest, ARevocationTakes125Bytes) {
-  const auto key = security::NodeKey::generate().value();
-  AuthorityLog log =
-      AuthorityLog::create(folder_.file("authority.db"), *key, kNow, "mountain").value();
-  constexpr std::size_t kRevoked = 100;
-  std::vector<Revoke::End> ends(2);  // a typical node has two logs
-  for (std::size_t n = 0; n < kRevoked; ++n) {
-    NodeId node;
-    security::random_bytes(node.bytes);
-    for (Revoke::End& end : ends) {
-      end.epoch.value = security::random_u64();
-      end.last = 1'000'000 + n;
-      security::random_bytes(end.hash);
-    }
-    ASSERT_TRUE(log.append(kNow, Revoke{node, ends}, *key).ok());
-  }
-  EXPECT_EQ(log.revocations()->size(), kRevoked);
-  const Bytes message = log.message().value();
-  EXPECT_LT(message.size(), 125 * kRevoked);
-  EXPECT_GE(kAuthorityLogBytesMax / 125, 900u);
-}
-
-TEST_F(FleetTest, AFullLogOfTheAuthorityStaysWhole) {
+TEST_F(FleetTest, ARevocationOfThousandsOfLogsKeepsAllAndCostsDevicesLittle) {
   Fleet fleet = create();
-  std::vector<Revoke::End> ends(256);
-  for (std::size_t i = 0; i < ends.size(); ++i) ends[i].hash = sha256(as_bytes(std::to_string(i)));
-  Result<void> done;
-  std::size_t revoked = 0;
-  for (std::uint8_t n = 0; n < 40 && done.ok(); ++n) {
-    NodeId node;
-    node.bytes.fill(n);
-    done = fleet.revoke(node, ends, kNow);
-    revoked += done.ok();
+  std::vector<Revoke::End> ends(5000);
+  for (std::uint64_t i = 0; i < ends.size(); ++i)
+    ends[i] = {Epoch{~i}, Track{~i}, kSeqMax - i, sha256(as_bytes(std::to_string(i)))};
+  ASSERT_TRUE(fleet.lock_out(NodeId{}, kNow).ok());
+  EXPECT_FALSE(fleet.revocations()->at(NodeId{}).whole());
+  ASSERT_TRUE(fleet.revoke(NodeId{}, ends, kNow).ok());
+  const Revoke stored = fleet.revocations()->at(NodeId{});
+  for (const Revoke::End& end : ends) {
+    const Revoke::End* const found = stored.end_of({NodeId{}, end.epoch, end.track});
+    ASSERT_TRUE(found != nullptr && *found == end);
   }
-  EXPECT_EQ(done.error().code, Errc::too_large);
-  EXPECT_GT(revoked, 5u);
-  EXPECT_EQ(fleet.revocations()->size(), revoked);
+  AuthorityLog log = AuthorityLog::open(path_ + "/log.db", fleet.authority().node()).value();
+  const std::vector<Bytes> for_cells = log.messages(false).value();
+  ASSERT_EQ(for_cells.size(), 1u);
+  EXPECT_LT(for_cells[0].size(), 1024u);
 }
 
 TEST_F(FleetTest, TheAuthorityRefusesToSignAnUnreadableRevocation) {
   Fleet fleet = create();
-  EXPECT_EQ(fleet.revoke(NodeId{}, std::vector<Revoke::End>(801), kNow).error().code,
-            Errc::malformed);
   EXPECT_EQ(fleet.revoke(NodeId{}, {{.last = kSeqMax + 1}}, kNow).error().code, Errc::malformed);
   EXPECT_TRUE(fleet.revocations()->empty());
   EXPECT_TRUE(fleet.revoke(NodeId{}, std::vector<Revoke::End>(256), kNow).ok());
   EXPECT_EQ(fleet.revocations()->size(), 1u);
-}
-
-TEST_F(FleetTest, TheLongestRevocationFitsIntoOneEntry) {
-  Fleet fleet = create();
-  std::vector<Revoke::End> ends(800);
-  for (std::uint64_t i = 0; i < ends.size(); ++i)
-    ends[i] = {Epoch{~i}, kTablesTrack, 100'000 + i, sha256(as_bytes(std::to_string(i)))};
-  ASSERT_TRUE(fleet.revoke(NodeId{}, ends, kNow).ok());
-  EXPECT_EQ(fleet.revocations()->at(NodeId{}).ends, ends);
-  const auto key = security::NodeKey::from_pem(read(path_ + "/authority.key")).value();
-  const Bytes message = AuthorityLog::open(path_ + "/log.db", key->node())->message().value();
-  const auto envelope = replication::decode_envelope(message).value();
-  std::vector<std::size_t> sizes;
-  for (const auto& bytes : std::get<replication::Segments>(envelope.message).segments) {
-    const DecodedSegment segment = decode_segment(parse_segment(*bytes).value()).value();
-    for (const Entry& entry : segment.entries) {
-      if (const auto* revoke = std::get_if<Revoke>(&entry.ops[0]))
-        sizes.push_back(revoke->ends.size());
-    }
-  }
-  EXPECT_EQ(sizes, (std::vector<std::size_t>{800}));
 }
 
 TEST_F(FleetTest, TheAuthoritysLogIsLikeAnyOther) {
@@ -444,12 +400,12 @@ TEST_F(FleetTest, TheAuthoritysLogIsLikeAnyOther) {
   const std::string path = path_ + "/log.db";
   const auto key = security::NodeKey::from_pem(read(path_ + "/authority.key")).value();
   AuthorityLog log = AuthorityLog::open(path, key->node()).value();
-  const Bytes message = log.message().value();
+  const Bytes message = log.messages(true)->back();
   const auto envelope = replication::decode_envelope(message).value();
   const auto& segments = std::get<replication::Segments>(envelope.message).segments;
   ASSERT_FALSE(segments.empty());
   const auto verifier = security::make_mbedtls_verifier();
-  std::optional<Hash> before;
+  std::map<LogId, Hash> before;
   for (const auto& bytes : segments) {
     const SegmentHeader header = parse_segment(*bytes).value();
     const SegmentInfo info = decode_segment(header).value().info;
@@ -458,8 +414,8 @@ TEST_F(FleetTest, TheAuthoritysLogIsLikeAnyOther) {
                     ->verify(key->public_key(), head_statement(info.log, info.last, info.after),
                              header.signature)
                     .ok());
-    EXPECT_EQ(info.before, before.value_or(chain_start(info.log)));
-    before = info.after;
+    EXPECT_EQ(info.before, info.first == 1 ? chain_start(info.log) : before[info.log]);
+    before[info.log] = info.after;
   }
 }
 

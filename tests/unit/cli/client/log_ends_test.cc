@@ -54,23 +54,13 @@ TEST_F(GatewayTest, RefusesPlainHttpToOtherMachines) {
     EXPECT_EQ(ends_of({url}, NodeId{}).error().code, Errc::invalid_argument) << url;
 }
 
-TEST_F(GatewayTest, ListsEveryLogWithTheLongestFirst) {
-  for (std::uint64_t n = 1; n <= 1000; ++n) logs_.push_back(log(n, n));
+TEST_F(GatewayTest, ListsEveryLogAndOnlyTheOldestGaps) {
+  for (std::uint64_t n = 1; n <= 1000; ++n) logs_.push_back(log(n, 5000));
+  for (std::uint64_t n = 1; n <= 900; ++n) logs_[0]["before_gaps"].push_back(log(1, 2 * n));
+  for (std::uint64_t n : {7U, 9U}) logs_[999]["before_gaps"].push_back(log(1000, n));
   const auto ends = ends_of({url_}, NodeId{}).value();
-  ASSERT_EQ(ends.size(), 1000u);
-  EXPECT_EQ(ends.front().last, 1000u);
-}
-
-TEST_F(GatewayTest, KeepsAllChangesOfAGatewayThatRestartedOften) {
-  for (std::uint64_t n = 1; n <= 300; ++n) {
-    logs_.push_back(log(n, 1, 0));
-    logs_.push_back(log(n, 1, 2));
-  }
-  logs_.push_back(log(77, 9, 1));
-  const auto ends = ends_of({url_}, NodeId{}).value();
-  EXPECT_EQ(std::ranges::count(ends, kTablesTrack, &Revoke::End::track), 300);
-  EXPECT_EQ(std::ranges::count(ends, kControlTrack, &Revoke::End::track), 2) << "1 and 77";
-  EXPECT_EQ(ends.front().track, kControlTrack);
+  EXPECT_EQ(ends.size(), 1000u + 2 + 128);
+  EXPECT_EQ(std::ranges::count(ends, Epoch{1000}, &Revoke::End::epoch), 3);
 }
 
 TEST_F(GatewayTest, NamesTheEntryBeforeEachGap) {

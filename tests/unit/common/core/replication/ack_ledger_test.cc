@@ -68,7 +68,7 @@ TEST(AckLedger, AcksOfAForgottenGatewayDoNotCount) {
   EXPECT_EQ(ledger.heard(kLog, node(3), set_of(1, 5)), set_of(1, 8));
   EXPECT_EQ(ledger.forget(node(1)), (std::map<LogId, IntervalSet>{{kLog, set_of(1, 5)}}));
   EXPECT_TRUE(ledger.forget(node(1)).empty());
-  EXPECT_EQ(ledger.forget(node(2)), (std::map<LogId, IntervalSet>{{kLog, set_of(1, 2)}}));
+  EXPECT_EQ(ledger.forget(node(2)), (std::map<LogId, IntervalSet>{{kLog, IntervalSet()}}));
 }
 
 TEST(AckLedger, OnlyNamedGatewaysCount) {

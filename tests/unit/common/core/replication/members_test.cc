@@ -2,6 +2,7 @@
 #include "common/core/replication/members.h"
 
 #include "common/security/certificate.h"
+#include "common/storage/salvage.h"
 #include "tests/simulation/keys.h"
 #include "tests/unit/common/core/replication/replica_fixture.h"
 
@@ -15,6 +16,13 @@ using security::NodeKey;
 Authority make_authority() {
   return Authority::create(NodeKey::generate().value(), "fleet", {0, 4'000'000'000'000'000})
       .value();
+}
+
+Revoke with_many_logs(const NodeId& node, std::uint64_t logs) {
+  Revoke revoke{node, {}};
+  for (std::uint64_t n = 0; n < logs; ++n)
+    revoke.ends.push_back({Epoch{~n}, kSamplesTrack, 1, sha256(as_bytes(std::to_string(n)))});
+  return revoke;
 }
 
 class MembersTest : public ReplicaTest {
@@ -66,6 +74,12 @@ class MembersTest : public ReplicaTest {
     const auto& refused = replica_->stats().refused;
     return refused.contains(reason) ? refused.at(reason) : 0;
   }
+  NodeStatus status_of(const Peer& peer) const {
+    for (const NodeStatus& each : replica_->status(now_)) {
+      if (each.node == peer.node()) return each;
+    }
+    return {};
+  }
   bool revoked(const NodeId& node) const {
     for (const NodeStatus& each : replica_->status(now_)) {
       if (each.node == node) return each.revoked;
@@ -98,6 +112,54 @@ TEST_F(MembersTest, NeedACertificate) {
   other.certificate = certificate(authority_, other.key(), false, "peer");
   EXPECT_EQ(let_in(other), 2u);
   EXPECT_EQ(untrusted(), before);
+}
+
+TEST_F(MembersTest, HaveOnlyTheNameInTheirCertificate) {
+  start_gateway();
+  peer_.name = "shed";
+  peer_.certificate = certificate(authority_, peer_.key(), false, "shed");
+  EXPECT_EQ(let_in(peer_), 2u);  // its Open has another name
+  const auto expect_name = [this](storage::LogStore& store) {
+    const std::vector<KnownNode> stored = store.load().value().nodes;
+    const auto found = std::ranges::find(stored, peer_.node(), &KnownNode::node);
+    ASSERT_NE(found, stored.end());
+    EXPECT_EQ(found->name, "shed");
+  };
+  expect_name(*store_);
+  hear_live(peer_, {peer_.open()});
+  serve();
+  start_gateway();
+  expect_name(*store_);
+  EXPECT_EQ(status_of(peer_).name, "shed");
+
+  replica_.reset();
+  store_.reset();
+  auto fresh = storage::LogStore::open({.path = folder_.file("fresh.db"),
+                                        .fresh_epoch = Epoch{8},
+                                        .authority = authority_.certificate().node()},
+                                       key_->node(), *verifier_, nullptr);
+  storage::LogStore::Salvage report;
+  ASSERT_TRUE(
+      storage::salvage(folder_.file("log.db"), key_->node(), *fresh, *verifier_, report).ok());
+  expect_name(*fresh);
+}
+
+TEST_F(MembersTest, HaveOnlyTheCellAndRoleInTheirCertificate) {
+  start_gateway();
+  peer_.certificate = certificate(authority_, peer_.key(), {"fleet", "south", "agent", "peer"});
+  greet(peer_, Role::agent);
+  serve();
+  EXPECT_EQ(untrusted(), 1u);
+  start_gateway();
+  Peer liar{Role::gateway};
+  liar.certificate = certificate(authority_, liar.key(), true, "peer");
+  greet(liar, Role::gateway);
+  for (const Presence& said : {Presence{"south"}, Presence{"west"}, Presence{"", Role::gateway}}) {
+    hear(TopicClass::gossip, liar.node(),
+         liar.wrap(Roster{{{peer_.node(), Roster::Reach::heard, said}}}));
+    EXPECT_EQ(status_of(peer_).cell, "south");
+    EXPECT_EQ(status_of(peer_).role, Role::agent);
+  }
 }
 
 TEST_F(MembersTest, AreNotQuarantinedWhenTheirSegmentsOvertakeTheirHello) {
@@ -447,13 +509,17 @@ TEST_F(MembersTest, GetTheAuthoritysLogFromGateways) {
   hear_authority(authority, {open, revoke});
   pass(1min);
   EXPECT_FALSE(publishes_authority()) << "it came from there";
-  // The broker delivers four bad copies of the revocation log: outdated, without its first entry,
+  // The broker delivers four bad copies of the revocation log: outdated, with a wrong signature,
   // with a different last entry, and empty.
   const NodeId at = authority_.certificate().node();
   Peer twin = authority_log();
   (void)twin.open("fleet");
   const SegmentRecord other = twin.control({TimeAnchor{}});
-  const std::vector<std::vector<SegmentRecord>> lacking{{open}, {revoke}, {open, other}, {}};
+  SegmentRecord forged = revoke;
+  Bytes bytes = *forged.bytes;
+  bytes.back() ^= 1;
+  forged.bytes = std::make_shared<const Bytes>(bytes);
+  const std::vector<std::vector<SegmentRecord>> lacking{{open}, {open, forged}, {open, other}, {}};
   for (const auto& segments : lacking) {
     hear_authority(authority, segments);
     // After a bad copy of the revocation log, the gateway republishes it even if a good copy
@@ -474,7 +540,6 @@ TEST_F(MembersTest, GetTheAuthoritysLogFromGateways) {
   bool whole = false;
   for (const Send& send : take<Send>()) {
     if (send.topic != TopicClass::authority) continue;
-    EXPECT_EQ(send.cell, kEveryCell);
     const auto envelope = decode_envelope(send.payload).value();
     whole = std::get<Segments>(envelope.message).segments.size() == 2;
   }
@@ -489,29 +554,110 @@ TEST_F(MembersTest, GetTheAuthoritysLogFromGateways) {
   EXPECT_FALSE(publishes_authority());
 }
 
-TEST_F(MembersTest, ReportAnAuthorityLogThatIsTooLongForAMessage) {
+TEST_F(MembersTest, GetOnlyTheNewestRevocationsAtEachConnect) {
   start_gateway();
   Peer authority = authority_log();
-  Random noise(1);
   hear_authority(authority, {authority.open("fleet")});
-  for (int n = 0; n < 10; ++n) {
-    std::vector<Op> anchors;
-    while (anchors.size() < 150) {
-      std::string text;
-      while (text.size() < 120) text.push_back(static_cast<char>('!' + noise.below(90)));
-      anchors.push_back(TimeAnchor{1, text, 1, 1'800'000'000'000'000, 1});
-    }
-    hear_authority(authority, {authority.control(std::move(anchors))});
-  }
-  ASSERT_EQ(stored(authority.log(kControlTrack)).head(), 11u);
+  for (std::uint64_t n = 0; n < 12; ++n)
+    hear_authority(authority, {authority.control({with_many_logs(NodeId{}, 256)})});
+  hear_authority(authority, {authority.control({Revoke{NodeId{}, {}, 0, 0}})});
   outputs_.clear();
   pass(10s);
   serve();
-  EXPECT_FALSE(publishes_authority());
-  const std::vector<Notice> notices = take<Notice>();
-  EXPECT_TRUE(std::ranges::any_of(notices, [](const Notice& notice) {
-    return notice.kind == Notice::Kind::authority_log_too_long;
-  }));
+  std::size_t size = 0;
+  for (const Send& send : take<Send>()) {
+    if (send.topic == TopicClass::authority && send.cell == 0) size = send.payload.size();
+  }
+  EXPECT_TRUE(size > 0 && size < 1024) << size;
+  // A member fetches the others.
+  peer_.certificate = certificate(authority_, peer_.key(), false, "peer");
+  greet(peer_, Role::agent);
+  hear(TopicClass::inbox, peer_.node(),
+       peer_.wrap(Fetch{2, 1000, {{authority.log(kControlTrack), set_of(1, 13)}}}));
+  serve();
+  const std::vector<Segments> answers = sent<Segments>();
+  ASSERT_EQ(answers.size(), 1u);
+  EXPECT_EQ(parse_segment(*answers[0].segments.at(0))->last, 13u);
+}
+
+TEST_F(MembersTest, FetchTheKeyAndOlderRevocationsFromAGateway) {
+  start(closed(agent_options()));
+  serve();
+  ASSERT_TRUE(step(LinkUp{}).ok());
+  Peer authority = authority_log(), gateway{Role::gateway};
+  const std::vector<SegmentRecord> older{authority.open("fleet"),
+                                         authority.control({Revoke{peer_.node(), {}, 0, 0}})};
+  hear_authority(authority, {authority.control({Revoke{NodeId{}, {}, 0, 0}})});
+  gateway.certificate = certificate(authority_, gateway.key(), true, "peer");
+  greet(gateway, Role::gateway);
+  for (const SegmentRecord& record : older) {
+    pass(5s);
+    const std::vector<Fetch> asked = sent<Fetch>();
+    ASSERT_FALSE(asked.empty());
+    EXPECT_EQ(asked.back().wants.at(0).wanted, set_of(record.info.first, record.info.last));
+    hear(TopicClass::inbox, gateway.node(),
+         gateway.wrap(Segments{Lane::bulk, asked.back().request, true, {record.bytes}}));
+    serve();
+  }
+  EXPECT_TRUE(replica_->revoked(peer_.node()));
+  pass(1min);
+  EXPECT_TRUE(sent<Fetch>().empty());
+}
+
+TEST_F(MembersTest, AreRevokedByOnePartAndKeepTheirLogsByAll) {
+  const SegmentRecord open = peer_.open(), counts = peer_.samples(4);
+  Revoke revoke = with_many_logs(peer_.node(), 600);
+  revoke.ends.insert(revoke.ends.end(), {end_of(open), end_of(counts)});
+  const std::vector<Revoke> parts = revoke.split();
+  start_gateway();
+  for (const std::size_t part : {2U, 0U, 0U, 1U}) {
+    ASSERT_TRUE(store_->commit({.revocations = {{Hlc{100 + part}, parts.at(part)}}}).ok());
+    start_gateway();
+    EXPECT_TRUE(replica_->revoked(peer_.node()));
+    for (const SegmentRecord& record : {open, counts}) {
+      hear_live(peer_, {record});
+      serve();
+    }
+    EXPECT_EQ(status(peer_.log()).head, part == 1 ? 4u : 0u);
+  }
+  Members members(security::make_admission(authority_.certificate()));
+  for (const std::size_t part : {2U, 0U, 0U, 1U}) {
+    members.revoke(Hlc{100 + part}, parts[part]);
+    members.revoke(Hlc{200}, {peer_.node(), {}, 0, 0});
+    EXPECT_EQ(members.end_of(peer_.log())->last, part == 1 ? 4u : 0u);
+  }
+}
+
+TEST_F(MembersTest, AreRevokedWhenTheTableOfLogsIsFull) {
+  ReplicaOptions options = closed(gateway_options());
+  options.receiver.logs_max = 1;
+  start(std::move(options));
+  serve();
+  Peer authority = authority_log();
+  hear_authority(authority,
+                 {authority.open("fleet"), authority.control({Revoke{peer_.node(), {}}})});
+  EXPECT_TRUE(replica_->revoked(peer_.node()));
+}
+
+TEST_F(MembersTest, AcksFromBeforeARestartEndWithTheirGateway) {
+  start(closed(agent_options()));
+  serve();
+  ASSERT_TRUE(step(LinkUp{}).ok());
+  Peer rogue{Role::gateway}, authority = authority_log();
+  rogue.certificate = certificate(authority_, rogue.key(), true, "peer");
+  greet(rogue, Role::gateway);
+  store_entry();
+  const LogId log = own();
+  acknowledge(rogue, log, 1);
+  store_entry();
+  start(closed(agent_options()));
+  serve();
+  ASSERT_EQ(stored(log).acked(), set_of(1, 1));
+  hear_authority(authority,
+                 {authority.open("fleet"), authority.control({Revoke{rogue.node(), {}, 0, 0}})});
+  pass(100ms);
+  serve();
+  EXPECT_EQ(stored(log).acked(), IntervalSet{});
 }
 
 // A node's newest certificate wins over older ones, even after a restart.
@@ -560,7 +706,6 @@ TEST_F(MembersTest, AreExaminedOnce) {
       times += 1;
       return says;
     }
-    bool is_for(ByteView, std::string_view) const override { return true; }
     Admitted says;
     int times = 0;
   };
