@@ -9,7 +9,7 @@ dunlin_library(agent COLD
   PRIVATE_DEPS ${CMAKE_DL_LIBS})
 dunlin_program(dunlin-agent
   SOURCES main.cc
-  DEPS dunlin::agent)
+  DEPS dunlin::agent dunlin_metered_heap)
 
 # The agent loads these modules when its configuration has [http] listen, or [tables].
 add_library(dunlin-agent-http MODULE http_module_entry.cc)

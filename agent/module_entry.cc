@@ -1,4 +1,5 @@
 // The symbols that every module of the agent exports; modules.cc uses them.
+#include "common/base/request_budget.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/version.h"
 
@@ -9,4 +10,9 @@ extern "C" __attribute__((visibility("default"))) void dunlin_configure_log(
     dunlin::log::Level level, dunlin::log::Format format) {
   dunlin::log::set_level(level);
   dunlin::log::set_format(format);
+}
+
+extern "C" __attribute__((visibility("default"))) void dunlin_use_budgets(
+    dunlin::RequestBudget::Shared* of_program) {
+  dunlin::RequestBudget::use(of_program);
 }

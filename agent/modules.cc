@@ -4,6 +4,7 @@
 
 #include <filesystem>
 
+#include "common/base/request_budget.h"
 #include "common/base/telemetry/log_modules.h"
 #include "common/base/version.h"
 
@@ -23,10 +24,13 @@ Result<void*> load(const std::string& module, const char* name) {
   // An upgrade may have replaced the module since this program started.
   const auto* const build = static_cast<const char* const*>(::dlsym(loaded, "dunlin_build"));
   void* const configure_log = ::dlsym(loaded, "dunlin_configure_log");
-  if (function == nullptr || configure_log == nullptr || build == nullptr ||
-      std::string_view(build[0]) != kVersion || std::string_view(build[1]) != kRevision)
+  void* const use_budgets = ::dlsym(loaded, "dunlin_use_budgets");
+  if (function == nullptr || use_budgets == nullptr || configure_log == nullptr ||
+      build == nullptr || std::string_view(build[0]) != kVersion ||
+      std::string_view(build[1]) != kRevision)
     return {Errc::io, path + " does not match the version of this program; restart the agent"};
   log::keep_configured(reinterpret_cast<log::ConfigureModule>(configure_log));
+  reinterpret_cast<decltype(&RequestBudget::use)>(use_budgets)(RequestBudget::shared());
   return function;
 }
 

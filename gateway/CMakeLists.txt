@@ -34,6 +34,6 @@ foreach(name ${features})
   list(APPEND started dunlin::gateway_${name})
 endforeach()
 
-dunlin_program(dunlin-gateway SOURCES main.cc DEPS ${started} dunlin::inputs)
+dunlin_program(dunlin-gateway SOURCES main.cc DEPS ${started} dunlin::inputs dunlin_metered_heap)
 install(TARGETS dunlin-gateway RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT gateway)
 add_subdirectory(packaging)

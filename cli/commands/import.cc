@@ -316,6 +316,7 @@ class ImportTarget {
                                                           std::move(body),
                                                           {{"Content-Type", type}}}));
     nlohmann::json answer = nlohmann::json::parse(sent.body);
+    includes_known_ = includes_known_ || answer.contains("includes_known");
     marked_ = answer.contains("marked");
     stored_ = stored_ || answer.at("stored") != 0;
     uncertain_ += answer.value("uncertain", 0U);
@@ -324,6 +325,8 @@ class ImportTarget {
   std::uint64_t uncertain() const { return uncertain_; }
 
   void print_advice() const {
+    if (includes_known_)
+      std::puts("This token may not read, so readings that the node had already count as stored.");
     if (!marked_) return;
     std::printf("To undo this import, run%s: dunlin delete --import %s\n",
                 is_agent_ ? " on a gateway" : "", id_.c_str());
@@ -337,7 +340,7 @@ class ImportTarget {
   std::shared_ptr<NodeClient> node_;
   std::string node_id_, id_;
   std::uint64_t uncertain_ = 0;
-  bool is_agent_ = false, marked_ = false, stored_ = false;
+  bool is_agent_ = false, marked_ = false, stored_ = false, includes_known_ = false;
 };
 
 // Sends readings to the node. Returns how many were new.

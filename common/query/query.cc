@@ -1,7 +1,6 @@
 #include "common/query/query.h"
 
 #include <sys/stat.h>
-#include <time.h>
 
 #include <algorithm>
 #include <array>
@@ -11,6 +10,7 @@
 #include <utility>
 
 #include "common/base/data_files.h"
+#include "common/base/request_budget.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/summary_stream.h"
@@ -25,7 +25,6 @@
 #include "common/series/time_functions.h"
 #include "common/storage/log_file.h"
 #include "common/storage/sandbox.h"
-#include "common/storage/slow_functions.h"
 #include "common/storage/views.h"
 
 namespace dunlin::query {
@@ -35,29 +34,12 @@ namespace {
 // The size of the page cache also says how much memory a sort may use before it spills to a
 // temporary file. A scan without SQL sorts nothing, and reads most pages only once.
 constexpr int kSqlCacheKibibytes = 8000, kScanCacheKibibytes = 512;
-// The query timeout cannot interrupt a single SQLite operation (storage/slow_functions.h). So we
-// limit the size of values and statements. This also limits the memory that one row needs.
-constexpr int kValueBytesMax = 256 * 1024;  // size limit for a text or blob in a query
 constexpr std::size_t kStatementBytesMax = 16 * 1024;
-// Process-wide heap limit for SQLite, which has no per-connection limit. Normal use needs a few
-// MiB, but a short WITH statement can expand to terabytes while it is being compiled.
+// Limits SQLite's heap for the whole process, where no RequestBudget counts it, as in the library.
+// The budgets of a daemon come on top, so its requests cannot take this memory from its writes.
 constexpr std::int64_t kMemoryMax = 256 * 1024 * 1024;
-constexpr int kWaitShare = 2;          // wall time may be this multiple of the CPU time limit
-constexpr int kOpsBetweenChecks = 50;  // SQLite operations between checks of the time limit
-constexpr int kFilesMax = 10;          // SQLite attaches at most this many files
-
-// Returns the processor time that the calling thread has used.
-std::chrono::nanoseconds processor_time() {
-  timespec used{};
-  ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
-  return std::chrono::seconds(used.tv_sec) + std::chrono::nanoseconds(used.tv_nsec);
-}
-
-bool contains(std::span<const char* const> names, const char* name) {
-  return name != nullptr && std::any_of(names.begin(), names.end(), [name](const char* known) {
-           return sqlite3_stricmp(known, name) == 0;
-         });
-}
+constexpr int kWaitShare = 2;  // wall time may be this multiple of the CPU time limit
+constexpr int kFilesMax = 10;  // SQLite attaches at most this many files
 
 struct Access {
   // False while a user's statement is prepared or runs. The authorizer stays installed and reads
@@ -80,57 +62,21 @@ bool suffices(const Catalog& partial, int action, const char* first, const char*
   const std::string table = lower(first);
   if (table == "sqlite_master") return true;  // SQLite reads it when a virtual table is declared
   return partial.tables().contains(table) ||
-         (partial.tables().contains("stream_" + table) && !storage::is_built_in_table(table) &&
-          table != "gaps");
+         (partial.tables().contains("stream_" + table) && !storage::is_built_in_table(table));
 }
 
-// Authorizes one action of a statement.
-int authorize(void* data, int action, const char* first, const char* second, const char* schema,
-              const char*) {
-  constexpr const char* kDescribing[] = {"table_info", "table_xinfo", "table_list",   "index_list",
-                                         "index_info", "index_xinfo", "function_list"};
-  constexpr const char* kValues[] = {"user_version", "schema_version", "application_id",
-                                     "page_count",   "page_size",      "freelist_count",
-                                     "encoding"};
-  constexpr const char* kSchemaTables[] = {"sqlite_master", "sqlite_temp_master"};
-  Access& access = *static_cast<Access*>(data);
-  const auto is_called = [second](const AggregateType& type) {
-    return type.input == AggregateType::Input::numbers && type.name == second;
-  };
-  if (!storage::sandbox_allows(action, second) &&
-      !(action == SQLITE_FUNCTION && std::ranges::any_of(aggregate_types(), is_called)))
-    return SQLITE_DENY;
-  if (access.trusted) return SQLITE_OK;
-  if (access.partial != nullptr && !suffices(*access.partial, action, first, second))
-    return SQLITE_DENY;
+// Notes what a user's statement reads. Returns false if the catalog does not suffice for that.
+bool note_action(Access& access, const storage::Sandbox::Action& asked) {
+  const auto& [action, first, second, schema, refusal] = asked;
+  if (access.partial != nullptr && !suffices(*access.partial, action, first, second)) return false;
   if (action == SQLITE_PRAGMA || (action == SQLITE_READ && sqlite3_stricmp(schema, "tables") != 0))
     access.beyond_tables = true;
   if (action == SQLITE_FUNCTION &&
       (sqlite3_strnicmp(second, "present_", 8) == 0 || sqlite3_stricmp(second, "value_at") == 0))
     access.beyond_tables = true;
-  switch (action) {
-    case SQLITE_READ:
-      if (access.reads != nullptr && schema != nullptr && second != nullptr)
-        access.reads->insert({schema, first, second});
-      // Hide the internal merge state of the replicated tables from users.
-      return std::string_view(first).starts_with("dunlin_") &&
-                     std::string_view(first) != "dunlin_schema"
-                 ? SQLITE_DENY
-                 : SQLITE_OK;
-    case SQLITE_SELECT:
-    case SQLITE_RECURSIVE:
-    case SQLITE_FUNCTION:
-      return SQLITE_OK;
-    case SQLITE_UPDATE:
-      // SQLite asks to update sqlite_master when a virtual table is declared, but writes nothing.
-      // Allowing that is safe: with writable_schema off, SQLite refuses real updates itself.
-      return contains(kSchemaTables, first) ? SQLITE_OK : SQLITE_DENY;
-    case SQLITE_PRAGMA:
-      if (contains(kDescribing, first)) return SQLITE_OK;
-      return contains(kValues, first) && second == nullptr ? SQLITE_OK : SQLITE_DENY;
-    default:
-      return SQLITE_DENY;
-  }
+  if (action == SQLITE_READ && access.reads != nullptr && schema != nullptr && second != nullptr)
+    access.reads->insert({schema, first, second});
+  return true;
 }
 
 // Returns the last SQLite error, mapping failures caused by the user's SQL to `invalid_argument`.
@@ -155,32 +101,16 @@ Error statement_error(sqlite3* db) {
   return error;
 }
 
-struct Finalize {
-  void operator()(sqlite3_stmt* stmt) const { sqlite3_finalize(stmt); }
-};
-using UserStatement = std::unique_ptr<sqlite3_stmt, Finalize>;
-
-Result<UserStatement> prepare_one(sqlite3* db, const std::string& sql) {
+Result<storage::Statement> prepare_one(storage::Sandbox& db, const std::string& sql) {
   if (sql.size() > kStatementBytesMax)
     return {Errc::invalid_argument, "the SQL is longer than 16 KiB"};
   if (sql.find('\0') != std::string::npos)
     return {Errc::invalid_argument, "the SQL has a zero byte"};
-  UserStatement statement;
-  const char* rest = sql.c_str();
-  while (*rest != 0) {
-    sqlite3_stmt* stmt = nullptr;
-    if (sqlite3_prepare_v2(db, rest, -1, &stmt, &rest) != SQLITE_OK) return statement_error(db);
-    UserStatement next(stmt);
-    if (next == nullptr) continue;  // the rest was only white space or comments
-    if (statement != nullptr)
-      return {Errc::invalid_argument, "the SQL has more than one statement"};
-    statement = std::move(next);
-  }
-  if (statement == nullptr) return {Errc::invalid_argument, "the SQL has no statement"};
-  if (sqlite3_stmt_readonly(statement.get()) == 0) {
+  Result<storage::Statement> statement = db.compile(sql);
+  if (!statement.ok())
+    return sqlite3_errcode(db.raw()) == SQLITE_OK ? statement.error() : statement_error(db.raw());
+  if (sqlite3_stmt_readonly(statement->raw()) == 0)
     return {Errc::invalid_argument, "only statements that read are allowed"};
-  }
-  DUNLIN_TRY(storage::check_program_size(statement.get()));
   return statement;
 }
 
@@ -293,6 +223,7 @@ struct Reader::Impl {
   Instant began{};  // when the current statement began
   std::chrono::nanoseconds used_before{}, time_max{};
   bool timed_out = false;
+  bool executing = false;  // a user's statement runs, so its time counts
   std::stop_token stop;
   RowSink* sink = nullptr;  // set during stream_rows()
   std::unique_ptr<const Catalog> catalog;
@@ -308,7 +239,7 @@ struct Reader::Impl {
   Snapshot context;
   // Member order matters: the connection must close after the statements below are destroyed, and
   // before the members above, which its virtual tables use.
-  storage::Connection db;
+  storage::Sandbox db;
   std::int64_t data_version = -1;
   // We compare these numbers to find out whether the cached list of streams is out of date. They
   // count stream definitions, logs, boot times, and revocations or rollbacks. The last two are the
@@ -318,19 +249,25 @@ struct Reader::Impl {
   storage::Statement select_data_version, select_counts, select_names, select_tables_version;
   // Caches statements that read only replicated tables, keyed by their SQL. Such statements do not
   // need the catalog of streams.
-  std::map<std::string, UserStatement> table_queries;
+  std::map<std::string, storage::Statement> table_queries;
 
   std::map<std::string, std::string> views;  // the texts by name
+  std::set<std::string> weak_names;          // the tables and views that cannot win over a stream
   std::int64_t views_version = -1;  // the schema_version of tables.db when we created the views
   storage::Statement select_views_version;
 
   Result<void> update_views();
+  std::string prefer_streams(std::string sql);
+  Result<void> check_names(const SqlOutline& outline);
   bool hides_tables(const std::string& sql) const;
   SqlOutline outline_of(const std::string& sql) const;
-  Result<UserStatement> prepare_checked(const std::string& sql, std::span<const Value> parameters);
+  Result<storage::Statement> prepare_checked(const std::string& sql,
+                                             std::span<const Value> parameters);
   void start_clock(const QueryLimits& limits);
   bool expired();
-  Result<void> configure();
+  Result<Table> query_in_budget(const std::string& sql, std::span<const Value> parameters,
+                                const QueryLimits& limits, const TakeRows& take);
+  Result<void> configure(storage::Connection file);
   void attach_tables();
   Result<void> read_replacements();
   Result<void> await_corrections(Duration wait);
@@ -356,21 +293,23 @@ struct Reader::Impl {
 // Returns whether the query must end. Tests wall time first, since CPU time needs a syscall.
 bool Reader::Impl::expired() {
   const auto passed = steady_now() - began;
-  timed_out = passed >= time_max &&
-              (passed >= kWaitShare * time_max || processor_time() - used_before >= time_max);
-  return timed_out || stop.stop_requested();
+  timed_out = passed >= time_max && (passed >= kWaitShare * time_max ||
+                                     thread_processor_time() - used_before >= time_max);
+  return timed_out || stop.stop_requested() || RequestBudget::exhausted();
 }
 
-Result<void> Reader::Impl::configure() {
-  sqlite3* raw = db.raw();
-  DUNLIN_TRY(storage::enter_sandbox(db));
-  sqlite3_limit(raw, SQLITE_LIMIT_LENGTH, kValueBytesMax);
-  sqlite3_limit(raw, SQLITE_LIMIT_ATTACHED, 0);
-  sqlite3_limit(raw, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 1000);
-  sqlite3_set_authorizer(raw, authorize, &access);
+Result<void> Reader::Impl::configure(storage::Connection file) {
+  using storage::Sandbox;
+  Sandbox::Rules rules{
+      .access = [this] { return access.trusted ? Sandbox::Access::own : Sandbox::Access::read; },
+      .allows = [this](const Sandbox::Action& action) { return note_action(access, action); },
+      .expired = [this] { return executing && expired(); }};
+  for (const AggregateType& type : aggregate_types()) {
+    if (type.input == AggregateType::Input::numbers) rules.functions.push_back(type.name);
+  }
+  DUNLIN_ASSIGN(db, Sandbox::enter(std::move(file), std::move(rules)));
   context.db = &db;
   context.expired = [this] { return expired(); };
-  DUNLIN_TRY(storage::limit_slow_functions(db, [this] { return !access.trusted && expired(); }));
   DUNLIN_TRY(register_samples(context));
   DUNLIN_TRY(register_series(context));
   DUNLIN_TRY(register_latest(context));
@@ -417,7 +356,13 @@ Result<void> Reader::Impl::update_views() {
   if (version == views_version) return {};
   table_queries.clear();
   // Reading a table makes SQLite load the new schema.
-  DUNLIN_TRY(db.execute("SELECT 1 FROM tables.sqlite_schema LIMIT 1; PRAGMA query_only = OFF"));
+  DUNLIN_TRY(db.execute("SELECT 1 FROM tables.sqlite_schema LIMIT 1"));
+  DUNLIN_ASSIGN(const auto names, storage::shared_names(db, "tables"));
+  weak_names.clear();
+  for (const auto& [name, of_operator] : names) {
+    if (!of_operator) weak_names.insert(name);
+  }
+  DUNLIN_TRY(db.execute("PRAGMA query_only = OFF"));
   const Result<void> dropped = views.empty() ? Result<void>() : storage::drop_views(db);
   const auto created = dropped.ok() ? storage::create_views(db, "tables") : dropped.error();
   if (created.ok()) views = *created;
@@ -440,6 +385,7 @@ SqlOutline Reader::Impl::outline_of(const std::string& sql) const {
   for (std::set<std::string> added;;) {
     std::string texts;
     for (const std::size_t table : outline.tables) {
+      if (outline.is(table - 2, "main") && outline.is(table - 1, ".")) continue;
       const auto view = views.find(outline.words[table].text);
       if (view != views.end() && added.insert(view->first).second)
         texts += "(" + double_quoted(view->first) + " " + view->second + "\n);";
@@ -449,13 +395,46 @@ SqlOutline Reader::Impl::outline_of(const std::string& sql) const {
   }
 }
 
+// Puts `main.` before each stream that a table or view with a weak name would hide.
+std::string Reader::Impl::prefer_streams(std::string sql) {
+  if (weak_names.empty() || sql.size() > kStatementBytesMax) return sql;
+  const SqlOutline outline(sql);
+  for (auto at = outline.tables.rbegin(); at != outline.tables.rend(); ++at) {
+    const std::string& name = outline.words[*at].text;
+    if (!weak_names.contains(name) || outline.is(*at - 1, ".") ||
+        outline.subqueries.contains(name) || !catalog->tables().contains("stream_" + name))
+      continue;
+    sql.insert(outline.words[*at].begin, " main.");
+    context.read_set.warn(
+        "The answer reads the stream, and not the shared table or view of the same name:",
+        (views.contains(name) ? "temp." : "tables.") + name);
+  }
+  return sql;
+}
+
+// Refuses such a name where prefer_streams() cannot reach it, as in a view.
+Result<void> Reader::Impl::check_names(const SqlOutline& outline) {
+  for (const std::size_t at : outline.tables) {
+    const std::string& name = outline.words[at].text;
+    if (!weak_names.contains(name) || outline.is(at - 1, ".")) continue;
+    access.beyond_tables = true;  // the stream may still come, so do not cache the statement
+    if (!catalog->tables().contains("stream_" + name)) continue;
+    return {Errc::invalid_argument, "both a stream and a shared table or view have the name " +
+                                        name + "; write stream_" + name + " or " +
+                                        (views.contains(name) ? "temp." : "tables.") + name};
+  }
+  return {};
+}
+
 // Compiles a user's statement, and refuses it if SQLite would answer another question than it asks.
-Result<UserStatement> Reader::Impl::prepare_checked(const std::string& sql,
-                                                    std::span<const Value> parameters) {
+Result<storage::Statement> Reader::Impl::prepare_checked(const std::string& sql,
+                                                         std::span<const Value> parameters) {
   Access::Reads reads;
   access.reads = &reads;
-  Result<UserStatement> statement = prepare_one(db.raw(), sql);
+  Result<storage::Statement> statement = prepare_one(db, sql);
   access.reads = nullptr;
+  if (!weak_names.empty() && sql.size() <= kStatementBytesMax)
+    DUNLIN_TRY(check_names(outline_of(sql)));
   if (statement.ok() ? !access.beyond_tables : statement.error().reason.empty()) return statement;
   const SqlOutline outline = outline_of(sql);
   // A correction may also be the rename that the statement needs to compile.
@@ -549,7 +528,7 @@ Result<void> Reader::Impl::reload_catalog(const std::string* only_for) {
 // With `sql`, the catalog may be partial. A second statement gets a whole one, which then lasts.
 Result<void> Reader::Impl::begin_current(int kibibytes, const std::string* sql) {
   if (std::exchange(cache_kibibytes, kibibytes) != kibibytes)
-    DUNLIN_TRY(db.execute(("PRAGMA cache_size = -" + std::to_string(kibibytes)).c_str()));
+    DUNLIN_TRY(db.run("PRAGMA cache_size = -" + std::to_string(kibibytes)));
   // Limit the attempts. While many nodes join, each reload may already be out of date when it ends.
   constexpr int kAttempts = 8;
   for (int attempt = 0; attempt < kAttempts; ++attempt) {
@@ -574,7 +553,7 @@ Result<void> Reader::Impl::begin_for(const std::string& sql) {
   DUNLIN_TRY(begin_current(kSqlCacheKibibytes, hides_tables(sql) ? nullptr : &sql));
   if (!catalog->is_partial()) return {};
   access = {.trusted = false, .partial = catalog.get()};
-  const bool compiles = prepare_one(db.raw(), sql).ok();
+  const bool compiles = prepare_one(db, sql).ok();
   access = {};
   if (compiles) return {};
   end();
@@ -611,7 +590,7 @@ Result<void> Reader::Impl::collect(sqlite3_stmt* stmt, const QueryLimits& limits
       DUNLIN_ASSIGN(const bool delivered, sink->add(cells));
       if (!delivered) continue;
       began = steady_now();
-      used_before = processor_time();
+      used_before = thread_processor_time();
     }
   }
   std::size_t bytes = 0;
@@ -645,18 +624,18 @@ Result<Table> Reader::Impl::run(const std::string& sql, std::span<const Value> p
   constexpr int kCachedBytesMax = 16 << 10;  // size limit for one cached statement
   // We cache only statements that read nothing but replicated tables.
   access.beyond_tables = hides_tables(sql);
-  DUNLIN_ASSIGN(UserStatement statement, prepare_checked(sql, parameters));
+  DUNLIN_ASSIGN(storage::Statement statement, prepare_checked(sql, parameters));
   const auto has_readings = [this](const std::string& table) {
     return table == "samples" || catalog->tables().contains(table) ||
            catalog->tables().contains("stream_" + table);
   };
   if (const std::optional<std::string> faster = from_both_ends(sql, has_readings)) {
-    if (Result<UserStatement> other = prepare_one(db.raw(), *faster); other.ok())
+    if (Result<storage::Statement> other = prepare_one(db, *faster); other.ok())
       statement = *std::move(other);
   }
-  Result<Table> table = execute(statement.get(), parameters, limits, take);
+  Result<Table> table = execute(statement.raw(), parameters, limits, take);
   if (table.ok() && !access.beyond_tables &&
-      sqlite3_stmt_status(statement.get(), SQLITE_STMTSTATUS_MEMUSED, 0) <= kCachedBytesMax) {
+      sqlite3_stmt_status(statement.raw(), SQLITE_STMTSTATUS_MEMUSED, 0) <= kCachedBytesMax) {
     if (table_queries.size() == kCachedMax) table_queries.clear();
     table_queries[sql] = std::move(statement);
   }
@@ -668,7 +647,7 @@ void Reader::Impl::start_clock(const QueryLimits& limits) {
   context.cut = false;
   timed_out = false;
   began = steady_now();
-  used_before = processor_time();
+  used_before = thread_processor_time();
   time_max = limits.time_max;
 }
 
@@ -677,13 +656,10 @@ Result<Table> Reader::Impl::execute(sqlite3_stmt* stmt, std::span<const Value> p
   Table table;
   DUNLIN_TRY(bind(db.raw(), stmt, parameters));
   start_clock(limits);
-  const auto check_deadline = [](void* self) {
-    return static_cast<Impl*>(self)->expired() ? 1 : 0;
-  };
-  sqlite3_progress_handler(db.raw(), kOpsBetweenChecks, check_deadline, this);
+  executing = true;
   const Result<void> collected = collect(stmt, limits, table, take);
   sqlite3_reset(stmt);
-  sqlite3_progress_handler(db.raw(), 0, nullptr, nullptr);
+  executing = false;
   if (!collected.ok()) return collected.error();
   return table;
 }
@@ -694,14 +670,14 @@ Reader& Reader::operator=(Reader&&) noexcept = default;
 Reader::~Reader() = default;
 
 Result<Reader> Reader::open(const std::string& path, const std::string& tables) {
-  sqlite3_hard_heap_limit64(kMemoryMax);
+  sqlite3_hard_heap_limit64(kMemoryMax + RequestBudget::memory_of_all());
   auto impl = std::make_unique<Impl>();
-  DUNLIN_ASSIGN(impl->db, storage::open_log_file(path));
+  DUNLIN_ASSIGN(storage::Connection file, storage::open_log_file(path));
   impl->path = path;
   impl->watch.emplace(path, tables);
   impl->tables_path =
       tables.empty() ? std::filesystem::path(path).replace_filename(kTablesFile).string() : tables;
-  DUNLIN_TRY(impl->configure());
+  DUNLIN_TRY(impl->configure(std::move(file)));
   const std::string no_statement;
   DUNLIN_TRY(impl->reload_catalog(&no_statement));
   return Reader(std::move(impl));
@@ -713,7 +689,7 @@ Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value>
   (void)update_views();  // a query that needs a view will report it as missing
   if (const auto cached = table_queries.find(sql); cached != table_queries.end()) {
     access.trusted = false;
-    Result<Table> table = execute(cached->second.get(), parameters, limits, take);
+    Result<Table> table = execute(cached->second.raw(), parameters, limits, take);
     access.trusted = true;
     return table;
   }
@@ -722,7 +698,7 @@ Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value>
   corrections_known = await_corrections({});
   DUNLIN_TRY(begin_for(sql));
   access.trusted = false;
-  Result<Table> table = run(sql, parameters, limits, take);
+  Result<Table> table = run(prefer_streams(sql), parameters, limits, take);
   access.trusted = true;
   end();
   if (!table.ok() && table.error().reason == kCorrectionsPending) {
@@ -739,9 +715,18 @@ Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value>
   return table;
 }
 
+Result<Table> Reader::Impl::query_in_budget(const std::string& sql,
+                                            std::span<const Value> parameters,
+                                            const QueryLimits& limits, const TakeRows& take) {
+  const RequestBudget::Scope scope;
+  Result<Table> table = query(sql, parameters, limits, take);
+  DUNLIN_TRY(RequestBudget::outcome());
+  return table;
+}
+
 Result<Table> Reader::query(const std::string& sql, std::span<const Value> parameters,
                             const QueryLimits& limits) {
-  Result<Table> table = impl_->query(sql, parameters, limits, {});
+  Result<Table> table = impl_->query_in_budget(sql, parameters, limits, {});
   if (table.ok()) table->warnings = read_set().warnings();
   return table;
 }
@@ -749,14 +734,14 @@ Result<Table> Reader::query(const std::string& sql, std::span<const Value> param
 Result<void> Reader::export_rows(const std::string& sql, std::chrono::milliseconds time_max,
                                  const TakeRows& take, std::span<const Value> parameters) {
   const QueryLimits part{.rows_max = 1'000, .bytes_max = 1 << 20, .time_max = time_max};
-  DUNLIN_ASSIGN(const Table last, impl_->query(sql, parameters, part, take));
+  DUNLIN_ASSIGN(const Table last, impl_->query_in_budget(sql, parameters, part, take));
   return take(last);
 }
 
 Result<void> Reader::stream_rows(const std::string& sql, std::span<const Value> parameters,
                                  RowSink& sink, std::chrono::milliseconds time_max) {
   impl_->sink = &sink;
-  const Result<Table> done = impl_->query(sql, parameters, {.time_max = time_max}, {});
+  const Result<Table> done = impl_->query_in_budget(sql, parameters, {.time_max = time_max}, {});
   impl_->sink = nullptr;
   return done.ok() ? Result<void>() : done.error();
 }
@@ -816,13 +801,14 @@ Result<void> Reader::scan(std::chrono::milliseconds time_max,
   impl_->start_clock({.time_max = time_max});
   const Result<void> done = read(impl_->context);
   impl_->end();
+  DUNLIN_TRY(RequestBudget::outcome());
   if (impl_->stop.stop_requested()) return {Errc::closed, "the program is stopping"};
   return done;
 }
 
 void Reader::restart_clock() {
   impl_->began = steady_now();
-  impl_->used_before = processor_time();
+  impl_->used_before = thread_processor_time();
 }
 
 void Reader::use_archives(Archives archives) {

@@ -2,6 +2,7 @@
 
 #include <functional>
 
+#include "common/base/request_budget.h"
 #include "common/series/archive.h"
 #include "common/series/catalog.h"
 #include "common/series/read_set.h"
@@ -26,8 +27,9 @@ struct Snapshot {
   std::shared_ptr<ScanCache> cache = {};  // null on an agent, and outside of a transaction
 
   Result<void> check_time() const {
-    if (expired()) return {Errc::timeout, "the query took too long"};
-    return {};
+    if (!expired()) return {};
+    DUNLIN_TRY(RequestBudget::outcome());
+    return {Errc::timeout, "the query took too long"};
   }
   // Records that the answer uses values of a field, which matters if it has several units.
   void note_unit(const Catalog::Shape& shape, std::size_t field) {

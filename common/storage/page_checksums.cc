@@ -5,6 +5,7 @@
 #include <map>
 #include <mutex>
 
+#include "common/base/request_budget.h"
 #include "common/core/codec/checksum.h"
 
 namespace dunlin::storage {
@@ -20,12 +21,14 @@ struct alignas(8) CheckedFile : sqlite3_file {
   CheckedFile* database;  // of a WAL; else this file
   int page_bytes;         // 0 without checksums
   bool in_checkpoint;
+  bool temporary;  // has no checksums, and counts against the running request
+  RequestBudget::File room;
 
   sqlite3_file* inner() { return reinterpret_cast<sqlite3_file*>(this + 1); }
 
   // See the SQLite file format, 1.3.
   void note_header(const std::uint8_t* bytes, int size, sqlite3_int64 offset) {
-    if (database == this && page_bytes == 0 && offset == 0 && size >= 100 &&
+    if (database == this && !temporary && page_bytes == 0 && offset == 0 && size >= 100 &&
         bytes[20] == kPageTrailerBytes)
       page_bytes = bytes[16] << 8;
   }
@@ -61,8 +64,24 @@ int read_checked(sqlite3_file* handle, void* out, int size, sqlite3_int64 offset
   return SQLITE_CORRUPT;
 }
 
+std::string temporary_folder(sqlite3_file* handle) {
+  char* name = nullptr;
+  call_inner<&sqlite3_io_methods::xFileControl>(handle, SQLITE_FCNTL_TEMPFILENAME, &name);
+  const std::string path = name != nullptr ? name : "";
+  sqlite3_free(name);
+  return path.substr(0, path.rfind('/') + 1);
+}
+
+int close_checked(sqlite3_file* handle) {
+  static_cast<CheckedFile*>(handle)->room.close();
+  return call_inner<&sqlite3_io_methods::xClose>(handle);
+}
+
 int write_checked(sqlite3_file* handle, const void* in, int size, sqlite3_int64 offset) {
   auto& file = *static_cast<CheckedFile*>(handle);
+  if (file.temporary && !file.room.has_room(offset + size) &&
+      !file.room.grow(offset + size, temporary_folder(handle)))
+    return SQLITE_FULL;
   // The reserved bytes of a page belong to the VFS, as in SQLite's own extension cksumvfs.
   auto* const bytes = static_cast<std::uint8_t*>(const_cast<void*>(in));
   file.note_header(bytes, size, offset);
@@ -82,7 +101,7 @@ int control_checked(sqlite3_file* handle, int operation, void* argument) {
     return call_inner<&sqlite3_io_methods::method>(file, rest...); \
   }
 const sqlite3_io_methods kCheckedMethods = {2,
-                                            DUNLIN_INNER(xClose),
+                                            close_checked,
                                             read_checked,
                                             write_checked,
                                             DUNLIN_INNER(xTruncate),
@@ -109,12 +128,14 @@ struct CheckedVfs : sqlite3_vfs {
 
 int open_checked(sqlite3_vfs* vfs, const char* name, sqlite3_file* handle, int flags, int* out) {
   sqlite3_vfs* const inner = static_cast<CheckedVfs*>(vfs)->inner;
-  if ((flags & (SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_WAL)) == 0)
+  const bool temporary = (flags & SQLITE_OPEN_DELETEONCLOSE) != 0;
+  if (!temporary && (flags & (SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_WAL)) == 0)
     return inner->xOpen(inner, name, handle, flags, out);
   auto& file = *new (handle) CheckedFile();
   const bool is_wal = (flags & SQLITE_OPEN_WAL) != 0;
   file.database = is_wal ? static_cast<CheckedFile*>(sqlite3_database_file_object(name)) : &file;
-  file.page_bytes = is_wal ? 0 : page_bytes_of_copy;
+  file.temporary = temporary;
+  file.page_bytes = is_wal || temporary ? 0 : page_bytes_of_copy;
   file.inner()->pMethods = nullptr;
   const int code = inner->xOpen(inner, name, file.inner(), flags, out);
   if (file.inner()->pMethods != nullptr) file.pMethods = &kCheckedMethods;

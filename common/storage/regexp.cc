@@ -5,6 +5,8 @@
 #include <optional>
 #include <vector>
 
+#include "common/base/request_budget.h"
+
 namespace dunlin::storage {
 
 namespace {
@@ -98,9 +100,10 @@ class PatternParser {
   Result<Steps> sequence(int depth) {
     Steps steps;
     while (!rest_.empty() && rest_[0] != '|' && rest_[0] != ')') {
+      DUNLIN_TRY(RequestBudget::check());
       DUNLIN_ASSIGN(const Steps once, atom(depth));
-      DUNLIN_ASSIGN(const Steps all, repeat(once));
-      add_steps(steps, all);
+      DUNLIN_ASSIGN(Steps all, repeat(once));
+      std::ranges::move(all, std::back_inserter(steps));
       if (length(steps) > kStepsMax) return syntax_error("is too long");
     }
     return steps;
@@ -132,6 +135,7 @@ class PatternParser {
     if (copies * length(once) > kStepsMax) return syntax_error("repeats too much");
     Steps steps;
     for (int i = 0; i < copies; ++i) {
+      DUNLIN_TRY(RequestBudget::check());
       if (i >= *least) steps.push_back({Step::Kind::fork, length(once) + (most ? 1 : 2)});
       add_steps(steps, once);
     }
@@ -267,17 +271,6 @@ void sql_regexp(sqlite3_context* context, sqlite3_value** arguments,
   }
   // Cache the compiled pattern for later rows. Do this last, because SQLite may free it at once.
   if (fresh) sqlite3_set_auxdata(context, 0, steps, [](void* p) { delete static_cast<Steps*>(p); });
-}
-
-Result<void> register_regexp(Connection& db) {
-  const auto match = [](sqlite3_context* context, int, sqlite3_value** arguments) {
-    sql_regexp(context, arguments, [] { return false; });
-  };
-  if (sqlite3_create_function(db.raw(), "regexp", 2,
-                              SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS, nullptr, match,
-                              nullptr, nullptr) == SQLITE_OK)
-    return {};
-  return sqlite_error(db.raw(), "cannot add REGEXP");
 }
 
 }  // namespace dunlin::storage

@@ -75,6 +75,7 @@ paths:
                 properties:
                   stored: {type: integer}
                   refused: {type: integer}
+                  includes_known: {type: boolean, description: The client may not read; so stored also counts rows left out.}
                   uncertain: {type: integer, description: Rows left out because a rollup may count them.}
                   errors:
                     type: array

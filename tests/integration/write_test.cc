@@ -35,6 +35,27 @@ std::string points(std::int64_t first, std::int64_t count) {
 }
 const std::string kSeconds = "/write?db=home&precision=s";
 
+// The agent serves HTTP from a module, which must charge the budgets of the program.
+TEST(Write, ShortRequestsThatExpandExceedTheirBudget) {
+  DUNLIN_FLEET(fleet);
+  const Member* const members[] = {&fleet.add_agent("mast"), &fleet.add_gateway()};
+  DUNLIN_ASSERT_OK(fleet.start());
+  const nlohmann::json fan{{"t", std::string(60'000, 'x')}, {"r", std::vector<int>(5000, 1)}};
+  std::string grows = "WITH a0(x) AS (SELECT '" + std::string(8000, 'x') + "')";
+  for (int i = 0; i < 12; ++i)
+    grows +=
+        ", a" + std::to_string(i + 1) + "(x) AS (SELECT x+x+x+x FROM a" + std::to_string(i) + ")";
+  for (const Member* member : members) {
+    EXPECT_EQ(post(*member, "/v1/readings?stream=s&each=r&tags=t", fan.dump()).status, 413);
+    EXPECT_EQ(post(*member, "/v1/sql", nlohmann::json{{"sql", grows + " SELECT x FROM a12"}}.dump())
+                  .status,
+              413);
+    EXPECT_EQ(post(*member, kSeconds, points(0, 10)).status, 204);
+    EXPECT_EQ(post(*member, "/v1/sql", R"({"sql": "SELECT * FROM cpu"})").status, 200);
+    EXPECT_THAT(member->get("/v1/status").body, HasSubstr("share of the memory for requests"));
+  }
+}
+
 TEST(Write, AnAgentBuffersPointsThatReplaceEachOtherOnItsGateway) {
   DUNLIN_FLEET(fleet);
   Member& agent = fleet.add_agent("mast");
@@ -172,6 +193,49 @@ TEST(Write, APurgeGivesTheQuotaOfAStreamBack) {
   DUNLIN_ASSERT_OK(gateway.start());
   EXPECT_TRUE(takes(more + "\njunk0 n=7i"));
   EXPECT_EQ(gateway.sql_integer("SELECT count(t) + (SELECT sum(n) FROM junk0) FROM air"), 2 + 7);
+}
+
+TEST(Write, ATokenTakesOnlyItsShareOfStreamsAndFields) {
+  DUNLIN_FLEET(fleet);  // in a fleet, each start of a gateway begins an epoch
+  Member& gateway = fleet.add_gateway();
+  DUNLIN_ASSERT_OK(fleet.start());
+  const auto writer = [&](const std::string& name) {
+    const std::string printed = gateway.dunlin({"token", "add", name, "--write"}).text;
+    const std::size_t at = printed.find("dunlin_");
+    const std::string path = kSeconds + "&p=" + printed.substr(at, printed.find('\n', at) - at);
+    return [&gateway, path](const std::string& lines) {
+      return post(gateway, path, lines).status == 204;
+    };
+  };
+  const auto house = writer("house"), thief = writer("garden");
+  const auto fields = [](int first, int end) {
+    std::string text = " v=1";
+    for (int i = first; i < end; ++i)
+      text += "," + std::string(120, 'f') + std::to_string(i) + "=1";
+    return text;
+  };
+  ASSERT_TRUE(house("air t=1,u=5 1"));
+  ASSERT_TRUE(thief("air" + fields(0, 254) + " 1"));
+  for (int version = 0; version < 3; ++version) {
+    std::string lines;
+    for (int i = 0; i < 50; ++i)
+      lines += "a" + std::string(static_cast<std::size_t>(i), '*') +
+               fields(version == 0 ? 0 : 240, 240 + version) + "\n";
+    ASSERT_EQ(thief(lines), version < 2);
+  }
+  EXPECT_TRUE(eventually([&] {
+    return gateway.get("/v1/status").body.find("token garden exceeds") != std::string::npos;
+  }));
+  for (const std::string name : {"soil", "pond"}) {
+    ASSERT_EQ(gateway.stop(), 0);
+    DUNLIN_ASSERT_OK(gateway.start());
+    EXPECT_TRUE(house("air t=2," + name + "=1 1\n" + name + fields(0, 250)));
+    EXPECT_FALSE(thief("more" + fields(0, 250)));
+  }
+  EXPECT_THAT(gateway.dunlin({"delete", "--token", "garden", "--yes"}).text,
+              HasSubstr("also written to \"air\""));
+  EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM \"stream_a*\""), 0);
+  EXPECT_EQ(gateway.sql_integer("SELECT CAST(sum(t + u + v + pond) AS INTEGER) FROM air"), 9);
 }
 
 TEST(Write, AFullDiskIsAServerErrorUntilThereIsRoom) {

@@ -85,7 +85,7 @@ def request(port, path, body=None):
     finally:
         connection.close()
     if answer.status >= 300:
-        kind = Unavailable if answer.status in (503, 507) else Failure
+        kind = Unavailable if answer.status in (429, 503, 507) else Failure
         raise kind(f":{port}{path} {str(body or '')[:200]}: {answer.status} {text[:500]}")
     return text
 

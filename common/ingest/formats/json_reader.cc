@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "common/base/request_budget.h"
 #include "common/base/utf8.h"
 #include "common/core/log/limits.h"
 #include "common/ingest/formats/number.h"
@@ -286,6 +287,7 @@ struct JsonReader::Access {
           {Errc::too_large, "the JSON has more than 256 values; choose some in [input.fields]"});
       return {};
     }
+    DUNLIN_TRY(RequestBudget::check());
     if (ignored(name, json)) return {};
     if (!json.is_structured()) {
       add_natural(name.empty() ? "value" : name, json, spellings, to);
@@ -328,7 +330,7 @@ struct JsonReader::Access {
     if (value.is_structured())
       return {Errc::malformed, "the tag " + excerpt(name) + " is not a single value"};
     to.add_tag(name, tag_text(value));
-    return {};
+    return RequestBudget::check();
   }
 
   // Looks for each tag among the values, in their object, and in the document around it.
@@ -415,6 +417,7 @@ struct JsonReader::Access {
     if (elements == nullptr || !elements->is_array()) return read_one(json, std::move(to));
     std::optional<Error> first;
     for (const Json& element : *elements) {
+      DUNLIN_TRY(RequestBudget::check());
       const Result<void> read = read_one(element, to);
       if (!read.ok() && !first) first = read.error();
     }
@@ -477,6 +480,7 @@ JsonReader JsonReader::from(config::Table& table, const std::string& time_defaul
 Result<void> JsonReader::read(std::string_view json, const std::string& stream, bool wrapped,
                               std::vector<Reading>& out) const {
   DUNLIN_TRY(check_size(json));
+  const RequestBudget::Scope scope;  // the message of an input has no budget yet
   const std::size_t before = out.size();
   Result<void> read;
   try {
@@ -491,6 +495,7 @@ Result<void> JsonReader::read(std::string_view json, const std::string& stream, 
     const Spellings spellings(text, document);
     Access access{*this, wrapped, spellings, out};
     read = access.read(document, std::move(reading));
+    if (const Result<void> budget = RequestBudget::outcome(); !budget.ok()) read = budget;
     if (read.ok() && out.size() > before && document.is_structured())
       access.complain_of_unseen(out.back());
   } catch (const std::exception& error) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "common/base/request_budget.h"
 #include "common/query/influxql/influxql.h"
 #include "common/query/inspect.h"
 
@@ -16,10 +17,12 @@ struct Session {
   // Returns whether the time is up. Once it has returned true, it always does.
   std::function<bool()> expired = {};
   query::StreamsLeft streams_left{context};
+  std::set<std::string_view> devices = {};  // see Measurement::is_device()
 
   Result<void> check_time() const {
-    if (expired()) return {Errc::timeout, "the query took too long"};
-    return {};
+    if (!expired()) return {};
+    DUNLIN_TRY(RequestBudget::outcome());
+    return {Errc::timeout, "the query took too long"};
   }
 };
 

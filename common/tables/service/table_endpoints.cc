@@ -14,7 +14,6 @@ namespace dunlin::table {
 namespace {
 
 constexpr auto kWaitForGateways = std::chrono::seconds(4);
-constexpr int kEventClientsMax = 32;
 constexpr std::size_t kBufferedEventsMax = 4096;
 
 std::string line_of(const nlohmann::json& value) {
@@ -125,8 +124,7 @@ void EventBuffer::push(const Event& event) {
 
 http::Response EventBuffer::open() {
   const std::shared_ptr<void> counted(nullptr, [this](void*) { --clients_; });
-  if (++clients_ > kEventClientsMax)
-    return http::problem({Errc::backpressure, "32 programs get events already; end one"});
+  ++clients_;
   const std::lock_guard lock(mutex_);
   return {.content_type = "text/event-stream",
           .body = ": subscribed\n\n",

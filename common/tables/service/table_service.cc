@@ -1,5 +1,6 @@
 #include "common/tables/service/table_service.h"
 
+#include "common/base/request_budget.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/query/sql/statement.h"
@@ -58,6 +59,7 @@ Result<TableService::Outcome> TableService::execute(const std::string& user,
   for (const SqlValue& value : values) sql->values.push_back(value_of(value));
   const bool defines = query::kind_of_statement(text) == query::StatementKind::defines;
   const auto step = [sql, defines](Tables& tables) {
+    const RequestBudget::Scope scope;
     return defines ? tables.define(sql->text, utc_now(), sql->values)
                    : tables.write(*sql, utc_now());
   };

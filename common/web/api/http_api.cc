@@ -23,7 +23,12 @@ namespace {
 
 QueryPool::Options pool_for(Role role) {
   if (role == Role::gateway) return {};
-  return {.readers_max = 3, .readers_for_charts = 1, .idle_max = std::chrono::seconds(5)};
+  return {.readers_max = 4, .readers_for_charts = 1, .idle_max = std::chrono::seconds(5)};
+}
+
+bool is_health_check(const http::Request& request) {
+  return request.method == "GET" &&
+         (request.path == "/healthz" || request.path == "/health" || request.path == "/ping");
 }
 
 class Serving final : public HttpApi {
@@ -36,6 +41,7 @@ class Serving final : public HttpApi {
     if (database.role == Role::gateway || database.interest != InterestScope::own ||
         !database.follows.empty())
       queries_->watch_completeness(context_.node(), database.role);
+    RequestBudget::keep_free(context_.log_path(), database.disk_free_min);
     add_routes(http_);
     add_routes(local_);
   }
@@ -44,6 +50,8 @@ class Serving final : public HttpApi {
     events_.stop();
     http_.stop();
     local_.stop();
+    if (https_ != nullptr) https_->stop();
+    guard_.stop();
     https_.reset();
   }
 
@@ -73,6 +81,15 @@ class Serving final : public HttpApi {
   int https_port() const override { return https_port_; }
 
  private:
+  http::ServerOptions server_options(bool guarded) {
+    http::ServerOptions options{.threads = threads_,
+                                .is_upload = WriteEndpoints::is_upload,
+                                .identify = std::bind_front(&Guard::identify, &guard_),
+                                .is_health_check = is_health_check};
+    if (guarded) options.guard = std::bind_front(&Guard::refusal, &guard_);
+    return options;
+  }
+
   void add_routes(http::Server& server) {
     guard_.serve(server, guard_.routes());
     guard_.serve(server, noting_deletions(node_routes(context_, guard_, events_, queries_)));
@@ -136,12 +153,11 @@ class Serving final : public HttpApi {
   }
 
   Result<void> start_https() {
-    http::ServerOptions members_only{.threads = threads_, .is_upload = WriteEndpoints::is_upload};
+    http::ServerOptions members_only = server_options(true);
     const auto& [certificate, key, authority] = config_.member_files;
     DUNLIN_ASSIGN(members_only.tls,
                   http::TlsContext::load({certificate, key, authority, config_.browser_certificate,
                                           config_.browser_key}));
-    members_only.guard = std::bind_front(&Guard::refusal, &guard_);
     members_only.on_no_handshake = std::bind_front(&Guard::note_no_handshake, &guard_);
     https_ = std::make_unique<http::Server>(std::move(members_only));
     add_routes(*https_);
@@ -152,7 +168,8 @@ class Serving final : public HttpApi {
   feature::Context& context_;
   const daemon::NodeConfig& config_ = context_.config();
   Guard guard_{context_.node(), config_,
-               std::filesystem::path(context_.log_path()).replace_filename(kTokensFile)};
+               std::filesystem::path(context_.log_path()).replace_filename(kTokensFile),
+               [this] { wake_streams(); }};
   Metrics metrics_;
   table::EventBuffer table_events_;
   Readings newest_{context_.log_path(), config_.http_readings};
@@ -168,11 +185,9 @@ class Serving final : public HttpApi {
   const std::vector<feature::Route> influx_routes_ =
       influx_query_routes(context_, guard_, queries_);
   const std::size_t threads_ = http::ServerOptions().threads + context_.agreed_writes_max;
-  http::Server http_{{.threads = threads_,
-                      .guard = std::bind_front(&Guard::refusal, &guard_),
-                      .is_upload = WriteEndpoints::is_upload}};
+  http::Server http_{server_options(true)};
   // This server needs no guard, because the Unix socket's permissions control access.
-  http::Server local_{{.threads = threads_, .is_upload = WriteEndpoints::is_upload}};
+  http::Server local_{server_options(false)};
   std::unique_ptr<http::Server> https_;
   int port_ = 0, https_port_ = 0;
 };

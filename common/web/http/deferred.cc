@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "common/base/request_budget.h"
+
 namespace dunlin::http {
 
 void Deferred::announce() {
@@ -23,11 +25,17 @@ Result<void> Deferred::write(std::string part, const std::stop_token& stop) {
   // Keep the part after a stop, too, so that the client gets a body without a hole.
   output_.body = output_.body.empty() ? std::move(part) : output_.body + part;
   announce();
+  lock.unlock();
+  RequestBudget::progress();
+  DUNLIN_TRY(RequestBudget::check());
   if (!has_room) return {Errc::closed, "the program is stopping"};
   return {};
 }
 
 void Deferred::end(std::string part) {
+  // The producer may have overlooked a step that failed.
+  if (const Result<void> budget = RequestBudget::outcome(); !budget.ok())
+    return fail(problem(budget.error()));
   const std::lock_guard lock(mutex_);
   if (streams_) {
     output_.body += part;

@@ -22,7 +22,7 @@ class Deferred {
   // Sets the status and the headers. The body of `head` must be empty.
   void begin(Response head);
   // Sends a part of the body, and waits while the client is behind. Returns `closed` if the client
-  // has left or `stop` is requested.
+  // has left or `stop` is requested, and the errors of RequestBudget::check().
   Result<void> write(std::string part, const std::stop_token& stop);
   void end(std::string part);
   // Sends an error response. After write() the status cannot change. The body then goes on with

@@ -100,7 +100,30 @@ std::size_t Exchange::held() const {
   return input_.size() + reader_.request().body.size() + output_.size();
 }
 
+void Exchange::refuse(const std::string& thing) {
+  more_ = {};
+  answer(problem(request().budget->over_share(thing)), true);
+}
+
+Exchange::Next Exchange::end_revoked() {
+  constexpr std::size_t kShortAnswerBytes = 1024;  // such as the guard's refusal
+  admitted_ = false;
+  last_ = true;
+  if (phase_ != Phase::request && !deferred_ && !more_ && output_.size() <= kShortAnswerBytes)
+    return advance();
+  if (phase_ != Phase::request && (phase_ != Phase::deferred || head_sent_)) {
+    // A reset also discards what the kernel has not sent yet.
+    if (phase_ == Phase::answer || phase_ == Phase::deferred) connection_.reset_on_close(true);
+    return Next::over;
+  }
+  drop_deferred();
+  answer(problem(401, "revoked", reason_phrase(401), request().budget->state().error().context),
+         true);
+  return advance();
+}
+
 Exchange::Next Exchange::advance() {
+  if (revoked()) return end_revoked();
   while (true) {
     if (steady_now() >= deadline_) return on_timeout();
     std::optional<Next> next;
@@ -159,7 +182,10 @@ std::optional<Exchange::Next> Exchange::read_request() {
       return std::nullopt;
     }
     whole_ = state == RequestReader::State::complete;
-    if (whole_ || (state == RequestReader::State::body && !admitted_)) return Next::handler;
+    if (whole_ || (state == RequestReader::State::body && !admitted_)) {
+      if (!upload_) identify();
+      return Next::handler;
+    }
     if (upload_ && reader_.request().body.size() >= kUploadPieceBytes) return Next::handler;
     if (reads == (upload_ ? kUploadReads : 1)) return Next::client;  // others want their turn
     const Result<std::size_t> count = connection_.read(input_);
@@ -168,7 +194,22 @@ std::optional<Exchange::Next> Exchange::read_request() {
   }
 }
 
+void Exchange::identify() {
+  Request& asked = reader_.request();
+  if (!admitted_) {
+    asked.client_certificate = certificate_;
+    asked.client_address = address_;
+    asked.client_user = user_of_peer(fd());
+    asked.tls = options_.tls != nullptr;
+  }
+  if (options_.identify) options_.identify(asked);
+  if (!asked.client.empty()) client_ = asked.client;
+  if (!asked.budget) asked.budget = std::make_shared<RequestBudget>(RequestBudget::Options());
+}
+
 void Exchange::handle(const Router& router) {
+  if (revoked()) return;
+  const RequestBudget::Scope scope(request().budget);
   if (phase_ == Phase::stream) return continue_stream();
   const bool begins = !admitted_;
   if (begins) admit(router);
@@ -176,7 +217,15 @@ void Exchange::handle(const Router& router) {
   if (upload_) {
     if (whole_ || !begins) pass_piece();
   } else if (whole_) {
-    answer(router.dispatch(reader_.request()), !reader_.keeps_alive());
+    // A form may name another client, so it waits for its turn again.
+    if (begins && !request().body.empty() && may_have_credentials_in_body(request())) return;
+    const Result<void> fits = check_brackets(request().body);
+    Response response = fits.ok() ? router.dispatch(request()) : problem(fits.error());
+    // A stream keeps its memory, and a handler that reads may have overlooked a step that failed.
+    const Result<void> budget = response.more ? RequestBudget::check() : RequestBudget::outcome();
+    if (!budget.ok() && !response.deferred && response.status < 400 && request().method == "GET")
+      response = problem(budget.error());
+    answer(std::move(response), !reader_.keeps_alive());
   }
   if (phase_ != Phase::request) return;
   enter(Phase::request, upload_ ? options_.body_timeout : timeout_for_peer(options_.body_timeout));
@@ -186,13 +235,9 @@ void Exchange::handle(const Router& router) {
 // part of the body that has arrived with the head.
 void Exchange::admit(const Router& router) {
   Request& request = reader_.request();
-  request.client_certificate = certificate_;
-  request.client_address = address_;
-  request.client_user = user_of_peer(fd());
-  request.tls = options_.tls != nullptr;
   const bool last = !whole_ || !reader_.keeps_alive();
   if (auto refused = options_.guard ? options_.guard(request) : std::nullopt)
-    return answer(*std::move(refused), last);
+    return answer(*std::move(refused), last || !certificate_.empty());
   admitted_ = true;
   if (options_.is_upload && options_.is_upload(request)) {
     Response response = router.dispatch(request);
@@ -324,7 +369,7 @@ void Exchange::continue_stream() {
   awake_ = false;
   if (options_.guard && options_.guard(reader_.request())) return say_farewell();
   std::optional<std::string> part = more_(idle);
-  if (!part) return say_farewell();
+  if (!part || !RequestBudget::check().ok()) return say_farewell();
   if (idle) enter(Phase::stream, options_.stream_idle_timeout);
   if (part->empty()) return;
   awake_ = true;

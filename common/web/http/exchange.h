@@ -3,6 +3,7 @@
 #include <chrono>
 #include <string>
 
+#include "common/base/request_budget.h"
 #include "common/base/time.h"
 #include "common/web/http/connection.h"
 #include "common/web/http/deferred.h"
@@ -35,6 +36,13 @@ class Exchange {
   // part.
   void handle(const Router& router);
 
+  // Answers with 429 in place of handle(), or of a stream that has not begun.
+  void refuse(const std::string& thing);
+  // Returns whether the request has lost its credential, so that the server should call advance().
+  bool revoked() const { return admitted_ && request().budget && request().budget->revoked(); }
+  const Request& request() const { return reader_.request(); }
+
+  bool has_stream() const { return more_ != nullptr; }
   // Returns whether a streaming response is waiting for its next part.
   bool streams() const { return phase_ == Phase::stream; }
   // Signals that a streaming response may have more data to send.
@@ -49,7 +57,8 @@ class Exchange {
   short events() const { return connection_.events(); }
   Instant deadline() const { return deadline_; }
   Instant since() const { return since_; }  // start of the current phase
-  const std::string& address() const { return address_; }
+  // Returns the client of the latest request, or else the address. handle() does not change it.
+  const std::string& client() const { return client_; }
   // Returns the number of bytes buffered for the current request and response.
   std::size_t held() const;
 
@@ -58,6 +67,8 @@ class Exchange {
 
   void enter(Phase phase, std::chrono::milliseconds timeout);
   void await_request();
+  void identify();
+  Next end_revoked();
   void admit(const Router& router);
   void pass_piece();
   void answer(Response response, bool last);
@@ -83,7 +94,8 @@ class Exchange {
   const std::function<void()> wake_;
   Connection connection_;
   const std::string address_;  // the client's IP address, from address_of_peer()
-  Bytes certificate_;          // the client's certificate as DER; empty if it has none
+  std::string client_ = address_;
+  Bytes certificate_;  // the client's certificate as DER; empty if it has none
   Phase phase_ = Phase::request;
   Instant since_, deadline_;
   std::string input_;  // unparsed input

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "common/base/request_budget.h"
 #include "common/web/http/json_text.h"
 
 namespace dunlin::http {
@@ -53,6 +54,11 @@ std::optional<std::string> Request::parameter(const std::string& name) const {
   return found->second;
 }
 
+Result<void> check_brackets(std::string_view text) {
+  if (std::ranges::count(text, '[') + std::ranges::count(text, '{') <= 150'000) return {};
+  return {Errc::too_large, "the body has more than 150000 nested arrays and objects"};
+}
+
 bool is_loopback(std::string_view client_address) {
   // Client addresses keep only the first 64 bits of an IPv6 address, so the loopback address ::1
   // appears as eight zero bytes.
@@ -78,6 +84,7 @@ Response problem(int status, std::string_view code, std::string_view title,
 }
 
 Response problem(const Error& error) {
+  if (error.reason == kOverShare) return problem(429, kBusy, reason_phrase(429), error.context);
   const int status = status_of(error.code);
   Response response = problem(status, to_string(error.code), reason_phrase(status), error.context);
   if (error.reason.empty() && error.payload.empty()) return response;
@@ -135,6 +142,7 @@ std::string_view reason_phrase(int status) {
       {413, "Content Too Large"},
       {415, "Unsupported Media Type"},
       {421, "Misdirected Request"},
+      {429, "Too Many Requests"},
       {431, "Request Header Fields Too Large"},
       {500, "Internal Server Error"},
       {501, "Not Implemented"},

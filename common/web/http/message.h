@@ -14,6 +14,10 @@
 #include "dunlin/bytes.h"
 #include "dunlin/result.h"
 
+namespace dunlin {
+class RequestBudget;
+}
+
 namespace dunlin::http {
 
 struct Request {
@@ -28,12 +32,25 @@ struct Request {
   std::optional<uid_t> client_user = {};  // set only for clients of a Unix socket
   // The name under which the node records what the client writes. Set only for routes that write.
   std::string user = {};
+  // ServerOptions::identify sets the remaining members.
+  std::string client = {};  // whose shares the request uses, such as "the token grafana"
+  bool may_read = true;     // false if the client may only write
+  std::shared_ptr<RequestBudget> budget = {};
 
   // Returns the first value of a query parameter.
   std::optional<std::string> parameter(const std::string& name) const;
   // Returns a header; `name` must be in lower case. Returns "" if the header is absent.
   std::string header(const std::string& name) const;
 };
+
+// InfluxDB's clients may put their credentials into the form that they post to /query.
+inline bool may_have_credentials_in_body(const Request& request) {
+  return request.method == "POST" && request.path == "/query";
+}
+
+// Returns `too_large` for a text with too many brackets. The JSON library cannot stop for a budget,
+// and needs some 100 bytes for each bracket. The server checks all bodies but those of uploads.
+Result<void> check_brackets(std::string_view text);
 
 // Returns whether a Request::client_address is a loopback address.
 bool is_loopback(std::string_view client_address);
@@ -63,8 +80,8 @@ struct Response {
 Response problem(int status, std::string_view code, std::string_view title,
                  std::string_view detail);
 
-// Converts an Error into an HTTP response: 400 for client errors, 404, 409, 413, 503 or 507 where
-// they fit, else 500. The error's reason becomes the member `reason`, and each member of its
+// Converts an Error into an HTTP response: 400 for client errors, 404, 409, 413, 429, 503 or 507
+// where they fit, else 500. The error's reason becomes the member `reason`, and each member of its
 // payload becomes a further one.
 Response problem(const Error& error);
 // Reads the error back from the body of a response. Returns nothing for a body of another form.

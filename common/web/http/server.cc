@@ -32,6 +32,10 @@ namespace dunlin::http {
 namespace {
 
 constexpr std::size_t kClientsMax = 128;
+// The server cannot close a connection that waits for a handler, so one client must not have all.
+constexpr std::size_t kQueuedShare = 80, kStreamShare = 32;
+// A flood of connections must not displace a new one before the server has read its request.
+constexpr int kAcceptsPerRound = 8;
 // Limits the total bytes of requests and responses in memory. A single one may exceed the limit.
 constexpr std::size_t kHeldBytesMax = 16 << 20;
 constexpr std::chrono::seconds kPauseOfAccepting{1};  // pause after accept() fails
@@ -94,9 +98,14 @@ struct Server::Impl {
     Exchange exchange;
     Exchange::Next next = Exchange::Next::client;
     bool awake = false;  // the client's streaming response may have more data to send
+    bool has_stream = false;
+    bool due = false;              // a health check has its answer
+    std::size_t queued_bytes = 0;  // what the exchange held when it went to a handler
   };
 
-  explicit Impl(ServerOptions wanted) : options(std::move(wanted)) {
+  explicit Impl(ServerOptions wanted)
+      : options(std::move(wanted)),
+        waiting(options.identify ? std::clamp<std::size_t>(options.threads, 2, 8) - 1 : SIZE_MAX) {
     options.threads = std::clamp<std::size_t>(options.threads, 1, 8);
     wake.reset(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
     DUNLIN_CHECK(wake.get() >= 0);
@@ -110,19 +119,58 @@ struct Server::Impl {
     }
   }
 
+  // What the other connections of the same client hold.
+  struct Usage {
+    std::size_t streams = 0, queued = 0, queued_bytes = 0;
+  };
+  Usage usage_beside(const Client& client) const {
+    Usage usage;
+    for (const Client& each : clients) {
+      if (&each == &client || each.next == Exchange::Next::over ||
+          each.exchange.client() != client.exchange.client())
+        continue;
+      usage.streams += each.has_stream ? 1U : 0U;
+      if (each.next != Exchange::Next::handler) continue;
+      usage.queued += 1;
+      usage.queued_bytes += each.queued_bytes;
+    }
+    return usage;
+  }
+
   // Does a client's pending I/O. If its request is ready for a handler, queues a job for the
   // handler threads. The job gives the client back to the serving thread through `handled`.
   void advance(Client& client) {
     if (std::exchange(client.awake, false)) client.exchange.wake_stream();
-    client.next = client.exchange.advance();
+    client.due = false;
+    Exchange& exchange = client.exchange;
+    if (exchange.has_stream() && !client.has_stream) {
+      client.has_stream = usage_beside(client).streams < kStreamShare;
+      if (!client.has_stream) exchange.refuse("the event streams");
+    }
+    client.next = exchange.advance();
     if (client.next != Exchange::Next::handler) return;
-    waiting.push({client.exchange.address(), [this, &client] {
-                    client.exchange.handle(router);
-                    const std::lock_guard lock(mutex);
-                    handled.push_back(&client);
-                    // Waking a thread is most of the cost of a small write.
-                    if (!client.exchange.awaits_commit()) ::eventfd_write(wake.get(), 1);
-                  }});
+    const auto handle = [this, &client] {
+      client.exchange.handle(router);
+      const std::lock_guard lock(mutex);
+      handled.push_back(&client);
+      // Waking a thread is most of the cost of a small write.
+      if (!client.exchange.awaits_commit()) ::eventfd_write(wake.get(), 1);
+    };
+    client.queued_bytes = exchange.held();
+    const Usage usage = client.has_stream ? Usage() : usage_beside(client);
+    const bool is_health_check =
+        options.is_health_check && options.is_health_check(exchange.request());
+    if (is_health_check) {
+      exchange.handle(router);
+      client.next = Exchange::Next::client;
+      client.due = true;
+      ::eventfd_write(wake.get(), 1);
+    } else if (usage.queued >= kQueuedShare || usage.queued_bytes > kHeldBytesMax) {
+      exchange.refuse("the connections");
+      client.next = exchange.advance();
+    } else {
+      waiting.push({exchange.client(), handle});
+    }
   }
 
   void serve() {
@@ -139,7 +187,9 @@ struct Server::Impl {
       for (Client* client : ready) advance(*client);
       for (Client& each : clients) {
         if (each.next != Exchange::Next::client) continue;
-        if ((each.awake && each.exchange.streams()) || each.exchange.has_output()) advance(each);
+        if ((each.awake && each.exchange.streams()) || each.exchange.has_output() || each.due ||
+            each.exchange.revoked())
+          advance(each);
       }
       std::erase_if(clients, [](const Client& each) { return each.next == Exchange::Next::over; });
       make_room();
@@ -178,7 +228,7 @@ struct Server::Impl {
   }
 
   void accept() {
-    while (true) {
+    for (int accepted = 0; accepted < kAcceptsPerRound; ++accepted) {
       FileDescriptor fd(::accept4(listener.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
       if (fd.get() >= 0) {
         std::string address = address_of_peer(fd.get());
@@ -195,10 +245,11 @@ struct Server::Impl {
     }
   }
 
-  // Closes connections above the limit. Picks the address with the most connections and closes its
+  // Closes connections above the limit. Picks the client that holds most and closes its
   // longest-waiting one, so that one client cannot crowd out others.
   void make_room() {
-    while (clients.size() > kClientsMax && close_one([](const Client&) { return true; })) {
+    while (clients.size() > kClientsMax &&
+           close_one([](const Client&) { return std::size_t{1}; })) {
     }
     const auto held = [this] {
       std::size_t bytes = 0, holders = 0;
@@ -209,23 +260,24 @@ struct Server::Impl {
       }
       return holders > 1 ? bytes : std::size_t{0};
     };
-    while (held() > kHeldBytesMax &&
-           close_one([](const Client& each) { return each.exchange.held() > 0; })) {
+    while (held() > kHeldBytesMax && close_one([](const Client& each) {
+             return each.next == Exchange::Next::handler ? 0 : each.exchange.held();
+           })) {
     }
   }
 
-  template <typename Fits>
-  bool close_one(const Fits& fits) {
-    std::map<std::string_view, std::size_t> of_address;
-    for (const Client& each : clients) of_address[each.exchange.address()] += 1;
+  template <typename Weight>
+  bool close_one(const Weight& weight) {
+    std::map<std::string_view, std::size_t> of_client;
+    for (const Client& each : clients) of_client[each.exchange.client()] += weight(each);
     const auto before = [&](const Client& a, const Client& b) {
-      const std::size_t of_a = of_address[a.exchange.address()];
-      const std::size_t of_b = of_address[b.exchange.address()];
+      const std::size_t of_a = of_client[a.exchange.client()];
+      const std::size_t of_b = of_client[b.exchange.client()];
       return of_a != of_b ? of_a > of_b : a.exchange.since() < b.exchange.since();
     };
     auto chosen = clients.end();
     for (auto each = clients.begin(); each != clients.end(); ++each) {
-      if (each->next == Exchange::Next::handler || !fits(*each)) continue;
+      if (each->next == Exchange::Next::handler || weight(*each) == 0) continue;
       if (chosen == clients.end() || before(*each, *chosen)) chosen = each;
     }
     if (chosen == clients.end()) return false;

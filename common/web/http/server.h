@@ -39,13 +39,21 @@ struct ServerOptions {
   // Called when a TLS handshake fails, with `untrusted`, `expired`, `malformed` or `timeout`. Must
   // not block, because it runs on the thread that serves all clients.
   std::function<void(const Error&)> on_no_handshake = {};
+  // Names the client of a request, and gives the request its budget. Called after the head, and
+  // again after a body that may hold credentials. Without it, a client is an address. Must not
+  // block.
+  std::function<void(Request&)> identify = {};
+  // Says whether a request is a health check, which waits for no handler thread. Its guard and its
+  // handler must not block.
+  std::function<bool(const Request&)> is_health_check = {};
 };
 
 // A small HTTP/1.1 server for metrics, status and JSON. One thread does all socket I/O; a request
 // gets a handler thread only when it is complete, so slow clients hold no thread. Handler threads
-// are shared fairly among client addresses. Each phase of a connection has a deadline.
+// are shared fairly among clients, and no named client gets all of them. Each phase of a
+// connection has a deadline, and handlers run within the budget of their request.
 //
-// Accepts 128 connections. Beyond that, the address with the most connections loses its oldest one.
+// Accepts 128 connections. Beyond that, the client with the most connections loses its oldest one.
 // Over TLS, a client without a certificate may send 16 KiB and has 2 s each for head and body,
 // except in an upload that the guard has admitted. Every error is a problem+json. No ranges or
 // multipart.
@@ -71,7 +79,8 @@ class Server {
   // Serves on a non-blocking socket that listens already, such as a Unix socket.
   void start(FileDescriptor listener);
 
-  // Asks all streaming responses for their next part (Response::more). Never blocks.
+  // Asks all streaming responses for their next part (Response::more), and ends the requests whose
+  // budget was revoked. Never blocks.
   void wake_streams();
 
   // Closes all connections and joins all threads; running handlers finish first. Idempotent. Do not

@@ -5,6 +5,8 @@
 
 #include <algorithm>
 
+#include "common/web/http/message.h"
+
 namespace dunlin::http {
 
 void Waiting::push(Job job) {
@@ -15,23 +17,26 @@ void Waiting::push(Job job) {
 
 std::optional<Waiting::Job> Waiting::pop() {
   std::unique_lock lock(mutex_);
-  changed_.wait(lock, [&] { return closed_ || !jobs_.empty(); });
-  if (closed_) return std::nullopt;
   const auto served = [&](const Job& each) {
-    const auto found = served_.find(each.address);
+    const auto found = served_.find(each.client);
     return found == served_.end() ? 0 : found->second;
   };
   // Take a job of the client that was served least. Among equals, take the oldest job.
-  const auto next = std::ranges::min_element(jobs_, {}, served);
+  auto next = jobs_.end();
+  changed_.wait(lock, [&] {
+    next = std::ranges::min_element(jobs_, {}, served);
+    return closed_ || (next != jobs_.end() && served(*next) < share_);
+  });
+  if (closed_) return std::nullopt;
   Job job = std::move(*next);
   jobs_.erase(next);
-  served_[job.address] += 1;
+  served_[job.client] += 1;
   return job;
 }
 
 void Waiting::done(const Job& job) {
   const std::lock_guard lock(mutex_);
-  const auto found = served_.find(job.address);
+  const auto found = served_.find(job.client);
   if (found != served_.end() && --found->second == 0) served_.erase(found);
 }
 
@@ -54,7 +59,9 @@ std::string address_of_peer(int fd) {
     return bytes(reinterpret_cast<const sockaddr_in&>(peer).sin_addr, 0, 4);
   if (peer.ss_family != AF_INET6) return {};
   const in6_addr& address = reinterpret_cast<const sockaddr_in6&>(peer).sin6_addr;
-  return IN6_IS_ADDR_V4MAPPED(&address) ? bytes(address, 12, 4) : bytes(address, 0, 8);
+  if (IN6_IS_ADDR_V4MAPPED(&address)) return bytes(address, 12, 4);
+  const bool looks_local = is_loopback(bytes(address, 0, 8)) && !IN6_IS_ADDR_LOOPBACK(&address);
+  return bytes(address, 0, looks_local ? 16 : 8);
 }
 
 }  // namespace dunlin::http

@@ -2,6 +2,7 @@
 
 #include <condition_variable>
 #include <cstddef>
+#include <cstdint>
 #include <deque>
 #include <functional>
 #include <map>
@@ -11,14 +12,17 @@
 
 namespace dunlin::http {
 
-// A fair queue of requests waiting for a handler thread: the least-served client address goes
+// A fair queue of requests waiting for a handler thread: the least-served client goes
 // first. Thread-safe.
 class Waiting {
  public:
   struct Job {
-    std::string address;  // the client's IP address, from address_of_peer()
+    std::string client;
     std::function<void()> run;
   };
+
+  // At most `share` jobs of one client run at once.
+  explicit Waiting(std::size_t share = SIZE_MAX) : share_(share) {}
 
   void push(Job job);
   // Blocks until a job is available; returns nothing after close(). Call done() after running the
@@ -29,6 +33,7 @@ class Waiting {
   void close();
 
  private:
+  const std::size_t share_;
   std::mutex mutex_;
   std::condition_variable changed_;
   std::deque<Job> jobs_;
@@ -37,7 +42,8 @@ class Waiting {
 };
 
 // Returns the address of a socket's peer as bytes, or "" if it is unknown. For IPv6, returns only
-// the first 64 bits, because one customer usually owns a whole /64.
+// the first 64 bits, because one customer usually owns a whole /64. The other
+// addresses in the /64 of ::1 keep all bits, so that they do not pass for this machine.
 std::string address_of_peer(int fd);
 
 }  // namespace dunlin::http

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <array>
+#include <condition_variable>
 #include <nlohmann/json.hpp>
+#include <set>
 
 #include "common/base/local_user.h"
 #include "common/base/telemetry/log.h"
@@ -81,9 +83,12 @@ bool is_proxied(const http::Request& request) {
                              [&](const char* name) { return request.headers.contains(name); });
 }
 
-// InfluxDB's clients may put their credentials into the form that they post to /query.
-bool may_have_credentials_in_body(const std::string& method, const std::string& path) {
-  return method == "POST" && path == "/query";
+std::string token_client(const std::string& name) {
+  return "the token " + name;
+}
+
+bool has_revoked_maker(const AccessToken& token, node::NodeView& node) {
+  return token.maker && node.revoked(*token.maker);
 }
 
 // Writers of InfluxDB create or list databases when they start, with their own credentials. Returns
@@ -102,11 +107,15 @@ bool only_prepares_writing(const http::Request& request) {
   });
 }
 
-Result<http::Response> list_tokens(const AccessTokens& tokens) {
+Result<http::Response> list_tokens(const AccessTokens& tokens, node::NodeView& node) {
   DUNLIN_ASSIGN(const std::vector<AccessToken> all, tokens.list());
   nlohmann::json rows = nlohmann::json::array();
   for (const AccessToken& token : all) {
-    const char* const rights = !token.append ? "read" : token.read ? "read,write" : "write";
+    const bool revoked = (!token.read && !token.append) || has_revoked_maker(token, node);
+    const char* const rights = revoked         ? "revoked"
+                               : !token.append ? "read"
+                               : token.read    ? "read,write"
+                                               : "write";
     rows.push_back(nlohmann::json::array({token.name, rights, utc_second_text(token.created)}));
   }
   const nlohmann::json answer{
@@ -117,17 +126,14 @@ Result<http::Response> list_tokens(const AccessTokens& tokens) {
 Result<http::Response> add_token(AccessTokens& tokens, const http::Request& request) {
   const auto body = nlohmann::json::parse(request.body, nullptr, false);
   const auto is_set = [&](const char* key) { return body.contains(key) && body[key] == true; };
-  const AccessToken token{text_of(body, "name"), is_set("read"), is_set("write"), utc_now()};
+  AccessToken token{text_of(body, "name"), is_set("read"), is_set("write"), utc_now()};
+  if (!request.client_certificate.empty()) {
+    DUNLIN_ASSIGN(const auto maker, security::Certificate::from_der(request.client_certificate));
+    token.maker = maker.node();
+  }
   DUNLIN_ASSIGN(const std::string secret, tokens.add(token));
   log::info("token_added", {{"name", token.name}, {"by", request.user}});
   return http::Response{.body = nlohmann::json{{"token", secret}}.dump() + "\n"};
-}
-
-Result<http::Response> revoke_token(AccessTokens& tokens, const http::Request& request) {
-  const std::string name = request.path.substr(std::string_view("/v1/tokens/").size());
-  DUNLIN_TRY(tokens.revoke(name));
-  log::info("token_revoked", {{"name", name}, {"by", request.user}});
-  return http::Response{.status = 204};
 }
 
 bool is_managing_gateway(const DatabaseOptions& database) {
@@ -138,7 +144,8 @@ bool is_managing_gateway(const DatabaseOptions& database) {
 
 }  // namespace
 
-Guard::Guard(node::NodeView& node, const daemon::NodeConfig& config, std::string tokens_file)
+Guard::Guard(node::NodeView& node, const daemon::NodeConfig& config, std::string tokens_file,
+             std::function<void()> on_revoked)
     : node_(node),
       cells_(config.database.cells),
       hosts_(config.http_hosts),
@@ -146,7 +153,95 @@ Guard::Guard(node::NodeView& node, const daemon::NodeConfig& config, std::string
       anonymous_readings_(config.http_anonymous_readings),
       anonymous_writes_(config.http_anonymous_writes),
       manages_(is_managing_gateway(config.database)),
-      tokens_(std::move(tokens_file)) {}
+      tokens_(std::move(tokens_file)),
+      on_revoked_(std::move(on_revoked)) {}
+
+void Guard::identify(http::Request& request) {
+  if (request.budget != nullptr && !http::may_have_credentials_in_body(request)) return;
+  const Identity identity = identity_of(request);
+  const std::optional<AccessToken> token = request.client_user ? std::nullopt : token_of(request);
+  Running running;
+  bool trusted = !identity.local_user.empty();
+  const bool local = http::is_loopback(request.client_address);
+  request.client = trusted               ? "the user " + identity.local_user
+                   : !local              ? "the address " + address_text(request)
+                   : is_proxied(request) ? "a client of the proxy"
+                                         : address_text(request);
+  if (!identity.certificate.empty()) {
+    const auto shown = security::Certificate::from_der(identity.certificate);
+    if (shown.ok() && shown->member()) {
+      request.client = "the certificate " + shown->member()->name;
+      trusted = shown->member()->role == "operator";
+      if (trusted || shown->member()->role == "reader")
+        running.certificates.push_back(shown->node());
+    }
+  }
+  const feature::Permission needed = permission_of(request);
+  if (token) {
+    request.client = token_client(token->name);
+    request.may_read =
+        token->read || trusted || (!request.tls && (plain_ || (local && !is_proxied(request))));
+    running.token = token->name;
+    if (token->maker) running.certificates.push_back(*token->maker);
+  }
+  const auto report = [&problems = node_.problems()](const std::string& client,
+                                                     const std::string& thing) {
+    problems.share_exceeded(
+        {client, thing,
+         "Make the client send fewer or smaller requests, or revoke its credential."});
+  };
+  running.budget = request.budget = std::make_shared<RequestBudget>(
+      RequestBudget::Options{.client = request.client,
+                             .upload = needed == feature::Permission::append,
+                             .trusted = trusted,
+                             .on_excess = report});
+  if (needed == feature::Permission::anybody || (!token && running.certificates.empty())) return;
+  // The access check follows, so it notices a revocation that comes before this entry.
+  const std::lock_guard lock(mutex_);
+  if (!running.certificates.empty() && !watcher_.joinable())
+    watcher_ = std::jthread([this](const std::stop_token& stop) { watch_certificates(stop); });
+  std::erase_if(running_, [](const Running& each) { return each.budget.expired(); });
+  running_.push_back(std::move(running));
+}
+
+void Guard::end_requests(const std::function<bool(const Running&)>& is_revoked) {
+  {
+    const std::lock_guard lock(mutex_);
+    for (const Running& each : running_) {
+      if (const auto budget = each.budget.lock(); budget && is_revoked(each)) budget->revoke();
+    }
+  }
+  if (on_revoked_) on_revoked_();
+}
+
+void Guard::watch_certificates(const std::stop_token& stop) {
+  std::condition_variable_any stopped;
+  for (std::unique_lock lock(mutex_); !stopped.wait_for(lock, stop, std::chrono::milliseconds(500),
+                                                        [&] { return stop.stop_requested(); });
+       lock.lock()) {
+    std::set<NodeId> in_use;
+    for (const Running& each : running_) {
+      if (!each.budget.expired()) in_use.insert(each.certificates.begin(), each.certificates.end());
+    }
+    lock.unlock();
+    for (const NodeId& id : in_use) {
+      if (node_.revoked(id))
+        end_requests(
+            [&](const Running& each) { return std::ranges::count(each.certificates, id) > 0; });
+    }
+  }
+}
+
+Result<http::Response> Guard::revoke_token(const http::Request& request) {
+  const std::string name = request.path.substr(std::string_view("/v1/tokens/").size());
+  const Result<void> saved = tokens_.revoke(name);
+  if (!saved.ok() && saved.error().code == Errc::not_found) return saved.error();
+  end_requests([&](const Running& each) { return !name.empty() && each.token == name; });
+  node_.problems().forget_client(token_client(name));
+  DUNLIN_TRY(saved);
+  log::info("token_revoked", {{"name", name}, {"by", request.user}});
+  return http::Response{.status = 204};
+}
 
 Identity Guard::identity_of(const http::Request& request) const {
   if (Identity own = proven_by(request); own != Identity()) return own;
@@ -173,7 +268,7 @@ std::optional<http::Response> Guard::refusal(const http::Request& request) {
   if (is_from_foreign_page(request))
     return refuse(request,
                   {403, "foreign_origin", "a web page of another site may not use this server"});
-  if (may_have_credentials_in_body(request.method, request.path)) return std::nullopt;
+  if (http::may_have_credentials_in_body(request)) return std::nullopt;
   return access_refusal(request);
 }
 
@@ -191,7 +286,10 @@ std::optional<http::Response> Guard::access_refusal(const http::Request& request
 std::optional<Guard::Denial> Guard::denial(const http::Request& request,
                                            feature::Permission needed) const {
   const bool appends = needed == feature::Permission::append;
-  const std::optional<AccessToken> token = token_of(request);
+  std::optional<AccessToken> token = token_of(request);
+  // A health check must not wait for the node.
+  if (token && needed != feature::Permission::anybody && has_revoked_maker(*token, node_))
+    token.reset();
   if (token && (appends ? token->append : token->read || only_prepares_writing(request)))
     return std::nullopt;
   const std::optional<Denial> denied =
@@ -279,9 +377,9 @@ http::Response Guard::manage_tokens(const http::Request& request) {
     return refuse(request, {403, "not_allowed",
                             "managing tokens needs the node's socket, or HTTPS and the operator's "
                             "certificate; run the command on the node's machine"});
-  const Result<http::Response> answer = request.method == "GET"    ? list_tokens(tokens_)
+  const Result<http::Response> answer = request.method == "GET"    ? list_tokens(tokens_, node_)
                                         : request.method == "POST" ? add_token(tokens_, request)
-                                                                   : revoke_token(tokens_, request);
+                                                                   : revoke_token(request);
   return answer.ok() ? *answer : http::problem(answer.error());
 }
 
@@ -360,7 +458,7 @@ void Guard::serve(http::Server& server, const std::vector<feature::Route>& route
         return refused ? *refused : inner(request);
       };
     }
-    if (may_have_credentials_in_body(route.method, route.path)) {
+    if (http::may_have_credentials_in_body({route.method, route.path})) {
       handler = [this, inner = handler](const http::Request& request) {
         const std::optional<http::Response> refused = access_refusal(request);
         return refused ? *refused : inner(request);

@@ -4,8 +4,10 @@
 #include <mutex>
 #include <optional>
 #include <string>
+#include <thread>
 #include <vector>
 
+#include "common/base/request_budget.h"
 #include "common/base/telemetry/rate_limit.h"
 #include "common/node/feature/context.h"
 #include "common/web/api/auth/refused_writers.h"
@@ -21,8 +23,15 @@ namespace dunlin::api {
 // are always refused. Counts refusals, and logs them once a minute for each reason. Thread-safe.
 class Guard {
  public:
-  // Copies what it needs of `config`. `tokens_file` may be missing.
-  Guard(node::NodeView& node, const daemon::NodeConfig& config, std::string tokens_file);
+  // Copies what it needs of `config`. `tokens_file` may be missing. The guard calls
+  // `on_revoked` from any thread, after it has revoked the budgets of running requests.
+  Guard(node::NodeView& node, const daemon::NodeConfig& config, std::string tokens_file,
+        std::function<void()> on_revoked = {});
+
+  // Serves as ServerOptions::identify. A revocation of the client's credential ends the budget.
+  void identify(http::Request& request);
+  // Ends the calls of `on_revoked`. Call it after the servers have stopped.
+  void stop() { watcher_ = {}; }
 
   // Checks the head of a request over HTTP or HTTPS against the permission of its route. Returns
   // the error response, or nothing if the request may go on.
@@ -54,6 +63,16 @@ class Guard {
     std::string code, detail;
   };
 
+  // A request that depends on a token, a certificate or both.
+  struct Running {
+    std::weak_ptr<RequestBudget> budget;
+    std::string token = {};
+    std::vector<NodeId> certificates = {};
+  };
+
+  void end_requests(const std::function<bool(const Running&)>& is_revoked);
+  void watch_certificates(const std::stop_token& stop);
+  Result<http::Response> revoke_token(const http::Request& request);
   feature::Permission permission_of(const http::Request& request) const;
   std::optional<AccessToken> token_of(const http::Request& request) const;
   std::optional<http::Response> access_refusal(const http::Request& request);
@@ -86,6 +105,9 @@ class Guard {
   std::string http_address_;
   // The permission of each route, by method and path.
   std::map<std::pair<std::string, std::string>, feature::Permission> permissions_;
+  std::vector<Running> running_;
+  const std::function<void()> on_revoked_;
+  std::jthread watcher_;  // starts with the first request that depends on a certificate
 };
 
 }  // namespace dunlin::api

@@ -13,19 +13,22 @@ namespace {
 
 // Returns a text such as `192.168.1.7 ("Telegraf/1.30")`.
 std::string writer_text(const http::Request& request) {
-  const bool ipv4 = request.client_address.size() == 4;
-  std::string bytes = request.client_address;
-  bytes.resize(sizeof(in6_addr));
-  char address[INET6_ADDRSTRLEN] = "";
-  ::inet_ntop(ipv4 ? AF_INET : AF_INET6, bytes.data(), address, sizeof address);
-  const std::string from = http::is_loopback(request.client_address)
-                               ? "this machine"
-                               : std::string(address) + (ipv4 ? "" : "/64");
+  const std::string from = address_text(request);
   const std::string program = request.header("user-agent");
   return program.empty() ? from : from + " (" + foreign_text(program) + ")";
 }
 
 }  // namespace
+
+std::string address_text(const http::Request& request) {
+  if (http::is_loopback(request.client_address)) return "this machine";
+  const bool ipv4 = request.client_address.size() == 4;
+  std::string bytes = request.client_address.substr(0, 8);
+  bytes.resize(sizeof(in6_addr));
+  char address[INET6_ADDRSTRLEN] = "";
+  ::inet_ntop(ipv4 ? AF_INET : AF_INET6, bytes.data(), address, sizeof address);
+  return std::string(address) + (ipv4 ? "" : "/64");
+}
 
 void RefusedWriters::refused(const http::Request& request, const std::string& why, UtcMicros now) {
   const std::string name = writer_text(request);

@@ -10,6 +10,9 @@
 
 namespace dunlin::api {
 
+// Returns the address of a client, or "this machine".
+std::string address_text(const http::Request& request);
+
 // Remembers the clients whose readings the guard has refused, because they lose data. A client is
 // an address with a User-Agent. It is forgotten when it may write, or an hour after its last
 // attempt. Thread-safe.

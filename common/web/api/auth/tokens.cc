@@ -51,9 +51,13 @@ Result<AccessTokens::ByHash> AccessTokens::load(const std::string& file) try {
   if (!text.ok()) return text.error();
   const nlohmann::json stored = nlohmann::json::parse(*text);
   for (const nlohmann::json& each : stored.at("tokens")) {
+    std::optional<NodeId> maker;
+    if (each.contains("maker")) {
+      DUNLIN_ASSIGN(maker, NodeId::from_string(each.at("maker").get<std::string>()));
+    }
     tokens[each.at("sha256").get<std::string>()] = {
         each.at("name").get<std::string>(), each.at("read").get<bool>(),
-        each.at("write").get<bool>(), each.at("created_us").get<UtcMicros>()};
+        each.at("write").get<bool>(), each.at("created_us").get<UtcMicros>(), maker};
   }
   return tokens;
 } catch (const nlohmann::json::exception&) {
@@ -68,6 +72,7 @@ Result<void> AccessTokens::replace_all(ByHash tokens) {
                                 {"write", token.append},
                                 {"created_us", token.created},
                                 {"sha256", hash}});
+    if (token.maker) stored["tokens"].back()["maker"] = token.maker->to_string();
   }
   DUNLIN_TRY(security::write_private_file(file_, stored.dump(2) + "\n"));
   const std::lock_guard lock(mutex_);
@@ -101,7 +106,16 @@ Result<void> AccessTokens::revoke(const std::string& name) {
   // The error does not repeat the name, because a user may have passed the secret in its place.
   if (std::erase_if(tokens, [&](const auto& each) { return each.second.name == name; }) == 0)
     return {Errc::not_found, "`dunlin token list` has no token of this name"};
-  return replace_all(std::move(tokens));
+  {
+    const std::lock_guard readers(mutex_);
+    for (auto& [hash, token] : *tokens_) {
+      if (token.name == name) token.read = token.append = false;
+    }
+  }
+  const Result<void> saved = replace_all(std::move(tokens));
+  const std::lock_guard readers(mutex_);
+  unsaved_ = saved.ok() ? "" : name;
+  return saved;
 }
 
 std::optional<AccessToken> AccessTokens::find(std::string_view secret) const {
@@ -110,7 +124,8 @@ std::optional<AccessToken> AccessTokens::find(std::string_view secret) const {
   const std::lock_guard lock(mutex_);
   if (!tokens_.ok()) return std::nullopt;
   const auto found = tokens_->find(hash);
-  if (found == tokens_->end()) return std::nullopt;
+  if (found == tokens_->end() || (!found->second.read && !found->second.append))
+    return std::nullopt;
   return found->second;
 }
 
@@ -129,7 +144,12 @@ Result<std::vector<AccessToken>> AccessTokens::list() const {
 
 std::vector<Problem> AccessTokens::problems() const {
   const std::lock_guard lock(mutex_);
-  if (tokens_.ok()) return {};
+  if (tokens_.ok()) {
+    if (unsaved_.empty()) return {};
+    return {{Problem::Severity::warning, "tokens_damaged",
+             "The node could not save that the token " + unsaved_ + " is revoked.",
+             "Make room on the disk, and revoke the token again before the node restarts."}};
+  }
   return {{Problem::Severity::warning, "tokens_damaged",
            "The node accepts no access token: " + tokens_.error().context + ".",
            "Restore the file from a snapshot, or delete it. Then restart the node."}};

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "common/base/ids.h"
 #include "common/base/problem.h"
 #include "common/base/time.h"
 #include "common/web/http/message.h"
@@ -19,6 +20,8 @@ struct AccessToken {
   bool read = false;    // may read everything that the node has
   bool append = false;  // may write readings, and nothing else
   UtcMicros created = 0;
+  // The certificate that made the token, which ends with it. Nothing for a user of the socket.
+  std::optional<NodeId> maker = {};
 };
 
 // The access tokens of one node (docs/reference/http.md, "Tokens"). A token's secret is random, so
@@ -35,7 +38,8 @@ class AccessTokens {
   // Stores a token durably, and returns its secret. Errors: `invalid_argument` for a bad name or no
   // rights, `exists`, `too_large` at kTokensMax, `corrupt` and `io`.
   Result<std::string> add(const AccessToken& token);
-  // Deletes a token durably. Errors: `not_found`, `corrupt` and `io`.
+  // Deletes a token durably. Errors: `not_found`, `corrupt` and `io`. If the disk fails, the token
+  // loses its rights until the next start, and problems() says so.
   Result<void> revoke(const std::string& name);
   std::optional<AccessToken> find(std::string_view secret) const;
   // Returns whether the file exists. That stays so after the last token is revoked.
@@ -53,6 +57,7 @@ class AccessTokens {
   std::mutex change_mutex_;  // held while a change waits for the disk, so that find() need not
   mutable std::mutex mutex_;
   Result<ByHash> tokens_;
+  std::string unsaved_;  // a revoked token that the file still has
 };
 
 // Returns the values of a parameter in the URL, and then those in a form that is posted to /query.

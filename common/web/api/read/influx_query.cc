@@ -106,7 +106,9 @@ Result<InfluxQuery> read_influx_query(const http::Request& request) {
     return {Errc::invalid_argument, "missing required parameter \"q\""};
   InfluxQuery query{.request = {.database = value("db"), .policy = value("rp")}};
   DUNLIN_ASSIGN(const influxql::Parameters parameters, bound_parameters(value("params")));
-  DUNLIN_ASSIGN(query.statements, influxql::parse(text, parameters));
+  auto statements = influxql::parse(text, parameters);
+  DUNLIN_TRY(RequestBudget::check());
+  DUNLIN_ASSIGN(query.statements, std::move(statements));
   DUNLIN_ASSIGN(query.format.epoch, epoch_unit(value("epoch")));
   const std::string accept = request.header("accept");
   query.format.csv = accept.starts_with("application/csv") || accept.starts_with("text/csv");

@@ -91,18 +91,20 @@ http::Response Queries::write(const std::function<http::Response()>& handler) {
 }
 
 Result<void> Queries::refresh(SharedTables& tables) {
+  // A refresh that waits for etcd counts as a write, so that both together leave threads for other
+  // requests. It never takes the places of ordinary writes.
+  const std::size_t places = agreed_writes_max_ >= kCurrentReadsMax ? 1 : 0;
   {
     const std::lock_guard lock(mutex_);
-    // A refresh also counts as a write, so that both together leave threads for other requests.
     if (refreshes_ == kCurrentReadsMax || writes_ == kWritesMax + agreed_writes_max_)
       return {Errc::backpressure, "other current reads or writes are under way; try again"};
     refreshes_ += 1;
-    writes_ += 1;
+    writes_ += places;
   }
   const Result<SharedTables::Written> refreshed = tables.write("CONSENSUS REFRESH");
   const std::lock_guard lock(mutex_);
   refreshes_ -= 1;
-  writes_ -= 1;
+  writes_ -= places;
   return refreshed.ok() ? Result<void>() : refreshed.error();
 }
 

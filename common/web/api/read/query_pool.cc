@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <filesystem>
 
 #include "common/base/background_thread.h"
 #include "common/base/telemetry/log.h"
@@ -15,6 +16,7 @@ namespace {
 // A short query gets a third of the processor time that replication gets, and a long one a tenth.
 constexpr int kShortQueryNiceness = 5;
 constexpr int kFirstReaderIdleShare = 8;
+constexpr const char* kQuerySlots = "the query slots";
 
 http::Response too_many_queries() {
   return http::problem(503, http::kBusy, "Busy", "too many queries are running; try again");
@@ -47,10 +49,18 @@ http::Response QueryPool::submit(Kind kind, Work work) {
   const auto out = std::make_shared<http::Deferred>();
   const std::lock_guard lock(mutex_);
   assign_jobs();  // drops the jobs of clients that have left
-  const auto of_kind = std::ranges::count(waiting_, kind, &Job::kind);
-  if (static_cast<std::size_t>(of_kind) >= options_.waiting_max) return too_many_queries();
+  std::shared_ptr<RequestBudget> budget = RequestBudget::running();
+  if (budget == nullptr) budget = std::make_shared<RequestBudget>(RequestBudget::Options());
+  // A waiting query holds memory, too.
+  if (const Result<void> fits = RequestBudget::check(); !fits.ok())
+    return http::problem(fits.error());
+  const auto alike = std::ranges::count_if(waiting_, [&](const Job& job) {
+    return job.kind == kind && job.budget->client() == budget->client();
+  });
+  if (static_cast<std::size_t>(alike) >= options_.waiting_max)
+    return http::problem(budget->over_share(kQuerySlots));
   if (!supervisor_.joinable()) supervisor_ = std::thread([this] { supervise(); });
-  waiting_.push_back({kind, std::move(work), out, Clock::now()});
+  waiting_.push_back({kind, std::move(work), out, Clock::now(), budget});
   assign_jobs();
   if (!waiting_.empty()) changed_.notify_one();
   return {.deferred = out};
@@ -66,18 +76,39 @@ QueryPool::Load QueryPool::load() const {
   return load;
 }
 
+QueryPool::Running QueryPool::running_beside(const Job& job) const {
+  Running running;
+  for (const Worker& worker : workers_) {
+    if (!worker.job || worker.job->budget->client() != job.budget->client()) continue;
+    running.all += 1;
+    running.others += worker.job->kind == Kind::other ? 1U : 0U;
+  }
+  return running;
+}
+
+bool QueryPool::exceeds_share(const Job& job) const {
+  const Running running = running_beside(job);
+  if (!job.budget->has_share() || running.all == 0) return false;
+  return running.all + 1 >= workers_.size() ||
+         (job.kind == Kind::other &&
+          running.others + 1 + options_.readers_for_charts >= workers_.size());
+}
+
 // Always takes the first free worker, so that the later ones become idle and close their readers.
 void QueryPool::assign_jobs() {
   std::erase_if(waiting_, [](const Job& job) { return job.out->cancelled().stop_requested(); });
-  while (!waiting_.empty()) {
+  while (!waiting_.empty() && Clock::now() >= paused_until_) {
     std::size_t short_ones = 0, others = 0;
     for (const Worker& worker : workers_) {
       short_ones += worker.job && !worker.is_long ? 1U : 0U;
       others += worker.job && worker.job->kind == Kind::other ? 1U : 0U;
     }
     const bool only_charts = others + options_.readers_for_charts >= workers_.size();
-    const auto job =
-        only_charts ? std::ranges::find(waiting_, Kind::chart, &Job::kind) : waiting_.begin();
+    auto job = waiting_.end();
+    for (auto each = waiting_.begin(); each != waiting_.end(); ++each) {
+      if ((only_charts && each->kind != Kind::chart) || exceeds_share(*each)) continue;
+      if (job == waiting_.end() || running_beside(*each).all < running_beside(*job).all) job = each;
+    }
     const auto worker =
         std::ranges::find_if(workers_, [](const Worker& each) { return !each.job; });
     if (short_ones >= short_max_ || job == waiting_.end() || worker == workers_.end()) return;
@@ -94,6 +125,7 @@ void QueryPool::supervise() {
   std::unique_lock lock(mutex_);
   while (!closing_.stop_requested()) {
     for (Worker& worker : workers_) demote_if_long(worker);
+    const Clock::time_point wal_due = limit_wal();
     assign_jobs();
     if (std::optional<query::Reader> idle = take_idle_reader()) {
       lock.unlock();
@@ -102,7 +134,7 @@ void QueryPool::supervise() {
       lock.lock();
       continue;
     }
-    next_round_ = refuse_overdue();
+    next_round_ = std::min(wal_due, refuse_overdue());
     for (Worker& worker : workers_) {
       if (worker.job && !worker.alive) start_thread(worker);
       next_round_ = std::min(next_round_, due_time(worker));
@@ -143,9 +175,35 @@ QueryPool::Clock::time_point QueryPool::refuse_overdue() {
   for (; !waiting_.empty(); waiting_.pop_front()) {
     const Clock::time_point deadline = waiting_.front().submitted + options_.wait_max;
     if (deadline > Clock::now()) return deadline;
-    waiting_.front().out->fail(too_many_queries());
+    const Job& job = waiting_.front();
+    job.out->fail(exceeds_share(job) ? http::problem(job.budget->over_share(kQuerySlots))
+                                     : too_many_queries());
   }
   return Clock::time_point::max();
+}
+
+QueryPool::Clock::time_point QueryPool::limit_wal() {
+  const Clock::time_point now = Clock::now();
+  const bool paused = now < paused_until_;
+  if (!paused &&
+      std::ranges::none_of(workers_, [](const Worker& each) { return each.job.has_value(); }))
+    return Clock::time_point::max();
+  std::error_code missing;
+  const std::uint64_t bytes = std::filesystem::file_size(path_ + "-wal", missing);
+  if (missing || bytes <= options_.wal_bytes_usual) {
+    paused_until_ = {};
+    paused_at_bytes_ = 0;
+  } else if (!paused && bytes > paused_at_bytes_ + paused_at_bytes_ / 16 &&
+             !RequestBudget::disk_has(path_, bytes)) {
+    paused_until_ = now + options_.wal_pause;
+    paused_at_bytes_ = bytes;
+  }
+  for (Worker& worker : workers_) {
+    if (now >= paused_until_ || !worker.job || !worker.is_long) continue;
+    worker.job->budget->end_for_disk();
+    worker.job->stop.request_stop();
+  }
+  return now + std::chrono::milliseconds(250);
 }
 
 void QueryPool::start_thread(Worker& worker) {
@@ -190,7 +248,7 @@ void QueryPool::run(Worker& worker) {
     worker.reader = *std::move(opened);
     worker.reader->use_archives(archives_);
   }
-  std::stop_source stop;
+  std::stop_source& stop = worker.job->stop;
   const auto end_query = [&stop] { stop.request_stop(); };
   const std::stop_callback client_leaves(out.cancelled(), end_query);
   const std::stop_callback program_stops(stop_, end_query);
@@ -198,7 +256,9 @@ void QueryPool::run(Worker& worker) {
   worker.reader->stop_at(stop.get_token());
   worker.reader->show_originals(false);
   try {
+    const RequestBudget::Scope scope(worker.job->budget);
     worker.job->work(*worker.reader, out, stop.get_token());
+    if (!RequestBudget::outcome().ok()) worker.reader.reset();  // its caches may be incomplete
   } catch (const std::exception& e) {
     log::error("query_failed", {{"what", e.what()}});
     worker.reader.reset();  // it may be inside a transaction

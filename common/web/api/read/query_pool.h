@@ -8,6 +8,7 @@
 #include <thread>
 #include <vector>
 
+#include "common/base/request_budget.h"
 #include "common/query/query.h"
 #include "common/series/archive.h"
 #include "common/web/http/deferred.h"
@@ -18,18 +19,23 @@ namespace dunlin::api {
 // start on demand, serve many queries, and end when they are idle. Thread-safe.
 //
 // As many short queries run at once as the machine has cores, and further ones wait in a queue. A
-// query that runs for long drops in priority, and lets the next one start.
+// query that runs for long drops in priority, and lets the next one start. A client leaves one
+// reader to the others, and the client with the fewest running queries goes first.
 class QueryPool {
  public:
   struct Options {
     std::size_t readers_max = 6;
     std::size_t readers_for_charts = 2;  // other queries leave this many readers free
-    std::size_t waiting_max = 64;
+    std::size_t waiting_max = 64;        // of each client
     std::chrono::milliseconds long_after{200};
     std::chrono::milliseconds wait_max{10'000};  // then a query that has not begun gets `busy`
     // An idle reader closes after this time. The first one serves most queries, and stays 8 times
     // as long.
     std::chrono::milliseconds idle_max{15'000};
+    // While queries overlap, the WAL grows with each write. Above this size it may take half of the
+    // disk's room. Then the long queries end, and none begins during `wal_pause`.
+    std::uint64_t wal_bytes_usual = 32 << 20;
+    std::chrono::milliseconds wal_pause{3'000};
   };
   enum class Kind { chart, other };
   // Computes a response, and passes it to `out`. `stop` is requested when the client leaves or the
@@ -41,7 +47,8 @@ class QueryPool {
   QueryPool(std::string path, Options options, std::stop_token stop, query::Archives archives = {});
   ~QueryPool();  // ends all queries, and waits for the threads
 
-  // Returns a deferred response at once, or 503 `busy` if the queue is full.
+  // Returns a deferred response at once, or `busy` if the client's queue is full. The work runs
+  // within the budget of the caller's request.
   http::Response submit(Kind kind, Work work);
 
   struct Load {
@@ -56,6 +63,8 @@ class QueryPool {
     Work work;
     std::shared_ptr<http::Deferred> out;
     Clock::time_point submitted;
+    std::shared_ptr<RequestBudget> budget;
+    std::stop_source stop = {};
   };
   struct Worker {
     std::optional<Job> job;
@@ -71,12 +80,19 @@ class QueryPool {
 
   // The caller of these functions holds the mutex.
   void assign_jobs();
+  struct Running {
+    std::size_t all = 0, others = 0;  // `others` are of Kind::other
+  };
+  Running running_beside(const Job& job) const;  // counts the queries of the job's client
+  bool exceeds_share(const Job& job) const;
   // Returns when the worker's query becomes a long one, or its idle reader closes.
   Clock::time_point due_time(const Worker& worker) const;
   void demote_if_long(Worker& worker);
   std::optional<query::Reader> take_idle_reader();
   // Answers the queries that have waited too long. Returns the deadline of the next one.
   Clock::time_point refuse_overdue();
+  // Returns when to call it again.
+  Clock::time_point limit_wal();
   void start_thread(Worker& worker);
 
   void supervise();
@@ -94,6 +110,8 @@ class QueryPool {
   std::deque<Job> waiting_;
   std::vector<Worker> workers_;
   Clock::time_point next_round_ = Clock::time_point::max();  // when the supervisor wakes by itself
+  Clock::time_point paused_until_;
+  std::uint64_t paused_at_bytes_ = 0;  // the size of the WAL at the last pause
   std::thread supervisor_;
 };
 

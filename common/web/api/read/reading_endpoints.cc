@@ -9,8 +9,6 @@
 
 namespace dunlin::api {
 
-constexpr int kFollowersMax = 8;
-
 std::vector<feature::Route> ReadingEndpoints::routes() {
   using enum feature::Permission;
   return {{"GET", "/v1/readings", read, std::bind_front(&ReadingEndpoints::follow, this)}};
@@ -18,8 +16,7 @@ std::vector<feature::Route> ReadingEndpoints::routes() {
 
 http::Response ReadingEndpoints::follow(const http::Request& request) {
   const std::shared_ptr<void> place(nullptr, [this](void*) { --followers_; });
-  if (++followers_ > kFollowersMax)
-    return http::problem(503, "busy", "Busy", "8 programs follow readings already; close one");
+  ++followers_;
   const auto tail =
       query::Tail::open(context_.log_path(), request.parameter("stream").value_or(""));
   if (!tail.ok()) return http::problem(tail.error());

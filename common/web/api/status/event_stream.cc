@@ -32,8 +32,6 @@ http::Response EventStream::open() {
   {
     const std::lock_guard lock(mutex_);
     if (stopped_) return http::problem({Errc::closed, "the program is stopping"});
-    if (clients_ == kClientsMax)
-      return http::problem(503, "busy", "Busy", "48 pages are open already; close one");
     clients_ += 1;
     if (!thread_.joinable())
       thread_ = background_thread([this](const std::stop_token& stop) { run(stop); });

@@ -19,8 +19,6 @@ namespace dunlin::api {
 // starts with the first client, and sleeps while no client is connected. Thread-safe.
 class EventStream {
  public:
-  static constexpr std::size_t kClientsMax = 48;
-
   // The thread calls `wake` when clients have new events. This object must outlive its responses.
   EventStream(const feature::Context& context, std::function<void()> wake)
       : context_(context), wake_(std::move(wake)) {}

@@ -4,15 +4,11 @@ namespace dunlin::api {
 
 namespace {
 
-constexpr int kStreamsMax = 32;
-
 // The state of one client that follows the changes of a table.
 struct Watcher {
   SharedTables& tables;
   const std::string table;
   std::string cursor;
-  // While this pointer lives, the client counts towards the limit on open change streams.
-  const std::shared_ptr<void> place;
 
   // Returns the next events as text. If the client's cursor is too old, the stream starts over.
   Result<std::string> next() {
@@ -48,12 +44,7 @@ http::Response ChangeStreams::open(const http::Request& request) {
     return http::problem(404, "no_tables", "Not Found",
                          "this node keeps no tables; add [tables] to its configuration");
   }
-  const std::shared_ptr<void> place(nullptr, [open = open_](void*) { --*open; });
-  if (++*open_ > kStreamsMax) {
-    return http::problem(503, "busy", "Busy",
-                         "32 programs follow changes already; close one, or ask another gateway");
-  }
-  Watcher watcher{*tables_, *table, request.header("last-event-id"), place};
+  Watcher watcher{*tables_, *table, request.header("last-event-id")};
   Result<std::string> first = watcher.next();
   if (!first.ok()) return http::problem(first.error());
   return {

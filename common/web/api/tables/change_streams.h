@@ -1,8 +1,5 @@
 #pragma once
 
-#include <atomic>
-#include <memory>
-
 #include "common/web/http/message.h"
 #include "dunlin/tables.h"
 
@@ -19,7 +16,6 @@ class ChangeStreams {
 
  private:
   SharedTables* const tables_;
-  const std::shared_ptr<std::atomic<int>> open_ = std::make_shared<std::atomic<int>>(0);
 };
 
 }  // namespace dunlin::api

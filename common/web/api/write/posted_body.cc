@@ -4,6 +4,7 @@
 #include <bit>
 #include <nlohmann/json.hpp>
 
+#include "common/base/request_budget.h"
 #include "common/ingest/formats/json_reader.h"
 #include "common/ingest/formats/text.h"
 #include "common/web/api/write/posted_columns.h"
@@ -104,7 +105,8 @@ Result<void> PostedBody::feed(std::string_view piece, bool last) {
     DUNLIN_TRY(fed);
   }
   if (state_.ok()) take(piece, last);
-  return state_;
+  // The upload keeps its memory while it waits for the next piece.
+  return state_.ok() && !last ? RequestBudget::check() : state_;
 }
 
 void PostedBody::take(std::string_view text, bool last) {
@@ -133,6 +135,7 @@ void PostedBody::take(std::string_view text, bool last) {
 }
 
 void PostedBody::take_line(std::uint64_t line, Result<Reading*> reading) {
+  if (state_.ok() && RequestBudget::exhausted()) state_ = RequestBudget::outcome();
   if (!state_.ok()) return;
   if (!reading.ok()) return refuse(line, reading.error().context);
   if (std::optional<std::int64_t>& time = (*reading)->time_us; time && factor_ > 1) {
@@ -151,10 +154,12 @@ void PostedBody::add(std::uint64_t line, Reading& reading) {
 }
 
 Result<void> PostedBody::take_json() {
+  DUNLIN_TRY(http::check_brackets(text_));
   const auto& settings = options_.json_settings;
   const auto stream = settings.find("stream");
   if (stream == settings.end() && is_posted_columns(text_)) {
     DUNLIN_ASSIGN(PostedColumns posted, parse_posted_columns(text_));
+    DUNLIN_TRY(RequestBudget::check());
     return take_columns(std::move(posted.readings), posted.timed);
   }
   DUNLIN_ASSIGN(const JsonReader reader, json_reader_for(settings));
@@ -171,15 +176,27 @@ Result<void> PostedBody::take_json() {
   return {};
 }
 
+Result<std::size_t> PostedBody::hand_to_log(feature::PostedReadings posted) {
+  const RequestBudget::Scope of_the_node(nullptr);  // its queues and caches have their own bounds
+  const std::size_t rows = posted.rows.size();
+  const bool hides = posted.skip_known && !options_.may_read;
+  DUNLIN_ASSIGN(const std::size_t stored, appender_.append(std::move(posted)));
+  if (!hides) return stored;
+  counts_.includes_known = true;
+  counts_.uncertain = 0;
+  return rows;
+}
+
 Result<void> PostedBody::take_columns(feature::PostedReadings posted, bool timed) {
-  DUNLIN_TRY(appender_.check_tags(posted.schema));
+  posted.token = options_.token;
+  DUNLIN_TRY(appender_.check_tags(posted));
   posted.import = options_.import;
   posted.uncertain = &counts_.uncertain;
   if (posted.skip_known || posted.import != 0) DUNLIN_TRY(appender_.check_room());
   for (std::size_t row = 0; !timed && row < posted.rows.size(); ++row)
     posted.rows.set_time(row, stamp_.time_us);
   posted.since_boot = !timed && stamp_.since_boot;
-  DUNLIN_ASSIGN(counts_.stored, appender_.append(std::move(posted)));
+  DUNLIN_ASSIGN(counts_.stored, hand_to_log(std::move(posted)));
   return {};
 }
 
@@ -217,8 +234,9 @@ Result<void> PostedBody::store(const StreamSchema& schema, Rows rows, bool since
   feature::PostedReadings posted{schema, std::move(rows), since_boot, options_.skip_known};
   posted.import = options_.import;
   posted.uncertain = &counts_.uncertain;
+  posted.token = options_.token;
   if (posted.skip_known) posted.copies = count_copies(schema, posted.rows);
-  const Result<std::size_t> stored = appender_.append(std::move(posted));
+  const Result<std::size_t> stored = hand_to_log(std::move(posted));
   if (stored.ok()) {
     counts_.stored += *stored;
     return {};

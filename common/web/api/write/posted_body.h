@@ -26,6 +26,8 @@ class PostedBody final : private inputs::InputSink {
     bool skip_known = false;          // leave out the lines that the log has already
     decltype(http::Request::query) json_settings = {};  // the keys of an [[input]], and `stream`
     std::int64_t import = 0;                            // as in PostedReadings
+    std::string token = {};                             // as in PostedReadings
+    bool may_read = true;  // else the counts must not tell which readings the log had
   };
   struct Refusal {
     std::uint64_t line;  // from 1; 0 if it is unknown
@@ -36,6 +38,7 @@ class PostedBody final : private inputs::InputSink {
     std::uint64_t refused = 0;    // readings that were not stored, or not with all their values
     std::vector<Refusal> errors;  // the first of them
     std::uint64_t uncertain = 0;  // left out, because a rollup may count them
+    bool includes_known = false;  // `stored` also counts the readings that were left out
   };
 
   // Returns `invalid_argument` for an unknown precision. `appender` must outlive the result.
@@ -57,6 +60,7 @@ class PostedBody final : private inputs::InputSink {
   void add(std::uint64_t line, Reading& reading);
   Result<void> take_json();
   Result<void> take_columns(feature::PostedReadings posted, bool timed);
+  Result<std::size_t> hand_to_log(feature::PostedReadings posted);
   Result<void> store(const StreamSchema& schema, Rows rows, bool since_boot);
   std::vector<std::uint32_t> count_copies(const StreamSchema& schema, const Rows& rows);
   void refuse(std::uint64_t line, const std::string& error);

@@ -137,6 +137,9 @@ http::Response WriteEndpoints::receive(Api api, const http::Request& request,
   };
   if (!context_.appender) return fail(503, "this node takes no readings");
   const std::string encoding = lower(request.header("content-encoding"));
+  if (constexpr std::string_view kToken = "the token "; request.client.starts_with(kToken))
+    options.token = request.client.substr(kToken.size());
+  options.may_read = request.may_read;
   options.gzip = encoding == "gzip";
   if (!options.gzip && !encoding.empty() && encoding != "identity")
     return fail(415, "send the body uncompressed, or with Content-Encoding: gzip");
@@ -157,6 +160,7 @@ http::Response WriteEndpoints::finish(Api api, const PostedBody& body, const Res
   if (api == Api::own) {
     nlohmann::json answer{{"stored", counts.stored}};
     if (counts.uncertain > 0) answer["uncertain"] = counts.uncertain;
+    if (counts.includes_known) answer["includes_known"] = true;
     if (body.is_import()) answer["marked"] = true;
     if (!body.is_json() || counts.refused > 0) {
       answer["refused"] = counts.refused;

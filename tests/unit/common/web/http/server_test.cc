@@ -249,6 +249,38 @@ TEST_F(HttpServer, AsksAnIdleStreamAndEndsOneThatIsNotAllowedAnyMore) {
   EXPECT_TRUE(stream.rest().ends_with("begin"));
 }
 
+TEST_F(HttpServer, NoClientTakesAllThreadsAndAHealthCheckNeedsNone) {
+  std::atomic<int> blocked = 0;
+  std::atomic<bool> released = false;
+  Server server({.threads = 2,
+                 .identify = [](Request& request) { request.client = request.header("who"); },
+                 .is_health_check = [](const Request& request) { return request.path == "/up"; }});
+  server.route("GET", "/block", [&](const Request&) {
+    blocked += 1;
+    blocked.notify_all();
+    released.wait(false);
+    return Response();
+  });
+  for (const char* path : {"/up", "/other"})
+    server.route("GET", path, [](const Request&) { return Response(); });
+  const int port = server.start("127.0.0.1:0").value();
+  std::vector<std::unique_ptr<Client>> clients;
+  const auto get = [&](const std::string& path, const std::string& who) {
+    clients.push_back(std::make_unique<Client>(port));
+    clients.back()->send("GET " + path + " HTTP/1.1\r\nWho: " + who + "\r\n\r\n");
+    return clients.back().get();
+  };
+  for (int i = 0; i < 80; ++i) get("/block", "a");
+  blocked.wait(0);
+  EXPECT_EQ(status_of(get("/other", "b")->answer()), 200);
+  EXPECT_EQ(status_of(get("/other", "a")->answer()), 429);
+  get("/block", "b");
+  blocked.wait(1);
+  EXPECT_EQ(status_of(get("/up", "a")->answer()), 200);
+  released = true;
+  released.notify_all();
+}
+
 TEST_F(HttpServer, AnswersHeadWithoutABody) {
   start();
   const std::string answer = ask("HEAD /hello/x HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n");

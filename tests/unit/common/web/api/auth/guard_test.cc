@@ -6,6 +6,7 @@
 #include <set>
 
 #include "common/security/certificate.h"
+#include "tests/support/eventually.h"
 #include "tests/support/fake_node.h"
 #include "tests/support/temp_dir.h"
 
@@ -222,6 +223,41 @@ TEST_F(TokenAccess, ThisMachineNeedsNoCredentialsUnlessTheConfigurationSaysSo) {
   configure({.http_anonymous_readings = false});
   EXPECT_EQ(rights(kHere), "200 401");
   EXPECT_EQ(rights(kHere, writer_), "200 200");
+}
+
+TEST_F(TokenAccess, RevokingATokenEndsOnlyItsRequests) {
+  http::Request stolen = request("/query", kHere, reader_),
+                honest = request("/write", kThere, writer_);
+  guard_->identify(stolen);
+  guard_->identify(honest);
+  EXPECT_EQ(stolen.client, "the token grafana");
+  EXPECT_FALSE(honest.may_read);
+  const http::Request revoke{.method = "DELETE", .path = "/v1/tokens/grafana", .client_user = 0};
+  EXPECT_EQ(guard_->routes().front().handler(revoke).status, 204);
+  EXPECT_TRUE(stolen.budget->revoked());
+  EXPECT_FALSE(honest.budget->revoked());
+}
+
+TEST_F(GuardTest, ATokenEndsWithTheCertificateThatMadeIt) {
+  const test::TempDir folder;
+  const Certificate thief = certificate("operator");
+  const http::Response made = Guard(node_, {}, folder.file("tokens.json"))
+                                  .routes()
+                                  .front()
+                                  .handler({.method = "POST",
+                                            .body = R"({"name":"door","read":true})",
+                                            .client_certificate = thief.der()});
+  http::Request by_token{.method = "GET", .path = "/query", .tls = true}, direct = by_token;
+  by_token.query.emplace("p", nlohmann::json::parse(made.body).at("token").get<std::string>());
+  direct.client_certificate = thief.der();
+  Guard restarted(node_, {}, folder.file("tokens.json"));
+  EXPECT_FALSE(restarted.refusal(by_token));
+  node_.out.insert(thief.node());
+  EXPECT_TRUE(restarted.refusal(by_token));
+  restarted.identify(by_token);
+  restarted.identify(direct);
+  EXPECT_TRUE(
+      test::eventually([&] { return by_token.budget->revoked() && direct.budget->revoked(); }));
 }
 
 TEST_F(TokenAccess, AWriterMayOnlyCreateAndListDatabases) {

@@ -27,7 +27,7 @@ TEST(AccessTokens, SurviveARestartAsHashesUntilTheyAreRevoked) {
   EXPECT_FALSE(again.find(first.substr(0, first.size() - 1)));
 }
 
-TEST(AccessTokens, RefuseBadNamesAndKeepWhatTheyCannotSave) {
+TEST(AccessTokens, RefuseBadNamesAndRevokeEvenIfTheyCannotSave) {
   const test::TempDir folder;
   AccessTokens tokens(folder.file("tokens.json"));
   const std::string secret = tokens.add({"a", true}).value();
@@ -37,7 +37,8 @@ TEST(AccessTokens, RefuseBadNamesAndKeepWhatTheyCannotSave) {
     EXPECT_EQ(tokens.add({name, true}).error().code, Errc::invalid_argument) << name;
   std::filesystem::remove_all(folder.path());
   EXPECT_EQ(tokens.revoke("a").error().code, Errc::io);
-  EXPECT_TRUE(tokens.find(secret));
+  EXPECT_FALSE(tokens.find(secret));
+  EXPECT_EQ(tokens.problems().size(), 1U);
 }
 
 TEST(AccessTokens, ADamagedFileIsReportedAndNotOverwritten) {

@@ -139,6 +139,41 @@ TEST_F(QueryStreams, LongQueriesLeaveReadersForCharts) {
   EXPECT_TRUE(runs(0));
 }
 
+TEST_F(QueryStreams, AClientLeavesAReaderToOthersAndLosesItsQueriesWhenRevoked) {
+  std::mutex mutex;
+  std::vector<std::shared_ptr<RequestBudget>> held;
+  serve({.readers_max = 3,
+         .readers_for_charts = 0,
+         .long_after = milliseconds(0),
+         .wait_max = std::chrono::hours(1)},
+        {.identify = [&](http::Request& request) {
+          request.budget = std::make_shared<RequestBudget>(RequestBudget::Options{request.path});
+          const std::lock_guard lock(mutex);
+          if (request.path == "/hold") held.push_back(request.budget);
+        }});
+  const FileDescriptor greedy[] = {hold(), hold(), hold()};
+  EXPECT_TRUE(runs(2));
+  EXPECT_TRUE(test::eventually([&] { return queries_->load().waiting == 1; }));
+  EXPECT_EQ(post("/v1/sql", "SELECT 1")->status, 200);
+  const std::lock_guard lock(mutex);
+  for (const auto& budget : held) budget->revoke();
+  server_->wake_streams();
+  for (const FileDescriptor& each : greedy)
+    EXPECT_NE(rest_of(each).find("revoked"), std::string::npos);
+  EXPECT_TRUE(runs(0));
+}
+
+TEST_F(QueryStreams, NeitherTemporaryFilesNorTheWalTakeTheDisksReserve) {
+  storage::Connection writer = storage::Connection::open(path_, SQLITE_OPEN_READWRITE).value();
+  ASSERT_TRUE(writer.execute("CREATE TABLE fills_the_wal(x)").ok());
+  serve({.long_after = milliseconds(0), .wal_bytes_usual = 0, .wal_pause = std::chrono::hours(1)});
+  RequestBudget::keep_free(path_, std::uint64_t{1} << 60);
+  EXPECT_TRUE(rest_of(send("GET /hold HTTP/1.0\r\n\r\n")).starts_with("HTTP/1.1 507"));
+  const RequestBudget::Scope scope;
+  EXPECT_FALSE(RequestBudget::File().grow(1 << 20, path_));
+  RequestBudget::keep_free(path_, 0);
+}
+
 TEST_F(QueryStreams, IdleReadersClose) {
   serve({.idle_max = milliseconds(1)});
   for (int round = 0; round < 3; ++round) {

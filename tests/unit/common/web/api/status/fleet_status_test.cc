@@ -188,13 +188,5 @@ TEST_F(EventStreamTest, AClientThatMissedEventsStartsAgain) {
   EXPECT_THAT(next(slow), HasSubstr("\"complete\":true"));
 }
 
-TEST_F(EventStreamTest, LimitsItsClients) {
-  std::vector<http::Response> clients;
-  while (clients.size() < EventStream::kClientsMax) clients.push_back(events_.open());
-  EXPECT_EQ(events_.open().status, 503);
-  clients.pop_back();
-  EXPECT_EQ(events_.open().status, 200);
-}
-
 }  // namespace
 }  // namespace dunlin::api
