@@ -9,6 +9,7 @@
 #include "cli/commands/completeness.h"
 #include "cli/commands/scope.h"
 #include "common/base/text.h"
+#include "common/core/codec/entry_codec.h"
 #include "common/core/log/import_marks.h"
 #include "common/core/log/interval_set.h"
 #include "common/node/daemon/print_sql.h"
@@ -21,7 +22,7 @@ using nlohmann::json;
 
 struct CorrectionOptions {
   std::vector<std::string> streams, devices, tags, fields;
-  std::string from, to, timezone, where, import, new_name, id, reason;
+  std::string from, to, timezone, where, import, token, new_name, id, reason;
   bool yes = false;
 };
 
@@ -147,8 +148,69 @@ Result<int> delete_import(const NodeArguments& args, CorrectionOptions options) 
   return correct(args, options, std::move(corrections));
 }
 
+// Finds the streams that a token has written. A stream is shared if it has another writer, or if a
+// rename concerns it.
+class TokenStreams final : public query::RowSink {
+ public:
+  static constexpr char kSql[] =
+      "SELECT DISTINCT name, iif(substr(definition, 1, 1) = x'86', lower(hex(definition)), '')"
+      " FROM streams UNION ALL SELECT value, '' FROM fleet_corrections c,"
+      " json_each(json_insert(c.streams, '$[#]', json_extract(c.details, '$.new_name')))"
+      " WHERE c.action = 'rename_stream'";
+  explicit TokenStreams(std::string token) : token_(std::move(token)) {}
+  void begin(const std::vector<std::string>&) override {}
+  Result<bool> add(std::span<const query::ValueView> row) override {
+    const auto text = [&](std::size_t i) { return query::plain_text(query::copy_of(row[i])); };
+    DUNLIN_ASSIGN(const Bytes define, from_hex(text(1)));
+    (split_define(define).token == token_ ? written : shared).insert(text(0));
+    return false;
+  }
+
+  std::set<std::string> written, shared;
+
+ private:
+  const std::string token_;
+};
+
+Result<int> delete_of_token(const NodeArguments& args, CorrectionOptions options) {
+  constexpr std::size_t kNamesBytesMax = 16 << 10;  // a correction must fit into a row of a table
+  DUNLIN_ASSIGN(const RowSource node, open_rows(args.node));
+  TokenStreams found(options.token);
+  DUNLIN_TRY(node(TokenStreams::kSql, {}, found));
+  DUNLIN_ASSIGN(json body, selection_in(options));
+  body["action"] = "delete";
+  std::vector<json> corrections;
+  std::size_t bytes = 0;
+  for (const std::string& name : found.written) {
+    if (found.shared.contains(name)) {
+      std::fprintf(stderr,
+                   "Note: The token has also written to %s, which stays because it has other "
+                   "writers or names. Delete there by tag and time.\n",
+                   query::printable(foreign_text(name, 128)).c_str());
+      continue;
+    }
+    // The token has chosen the name, which must not act as a pattern.
+    std::string pattern;
+    for (const char c : name) {
+      if (c == '*' || c == '?' || c == '[' || c == '\\') pattern += '\\';
+      pattern += c;
+    }
+    if (corrections.empty() || bytes > kNamesBytesMax) {
+      corrections.push_back(body);
+      bytes = 0;
+    }
+    corrections.back()["streams"].push_back(pattern);
+    bytes += name.size() + 3;
+  }
+  if (corrections.empty())
+    return {Errc::not_found, "there is no stream that only the token " + options.token + " writes"};
+  if (options.reason.empty()) options.reason = "written by the token " + options.token;
+  return correct(args, options, std::move(corrections));
+}
+
 Result<int> delete_readings(const NodeArguments& args, const CorrectionOptions& options) {
   if (!options.import.empty()) return delete_import(args, options);
+  if (!options.token.empty()) return delete_of_token(args, options);
   if (options.streams.empty())
     return {Errc::invalid_argument, "name a stream, or an import with --import"};
   DUNLIN_ASSIGN(json body, selection_in(options));
@@ -270,6 +332,14 @@ void add_delete_command(CLI::App& app, Command& chosen) {
     return text.empty() ? std::string("the value is empty") : std::string();
   };
   for (CLI::Option* const option : selecting) import->excludes(option->check(filled));
+  added
+      .add_option("--token", options->token,
+                  "Delete in the streams that only this token has written")
+      ->option_text("NAME")
+      ->check(filled)
+      ->excludes(import)
+      ->excludes("stream")
+      ->excludes("--field");
   add_preview_options(command, *options);
 }
 

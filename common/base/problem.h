@@ -41,12 +41,31 @@ class ProblemList {
   void set(const std::string& source, Problem problem);
   void clear(const std::string& source) { set(source, std::vector<Problem>()); }
 
+  // Reports that the node has refused a client for taking too much of something that clients share.
+  // The problem `share_exceeded` says "CLIENT exceeds its share of THING." It ends an hour after
+  // the last call, or when kExcessesMax later ones have displaced it. Cheap enough for each
+  // refusal.
+  struct Excess {
+    std::string client, thing, advice;
+    std::optional<NodeId> node = {};  // as in Problem
+  };
+  static constexpr std::size_t kExcessesMax = 16;
+  void share_exceeded(const Excess& excess);
+  // Ends the client's problems of that kind, because the client was removed.
+  void forget_client(const std::string& client);
+
   std::vector<Problem> all() const;
 
  private:
+  struct Refusal {
+    Problem problem;
+    Instant until;
+  };
+
   const std::function<void()> on_change_;
   mutable std::mutex mutex_;
   std::map<std::string, std::vector<Problem>> sources_;
+  std::map<std::pair<std::string, std::string>, Refusal> refusals_;  // by client and thing
 };
 
 // Quotes and shortens a text that a device chose, so that a user cannot mistake the text for part

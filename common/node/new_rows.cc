@@ -218,14 +218,20 @@ std::size_t hash_of_values(const StreamSchema& schema, const Rows& rows, std::si
   return std::hash<std::string>()(text);
 }
 
-Result<void> check_tags(const std::string& path, const NodeId& node, const StreamSchema& schema) {
+Result<void> check_tags(const std::string& path, const NodeId& node, const StreamSchema& schema,
+                        const std::string& token) {
   DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(path));
   DUNLIN_ASSIGN(storage::Statement select,
                 db.prepare("SELECT definition FROM streams WHERE node = ?1 AND name = ?2"
-                           " ORDER BY version DESC LIMIT 1",
+                           " ORDER BY version DESC",
                            node.bytes, schema.name));
-  DUNLIN_ASSIGN(const bool found, select.step());
-  if (!found) return {};
+  // Another token must not be able to have a client's fields refused.
+  for (bool counts = false; !counts;) {
+    DUNLIN_ASSIGN(const bool found, select.step());
+    if (!found) return {};
+    const std::string_view owner = split_define(select.blob(0)).token;
+    counts = owner.empty() || owner == token;
+  }
   DUNLIN_ASSIGN(const Op op, decode_op(select.blob(0)));
   const auto* const known = std::get_if<Define>(&op);
   for (std::size_t i = 0; known != nullptr && i < known->schema.fields.size(); ++i) {

@@ -22,6 +22,7 @@ std::size_t hash_of_values(const StreamSchema& schema, const Rows& rows, std::si
 
 // Returns `invalid_argument` if `schema` has a field that is a tag in the node's stream. A client
 // that forgets a tag would split one sensor into two series, or merge all sensors into one.
-Result<void> check_tags(const std::string& path, const NodeId& node, const StreamSchema& schema);
+Result<void> check_tags(const std::string& path, const NodeId& node, const StreamSchema& schema,
+                        const std::string& token);
 
 }  // namespace dunlin::node

@@ -65,7 +65,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   // durable. Blocks if the disk cannot keep up. Returns the errors of replication::Append, or
   // `closed` if the node has stopped.
   Result<void> append(StreamSchema schema, Rows rows, bool since_boot, std::stop_token stop = {},
-                      std::int64_t import = 0);
+                      std::int64_t import = 0, std::string token = {});
   // Adds to the count of invalid input readings shown in the node's status. Never blocks.
   void count_refused(std::uint64_t readings);
   // See Origin::admits(). Blocks on the event loop.

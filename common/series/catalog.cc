@@ -26,8 +26,8 @@ namespace dunlin::query {
 namespace {
 
 // The columns that every stream table has. A field with one of these names is renamed in SQL.
-constexpr const char* kFixedColumns[] = {"node", "name",    "epoch",      "seq",     "row",
-                                         "time", "$bucket", "$aggregate", "$surplus"};
+constexpr const char* kFixedColumns[] = {"node", "name",   "epoch",   "seq",        "row",
+                                         "time", "device", "$bucket", "$aggregate", "$surplus"};
 
 std::string sql_name_of(std::string name) {
   std::ranges::replace(name, '\0', '_');
@@ -60,6 +60,8 @@ std::vector<std::string> sql_columns_of(const std::vector<Field>& fields,
   std::vector<std::string> columns;
   for (const Field& field : fields) {
     std::string name = sql_name_of(spellings.distinct(field.name));
+    if (field.type == FieldType::tag || lower(name).ends_with("_tag"))
+      name = Catalog::tag_column(name);
     columns.push_back(taken.insert(lower(name)).second ? std::move(name) : "");
   }
   std::map<std::string, int> suffixes;
@@ -187,9 +189,33 @@ class ColumnLayout {
     for (Catalog::Shape* const shape : all) {
       for (const Field& field : shape->fields) {
         const Declared& as = by_name[field.name];
-        shape->traits.push_back({as.number && !as.tag, as.units.size() > 1});
+        // Our own streams have fixed types, which no device may change for the others.
+        const bool fixed = shape->written.starts_with('@') && !shape->summary;
+        const bool number = fixed ? field.type <= FieldType::decimal : as.number;
+        shape->traits.push_back({number && !as.tag, as.units.size() > 1});
       }
     }
+    for (std::size_t first = 0, end = 0; first < declared_.size(); first = end) {
+      while (end < declared_.size() && declared_[end].first == declared_[first].first) ++end;
+      mark_numeric_by_others(std::span(declared_).subspan(first, end - first));
+    }
+  }
+
+  // Takes the schemas of one node.
+  static void mark_numeric_by_others(std::span<const std::pair<NodeId, Catalog::Shape*>> own) {
+    std::multimap<std::string_view, Catalog::Shape::Traits*> texts;
+    for (const auto& [node, shape] : own) {
+      for (std::size_t i = 0; i < shape->fields.size(); ++i) {
+        if (shape->traits[i].numeric && shape->fields[i].type == FieldType::text)
+          texts.emplace(shape->fields[i].name, &shape->traits[i]);
+      }
+    }
+    for (const auto& [node, shape] : own) {
+      for (const Field& field : shape->fields) {
+        if (field.type <= FieldType::decimal) texts.erase(field.name);
+      }
+    }
+    for (const auto& [name, traits] : texts) traits->numeric_by_others = true;
   }
 
   struct Name {
@@ -317,6 +343,12 @@ Catalog::~Catalog() = default;
 CorrectionCache& Catalog::correction_cache() const {
   if (!correction_cache_) correction_cache_ = std::make_unique<CorrectionCache>();
   return *correction_cache_;
+}
+
+std::string Catalog::tag_column(const std::string& name) {
+  std::string stem = lower(name);
+  while (stem.ends_with("_tag")) stem.resize(stem.size() - 4);
+  return stem == "device" || stem == "node" ? name + "_tag" : name;
 }
 
 std::string Catalog::mark_capitals(std::string_view name) {
@@ -552,11 +584,8 @@ class Catalog::Builder {
                                    storage::loaded(row.integer(2)));
   }
 
-  // Returns the bytes of the definition after its code, id and version.
   static std::string schema_key(const storage::Statement& row) {
-    CborReader in(row.blob(3));
-    const bool valid = in.array().ok() && in.uint().ok() && in.uint().ok() && in.uint().ok();
-    return valid ? std::string(as_text(row.blob(3).subspan(in.offset()))) : "";
+    return std::string(split_define(row.blob(3)).schema);
   }
 
   Result<StreamSchema> read_schema(const storage::Statement& row) const {

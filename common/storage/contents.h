@@ -24,8 +24,9 @@ struct Contents {
   std::vector<LogState> logs;
   std::vector<KnownNode> nodes;
   // The stream definitions in this node's current logs. On a gateway, the latest definitions of the
-  // streams that only former epochs have follow them, with the id 0. Unused definitions
-  // (unused_definitions.h) have no fields; they only keep their ids and versions taken.
+  // streams that only former epochs have follow them, with the id 0, as do a token's earlier
+  // versions. Unused definitions (unused_definitions.h) have no fields; they only keep their ids
+  // and versions taken.
   std::vector<Define> own_streams;
   // The records in which this node reported that some of its own entries are gone for good.
   std::vector<Lost> own_lost;

@@ -14,6 +14,7 @@ dunlin_library(gateway_history
     rollups.cc
     scrubber.cc
     settle.cc
+    shares.cc
     transfer.cc
     truncate.cc
     feature.cc

@@ -4,7 +4,7 @@
 
 #include "common/core/codec/segment_codec.h"
 #include "common/storage/row_values.h"
-#include "gateway/history/job.h"
+#include "gateway/history/shares.h"
 
 namespace dunlin::gateway::history {
 
@@ -37,7 +37,6 @@ class Sorter {
   };
   struct Stream {
     std::unordered_map<std::string, Series> series;  // by tags
-    std::optional<std::uint64_t> room;               // how many more series the index takes
   };
   // Readings with the same cells in their tags.
   struct Group {
@@ -57,7 +56,6 @@ class Sorter {
 
   Shaped& shaped_for(const Samples& samples);
   std::uint32_t group_of(Shaped& shaped, const Rows& rows, std::size_t row);
-  Result<bool> take_room(const SeriesKey& key);
   Result<void> add_series(const Shaped& shaped, const std::string& tags,
                           std::span<std::uint32_t> order, std::span<const SeriesInfo> related);
   static std::string widest_tag(const Shaped& shaped);
@@ -67,7 +65,7 @@ class Sorter {
   const storage::Senders senders_;
   std::map<ChunkShape, Shaped> shapes_;
   std::map<std::string, Stream> streams_;
-  std::optional<std::int64_t> all_series_;
+  SeriesRoom room_{job_, log_.log};
   std::size_t memory_ = 0;
   std::string cells_;
 };
@@ -133,33 +131,6 @@ TimeSpan Sorter::add(Seq seq, const Samples& samples, std::optional<std::int64_t
           saturating_add(times.last, *shaped.started)};
 }
 
-// Series that have no readings left do not count against the limits.
-Result<bool> Sorter::take_room(const SeriesKey& key) {
-  std::optional<std::uint64_t>& room = streams_[key.stream].room;
-  if (!all_series_) {
-    // The greatest id spares most gateways the count.
-    DUNLIN_ASSIGN(all_series_,
-                  job_.db.query_integer("SELECT ifnull(max(id), 0) FROM history_series"));
-    if (loaded(*all_series_) >= job_.options.all_series) {
-      DUNLIN_ASSIGN(all_series_,
-                    job_.db.query_integer("SELECT count(*) FROM history_series WHERE content = 2"));
-    }
-  }
-  if (!room) {
-    DUNLIN_ASSIGN(storage::Statement count,
-                  job_.db.cached("SELECT count(*) FROM history_series WHERE node = ?1"
-                                 " AND stream = ?2 AND content = 2 AND NOT mixed"));
-    DUNLIN_TRY(count.with(key.node.bytes, key.stream).step());
-    const std::uint64_t limit =
-        job_.options.stream_series / (loaded(*all_series_) >= job_.options.all_series ? 100 : 1);
-    room = limit - std::min(limit, loaded(count.integer(0)));
-  }
-  if (*room == 0) return false;
-  *room -= 1;
-  *all_series_ += 1;
-  return true;
-}
-
 // Late readings get a chunk for each stored chunk that they fall into. So a few of them, spread
 // over a year, do not make compaction rewrite that year.
 Result<void> Sorter::add_series(const Shaped& shaped, const std::string& tags,
@@ -223,7 +194,7 @@ Result<void> Sorter::finish(Appended& out) {
         if (!related.ok()) related = std::vector<SeriesInfo>();
         if (std::ranges::count(*related, key, &SeriesInfo::key) > 0) series.indexed = true;
         if (!series.indexed) {
-          DUNLIN_ASSIGN(series.indexed, take_room(key));
+          DUNLIN_ASSIGN(series.indexed, room_.take(key.stream, shapes_.begin()->first.stream));
         }
         if (*series.indexed) {
           DUNLIN_TRY(add_series(shaped, tags, group.rows, *related));

@@ -176,6 +176,8 @@ Result<void> Compactor::append(Job& job, const Catalog::Log& known, Log& log) {
                      known.log.node};
     }
     for (const auto& [stream, tag] : done.crowded) {
+      constexpr std::size_t kNamedMax = 5;  // leaves room in the status for other devices
+      if (log.crowded.size() >= kNamedMax && !log.crowded.contains(stream)) continue;
       log.crowded[stream] = {
           now_,
           {Problem::Severity::warning, "too_many_series",
@@ -189,7 +191,7 @@ Result<void> Compactor::append(Job& job, const Catalog::Log& known, Log& log) {
     log.resume = done.next.value_or(1);
     if (!done.next) return job.commit_if_large();
     DUNLIN_TRY(job.commit());
-    if (options_.bytes_max > 0) DUNLIN_TRY(truncate_logs(job));
+    DUNLIN_TRY(truncate_logs(job));
   }
   behind_ = true;
   return {};

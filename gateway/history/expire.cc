@@ -3,7 +3,7 @@
 
 #include "common/core/log/points.h"
 #include "common/storage/row_values.h"
-#include "gateway/history/job.h"
+#include "gateway/history/shares.h"
 
 namespace dunlin::gateway::history {
 
@@ -20,6 +20,7 @@ struct Expiry {
   Gap::Reason reason;
   // Returns the entries of a chunk that must stay. May be empty.
   std::function<Result<IntervalSet>(const ChunkInfo&)> held = {};
+  bool names_tags = true;  // gaps stay for good, so those of a flood name only their stream
 };
 
 // Takes the readings of some times from a series and its related ones. All writes of one time go in
@@ -234,7 +235,10 @@ Result<bool> Expirer::run(const SeriesInfo& series) {
   while (!slice_.empty()) {
     DUNLIN_ASSIGN(const std::vector<SeriesInfo> related, job_.related(series.key));
     DUNLIN_TRY(take_slice(related));
-    for (const Gap& gap : std::exchange(gaps_, {})) job_.add(gap);
+    for (Gap& gap : std::exchange(gaps_, {})) {
+      if (!expiry_.names_tags && !gap.series.is_mixed()) gap.series.tags.clear();
+      job_.add(gap);
+    }
     const UtcMicros reached = std::exchange(slice_, {}).last;
     if (reached < expiry_.times.last) {
       DUNLIN_ASSIGN(slice_, next_slice(series, {reached + 1, expiry_.times.last}));
@@ -329,10 +333,12 @@ Result<void> expire_series(Job& job, const Retention& retention, Duration Keep::
 // The oldest of some chunks.
 class Oldest {
  public:
-  static Result<Oldest> find(Job& job, const std::function<bool(const ChunkInfo&)>& counts) {
+  static Result<Oldest> find(Job& job,
+                             const std::function<Result<bool>(const ChunkInfo&)>& counts) {
     Oldest out;
-    const auto take = [&](const ChunkInfo& chunk) {
-      return counts(chunk) ? out.add(job, chunk) : Result<void>();
+    const auto take = [&](const ChunkInfo& chunk) -> Result<void> {
+      DUNLIN_ASSIGN(const bool wanted, counts(chunk));
+      return wanted ? out.add(job, chunk) : Result<void>();
     };
     DUNLIN_TRY(job.history.for_each<ChunkInfo>(take, "SELECT record FROM history_index"));
     return out;
@@ -355,7 +361,7 @@ class Oldest {
           DUNLIN_ASSIGN(const std::optional<SeriesInfo> series, job.history.series(id));
           if (!series) continue;
           const Result<bool> took =
-              Expirer(job, {times, like.how, like.reason, like.held}).run(*series);
+              Expirer(job, {times, like.how, like.reason, like.held, like.names_tags}).run(*series);
           if (!took.ok() && took.error().code != Errc::invalid_argument) return took;
           changed = changed || (took.ok() && *took);
         }
@@ -374,8 +380,7 @@ class Oldest {
 
   Result<void> add(Job& job, const ChunkInfo& chunk) {
     constexpr std::size_t kItemsMax = 100'000;
-    constexpr std::uint64_t kIndexBytes = 150;
-    Item item{chunk.times, chunk.times, chunk.series, chunk.bytes + kIndexBytes};
+    Item item{chunk.times, chunk.times, chunk.series, room_of(chunk)};
     const Catalog::Log* const log = job.catalog.find(chunk.log);
     if (log != nullptr && chunk.times.first > job.now.utc + 366 * query::kDayMicros) {
       DUNLIN_ASSIGN(const auto ranges,
@@ -421,6 +426,39 @@ class Oldest {
   UtcMicros listed_until_ = kAllTimes.last;
   std::uint64_t bytes_ = 0;
 };
+
+// Frees about `bytes` in the series of a writer, or of all. The newest raw readings keep an eighth
+// of the room, or half of that in a flood. Beyond that the oldest rollups go.
+Result<bool> take_oldest(Job& job, std::uint64_t bytes, const std::optional<HeavyWriter>& heavy,
+                         bool spares_others) {
+  WriterLookup writers(job.db);
+  const auto counts = [&](const ChunkInfo& chunk) -> Result<bool> {
+    if (!heavy || chunk.log.node != heavy->writer.node) return !heavy;
+    DUNLIN_ASSIGN(const Writer writer, writers.of(chunk.log, chunk.definition));
+    return heavy->includes(writer);
+  };
+  const auto may_shrink = [&](const ChunkInfo& chunk) {
+    return chunk.has_readings() && !chunk.sparse ? counts(chunk) : Result<bool>(false);
+  };
+  Expiry expiry{{}, Expiry::How::roll_up_if_smaller, Gap::Reason::size};
+  if (spares_others) {
+    expiry.held = [&](const ChunkInfo& chunk) -> Result<IntervalSet> {
+      DUNLIN_ASSIGN(const bool own, counts(chunk));
+      return own ? IntervalSet() : all_of(chunk.entries);
+    };
+  }
+  const bool floods = heavy && heavy->floods;
+  DUNLIN_ASSIGN(const Oldest raw, Oldest::find(job, may_shrink));
+  if (const std::uint64_t reserve = job.options.bytes_max / (floods ? 16 : 8);
+      raw.bytes() > reserve + reserve / 8) {
+    DUNLIN_ASSIGN(const bool took, raw.take(job, std::min(bytes, raw.bytes() - reserve), expiry));
+    if (took) return true;
+  }
+  DUNLIN_ASSIGN(const Oldest all, Oldest::find(job, counts));
+  expiry.how = Expiry::How::erase;
+  expiry.names_tags = !floods;
+  return all.take(job, std::min(bytes, all.bytes() / 2), expiry);
+}
 
 }  // namespace
 
@@ -478,19 +516,17 @@ Result<void> expire_by_age(Job& job, const Retention& retention) {
   return {};
 }
 
-// The newest raw readings keep an eighth of the room. Beyond that the oldest rollups go.
 Result<bool> expire_by_size(Job& job, std::uint64_t bytes) {
-  const auto may_shrink = [](const ChunkInfo& each) { return each.has_readings() && !each.sparse; };
-  DUNLIN_ASSIGN(const Oldest raw, Oldest::find(job, may_shrink));
-  if (const std::uint64_t reserve = job.options.bytes_max / 8;
-      raw.bytes() > reserve + reserve / 8) {
-    DUNLIN_ASSIGN(const bool took,
-                  raw.take(job, std::min(bytes, raw.bytes() - reserve),
-                           {{}, Expiry::How::roll_up_if_smaller, Gap::Reason::size}));
-    if (took) return true;
+  DUNLIN_ASSIGN(const std::optional<HeavyWriter> heavy, find_heavy_writer(job));
+  if (heavy) {
+    if (heavy->floods && job.options.on_flood) job.options.on_flood(heavy->writer);
+    // All writes of one hour of a series go together, so a token can hide among another's points.
+    for (const bool spares_others : {true, false}) {
+      DUNLIN_ASSIGN(const bool took, take_oldest(job, bytes, heavy, spares_others));
+      if (took) return true;
+    }
   }
-  DUNLIN_ASSIGN(const Oldest all, Oldest::find(job, [](const ChunkInfo&) { return true; }));
-  return all.take(job, bytes, {{}, Expiry::How::erase, Gap::Reason::size});
+  return take_oldest(job, bytes, std::nullopt, false);
 }
 
 Result<void> limit_raw_bytes(Job& job, Track track, std::uint64_t bytes_max) {

@@ -56,6 +56,10 @@ class Compaction {
     options.may_truncate = std::bind_front(&history::Copier::may_truncate, &peers_->copier());
     options.release = std::bind_front(&node::Disk::truncate, &disk);
     options.may_expire = context_.config().database.may_expire;
+    options.on_flood = [this, self = disk.options().node](const Writer& writer) {
+      context_.problems().share_exceeded(
+          node::excess_of_writer(writer, self, "max_bytes, so its own oldest readings go first"));
+    };
     DUNLIN_ASSIGN(compactor_, history::Compactor::open(context_.log_path(), std::move(options)));
     return {};
   }

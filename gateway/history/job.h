@@ -73,6 +73,10 @@ class Job {
 
 // No record is larger unless it has a single reading, so that damage costs little.
 inline constexpr std::size_t kChunkBytesMax = 32 * 1024;
+// Returns about how many bytes a chunk takes with its row in the index.
+inline std::uint64_t room_of(const ChunkInfo& chunk) {
+  return chunk.bytes + 150;
+}
 // No chunk reaches across two windows of 407 days, so that a wrong clock widens none by decades.
 inline std::int64_t window_of(UtcMicros time) {
   return time >> 45;
@@ -119,7 +123,8 @@ Result<std::map<Track, Keep>> keeps_of(Job& job, const Retention& retention,
 Result<void> expire_by_age(Job& job, const Retention& retention);
 // Returns how often that is worth doing for readings that stay this long.
 Duration expiry_step(Duration age);
-// Frees about `bytes`, oldest raw readings first. Returns false if nothing is left to take.
+// Frees about `bytes`, oldest raw readings first, and those of a HeavyWriter before all others.
+// Returns false if nothing is left to take.
 Result<bool> expire_by_size(Job& job, std::uint64_t bytes);
 Result<void> limit_raw_bytes(Job& job, Track track, std::uint64_t bytes_max);
 

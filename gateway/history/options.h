@@ -3,6 +3,7 @@
 #include <functional>
 #include <map>
 
+#include "common/core/log/writer.h"
 #include "common/series/retention.h"
 #include "common/storage/log_store.h"
 
@@ -23,8 +24,8 @@ struct Retention {
 struct Options {
   std::uint64_t bytes_max = 0;  // of the used pages of the file; 0: no limit
   std::map<Track, std::uint64_t> raw_bytes_max = {};
-  // The most series in the index: for one stream of a node, and for the gateway. Beyond the second
-  // limit, each stream of a node still gets a hundredth of the first. `bytes_max` lowers both.
+  // The most series in the index: for one stream of a writer, and for the gateway. Beyond the
+  // second limit, a writer above its share gets a hundredth of the first. `bytes_max` lowers both.
   std::uint64_t stream_series = 100'000, all_series = 1'000'000;
   bool merges = true;  // tests turn this off to keep chunks apart
 
@@ -37,6 +38,8 @@ struct Options {
   std::function<bool(const LogId&, const Interval&)> may_truncate = {};
   // Retention by age keeps entries while this function returns false. May be empty.
   std::function<bool(const LogId&, const Interval&)> may_expire = {};
+  // Learns that `bytes_max` takes the readings of a writer that floods it. May be empty.
+  std::function<void(const Writer&)> on_flood = {};
 };
 
 }  // namespace dunlin::gateway::history

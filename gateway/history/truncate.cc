@@ -58,6 +58,8 @@ Result<void> Truncation::find_long_logs(const storage::LogStore& store) {
     if (bytes > (removed > 0 ? 0 : 2 * tail_))
       long_.push_back({&log, bytes, store.state(log.log)->head(), removed});
   }
+  // The longest logs give up the excess, so a flood takes no segment that others still need.
+  std::ranges::stable_sort(long_, std::greater(), &LongLog::bytes);
   excess_ = total - std::min({total, kHeldBytesMax, room / 8});
   return {};
 }

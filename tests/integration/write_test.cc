@@ -211,11 +211,14 @@ TEST(Write, ATokenTakesOnlyItsShareOfStreamsAndFields) {
   const auto fields = [](int first, int end) {
     std::string text = " v=1";
     for (int i = first; i < end; ++i)
-      text += "," + std::string(120, 'f') + std::to_string(i) + "=1";
+      text += ",f" + std::to_string(i) + std::string(119, 'f') + "=1";
     return text;
   };
   ASSERT_TRUE(house("air t=1,u=5 1"));
-  ASSERT_TRUE(thief("air" + fields(0, 254) + " 1"));
+  ASSERT_TRUE(thief("air v=1 1"));
+  EXPECT_EQ(gateway.sql_integer("SELECT count(t + u + v) FROM air"), 1) << "it is one point";
+  ASSERT_TRUE(house("air t=1,u=5 1"));
+  ASSERT_TRUE(thief("air" + fields(0, 252) + " 2"));
   for (int version = 0; version < 3; ++version) {
     std::string lines;
     for (int i = 0; i < 50; ++i)
@@ -233,7 +236,7 @@ TEST(Write, ATokenTakesOnlyItsShareOfStreamsAndFields) {
     EXPECT_FALSE(thief("more" + fields(0, 250)));
   }
   EXPECT_THAT(gateway.dunlin({"delete", "--token", "garden", "--yes"}).text,
-              HasSubstr("also written to \"air\""));
+              testing::AllOf(HasSubstr("also written to \"air\""), HasSubstr("To undo")));
   EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM \"stream_a*\""), 0);
   EXPECT_EQ(gateway.sql_integer("SELECT CAST(sum(t + u + v + pond) AS INTEGER) FROM air"), 9);
 }

@@ -12,7 +12,7 @@ struct ListingAppender final : feature::Appender {
   static constexpr std::int64_t kNow = 1'800'000'000'123'456;
 
   Now now() override { return {kNow}; }
-  Result<void> check_tags(const StreamSchema&) override { return {}; }
+  Result<void> check_tags(const feature::PostedReadings&) override { return {}; }
   Result<void> check_room() override { return room; }
   Result<void> flush() override { return {}; }
   Result<std::size_t> append(feature::PostedReadings posted) override {

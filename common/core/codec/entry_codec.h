@@ -21,4 +21,11 @@ Result<Entry> decode_entry(ByteView cbor);
 // reused.
 Hash entry_digest(const Entry& entry, Bytes& scratch);
 
+// Returns views into an encoded Define, which are empty if it is malformed. Equal schemas have
+// equal bytes.
+struct DefineParts {
+  std::string_view schema, token;
+};
+DefineParts split_define(ByteView cbor);
+
 }  // namespace dunlin

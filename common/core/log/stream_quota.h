@@ -13,10 +13,16 @@ namespace dunlin {
 inline constexpr std::size_t kInputDefinitionsMax = 4 << 20;
 // A node refuses readings that need further definitions in its own log.
 inline constexpr std::size_t kOwnDefinitionsMax = 8 << 20;
-// Streams that only a message names, such as the ids of passing cars, may fill this much of the two
-// quotas above. The rest is left for streams that the configuration names, and for new fields.
+// Streams that only a message names, such as the ids of passing cars, may fill this much of an
+// input's quota. The rest is left for streams that the configuration names, and for new fields.
 inline constexpr std::size_t kInputNewStreamsMax = kInputDefinitionsMax / 8 * 7;
-inline constexpr std::size_t kOwnNewStreamsMax = kOwnDefinitionsMax / 4 * 3;
+// Returns whether a writer may hold `own` of a node's quota, of which `all` is then taken. It
+// always leaves a quarter of what the other writers have left. This limits each token, and those
+// streams of the inputs.
+inline bool is_within_share(std::size_t own, std::size_t all) {
+  return all + own / 3 <= kOwnDefinitionsMax;
+}
+inline constexpr char kDefinitionsShare[] = "definitions_share";  // the reason of a token's refusal
 // Queries, rules and sinks ignore the further definitions of one node, counted over all its epochs.
 inline constexpr std::size_t kOriginDefinitionsMax = 12 << 20;
 // Definitions of a schema that the node has had before take no quota, but 96 bytes of memory each.

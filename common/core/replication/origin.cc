@@ -5,6 +5,7 @@
 #include "common/base/backoff.h"
 #include "common/base/check.h"
 #include "common/base/time_span.h"
+#include "common/core/codec/entry_codec.h"
 #include "common/core/codec/table_ops.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/import_marks.h"
@@ -43,8 +44,30 @@ constexpr Backoff kWriteRetry{seconds(1), seconds(30)};
 // at most this many, because peers accept only a limited number of logs from one node.
 constexpr std::ptrdiff_t kLogsNamedMax = 192;
 
+Hash hash_of_schema(const StreamSchema& schema) {
+  return sha256(encode_entry({0, {}, {Define{0, 0, schema}}}));
+}
+
 bool has_tags(const StreamSchema& schema) {
   return std::ranges::count(schema.fields, FieldType::tag, &Field::type) > 0;
+}
+
+// The writes of a point merge into one row only if the last one's schema has all their fields. So a
+// writer adopts the fields of another, up to a number that leaves it room for its own.
+void adopt_fields(StreamMapping& mapping, const StreamSchema& other, std::uint64_t next_id) {
+  constexpr std::size_t kAdoptedUpTo = 64;
+  constexpr std::uint8_t kDecimalsMax = 6;  // with more, ordinary numbers would overflow
+  std::vector<Field>& own = mapping.latest.schema.fields;
+  if (std::ranges::count(own, kDatabaseTag, &Field::name) == 0) return;
+  for (const Field& field : other.fields) {
+    if (own.size() >= kAdoptedUpTo) return;
+    if (field.type == FieldType::tag || std::ranges::count(own, field.name, &Field::name) > 0)
+      continue;
+    own.emplace_back(field).decimals = std::min(field.decimals, kDecimalsMax);
+    mapping.identity = false;
+    mapping.latest.id = next_id;
+    if (!std::exchange(mapping.defines, true)) mapping.latest.version += 1;
+  }
 }
 
 // Returns whether one of an origin's tracks has a large entry of tagged readings as its newest
@@ -116,20 +139,21 @@ Result<void> Origin::start(const Moment& now, const std::vector<Define>& streams
     const bool unused = define.schema.fields.empty();
     if (!unused && !define.schema.name.starts_with(kSummaryPrefix))
       c_.inputs.took(define.schema.name, now.mono);
-    const auto [known, fresh] = streams_.try_emplace(define.schema.name);
+    const auto [known, fresh] = streams_.try_emplace({define.schema.name, define.token});
     Define& latest = known->second.latest;
     if (fresh || define.version > latest.version) latest = define;
     // A gateway begins many epochs, so each defines a stream only with its first reading.
     if (epoch_wanted_ || latest.schema.fields.empty()) latest.id = 0;
+    if (!unused && !define.token.empty()) charge(define);
     if (epoch_wanted_ || define.id == 0) continue;
     last_stream_id_ = std::max(last_stream_id_, define.id);
     if (unused) continue;
     defines_.push_back(define);
-    defines_cost_ += definition_cost(define.schema);
+    if (define.token.empty()) charge(define);
   }
   for (const auto& [name, known] : streams_) {
-    if (known.latest.id == 0 && !known.latest.schema.fields.empty())
-      defines_cost_ += definition_cost(known.latest.schema);
+    if (known.latest.id == 0 && !known.latest.schema.fields.empty() && known.latest.token.empty())
+      charge(known.latest);
   }
   const bool renamed =
       std::exchange(c_.table.nodes[c_.self()], {c_.signer.public_key(), options_.name}).name !=
@@ -178,9 +202,35 @@ Result<void> Origin::append(const Moment& now, const Append& append) {
 }
 
 bool Origin::admits(const std::string& stream, bool may_be_new) const {
-  const auto known = streams_.find(stream);
+  const auto known = streams_.find({stream, ""});
+  const std::size_t own = token_costs_.contains("") ? token_costs_.at("") : 0;
   return (known != streams_.end() && !known->second.latest.schema.fields.empty()) ||
-         (may_be_new && defines_cost_ < kOwnNewStreamsMax);
+         (may_be_new && is_within_share(own, defines_cost_));
+}
+
+Result<void> Origin::check_quota(const Define& define) {
+  const std::size_t cost = definition_cost(define.schema);
+  if (!define.token.empty() &&
+      !is_within_share(token_costs_[define.token] + cost, defines_cost_ + cost))
+    return Error{Errc::too_large,
+                 "the token " + define.token +
+                     " has used up its share of streams and fields, so it cannot add to " +
+                     define.schema.name,
+                 kDefinitionsShare};
+  if (defines_cost_ + cost <= kOwnDefinitionsMax) return {};
+  return {Errc::too_large,
+          "this node has used up its quota of streams and fields, so it cannot add to " +
+              define.schema.name +
+              (c_.role == Role::gateway
+                   ? "; delete and purge unwanted streams, then restart the gateway"
+                   : "")};
+}
+
+void Origin::charge(const Define& define) {
+  const std::size_t cost = definition_cost(define.schema);
+  token_costs_[define.token] += cost;
+  if (define.token.empty() || token_schemas_.insert(hash_of_schema(define.schema)).second)
+    defines_cost_ += cost;
 }
 
 Result<void> Origin::take(const Moment& now, const Append& append) {
@@ -198,7 +248,7 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
     return {Errc::backpressure, "too many readings wait for the disk"};
   }
   if (append.import != 0 &&
-      (!streams_.contains(kImportMarks) || streams_.at(kImportMarks).latest.id == 0)) {
+      (!streams_.contains({kImportMarks, ""}) || streams_.at({kImportMarks, ""}).latest.id == 0)) {
     const StreamSchema marks = import_marks_schema();
     DUNLIN_TRY(take(now, {marks, Rows(marks.fields.size())}));
   }
@@ -249,38 +299,46 @@ void Origin::add_summaries(const Moment& now, const LogId& log, Interval entries
 Result<void> Origin::buffer(const Moment& now, const Append& append, OwnTrack& home,
                             std::optional<std::uint64_t> boot) {
   const Rows& rows = append.rows;
-  auto known = streams_.find(append.schema.name);
+  const std::pair key(append.schema.name, append.token);
+  auto known = streams_.find(key);
   const bool inherited = known != streams_.end() && known->second.latest.id == 0;
+  const auto for_other_writers = [&](const auto& visit) {
+    for (auto at = streams_.lower_bound({key.first, ""});
+         at != streams_.end() && at->first.first == key.first; ++at) {
+      if (at != known) visit(at->second);
+    }
+  };
   std::optional<StreamMapping> fresh;
   if (known == streams_.end() || known->second.incoming != append.schema ||
       !holds(known->second, rows)) {
-    Define latest = known == streams_.end() ? Define{} : known->second.latest;
+    Define latest = known == streams_.end() ? Define{0, 1, {}, append.token} : known->second.latest;
     if (inherited) latest.id = last_stream_id_ + 1;
     DUNLIN_ASSIGN(fresh, map_stream(append.schema, rows, latest, last_stream_id_ + 1));
+    // Others must not be able to spend much of this writer's share.
+    if (token_costs_[append.token] < kOwnDefinitionsMax / 8 &&
+        defines_cost_ < kOwnDefinitionsMax / 2) {
+      for_other_writers([&](const StreamMapping& other) {
+        adopt_fields(*fresh, other.latest.schema, last_stream_id_ + 1);
+      });
+    }
     if (fresh->defines) reuse_definition(*fresh, defines_);
   }
   DUNLIN_ASSIGN(const std::vector<std::size_t> sizes,
                 row_sizes(fresh ? *fresh : known->second, rows));
-  const std::size_t cost = fresh && fresh->defines ? definition_cost(fresh->latest.schema) : 0;
-  if (cost > 0 && defines_cost_ + cost > kOwnDefinitionsMax)
-    return {Errc::too_large,
-            "this node has used up its quota of streams and fields, so it cannot add to " +
-                append.schema.name +
-                (c_.role == Role::gateway
-                     ? "; delete and purge unwanted streams, then restart the gateway"
-                     : "")};
+  if (fresh && fresh->defines) DUNLIN_TRY(check_quota(fresh->latest));
   // All checks are done. From here on nothing fails.
   if (c_.role == Role::gateway && std::exchange(perhaps_copied_, false)) epoch_wanted_ = true;
   if (fresh) {
     if (fresh->latest.id > last_stream_id_) {
       last_stream_id_ = fresh->latest.id;
       defines_.push_back(fresh->latest);
-      defines_cost_ += cost;
+      if (fresh->defines) charge(fresh->latest);
+      for_other_writers([](StreamMapping& other) { other.incoming = {}; });  // they map anew
       cut_entry(now, control_, {fresh->latest});
       // Without rows, only the definition makes a flush wait for this append.
       if (rows.empty() && control_.cut_ticket == 0) control_.cut_ticket = append.ticket;
     }
-    known = streams_.insert_or_assign(append.schema.name, *std::move(fresh)).first;
+    known = streams_.insert_or_assign(key, *std::move(fresh)).first;
   }
   const StreamMapping& mapping = known->second;
   last_ticket_ = std::max(last_ticket_, append.ticket);
@@ -373,7 +431,7 @@ Samples Origin::import_mark(const OwnTrack& track) const {
     first = std::min(first, std::ranges::min(samples.rows.times()));
     last = std::max(last, std::ranges::max(samples.rows.times()));
   }
-  const Define& marks = streams_.at(kImportMarks).latest;
+  const Define& marks = streams_.at({kImportMarks, ""}).latest;
   Samples mark{marks.id, {}, first, Rows(marks.schema.fields.size())};
   mark.rows.begin_row(first);
   mark.rows.add_integer(track.import);
@@ -707,7 +765,8 @@ void Origin::mark_repeats(const Moment& now, const std::vector<Entry>& entries, 
       !defined.ok())
     return c_.notice(Notice::Kind::fork, c_.self(), defined.error().message());
   for (const auto& [stream, times] : repeated) {
-    Samples mark{streams_.at(schema.name).latest.id, {}, times.first, Rows(schema.fields.size())};
+    Samples mark{
+        streams_.at({schema.name, ""}).latest.id, {}, times.first, Rows(schema.fields.size())};
     mark.rows.begin_row(times.first);
     mark.rows.add_text(stream);
     mark.rows.add_integer(times.last);

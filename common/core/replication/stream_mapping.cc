@@ -188,7 +188,7 @@ Result<StreamMapping> map_stream(const StreamSchema& incoming, const Rows& rows,
 void reuse_definition(StreamMapping& mapping, const std::vector<Define>& earlier) {
   Define& next = mapping.latest;
   for (const Define& define : earlier) {
-    if (define.schema.name != next.schema.name) continue;
+    if (define.schema.name != next.schema.name || define.token != next.token) continue;
     next.version = std::max(next.version, define.version + 1);
     if (define.schema != next.schema) continue;
     next = define;

@@ -1,18 +1,32 @@
 #include "common/node/feature/appender.h"
 
 #include <algorithm>
-#include <filesystem>
 #include <mutex>
 
 #include "common/base/openssl_sha256.h"
 #include "common/core/log/limits.h"
+#include "common/core/log/stream_quota.h"
 #include "common/node/new_rows.h"
 #include "common/node/node.h"
-#include "common/node/write_stall.h"
 
 namespace dunlin::feature {
 
 namespace {
+
+// Estimates what readings take on the disk. A text that repeats the one before takes little.
+std::uint64_t stored_bytes_of(const Rows& rows) {
+  std::uint64_t bytes = 4 * std::uint64_t{rows.size()} * rows.fields();
+  for (std::size_t field = 0; field < rows.fields(); ++field) {
+    std::string_view before;
+    for (std::size_t row = 0; row < rows.size(); ++row) {
+      const Cell& cell = rows.cell(row, field);
+      if (cell.kind != Cell::Kind::text || rows.text(cell) == before) continue;
+      before = rows.text(cell);
+      bytes += before.size();
+    }
+  }
+  return bytes;
+}
 
 class OwnLog final : public Appender {
  public:
@@ -36,9 +50,9 @@ class OwnLog final : public Appender {
     return now;
   }
 
-  Result<void> check_tags(const StreamSchema& schema) override {
+  Result<void> check_tags(const PostedReadings& posted) override {
     DUNLIN_ASSIGN(const NodeId self, NodeId::from_string(database_.node_id()));
-    return node::check_tags(database_.path(), self, schema);
+    return node::check_tags(database_.path(), self, posted.schema, posted.token);
   }
 
   Result<void> check_room() override {
@@ -60,23 +74,21 @@ class OwnLog final : public Appender {
   }
 
   Result<std::size_t> append(PostedReadings posted) override {
+    if (!posted.rows.complete() || posted.rows.fields() != posted.schema.fields.size())
+      return {Errc::invalid_argument, "a row has too few or too many values"};
+    if (options_.role == Role::gateway) DUNLIN_TRY(await_room(posted));
     // An append waits for the disk. So only one thread of a server may get stuck here.
     const auto deadline = std::chrono::system_clock::now() + std::chrono::seconds(3);
     const std::unique_lock turn(append_mutex_, deadline);
     if (!turn.owns_lock())
       return Error{Errc::backpressure, "the disk is behind; try again", "busy"};
-    if (options_.role == Role::gateway && !has_room_now()) return no_room();
-    if (options_.role == Role::gateway) DUNLIN_TRY(await_compaction());
     if (on_readings_) on_readings_(posted.schema, posted.rows, posted.since_boot);
-    const std::size_t count = posted.rows.size();
-    if (posted.since_boot) {
-      DUNLIN_TRY(database_.append_since_boot(posted.schema, std::move(posted.rows), stop_));
-    } else if (posted.import != 0 || posted.skip_known) {
-      return append_imported(std::move(posted));
-    } else {
-      DUNLIN_TRY(database_.append(posted.schema, std::move(posted.rows), stop_));
-    }
-    return count;
+    const Writer writer{node_.disk().options().node, posted.token};
+    const Result<std::size_t> stored = store(std::move(posted));
+    if (!stored.ok() && stored.error().reason == kDefinitionsShare)
+      node_.problems().share_exceeded(
+          node::excess_of_writer(writer, writer.node, "the streams and fields"));
+    return stored;
   }
 
   Result<void> flush() override {
@@ -95,33 +107,33 @@ class OwnLog final : public Appender {
   }
 
  private:
-  Result<std::size_t> append_imported(PostedReadings posted) {
-    if (!posted.rows.complete() || posted.rows.fields() != posted.schema.fields.size())
-      return {Errc::invalid_argument, "a row has too few or too many values"};
-    if (posted.skip_known) {
+  Result<std::size_t> store(PostedReadings posted) {
+    const bool imports = !posted.since_boot && (posted.import != 0 || posted.skip_known);
+    if (imports && posted.skip_known) {
       DUNLIN_TRY(flush());
       DUNLIN_ASSIGN(const NodeId self, NodeId::from_string(database_.node_id()));
       DUNLIN_ASSIGN(posted.rows, node::new_rows(database_.path(), self, posted.schema, posted.rows,
                                                 posted.copies, stop_, posted.uncertain));
     }
     const std::size_t count = posted.rows.size();
-    if (count == 0) return count;
-    if (std::ranges::count(posted.schema.fields, FieldType::tag, &Field::type) > 0)
+    if (imports && count == 0) return count;
+    // Tags multiply the bytes to hash, so an agent with many tagged readings spends the memory.
+    constexpr std::size_t kManyRows = 100;
+    if ((imports || count >= kManyRows) &&
+        std::ranges::count(posted.schema.fields, FieldType::tag, &Field::type) > 0)
       use_openssl_sha256();
-    DUNLIN_TRY(node_.append(posted.schema, std::move(posted.rows), false, stop_, posted.import));
+    DUNLIN_TRY(node_.append(posted.schema, std::move(posted.rows), posted.since_boot, stop_,
+                            imports ? posted.import : 0, posted.token));
     return count;
   }
 
   // Waits before it refuses, because a client would have to send its whole request again.
-  Result<void> await_compaction() const {
+  Result<void> await_room(const PostedReadings& posted) const {
     constexpr int kTries = 400;
-    const std::uint64_t bound = node_.disk().options().retain_bytes;
-    if (bound == 0 || node_.disk_state().database_bytes <= bound) return {};
-    const auto check = [bound](storage::LogStore& store) {
-      return node::check_write_stall(store, bound);
-    };
+    const std::uint64_t bytes = stored_bytes_of(posted.rows);
     for (int tries = 1;; ++tries) {
-      const Result<void> done = node_.disk().use_store(check, /*grows=*/false);
+      if (!writable()) return no_room();
+      const Result<void> done = node_.disk().admit_client(posted.token, bytes);
       if (done.ok() || done.error().reason != node::kWriteStall || tries == kTries ||
           stop_.stop_requested())
         return done;
@@ -129,16 +141,6 @@ class OwnLog final : public Appender {
     }
   }
 
-  // An append cannot be taken back, and the disk's last measurement may be ten seconds old.
-  bool has_room_now() const {
-    constexpr std::uint64_t kMarginBytes = 256 << 20;  // more than the WAL may still take
-    if (!writable()) return false;
-    std::error_code unknown;
-    const std::uint64_t free = std::filesystem::space(database_.path(), unknown).available;
-    if (!unknown && free > options_.disk_free_min + kMarginBytes) return true;
-    const auto nothing = [](storage::LogStore&) { return Result<void>(); };
-    return node_.disk().use_store(nothing, /*grows=*/true).ok();
-  }
   bool writable() const { return node_.disk_state().writable; }
   static Error no_room() {
     return {Errc::storage_full, "the disk is full up to min_free_bytes, or cannot be written"};

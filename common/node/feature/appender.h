@@ -20,6 +20,7 @@ struct PostedReadings {
   std::vector<std::uint32_t> copies = {};
   std::int64_t import = 0;  // if not 0, the id with which the log marks them (log/import_marks.h)
   std::uint64_t* uncertain = nullptr;  // for `skip_known`; see new_rows()
+  std::string token = {};  // the name of the client's access token, whose shares they take
 };
 
 // Stores the readings that clients post in the node's own log. This is an interface because the
@@ -35,7 +36,7 @@ class Appender {
   // Returns the time for readings without one. No two calls return the same time.
   virtual Now now() = 0;
   // Returns `invalid_argument` if a field is a tag in the node's stream.
-  virtual Result<void> check_tags(const StreamSchema& schema) = 0;
+  virtual Result<void> check_tags(const PostedReadings& posted) = 0;
   // Returns `storage_full` if an import could push out readings that no gateway has yet.
   virtual Result<void> check_room() = 0;
   // Returns how many readings were new. They are not durable yet. Errors: those of

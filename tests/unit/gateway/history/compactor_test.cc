@@ -68,16 +68,26 @@ class HistoryTest : public FleetTest {
   }
   // Stores random readings, spread over a day.
   void write_noise(std::int64_t day, const std::string& room, int count) {
-    Samples samples{.stream = 1, .boot = {}, .base = 0, .rows = Rows(2)};
+    write_noise(origin_, 1, day, room, count);
+  }
+  static void define_for_token(Origin& origin, std::uint64_t id) {
+    const StreamSchema air{"air",
+                           {{"t", FieldType::decimal, "Cel", 1}, {"room", FieldType::tag, "", 0}}};
+    origin.append(kControlTrack, {Define{id, 1, air, "token" + std::to_string(id)}});
+    origin.flush(kControlTrack);
+  }
+  void write_noise(Origin& origin, std::uint64_t id, std::int64_t day, const std::string& room,
+                   int count) {
+    Samples samples{.stream = id, .boot = {}, .base = 0, .rows = Rows(2)};
     for (int i = 0; i < count; ++i) {
       samples.rows.begin_row(day * kDayMicros + i * (kDayMicros / count));
       samples.rows.add_integer(static_cast<std::int64_t>(random_.below(1ULL << 40)));
       samples.rows.add_text(room);
       if (i % 500 < 499 && i + 1 < count) continue;
-      origin_.append({samples});
+      origin.append({samples});
       samples.rows = Rows(2);
     }
-    origin_.flush();
+    origin.flush();
   }
   std::string raw_days() {
     return answer("SELECT DISTINCT time / 86400000000 FROM air ORDER BY 1");
@@ -286,6 +296,64 @@ TEST_F(HistoryTest, ABoundTakesTheOldestRawReadingsAndLittleMore) {
   EXPECT_THAT(warnings_, testing::ElementsAre(HasSubstr("max_bytes")));
 }
 
+class HistorySharesTest : public HistoryTest {
+ protected:
+  // Lowers the bound below the file's size, and returns the writers that flood it.
+  std::set<Writer> squeeze() {
+    pack({.bytes_max = 1'000'000});
+    std::set<Writer> floods;
+    const std::uint64_t bound = *store_->used_bytes() - 40'000;
+    pack({.bytes_max = bound, .on_flood = [&](const Writer& writer) { floods.insert(writer); }});
+    EXPECT_LE(*store_->used_bytes(), bound);
+    return floods;
+  }
+  std::string in_hall() { return answer("SELECT count(*) FROM air WHERE room = 'hall'"); }
+};
+
+TEST_F(HistorySharesTest, AFloodOfATokenPushesOutOnlyItsOwnReadings) {
+  for (int day = 1; day <= 9; ++day) write_noise(day, "hall", 4000);
+  pack();
+  ASSERT_TRUE(store_->pass(2 * kDay, {}).ok());
+  define_for_token(origin_, 2);
+  for (int day = 10; day < 17; ++day) write_noise(origin_, 2, day, "junk", 4000);
+  EXPECT_TRUE(squeeze().contains({origin_.log().node, "token2"}));
+  EXPECT_EQ(in_hall(), "36000");
+}
+
+TEST_F(HistorySharesTest, ADeviceGainsNothingByInventingTokens) {
+  write_noise(1, "hall", 4000);
+  Origin other(*store_, 8);
+  for (unsigned id = 2; id < 12; ++id) {
+    define_for_token(other, id);
+    write_noise(other, id, id, "junk", 4000);
+  }
+  EXPECT_TRUE(squeeze().contains({other.log().node}));
+  EXPECT_EQ(in_hall(), "4000");
+}
+
+TEST_F(HistorySharesTest, ABacklogPushesOutTheOldestReadingsOfAll) {
+  Origin other(*store_, 8);
+  define_for_token(other, 1);
+  for (int day = 1; day <= 5; ++day) write_noise(day, "hall", 4000);
+  for (int day = 6; day <= 9; ++day) write_noise(other, 1, day, "boat", 4000);
+  pack();
+  ASSERT_TRUE(store_->pass(3 * kDay, {}).ok());
+  for (int day = 12; day > 9; --day) write_noise(other, 1, day, "boat", 4000);
+  EXPECT_TRUE(squeeze().empty());
+  EXPECT_EQ(answer("SELECT count(*) FROM air WHERE room = 'boat'"), "28000");
+}
+
+TEST_F(HistorySharesTest, AFullIndexStillTakesTheSeriesOfAnotherWriter) {
+  const Options small{.stream_series = 10, .all_series = 10};
+  append(kDayMicros, 5, numbered("junk", 0, 300));
+  origin_.flush();
+  pack(small);
+  define_for_token(origin_, 2);
+  for (const std::string& room : numbered("room", 0, 8)) write_noise(origin_, 2, 1, room, 1);
+  pack(small);
+  EXPECT_EQ(answer("SELECT count(*) FROM history_series WHERE NOT mixed"), "15");
+}
+
 TEST_F(HistoryTest, AFewLateReadingsRewriteOnlyTheirChunks) {
   for (int day = 1; day <= 6; ++day) write_noise(day, "hall", 4000);
   pack();
@@ -372,10 +440,10 @@ TEST_F(HistoryTest, TagsMayHaveTheNamesOfColumns) {
   origin_.flush();
   pack();
   EXPECT_EQ(answer("SELECT name FROM pragma_table_info('disk')"),
-            "time device_name device name time_tag row used");
+            "time device device_tag name time_tag row used");
   for (const std::string table : {"disk", "disk('latest')", "disk('1h', 'last')"}) {
-    EXPECT_EQ(answer("SELECT device_name || used FROM " + table +
-                     " WHERE device = 'my device'"
+    EXPECT_EQ(answer("SELECT device || used FROM " + table +
+                     " WHERE device_tag = 'my device'"
                      " AND name = 'my name' AND time_tag = 'my time' AND \"row\" = 'my row'"),
               "node7");
   }

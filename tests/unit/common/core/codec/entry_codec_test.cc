@@ -31,6 +31,9 @@ std::vector<EntryCase> entry_cases() {
       {"define_tag",
        "Define 2, version 1: air(room, t), where room is a tag",
        {2, hlc, {Define{2, 1, {"air", {{"room", FieldType::tag}, {"t"}}}}}}},
+      {"define_token",
+       "Define 3, version 1: air(t) of the token mast",
+       {2, hlc, {Define{3, 1, {"air", {{"t"}}}, "mast"}}}},
       {"samples",
        "Samples of stream 1: two rows of decimal, float64, bool, text",
        {4, hlc, {test::greenhouse_samples()}}},
@@ -122,8 +125,13 @@ TEST(EntryCodec, KeepsOperationsWithExtraFieldsAndRefusesMissingFields) {
   for (const EntryCase& c : entry_cases()) {
     for (const Op& op : c.entry.ops) {
       if (std::holds_alternative<UnknownOp>(op)) continue;
-      const Bytes bytes = op_bytes(op);
-      Bytes longer = bytes;
+      // The token of a Define is optional, so extra fields follow it.
+      const auto with_token = [](Op changed, const char* token) {
+        if (auto* const define = std::get_if<Define>(&changed)) define->token = token;
+        return op_bytes(changed);
+      };
+      const Bytes bytes = with_token(op, "");
+      Bytes longer = with_token(op, "mast");
       longer[0] += 1;
       EXPECT_EQ(decode_op(longer).error().code, Errc::truncated) << c.name;
       longer.push_back(0);
