@@ -15,6 +15,8 @@ constexpr Backoff kNotifyRetry{std::chrono::seconds(1), std::chrono::minutes(1)}
 // gateways see its progress.
 constexpr Duration kBatchTime = std::chrono::milliseconds(500);
 constexpr std::size_t kBatchMessagesMax = 200, kGroupAlertsMax = 1000;
+// Many servers take a body of 1 MiB. These bounds count the alerts as JSON.
+constexpr std::size_t kGroupBytesMax = 768 << 10, kNoisyGroupBytesMax = 192 << 10;
 // A group waits for further alerts for at most this many times `group_wait`.
 constexpr int kGroupWaitsMax = 12;
 // While other gateways keep delivering, this gateway postpones its turn for a message by at most
@@ -35,6 +37,7 @@ Notifier::Notifications Notifier::collect(Instant now) {
         {{"channel", name_}, {"id", notification.message.id}, {"text", notification.message.text}});
   }
   if (!outcome.delivered.empty()) back_off_ = {};
+  noisy_first_ = outcome.error && !noisy_.contains(outcome.failed.at(0).node);
   if (outcome.error) {
     const Error& error = *outcome.error;
     back_off_ = kNotifyRetry.after(back_off_);
@@ -59,23 +62,36 @@ std::vector<Notifier::Group> Notifier::due_groups(const Notifications& notificat
   struct Gathered {
     std::vector<const Notifications::value_type*> members = {};
     Instant oldest = Instant::max(), newest{}, tried_at{};
+    std::size_t bytes = 0;
+    bool noisy = false;
   };
+  noisy_.clear();
+  std::map<std::string_view, std::size_t> of_nodes;
+  for (const auto& [key, notification] : notifications) {
+    if ((of_nodes[key.node] += notification.message.json.size()) > kQuietBytesMax)
+      noisy_.insert(key.node);
+  }
   std::vector<Gathered> all;
-  std::map<std::tuple<std::string, std::string, rules::State, bool>, std::size_t> open;
+  std::map<std::tuple<std::string, std::string, rules::State, bool, bool>, std::size_t> open;
   for (const Notifications::value_type& each : notifications) {
     const auto& [key, notification] = each;
+    const bool noisy = noisy_.contains(key.node);
+    const std::size_t bytes = notification.message.json.size();
     std::size_t& index = open.try_emplace({key.rule, notification.alert.condition,
-                                           notification.alert.state, notification.resends},
+                                           notification.alert.state, notification.resends, noisy},
                                           all.size())
                              .first->second;
     if (index == all.size() || channel_.group_wait == Duration() ||
-        all[index].members.size() == kGroupAlertsMax) {
+        all[index].members.size() == kGroupAlertsMax ||
+        all[index].bytes + bytes > (noisy ? kNoisyGroupBytesMax : kGroupBytesMax)) {
       index = all.size();
       all.emplace_back();
     }
     Gathered& group = all[index];
     const Waiting& waiting = waiting_.at(key);
     group.members.push_back(&each);
+    group.bytes += bytes;
+    group.noisy = noisy;
     group.oldest = std::min(group.oldest, waiting.since);
     group.newest = std::max(group.newest, waiting.since);
     group.tried_at = std::max(group.tried_at, waiting.tried_at);
@@ -96,7 +112,9 @@ std::vector<Notifier::Group> Notifier::due_groups(const Notifications& notificat
   // gateway is still working through the same notifications.
   if (rank > 0) std::ranges::reverse(all);
   // A message that the destination refuses goes to the end, so that it holds up no other.
-  std::ranges::stable_sort(all, {}, &Gathered::tried_at);
+  std::ranges::stable_sort(all, {}, [this](const Gathered& group) {
+    return std::pair(group.noisy != noisy_first_, group.tried_at);
+  });
   std::vector<Group> due(std::min(all.size(), kBatchMessagesMax));
   for (std::size_t i = 0; i < due.size(); ++i) {
     for (const Notifications::value_type* each : all[i].members) due[i].push_back(*each);

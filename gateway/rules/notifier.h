@@ -2,7 +2,7 @@
 
 #include <functional>
 #include <future>
-
+#include <set>
 #include <thread>
 
 #include "common/fleet/fleet_tables.h"
@@ -17,6 +17,10 @@ namespace dunlin::gateway {
 // waiting message (a Notification) when another gateway records that it has delivered the message.
 class Notifier {
  public:
+  // A node whose waiting alerts take more bytes is noisy. Its alerts join no group of quiet nodes,
+  // and wait behind those.
+  static constexpr std::size_t kQuietBytesMax = 32 << 10;
+
   using Key = fleet::AlertKey;
   struct Notification {
     rules::Alert alert;
@@ -71,6 +75,8 @@ class Notifier {
   const std::function<void()> on_outcome_;
   std::map<Key, Waiting> waiting_;
   std::map<Key, Instant> sent_at_;  // the deliveries of the last `resend` period
+  std::set<std::string> noisy_;     // the noisy nodes of the last batch
+  bool noisy_first_ = false;        // the last batch has failed before their turn
   Instant other_at_{}, retry_at_{};
   Duration back_off_{};
   std::string error_;  // the error of the last failed delivery

@@ -599,14 +599,20 @@ void RuleManager::save(bool at_once) {
              (size.ok() ? kSavePausePerByte * static_cast<std::int64_t>(*size) : kStreamsSoon);
 }
 
+// One device counts for at most half of the memory, so it cannot lower the limits of others.
 void RuleManager::limit_series() {
-  std::size_t bytes = 0;
-  for (auto& [node, evaluator] : evaluators_) {
+  const auto bytes_of = [](auto& evaluator) {
+    std::size_t bytes = 0;
     for (const auto& [text, hosted] : evaluator.hosted()) bytes += hosted.engine.bytes();
-  }
-  const std::size_t bytes_max =
-      bytes < kAllSeriesBytesMax ? rules::Engine::Options().bytes_max : kFewSeriesBytes;
+    return bytes;
+  };
+  std::size_t all = 0;
+  for (auto& [node, evaluator] : evaluators_)
+    all += std::min(bytes_of(evaluator), kAllSeriesBytesMax / 2);
   for (auto& [node, evaluator] : evaluators_) {
+    const std::size_t bytes_max = std::max(all, bytes_of(evaluator)) < kAllSeriesBytesMax
+                                      ? rules::Engine::Options().bytes_max
+                                      : kFewSeriesBytes;
     for (auto& [text, hosted] : evaluator.hosted()) hosted.engine.set_bytes_max(bytes_max);
   }
 }
