@@ -20,6 +20,7 @@
 #include "common/storage/history.h"
 #include "common/storage/log_file.h"
 #include "common/storage/row_values.h"
+#include "common/storage/sandbox.h"
 #include "common/web/http/message.h"
 
 namespace dunlin::cli {
@@ -136,10 +137,11 @@ Result<int> export_segments(const NodeArguments& args) {
 Result<storage::Connection> open_export(const std::string& path) {
   if (std::error_code ignored; !fs::is_regular_file(path, ignored))
     return {Errc::not_found, path + " is not a file"};
-  DUNLIN_ASSIGN(auto db, storage::Connection::open(path, SQLITE_OPEN_READONLY));
-  sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_TRUSTED_SCHEMA, 0, nullptr);
+  DUNLIN_ASSIGN(auto file, storage::Connection::open(path, SQLITE_OPEN_READONLY));
+  // The schema of the file is foreign SQL.
+  DUNLIN_ASSIGN(storage::Connection db,
+                storage::Sandbox::enter(std::move(file), {.value_bytes_max = 128 << 10}));
   sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_ENABLE_VIEW, 0, nullptr);
-  sqlite3_limit(db.raw(), SQLITE_LIMIT_LENGTH, 128 << 10);
   const Result<std::int64_t> id = db.query_integer("PRAGMA application_id");
   if (!id.ok() || *id != kSegmentsFormat.application_id)
     return {Errc::malformed, path + " is damaged, or `dunlin log export` did not make it"};

@@ -7,8 +7,6 @@
 
 #include "common/base/text.h"
 #include "common/series/time_functions.h"
-#include "common/storage/sandbox.h"
-#include "common/storage/slow_functions.h"
 #include "common/storage/sql_words.h"
 
 namespace dunlin::query {
@@ -26,8 +24,6 @@ bool is_any_of(const Word& word, std::initializer_list<std::string_view> texts) 
 Result<void> check_repeatable(const std::string& sql) {
   const std::vector<Word> words = storage::words_of(sql);
   for (std::size_t i = 0; i < words.size(); ++i) {
-    if (words[i].depth < 0 || is_any_of(words[i], {";", "?", ":", "@", "$"}))
-      return {Errc::invalid_argument, "this is not one expression of SQL: " + sql};
     if (is_any_of(words[i], {"select", "values"})) {
       return {Errc::invalid_argument,
               "a correction cannot have a subquery, because it also applies to readings that "
@@ -48,7 +44,7 @@ Result<void> check_repeatable(const std::string& sql) {
                                           words[i].text + " cannot be used so; now() works"};
     }
   }
-  return {};
+  return sql.empty() ? Result<void>() : storage::check_expression(sql + "\n");
 }
 
 // Returns the indices of the columns that an expression names.
@@ -207,11 +203,13 @@ bool CorrectionSql::Ranges::overlap(double min, double max) const {
 }
 
 Result<bool> CorrectionSql::Compiled::step(storage::Statement& statement, const Row& row) {
-  *now_ = correction_->time;
+  owner_->now_ = correction_->time;
+  owner_->checks_ = 0;
   statement.reset();
   for (std::size_t i = 0; i < correction_->columns.size(); ++i)
     std::visit(BindCell{statement.raw(), static_cast<int>(i) + 1}, row(i));
-  return statement.step();
+  const Result<bool> found = statement.step();
+  return found.ok() ? found : owner_->db_.blame(found.error());
 }
 
 Result<bool> CorrectionSql::Compiled::run(const Row& row, std::vector<Value>& values) {
@@ -233,13 +231,9 @@ Result<bool> CorrectionSql::Compiled::allows_series(const Row& row) {
 }
 
 Result<void> CorrectionSql::open() {
-  constexpr int kValueBytesMax = 256 * 1024;
-  DUNLIN_ASSIGN(storage::Connection db,
-                storage::Connection::open(":memory:", SQLITE_OPEN_READWRITE));
-  DUNLIN_TRY(storage::enter_sandbox(db));
-  sqlite3_limit(db.raw(), SQLITE_LIMIT_LENGTH, kValueBytesMax);
-  sqlite3_limit(db.raw(), SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 1000);
-  DUNLIN_TRY(storage::limit_slow_functions(db, [] { return false; }));
+  // The limit counts work and not time, so that all nodes agree.
+  const storage::Sandbox::Rules rules{.expired = [this] { return ++checks_ > 20'000; }};
+  DUNLIN_ASSIGN(storage::Sandbox db, storage::Sandbox::scratch(rules));
   DUNLIN_TRY(register_time_functions(db));
   const auto now = [](sqlite3_context* out, int, sqlite3_value**) {
     sqlite3_result_int64(out, *static_cast<const UtcMicros*>(sqlite3_user_data(out)));
@@ -254,6 +248,7 @@ Result<void> CorrectionSql::open() {
 Result<storage::Statement> CorrectionSql::prepare(const Correction& correction,
                                                   const std::string& results,
                                                   const std::string& condition) {
+  checks_ = 0;
   std::string row = "1";
   for (std::size_t i = 0; i < correction.columns.size(); ++i) {
     const Correction::Column& column = correction.columns[i];
@@ -269,10 +264,10 @@ Result<storage::Statement> CorrectionSql::prepare(const Correction& correction,
   Result<storage::Statement> statement =
       db_.prepare("SELECT 1" + from + "coalesce(NULL, 1" + results + ")");
   if (statement.ok())
-    statement = db_.prepare("SELECT 1" + results + from + "(" +
+    statement = db_.compile("SELECT 1" + results + from + "(" +
                             (condition.empty() ? "1" : condition) + "\n)");
   // The user has not written that statement, so leave it out of the message.
-  if (!statement.ok()) return {statement.error().code, sqlite3_errmsg(db_.raw())};
+  if (!statement.ok()) return db_.blame(statement.error());
   return statement;
 }
 
@@ -324,7 +319,7 @@ Result<CorrectionSql::Compiled*> CorrectionSql::compile(const Correction& correc
   if (db_.raw() == nullptr) DUNLIN_TRY(open());
   Compiled out;
   out.correction_ = &correction;
-  out.now_ = &now_;
+  out.owner_ = this;
   std::string results, of_series;
   DUNLIN_TRY(check_repeatable(correction.condition));
   for (const Correction::Assignment& each : correction.set) {

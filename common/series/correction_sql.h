@@ -6,6 +6,7 @@
 
 #include "common/series/correction.h"
 #include "common/series/totals.h"
+#include "common/storage/sandbox.h"
 
 namespace dunlin::query {
 
@@ -60,7 +61,7 @@ class CorrectionSql {
     Result<bool> step(storage::Statement& statement, const Row& row);
 
     const Correction* correction_ = nullptr;
-    UtcMicros* now_ = nullptr;
+    CorrectionSql* owner_ = nullptr;
     storage::Statement whole_, series_, values_;
   };
 
@@ -75,7 +76,8 @@ class CorrectionSql {
                           std::size_t column, Compiled& out);
 
   UtcMicros now_ = 0;
-  storage::Connection db_;
+  int checks_ = 0;  // how often the sandbox has asked whether the present reading may go on
+  storage::Sandbox db_;
   std::map<const Correction*, Compiled> compiled_;
 };
 

@@ -15,7 +15,7 @@ struct FileFormat {
 
 inline constexpr FileFormat kLogFormat{0x444e4c4e, 10, 11};     // "DNLN" in ASCII
 inline constexpr FileFormat kSegmentsFormat{0x444e4c58, 2, 2};  // "DNLX" in ASCII
-inline constexpr FileFormat kTablesFormat{0, 8, 8};
+inline constexpr FileFormat kTablesFormat{0, 9, 9};
 inline constexpr FileFormat kProgressFormat{0, 3, 3};
 
 // Returns the version of an open file, or 0 for a new one. Errors: `unsupported` with advice for

@@ -169,8 +169,10 @@ void call_limited(sqlite3_context* out, int count, sqlite3_value** values) {
   }
   if (name == "regexp") return sql_regexp(out, values, limited.expired);
   if (match_directly(name, given, out)) return;
-  if (const Result<void> called = limited.originals->call(name, given, out); !called.ok())
-    sqlite3_result_error(out, called.error().context.c_str(), -1);
+  const Result<void> called = limited.originals->call(name, given, out);
+  if (called.ok()) return;
+  if (called.error().code == Errc::io) return sqlite3_result_error_nomem(out);
+  sqlite3_result_error(out, called.error().context.c_str(), -1);
 }
 
 }  // namespace

@@ -21,7 +21,11 @@ struct Author {
   // For the operator: the nodes of which a revocation has left nothing valid. Readers ignore what
   // the operator's snapshots repeat of them.
   std::set<NodeId> invalidated = {};
+  // Set on an agent of an open fleet, for itself. Other nodes grant it the operator's rights, but
+  // it keeps to the rules for agents in tables with MERGE gateways or WRITERS gateways.
+  bool as_agent = false;
 
+  Role rank() const { return as_agent ? Role::agent : role; }
   // Readers may see inserts long before the deletes that the author had seen, so they allow more.
   std::int64_t limit() const { return 10 * quota; }
 };

@@ -150,6 +150,8 @@ TableOp encode_change(const Change& change) {
     w.bytes(change.snapshot_of->node.bytes);
     w.uint(change.snapshot_of->epoch.value);
     w.uint(change.snapshot_of->track.value);
+  } else if (change.as_agent) {
+    w.boolean(true);
   } else {
     w.null();
   }
@@ -182,7 +184,12 @@ Result<Change> decode_change(ByteView cbor) {
   DUNLIN_ASSIGN(const std::uint64_t code, r.uint());
   if (code != kChangeCode) return r.error(Errc::malformed, "not a change");
   DUNLIN_ASSIGN(change.time, decode_stamp(r, kGatewayStamps));
-  DUNLIN_ASSIGN(change.snapshot_of, decode_snapshot_of(r));
+  if (r.peek() == CborReader::Type::boolean) {
+    DUNLIN_ASSIGN(change.as_agent, r.boolean());
+    if (!change.as_agent) return r.error(Errc::malformed, "false in place of null");
+  } else {
+    DUNLIN_ASSIGN(change.snapshot_of, decode_snapshot_of(r));
+  }
   if (!change.snapshot_of && change.time == 0) {
     return r.error(Errc::malformed, "a change without a time");
   }

@@ -48,6 +48,7 @@ struct Change {
   std::optional<LogId> snapshot_of;
   std::vector<Defined> definitions;
   std::vector<Part> parts;
+  bool as_agent = false;  // the rows get an agent's stamps, whatever rights their author has
   bool operator==(const Change&) const = default;
 };
 

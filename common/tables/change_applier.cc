@@ -167,7 +167,9 @@ Result<IncomingRow> ChangeApplier::incoming(const Change& change, const Change::
   const Table& table = *target.table;
   const bool from_snapshot = change.snapshot_of.has_value();
   const UtcMicros time =
-      from_snapshot ? 0 : stamp_of(table.definition, author_.role, change.time, row);
+      from_snapshot ? 0
+                    : stamp_of(table.definition, change.as_agent ? Role::agent : author_.role,
+                               change.time, row);
   IncomingRow in{
       .log = log_, .generation = row.generation, .seen = row.seen, .from_snapshot = from_snapshot};
   in.time = from_snapshot ? row.time : row.cells.empty() ? time : 0;

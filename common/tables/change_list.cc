@@ -66,7 +66,7 @@ Result<void> ChangeList::insert(std::string_view table, ByteView before, ByteVie
   if (last / kTrimEach == newest_ / kTrimEach) return {};
   const std::string trim = "DELETE FROM dunlin_changes WHERE number BETWEEN 1 AND " +
                            std::to_string(newest_ - kListBytesMax);
-  return db_->execute(trim.c_str());
+  return db_->run(trim);
 }
 
 }  // namespace dunlin::table

@@ -5,7 +5,6 @@
 #include "common/base/big_endian.h"
 #include "common/base/sha256.h"
 #include "common/base/utf8.h"
-#include "common/tables/sql_text.h"
 
 namespace dunlin::table {
 
@@ -75,8 +74,8 @@ Result<void> check_agreed(const TableDefinition& table) {
     return invalid(table.name + ": MERGE agreed takes no WRITERS; every gateway writes the table");
   if (table.checks.size() > kChecksMax) return invalid(table.name + ": more than 16 CHECKs");
   for (const std::string& check : table.checks) {
-    if (check.size() > kCheckBytesMax || !is_utf8(check) || !is_plain_expression(check))
-      return invalid(table.name + ": a CHECK is one expression of at most 1 KiB, without a query");
+    if (check.size() > kCheckBytesMax || !is_utf8(check))
+      return invalid(table.name + ": a CHECK is UTF-8 of at most 1 KiB");
   }
   return {};
 }
@@ -135,7 +134,6 @@ struct Checker {
   Result<void> operator()(const Alteration& change) const {
     using enum Alteration::Kind;
     const Alteration::Kind kind = change.kind;
-    const bool expression = kind == fill || kind == check || kind == default_value;
     const bool list = kind == index || kind == unique || kind == foreign_key;
     const bool alone = kind == view || kind == migration;
     const std::size_t most = alone                           ? 0
@@ -151,10 +149,6 @@ struct Checker {
       return invalid("a view is UTF-8 of at most 16 KiB, and an expression of at most 4 KiB");
     if (change.number >= std::uint64_t{1} << 62 || (kind == foreign_key && change.number >= 25))
       return invalid("a number is out of range");
-    if (expression && !is_plain_expression(change.text))
-      return invalid("a DEFAULT or a CHECK is one expression, without a query or a parameter");
-    if (kind == view && split_statements(change.text).size() != 1)
-      return invalid("a view has one query");
     if (kind == collate && change.name != "nocase" && change.name != "rtrim")
       return invalid("COLLATE is BINARY, NOCASE or RTRIM");
     const bool named = kind == rename || kind == view || kind == foreign_key;
@@ -356,6 +350,14 @@ DefinitionId table_of(const Definition& definition) {
   if (const auto* index = std::get_if<IndexDefinition>(&definition)) return index->table;
   if (const auto* change = std::get_if<Alteration>(&definition)) return change->table;
   return id_of(definition);
+}
+
+std::string table_name_in(const Definition& definition) {
+  if (const auto* table = std::get_if<TableDefinition>(&definition)) return table->name;
+  const auto* const change = std::get_if<Alteration>(&definition);
+  if (change == nullptr) return "";
+  const bool renames = change->kind == Alteration::Kind::rename && change->ids[0] == change->table;
+  return renames || change->kind == Alteration::Kind::view ? change->name : "";
 }
 
 std::string hex_id(DefinitionId id) {

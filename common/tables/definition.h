@@ -104,6 +104,8 @@ using Definition = std::variant<TableDefinition, ColumnDefinition, IndexDefiniti
 DefinitionId id_of(const Definition& definition);
 // Returns the id of the table that a definition creates or belongs to, or 0.
 DefinitionId table_of(const Definition& definition);
+// Returns the name that a definition gives to a table or a view, or "".
+std::string table_name_in(const Definition& definition);
 // Returns the id of a column of a table's key.
 constexpr DefinitionId key_id(DefinitionId table, std::size_t position) {
   return table + 1 + position;

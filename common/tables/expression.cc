@@ -4,7 +4,7 @@
 
 #include "common/base/text.h"
 #include "common/base/utf8.h"
-#include "common/storage/slow_functions.h"
+#include "common/tables/guard.h"
 #include "common/tables/sql_text.h"
 
 namespace dunlin::table {
@@ -21,11 +21,6 @@ std::string affinity_of(Type type) {
 }  // namespace
 
 Result<storage::Statement> Evaluator::compile(const Expression& expression) {
-  if (!db_) {
-    DUNLIN_ASSIGN(db_, open_scratch());
-    sqlite3_limit(db_->raw(), SQLITE_LIMIT_LENGTH, kOperandBytesMax);
-    sqlite3_limit(db_->raw(), SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 100);
-  }
   const std::string name = "e" + hex_id(expression.id);
   std::string columns, places;
   for (std::size_t i = 0; i < expression.operands.size(); ++i) {
@@ -37,14 +32,37 @@ Result<storage::Statement> Evaluator::compile(const Expression& expression) {
   DUNLIN_TRY(db_->run("CREATE TABLE IF NOT EXISTS " + name + "(dunlin_row INTEGER PRIMARY KEY" +
                       columns + ", dunlin_result " + affinity_of(expression.type) + " AS (" +
                       expression.text + "))"));
-  return db_->prepare("REPLACE INTO " + name + " VALUES(1" + places + ") RETURNING dunlin_result");
+  return db_->compile("REPLACE INTO " + name + " VALUES(1" + places + ") RETURNING dunlin_result");
+}
+
+void Evaluator::begin_row() {
+  spent_ -= std::min<Duration>(spent_, std::chrono::milliseconds(5));
 }
 
 Result<Value> Evaluator::evaluate(const Expression& expression, const std::vector<Value>& key,
                                   const std::vector<Value>& values) {
+  if (!db_) {
+    const storage::Sandbox::Rules rules{
+        .value_bytes_max = kOperandBytesMax,
+        .pattern_bytes_max = 100,
+        .access = [] { return storage::Sandbox::Access::define; },
+        .expired = [this] { return spent_ + steady_time() - began_ >= time_max; }};
+    DUNLIN_ASSIGN(db_, storage::Sandbox::scratch(rules));
+  }
+  began_ = steady_time();
+  Result<Value> value = compute(expression, key, values);
+  spent_ += steady_time() - began_;
+  if (spent_ >= time_max) return {Errc::timeout, "a fill or a CHECK takes too long"};
+  return value;
+}
+
+Result<Value> Evaluator::compute(const Expression& expression, const std::vector<Value>& key,
+                                 const std::vector<Value>& values) {
   storage::Statement& statement = statements_[expression.id];
   if (!statement.prepared()) {
-    DUNLIN_ASSIGN(statement, compile(expression));
+    Result<storage::Statement> compiled = compile(expression);
+    if (!compiled.ok()) return db_->blame(compiled.error());
+    statement = *std::move(compiled);
   }
   int index = 0;
   for (const Expression::Operand& operand : expression.operands) {
@@ -54,10 +72,7 @@ Result<Value> Evaluator::evaluate(const Expression& expression, const std::vecto
                : place < key.size() ? key[place]
                                     : values[place - key.size()]);
   }
-  if (const Result<bool> done = statement.step(); !done.ok()) {
-    if (sqlite3_errcode(db_->raw()) == SQLITE_NOMEM) return {Errc::io, "out of memory"};
-    return {Errc::invalid_argument, sqlite3_errmsg(db_->raw())};
-  }
+  if (const Result<bool> done = statement.step(); !done.ok()) return db_->blame(done.error());
   Value value = read_value(sqlite3_column_value(statement.raw(), 0));
   statement.reset();
   if (expression.type == Type::real) value = as_real(value);
@@ -71,21 +86,22 @@ Result<Value> Evaluator::evaluate(const Expression& expression, const std::vecto
 
 Result<void> bind_columns(std::string_view expression, const std::string& table,
                           const NamedIds& columns, Alteration& out) {
-  if (!is_plain_expression(expression))
-    return {Errc::invalid_argument, "a CHECK is one expression, without a query"};
+  DUNLIN_TRY(storage::check_expression(std::string(expression)));
   // Only SQLite knows which words are columns, so let it rename them.
-  DUNLIN_ASSIGN(storage::Connection db, open_scratch());
-  std::string declared, renames;
+  DUNLIN_ASSIGN(storage::Sandbox db, storage::Sandbox::scratch());
+  std::string declared;
+  std::vector<std::string> steps{"ALTER TABLE \"" + table + "\" RENAME TO dunlin_t"};
   for (const auto& [name, id] : columns) {
     if (!mentions(expression, name)) continue;
     declared += '"' + name + "\", ";
-    renames += "ALTER TABLE dunlin_t RENAME \"" + name + "\" TO dunlin_" + hex_id(id) + ";";
+    steps.push_back("ALTER TABLE dunlin_t RENAME \"" + name + "\" TO dunlin_" + hex_id(id));
   }
   const std::string create = "CREATE TABLE \"" + table + "\"(dunlin_row, " + declared + "CHECK(" +
                              std::string(expression) + "))";
-  renames.insert(0, "ALTER TABLE \"" + table + "\" RENAME TO dunlin_t;");
-  if (!db.run(create).ok() || !db.execute(renames.c_str()).ok())
-    return {Errc::invalid_argument, sqlite3_errmsg(db.raw())};
+  steps.insert(steps.begin(), create);
+  for (const std::string& sql : steps) {
+    if (const Result<void> done = db.run(sql); !done.ok()) return db.blame(done.error());
+  }
   DUNLIN_ASSIGN(const std::string renamed, db.query_text("SELECT sql FROM sqlite_schema"));
   const std::string text = checks_in(renamed).front();
   const std::vector<storage::Word> words = storage::words_of(text);

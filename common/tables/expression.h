@@ -2,7 +2,8 @@
 
 #include <map>
 
-#include "common/storage/sqlite.h"
+#include "common/base/time.h"
+#include "common/storage/sandbox.h"
 #include "common/tables/definition.h"
 
 namespace dunlin::table {
@@ -26,14 +27,26 @@ struct Expression {
 // is not deterministic, such as random() and date('now'). Not thread-safe.
 class Evaluator {
  public:
-  // Returns `invalid_argument` if the expression fails, or its result has another type.
+  Evaluator() = default;
+  Evaluator(const Evaluator&) = delete;
+
+  // The expressions of a transaction share `time_max`, and each row adds a little to what is left.
+  void begin_transaction() { spent_ = {}; }
+  void begin_row();
+  Duration time_max = std::chrono::seconds(5);
+
+  // Returns `invalid_argument` if the expression fails, or its result has another type. Every node
+  // gets that error for the same row. Other errors, such as `timeout`, must not decide a value.
   Result<Value> evaluate(const Expression& expression, const std::vector<Value>& key,
                          const std::vector<Value>& values);
 
  private:
   Result<storage::Statement> compile(const Expression& expression);
+  Result<Value> compute(const Expression& expression, const std::vector<Value>& key,
+                        const std::vector<Value>& values);
 
-  std::optional<storage::Connection> db_;
+  Duration spent_{}, began_{};
+  std::optional<storage::Sandbox> db_;
   std::map<DefinitionId, storage::Statement> statements_;
 };
 

@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "common/base/time.h"
+#include "common/storage/sandbox.h"
 #include "common/tables/recorder.h"
 #include "dunlin/result.h"
 
@@ -17,15 +18,18 @@ Error needs_consensus();
 // The error of a write that changes both agreed tables and others.
 Error mixes_tables();
 
-// Restricts user-supplied SQL to reading, and to modifying rows of user tables. Aborts statements
-// that run too long or change too much data.
+// Reads the steady clock, which may only decide when SQL has run for too long.
+Duration steady_time();
+
+// Gives the sandbox of tables.db its rules. Keeps agreed tables and others apart, and aborts
+// statements that run too long or change too much data.
 class Guard {
  public:
   // `time_max` limits the total run time of the statements between enter() and leave().
   explicit Guard(Duration time_max) : time_max_(time_max) {}
 
-  // Installs the guard's hooks and size limits on `connection`, which must not outlive the guard.
-  Result<void> install(storage::Connection& connection, Schema& schema);
+  // Sets the rules of `sandbox`, which must not outlive the guard.
+  void install(storage::Sandbox& sandbox, Schema& schema);
 
   // Enforces the restrictions on all statements until leave(). `recorder` records their changes.
   // The statements may change only agreed tables if `agreed`, and otherwise only the other tables.
@@ -39,11 +43,8 @@ class Guard {
   Error explain(const Error& error) const { return reason_.value_or(error); }
 
  private:
-  static int authorize(void* guard, int action, const char* first, const char* second,
-                       const char* schema, const char* trigger);
-  static int progress(void* guard);
+  bool allows(const storage::Sandbox::Action& action);
   bool expired();
-  const char* refuse(int action, std::string_view first) const;
   std::optional<Error> refuse_table(int action, std::string_view name,
                                     std::string_view column) const;
 

@@ -167,7 +167,7 @@ Statements change_table(const Table* former, const Table& table) {
   return sql;
 }
 
-Result<void> show_schema(storage::Connection& db, const Schema& schema) {
+Result<void> show_schema(storage::Sandbox& db, const Schema& schema) {
   // Readers notice new views by SQLite's schema version, which DROP TABLE raises.
   DUNLIN_TRY(
       db.execute("DROP TABLE IF EXISTS dunlin_schema;"
@@ -196,10 +196,11 @@ Result<void> show_schema(storage::Connection& db, const Schema& schema) {
   }
   DUNLIN_TRY(
       db.execute("DROP TABLE IF EXISTS dunlin_views; CREATE TABLE dunlin_views(name, text)"));
-  for (const View& view : schema.views())
-    DUNLIN_TRY(db.run("INSERT INTO dunlin_views VALUES(?1, ?2)", view.name, view.text));
-  if (orphans.empty() || schema.find_name("orphans") != nullptr || schema.find_view("orphans"))
-    return {};
+  for (const View& view : schema.views()) {
+    if (view.fits)
+      DUNLIN_TRY(db.run("INSERT INTO dunlin_views VALUES(?1, ?2)", view.name, view.text));
+  }
+  if (orphans.empty()) return {};
   return db.run("INSERT INTO dunlin_views VALUES('orphans', ?1)",
                 "(\"table\", row, \"column\", parent) AS" + orphans.substr(sizeof "UNION ALL"));
 }
@@ -238,24 +239,25 @@ Error orphan_error() {
           "FOREIGN KEY constraint failed: the write leaves a row without the parent that it names"};
 }
 
-Result<void> lay_out(storage::Connection& db, const TableList& former, const Schema& schema) {
+Result<void> lay_out(storage::Sandbox& db, const TableList& former, const Schema& schema) {
   // A view could hide a table from the following statements.
   DUNLIN_TRY(storage::drop_views(db));
   // Tables may trade names, so each renamed one first gets a name that nobody has.
-  std::string leave, arrive;
+  Statements leave, arrive;
   std::map<DefinitionId, const Table*> kept;
   for (const auto& table : former) {
     const Table* const now = schema.find(table->id);
     const std::string name = in_quotes(table->name), between = "dunlin_" + hex_id(table->id);
     kept[table->id] = table.get();
     if (now == nullptr) {
-      leave += "DROP TABLE " + name + ";";
+      leave.push_back("DROP TABLE " + name);
     } else if (now->name != table->name) {
-      leave += "ALTER TABLE " + name + " RENAME TO " + between + ";";
-      arrive += "ALTER TABLE " + between + " RENAME TO " + in_quotes(now->name) + ";";
+      leave.push_back("ALTER TABLE " + name + " RENAME TO " + between);
+      arrive.push_back("ALTER TABLE " + between + " RENAME TO " + in_quotes(now->name));
     }
   }
-  DUNLIN_TRY(db.execute((leave + arrive).c_str()));
+  for (const std::string& sql : leave) DUNLIN_TRY(db.run(sql));
+  for (const std::string& sql : arrive) DUNLIN_TRY(db.run(sql));
   for (const auto& table : schema.tables()) {
     for (const std::string& sql : change_table(kept[table->id], *table)) DUNLIN_TRY(db.run(sql));
   }

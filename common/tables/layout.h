@@ -8,7 +8,7 @@ namespace dunlin::table {
 
 // Changes the SQLite tables from `former` to those of `schema`, and keeps their rows. Foreign keys
 // must be off. Also rewrites the table `dunlin_schema`, which shows the schema as a user writes it.
-Result<void> lay_out(storage::Connection& db, const TableList& former, const Schema& schema);
+Result<void> lay_out(storage::Sandbox& db, const TableList& former, const Schema& schema);
 
 // Returns a query for the rows whose foreign key has no parent, with the columns `table`, `row`,
 // `column` and `parent`. Returns "" for a table without foreign keys.

@@ -117,7 +117,7 @@ bool LocalChange::renews(Row& row, std::size_t column) const {
   if (table.rule != RowRule::gateways) return true;
   // Agents cannot overwrite a gateway's value, so a gateway leaves an unused column to them.
   const CellState* const cell = row.state.find(merged.number);
-  if (self_.role != Role::agent) return cell != nullptr;
+  if (self_.rank() != Role::agent) return cell != nullptr;
   return cell == nullptr || cell->stamp.time < kGatewayStamps;
 }
 
@@ -129,6 +129,8 @@ Result<void> LocalChange::check(const Row& row) const {
     error.reason = allowed.error().reason;
     return error;
   }
+  if (self_.as_agent && table.definition.writers == Writers::gateways && !table.built_in())
+    return refused(Errc::untrusted, table, row.key, "only gateways write to this table");
   if (next_generation(table, row.state, row.action != SQLITE_DELETE, 0) > kSeqMax) {
     return refused(Errc::invalid_argument, table, row.key,
                    "this key can never be used again; take another one");
@@ -141,7 +143,7 @@ Result<void> LocalChange::check(const Row& row) const {
                    [&](std::size_t column) { return is_text(row.after[column]); })) {
     return refused(Errc::invalid_argument, table, row.key, "text must be UTF-8");
   }
-  if (table.definition.rule != RowRule::gateways || self_.role != Role::agent) return {};
+  if (table.definition.rule != RowRule::gateways || self_.rank() != Role::agent) return {};
   // In this table, a gateway's write beats an agent's, so refuse an agent's write that would have
   // no effect. The agent may always delete the row, and write MAX and MIN columns. It may also add
   // to a counter, except if its own last addition came from a time when it was a gateway.
@@ -282,6 +284,7 @@ Result<Change> LocalChange::build(UtcMicros now) {
       if (last != nullptr) name_columns_of(change.parts.back(), *last);
       last = row.table;
       change.parts.push_back({.table = last->id});
+      if (last->definition.rule == RowRule::gateways) change.as_agent = self_.as_agent;
     }
     Change::Row out;
     DUNLIN_ASSIGN(const bool changed, stamp(row, change.time, out));
@@ -303,7 +306,7 @@ Result<bool> LocalChange::stamp(Row& row, UtcMicros now, Change::Row& out) {
   out.generation = next_generation(table, row.state, row.action != SQLITE_DELETE, now);
   out.seen = row.state.latest();
   const bool same_generation = out.generation == row.state.generation;
-  const UtcMicros time = stamp_of(table.definition, self_.role, now, out);
+  const UtcMicros time = stamp_of(table.definition, self_.rank(), now, out);
   if (same_generation && time % kGatewayStamps == out.seen % kGatewayStamps) {
     return refused(Errc::invalid_argument, table, row.key, kLastStamp);
   }

@@ -12,7 +12,7 @@ namespace dunlin::table {
 
 namespace {
 
-using storage::Connection;
+using storage::Sandbox;
 using storage::Statement;
 using storage::Word;
 using storage::words_of;
@@ -113,7 +113,7 @@ Result<std::optional<Value>> read_default(const std::string& text, const ColumnD
   if (!blob && !number && !word) return std::optional<Value>();
   // Let SQLite apply the column's affinity. A CAST to a number would turn 'none' or 0.5 into 0.
   const std::string type(column.type == Type::any ? "" : to_string(column.type));
-  DUNLIN_ASSIGN(Connection db, open_scratch());
+  DUNLIN_ASSIGN(Sandbox db, Sandbox::scratch());
   DUNLIN_TRY(db.run("CREATE TABLE t(v " + type + " DEFAULT " + text + ")"));
   DUNLIN_TRY(db.run("INSERT INTO t DEFAULT VALUES"));
   const bool bytes = column.type == Type::text || column.type == Type::blob;
@@ -142,7 +142,7 @@ Result<void> check_views(const Schema& schema, const Table& table, const std::st
 Result<void> check_free(const Schema& schema, const std::string& name) {
   if (schema.find_name(name) != nullptr || schema.find_view(name) != nullptr)
     return {Errc::exists, "a table or a view has the name '" + name + "' already"};
-  if (!storage::is_built_in_table(name) && name != "conflicts") return {};
+  if (!storage::is_built_in_table(name)) return {};
   return cannot_merge("queries use the name '" + name +
                       "' for something else, so it is reserved; choose another one");
 }
@@ -150,7 +150,7 @@ Result<void> check_free(const Schema& schema, const std::string& name) {
 // Reads what a statement has made of one table in a scratch database.
 class TableReader {
  public:
-  TableReader(const Schema& schema, Connection db, std::string name)
+  TableReader(const Schema& schema, Sandbox db, std::string name)
       : schema_(schema),
         db_(std::move(db)),
         name_(std::move(name)),
@@ -423,7 +423,7 @@ class TableReader {
   }
 
   const Schema& schema_;
-  Connection db_;
+  Sandbox db_;
   const std::string name_;
   const Table* const existing_;
   DefinitionId id_ = 0;
@@ -444,7 +444,7 @@ Result<Definitions> parse_create(const std::string& sql, const Words& words, con
   const bool if_absent = is(words, what + 1, "if") && is(words, what + 2, "not");
   const std::size_t at = what + (if_absent ? 4 : 1);
   const std::string name = at < words.size() ? words[at].text : "";
-  DUNLIN_ASSIGN(Connection db, open_scratch());
+  DUNLIN_ASSIGN(Sandbox db, Sandbox::scratch());
   if (is(words, what, "index")) {
     if (if_absent && has_index(schema, name)) return Definitions();
     return TableReader(schema, std::move(db), at + 2 < words.size() ? words[at + 2].text : "")
@@ -528,7 +528,7 @@ Result<Definitions> parse_alter(const std::string& sql, const Words& words, cons
         (is(words, 3, "drop") && words.size() == at + 1)))
     return cannot_merge("ALTER TABLE has RENAME TO, RENAME COLUMN, ADD COLUMN and DROP COLUMN");
   if (is(words, 3, "add")) {
-    DUNLIN_ASSIGN(Connection db, open_scratch());
+    DUNLIN_ASSIGN(Sandbox db, Sandbox::scratch());
     return TableReader(schema, std::move(db), words[2].text).extend(sql, words[at].text);
   }
   const Table* const table = schema.find_name(words[2].text);

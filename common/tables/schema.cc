@@ -230,8 +230,12 @@ class Schema::Builder {
   // Handles the alterations that other ones build on.
   void add_attribute(const Stored& stored, const Alteration& change) {
     if (change.kind == Kind::migration) schema_.migrations_.push_back(change);
-    if (change.kind == Kind::view && !fates_[stored.id].dropped)
-      schema_.views_.push_back({stored.id, "", change.name, change.text});
+    if (change.kind == Kind::view && !fates_[stored.id].dropped) {
+      constexpr std::size_t kViewsBytesMax = 128 << 10, kViewOverhead = 100;
+      view_bytes_ += kViewOverhead + change.text.size();
+      schema_.views_.push_back(
+          {stored.id, "", change.name, change.text, view_bytes_ <= kViewsBytesMax});
+    }
     if (change.kind < Kind::not_null || change.kind > Kind::collate) return;
     Table& table = *tables_.at(change.table);
     const DefinitionId position = change.ids[0] - key_id(table.id, 0);
@@ -253,12 +257,12 @@ class Schema::Builder {
       // If an ordinary table took the name of an agreed one, writes to that name would bypass etcd.
       // Built-in tables have the time 0, so they come before both.
       claim.preferred = table->built_in() || table->definition.agreed();
-      claim.reserved = storage::could_be_hidden(claim.wanted) || claim.wanted == "conflicts";
+      claim.reserved = storage::could_be_hidden(claim.wanted);
     }
     // SQLite looks for a view first, so a view would also hide the tables of log.db.
     for (View& view : schema_.views_) {
       claims.push_back({view.wanted, *schema_.time_of(view.id), view.id, &view.name, false,
-                        storage::is_built_in_table(view.wanted) || view.wanted == "conflicts"});
+                        storage::is_built_in_table(view.wanted)});
     }
     give_names(std::move(claims));
   }
@@ -361,6 +365,7 @@ class Schema::Builder {
 
   Schema& schema_;
   std::vector<const Stored*> all_;
+  std::size_t view_bytes_ = 0;
   std::map<DefinitionId, Fate> fates_;
   std::map<DefinitionId, Table*> tables_;  // also the dropped ones
   std::map<std::string, DefinitionId> former_names_;
@@ -459,7 +464,10 @@ Result<void> Schema::load() {
 // The checks look only at definitions, and never at what was dropped or renamed. So every node
 // comes to the same result.
 Result<void> Schema::check(const Definition& checked, UtcMicros time) const {
-  if (std::holds_alternative<TableDefinition>(checked)) return {};
+  if (const auto* const created = std::get_if<TableDefinition>(&checked)) {
+    for (const std::string& text : created->checks) DUNLIN_TRY(storage::check_expression(text));
+    return {};
+  }
   const DefinitionId id = table_of(checked);
   const auto* const change = std::get_if<Alteration>(&checked);
   if (change != nullptr && id == 0) return check(*change);
@@ -514,14 +522,10 @@ Result<void> Schema::check(const Alteration& change) const {
         (change.kind == Kind::fill && first && column->rule != Rule::latest))
       return {Errc::invalid_argument, "a change does not fit what it changes"};
   }
-  if (change.kind != Kind::view && change.kind != Kind::default_value) return {};
-  DUNLIN_ASSIGN(storage::Connection db, open_scratch());
-  const std::string sql = change.kind == Kind::view
-                              ? "CREATE VIEW v " + change.text
-                              : "CREATE TABLE t(c DEFAULT (" + change.text + "))";
-  const Result<void> created = db.run(sql);
-  if (created.ok() || sqlite3_errcode(db.raw()) == SQLITE_OK) return created;
-  return {Errc::invalid_argument, sqlite3_errmsg(db.raw())};
+  if (change.kind == Kind::view) return storage::check_view(change.text);
+  if (change.kind == Kind::default_value) return storage::check_default(change.text);
+  if (change.kind != Kind::fill && change.kind != Kind::check) return {};
+  return storage::check_expression(change.text);
 }
 
 Result<bool> Schema::add(const Definition& added, UtcMicros time) {

@@ -87,6 +87,9 @@ struct View {
   DefinitionId id = 0;
   std::string name, wanted;  // as for a column
   std::string text;          // what follows the name in CREATE VIEW
+  // False once this view and the older ones exceed 128 KiB. SQL does not know such a view. SQLite
+  // expands views by recursion without a limit, so a longer chain could overflow the stack.
+  bool fits = true;
 };
 
 // Stores definitions, and derives the schema from them. The result depends only on the set of

@@ -29,6 +29,8 @@ class Tables::Script {
   Result<Change> run() {
     DUNLIN_ASSIGN(const std::int64_t used, store_.used_by(tables_.self_.log.node));
     const std::size_t invalid = invalid_keys();
+    for (const auto& table : schema_.tables()) former_names_.insert(table->name);
+    for (const View& each : schema_.views()) former_names_.insert(each.name);
     DUNLIN_TRY(store_.db().execute("SAVEPOINT script"));
     const std::vector<std::string_view> statements = split_statements(sql_.text);
     for (auto at = statements.begin(); at != statements.end();) {
@@ -154,12 +156,22 @@ class Tables::Script {
         "may apply it to different rows; select the id too, or insert the rows with `dunlin sql`"};
   }
 
+  Result<void> check_no_stream(const std::string& name) {
+    // A script may drop a table or a view and create it again, whatever devices have written since.
+    if (name.empty() || !tables_.is_stream_ || former_names_.contains(name)) return {};
+    DUNLIN_ASSIGN(const bool taken, tables_.is_stream_(store_.db(), name));
+    if (!taken) return {};
+    return {Errc::exists, "a stream has the name '" + name +
+                              "' already; choose another one, or rename or drop the stream"};
+  }
+
   Result<void> define(std::vector<Definition> made) {
     if (made.empty()) return {};
     tables_.statements_.clear();
     for (Definition& definition : made) {
       if (schema_.is_agreed(definition) != tables_.rehearsing_)
         return tables_.rehearsing_ ? mixes_tables() : needs_consensus();
+      DUNLIN_TRY(check_no_stream(table_name_in(definition)));
       const Table* const table = schema_.find(table_of(definition));
       auto* const change = std::get_if<Alteration>(&definition);
       if (table != nullptr) tables_.running_.changed.insert(table->name);
@@ -215,6 +227,8 @@ class Tables::Script {
   // Refuses a constraint that the present rows break, as SQLite does.
   Result<void> check_rows(const Definition& definition, bool filled) {
     const auto* const change = std::get_if<Alteration>(&definition);
+    if (change != nullptr && change->kind == Kind::view && !schema_.views().back().fits)
+      return {Errc::too_large, "all views together take more than 128 KiB; drop some"};
     const Table* const table = change != nullptr ? schema_.find(change->table) : nullptr;
     if (table == nullptr) return {};
     std::vector<std::string> names;
@@ -238,8 +252,11 @@ class Tables::Script {
 
   Result<void> check_holds(const Table& table, const Expression& check) {
     const std::string text = table.text_of(check);
-    return refuse_rows(rows_of(table) + " AND (" + text + ") IS FALSE",
-                       {Errc::invalid_argument, table.name + ": CHECK constraint failed: " + text});
+    tables_.guard_.enter(nullptr, tables_.rehearsing_);  // starts the time limit anew
+    DUNLIN_ASSIGN(const bool broken,
+                  tables_.has_row({rows_of(table) + " AND (" + text + ") IS FALSE"}));
+    if (!broken) return {};
+    return {Errc::invalid_argument, table.name + ": CHECK constraint failed: " + text};
   }
 
   Result<void> check_filled(const Table& table, const std::string& column) {
@@ -271,6 +288,7 @@ class Tables::Script {
     if (pending_.empty()) return {};
     const Sql sql{std::exchange(pending_, {}), sql_.values};
     DUNLIN_ASSIGN(const Change written, tables_.record({&sql, 1}, change_.time));
+    change_.as_agent = change_.as_agent || written.as_agent;
     for (const Change::Part& part : written.parts) {
       const Table& table = *schema_.find(part.table);
       if (table.track() != kTablesTrack || tables_.rehearsing_)
@@ -345,6 +363,7 @@ class Tables::Script {
   Schema& schema_;
   const Sql& sql_;
   Change change_;
+  std::set<std::string> former_names_;  // of the tables and views before the script
   std::string pending_;           // the statements that change rows, since the last definition
   std::set<DefinitionId> fresh_;  // the added columns that no statement has written yet
   std::set<std::pair<DefinitionId, DefinitionId>> referring_;  // tables and columns

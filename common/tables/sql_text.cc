@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "common/storage/sandbox.h"
-
 namespace dunlin::table {
 
 using storage::Word;
@@ -41,23 +39,6 @@ std::optional<InsertForm> insert_form(std::string_view statement) {
   for (++at; at < words.size() && !is(words, at - 1, ")"); at += 2)
     form.columns.push_back(words[at].text);
   return form;
-}
-
-bool is_plain_expression(std::string_view sql) {
-  // The added parenthesis ends up as the last word, unless a comment or a quote swallows it.
-  const std::string closed = "(" + std::string(sql) + ")";
-  const std::vector<Word> words = words_of(closed);
-  if (words.size() < 3 || words.back().begin + 1 != closed.size() || words.back().depth != 0 ||
-      sql.find('\0') != sql.npos)
-    return false;
-  for (std::size_t i = 1; i + 1 < words.size(); ++i) {
-    if (words[i].depth < 1) return false;
-    // SQLite reads a parameter such as $a(') as one token, whose quote starts no string.
-    for (const char* refused : {"select", "values", ";", "$", "@", ":", "#", "?"}) {
-      if (is(words, i, refused)) return false;
-    }
-  }
-  return true;
 }
 
 Conditional split_condition(std::string_view statement) {
@@ -111,15 +92,6 @@ std::string quoted_list(const std::vector<std::string>& names) {
   std::string list;
   for (const std::string& name : names) list += (list.empty() ? "\"" : ", \"") + name + '"';
   return list;
-}
-
-Result<storage::Connection> open_scratch() {
-  DUNLIN_ASSIGN(auto db, storage::Connection::open(":memory:", SQLITE_OPEN_READWRITE));
-  DUNLIN_TRY(storage::enter_sandbox(db));
-  // Otherwise SQLite 3.40 refuses JSON functions in a CHECK. The sandbox still checks each
-  // function.
-  sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_TRUSTED_SCHEMA, 1, nullptr);
-  return db;
 }
 
 }  // namespace dunlin::table

@@ -24,9 +24,6 @@ struct InsertForm {
 // Parses one statement that SQLite has accepted. Returns nothing if it inserts no rows.
 std::optional<InsertForm> insert_form(std::string_view statement);
 
-// Returns whether SQL can stand in parentheses as one expression, and has no subquery.
-bool is_plain_expression(std::string_view sql);
-
 // One statement, split at a final `IF REVISION 7` or `IF REVISION ?2`.
 struct Conditional {
   std::string_view statement;
@@ -48,8 +45,5 @@ std::string_view text_of(std::string_view sql, const std::vector<storage::Word>&
 std::string sql_name(const std::string& name);
 // Returns names that contain no quotes as `"a", "b"`.
 std::string quoted_list(const std::vector<std::string>& names);
-
-// Opens an empty database in memory, in which foreign SQL may run.
-Result<storage::Connection> open_scratch();
 
 }  // namespace dunlin::table

@@ -18,7 +18,7 @@ using storage::stored;
 
 namespace {
 
-constexpr const char* kCreate =
+constexpr char kCreate[] =
     "CREATE TABLE IF NOT EXISTS dunlin_definitions(number INTEGER PRIMARY KEY, id INTEGER UNIQUE,"
     " time INTEGER, definition BLOB);"
     "CREATE TABLE IF NOT EXISTS dunlin_logs(number INTEGER PRIMARY KEY, node BLOB, epoch INTEGER,"
@@ -35,6 +35,7 @@ constexpr const char* kCreate =
     " \"table\" TEXT, before BLOB, after BLOB, log INTEGER, time INTEGER);"
     "CREATE TABLE IF NOT EXISTS dunlin_hidden(\"table\" INTEGER, key BLOB, \"column\" INTEGER,"
     " value, PRIMARY KEY(\"table\", key, \"column\")) WITHOUT ROWID;"
+    "CREATE TABLE IF NOT EXISTS dunlin_operator_names(name TEXT PRIMARY KEY) WITHOUT ROWID;"
     "CREATE TABLE dunlin_building AS SELECT 1";
 
 // What each thing counts against its author's quota, besides keys, texts and blobs. Definitions
@@ -67,8 +68,12 @@ std::string key_text(const std::vector<Value>& key) {
 }
 
 Result<std::unique_ptr<Store>> Store::open(const std::string& path) {
-  DUNLIN_ASSIGN(Connection db, Connection::open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE));
-  DUNLIN_TRY(storage::enter_sandbox(db));
+  DUNLIN_ASSIGN(Connection file,
+                Connection::open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE));
+  // Guard sets the rules for foreign statements.
+  const storage::Sandbox::Rules rules{.value_bytes_max = INT32_MAX,
+                                      .access = [] { return storage::Sandbox::Access::own; }};
+  DUNLIN_ASSIGN(storage::Sandbox db, storage::Sandbox::enter(std::move(file), rules));
   std::unique_ptr<Store> store(new Store(std::move(db)));
   DUNLIN_TRY(store->create());
   DUNLIN_TRY(store->reload());
@@ -185,6 +190,9 @@ Result<bool> Store::define(const Definition& definition, UtcMicros time, const A
   if (known && time < *known) charges_[log] += kTableCharge;  // this may have moved a column
   DUNLIN_TRY(
       db_.run("INSERT OR IGNORE INTO dunlin_authors VALUES(?1, ?2)", log, id_of(definition)));
+  if (const std::string name = table_name_in(definition);
+      !name.empty() && author.role == Role::fleet_operator)
+    DUNLIN_TRY(db_.run("INSERT OR IGNORE INTO dunlin_operator_names VALUES(?1)", name));
   if (added)
     charges_[log] +=
         std::holds_alternative<TableDefinition>(definition) ? kTableCharge : kColumnCharge;
@@ -270,8 +278,15 @@ Result<void> Store::write_values(Table& table, const std::vector<Value>& key,
     for (std::size_t i = 0; i < key.size() + table.shown; ++i) places += "?, ";
     names.resize(names.size() - 2);
     places.resize(places.size() - 2);
-    DUNLIN_ASSIGN(statement, db_.prepare("REPLACE INTO \"" + table.name + "\"(" + names +
-                                         ") VALUES(" + places + ")"));
+    std::string update;
+    for (std::size_t i = 0; i < table.shown; ++i) {
+      update += (i == 0 ? "UPDATE SET \"" : ", \"") + table.sql_columns[i].name + "\" = ?" +
+                std::to_string(key.size() + i + 1);
+    }
+    // REPLACE would compile the DEFAULT of each NOT NULL column, which is foreign SQL and may fail.
+    DUNLIN_ASSIGN(statement, db_.prepare("INSERT OR ABORT INTO \"" + table.name + "\"(" + names +
+                                         ") VALUES(" + places + ") ON CONFLICT DO " +
+                                         (update.empty() ? "NOTHING" : update)));
   }
   int index = 0;
   for (const Value& value : key) bind_value(statement.raw(), ++index, value);
@@ -352,7 +367,7 @@ Result<void> Store::add_conflict(const Conflict& conflict) {
   if (newest % 100 != 0) return {};
   const std::string trim =
       "DELETE FROM conflicts WHERE id <= " + std::to_string(newest) + " - " + kConflictsMax;
-  return db_.execute(trim.c_str());
+  return db_.run(trim);
 }
 
 }  // namespace dunlin::table

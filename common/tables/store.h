@@ -34,7 +34,7 @@ class Store {
   // one of another version.
   static Result<std::unique_ptr<Store>> open(const std::string& path);
 
-  storage::Connection& db() { return db_; }
+  storage::Sandbox& db() { return db_; }
   Schema& schema() { return schema_; }
   ChangeList& changes() { return changes_; }
   const std::vector<LogId>& logs() const { return logs_; }
@@ -101,6 +101,7 @@ class Store {
   void begin_transaction() {
     events_.clear();
     charges_.clear();
+    evaluator_.begin_transaction();
   }
 
   // If set, runs for each row of an agreed table that a log changes. `key` is from encode_key().
@@ -109,7 +110,7 @@ class Store {
   std::function<void(const Change::Part& part, const Change::Row& row)> before_agreed_row;
 
  private:
-  explicit Store(storage::Connection db) : db_(std::move(db)), schema_(db_), changes_(db_) {}
+  explicit Store(storage::Sandbox db) : db_(std::move(db)), schema_(db_), changes_(db_) {}
   Result<void> create();
   Result<void> prepare();
   using VisitRow = std::function<Result<void>(const Bytes& key, RowState& state)>;
@@ -120,7 +121,7 @@ class Store {
   Result<void> write_hidden(const Table& table, ByteView key, std::size_t column,
                             const Value& value);
 
-  storage::Connection db_;
+  storage::Sandbox db_;
   Schema schema_;
   ChangeList changes_;
   Evaluator evaluator_;

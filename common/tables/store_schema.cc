@@ -57,6 +57,7 @@ Result<UtcMicros> Store::newest_stamp(const Table& table) {
 Result<void> Store::fill(const Table& table, const std::vector<Value>& key, RowState& state,
                          std::vector<Value>& values) {
   Result<void> result;
+  evaluator_.begin_row();
   for (const bool compute : {false, true}) {
     for (const Expression& fill : table.fills) {
       const MergeColumn& column = table.columns[table.target(fill)];
@@ -65,7 +66,8 @@ Result<void> Store::fill(const Table& table, const std::vector<Value>& key, RowS
       if (compute) value = evaluator_.evaluate(fill, key, values);
       if (value.ok() && value->is_null() && column.definition.required)
         value = Error{Errc::invalid_argument, "NOT NULL constraint failed"};
-      if (!value.ok() && value.error().code != Errc::invalid_argument) return value.error();
+      if (!value.ok() && value.error().code != Errc::invalid_argument)
+        return {value.error().code, table.name + ": " + value.error().context};
       if (!value.ok())
         result =
             Error{Errc::invalid_argument, table.name + " [" + key_text(key) + "]: cannot fill " +

@@ -30,8 +30,11 @@ Tables::Tables(std::unique_ptr<Store> store, const Author& self, const TablesOpt
     : self_(self),
       next_id_(first_id(options.seed)),
       read_readings_(options.read_readings),
+      is_stream_(options.is_stream),
       guard_(options.write_time_max),
-      store_(std::move(store)) {}
+      store_(std::move(store)) {
+  store_->evaluator().time_max = options.write_time_max;
+}
 Tables::~Tables() = default;
 
 Result<std::unique_ptr<Tables>> Tables::open(const std::string& path, const Author& self,
@@ -50,7 +53,7 @@ Result<std::unique_ptr<Tables>> Tables::open(const std::string& path, const Auth
 
 Result<void> Tables::prepare() {
   DUNLIN_TRY(add_functions());
-  DUNLIN_TRY(guard_.install(store_->db(), store_->schema()));
+  guard_.install(store_->db(), store_->schema());
   DUNLIN_TRY(begin(Scope::structure));
   for (const Track track : {kTablesTrack, kManagementTrack})
     DUNLIN_TRY(store_->number_of({self_.log.node, self_.log.epoch, track}));

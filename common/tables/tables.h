@@ -186,6 +186,7 @@ class Tables {
     }
   } running_;
   decltype(TablesOptions::read_readings) read_readings_;
+  decltype(TablesOptions::is_stream) is_stream_;
   Guard guard_;
   std::unique_ptr<Store> store_;
   std::optional<storage::Transaction> transaction_;

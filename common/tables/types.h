@@ -43,6 +43,8 @@ struct TablesOptions {
   // Runs a query of a write that reads readings. It sees the tables as they were before the write.
   std::function<Result<SqlResult>(const std::string& sql, const SqlValues& values)> read_readings =
       {};
+  // Returns whether a stream has a name, which a new table or view then cannot take.
+  std::function<Result<bool>(storage::Connection& tables, const std::string& name)> is_stream = {};
 };
 
 // Controls log compaction, in which a node replaces its logged table changes with a snapshot

@@ -3,7 +3,6 @@
 
 #include "common/base/text.h"
 #include "common/base/utf8.h"
-#include "common/storage/slow_functions.h"
 #include "common/tables/layout.h"
 #include "common/tables/local_change.h"
 #include "common/tables/tables.h"
@@ -168,7 +167,7 @@ Result<Written> Tables::rehearse(const Sql& sql, bool defines, UtcMicros now) {
 
 Result<bool> Tables::has_row(const Sql& query) {
   const auto find = [&]() -> Result<bool> {
-    DUNLIN_ASSIGN(storage::Statement select, store_->db().prepare(query.text));
+    DUNLIN_ASSIGN(storage::Statement select, store_->db().compile(query.text));
     for (std::size_t i = 0; i < query.values.size(); ++i)
       bind_value(select.raw(), static_cast<int>(i + 1), query.values[i]);
     return select.step();
@@ -274,7 +273,7 @@ Result<void> Tables::check_end(const Sql& sql) {
 
 // Executes each statement of `sql` in order. Stops at one that lacks values; see check_end().
 Result<void> Tables::run(const Sql& sql) {
-  storage::Connection& db = store_->db();
+  storage::Sandbox& db = store_->db();
   for (std::string_view rest = without_blanks(sql.text); !rest.empty();) {
     auto known = statements_.find(rest);
     std::optional<Prepared> once;  // a statement with readings is not cached
@@ -290,16 +289,14 @@ Result<void> Tables::run(const Sql& sql) {
       }
       if (statements_.size() >= kStatementsMax) statements_.clear();
       (void)guard_.take_updated();  // SQLite may have prepared an earlier statement again
-      Result<storage::Statement> statement = db.prepare(rest.substr(0, length));
+      Result<storage::Statement> statement = db.compile(rest.substr(0, length));
       const bool reads = !statement.ok() && needs_readings(db);
       if (reads) {
         DUNLIN_ASSIGN(const std::string rewritten, with_readings(first, sql));
         (void)guard_.take_updated();
-        statement = db.prepare(rewritten);
+        statement = db.compile(rewritten);
       }
       if (!statement.ok()) return statement.error();
-      if (!statement->prepared()) break;
-      DUNLIN_TRY(storage::check_program_size(statement->raw()));
       Prepared prepared{*std::move(statement), {guard_.take_updated(), insert_form(first)}};
       if (reads)
         once = std::move(prepared);
@@ -322,7 +319,7 @@ Result<void> Tables::run(const Sql& sql) {
 
 // Returns a query with the same result that does not need the readings.
 Result<std::string> Tables::select_readings(const std::string& query, const Sql& sql) {
-  storage::Connection& db = store_->db();
+  storage::Sandbox& db = store_->db();
   if (!read_readings_ || db.prepare(query).ok() || !needs_readings(db)) return query;
   std::set<std::string> changed = running_.changed;
   for (const auto& [place, row] : running_.recorder->rows()) changed.insert(row.table->name);

@@ -44,7 +44,7 @@ class Touches {
          sqlite3_create_function(db, "dunlin_expect", -1, SQLITE_UTF8, {}, expect, {}, {}) != 0))
       return storage::sqlite_error(db, "cannot add the functions for IF REVISION");
     for (const auto& table : store.schema().tables()) {
-      if (table->definition.agreed()) DUNLIN_TRY(store.db().execute(triggers_of(*table).c_str()));
+      if (table->definition.agreed()) DUNLIN_TRY(add_triggers(store.db(), *table));
     }
     recording_ = this;
     return {};
@@ -52,17 +52,17 @@ class Touches {
   ~Touches() { recording_ = nullptr; }
 
  private:
-  static std::string triggers_of(const Table& table) {
+  static Result<void> add_triggers(storage::Sandbox& db, const Table& table) {
     const std::string number = std::to_string(table.number);
-    std::string sql;
     for (const std::string action : {"INSERT", "UPDATE", "DELETE"}) {
-      sql += "CREATE TEMP TRIGGER IF NOT EXISTS dunlin_" + action + number + " BEFORE " + action +
-             " ON main.\"" + table.name + "\" BEGIN SELECT dunlin_touch(" + number;
+      std::string sql = "CREATE TEMP TRIGGER IF NOT EXISTS dunlin_" + action + number + " BEFORE " +
+                        action + " ON main.\"" + table.name + "\" BEGIN SELECT dunlin_touch(" +
+                        number;
       for (const table::TableDefinition::Key& key : table.definition.key)
         sql += (action == "INSERT" ? ", NEW.\"" : ", OLD.\"") + key.name + '"';
-      sql += "); END;";
+      DUNLIN_TRY(db.run(sql + "); END"));
     }
-    return sql;
+    return {};
   }
 
   static void touch(sqlite3_context* context, int count, sqlite3_value** values) {

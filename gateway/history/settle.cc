@@ -196,7 +196,17 @@ Result<bool> resolve_chunk(Job& job, const SeriesInfo& series, const query::Chun
                            SegmentRows& rows) {
   DUNLIN_ASSIGN(const std::optional<ChunkRecord> record, job.read(series, chunk.info));
   if (!record) return false;
+  const std::uint64_t failures = job.resolver().corrector().failures();
   DUNLIN_ASSIGN(auto states, job.resolver().resolve(chunk, *record, kValues, rows));
+  if (job.resolver().corrector().failures() > failures) {
+    // Readers resolve this chunk themselves, and so get the warning.
+    ChunkInfo open = chunk.info;
+    open.stamp = storage::kUnresolved;
+    open.state = State::visible;
+    open.shown_tags.clear();
+    job.write([open](History& to) { return to.update(open, {}, {}); });
+    return false;
+  }
   // A rename of a tag's key changes no cell, and so leaves no states.
   if (states.empty() && chunk.shape->stream->joins && query::stamp_of(chunk) != 0 &&
       !chunk.series.mixed)
@@ -272,7 +282,8 @@ Result<void> delete_purged(Job& job, const SeriesInfo& series) {
 
 using NewestValues = std::map<std::string_view, query::Newest>;  // by field
 
-// Adds the newest values of the chunks of some times. Returns false if only rollups have one.
+// Adds the newest values of the chunks of some times. Returns false if only rollups have one, or
+// if a chunk is unresolved.
 Result<bool> search_newest(Job& job, const StoredSeries& series, TimeSpan times,
                            NewestValues& out) {
   SegmentRows rows;
@@ -281,6 +292,7 @@ Result<bool> search_newest(Job& job, const StoredSeries& series, TimeSpan times,
     for (const ChunkInfo& info : chunks) {
       const std::optional<query::Chunk> chunk = job.resolver().chunk(series, info);
       if (!chunk || (info.state != State::visible && info.has_readings())) continue;
+      if (info.has_readings() && info.stamp == storage::kUnresolved) return false;
       bool decoded = false;
       for (std::size_t i = 0; i < chunk->shape->fields.size(); ++i) {
         const Field& field = chunk->shape->fields[i];

@@ -433,11 +433,17 @@ TEST(SharedTables, ViewsReplicateAndWritesReadReadings) {
                   "UPDATE sensors SET shift = 2;"
                   " REPLACE INTO means(name, mean) SELECT * FROM calibrated"),
               HasSubstr("make two writes"));
-  // A view that hides a stream must not let a DELETE through to the readings.
-  run(gateway, "DROP VIEW calibrated; CREATE VIEW air AS SELECT celsius FROM stream_air");
+  EXPECT_THAT(run(gateway, "CREATE VIEW air AS SELECT 1"), HasSubstr("a stream has the name"));
+  // A view that is older than a stream must not let a DELETE through to the readings.
+  run(gateway, "DROP VIEW calibrated; CREATE VIEW soil AS SELECT celsius FROM stream_soil");
   EXPECT_THAT(run(gateway, "SELECT * FROM calibrated"), HasSubstr("calibrated"));
-  EXPECT_NE(gateway.dunlin({"sql", "DELETE FROM air"}).code, 0);
-  EXPECT_THAT(run(gateway, "SELECT * FROM air"), HasSubstr("20.5"));
+  ASSERT_EQ(van.dunlin({"append", "soil", "celsius=20.5"}).code, 0);
+  ASSERT_TRUE(after_replication([&] {
+    return gateway.get_json("/v1/status").dump().find("table_name_taken") != std::string::npos &&
+           run(gateway, "SELECT * FROM soil").find("20.5") != std::string::npos;
+  }));
+  EXPECT_NE(gateway.dunlin({"sql", "DELETE FROM soil"}).code, 0);
+  EXPECT_THAT(run(gateway, "SELECT * FROM soil"), HasSubstr("20.5"));
 }
 
 TEST(SharedTables, MigrationsApplyOnceAndTheSchemaNamesDevicesThatAreBehind) {

@@ -199,6 +199,36 @@ TEST(Architecture, FeaturesDoNotTakeTheNodeOutOfADatabase) {
   EXPECT_EQ(users, assemblers) << "take the part that you need from feature::Context";
 }
 
+TEST(Architecture, ForeignSqlRunsOnlyInTheSandbox) {
+  // The files of common/storage that may use each of these. Nothing else may.
+  const std::map<std::string, std::set<std::string>> owners = {
+      {"sqlite3_set_authorizer", {"sandbox.cc"}},
+      {"SQLITE_DBCONFIG_TRUSTED_SCHEMA", {"sandbox.cc"}},
+      {"\":memory:\"", {"sandbox.cc", "slow_functions.cc"}},
+      {"sqlite3_progress_handler", {"sandbox.cc", "sqlite.cc", "backup.cc"}},
+      {"sqlite3_prepare", {"sqlite.cc", "slow_functions.cc"}},
+      {"sqlite3_exec", {"sqlite.cc", "page_file.cc"}},
+      {"sqlite3_open", {"sqlite.h", "sqlite.cc", "page_file.cc", "file_version.cc"}}};
+  for (const Source& source : sources()) {
+    const std::string file =
+        source.folder == "common/storage" ? fs::path(source.path).filename().string() : "";
+    const bool has_foreign_sql = source.folder == "common/tables" ||
+                                 source.folder == "common/query" ||
+                                 source.path.starts_with("common/series/correct");
+    for (const std::string& line : source.lines) {
+      const auto has = [&line](const std::string& text) { return line.find(text) != line.npos; };
+      for (const auto& [call, files] : owners) {
+        if (has(call) && !files.contains(file))
+          ADD_FAILURE() << source.path << " must use storage::Sandbox: " << line;
+      }
+      if (has_foreign_sql &&
+          ((has("execute(") && has("c_str()")) ||
+           (has("Connection::open(") && source.path != "common/tables/store.cc")))
+        ADD_FAILURE() << source.path << " must run one statement in a storage::Sandbox: " << line;
+    }
+  }
+}
+
 // ---- errors ----
 
 TEST(House, NoCodeDecidesByTheTextOfAnError) {

@@ -3,7 +3,9 @@
 #include "common/base/telemetry/log.h"
 #include "common/core/log/limits.h"
 #include "common/query/query.h"
+#include "common/series/catalog.h"
 #include "common/series/time_functions.h"
+#include "common/storage/log_file.h"
 #include "common/storage/set_aside.h"
 #include "common/tables/layout.h"
 
@@ -13,9 +15,21 @@ namespace {
 
 // A change often arrives before its definition or certificate, so report only a longer wait.
 constexpr UtcMicros kUsualDelay = 50'000'000;
+constexpr UtcMicros kRetryAfter = 600'000'000;  // for entries that could not be applied
 
 bool is_near(std::int64_t used, std::int64_t quota) {
   return used > quota - quota / 10;
+}
+
+Result<bool> has_stream_named(const std::string& log_file, storage::Connection& tables,
+                              const std::string& name) {
+  DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(log_file));
+  const auto corrections = std::make_shared<query::Corrections>();
+  DUNLIN_ASSIGN(*corrections, query::read_corrections(tables, "main"));
+  DUNLIN_TRY(db.execute("BEGIN"));
+  DUNLIN_ASSIGN(const auto catalog, query::Catalog::load(db, {}, corrections, &name));
+  const auto found = catalog->tables().find("stream_" + name);
+  return found != catalog->tables().end() && !found->second.dropped;
 }
 
 // Lists a few of the tables and columns that did not get the name in their definition.
@@ -38,6 +52,12 @@ std::vector<Problem> name_problems(const Schema& schema) {
     }
   }
   for (const View& view : schema.views()) check(view.wanted, view.name);
+  if (!schema.views().empty() && !schema.views().back().fits) {
+    found.push_back({Problem::Severity::warning, "table_quota",
+                     "The views take more than 128 KiB, so queries lack the newest, such as " +
+                         schema.views().back().name + ".",
+                     "Drop some views. `dunlin schema` lists them."});
+  }
   const std::vector<Alteration>& migrations = schema.migrations();
   for (std::size_t i = 1; i < migrations.size(); ++i) {
     if (migrations[i].number != migrations[i - 1].number ||
@@ -83,9 +103,11 @@ Result<TableFeed> TableFeed::open(Options options) {
 }
 
 Result<void> TableFeed::open_tables() {
-  DUNLIN_ASSIGN(const std::optional<Author> author, stored_.author_of(self()));
+  DUNLIN_ASSIGN(std::optional<Author> author, stored_.author_of(self()));
   if (!author) return {Errc::untrusted, "this node has no certificate"};
+  author->as_agent = stored_.open_fleet && !options_.gateway;
   TablesOptions options{.add_functions = query::register_time_functions};
+  options.is_stream = std::bind_front(has_stream_named, log_file_in(options_.data_dir));
   options.read_readings = [file = log_file_in(options_.data_dir)](
                               const std::string& sql,
                               const SqlValues& values) -> Result<SqlResult> {
@@ -111,6 +133,7 @@ Result<void> TableFeed::begin_anew(const Error& why) {
   logs_.clear();
   due_.clear();
   delays_.clear();
+  failed_.clear();
   batch_ = {};
   rescan();
   return open_tables();
@@ -208,6 +231,12 @@ Result<std::vector<Problem>> TableFeed::problems() {
             (used > author.limit() ? " Its further changes wait." : ""),
         "Delete its large rows, or raise `table_quota` in `[storage]` on all nodes with tables.");
   }
+  for (const auto& [log, failed] : failed_) {
+    add(log.node, "table_changes_wait",
+        "Some of the node's changes of tables cannot be applied: " + foreign_text(failed.why, 200) +
+            ".",
+        "Drop that table or column, or revoke its author with `--invalidate-all`.");
+  }
   for (const auto& [log, delay] : delays_) {
     if (options_.now() - delay.since < kUsualDelay) continue;
     if (delay.cause == Delay::Cause::snapshot) {
@@ -262,6 +291,8 @@ Result<void> TableFeed::add(const query::FollowedLog& log) {
 // Marks the entries as due that the log had at the last poll, and that are not in `taken`.
 void TableFeed::queue(Log& log, IntervalSet taken) {
   log.seen = std::move(taken);
+  if (const auto failed = failed_.find(log.feed.log); failed != failed_.end())
+    log.seen.insert(failed->second.entries);
   log.seen.insert({log.feed.held.last().value_or(0) + 1, kSeqMax});
   due_.insert(log.feed.log);
 }
@@ -283,10 +314,18 @@ Result<bool> TableFeed::next_batch() {
     if (segment) {
       log.seen.insert(segment->fresh);
       DUNLIN_ASSIGN(std::vector<Entry> entries, segment->entries());
+      if (failed_.contains(id))
+        std::erase_if(entries, [&](const Entry& e) { return failed_[id].entries.contains(e.seq); });
       batch_ = {id, std::move(entries)};
       return true;
     }
     due_.erase(id);
+    if (failed_.contains(id) && std::abs(options_.now() - failed_[id].at) >= kRetryAfter) {
+      failed_.erase(id);
+      DUNLIN_ASSIGN(const LogCursor cursor, tables_->cursor(id));
+      queue(log, cursor.taken);
+      continue;
+    }
     DUNLIN_ASSIGN(const bool lacks, lacks_snapshot(id));
     if (log.waits || lacks) {
       delays_.try_emplace(id, Delay{{}, options_.now()}).first->second.cause =
@@ -305,16 +344,35 @@ Result<bool> TableFeed::next_batch() {
   return false;
 }
 
+// Finds the entry of the batch that fails. Its log then waits for the next poll() that lists it, so
+// that many slow entries cannot hold up other logs.
+void TableFeed::set_entry_aside(Log& log, const Error& why) {
+  if (!std::exchange(batch_.singly, true)) return;
+  const Seq seq = batch_.entries[batch_.next].seq;
+  Failed& failed = failed_[log.feed.log];
+  failed.entries.insert({seq, seq});
+  failed.why = why.context;
+  failed.at = options_.now();
+  due_.erase(log.feed.log);
+  batch_ = {};
+}
+
 Result<bool> TableFeed::step() {
   if (batch_.next >= batch_.entries.size()) {
     DUNLIN_ASSIGN(const bool more, next_batch());
     if (!more) return false;
   }
   Log& log = logs_.at(batch_.log);
-  const Result<Applied> applied = tables_->apply(log.author, log.feed.rollbacks.times,
-                                                 std::span(batch_.entries).subspan(batch_.next));
+  const auto rest = std::span(batch_.entries).subspan(batch_.next);
+  const Result<Applied> applied =
+      tables_->apply(log.author, log.feed.rollbacks.times, batch_.singly ? rest.first(1) : rest);
   if (!applied.ok()) {
     const Errc code = applied.error().code;
+    if (!rest.empty() &&
+        (code == Errc::timeout || code == Errc::too_large || code == Errc::invalid_argument)) {
+      set_entry_aside(log, applied.error());
+      return true;
+    }
     if (code != Errc::revoked && code != Errc::corrupt) return applied.error();
     DUNLIN_TRY(code == Errc::revoked ? on_replaced(LogId(batch_.log), applied.error())
                                      : begin_anew(applied.error()));
@@ -340,7 +398,7 @@ Result<bool> TableFeed::step() {
 
 bool TableFeed::own_waits() const {
   const auto own = logs_.find(self());
-  return own != logs_.end() && own->second.waits;
+  return (own != logs_.end() && own->second.waits) || failed_.contains(self());
 }
 
 Result<void> TableFeed::complete_own(const std::stop_token& stop) {

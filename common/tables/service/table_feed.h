@@ -70,6 +70,7 @@ class TableFeed {
     LogId log;
     std::vector<Entry> entries;
     std::size_t next = 0;
+    bool singly = false;  // an entry has failed, so each gets a transaction of its own
   };
   TableFeed(Options options, TableLogs stored)
       : options_(std::move(options)), stored_(std::move(stored)) {}
@@ -78,6 +79,7 @@ class TableFeed {
   Result<void> add(const query::FollowedLog& log);
   void queue(Log& log, IntervalSet taken);
   Result<bool> next_batch();
+  void set_entry_aside(Log& log, const Error& why);
   bool own_is_due() const;
   bool own_waits() const;
   Result<void> on_replaced(const LogId& log, const Error& why);
@@ -98,6 +100,13 @@ class TableFeed {
     UtcMicros since = 0;
   };
   std::map<LogId, Delay> delays_;
+  // The entries of a log that are too slow or too large to apply. The others go on without them.
+  struct Failed {
+    IntervalSet entries;
+    std::string why;
+    UtcMicros at = 0;
+  };
+  std::map<LogId, Failed> failed_;
   std::vector<Problem> orphans_;
   std::optional<UtcMicros> orphans_found_at_;
   bool merged_ = true;                // changes were applied since the search for orphans

@@ -28,6 +28,7 @@ Result<TableLogs> TableLogs::open(const std::string& data_dir,
   TableLogs logs(std::move(follower));
   if (!role_of) {
     DUNLIN_ASSIGN(std::optional<security::Membership> own, security::load_membership(data_dir));
+    logs.open_fleet = !own;
     role_of = std::bind_front(role_in_fleet, std::move(own));
   }
   logs.limits_ = limits;

@@ -27,6 +27,7 @@ class TableLogs {
   Result<std::optional<Author>> author_of(const LogId& log);
 
   query::Follower follower;  // follows the logs of table changes
+  bool open_fleet = false;   // the fleet has no certificates
 
  private:
   explicit TableLogs(query::Follower logs) : follower(std::move(logs)) {}

@@ -1,7 +1,12 @@
 #include "common/web/api/status/quota_watch.h"
 
+#include <filesystem>
+
+#include "common/base/data_files.h"
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
-#include "common/series/catalog.h"
+#include "common/series/corrector.h"
+#include "common/storage/views.h"
 
 namespace dunlin::api {
 
@@ -23,6 +28,7 @@ void QuotaWatch::add_to(node::NodeReport& report) {
                    "or run `dunlin device revoke NAME --invalidate-all`.",
          .node = node});
   }
+  report.problems.insert(report.problems.end(), clashes_.begin(), clashes_.end());
   const auto corrections = query::CorrectionWatch(database_).applied();
   if (!corrections.ok() && corrections.error().code == Errc::corrupt) {
     report.problems.push_back(
@@ -33,7 +39,17 @@ void QuotaWatch::add_to(node::NodeReport& report) {
   }
   if (!corrections.ok()) return;
   for (const query::Correction& each : **corrections) {
-    if (each.undone || each.action != query::Correction::Action::unknown) continue;
+    const bool unknown = each.action == query::Correction::Action::unknown;
+    if (const std::string why = query::correction_failure(each.id);
+        !why.empty() && !each.undone && !unknown) {
+      report.problems.push_back(
+          {.severity = Problem::Severity::warning,
+           .code = "correction_broken",
+           .cause = "The correction " + foreign_text(each.id) + " has failed: " + why + ".",
+           .advice =
+               "Run `dunlin corrections undo` with that id, and make one that fits all readings."});
+    }
+    if (each.undone || !unknown) continue;
     report.problems.push_back(
         {.severity = Problem::Severity::warning,
          .code = "correction_broken",
@@ -50,6 +66,40 @@ Result<void> QuotaWatch::refresh() {
   DUNLIN_TRY(follower_->poll());
   DUNLIN_ASSIGN(const auto catalog, follower_->catalog());
   nodes_ = catalog->over_quota();
+  return find_clashes(catalog);
+}
+
+Result<void> QuotaWatch::find_clashes(std::shared_ptr<const query::Catalog> catalog) {
+  constexpr std::size_t kListedMax = 5;
+  const std::string path = std::filesystem::path(database_).replace_filename(kTablesFile);
+  if (!storage::database_exists(path)) return {};
+  DUNLIN_ASSIGN(auto db, storage::Connection::open(path, SQLITE_OPEN_READONLY));
+  DUNLIN_ASSIGN(const auto names, storage::shared_names(db, "main"));
+  const auto corrections = std::make_shared<query::Corrections>();
+  if (!names.empty()) {
+    DUNLIN_ASSIGN(*corrections, query::read_corrections(db, "main"));
+  }
+  // The shared catalog knows nothing of renamed and dropped streams.
+  const auto matters = [&names](const query::Correction& each) {
+    const auto is_taken = [&names](const std::string& name) { return names.contains(lower(name)); };
+    return is_taken(each.new_name) || std::ranges::any_of(each.streams, is_taken);
+  };
+  if (std::ranges::any_of(*corrections, matters)) {
+    DUNLIN_ASSIGN(catalog, query::Catalog::load(follower_->db(), {}, corrections));
+  }
+  clashes_.clear();
+  for (const auto& [name, wins] : names) {
+    const auto stream = catalog->tables().find("stream_" + name);
+    if (stream == catalog->tables().end() || (wins && stream->second.dropped) ||
+        clashes_.size() == kListedMax)
+      continue;
+    clashes_.push_back({wins ? Problem::Severity::notice : Problem::Severity::warning,
+                        "table_name_taken",
+                        "Both a stream and a shared table or view have the name " + name +
+                            (wins ? ", so SQL finds the stream only as stream_" + name + "."
+                                  : ". Queries read the stream."),
+                        "Rename or drop one of them."});
+  }
   return {};
 }
 

@@ -4,13 +4,13 @@
 #include <regex.h>
 
 #include "common/base/random.h"
+#include "common/storage/sandbox.h"
 
 namespace dunlin::storage {
 namespace {
 
 class RegexpTest : public testing::Test {
  protected:
-  void SetUp() override { ASSERT_TRUE(register_regexp(db_).ok()); }
   // Returns 1 for a match, 0 for none, and -1 for an error.
   std::int64_t match(std::string_view text, std::string_view pattern) {
     Statement select = db_.prepare("SELECT ?1 REGEXP ?2").value();
@@ -30,7 +30,7 @@ class RegexpTest : public testing::Test {
     return pattern;
   }
 
-  Connection db_ = Connection::open(":memory:", SQLITE_OPEN_READWRITE).value();
+  Sandbox db_ = *Sandbox::scratch({.value_bytes_max = INT32_MAX});
   Random random_{1};
 };
 

@@ -222,9 +222,6 @@ TEST(AgreedTable, RefusesUnsupportedDefinitions) {
     const Sql sql{"CREATE TABLE t(a PRIMARY KEY, " + columns + " MERGE agreed"};
     EXPECT_FALSE(gateway.tables().rehearse(sql, true, kNow).ok()) << columns;
   }
-  EXPECT_TRUE(is_plain_expression("(a > 0) OR b IN ('select', ')')"));
-  for (const char* sql : {"", "1) OR (1", "(1", "1 --", "'1", "(SELECT 1)", "1; 2"})
-    EXPECT_FALSE(is_plain_expression(sql)) << sql;
 }
 
 TEST(AgreedTable, TakesTheHighestRevisionFromGatewaysAndNothingFromAgents) {

@@ -46,23 +46,8 @@ TEST(Change, AlterationsComeBackFromTheirBytes) {
   EXPECT_EQ(decode_change(bytes).value(), change);
 }
 
-TEST(Change, RefusesAnExpressionThatHidesSqlBehindAParameter) {
-  using enum Alteration::Kind;
-  for (const Alteration::Kind kind : {default_value, check, fill}) {
-    const auto accepts = [&](const std::string& text) {
-      const Change change{.time = kTime,
-                          .definitions = {{Alteration{kind, 1, {2}, "", text}, kTime}}};
-      return decode_change(encode_change(change).cbor).ok();
-    };
-    EXPECT_TRUE(accepts("json_extract('{\"a\": 1}', '$.a') || '; @#?'"));
-    for (const std::string sign : {"$", "@", ":", "#"}) {
-      EXPECT_FALSE(accepts(sign + "p(') IN ())); DELETE FROM kv; SELECT ((1/*'*/)")) << sign;
-      EXPECT_FALSE(accepts(sign + "p(') IN ()), extra INT DEFAULT ((1/*'*/)")) << sign;
-    }
-  }
-}
-
 TEST(Change, ComesBackFromItsBytes) {
+  const Change of_agent{.time = kTime, .as_agent = true};
   const Examples all;
   test::expect_golden(
       "changes.txt", "Changes of tables (docs/internals/tables.md).",
@@ -78,8 +63,9 @@ TEST(Change, ComesBackFromItsBytes) {
        {"replaces", "that snapshot also replaces entries 1 to 40 of epoch 3",
         replaces_op(300, {{{{NodeId{{1}}, Epoch{3}, kTablesTrack}, 40}}}).cbor},
        {"moved", "the write above, moved out of epoch 3",
-        moved_op(Epoch{3}, encode_change(all.write)).cbor}});
-  for (const Change& change : {all.definitions, all.write, all.snapshot}) {
+        moved_op(Epoch{3}, encode_change(all.write)).cbor},
+       {"as_agent", "an empty change of an agent in an open fleet", encode_change(of_agent).cbor}});
+  for (const Change& change : {all.definitions, all.write, all.snapshot, of_agent}) {
     const Result<Change> back = decode_change(encode_change(change).cbor);
     ASSERT_TRUE(back.ok()) << back.error().message();
     EXPECT_EQ(*back, change);

@@ -22,7 +22,9 @@ inline std::vector<Definition> definitions_of(std::string_view sql) {
 // A test node with replicated tables and an in-memory log. Its methods fail the test on error.
 class Replica {
  public:
-  explicit Replica(std::uint8_t number, Role role = Role::agent, std::int64_t quota = 1LL << 40) {
+  explicit Replica(std::uint8_t number, Role role = Role::agent, std::int64_t quota = 1LL << 40,
+                   bool as_agent = false) {
+    self_.as_agent = as_agent;
     self_.quota = quota;
     self_.log = {NodeId{{number}}, Epoch{7}, Track{2}};
     self_.role = role;

@@ -227,6 +227,62 @@ TEST_F(Scripts, TakesADumpWithDecimalsAndJson) {
   EXPECT_SAYS(refused("ALTER TABLE a ADD x CHECK(fts3_tokenizer(x))"), "not authorized");
 }
 
+TEST_F(Scripts, ForgedSqlCannotLeaveItsPlace) {
+  using Kind = Alteration::Kind;
+  const Table& table = *desk.tables().store().schema().find_name("t");
+  const auto forge = [&](Kind kind, DefinitionId column, const std::string& text) {
+    desk.append(encode_change(
+        {.time = kNow, .definitions = {{Alteration{kind, table.id, {column}, "", text}, kNow}}}));
+    return van.pull(desk).refused;
+  };
+  for (const Kind kind : {Kind::default_value, Kind::check, Kind::fill}) {
+    for (const std::string sign : {"$", "@", ":", "#"}) {
+      for (const char* const rest : {"p(') IN ())); DELETE FROM kv; SELECT ((1/*'*/)",
+                                     "p(') IN ()), extra INT DEFAULT ((1/*'*/)"})
+        EXPECT_EQ(forge(kind, table.sql_columns[0].id, sign + rest), 1U) << sign << rest;
+    }
+  }
+  // SQLite accepts this DEFAULT, but cannot compile it.
+  EXPECT_EQ(forge(Kind::default_value, key_id(table.id, 0), "count(1)"), 0U);
+  desk.write("UPDATE t SET note = 'b'");
+  van.pull(desk);
+  EXPECT_EQ(van.query("SELECT * FROM t"), "1|10.0|b\n");
+}
+
+TEST_F(Scripts, AFillThatWouldOverflowTheStackFailsOnlyForItsRow) {
+  van.write("INSERT INTO t VALUES(2, 99000, 'b')");
+  desk.define(
+      "ALTER TABLE t ADD x INTEGER; UPDATE t SET x ="
+      " json_valid(json_set('{}', '$' || replace(hex(zeroblob(c)), '00', '.a'), 1))");
+  expect_everywhere("SELECT k, x FROM t", "1|1\n2|\n");
+  EXPECT_SAYS(van.query("SELECT lost FROM conflicts"), "cannot fill x");
+}
+
+TEST_F(Scripts, ViewsAreBoundedAndTakeNoBuiltInName) {
+  for (const std::string name : {"gaps", "orphans", "conflicts"})
+    EXPECT_SAYS(refused("CREATE VIEW " + name + " AS SELECT 1"), "reserved");
+  const std::string text = " AS SELECT '" + std::string(16'000, 'x') + "'";
+  for (int i = 0; i < 9; ++i)
+    (i < 5 ? desk : van).define("CREATE VIEW v" + std::to_string(i) + text, kNow + i);
+  expect_everywhere("SELECT count(*), max(name) FROM dunlin_views", "8|v7\n");
+  EXPECT_SAYS(refused("CREATE VIEW w AS SELECT 1"), "128 KiB");
+}
+
+TEST_F(Scripts, GatewaysAlsoWinInAnOpenFleet) {
+  Replica gate(5, Role::fleet_operator), pond(6, Role::fleet_operator, 1 << 30, true);
+  gate.define(
+      "CREATE TABLE a(k PRIMARY KEY, v) MERGE gateways; CREATE TABLE b(k PRIMARY KEY) WRITERS "
+      "gateways");
+  pond.pull(gate);
+  gate.write("INSERT INTO a VALUES(1, 'gate'), (2, 'gate')");
+  pond.write("INSERT INTO a VALUES(1, 'pond')", kNow + 5);
+  pond.define("CREATE TABLE c(k PRIMARY KEY); INSERT INTO a VALUES(2, 'pond')", kNow + 6);
+  exchange({&gate, &pond});
+  for (Replica* node : {&gate, &pond}) EXPECT_EQ(node->query("SELECT v FROM a"), "gate\ngate\n");
+  EXPECT_SAYS(pond.refusal("UPDATE a SET v = 'pond'"), "gateways win");
+  EXPECT_SAYS(pond.refusal("INSERT INTO b VALUES(1)"), "only gateways");
+}
+
 TEST_F(Scripts, RefusesWithTheReasonAndWritesNothing) {
   desk.define(
       "CREATE VIEW v AS SELECT note FROM t; CREATE TABLE safe(k PRIMARY KEY) WRITERS operator");

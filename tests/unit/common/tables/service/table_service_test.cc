@@ -71,6 +71,55 @@ TEST_F(TableServiceTest, NewTablesHaveNoProblem) {
   EXPECT_EQ(feed.problems().value(), std::vector<Problem>());
 }
 
+TEST_F(TableServiceTest, AnEntryThatTakesTooLongWaitsAlone) {
+  write("CREATE TABLE a(k PRIMARY KEY); INSERT INTO a VALUES(1)");
+  write("ALTER TABLE a ADD b; UPDATE a SET b = k + 1");
+  write("INSERT INTO kv VALUES('later', 1)");
+  tables_.reset();
+  remove_tables();
+  UtcMicros now = utc_now();
+  auto feed =
+      TableFeed::open(
+          {.data_dir = folder_.path(), .self = node_->tables_log(), .now = [&] { return now; }})
+          .value();
+  const auto waiting_with = [&](Duration time_max) {
+    feed.tables().store().evaluator().time_max = time_max;
+    for (int round = 0; round < 2; ++round) {
+      feed.rescan();
+      EXPECT_TRUE(feed.poll().ok());
+      while (feed.step().value()) continue;
+    }
+    return std::ranges::count(feed.problems().value(), "table_changes_wait", &Problem::code);
+  };
+  EXPECT_EQ(waiting_with({}), 1);
+  EXPECT_EQ(text("SELECT key FROM kv"), "later");
+  now += Duration(1h).count();
+  EXPECT_EQ(waiting_with(1h), 0);
+  EXPECT_EQ(text("SELECT b FROM a"), "2");
+}
+
+TEST_F(TableServiceTest, OnlyTheOperatorsTableWinsOverAStream) {
+  write("CREATE TABLE stream1(value PRIMARY KEY); CREATE VIEW stream2 AS SELECT 99 AS value");
+  const LogId self = node_->tables_log();
+  stop();
+  test::SegmentMaker device;
+  store({device.open(), device.define(1), device.define(2), device.samples()});
+  for (const Role role : {Role::fleet_operator, Role::gateway}) {
+    remove_tables();
+    auto feed = TableFeed::open({.data_dir = folder_.path(),
+                                 .self = self,
+                                 .role_of = [role](const NodeId&, ByteView) { return role; }})
+                    .value();
+    ASSERT_TRUE(feed.poll().ok() && feed.complete_own({}).ok());
+    query::Reader reader = query::Reader::open(folder_.file("log.db")).value();
+    const auto found = reader.query("SELECT count(*), (SELECT count(*) FROM stream2) FROM stream1");
+    EXPECT_EQ(found.value().rows.at(0),
+              (role == Role::gateway ? SqlValues{1, 0} : SqlValues{0, 1}));
+    EXPECT_EQ(found->warnings.size(), role == Role::gateway ? 1U : 0U);
+    EXPECT_TRUE(reader.query("SELECT 1 FROM stream_stream1, tables.stream1, temp.stream2").ok());
+  }
+}
+
 TEST_F(TableServiceTest, TheStatusNamesOrphans) {
   write("CREATE TABLE a(k PRIMARY KEY); CREATE TABLE b(k PRIMARY KEY, a REFERENCES a)");
   write("PRAGMA foreign_keys = OFF; INSERT INTO b VALUES(1, 2)");
