@@ -29,7 +29,7 @@ void write(const std::string& target, const std::string& name, ByteView bytes) {
 void write_all(const std::string& target, std::string_view vectors) {
   const auto found = test::read_golden(vectors);
   DUNLIN_CHECK(!found.empty());
-  for (const auto& [name, bytes] : found) write(target, name, bytes);
+  for (const auto& [name, bytes] : found) write(target, std::string(vectors) + "-" + name, bytes);
 }
 
 // Writes seeds for the `columns` target: a two-byte entry count (minus one), then a segment
@@ -121,6 +121,10 @@ void write_seeds() {
   write_all("change", "changes.txt");
   write_all("change", "agreed.txt");
   write_all("history_message", "history_messages.txt");
+  for (const char* const vectors : {"chunks.txt", "rollups.txt"})
+    write_all("history_record", vectors);
+  for (const char* const vectors : {"changes.txt", "agreed.txt", "alterations.txt", "entries.txt"})
+    write_all("definition", vectors);
   write_all("desired", "desired_state.txt");
   write_all("entry", "entries.txt");
   write_all("envelope", "messages.txt");
@@ -131,8 +135,8 @@ void write_seeds() {
   write_operations();
   write_fleet();
   for (const char* target :
-       {"csv", "engine_answer", "etcd", "http", "import", "influxql", "json", "line_protocol",
-        "posted", "rule", "sensor", "steps", "time", "topic", "write"}) {
+       {"csv", "definition", "engine_answer", "etcd", "http", "import", "influxql", "json",
+        "line_protocol", "posted", "rule", "sensor", "steps", "time", "topic", "write"}) {
     write_text(target, source / "tests/fuzz/seeds" / (std::string(target) + ".txt"));
   }
   write_text("config", source / "agent/packaging/agent.example.toml");
