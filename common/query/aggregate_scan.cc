@@ -308,8 +308,18 @@ Result<void> resolve_tags(SeriesRequest& request, const Catalog::Stream& stream)
       return column.is_tag && (column.name == name || column.declared == name);
     });
   };
-  if (request.group_by && !is_tag("device") && std::erase(*request.group_by, "device") > 0)
-    request.by_device = true;
+  if (request.group_by) {
+    // Any device can write a tag `device`, so that tag must not end the grouping by devices. Only
+    // the tables of SQL have another name for it.
+    request.by_device =
+        request.by_device || std::ranges::count(*request.group_by, std::string("device")) > 0;
+    if (!is_tag("device") || stream.name != stream.declared)
+      std::erase(*request.group_by, "device");
+    for (std::string& name : *request.group_by) {
+      const auto column = std::ranges::find(stream.columns, name, &Catalog::Column::name);
+      if (column != stream.columns.end()) name = column->declared;
+    }
+  }
   std::vector<std::string> tags = request.group_by.value_or(std::vector<std::string>());
   for (const TagCondition& condition : request.where) tags.push_back(condition.key);
   for (const std::string& tag : tags) {

@@ -63,8 +63,7 @@ class AggregateScan {
 };
 
 // Checks that the tags of `where` and `group_by` exist, because a misspelt tag would match nothing,
-// or put all sensors into one group. Turns a group by `device`, if that is no tag, into
-// `by_device`.
+// or put all sensors into one group. Turns a group by `device` into `by_device`.
 Result<void> resolve_tags(SeriesRequest& request, const Catalog::Stream& stream);
 
 }  // namespace dunlin::query

@@ -54,6 +54,9 @@ class Catalog {
   };
   // Puts ^ before each capital, as in "^Temp". A name in lower case stays as it is.
   static std::string mark_capitals(std::string_view name);
+  // Returns the SQL column of a tag. `device` and `node` always identify the author of a reading,
+  // so these tags become `device_tag` and `node_tag`, and those in turn get another suffix.
+  static std::string tag_column(const std::string& name);
 
   // Says which field of a schema each column shows. Its size depends only on the schema.
   class Placement {
@@ -101,8 +104,9 @@ class Catalog {
     int database_tag = -1, nanos_field = -1;  // the places of `_db` and `_ns` (log/points.h), or -1
     // What all schemas of the stream together say about each field.
     struct Traits {
-      bool numeric = false;        // some declare it as a number, and none as a tag
-      bool several_units = false;  // they disagree on its unit
+      bool numeric = false;            // some declare it as a number, and none as a tag
+      bool several_units = false;      // they disagree on its unit
+      bool numeric_by_others = false;  // a node with this schema has never declared it as a number
     };
     std::vector<Traits> traits = {};
     // Set in a schema of summaries. It gets the corrections of the summarised stream.

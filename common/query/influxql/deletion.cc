@@ -20,13 +20,38 @@ Error only_tags() {
   return invalid("a deletion can only compare tags with texts or regular expressions");
 }
 
+// Returns in SQL what SeriesTags shows for a stream's own tag `device` or `device_name`.
+Result<std::string> device_tag_in_sql(const std::string& key, const Measurement& measurement) {
+  std::set<std::string> others;
+  bool shows_author = false;
+  DUNLIN_TRY(
+      measurement.for_each_series({}, [&](const query::SeriesName& series, const SeriesTags& tags) {
+        const std::string_view shown = tags.value(key);
+        const std::string prefix = std::string(series.device) + "/";
+        if (shown.starts_with(prefix) && measurement.is_device(shown.substr(prefix.size())))
+          others.emplace(shown.substr(prefix.size()));
+        shows_author = shows_author ||
+                       (shown == series.device && (measurement.is_shared() || key != "device"));
+        return true;
+      }));
+  const std::string column = double_quoted(query::Catalog::tag_column(key));
+  const std::string plain = "coalesce(" + column + (shows_author ? ", device)" : ", '')");
+  if (others.empty()) return plain;
+  std::string list;
+  for (const std::string& each : others) list += (list.empty() ? "" : ", ") + sql_literal(each);
+  return "(CASE WHEN " + column + " IN (" + list + ") AND " + column +
+         " <> device THEN device || '/' || " + column + " ELSE " + plain + " END)";
+}
+
 // Returns the text of a tag in SQL. As in InfluxQL, a missing tag is an empty text.
 Result<std::string> tag_in_sql(const Expr& name, const Measurement& measurement) {
   if (name.kind != Expr::Kind::name) return only_tags();
   const auto& columns = measurement.stream().columns;
   const auto column = std::ranges::find(columns, name.text, &query::Catalog::Column::name);
   const bool known = column != columns.end() && name.text != kDatabaseTag;
-  if ((known && !column->is_tag && name.cast != Cast::tag) ||
+  const bool of_device = measurement.names_device(name.text);
+  if ((known && !column->is_tag && name.cast != Cast::tag &&
+       !(of_device && measurement.is_shared())) ||
       (name.cast != Cast::none && name.cast != Cast::tag))
     return invalid(
         "fields not supported in WHERE clause during deletion; `dunlin delete --where` has them");
@@ -36,8 +61,9 @@ Result<std::string> tag_in_sql(const Expr& name, const Measurement& measurement)
   };
   if (known && column->is_tag && std::ranges::any_of(columns, is_twin))
     return invalid("a deletion cannot select by a tag if another key differs from it only in case");
-  if (known && column->is_tag) return "coalesce(" + double_quoted(name.text) + ", '')";
-  return name.text == measurement.device_key() ? name.text : "''";
+  if (!known || !column->is_tag) return std::string(of_device ? "device" : "''");
+  if (of_device) return device_tag_in_sql(name.text, measurement);
+  return "coalesce(" + double_quoted(query::Catalog::tag_column(name.text)) + ", '')";
 }
 
 Result<std::string> condition_in_sql(const Expr& condition, const Measurement& measurement) {

@@ -63,7 +63,8 @@ std::optional<std::size_t> listed_values(const Expr& condition, std::vector<std:
 
 }  // namespace
 
-Result<void> SeriesTags::read(const query::SeriesName& series, std::string_view device_key) {
+Result<void> SeriesTags::read(const query::SeriesName& series, const Measurement& measurement) {
+  prefixed_.clear();
   pairs_.clear();
   std::string_view json = series.tags;
   if (json.find('\\') != json.npos) {
@@ -82,7 +83,15 @@ Result<void> SeriesTags::read(const query::SeriesName& series, std::string_view 
     const std::string_view key = next_text();
     pairs_.emplace_back(key, next_text());
   }
-  pairs_.emplace_back(device_key, series.device);
+  for (auto& [key, text] : pairs_) {
+    if (measurement.names_device(key) && text != series.device && measurement.is_device(text))
+      text = prefixed_.emplace_back(std::string(series.device) + "/" + std::string(text));
+  }
+  // The points of a single node lack the tag, as they would in InfluxDB.
+  if (measurement.device_key() != "device" && value("device").empty() &&
+      (measurement.is_shared() || value(kDatabaseTag).empty()))
+    pairs_.emplace_back("device", series.device);
+  pairs_.emplace_back(measurement.device_key(), series.device);
   return {};
 }
 
@@ -155,7 +164,7 @@ Measurement::Measurement(Session& session, const Catalog::Stream& stream, std::s
       database_(std::move(database)),
       all_policies_(all_policies) {
   for (const Catalog::Column& column : stream.columns) {
-    if (column.is_tag && lower(column.name) == "device") device_key_ = "device_name";
+    if (column.is_tag && column.name == "device") device_key_ = "device_name";
   }
 }
 
@@ -163,6 +172,14 @@ std::optional<std::size_t> Measurement::column_named(std::string_view name) cons
   const auto found = std::ranges::find(stream_->columns, name, &Catalog::Column::name);
   if (found == stream_->columns.end()) return std::nullopt;
   return static_cast<std::size_t>(found - stream_->columns.begin());
+}
+
+bool Measurement::is_device(std::string_view name) const {
+  if (session_->devices.empty()) {
+    for (const Catalog::Log& log : session_->context.catalog->logs())
+      session_->devices.insert(log.name);
+  }
+  return !name.empty() && session_->devices.contains(name);
 }
 
 bool Measurement::has_points() const {
@@ -230,14 +247,21 @@ void Measurement::bind(Expr& expr, Slots& slots, bool only_tags) const {
 
 void Measurement::bind_name(Expr& expr, Slots& slots, bool only_tags, bool beside_string) const {
   const std::optional<std::size_t> column = column_named(expr.text);
-  const bool is_field = column && stream_->columns[*column].is_field && !only_tags &&
-                        expr.cast != Cast::tag && expr.text != kNanosField;
+  bool is_field = column && stream_->columns[*column].is_field && !only_tags &&
+                  expr.cast != Cast::tag && expr.text != kNanosField;
+  if (is_field && expr.cast == Cast::none && names_device(expr.text) && is_shared()) {
+    is_field = false;
+    session_->context.read_set.warn(
+        "A field has the name of the tag that tells devices apart. To read the field, write",
+        expr.text + "::field");
+  }
   const bool may_be_tag = expr.cast == Cast::none || expr.cast == Cast::tag;
   if (!is_field && !may_be_tag) {
     expr = {};
     return;
   }
-  if (is_field && may_be_tag && stream_->columns[*column].is_tag)
+  if (is_field && may_be_tag &&
+      (stream_->columns[*column].is_tag || (names_device(expr.text) && beside_string)))
     expr.args.push_back({.kind = Expr::Kind::tag, .slot = slot_for(slots.tags, expr.text)});
   // All unknown names share a slot, so that a hostile query cannot make each series large.
   if (!column && expr.text != device_key_) expr.text.clear();
@@ -271,6 +295,10 @@ void Measurement::narrow(const Expr& condition, const Slots& slots,
   if (!slot || values.size() > kValuesMax || request.where.size() == kConditionsMax) return;
   const std::string& key = slots.tags[*slot];
   if (const std::optional<std::size_t> column = column_named(key)) {
+    const auto is_unlike_stored = [this](const std::string& value) {
+      return is_device(value) || value.find('/') != value.npos;
+    };
+    if (names_device(key) && std::ranges::any_of(values, is_unlike_stored)) return;
     if (key != kDatabaseTag && !stream_->columns[*column].is_field)
       request.where.push_back({key, std::move(values)});
   } else if (key == device_key_) {
@@ -294,7 +322,7 @@ query::SeriesRequest Measurement::request(TimeRange range, const Expr* condition
        values = std::vector<Datum>(),
        calls = 0U](const query::SeriesName& series) mutable -> Result<std::optional<std::string>> {
     if (++calls % 64 == 0) DUNLIN_TRY(session_->check_time());
-    DUNLIN_TRY(tags.read(series, device_key_));
+    DUNLIN_TRY(tags.read(series, *this));
     if (!is_in_database(tags.value(kDatabaseTag))) return {std::nullopt};
     if (condition != nullptr) {
       tags.select(slots.tags, values);
@@ -346,7 +374,7 @@ Result<void> Measurement::for_each_series_left(const Where& where, const Take& t
     const query::Series& series = *cursor.group().front();
     if (cursor.latest(series).empty()) continue;
     const query::SeriesName name{series.log->node, series.log->name, series.tags};
-    DUNLIN_TRY(tags.read(name, device_key_));
+    DUNLIN_TRY(tags.read(name, *this));
     if (!take(name, tags)) return {};
   }
 }

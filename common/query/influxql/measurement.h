@@ -1,5 +1,6 @@
 #pragma once
 
+#include <list>
 #include <map>
 #include <set>
 
@@ -16,12 +17,15 @@ struct Slots {
   std::vector<std::string> tags = {};
 };
 
+class Measurement;
+
 // The tags of one series, including `_db` and the device. Its views end with the SeriesName.
 class SeriesTags {
  public:
   using Pair = std::pair<std::string_view, std::string_view>;
-  // Replaces the tags, and adds the name of the device as the tag `device_key`.
-  Result<void> read(const query::SeriesName& series, std::string_view device_key);
+  // Replaces the tags, and adds the name of the device. A series' own tag `device` stays, but gets
+  // the prefix "AUTHOR/" if it is the name of another device. So does `device_name`.
+  Result<void> read(const query::SeriesName& series, const Measurement& measurement);
   std::string_view value(std::string_view key) const;  // "" if there is no such tag
   // Puts the values of some tags into `out`, for Row::tags.
   void select(const std::vector<std::string>& keys, std::vector<Datum>& out) const;
@@ -30,6 +34,7 @@ class SeriesTags {
  private:
   std::vector<Pair> pairs_;
   Tags unescaped_;
+  std::list<std::string> prefixed_;
 };
 
 // A stream as one database sees it: the points of that database, and all readings of none.
@@ -48,6 +53,10 @@ class Measurement {
   bool has_points() const;                                       // the stream has the tag `_db`
   bool has_nanos() const;                                        // it has the field `_ns`
   bool has_deletions() const;  // a correction may have left series or fields without readings
+  // Returns whether a key shows the name of the device in series without such a tag.
+  bool names_device(std::string_view key) const { return key == "device" || key == device_key_; }
+  bool is_device(std::string_view name) const;             // whether a device has this name
+  bool is_shared() const { return declared().by_others; }  // another node has declared the stream
   // Returns the types that nodes have declared for a column of the stream, the widest last.
   std::set<Type> types_of(std::size_t column) const;
 

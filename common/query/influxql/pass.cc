@@ -345,7 +345,7 @@ Result<void> Pass::select_readings(const query::Batch& batch) {
       if (fresh) {
         const query::Series& series = cursor_->series(from.series);
         DUNLIN_TRY(known->second.tags.read({series.log->node, series.log->name, series.tags},
-                                           selection_.measurement.device_key()));
+                                           selection_.measurement));
         known->second.tags.select(slots_.tags, known->second.values);
       }
       tags = known->second.values.data();

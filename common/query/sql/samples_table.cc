@@ -73,7 +73,7 @@ struct ReadingsTable : sqlite3_vtab {
 // The state of a cursor over a table with arguments.
 struct BucketRows {
   BucketRows(Snapshot& context, const SeriesRequest& request, ChosenFields chosen, bool newest)
-      : whole(request.bucket == 0), fields(std::move(chosen)) {
+      : read_set(context.read_set), whole(request.bucket == 0), fields(std::move(chosen)) {
     if (request.stored) fields.show_all_as_stored();
     if (newest) {
       latest.emplace(context, request, fields,
@@ -106,6 +106,7 @@ struct BucketRows {
     return scan ? scan->value(0, cell) : latest->latest(*latest->group().front())[cell].value;
   }
 
+  ReadSet& read_set;
   const bool whole;  // one bucket holds all readings
   ChosenFields fields;
   std::optional<AggregateScan> scan;
@@ -140,7 +141,7 @@ struct ReadingsCursor : sqlite3_vtab_cursor {
   std::optional<
       std::tuple<std::optional<std::string>, std::optional<std::string>, UtcMicros, UtcMicros>>
       noted;
-  std::set<const Field*> noted_units;
+  std::set<const Field*> noted_units, noted_words;
 };
 
 int fail(sqlite3_vtab* vtab, const Error& error) {
@@ -197,8 +198,8 @@ std::vector<std::string> plain_names(const Catalog::Stream& stream, std::set<std
   for (std::size_t i = 0; i < names.size(); ++i) {
     const Catalog::Column& column = stream.columns[i];
     const std::string& own = column.declared;
-    if (!names[i].empty() &&
-        (!column.same_name || column.marked || lower(own) == lower(column.name)))
+    if (!names[i].empty() && (!column.same_name || column.marked || column.name.ends_with("_tag") ||
+                              lower(own) == lower(column.name)))
       continue;
     if (own.empty() || own.find('\0') != std::string::npos) continue;
     for (const std::string& name : {own, column.is_tag ? own + "_tag" : own}) {
@@ -231,22 +232,18 @@ void add_stream_columns(ReadingsTable& table, const Catalog::Stream& stream, boo
     table.add(kOfStream + static_cast<int>(i), shown, columns[i].type);
   };
   if (!plain) {
-    if (std::ranges::none_of(columns, [](const auto& c) { return lower(c.name) == "device"; }))
-      table.add(kName, "device", "TEXT", true);
+    table.add(kName, "device", "TEXT", true);
     add_places(table, false);
     table.add(kTime, "time", "INTEGER");
     for (std::size_t i = 0; i < columns.size(); ++i) add_column(i, columns[i].name);
     return;
   }
-  // Telegraf calls a disk `device`, and its users expect to find it under that name.
-  const bool device_is_tag = std::ranges::any_of(
-      columns, [](const auto& column) { return column.is_tag && lower(column.name) == "device"; });
-  std::set<std::string> taken{"time", device_is_tag ? "device_name" : "device", "$bucket",
-                              "$aggregate", "$surplus"};
+  std::set<std::string> taken{"time", "device", "node", "$bucket", "$aggregate", "$surplus"};
   const std::vector<std::string> names = plain_names(stream, taken);
+  taken.erase("node");
   add_places(table, true, taken);
   table.add(kTime, "time", "INTEGER");
-  table.add(kName, device_is_tag ? "device_name" : "device", "TEXT");
+  table.add(kName, "device", "TEXT");
   for (const bool tags : {true, false}) {
     for (std::size_t i = 0; i < columns.size(); ++i) {
       if (columns[i].is_tag == tags) add_column(i, names[i]);
@@ -418,6 +415,19 @@ void constrain(const ReadingsTable& table, int key, char op, sqlite3_value* valu
   out.possible = out.possible && possible;
 }
 
+// Warns if a condition on `device` or `node` names no device, and may mean a tag or field.
+void note_namesakes(const ReadingsTable& table, const Question& question) {
+  if (table.is_samples() || (!question.name && !question.node)) return;
+  constexpr char kWarning[] =
+      "The columns device and node identify the device that has stored a reading. For the tag or "
+      "field of that name, write";
+  for (const Catalog::Column& column : table.columns().columns) {
+    if (sqlite3_stricmp(column.declared.c_str(), question.name ? "device" : "node") == 0 &&
+        std::ranges::none_of(table.context->catalog->logs(), question.filter.logs))
+      table.context->read_set.warn(kWarning, column.name);
+  }
+}
+
 Question question_of(const ReadingsTable& table, const char* plan, sqlite3_value** values) {
   Question question;
   WantedFields& wanted = question.filter.wanted;
@@ -441,6 +451,7 @@ Question question_of(const ReadingsTable& table, const char* plan, sqlite3_value
     return (!node || *node == log.node) && (!name || *name == log.name) &&
            (!epoch || *epoch == log.epoch);
   };
+  note_namesakes(table, question);
   return question;
 }
 
@@ -554,7 +565,14 @@ Result<void> show_bucket(BucketRows& rows, int key, const ShowValue& out) {
   const bool is_text = !rows.fields.stream->columns[index].has_numbers ||
                        (at < series.totals.size() ? series.totals[at].numbers == 0
                                                   : std::holds_alternative<std::string>(value));
-  if (!is_text || !rows.fields.stream->columns[index].is_tag) std::visit(out, value);
+  if (!is_text || !rows.fields.stream->columns[index].is_tag) {
+    std::visit(out, value);
+  } else if (std::holds_alternative<std::string>(value)) {
+    rows.read_set.warn(
+        "A field of texts is NULL, because other readings have a tag of that name. latest() and "
+        "series() show the field",
+        rows.fields.stream->columns[index].declared);
+  }
   return {};
 }
 
@@ -746,6 +764,13 @@ void result_cell(sqlite3_context* out, ReadingsCursor& cursor, int key, std::siz
   const std::size_t row = cursor.reading.at;
   if (declared.type == FieldType::tag && column.tag_value(row).empty()) return;
   const Datum value = meaning_of(column, row, declared, traits.numeric && !cursor.as_stored);
+  if (value.is_null() && traits.numeric_by_others && column.tag(row) == CellTag::text &&
+      cursor.noted_words.insert(&declared).second) {
+    cursor.table().context->read_set.warn(
+        "The words of a device are NULL, because another device has numbers in that field. The "
+        "argument 'stored' shows the words of",
+        declared.name);
+  }
   if (value.is_null()) return;
   if (traits.several_units && cursor.noted_units.insert(&declared).second)
     cursor.table().context->note_unit(*columns.shape, field);

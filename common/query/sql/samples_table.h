@@ -14,12 +14,12 @@ namespace dunlin::query {
 //   "stream_<name>"(node, name, epoch, seq, row, time, <tags and fields>)   the same
 //   samples(stream, node, name, epoch, seq, row, time, field, value, tags)  a row per value
 //
-// `node` (32 hex digits) identifies the device, and `name` and `device` are its name. Beside a tag
-// called `device`, the name is `device_name`. `epoch` (16 hex digits) and `seq` locate the log
-// entry, and `row` numbers the stream's readings in it from 0. The first table has these as hidden
-// columns, unless the stream uses their names. `time` is UTC microseconds. It is NULL if the device
-// recorded only its uptime and the time of that boot is still unknown. Decimals are REAL, booleans
-// are 0 or 1, and missing values and tags are NULL.
+// `node` (32 hex digits) identifies the device, and `name` and `device` are its name. No tag or
+// field can take the place of `node` or `device`. `epoch` (16 hex digits) and `seq` locate the log
+// entry, and `row` numbers the stream's readings in it from 0. The first table has these three as
+// hidden columns, unless the stream uses their names. `time` is UTC microseconds. It is NULL if the
+// device recorded only its uptime and the time of that boot is still unknown. Decimals are REAL,
+// booleans are 0 or 1, and missing values and tags are NULL.
 //
 // In a field that has or had numbers, a stored text such as "9.5" is a number and a word is NULL.
 // With the argument 'stored', all three tables show these texts as they are.

@@ -34,8 +34,10 @@ function effectOf({ rows = [], truncated, correction }: Written) {
 }
 
 // In `stream_NAME`, a tag or field gets a suffix if a built-in column has its name.
-const columnOf = ({ name }: { name: string }) =>
-  ({ name: /^(node|name|epoch|seq|row|time)$/i.test(name) ? `${name}_2` : name });
+const columnOf = ({ name, type }: { name: string; type?: string }) => ({
+  name: type === "tag" && /^(device|node)$/i.test(name) ? `${name}_tag`
+    : /^(device|node|name|epoch|seq|row|time)$/i.test(name) ? `${name}_2` : name,
+});
 
 // Shows rows, with the controls that choose their form, save them and pin their query.
 class Result {

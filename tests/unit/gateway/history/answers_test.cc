@@ -30,7 +30,7 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
     for (const std::string table : {"air", "written"})
       run("CREATE TABLE " + table +
           "(n INTEGER PRIMARY KEY AUTOINCREMENT, node TEXT, seq INTEGER, boot INTEGER,"
-          " time INTEGER, room TEXT, device TEXT, t REAL, h REAL, s TEXT)");
+          " time INTEGER, room TEXT, device_tag TEXT, t REAL, h REAL, s TEXT)");
     for (std::uint64_t epoch = 10; epoch < 12; ++epoch) {
       Origin& origin = devices_.emplace_back(Device{Origin(*store_, epoch)}).origin;
       StreamSchema schema{"air",
@@ -194,8 +194,8 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
                                       "room = 'hall'",
                                       "room IN ('cellar', 'a\"b\\', 'none')",
                                       "room IS NULL",
-                                      "room = 'cellar' AND device = 'x'",
-                                      "(room = 'cellar' OR device = 'y')",
+                                      "room = 'cellar' AND device_tag = 'x'",
+                                      "(room = 'cellar' OR device_tag = 'y')",
                                       "room = ''",
                                       "node = '" + devices_[0].origin.node() + "'"};
     return conditions[below(std::ssize(conditions))];
@@ -212,7 +212,7 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
     const std::int64_t from = always ? 0 : some_time(),
                        to = always ? 2 * kStart : from + below(2000) * step();
     const std::string where = " WHERE " + series + " AND " + some_times("time", from, to);
-    const std::string key = "node, room, device";
+    const std::string key = "node, room, device_tag";
     const auto both = [&](const std::string& sql) { expect_same(sql, sql); };
     const std::pair<std::string, std::int64_t> buckets[] = {
         {"7m", 420}, {"1h", 3600}, {"1d", 86'400}};
@@ -283,7 +283,8 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
             "SELECT node, seq, \"row\" - min(\"row\") OVER (PARTITION BY tags), time, value,"
             " count(*) OVER (PARTITION BY node, seq, \"row\") FROM samples"
             " WHERE stream = 'air' AND field = 'h'",
-            "SELECT node, seq, row_number() OVER (PARTITION BY node, seq, room, device ORDER BY n)"
+            "SELECT node, seq, row_number() OVER (PARTITION BY node, seq, room, device_tag ORDER "
+            "BY n)"
             " - 1, time, h, 1 FROM air");
       default:
         return ask_for_groups(seconds * kSecond, start, from, to);
@@ -305,7 +306,7 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
         testing::UnorderedElementsAreArray(
             plain("SELECT " + start +
                   ", count(t), avg(t), iif(room IS NULL, '{}', json_object('room', room)) FROM air"
-                  " WHERE ifnull(device, 'x') = 'x' AND " +
+                  " WHERE ifnull(device_tag, 'x') = 'x' AND " +
                   some_times("time", from, to) + " GROUP BY 1, room HAVING count(t) > 0")));
   }
 

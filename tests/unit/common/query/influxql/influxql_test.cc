@@ -115,6 +115,16 @@ TEST_F(InfluxQl, HidesTheOwnDeviceUnlessTheQueryNamesIt) {
   EXPECT_EQ(rows("SHOW TAG VALUES WITH KEY = device"), "air,,device,hub\n");
 }
 
+TEST_F(InfluxQl, KeepsTelegrafsTagDevice) {
+  write(*own_, "disk", {{"_db", "home"}, {"device", "sda"}}, "used", {1});
+  write(*own_, "disk", {{"_db", "home"}}, "used", {2});
+  EXPECT_EQ(rows("SHOW TAG VALUES WITH KEY = device"), "disk,,device,sda\n");
+  EXPECT_EQ(rows("SELECT used FROM disk WHERE device = ''"), "disk,,1,2\n");
+  write(*other_, "disk", {{"_db", "home"}, {"device", "sda"}}, "used", {4});
+  EXPECT_EQ(rows("SELECT sum(used) FROM disk WHERE device =~ /^sda$/ GROUP BY device"),
+            "disk,device=sda,0,5\n");
+}
+
 TEST_F(InfluxQl, UsesSummariesAndNewestValuesInPlaceOfReadings) {
   std::vector<std::int64_t> minutes(2 * 1440);
   for (std::size_t i = 0; i < minutes.size(); ++i) minutes[i] = static_cast<std::int64_t>(i);
