@@ -80,6 +80,20 @@ void for_rows_of(const std::multimap<std::string, Row>& rows, const Device& devi
   }
 }
 
+// Calls `visit(scope, setting)` for a device's settings, so that the last value of a key counts.
+// Its name and its ids are one scope, where only the newest row of a key counts, even if it removes
+// it.
+template <typename Visit>
+void for_settings_of(const Plan& plan, const Device& device, Visit visit) {
+  std::map<std::string_view, std::pair<std::string, const Plan::Setting*>> own;
+  for_rows_of(plan.settings, device, [&](const std::string& scope, const Plan::Setting& setting) {
+    if (!scope.starts_with("device:")) return visit(scope, setting);
+    auto& newest = own[setting.key];
+    if (newest.second == nullptr || setting.time >= newest.second->time) newest = {scope, &setting};
+  });
+  for (const auto& [key, newest] : own) visit(newest.first, *newest.second);
+}
+
 }  // namespace
 
 const Device::Heard* Device::heard(const std::string& kind, const std::string& subject) const {
@@ -130,7 +144,7 @@ rules::SeriesStates Device::series_states(const Rule& rule) const {
 std::vector<std::string> Device::scopes() const {
   if (replaced) return {};
   std::vector<std::string> all{"fleet"};
-  if (!device_class.empty()) all.push_back("class:" + device_class);
+  if (!device_class.empty() && !class_uncertified) all.push_back("class:" + device_class);
   if (!cell.empty()) all.push_back("cell:" + cell);
   all.push_back("device:" + name);
   all.insert(all.end(), inherited.begin(), inherited.end());
@@ -161,7 +175,7 @@ const Plan::Rollout* Plan::rollout_for(const Device& device) const {
 
 std::map<std::string, std::string> Plan::scopes_of_settings(const Device& device) const {
   std::map<std::string, std::string> deciding;
-  for_rows_of(settings, device, [&](const std::string& scope, const Setting& setting) {
+  for_settings_of(*this, device, [&](const std::string& scope, const Setting& setting) {
     if (setting.value) deciding[setting.key] = scope;
   });
   return deciding;
@@ -171,7 +185,7 @@ DesiredState Plan::desired_for(const Device& device, UtcMicros now) const {
   DesiredState state;
   if (const Device::Heard* const kept = device.replaced ? device.heard("settings") : nullptr)
     return {settings_from(kept->report.data), kept->report.number};
-  for_rows_of(settings, device, [&](const std::string&, const Setting& setting) {
+  for_settings_of(*this, device, [&](const std::string&, const Setting& setting) {
     if (setting.value) state.settings[setting.key] = *setting.value;
     state.settings_time = std::max(state.settings_time, setting.time);
   });

@@ -25,6 +25,10 @@ struct Device {
   // The scopes "device:ID" of the earlier hardware (boards) that this device replaces.
   std::vector<std::string> inherited = {};
 
+  // Only the device says that it has `device_class`. That tells which release fits its hardware,
+  // but does not put it into the scope of the class.
+  bool class_uncertified = false;
+
   struct Heard {
     Report report;
     UtcMicros logged = 0;  // when the device made the report, by its logical clock
@@ -54,7 +58,8 @@ struct Device {
   rules::SeriesStates series_states(const Rule& rule) const;
 
   // Returns the scopes that include this device, from the widest to the narrowest: "fleet",
-  // "class:NAME", "cell:NAME", "device:NAME", the inherited scopes and "device:ID".
+  // "class:NAME", "cell:NAME", and then its own, which are equally narrow: "device:NAME", the
+  // inherited scopes and "device:ID".
   std::vector<std::string> scopes() const;
   bool is_in(const std::string& scope) const;
 };

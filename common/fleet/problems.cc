@@ -1,5 +1,7 @@
 #include "common/fleet/problems.h"
 
+#include <algorithm>
+
 namespace dunlin::fleet {
 
 namespace {
@@ -8,6 +10,17 @@ constexpr std::size_t kShownDetailBytesMax = 300, kShownSeriesMax = 5;
 
 std::string shown_detail(const std::string& detail) {
   return foreign_text(detail, kShownDetailBytesMax);
+}
+
+bool has_rows_for(const Plan& plan, const std::string& scope, UtcMicros now) {
+  const auto [setting, settings_end] = plan.settings.equal_range(scope);
+  const auto [command, commands_end] = plan.commands.equal_range(scope);
+  return std::any_of(setting, settings_end,
+                     [](const auto& row) { return row.second.value.has_value(); }) ||
+         std::any_of(command, commands_end,
+                     [now](const auto& row) { return row.second.expires > now; }) ||
+         std::ranges::count(plan.rules, scope, &Plan::ScopedRule::scope) > 0 ||
+         std::ranges::count(plan.rollouts, scope, &Plan::Rollout::scope) > 0;
 }
 
 }  // namespace
@@ -74,6 +87,14 @@ std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const Rollo
 std::vector<Problem> device_problems(const Plan& plan, const Device& device, const Moment& now) {
   std::vector<Problem> problems;
   if (device.replaced) return problems;
+  if (device.class_uncertified && has_rows_for(plan, "class:" + device.device_class, now.utc)) {
+    problems.push_back({Problem::Severity::warning, "class_not_certified",
+                        "The device gets no settings, rules and commands of the class " +
+                            foreign_text(device.device_class) +
+                            ", because its certificate lacks it.",
+                        "If the class is right, run `dunlin device renew BUNDLE --class NAME`, and "
+                        "install the bundle on the device."});
+  }
   const Device::Heard* const received = device.heard("received");
   if (received != nullptr && received->report.state == "revoked")
     problems.push_back(signer_problem());

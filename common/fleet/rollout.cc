@@ -46,6 +46,8 @@ RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
     // counts the results of all devices.
     const bool is_own = device.managed && plan.rollout_for(device) == &rollout;
     if (!is_own && device.heard("update", rollout.update.rollout) == nullptr) continue;
+    if (!is_own && !device.cell.empty() && !device.replaced && !device.is_in(rollout.scope))
+      continue;
     const Progress progress = progress_of(rollout, device, now.mono);
     const Phase phase = progress.phase;
     step.counts[phase] += 1;

@@ -22,11 +22,10 @@ export function scopeText(scope: string) {
   return kind === "fleet" ? "Whole fleet" : `${kind === "cell" ? "Cell" : "Class"} ${name}`;
 }
 
-// Returns the scopes that include a device, from the widest to the narrowest. `inherited` has the
-// ids of the boards that the device has replaced.
-export const scopesOf = (device: Device, inherited: string[] = []) => ["fleet",
+// Returns the scopes that include a device, from the widest to the narrowest.
+export const scopesOf = (device: Device) => ["fleet",
   ...device.class ? [`class:${device.class}`] : [], ...device.cell ? [`cell:${device.cell}`] : [],
-  ...[device.name, ...inherited, device.node].map(each => `device:${each}`)];
+  `device:${device.node}`];
 
 // Returns the chosen devices, and then each wider scope that includes all of them.
 export function targetsFor(ids: string[], known: Map<string, Device>): Target[] {

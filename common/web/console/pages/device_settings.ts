@@ -23,15 +23,12 @@ const EXAMPLES = new Map(Object.entries({
 }));
 const POLLED_TYPES = ["host", "thermal", "hwmon", "iio", "w1", "exec", "modbus"];
 
-// Returns the values of the plan by key and scope, and the former boards of each device.
-async function loadPlan() {
-  const { rows, truncated } = await anySql<string[]>(
-    "SELECT key, scope, value FROM fleet_settings WHERE value IS NOT NULL", [], { limit: 100_000 });
+// Returns the values of the plan by key and scope. The newest row for a device's name, id or former
+// boards stands under its id.
+async function loadPlan(devices: Device[]) {
+  const { rows, truncated } = await anySql<[string, string, string | null]>(
+    "SELECT key, scope, value FROM fleet_settings ORDER BY time", [], { limit: 100_000 });
   if (truncated) throw new Error("The fleet has too many settings for this form. Use dunlin set.");
-  const values = new Map<string, Map<string, string>>();
-  for (const [key, scope, value] of rows) {
-    values.set(key, (values.get(key) ?? new Map()).set(scope, value));
-  }
   const replaced = await sql<string[]>("SELECT new_node, old_node FROM fleet_replacements");
   const inherited = (node: string) => {
     const chain = new Set([node]);
@@ -40,15 +37,25 @@ async function loadPlan() {
     }
     return [...chain].slice(1);
   };
-  return { values, scopesOf: (device: Device) => scopesOf(device, inherited(device.node)) };
+  const meant = new Map<string, string[]>();
+  for (const { name, node } of devices) {
+    for (const scope of [name, ...inherited(node), node].map(each => `device:${each}`)) {
+      meant.set(scope, [...meant.get(scope) ?? [], `device:${node}`]);
+    }
+  }
+  const values = new Map<string, Map<string, string>>();
+  for (const [key, written, value] of rows) {
+    for (const scope of meant.get(written) ?? [written]) {
+      if (value === null) values.get(key)?.delete(scope);
+      else values.set(key, (values.get(key) ?? new Map()).set(scope, value));
+    }
+  }
+  return values;
 }
 
 // Sorts the devices of a target into those whose value changes, and those that a narrower scope
 // decides. `present` has the key's values by scope.
-function effectOf(
-  target: Target, present: Map<string, string>, removes: boolean,
-  scopesOf: (device: Device) => string[],
-) {
+function effectOf(target: Target, present: Map<string, string>, removes: boolean) {
   const changed: Device[] = [], narrower: Device[] = [];
   for (const device of target.devices) {
     const scopes = scopesOf(device);
@@ -71,15 +78,11 @@ async function restore(key: string, scopes: string[], before: Map<string, string
 // Opens the form that sets or removes a setting for the devices `ids`, or for a wider scope.
 // Rejects if the plan cannot be loaded.
 export async function changeSetting(ids: string[], edited?: Setting) {
-  const [known, plan, inputs] = await Promise.all([loadDevices(), loadPlan(), loadInputs(ids[0])]);
+  const [known, inputs] = await Promise.all([loadDevices(), loadInputs(ids[0])]);
+  const plan = await loadPlan([...known.values()]);
   const targets = targetsFor(ids, known);
   const origin = edited?.scope ?? "";
-  if (origin && !targets.some(({ scopes }) => scopes.includes(origin))) {
-    const devices = targets[targets.length - 1].devices
-      .filter(device => plan.scopesOf(device).includes(origin));
-    targets.splice(1, 0, { value: origin, label: scopeText(origin), scopes: [origin], devices });
-  }
-  const keys = new Set([...plan.values.keys(), ...EXAMPLES.keys(), ...(inputs ?? [])
+  const keys = new Set([...plan.keys(), ...EXAMPLES.keys(), ...(inputs ?? [])
     .filter(({ type }) => POLLED_TYPES.includes(type))
     .map(each => `input.${each.input}.interval`)]);
   const plain = { autocomplete: "off", autocapitalize: "off", spellcheck: "false", required: true };
@@ -90,14 +93,14 @@ export async function changeSetting(ids: string[], edited?: Setting) {
   const remove = h("input", { type: "checkbox" });
   const effect = h("p", { class: "device-effect", role: "status" });
   const target = () => targets[scope.selectedIndex];
-  const present = () => plan.values.get(key.value.trim()) ?? new Map<string, string>();
+  const present = () => plan.get(key.value.trim()) ?? new Map<string, string>();
   let done = new Set<string>();
 
   function explain() {
     done = new Set();
     value.disabled = remove.checked;
     value.placeholder = EXAMPLES.get(key.value) ?? (key.value.endsWith("interval") ? "10s" : "");
-    const { changed, narrower } = effectOf(target(), present(), remove.checked, plan.scopesOf);
+    const { changed, narrower } = effectOf(target(), present(), remove.checked);
     const absent = remove.checked && !target().scopes.some(each => present().has(each));
     const obstacle = absent ? "This scope has no such setting." : obstacleOf(target());
     const amount = count(changed.length, "device");
@@ -156,7 +159,7 @@ export function settingsTab(page: Page, id: string) {
         h("b", { class: "wrap" }, setting.key),
         shown(setting.wanted, "removed"),
         shown(setting.reported, "its own value"),
-        setting.scope === `device:${id}` ? "This device"
+        setting.scope?.startsWith("device:") ? "This device"
           : setting.scope && scopeText(setting.scope),
         h("div", { class: "wrap" }, stateBadge(setting.state),
           setting.why && h("p", { class: "muted" }, prose(setting.why))),

@@ -36,12 +36,22 @@ TEST(PlanTest, TheNarrowestScopeWins) {
   EXPECT_EQ(plan.desired_for(pump, 0), (DesiredState{{{"k", "cell:north"}}, 7}));
 }
 
-TEST(PlanTest, TheIdOfAFormerBoardIsNarrowerThanTheName) {
+TEST(PlanTest, TheNameAndTheIdsOfADeviceAreOneScope) {
   Plan plan;
   Device pump = device_in_north();
   pump.inherited = {"device:02"};
-  plan.settings = {{"device:pump", {"k", "name", 9}}, {"device:02", {"k", "id", 9}}};
-  EXPECT_THAT(plan.desired_for(pump, 0).settings, ElementsAre(Pair("k", "id")));
+  const std::string scopes[] = {"device:pump", "device:02", "device:" + pump.node.to_string()};
+  for (const std::string& older : scopes) {
+    for (const std::string& newer : scopes) {
+      if (older == newer) continue;
+      plan.settings = {
+          {"fleet", {"k", "wide", 9}}, {older, {"k", "old", 1}}, {newer, {"k", "new", 2}}};
+      EXPECT_THAT(plan.desired_for(pump, 0).settings, ElementsAre(Pair("k", "new")));
+      EXPECT_THAT(plan.scopes_of_settings(pump), ElementsAre(Pair("k", newer)));
+      plan.settings.find(newer)->second.value.reset();
+      EXPECT_THAT(plan.desired_for(pump, 0).settings, ElementsAre(Pair("k", "wide")));
+    }
+  }
 }
 
 TEST(PlanTest, AReplacedBoardKeepsOnlyItsSettings) {
@@ -112,6 +122,12 @@ class RolloutTest : public ::testing::Test {
   std::map<NodeId, Device> devices_;
   std::uint64_t order_ = 0;
 };
+
+TEST_F(RolloutTest, ADeviceOutsideTheScopeCannotStopIt) {
+  devices_.at({{1}}).cell = "south";
+  reports(1, "failed");
+  EXPECT_EQ(step().stop, "");
+}
 
 TEST_F(RolloutTest, TheFirstGroupUpdatesAloneAndThenTheGroupsGrow) {
   EXPECT_THAT(offered(), ElementsAre(1, 2));
