@@ -120,6 +120,7 @@ Result<void> write_invitation(const std::string& folder, const std::string& id,
            {"cell", member.cell},
            {"role", member.role},
            {"name", member.name},
+           {"class", member.device_class},
            {"until_us", invitation.until}};
   if (invitation.used_by) out["used_by"] = invitation.used_by->to_string();
   return security::write_private_file(path_of(folder, id), out.dump(2) + "\n");
@@ -133,6 +134,7 @@ Result<Invitation> read_invitation(const std::string& folder, const std::string&
     Invitation out;
     DUNLIN_ASSIGN(out.secret, from_hex(read.at("secret").get<std::string>()));
     out.member = {read.at("fleet"), read.at("cell"), read.at("role"), read.at("name")};
+    out.member.device_class = read.value("class", "");
     out.until = read.at("until_us");
     if (read.contains("used_by")) {
       DUNLIN_ASSIGN(out.used_by, NodeId::from_string(read.at("used_by").get<std::string>()));

@@ -1,7 +1,6 @@
 #include "cli/commands/scope.h"
 
 #include "common/base/config/nearest.h"
-#include "common/fleet/desired_state.h"
 #include "common/ingest/formats/format_table.h"
 #include "common/node/daemon/print_sql.h"
 #include "common/web/http/message.h"
@@ -32,10 +31,7 @@ void note_empty_scope(const NodeArguments& args, const ScopeArguments& scope) {
   for (const nlohmann::json& each : report->at("nodes")) {
     if (each.at("role") != "agent") continue;
     known.push_back("cell:" + each.at("cell").get<std::string>());
-    for (const nlohmann::json& capability : each.at("capabilities")) {
-      if (const std::string name = capability; name.starts_with(fleet::kClassCapability))
-        known.push_back("class:" + name.substr(name.find('/') + 1));
-    }
+    known.push_back("class:" + each.value("class", ""));
   }
   const std::string chosen = scope.of_options();
   if (std::ranges::count(known, chosen) > 0) return;

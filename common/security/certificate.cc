@@ -91,6 +91,7 @@ std::optional<std::string> unescaped(std::string_view text) {
 
 constexpr std::string_view kScheme = "dunlin://";
 constexpr std::string_view kManages = "dunlin:manage";
+constexpr std::string_view kClassUri = "dunlin:class/";
 
 std::string uri_of(const Member& member) {
   std::string uri(kScheme);
@@ -173,6 +174,8 @@ Result<Bytes> subject_names(const Member& member, const std::vector<std::string>
       der.name(kDns, as_bytes(*host));
     }
   }
+  if (!member.device_class.empty())
+    der.name(kUri, as_bytes(std::string(kClassUri) + escaped(member.device_class)));
   if (member.manages) der.name(kUri, as_bytes(kManages));
   der.name(kUri, as_bytes(uri_of(member)));
   return der.sequence();
@@ -369,6 +372,8 @@ Result<Certificate> Certificate::from_der(ByteView der) {
     const std::string text(bytes.begin(), bytes.end());
     if (is(kUri) && !out.member_) out.member_ = member_of(text);
     if (is(kUri) && out.member_ && text == kManages) out.member_->manages = true;
+    if (is(kUri) && out.member_ && text.starts_with(kClassUri))
+      out.member_->device_class = unescaped(text.substr(kClassUri.size())).value_or("");
     if (is(kDns)) out.hosts_.push_back(text);
     if (is(kAddress) && bytes.size() == 4) out.hosts_.push_back(text_of_address(bytes));
   }
@@ -441,15 +446,15 @@ class CertificateAdmission final : public Admission {
               "a certificate with the role " + member.role + " does not admit a node"};
     const std::vector<std::string> cells = cells_of(member.cell);
     const bool fleet = mirror && std::ranges::find(cells, kBackboneName) != cells.end();
-    return Admitted{
-        certificate.node(),           member.role == "gateway", member.name, mirror, fleet,
-        certificate.validity().until, member.may_manage()};
-  }
-  bool is_for(ByteView der, std::string_view cell) const override {
-    const Result<Certificate> certificate = Certificate::from_der(der);
-    if (!certificate.ok() || !certificate->member()) return false;
-    const std::vector<std::string> cells = cells_of(certificate->member()->cell);
-    return std::ranges::find(cells, cell) != cells.end();
+    return Admitted{certificate.node(),
+                    member.role == "gateway",
+                    member.name,
+                    mirror,
+                    fleet,
+                    certificate.validity().until,
+                    member.may_manage(),
+                    cells,
+                    member.device_class};
   }
 
  private:

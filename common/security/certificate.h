@@ -27,6 +27,7 @@ struct Member {
   // Whether a gateway has the right to manage devices. The certificate then has a second URI name,
   // dunlin:manage.
   bool manages = false;
+  std::string device_class = {};  // if there is one, a further URI name is dunlin:class/NAME
   bool operator==(const Member&) const = default;
 
   // Returns whether the member may give settings, rules, commands and updates to devices.

@@ -32,6 +32,10 @@ void classify_row(const PageFile::Row& row, Remains::Place place, Remains& out) 
   if (types == "T:tiibn") add(as_text(bytes(0)) == "gap" ? out.gaps : out.segments, integer(2), 3);
   if (types.starts_with("I:bbt")) out.keys[node_id_of(bytes(1))] = bytes(1);
   if (!row.is_right) return;  // the other rows have no checksums of their own
+  if (types.starts_with("I:bbt")) {
+    out.members.push_back({node_id_of(bytes(1)), bytes(1), std::string(as_text(bytes(2))),
+                           types == "I:bbtb" ? bytes(3) : Bytes()});
+  }
   if (types == "I:tt") out.meta.emplace(as_text(bytes(0)), as_text(bytes(1)));
   if (types == "I:iiiiiii") {
     out.heads.insert(

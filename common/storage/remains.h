@@ -33,6 +33,7 @@ struct Remains {
   std::vector<Place> segments, ranges, gaps;  // with their second copies
   std::vector<Place> chunks, index, series;
   std::map<NodeId, Bytes> keys;
+  std::vector<KnownNode> members;
   std::map<std::string, std::string> meta;
   std::map<std::int64_t, LogState> states;         // by the log's row id
   std::multimap<std::int64_t, HeadSegment> heads;  // likewise

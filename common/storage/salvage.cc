@@ -22,6 +22,8 @@ class Salvager {
       : remains_(remains), node_(node), fresh_(fresh), verifier_(verifier), report_(report) {}
 
   Result<void> run() {
+    // The logs of members do not say who they are.
+    if (fresh_.options().authority) batch_.members = std::move(remains_.members);
     // Read the nodes' logs of metadata first, because they hold the public keys that verify the
     // other logs.
     for (const bool control : {true, false}) {

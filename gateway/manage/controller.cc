@@ -47,6 +47,9 @@ void describe(const replication::NodeStatus& status, fleet::Device& device) {
     if (capability.starts_with(fleet::kClassCapability)) device.device_class = value;
     if (capability.starts_with("dunlin/")) device.version = value;
   }
+  device.class_uncertified = status.certified_class == "";
+  if (status.certified_class && !device.class_uncertified)
+    device.device_class = *status.certified_class;
 }
 
 // Marks the devices whose hardware was replaced, and gives their names and scopes to the

@@ -54,11 +54,11 @@ std::string over_socket(const Member& member, const std::string& path, const std
 TEST(Settings, ReachTheirScopeAndTheNarrowestWins) {
   DUNLIN_FLEET(fleet);
   const Desk desk(fleet, {"north", "south"});
-  const std::string of_class = std::string(kSlowHost) + "[manage]\nclass = 'pi'\n";
-  fleet.add_agent("own", {.cells = {"north"}, .more = of_class});
-  fleet.add_agent("celled", {.cells = {"north"}, .more = of_class});
-  fleet.add_agent("classed", {.cells = {"south"}, .more = of_class});
-  const Member& plain = fleet.add_agent("plain", {.cells = {"south"}, .more = kSlowHost});
+  const std::string claims_class = std::string(kSlowHost) + "[manage]\nclass = 'pi'\n";
+  fleet.add_agent("own", {.cells = {"north"}, .device_class = "pi", .more = kSlowHost});
+  fleet.add_agent("celled", {.cells = {"north"}, .device_class = "pi", .more = kSlowHost});
+  fleet.add_agent("classed", {.cells = {"south"}, .device_class = "pi", .more = kSlowHost});
+  const Member& plain = fleet.add_agent("plain", {.cells = {"south"}, .more = claims_class});
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(desk.does({"set", "own", "input.host.interval=50ms"}));
   ASSERT_TRUE(desk.does({"set", "--cell", "north", "input.host.interval=2h"}));
@@ -71,6 +71,8 @@ TEST(Settings, ReachTheirScopeAndTheNarrowestWins) {
     ASSERT_TRUE(desk.sees({"diff", "--all"}, row));
   EXPECT_TRUE(eventually([&] { return host_readings(desk.gateway, "own") > 10; }));
   EXPECT_EQ(desk.gateway.dunlin({"diff"}).code, 0);
+  EXPECT_TRUE(eventually(
+      [&] { return desk.gateway.dunlin({"status"}).text.find("--class") != std::string::npos; }));
   EXPECT_EQ(plain.events("started").size(), 1U) << "a change of an input reopens nothing";
   EXPECT_FALSE(std::filesystem::exists(plain.data_dir() + "/tables.db"));
 

@@ -83,13 +83,10 @@ class FixedAdmission final : public Admission {
     of.mirror = said[0] == 2 || of.fleet;
     std::copy_n(said.begin() + 1, of.node.bytes.size(), of.node.bytes.begin());
     of.name.assign(said.begin() + kFixed, said.end());
+    // A name that ends in "@CELL" restricts the node to that cell.
+    if (const std::size_t at = of.name.rfind('@'); at != std::string::npos)
+      of.cells = {of.name.substr(at + 1)};
     return of;
-  }
-  // A name that ends in "@CELL" restricts the node to that cell.
-  bool is_for(ByteView certificate, std::string_view cell) const override {
-    const std::string all(certificate.begin(), certificate.end());
-    const std::size_t at = all.rfind('@');
-    return at == std::string::npos || at < kFiller || std::string_view(all).substr(at + 1) == cell;
   }
 
  private:

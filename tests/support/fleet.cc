@@ -299,6 +299,7 @@ Result<std::string> Fleet::admit(const Member::Options& member) {
   if (member.gateway) args.push_back("--gateway");
   if (member.of_operator) args.push_back("--operator");
   if (member.manages) args.push_back("--manage");
+  if (!member.device_class.empty()) args.insert(args.end(), {"--class", member.device_class});
   if (member.mirror) args.push_back("--mirror");
   if (!member.cells.empty()) args.insert(args.end(), {"--cell", joined(member.cells, ",")});
   DUNLIN_TRY(dunlin(*authority_, std::move(args)));

@@ -30,6 +30,7 @@ class Member {
     bool manages = false;      // a gateway with the right to manage devices
     // The member's groups of nodes. An agent joins only the first. Empty means the group "default".
     std::vector<std::string> cells = {};
+    std::string device_class = {};  // in the certificate
     std::string broker_url = {};
     std::vector<std::string> more_urls = {};    // other addresses of the same broker
     std::string node_keys = {};                 // additional lines of [node]

@@ -2,6 +2,7 @@
 
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "common/base/ids.h"
 #include "common/base/time.h"
@@ -22,6 +23,8 @@ struct Admitted {
   bool fleet = false;    // the agent may store the logs of the whole fleet
   UtcMicros until = 0;   // when the certificate expires; of several, the latest counts
   bool manages = false;  // the node has the operator's rights
+  std::vector<std::string> cells = {};  // the cells that the node may join; empty: any
+  std::string device_class = {};
   bool operator==(const Admitted&) const = default;
 };
 
@@ -34,8 +37,6 @@ class Admission {
   // it, `malformed` if it cannot be parsed. Ignores its validity period: an expired certificate
   // stops a node from connecting, but the node's entries stay valid.
   virtual Result<Admitted> examine(ByteView certificate) = 0;
-  // Returns whether a certificate grants access to `cell`. Verify it with examine() first.
-  virtual bool is_for(ByteView certificate, std::string_view cell) const = 0;
 };
 
 }  // namespace dunlin

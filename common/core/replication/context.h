@@ -74,7 +74,7 @@ struct Context {
   // Returns an empty string if the name is unknown.
   const std::string& name_of(const NodeId& node) {
     static const std::string kNobody;
-    if (members.authority() != nullptr && members.check(node).ok()) return *members.name_of(node);
+    if (const Admitted* const says = members.identity_of(node)) return says->name;
     const auto known = table.nodes.find(node);
     return known == table.nodes.end() ? kNobody : known->second.name;
   }

@@ -159,8 +159,7 @@ void PresenceTracker::describe(const Moment& now, NodeStatus& status) const {
   status.state = verdict.state;
   status.live = verdict.live && !gateway_has_more(status.node);
   status.cell = presence.cell;
-  const bool certified = presence.cell.empty() && c_.members.is_gateway(status.node);
-  status.role = certified ? Role::gateway : presence.role;
+  status.role = presence.role;
   if (!status.speaks && served_cell(presence)) status.speaks = presence.speaks;
   status.silence_max = silence_max(presence.contact);
   // A time in the future says nothing: our clock is wrong now, or was wrong then.
@@ -201,6 +200,11 @@ void PresenceTracker::on_roster(const Moment& now, const NodeId& gateway, const 
     const bool room =
         c_.peers.presence.size() < kPresenceRecordsMax || c_.peers.presence.contains(item.node);
     if (item.node == c_.self() || !room) continue;
+    const Admitted* const says = c_.members.identity_of(item.node);
+    const std::string& cell = item.presence.cell;
+    if (says != nullptr && ((item.presence.role == Role::gateway && !says->gateway) ||
+                            (!cell.empty() && !c_.members.may_be_in(item.node, cell))))
+      continue;
     PeerRecord::Listed& listed = sender.roster[item.node];
     if (counter <= listed.counter) continue;
     listed = {item.reach, counter, now.mono};
@@ -351,7 +355,7 @@ void PresenceTracker::write(const Moment& now) {
     const auto found = c_.peers.presence.find(node);
     if (found == c_.peers.presence.end()) continue;
     // A record waits until storage knows its node, and while a slow disk has earlier writes.
-    const bool known = c_.table.nodes.contains(node) || c_.members.name_of(node) != nullptr;
+    const bool known = c_.table.nodes.contains(node) || c_.members.identity_of(node) != nullptr;
     found->second.unsaved = !known || writes_.size() > 1;
     if (!found->second.unsaved)
       out.presence.emplace_back(node, encode_presence(with_lag(node, found->second)));

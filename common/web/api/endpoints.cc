@@ -105,6 +105,7 @@ http::Response nodes(NodeReport report, const OneNode& only, const std::string& 
          {"name", replaced.name_of(id, node.name)},
          {"replaced_by", replaced.present(id) == id ? json() : json(replaced.present(id))},
          {"cell", node.cell},
+         {"class", class_of(node)},
          {"role", node.authority ? "authority" : name_of(node.role)},
          {"state", node.authority ? json() : json(name_of(node.state))},
          {"protocol", node.speaks ? json(protocol_text(*node.speaks)) : json()},

@@ -60,9 +60,9 @@ http::Response list_devices(const feature::Context& context, const http::Request
     };
     out.rows.push_back(
         {node.node.to_string(), node.name, node.cell,
-         capability_after(node, fleet::kClassCapability), std::string(name_of(node.role)),
-         std::string(name_of(node.state)), is_managed(node), capability_after(node, "dunlin/"),
-         std::int64_t{node.last_seen}, sql_count(lag.entries),
+         class_of(node).empty() ? SqlValue() : SqlValue(class_of(node)),
+         std::string(name_of(node.role)), std::string(name_of(node.state)), is_managed(node),
+         capability_after(node, "dunlin/"), std::int64_t{node.last_seen}, sql_count(lag.entries),
          std::int64_t{lag.age / std::chrono::seconds(1)},
          node.storage ? sql_count(node.storage->log_bytes) : SqlValue(),
          node.storage ? sql_count(node.storage->free_bytes) : SqlValue(), known(link.used_bytes),

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "common/fleet/desired_state.h"
+
 namespace dunlin::api {
 
 using replication::LogStatus;
@@ -32,6 +34,14 @@ Duration lag_of(const LogStatus& log, const Moment& now) {
   // An entry is at least as old as our knowledge of it, whatever the clocks say.
   const Duration age(log.complete_until == 0 ? 0 : now.utc - log.complete_until);
   return std::max({Duration{}, age, now.mono - *log.behind_since});
+}
+
+std::string class_of(const replication::NodeStatus& node) {
+  if (node.certified_class || node.speaks == nullptr) return node.certified_class.value_or("");
+  for (const std::string& each : node.speaks->capabilities) {
+    if (each.starts_with(fleet::kClassCapability)) return each.substr(each.find('/') + 1);
+  }
+  return "";
 }
 
 std::uint64_t reduced_readings_of(const NodeStatus& node) {

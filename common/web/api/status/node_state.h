@@ -8,6 +8,8 @@ namespace dunlin::api {
 
 std::string_view name_of(Role role);
 std::string_view name_of(replication::PeerState state);
+// Returns the class whose scope includes the node, or "".
+std::string class_of(const replication::NodeStatus& node);
 
 using node::is_awaited;
 using node::is_away;

@@ -40,13 +40,12 @@ async function scopes() {
   const found = new Map<string, string[]>();
   if (isAlone()) return found;
   const { nodes } =
-    await request<{ nodes: { node: string; capabilities: string[] | null }[] }>("GET", "v1/nodes");
-  for (const { node, capabilities } of nodes.sort((a, b) => byName(a.node, b.node))) {
+    await request<{ nodes: { node: string; class: string }[] }>("GET", "v1/nodes");
+  for (const { node, class: kind } of nodes.sort((a, b) => byName(a.node, b.node))) {
     const member = members.get(node);
     if (!member || member.condition === "revoked") continue;
-    const classes = (capabilities ?? []).filter(each => each.startsWith("class/"));
     const groups = member.role !== "agent" ? []
-      : ["fleet", `cell:${member.cell}`, ...classes.map(each => each.replace("/", ":"))];
+      : ["fleet", `cell:${member.cell}`, ...kind ? [`class:${kind}`] : []];
     for (const scope of [...groups, `device:${node}`, `device:${member.name}`]) {
       if (!found.has(scope)) found.set(scope, []);
       found.get(scope)!.push(node);

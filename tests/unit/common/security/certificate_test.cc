@@ -121,9 +121,18 @@ TEST_F(CertificateTest, AdmitsAgentsAndGateways) {
     member_.role = role;
     return admission->examine(by.issue(device->public_key(), member_, {0, kSecond})->der());
   };
+  member_.device_class = "pi";
   for (const bool gateway : {false, true}) {
     const Admitted says = examine(authority_, gateway ? "gateway" : "agent").value();
-    EXPECT_EQ(says, (Admitted{device->node(), gateway, member_.name, false, false, kSecond}))
+    EXPECT_EQ(says, (Admitted{device->node(),
+                              gateway,
+                              member_.name,
+                              false,
+                              false,
+                              kSecond,
+                              false,
+                              {member_.cell},
+                              "pi"}))
         << "long over, too";
   }
   for (const std::string role : {"reader", "broker", "authority", "Gateway", ""})

@@ -687,7 +687,7 @@ TEST_F(MembersTest, AreDescribedByTheirNewestCertificate) {
     EXPECT_EQ(kept(demoted), demoted);
     EXPECT_EQ(kept(moved), demoted);
   }
-  EXPECT_EQ(untrusted(), 0u);
+  EXPECT_EQ(untrusted(), 5u) << "no certificate gives the former cell back";
   Members members(security::make_admission(authority_.certificate()));
   Hello hello{.node = peer_.node(), .public_key = {}, .name = "peer", .certificate = moved};
   EXPECT_TRUE(members.admit(hello).value());
