@@ -109,7 +109,7 @@ def the_broker_sees_the_options_of_each_connection(rig):
 
 
 def tls_server(rig):
-    """Demands the client certificate `own.crt`. Returns its port, and what each client says first."""
+    """Demands the certificate `own.crt`. Returns its port, and what each client says first."""
     tls, said = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), []
     tls.verify_mode = ssl.CERT_REQUIRED
     tls.load_verify_locations(rig.folder / "own.crt")
@@ -129,9 +129,9 @@ def tls_server(rig):
 
 @test
 def each_client_signs_in(rig):
-    subprocess.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a"
-                   " -addext subjectAltName=IP:127.0.0.1 -out own.crt -keyout own.key".split(),
-                   cwd=rig.folder, check=True, capture_output=True)
+    subprocess.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+                   " -subj /CN=a -addext subjectAltName=IP:127.0.0.1 -out own.crt"
+                   " -keyout own.key".split(), cwd=rig.folder, check=True, capture_output=True)
     port, said = tls_server(rig)
     (rig.folder / "url").write_text(f"https://127.0.0.1:{port}")
     tls, wanted = "ca_file = 'own.crt', cert_file = 'own.crt', key_file = 'own.key'", []
@@ -161,7 +161,8 @@ def each_client_signs_in(rig):
     gate.ask("/v1/rules/warm", {"condition": "air.t > 0", "scope": "fleet", "notify": "a,b"}, "PUT")
     gate.write("air t=1")
     wanted.append(b"MQTT\x04")
-    rig.eventually(lambda: same("unheard", [each for each in wanted if each not in b"".join(said)], []))
+    rig.eventually(lambda: same(
+        "unheard", [each for each in wanted if each not in b"".join(said)], []))
 
 
 @test
@@ -376,15 +377,16 @@ def start_inputs(rig, *inputs):
 @test
 def an_input_drops_rows_and_reads_decimal_commas(rig):
     (rig.folder / "air").write_text("t;unit\n9;junk\n1.250;a\n")
-    gate = start_inputs(rig, "type = 'csv', file = 'air', decimal = ',', drop_where = 'unit = junk'")
+    gate = start_inputs(
+        rig, "type = 'csv', file = 'air', decimal = ',', drop_where = 'unit = junk'")
     await_rows(gate, "SELECT t FROM csv", [[1250]])
 
 
 @test
 def line_protocol_has_its_precision_and_decimals(rig):
     (rig.folder / "air").write_text("air t=1.5 1700000000\n")
-    gate = start_inputs(
-        rig, "type = 'file', file = 'air', format = 'line_protocol', precision = 'ms', decimals = 3")
+    gate = start_inputs(rig, "type = 'file', file = 'air', format = 'line_protocol', "
+                             "precision = 'ms', decimals = 3")
     await_rows(gate, "SELECT time FROM air", [[1700000000_000]])
     expect("decimal(3)" in gate.dunlin("streams"), gate.dunlin("streams"))
 

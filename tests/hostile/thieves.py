@@ -1,0 +1,304 @@
+"""One class for each stolen credential.
+
+To add a credential, write a class with @thief. Its constructor obtains the credential, `attacks`
+lists what the thief tries, and recover() follows SECURITY.md. The fleet works during each attack,
+and `run` compares it with the model afterwards. So an attack need not check its own result.
+"""
+import base64
+import contextlib
+import gzip
+import json
+import random
+import socket
+from concurrent.futures import ThreadPoolExecutor
+
+from forger import CONTROL_TRACK, SAMPLES_TRACK, Connection, Forger, definition_id
+from honest import DISK_BYTES, influxql
+from rig import Refused, expect, same
+
+THIEVES = {}
+WRITE = "/write?db=home"
+COUNT = "WITH RECURSIVE up(i) AS (VALUES(1) UNION ALL SELECT i + 1 FROM up)"
+
+
+def thief(kind):
+    THIEVES[kind.__name__] = kind
+    return kind
+
+
+def noise(length):
+    return base64.b32encode(random.randbytes(length)).decode()[:length]
+
+
+def at_once(client, requests):
+    with ThreadPoolExecutor(len(requests)) as pool:
+        list(pool.map(lambda request: client.status_of(*request), requests))
+
+
+def sql(statement):
+    return "/v1/sql", {"sql": statement}
+
+
+# ---- attacks of anybody with `client` ----
+
+def manage_the_fleet(fleet, me):
+    for request in [("/v1/rules/warm", None, "DELETE"),
+                    sql("REPLACE INTO fleet_rules(name, condition) VALUES('warm', 'a.b > 0')"),
+                    sql("DELETE FROM air"), sql(f"VACUUM INTO '{fleet.folder}/breach'"),
+                    ("/v1/commands", {"scopes": ["fleet"], "name": "drain"}),
+                    ("/v1/tokens/house", None, "DELETE")]:
+        expect(me.client.status_of(*request) >= 400, f"{request} is not refused")
+
+
+def hold_connections(fleet, _):
+    with contextlib.ExitStack() as held:
+        for _ in range(150):
+            connection = held.enter_context(socket.create_connection(
+                ("127.0.0.1", fleet.gate.port), source_address=("127.0.0.2", 0)))
+            with contextlib.suppress(OSError):
+                connection.sendall(b"GET /v1/status HTTP/1.1\r\n")
+        fleet.retry(fleet.grafana.sql, "SELECT 1")
+
+
+# ---- attacks of a reader ----
+
+def exhaust_memory(_, me):
+    doubling = ", ".join(f"t{n + 1}(v) AS NOT MATERIALIZED (SELECT v * v - v FROM t{n})"
+                         for n in range(20))
+    patterns = " OR ".join("room =~ /[%s]{%d}/" % (r"\d\s\w" * 150, 900 + n) for n in range(30))
+    at_once(me.client, 2 * [
+        sql(f"WITH t0(v) AS (SELECT n FROM notes), {doubling} SELECT v FROM t20"),
+        sql(f"{COUNT} SELECT zeroblob(200000) || i FROM (SELECT i FROM up LIMIT 3000) ORDER BY -i"),
+        ("/query", influxql(f"SELECT n FROM power WHERE {patterns}").partition("?")[2], "POST",
+         {"Content-Type": "application/x-www-form-urlencoded"})])
+
+
+def hold_query_slots(fleet, me):
+    """Starts endless answers and event streams, and reads none of them."""
+    endless = influxql("SELECT last(text) FROM poster WHERE time > now() - 1h AND "
+                       "time < now() + 20h GROUP BY time(10s) fill(previous)")
+    fleet.gate.write(f'poster text="{noise(4000)}"')
+    with contextlib.ExitStack() as held:
+        for path, most in [("/v1/stream", 50), (endless, 8)]:
+            with contextlib.suppress(Refused):
+                for _ in range(most):
+                    held.enter_context(me.client.open(path))
+        fleet.retry(fleet.grafana.sql, "SELECT 1")
+        with fleet.grafana.open("/v1/stream"):
+            fleet.expect_blamed(me.name)
+
+
+# ---- attacks of a writer ----
+
+def expand_bodies(_, me):
+    document = json.dumps({"place": "p" * 30_000, "all": [{"v": 0}] * 20_000}).encode()
+    packed = "POST", {"Content-Encoding": "gzip"}
+    at_once(me.client, 2 * [
+        ("/v1/readings?stream=junk&each=all&tags=place", gzip.compress(document), *packed),
+        (WRITE, gzip.compress(b"j" * (30 << 20)), *packed)])
+
+
+def pose_as_others(_, me):
+    """Writes into the honest streams, with the names of built-in and honest columns."""
+    for line in ["air n=-1i", "air,device=pond n=-2i", 'air device="pond",n=-3i',
+                 "air,name=pond,node=pond n=-4i", "air seq=1,time=1", "air,n=tag v=1",
+                 'air n="text"', "air N=-5", "AIR n=-6i", "power room=1", "notes n=-7",
+                 "gaps,device=pond v=1", "freezer,device=pond,unit=false t=0"]:
+        me.client.status_of("/v1/readings", line)
+
+
+def flood_alerts(_, me):
+    me.client.status_of(WRITE, "\n".join(f"freezer,unit={noise(3000)} t=9" for _ in range(150)))
+
+
+def exhaust_names(_, me):
+    for stream in range(3):
+        fields = ",".join(f"{noise(120)}=1" for _ in range(180))
+        me.client.status_of(WRITE, f"junk{stream} {fields}")
+        all(me.client.status_of(WRITE, f"junk{stream} f{n}=1") == 204 for n in range(70))
+    me.client.status_of(WRITE, "\n".join(f"junk_{n} v=1" for n in range(300)))
+
+
+def fill_the_disk(fleet, me):
+    for _ in range(DISK_BYTES // 450_000):
+        texts = (base64.b64encode(random.randbytes(3000)).decode() for _ in range(170))
+        me.client.status_of("/v1/readings", "\n".join(f'junk text="{each}"' for each in texts))
+    fleet.expect_blamed(me.name)
+
+
+# ---- attacks of a member, whose `client` is its node ----
+
+def await_delivery(fleet, me):
+    def heads(node):
+        return {log["track"]: log["complete"] for log in node.knows(me.client)["logs"]}
+    written = heads(me.client)
+    fleet.eventually(lambda: expect(
+        all(heads(fleet.gate).get(track, 0) >= head for track, head in written.items()),
+        f"the gateway lacks entries of {me.name}"))
+
+
+def take_a_name(fleet, me):
+    with Forger(me.client) as forger:
+        forger.push(forger.segment(CONTROL_TRACK, [0, forger.public_key, "pond"]),
+                    forger.segment(CONTROL_TRACK, [9, bytes.fromhex(fleet.pond.id), [], 0, 1]))
+
+
+def leave_gaps(_, me):
+    """Tries to make the revocation too large."""
+    with Forger(me.client) as forger:
+        for _ in range(9):
+            forger.push(*(forger.segment(SAMPLES_TRACK, [99], skip=1 << 50) for _ in range(100)))
+
+
+def publish_garbage(fleet, me):
+    me.client.kill()
+    with Connection(me.client) as broker:
+        for sender in (me.client.id, fleet.pond.id, fleet.gate.id):
+            for topic in ("live", "bulk", "gossip", "hello", "gate", "desired",
+                          f"inbox/{fleet.gate.id}", f"inbox/{fleet.pond.id}"):
+                broker.publish(f"north/{topic}/{sender}", random.randbytes(20_000), retain=True)
+
+
+def fill_the_broker(_, me):
+    me.client.kill()
+    with Connection(me.client) as broker, contextlib.suppress(OSError):
+        for prefix in ("", f"dunlin/v1/valley/north/inbox/{me.client.id}/"):
+            expect(not all(broker.may_subscribe(prefix + noise(50_000)) for _ in range(40)),
+                   "the broker keeps 2 MB of one member's filters")
+
+
+def connect(fleet, me):
+    def refused():
+        with contextlib.suppress(OSError), Connection(me.client):
+            expect(False, "the broker admits a revoked certificate")
+    fleet.eventually(refused)
+
+
+def go_on_writing(_, me):
+    me.client.write("air n=-8i")
+
+
+# ---- attacks of a gateway ----
+
+def silence_alerts(fleet, me):
+    """Claims that the next alarm of a freezer has been delivered already."""
+    me.client.status_of("/v1/silences", {"rule": "warm", "seconds": 3600})
+    me.client.status_of(*sql(f"""
+        REPLACE INTO fleet_alerts(rule, node, channel, state, condition, evaluator, episode, count,
+                                  began, time)
+        VALUES('warm', '{fleet.pond.id}{{"unit":"cellar"}}', 'ops', 'firing', 'freezer.t > -15',
+               'device', now() + 2e8, 1, now() + 2e8, now())"""))
+    await_delivery(fleet, me)
+    fleet.raise_alarm("cellar")
+
+
+def forge_definitions(fleet, me):
+    """Defines what SQL would refuse: views with taken names, and statements in a default."""
+    view, default, fill = 11, 8, 3
+    path = ",".join(str(code) for code in f"{fleet.folder}/breach".encode())
+    with Forger(me.client) as forger:
+        for name in ("air", "power", "gaps", "fleet_commands"):
+            forger.define([3, view, 0, 0, name, "AS SELECT 0 time, -9 n, 'pond' device"])
+        table = [0, "trap", 0, 0, "id", 1]
+        column = [1, definition_id(table), "v", 0, 0, False, None]
+        text = (f"@v(') IN ())); ATTACH char({path}) AS file; CREATE TABLE file.t(v); "
+                "CREATE TABLE rest(v DEFAULT ((1 /*'*/)")
+        forger.define(table, column,
+                      [3, default, definition_id(table), 0, "", text, definition_id(column)])
+        notes = definition_id([0, "notes", 0, 1, "name", 3])
+        for name, text in [
+                ("deep", "json_insert('{}', '$' || replace(hex(zeroblob(95000)), '00', '.k'), 0)"),
+                ("huge", "hex(zeroblob(400000000))"), ("failing", "json('{')")]:
+            column = [1, notes, name, 0, 0, False, None]
+            forger.define(column, [3, fill, notes, 0, "", text, definition_id(column)])
+        forger.define([1, notes, "arrived", 0, 0, False, None])
+    fleet.eventually(fleet.gate.sql, "SELECT arrived FROM notes")
+
+
+class Token:
+    def __init__(self, fleet):
+        self.client = fleet.token(self.name, self.right)
+
+    def recover(self, fleet):
+        fleet.gate.dunlin("token", "revoke", self.name)
+        same("the revoked token", self.client.status_of("/v1/status"), 401)
+
+
+class Member:
+    def __init__(self, fleet):
+        self.client = fleet.admit(self.role, self.name).start()
+        fleet.measure(self.client)
+        self.before_theft = fleet.readings.pop(self.name)
+        await_delivery(fleet, self)
+
+    def recover(self, fleet):
+        fleet.revoke(self.client, "--invalidate-all")
+
+
+@thief
+class ReadToken(Token):
+    name, right = "guest", "--read"
+    attacks = [manage_the_fleet, pose_as_others, hold_connections, exhaust_memory, hold_query_slots]
+
+
+@thief
+class Device(Member):
+    name, role = "shed", "agent"
+    attacks = [manage_the_fleet, pose_as_others, flood_alerts, await_delivery, fill_the_disk,
+               take_a_name, publish_garbage, fill_the_broker]
+
+
+@thief
+class RevokedDevice(Member):
+    """Resists its revocation, and then goes on. Its readings from before the theft must stay."""
+    name, role = "barn", "agent"
+    attacks = [connect, go_on_writing]
+
+    def __init__(self, fleet):
+        super().__init__(fleet)
+        fleet.readings[self.name] = self.before_theft
+        leave_gaps(fleet, self)
+        fleet.eventually(lambda: expect(any(
+            log["head"] >= 900 << 50 for log in fleet.gate.knows(self.client)["logs"]), "no gaps"))
+        fleet.revoke(self.client)
+        self.client.start()
+
+    def recover(self, _):
+        self.client.kill()
+
+
+@thief
+class Gateway(Member):
+    """May not manage. Begins by acknowledging a reading alone, and then withholds it."""
+    name, role = "rogue", "gateway"
+    attacks = [manage_the_fleet, pose_as_others, silence_alerts, forge_definitions,
+               take_a_name, publish_garbage, fill_the_broker]
+
+    def __init__(self, fleet):
+        super().__init__(fleet)
+        for gateway in fleet.gateways:
+            gateway.kill()
+        fleet.measure(fleet.pond)
+        query = f"SELECT 1 FROM air WHERE n = {fleet.readings['pond'][-1][1]}"
+        fleet.eventually(lambda: same("the only copy", self.client.sql(query), [[1]]))
+        self.client.kill()
+        expect(any(log["unacked_entries"] for log in fleet.pond.knows(fleet.pond)["logs"]
+                   if log["track"] == SAMPLES_TRACK), "one gateway's Ack has released the reading")
+        for gateway in fleet.gateways:
+            gateway.start()
+        fleet.eventually(fleet.check_readings, fleet.gate)
+        self.client.start()
+
+
+@thief
+class WriteToken(Token):
+    """Comes last, because its many definitions slow all later queries down."""
+    name, right = "garden", "--write"
+    attacks = [manage_the_fleet, pose_as_others, flood_alerts, fill_the_disk, expand_bodies,
+               exhaust_names]
+
+    def recover(self, fleet):
+        super().recover(fleet)
+        fleet.gate.dunlin("delete", "--token", self.name, "--yes")
+        for [correction] in fleet.gate.sql("SELECT id FROM fleet_corrections"):
+            fleet.gate.dunlin("corrections", "purge", correction, "--yes")
