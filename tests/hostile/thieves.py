@@ -297,6 +297,10 @@ class WriteToken(Token):
     attacks = [manage_the_fleet, pose_as_others, flood_alerts, fill_the_disk, expand_bodies,
                exhaust_names]
 
+    def __init__(self, fleet):
+        super().__init__(fleet)
+        self.client.write("weeds v=1")
+
     def recover(self, fleet):
         super().recover(fleet)
         fleet.gate.dunlin("delete", "--token", self.name, "--yes")
