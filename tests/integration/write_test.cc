@@ -197,7 +197,7 @@ TEST(Write, APurgeGivesTheQuotaOfAStreamBack) {
 
 TEST(Write, ATokenTakesOnlyItsShareOfStreamsAndFields) {
   DUNLIN_FLEET(fleet);  // in a fleet, each start of a gateway begins an epoch
-  Member& gateway = fleet.add_gateway();
+  Member& gateway = fleet.add_gateway({.manages = true});
   DUNLIN_ASSERT_OK(fleet.start());
   const auto writer = [&](const std::string& name) {
     const std::string printed = gateway.dunlin({"token", "add", name, "--write"}).text;
