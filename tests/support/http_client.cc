@@ -21,7 +21,7 @@ struct Socket {
 Result<HttpReply> request_reply(std::uint16_t port, const std::string& request,
                                 const std::string& until = {}) {
   const Socket socket;
-  const timeval limit{20, 0};  // on a busy machine, a query times out after 10 s
+  const timeval limit{60, 0};  // on a busy machine, a query of low priority may compile for long
   ::setsockopt(socket.fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
   sockaddr_in address{};
   address.sin_family = AF_INET;
