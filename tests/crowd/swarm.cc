@@ -103,7 +103,7 @@ class Device final : public TransportEvents {
   void tend_link(Instant now) {
     link_at_ = now + (up_ ? Connection::kKeepAlive : kSilentBrokerTime);
     if (connection_.is_open()) return up_ ? connection_.ping() : connection_.close();
-    const auto& [fleet, cell, role, name, manages] = member_;
+    const auto& [fleet, cell, role, name, manages, device_class] = member_;
     auto filters = node::subscriptions(fleet, {cell}, Role::agent, key_->node());
     filters.push_back(
         {node::topic_root(fleet, cell) + fleet::kDesiredTopic + key_->node().to_string(), 1});
