@@ -56,13 +56,19 @@ Result<security::Certificate> find_member(const DeviceOptions& args) {
   }
   DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
   std::vector<security::Certificate> found;
+  std::string choices;
   bool was_member = false;
   for (const security::Certificate& each : members) {
     const security::Member& member = *each.member();
     const bool by_id = each.node().to_string() == args.name;
     if (!by_id && !args.cell.empty() && member.cell != args.cell) continue;
     was_member = true;
-    if (revoked.contains(each.node()) && revoked.at(each.node()).whole()) continue;
+    // --invalidate-all also takes back what an earlier revocation has left valid.
+    const auto earlier = revoked.find(each.node());
+    const bool is_revoked = earlier != revoked.end() && earlier->second.whole();
+    if (is_revoked && (!args.invalidate_all || earlier->second.ends.empty())) continue;
+    choices +=
+        "\n  " + each.node().to_string() + " " + member.cell + (is_revoked ? " revoked" : "");
     if (by_id) return each;
     found.push_back(each);
   }
@@ -70,7 +76,8 @@ Result<security::Certificate> find_member(const DeviceOptions& args) {
   if (found.empty() && was_member) return {Errc::invalid_argument, args.name + " is revoked"};
   return {Errc::invalid_argument,
           found.empty() ? "no member is named " + args.name + "; see `dunlin fleet show`"
-                        : "several cells have a member " + args.name + "; choose one with --cell"};
+                        : "several members are named " + args.name +
+                              "; choose one with --cell, or give its id:" + choices};
 }
 
 // Returns the gateway to ask how far it has stored the logs of the node being revoked. The readings

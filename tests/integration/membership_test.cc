@@ -201,6 +201,9 @@ TEST_F(Membership, ADeviceIsLockedOutWithoutAGatewayOrASignal) {
   EXPECT_EQ(revoke(gateway.http_port()), 0);
   EXPECT_TRUE(test::eventually([&] { return !incomplete(); }));
   EXPECT_EQ(gateway.readings(a.node()), 1);
+  // The operator can still take back what the revocation has left valid.
+  EXPECT_EQ(dunlin({"device", "revoke", "a", "--invalidate-all"}), 0);
+  EXPECT_TRUE(test::eventually([&] { return gateway.readings(a.node()) == 0; }));
 }
 
 TEST_F(Membership, BrokerEnforcesTheRightsOfEachMember) {
