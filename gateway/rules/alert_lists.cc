@@ -63,6 +63,7 @@ Result<SqlResult> Alerts::list_series(const http::Request& request) {
     const AlertInstance* instance;
     const std::string* series;
     const rules::AlertState* state;
+    std::size_t newer = 0;  // how many rows of the same node come before this one
   };
   std::vector<Found> found;
   for (const auto& [name, rule] : manager_.rules()) {
@@ -75,15 +76,23 @@ Result<SqlResult> Alerts::list_series(const http::Request& request) {
       }
     }
   }
-  std::ranges::stable_sort(found, std::greater<>(), [&](const Found& each) {
+  const auto changed_at = [&](const Found& each) {
     return firing ? each.state->episode.began : each.state->episode.ended;
-  });
+  };
+  std::ranges::stable_sort(found, std::greater<>(), changed_at);
   SqlResult out{{"rule", "device", "node", "subjects", "tags", "value", "began", "ended",
                  "acknowledged_by", "silenced_by", "silenced_until"},
                 {}};
   const std::size_t rows_max = firing ? kFiringRowsMax : kEndedAlertRowsMax;
   out.truncated = found.size() > rows_max;
-  found.resize(std::min(found.size(), rows_max));
+  if (out.truncated) {
+    // The nodes with the most rows lose their oldest, so that no node can hide another's alerts.
+    std::map<NodeId, std::size_t> counts;
+    for (Found& each : found) each.newer = counts[*each.node]++;
+    std::ranges::stable_sort(found, {}, &Found::newer);
+    found.resize(rows_max);
+    std::ranges::stable_sort(found, std::greater<>(), changed_at);
+  }
   for (const Found& each : found)
     out.rows.push_back(row_of({*each.rule, *each.node, *each.instance, *each.series}, *each.state));
   return out;
