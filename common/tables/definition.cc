@@ -5,6 +5,7 @@
 #include "common/base/big_endian.h"
 #include "common/base/sha256.h"
 #include "common/base/utf8.h"
+#include "common/tables/operator_mark.h"
 
 namespace dunlin::table {
 
@@ -147,7 +148,8 @@ struct Checker {
     if (!is_utf8(all) || all.find('\0') != all.npos || change.name.size() > 200 ||
         change.text.size() > (kind == view ? kViewBytesMax : kExpressionBytesMax))
       return invalid("a view is UTF-8 of at most 16 KiB, and an expression of at most 4 KiB");
-    if (change.number >= std::uint64_t{1} << 62 || (kind == foreign_key && change.number >= 25))
+    if (change.number >= std::uint64_t{1} << 62 ||
+        (kind == foreign_key && (change.number & ~kOperatorMark) >= 25))
       return invalid("a number is out of range");
     if (kind == collate && change.name != "nocase" && change.name != "rtrim")
       return invalid("COLLATE is BINARY, NOCASE or RTRIM");

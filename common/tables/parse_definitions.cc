@@ -4,6 +4,7 @@
 
 #include "common/base/text.h"
 #include "common/storage/sandbox.h"
+#include "common/tables/operator_mark.h"
 
 // To parse a schema statement, we run it in an empty in-memory database and inspect the result with
 // PRAGMAs. A tokeniser finds what PRAGMAs do not report, including Dunlin's WRITERS and MERGE.
@@ -345,7 +346,9 @@ class TableReader {
   }
 
   void add(Alteration change) {
-    if (schema_.definition(id_of(change)) == nullptr) out_.emplace_back(std::move(change));
+    if (schema_.definition(id_of(change)) == nullptr &&
+        schema_.definition(id_of(with_operator_mark(change))) == nullptr)
+      out_.emplace_back(std::move(change));
   }
 
   DefinitionId id_named(const std::string& name) const {

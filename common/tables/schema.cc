@@ -7,6 +7,7 @@
 #include "common/fleet/fleet_schema.h"
 #include "common/storage/row_values.h"
 #include "common/storage/sandbox.h"
+#include "common/tables/operator_mark.h"
 
 namespace dunlin::table {
 
@@ -28,19 +29,19 @@ const fleet::FleetTable* as_fleet_table(const Table& table) {
 
 // Something that wants a name.
 struct Claim {
+  enum Rank { ordinary, agreed, of_operator, fixed };
   std::string wanted;
   UtcMicros time = 0;
   DefinitionId id = 0;
   std::string* name = nullptr;
-  bool preferred = false;  // wins a collision, even against older claims
-  bool reserved = false;   // nothing gets this name
+  Rank rank = ordinary;   // the higher one wins a collision, even against older claims
+  bool reserved = false;  // nothing gets this name
 };
 
 // If several claims want one name, the first gets it and the others get NAME_ID.
 void give_names(std::vector<Claim> all) {
   std::ranges::sort(all, [](const Claim& a, const Claim& b) {
-    return std::tie(a.wanted, b.preferred, a.time, a.id) <
-           std::tie(b.wanted, a.preferred, b.time, b.id);
+    return std::tie(a.wanted, b.rank, a.time, a.id) < std::tie(b.wanted, a.rank, b.time, b.id);
   });
   bool taken = false;
   for (std::size_t i = 0; i < all.size(); ++i) {
@@ -63,7 +64,7 @@ Table* find_in(const TableList& tables, const Matches& matches) {
 
 bool Table::is_register() const {
   if (const fleet::FleetTable* const fleet = as_fleet_table(*this)) return fleet->replaces_rows;
-  return built_in() && name == "kv" && columns.size() == 1;
+  return built_in() && name == "kv";
 }
 
 Track Table::track() const {
@@ -139,6 +140,7 @@ class Schema::Builder {
     each<ColumnDefinition>([&](const Stored& s, const ColumnDefinition& c) { add_column(s, c); });
     for (const auto& [id, table] : tables_) finish_columns(*table);
     each<Alteration>([&](const Stored& s, const Alteration& c) { add_attribute(s, c); });
+    fit_views();
     name_tables();
     each<IndexDefinition>([&](const Stored& s, const IndexDefinition& i) { add_unnamed(s, i); });
     each<Alteration>([&](const Stored& s, const Alteration& c) { add_clause(s, c); });
@@ -218,7 +220,7 @@ class Schema::Builder {
       const DefinitionId id = key_id(table.id, i);
       first_names_[{table.id, defined[i].name}] = id;
       claims.push_back(claim_of(id, defined[i].name, 0, &table.definition.key[i].name));
-      claims.back().preferred = true;
+      claims.back().rank = Claim::fixed;
     }
     for (std::size_t i = 0; i < table.shown; ++i) {
       Table::Column& column = table.sql_columns[i];
@@ -230,12 +232,8 @@ class Schema::Builder {
   // Handles the alterations that other ones build on.
   void add_attribute(const Stored& stored, const Alteration& change) {
     if (change.kind == Kind::migration) schema_.migrations_.push_back(change);
-    if (change.kind == Kind::view && !fates_[stored.id].dropped) {
-      constexpr std::size_t kViewsBytesMax = 128 << 10, kViewOverhead = 100;
-      view_bytes_ += kViewOverhead + change.text.size();
-      schema_.views_.push_back(
-          {stored.id, "", change.name, change.text, view_bytes_ <= kViewsBytesMax});
-    }
+    if (change.kind == Kind::view && !fates_[stored.id].dropped)
+      schema_.views_.push_back({stored.id, "", change.name, change.text});
     if (change.kind < Kind::not_null || change.kind > Kind::collate) return;
     Table& table = *tables_.at(change.table);
     const DefinitionId position = change.ids[0] - key_id(table.id, 0);
@@ -249,19 +247,36 @@ class Schema::Builder {
     if (change.kind == Kind::collate) column.collation = change.name;
   }
 
+  bool is_operators(const View& view) const {
+    return has_operator_mark(schema_.definition(view.id));
+  }
+
+  // The operator's views get their room first.
+  void fit_views() {
+    constexpr std::size_t kViewsBytesMax = 128 << 10, kViewOverhead = 100;
+    std::ranges::stable_sort(schema_.views_, {}, [&](const View& v) { return !is_operators(v); });
+    std::size_t bytes = 0;
+    for (View& view : schema_.views_) {
+      bytes += kViewOverhead + view.text.size();
+      view.fits = bytes <= kViewsBytesMax;
+    }
+  }
+
   void name_tables() {
     std::vector<Claim> claims;
     for (const auto& table : schema_.tables_) {
       Claim& claim =
           claims.emplace_back(claim_of(table->id, table->wanted, table->time, &table->name));
       // If an ordinary table took the name of an agreed one, writes to that name would bypass etcd.
-      // Built-in tables have the time 0, so they come before both.
-      claim.preferred = table->built_in() || table->definition.agreed();
+      if (table->definition.agreed()) claim.rank = Claim::agreed;
+      if (table->definition.writers == Writers::fleet_operator) claim.rank = Claim::of_operator;
+      if (table->built_in()) claim.rank = Claim::fixed;
       claim.reserved = storage::could_be_hidden(claim.wanted);
     }
     // SQLite looks for a view first, so a view would also hide the tables of log.db.
     for (View& view : schema_.views_) {
-      claims.push_back({view.wanted, *schema_.time_of(view.id), view.id, &view.name, false,
+      claims.push_back({view.wanted, *schema_.time_of(view.id), view.id, &view.name,
+                        is_operators(view) ? Claim::of_operator : Claim::ordinary,
                         storage::is_built_in_table(view.wanted)});
     }
     give_names(std::move(claims));
@@ -326,19 +341,23 @@ class Schema::Builder {
   }
 
   // A foreign key names its parent. If no table has that name, it follows a rename.
-  Table::ForeignKey foreign_key_of(const Alteration& change, std::vector<std::string> columns) {
+  Table::ForeignKey foreign_key_of(const Stored& stored, std::vector<std::string> columns) {
+    const Alteration& change = change_of(stored);
+    const auto actions = static_cast<std::size_t>(change.number & ~kOperatorMark);
     const Table* parent = schema_.find_name(change.name);
     if (parent == nullptr) parent = schema_.find(former_names_[change.name]);
     Table::ForeignKey key{std::move(columns), parent != nullptr ? parent->name : change.name,
-                          static_cast<std::size_t>(change.number % 5),
-                          static_cast<std::size_t>(change.number / 5)};
+                          actions % 5, actions / 5};
     if (parent == nullptr) return key;
     const auto is_key = [&](const TableDefinition& table) {
       std::string names;
       for (const TableDefinition::Key& part : table.key) names += part.name + ",";
       return change.text.empty() || change.text + "," == names;
     };
-    key.valid = !parent->built_in() && !parent->definition.agreed() &&
+    // A foreign key restricts the deletes in its parent.
+    const bool allowed = parent->definition.writers != Writers::fleet_operator ||
+                         has_operator_mark(&stored.definition);
+    key.valid = allowed && !parent->built_in() && !parent->definition.agreed() &&
                 parent->definition.key.size() == key.columns.size() &&
                 (is_key(parent->definition) ||
                  is_key(std::get<TableDefinition>(*schema_.definition(parent->id))));
@@ -359,13 +378,15 @@ class Schema::Builder {
     if (change.kind == Kind::index || change.kind == Kind::unique)
       add_index(table, {stored.id, change.name, change.kind == Kind::unique, *names});
     if (change.kind == Kind::check) table.checks.push_back(expression_of(table, stored));
-    if (change.kind == Kind::foreign_key)
-      table.foreign_keys.push_back(foreign_key_of(change, *names));
+    if (change.kind != Kind::foreign_key) return;
+    // If the operator and another node have made the same key, it counts once.
+    const DefinitionId marked = id_of(with_operator_mark(change));
+    if (marked == stored.id || schema_.definition(marked) == nullptr)
+      table.foreign_keys.push_back(foreign_key_of(stored, *names));
   }
 
   Schema& schema_;
   std::vector<const Stored*> all_;
-  std::size_t view_bytes_ = 0;
   std::map<DefinitionId, Fate> fates_;
   std::map<DefinitionId, Table*> tables_;  // also the dropped ones
   std::map<std::string, DefinitionId> former_names_;
@@ -486,12 +507,11 @@ Result<void> Schema::check(const Definition& checked, UtcMicros time) const {
         " DEFAULT, and its NOT NULL needs a DEFAULT");
   }
   if (const auto* index = std::get_if<IndexDefinition>(&checked)) {
-    if (index->unique && built_in && table->name != "kv")
-      return refuse(" is built in, and takes no UNIQUE index");
+    if (index->unique && built_in) return refuse(" is built in, and takes no UNIQUE index");
     return {};
   }
   const auto& column = std::get<ColumnDefinition>(checked);
-  if (built_in && table->name != "kv") return refuse(" is built in, and takes no further columns");
+  if (built_in) return refuse(" is built in, and takes no further columns");
   if (column.incarnation == 0 &&
       std::ranges::count(table->key, column.name, &TableDefinition::Key::name) > 0)
     return refuse("." + column.name + " is in the key");

@@ -6,6 +6,7 @@
 #include "common/core/log/limits.h"
 #include "common/tables/change_applier.h"
 #include "common/tables/layout.h"
+#include "common/tables/operator_mark.h"
 #include "common/tables/parse_definitions.h"
 #include "common/tables/tables.h"
 
@@ -28,7 +29,7 @@ class Tables::Script {
 
   Result<Change> run() {
     DUNLIN_ASSIGN(const std::int64_t used, store_.used_by(tables_.self_.log.node));
-    const std::size_t invalid = invalid_keys();
+    std::map<DefinitionId, std::size_t> invalid = invalid_keys();
     for (const auto& table : schema_.tables()) former_names_.insert(table->name);
     for (const View& each : schema_.views()) former_names_.insert(each.name);
     DUNLIN_TRY(store_.db().execute("SAVEPOINT script"));
@@ -39,9 +40,13 @@ class Tables::Script {
       at = end;
     }
     DUNLIN_TRY(tables_.check_end(sql_));
-    if (invalid_keys() > invalid)
+    for (const auto& [id, count] : invalid_keys()) {
+      if (count <= invalid[id]) continue;
       return {Errc::invalid_argument,
-              "a foreign key must name the PRIMARY KEY of a table that is not built in or agreed"};
+              schema_.find(id)->name +
+                  ": a foreign key must name the PRIMARY KEY of a table that is not built in or"
+                  " agreed, and only the operator refers to a table with WRITERS operator"};
+    }
     DUNLIN_TRY(check_references());
     DUNLIN_TRY(tables_.check_quota(used));
     if (!rows_.empty()) DUNLIN_TRY(apply_again());
@@ -63,10 +68,12 @@ class Tables::Script {
   }
   static bool is_migration(std::string_view statement) { return verb_of(statement) == "migration"; }
 
-  std::size_t invalid_keys() const {
-    std::size_t count = 0;
+  // Counts the invalid foreign keys of each table.
+  std::map<DefinitionId, std::size_t> invalid_keys() const {
+    std::map<DefinitionId, std::size_t> count;
     for (const auto& table : schema_.tables()) {
-      for (const Table::ForeignKey& key : table->foreign_keys) count += key.valid ? 0 : 1;
+      for (const Table::ForeignKey& key : table->foreign_keys)
+        count[table->id] += key.valid ? 0U : 1U;
     }
     return count;
   }
@@ -165,6 +172,13 @@ class Tables::Script {
                               "' already; choose another one, or rename or drop the stream"};
   }
 
+  void mark(Alteration& change) const {
+    change = with_operator_mark(std::move(change));
+    // An equal view may have been dropped.
+    while (change.kind == Kind::view && schema_.definition(id_of(change)) != nullptr)
+      ++change.number;
+  }
+
   Result<void> define(std::vector<Definition> made) {
     if (made.empty()) return {};
     tables_.statements_.clear();
@@ -174,6 +188,7 @@ class Tables::Script {
       DUNLIN_TRY(check_no_stream(table_name_in(definition)));
       const Table* const table = schema_.find(table_of(definition));
       auto* const change = std::get_if<Alteration>(&definition);
+      if (change != nullptr && tables_.self_.role == Role::fleet_operator) mark(*change);
       if (table != nullptr) tables_.running_.changed.insert(table->name);
       if (change != nullptr && change->kind == Kind::view)
         tables_.running_.changed.insert(change->name);
@@ -227,7 +242,13 @@ class Tables::Script {
   // Refuses a constraint that the present rows break, as SQLite does.
   Result<void> check_rows(const Definition& definition, bool filled) {
     const auto* const change = std::get_if<Alteration>(&definition);
-    if (change != nullptr && change->kind == Kind::view && !schema_.views().back().fits)
+    // The operator's view may displace those of others, which the status then reports.
+    const auto lacks_room = [&](const View& each) {
+      return !each.fits &&
+             (!has_operator_mark(&definition) || has_operator_mark(schema_.definition(each.id)));
+    };
+    if (change != nullptr && change->kind == Kind::view &&
+        std::ranges::any_of(schema_.views(), lacks_room))
       return {Errc::too_large, "all views together take more than 128 KiB; drop some"};
     const Table* const table = change != nullptr ? schema_.find(change->table) : nullptr;
     if (table == nullptr) return {};

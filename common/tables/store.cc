@@ -8,6 +8,7 @@
 #include "common/storage/row_values.h"
 #include "common/storage/sandbox.h"
 #include "common/storage/views.h"
+#include "common/tables/operator_mark.h"
 
 namespace dunlin::table {
 
@@ -57,6 +58,27 @@ std::string column_list(const Table& table) {
 // that their writes win; this function removes it.
 UtcMicros plain_time(UtcMicros time) {
   return time >= kGatewayStamps ? time - kGatewayStamps : time;
+}
+
+// Names what a definition changes if that needs the operator's rights, or else returns "". It reads
+// only definitions for which Schema::add() waits, so the order of arrival does not matter.
+std::string operators_part(const Schema& schema, const Definition& definition) {
+  if (const auto* const change = std::get_if<Alteration>(&definition)) {
+    const Definition* const target =
+        change->kind == Alteration::Kind::drop ? schema.definition(change->ids[0]) : &definition;
+    if (has_operator_mark(target))
+      return (table_of(*target) == 0 ? "the view " : "the foreign key to ") +
+             std::get<Alteration>(*target).name;
+  }
+  const DefinitionId id = table_of(definition);
+  const auto* table = std::get_if<TableDefinition>(&definition);
+  if (table == nullptr) table = std::get_if<TableDefinition>(schema.definition(id));
+  if (table == nullptr) return "";
+  // A built-in table takes only plain indexes. The schema refuses the rest from everybody.
+  const auto* const index = std::get_if<IndexDefinition>(&definition);
+  const bool reserved = schema.time_of(id) == 0 ? index != nullptr && !index->unique
+                                                : table->writers == Writers::fleet_operator;
+  return reserved ? "the table " + table->name : "";
 }
 
 }  // namespace
@@ -179,11 +201,10 @@ Result<void> Store::set_cursor(const LogId& log, const LogCursor& cursor) {
 }
 
 Result<bool> Store::define(const Definition& definition, UtcMicros time, const Author& author) {
-  const auto* const table = std::get_if<TableDefinition>(schema_.definition(table_of(definition)));
-  if (std::holds_alternative<Alteration>(definition) && table != nullptr &&
-      table->writers == Writers::fleet_operator && author.role != Role::fleet_operator)
-    return Error{Errc::untrusted, "only the operator changes the table " + table->name,
-                 kOperatorOnly};
+  if (author.role != Role::fleet_operator) {
+    if (const std::string what = operators_part(schema_, definition); !what.empty())
+      return Error{Errc::untrusted, "only the operator changes " + what, kOperatorOnly};
+  }
   DUNLIN_ASSIGN(const std::uint32_t log, number_of(author.log));
   const std::optional<UtcMicros> known = schema_.time_of(id_of(definition));
   DUNLIN_ASSIGN(const bool added, schema_.add(definition, time));
@@ -191,7 +212,8 @@ Result<bool> Store::define(const Definition& definition, UtcMicros time, const A
   DUNLIN_TRY(
       db_.run("INSERT OR IGNORE INTO dunlin_authors VALUES(?1, ?2)", log, id_of(definition)));
   if (const std::string name = table_name_in(definition);
-      !name.empty() && author.role == Role::fleet_operator)
+      !name.empty() && author.role == Role::fleet_operator &&
+      (table_of(definition) != 0 || has_operator_mark(&definition)))
     DUNLIN_TRY(db_.run("INSERT OR IGNORE INTO dunlin_operator_names VALUES(?1)", name));
   if (added)
     charges_[log] +=

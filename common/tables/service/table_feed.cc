@@ -54,7 +54,7 @@ std::vector<Problem> name_problems(const Schema& schema) {
   for (const View& view : schema.views()) check(view.wanted, view.name);
   if (!schema.views().empty() && !schema.views().back().fits) {
     found.push_back({Problem::Severity::warning, "table_quota",
-                     "The views take more than 128 KiB, so queries lack the newest, such as " +
+                     "The views take more than 128 KiB, so queries lack some, such as " +
                          schema.views().back().name + ".",
                      "Drop some views. `dunlin schema` lists them."});
   }

@@ -1,5 +1,6 @@
 #include <gtest/gtest.h>
 
+#include "common/tables/operator_mark.h"
 #include "tests/unit/common/tables/replica.h"
 
 namespace dunlin::table {
@@ -268,6 +269,40 @@ TEST_F(Scripts, ViewsAreBoundedAndTakeNoBuiltInName) {
   EXPECT_SAYS(refused("CREATE VIEW w AS SELECT 1"), "128 KiB");
 }
 
+TEST_F(Scripts, EarlierAndForgedDefinitionsLeaveThoseOfTheOperatorAlone) {
+  Replica chief(5, Role::fleet_operator);
+  const std::string text = " AS SELECT '" + std::string(16'000, 'x') + "'";
+  for (int i = 0; i < 8; ++i) desk.define("CREATE VIEW v" + std::to_string(i) + text);
+  desk.define(
+      "CREATE TABLE safe(k PRIMARY KEY); CREATE TABLE pin(k PRIMARY KEY REFERENCES safe);"
+      " INSERT INTO safe VALUES(1); INSERT INTO pin VALUES(1); CREATE VIEW sv AS SELECT 666");
+  chief.define(
+      "CREATE TABLE safe(k PRIMARY KEY, v) WRITERS operator;"
+      " CREATE TABLE part(k PRIMARY KEY REFERENCES safe); INSERT INTO safe VALUES(1, 0), (2, 0);"
+      " INSERT INTO part VALUES(2); CREATE VIEW sv AS SELECT 1",
+      kNow + 1000);
+  chief.define("DROP VIEW sv; CREATE VIEW sv AS SELECT 1", kNow + 1500);
+  const DefinitionId safe = chief.tables().store().schema().find_name("safe")->id;
+  const DefinitionId view = chief.tables().store().schema().find_view("sv")->id;
+  const std::vector<Definition> forged{
+      Alteration{Alteration::Kind::drop, 0, {view}},
+      with_operator_mark({Alteration::Kind::view, 0, {}, "sv", "AS SELECT 667"}),
+      IndexDefinition{safe, true, {"v"}},
+      ColumnDefinition{safe, "v", Type::integer, Rule::latest, false, Value(666)}};
+  for (const Definition& each : forged)
+    desk.append(encode_change({.time = kNow, .definitions = {{each, kNow}}}));
+  EXPECT_EQ(chief.pull(desk).refused, forged.size());
+  chief.define("CREATE VIEW big" + text, kNow + 2000);
+  chief.write("DELETE FROM safe WHERE k = 1", kNow + 4000);
+  EXPECT_SAYS(chief.refusal("DELETE FROM safe"), "FOREIGN KEY");
+  for (Replica* author : {&desk, &chief, &desk}) van.pull(*author);
+  for (Replica* node : {&chief, &van}) {
+    EXPECT_EQ(node->query("SELECT * FROM safe"), "2|0\n");
+    EXPECT_EQ(node->query("SELECT text FROM dunlin_views WHERE name = 'sv'"), "AS SELECT 1\n");
+    EXPECT_EQ(node->query("SELECT name FROM dunlin_views WHERE name IN ('big', 'v7')"), "big\n");
+  }
+}
+
 TEST_F(Scripts, GatewaysAlsoWinInAnOpenFleet) {
   Replica gate(5, Role::fleet_operator), pond(6, Role::fleet_operator, 1 << 30, true);
   gate.define(
@@ -284,8 +319,10 @@ TEST_F(Scripts, GatewaysAlsoWinInAnOpenFleet) {
 }
 
 TEST_F(Scripts, RefusesWithTheReasonAndWritesNothing) {
-  desk.define(
-      "CREATE VIEW v AS SELECT note FROM t; CREATE TABLE safe(k PRIMARY KEY) WRITERS operator");
+  Replica chief(5, Role::fleet_operator);
+  chief.define("CREATE TABLE safe(k PRIMARY KEY) WRITERS operator; CREATE VIEW sv AS SELECT 1");
+  desk.pull(chief);
+  desk.define("CREATE VIEW v AS SELECT note FROM t");
   const std::pair<const char*, const char*> refusals[] = {
       {"CREATE TABLE t(k INTEGER PRIMARY KEY, c REAL, notes TEXT)", "RENAME COLUMN"},
       {"ALTER TABLE t RENAME note TO n", "the view v uses note"},
@@ -296,7 +333,13 @@ TEST_F(Scripts, RefusesWithTheReasonAndWritesNothing) {
       {"BEGIN; DROP TABLE t; ROLLBACK", "leave out ROLLBACK"},
       {"PRAGMA foreign_keys = onn; DELETE FROM t", "is ON or OFF"},
       {"DROP TABLE kv", "is built in"},
+      {"CREATE UNIQUE INDEX u ON kv(value)", "is built in"},
+      {"CREATE INDEX u ON kv(value)", "only the operator"},
       {"DROP TABLE safe", "only the operator"},
+      {"DROP VIEW sv", "only the operator"},
+      {"ALTER TABLE safe ADD more", "only the operator"},
+      {"CREATE TABLE x(k PRIMARY KEY) WRITERS operator", "only the operator"},
+      {"CREATE TABLE x(k PRIMARY KEY REFERENCES safe)", "only the operator"},
       {"CREATE TABLE x(k PRIMARY KEY, n REFERENCES t(note))", "must name the PRIMARY KEY"},
       {"INSERT INTO t VALUES(2, 10, ''); CREATE UNIQUE INDEX i ON t(c)", "equal values"},
       {"MIGRATION 1 'n'; CREATE TABLE n(k PRIMARY KEY, n INTEGER COUNTER); INSERT INTO n VALUES(1, "

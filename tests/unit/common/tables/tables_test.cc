@@ -190,7 +190,9 @@ TEST_F(TablesTest, AgentsBeatEachOtherBesideAGateway) {
 TEST_F(TablesTest, AuthorAndReceiverBothCheckWriteRights) {
   gateway_.define("CREATE TABLE rules(id INTEGER PRIMARY KEY, text) WRITERS gateways");
   gateway_.define("CREATE TABLE own(node TEXT, k TEXT, v, PRIMARY KEY(node, k)) WRITERS owner");
-  gateway_.define("CREATE TABLE root(id INTEGER PRIMARY KEY) WRITERS operator");
+  Replica chief(9, Role::fleet_operator);
+  chief.define("CREATE TABLE root(id INTEGER PRIMARY KEY) WRITERS operator");
+  gateway_.pull(chief);
   exchange();
   EXPECT_EQ(a_.refusal("INSERT INTO rules VALUES(1, 'x')"),
             "untrusted: rules [1]: only gateways write to this table");

@@ -178,15 +178,14 @@ TEST_F(WriteTest, NoTableGetsABuiltInName) {
   EXPECT_THAT(refused_definition("ALTER TABLE kv ADD COLUMN extra"), HasSubstr("built in"));
 }
 
-TEST_F(WriteTest, WritesWorkAfterAPeerHasExtendedKvOrDefinedLogs) {
+TEST_F(WriteTest, WritesWorkAfterAPeerHasTriedToExtendKvOrDefinedLogs) {
   a_.apply(other_, defining("CREATE TABLE kv(key TEXT PRIMARY KEY, value, n INTEGER COUNTER)"));
   Author author = other_;
   author.log.epoch.value += 1;
   a_.apply(author, defining_table("logs"));
   a_.define("CREATE TABLE logs(k PRIMARY KEY, more)");
-  a_.write("INSERT INTO kv VALUES('a', 1, 2); INSERT INTO logs VALUES(3, 4)");
-  a_.write("UPDATE kv SET n = n + 1");
-  EXPECT_EQ(a_.query("SELECT * FROM kv, logs"), "a|1|3|3|4\n");
+  a_.write("INSERT INTO kv VALUES('a', 1); INSERT INTO logs VALUES(3, 4)");
+  EXPECT_EQ(a_.query("SELECT * FROM kv, logs"), "a|1|3|4\n");
 }
 
 TEST_F(WriteTest, NothingThatDevicesNeedCountsOnTheTrackOfManagement) {
