@@ -30,14 +30,17 @@ Notifier::Notifications Notifier::collect(Instant now) {
   Outcome outcome = outcome_.get();
   for (const auto& [key, notification] : outcome.delivered) {
     waiting_.erase(key);
+    served_at_[key.rule] = now;
     if (channel_.resend > Duration()) sent_at_[key] = now;
     if (notification.resends) continue;
     log::info(
         "alert_notified",
         {{"channel", name_}, {"id", notification.message.id}, {"text", notification.message.text}});
   }
+  if (waiting_.empty()) served_at_.clear();
   if (!outcome.delivered.empty()) back_off_ = {};
-  noisy_first_ = outcome.error && !noisy_.contains(outcome.failed.at(0).node);
+  noisy_first_ =
+      outcome.error && !noisy_.contains({outcome.failed.at(0).rule, outcome.failed.at(0).node});
   if (outcome.error) {
     const Error& error = *outcome.error;
     back_off_ = kNotifyRetry.after(back_off_);
@@ -64,18 +67,19 @@ std::vector<Notifier::Group> Notifier::due_groups(const Notifications& notificat
     Instant oldest = Instant::max(), newest{}, tried_at{};
     std::size_t bytes = 0;
     bool noisy = false;
+    std::pair<std::size_t, Instant> turn = {};
   };
   noisy_.clear();
-  std::map<std::string_view, std::size_t> of_nodes;
+  std::map<std::pair<std::string_view, std::string_view>, std::size_t> of_nodes;
   for (const auto& [key, notification] : notifications) {
-    if ((of_nodes[key.node] += notification.message.json.size()) > kQuietBytesMax)
-      noisy_.insert(key.node);
+    if ((of_nodes[{key.rule, key.node}] += notification.message.json.size()) > kQuietBytesMax)
+      noisy_.emplace(key.rule, key.node);
   }
   std::vector<Gathered> all;
   std::map<std::tuple<std::string, std::string, rules::State, bool, bool>, std::size_t> open;
   for (const Notifications::value_type& each : notifications) {
     const auto& [key, notification] = each;
-    const bool noisy = noisy_.contains(key.node);
+    const bool noisy = noisy_.contains({key.rule, key.node});
     const std::size_t bytes = notification.message.json.size();
     std::size_t& index = open.try_emplace({key.rule, notification.alert.condition,
                                            notification.alert.state, notification.resends, noisy},
@@ -111,9 +115,15 @@ std::vector<Notifier::Group> Notifier::due_groups(const Notifications& notificat
   // All gateways but the first deliver in reverse order. That avoids duplicates if the first
   // gateway is still working through the same notifications.
   if (rank > 0) std::ranges::reverse(all);
+  // The rules take turns, within a batch and from one batch to the next.
+  std::map<std::pair<std::string_view, bool>, std::size_t> of_rules;
+  for (Gathered& group : all) {
+    const std::string& rule = group.members[0]->first.rule;
+    group.turn = {of_rules[{rule, group.noisy}]++, served_at_[rule]};
+  }
   // A message that the destination refuses goes to the end, so that it holds up no other.
   std::ranges::stable_sort(all, {}, [this](const Gathered& group) {
-    return std::pair(group.noisy != noisy_first_, group.tried_at);
+    return std::tuple(group.noisy != noisy_first_, group.tried_at, group.turn);
   });
   std::vector<Group> due(std::min(all.size(), kBatchMessagesMax));
   for (std::size_t i = 0; i < due.size(); ++i) {

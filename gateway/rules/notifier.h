@@ -17,8 +17,8 @@ namespace dunlin::gateway {
 // waiting message (a Notification) when another gateway records that it has delivered the message.
 class Notifier {
  public:
-  // A node whose waiting alerts take more bytes is noisy. Its alerts join no group of quiet nodes,
-  // and wait behind those.
+  // A node whose waiting alerts of one rule take more bytes is noisy in that rule. These alerts
+  // join no quiet group, and wait behind those.
   static constexpr std::size_t kQuietBytesMax = 32 << 10;
 
   using Key = fleet::AlertKey;
@@ -74,9 +74,10 @@ class Notifier {
   const ConfiguredChannel channel_;
   const std::function<void()> on_outcome_;
   std::map<Key, Waiting> waiting_;
-  std::map<Key, Instant> sent_at_;  // the deliveries of the last `resend` period
-  std::set<std::string> noisy_;     // the noisy nodes of the last batch
-  bool noisy_first_ = false;        // the last batch has failed before their turn
+  std::map<Key, Instant> sent_at_;            // the deliveries of the last `resend` period
+  std::map<std::string, Instant> served_at_;  // the last delivery of each rule, while alerts wait
+  std::set<std::pair<std::string, std::string>> noisy_;  // rules and nodes, of the last batch
+  bool noisy_first_ = false;  // the last batch has failed before their turn
   Instant other_at_{}, retry_at_{};
   Duration back_off_{};
   std::string error_;  // the error of the last failed delivery

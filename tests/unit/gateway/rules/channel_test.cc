@@ -138,6 +138,37 @@ TEST(Notifier, TheAlertsOfANoisyDeviceHoldUpNoOthers) {
   EXPECT_EQ(delivered.begin()->first.node, "pond");
 }
 
+TEST(Notifier, TheRulesOfOneDeviceTakeTurns) {
+  struct Willing : Channel {
+    Result<void> deliver(const Message&, const std::stop_token&) override { return {}; }
+  };
+  Notifier::Notifications waiting;
+  for (int i = 0; i <= 600; ++i) {
+    const rules::Alert alert{rules::State::firing};
+    const std::string rule = i < 500 ? "a" : i < 600 ? "b" : "quiet";
+    const std::string series = R"({"unit":")" + std::to_string(i) + std::string(500, 'x') + "\"}";
+    waiting[{"ops", rule, "home", series}] = {
+        alert, message_of({"f", rule, "home", "home", series}, alert, nullptr)};
+  }
+  std::promise<void> ended[3];
+  std::size_t batches = 0;
+  Notifier notifier("ops", {std::make_shared<Willing>(), {}},
+                    [&] { ended[batches++].set_value(); });
+  std::set<std::string> served;
+  // A batch has at least one message.
+  for (std::size_t i = 0, count = 0; count < 3; ++i) {
+    const Instant now(std::chrono::seconds(i + 1));
+    std::future<void> done = ended[i].get_future();
+    notifier.offer(waiting, 0, now);
+    ASSERT_EQ(done.wait_for(std::chrono::minutes(1)), std::future_status::ready);
+    for (const auto& [key, notification] : notifier.collect(now)) {
+      served.insert(key.rule);
+      count += waiting.erase(key);
+    }
+  }
+  EXPECT_EQ(served.size(), 3U);
+}
+
 TEST(TableWait, EndsAfterAMinuteOfNewGapsAndMayIgnoreAgents) {
   const auto gap_at = [](int second, Role role) {
     node::NodeReport report;
