@@ -317,9 +317,12 @@ Result<void> Origin::buffer(const Moment& now, const Append& append, OwnTrack& h
     // Others must not be able to spend much of this writer's share.
     if (token_costs_[append.token] < kOwnDefinitionsMax / 8 &&
         defines_cost_ < kOwnDefinitionsMax / 2) {
+      // Small schemas go first, so that a wide one does not crowd them out.
+      std::multimap<std::size_t, const StreamSchema*> others;
       for_other_writers([&](const StreamMapping& other) {
-        adopt_fields(*fresh, other.latest.schema, last_stream_id_ + 1);
+        others.emplace(other.latest.schema.fields.size(), &other.latest.schema);
       });
+      for (const auto& other : others) adopt_fields(*fresh, *other.second, last_stream_id_ + 1);
     }
     if (fresh->defines) reuse_definition(*fresh, defines_);
   }
