@@ -307,6 +307,9 @@ class ImportTarget {
                               "/v1/imports?db=" + client::escaped(database) + "&policy=" +
                                   client::escaped(policy) + (force_ ? "&force=true" : ""),
                               nlohmann::json::object()));
+    if (answer.contains("warning"))
+      std::fprintf(stderr, "Warning: %s\n",
+                   query::printable(answer.at("warning").get<std::string>()).c_str());
     return answer.at("db").get<std::string>();
   }
 

@@ -316,13 +316,22 @@ Result<void> RetentionWatch::note_redirection() const {
   return storage::write_meta(db, kRedirectsKey, "1");
 }
 
-Result<std::string> RetentionWatch::imported_policy(const std::string& tag) const {
-  return meta_of(log_path_, kImportedKey + tag);
+Result<std::string> RetentionWatch::imported_policy(const std::string& tag,
+                                                    const std::string& except) const {
+  DUNLIN_ASSIGN(auto db, storage::open_for_reading(log_path_));
+  DUNLIN_ASSIGN(storage::Statement select,
+                db.prepare("SELECT value FROM meta WHERE key GLOB 'imported*' AND value <> ?2"
+                           " AND substr(key, instr(key, '/') + 1) = ?1 ORDER BY key DESC",
+                           tag, except));
+  DUNLIN_ASSIGN(const bool found, select.step());
+  return found ? std::string(select.text(0)) : std::string();
 }
 
 Result<std::string> RetentionWatch::begin_import(const std::string& database,
-                                                 const std::string& policy, bool force) {
-  constexpr std::int64_t kTagsMax = 10'000;
+                                                 const std::string& policy, bool force,
+                                                 const std::string& token) {
+  const std::int64_t tags_max = token.empty() ? 10'000 : 1000;
+  const std::string prefix = token.empty() ? kImportedKey : "imported by " + token + "/";
   DUNLIN_ASSIGN(const Rules rules, get_policies());
   std::string tag = rules->tag_of(database);
   const auto merges = [&](const std::string& other) {
@@ -339,16 +348,22 @@ Result<std::string> RetentionWatch::begin_import(const std::string& database,
   }
   DUNLIN_ASSIGN(auto db, storage::Connection::open(log_path_, SQLITE_OPEN_READWRITE));
   DUNLIN_ASSIGN(auto transaction, storage::Transaction::begin(db));
-  DUNLIN_ASSIGN(const std::string earlier, storage::read_meta(db, kImportedKey + tag));
+  DUNLIN_ASSIGN(const std::string own, storage::read_meta(db, prefix + tag));
+  DUNLIN_ASSIGN(const std::string shared, storage::read_meta(db, kImportedKey + tag));
+  const std::string& earlier = own.empty() ? shared : own;
   if (!earlier.empty() && (policy.empty() || policy == earlier)) return tag;
   if (!earlier.empty() && !force)
     return merges("an earlier import has stored the retention policy " + earlier);
-  DUNLIN_ASSIGN(const std::int64_t tags,
-                db.query_integer("SELECT count(*) FROM meta WHERE key GLOB 'imported/*'"));
-  if (earlier.empty() && tags >= kTagsMax)
-    return {Errc::too_large, "imports have named 10,000 databases already"};
+  DUNLIN_ASSIGN(storage::Statement count,
+                db.prepare("SELECT count(*) FROM meta WHERE instr(key, ?1) = 1", prefix));
+  DUNLIN_TRY(count.step());
+  const std::int64_t tags = count.integer(0);
+  count.reset();
+  if (own.empty() && tags >= tags_max)
+    return {Errc::too_large,
+            "your imports have named " + std::to_string(tags_max) + " databases already"};
   DUNLIN_TRY(
-      storage::write_meta(db, kImportedKey + tag, policy.empty() ? rules->policy_of(tag) : policy));
+      storage::write_meta(db, prefix + tag, policy.empty() ? rules->policy_of(tag) : policy));
   DUNLIN_TRY(transaction.commit());
   return tag;
 }

@@ -101,13 +101,14 @@ class RetentionWatch {
   Result<Rules> get_policies();
   Result<void> note_redirection() const;
 
-  // Returns the name of the retention policy that imports have stored under a tag `_db`, or "".
-  Result<std::string> imported_policy(const std::string& tag) const;
+  // Returns a retention policy other than `except` that imports have stored under a tag `_db`, or
+  // "".
+  Result<std::string> imported_policy(const std::string& tag, const std::string& except = {}) const;
   // Returns the tag `_db` for an import into `database`, and remembers it in the log's file.
   // `policy` is the name that the points had in InfluxDB, if known. Without `force`, returns
-  // `invalid_argument` if that would merge two policies.
+  // `invalid_argument` if that would merge two policies. What a token has named binds only itself.
   Result<std::string> begin_import(const std::string& database, const std::string& policy,
-                                   bool force);
+                                   bool force, const std::string& token = {});
 
  private:
   Result<void> refresh();

@@ -35,6 +35,12 @@ std::string text_of(const PostedBody::Refusal& refusal) {
   return (refusal.line > 0 ? "line " + std::to_string(refusal.line) + ", " : "") + refusal.error;
 }
 
+// Returns the name of the client's token, or "".
+std::string writing_token(const http::Request& request) {
+  constexpr std::string_view kToken = "the token ";
+  return request.client.starts_with(kToken) ? request.client.substr(kToken.size()) : "";
+}
+
 }  // namespace
 
 // Returns the value of the tag `_db` for a request; "" if the request names no database.
@@ -58,10 +64,16 @@ http::Response WriteEndpoints::begin_import(const http::Request& request) {
   const std::string policy = request.parameter("policy").value_or("");
   if (!check_field_name(database).ok() || (!policy.empty() && !check_field_name(policy).ok()))
     return http::problem({Errc::invalid_argument, "db and policy have up to 128 printable bytes"});
-  const Result<std::string> tag =
-      retention_.begin_import(database, policy, request.parameter("force") == "true");
+  const Result<std::string> tag = retention_.begin_import(
+      database, policy, request.parameter("force") == "true", writing_token(request));
   if (!tag.ok()) return http::problem(tag.error());
-  return {.body = as_influxdb(200, {{"db", *tag}}).body};
+  const Result<std::string> other = retention_.imported_policy(*tag, policy);
+  if (!other.ok()) return http::problem(other.error());
+  nlohmann::json answer{{"db", *tag}};
+  if (!policy.empty() && !other->empty())
+    answer["warning"] = "Another client has begun to import the retention policy " +
+                        foreign_text(*other) + " as " + *tag + ". Its points merge with these.";
+  return {.body = as_influxdb(200, answer).body};
 }
 
 WriteEndpoints::WriteEndpoints(feature::Context& context) : context_(context) {
@@ -137,8 +149,7 @@ http::Response WriteEndpoints::receive(Api api, const http::Request& request,
   };
   if (!context_.appender) return fail(503, "this node takes no readings");
   const std::string encoding = lower(request.header("content-encoding"));
-  if (constexpr std::string_view kToken = "the token "; request.client.starts_with(kToken))
-    options.token = request.client.substr(kToken.size());
+  options.token = writing_token(request);
   options.may_read = request.may_read;
   options.gzip = encoding == "gzip";
   if (!options.gzip && !encoding.empty() && encoding != "identity")
