@@ -122,19 +122,28 @@ Result<void> read_by_node(
   return {};
 }
 
+// The schemas that a purge has left without readings. They stay in the catalog, for outputs and
+// gaps, but do not affect the names and types of the others.
+using PurgedShapes = std::unordered_set<const Catalog::Shape*>;
+
 // Makes the columns of one stream or table from the schemas that nodes have declared for it.
 class ColumnLayout {
  public:
   // Call it once for each schema of a node, and for one node after the other.
   void add(const NodeId& node, Catalog::Shape& shape) { declared_.emplace_back(node, &shape); }
+  // Notes that a writer, which is a node or one of its tokens, has this schema.
+  void add_writer(std::size_t writer, Catalog::Shape& shape) {
+    writers_.emplace_back(writer, &shape);
+  }
 
   // Fills `out` and the placements of the schemas. Adds the nodes that lose columns to `crowded`.
-  void build(bool table, Catalog::Stream& out, std::set<NodeId>& crowded) const {
+  void build(bool table, const PurgedShapes& purged, Catalog::Stream& out,
+             std::set<NodeId>& crowded) const {
     std::map<const Catalog::Shape*, Names> names;
     std::set<std::string> keys;
     NameSpellings spellings;
     for (const auto& [node, shape] : declared_) {
-      if (!names.try_emplace(shape).second || !table) continue;
+      if (!names.try_emplace(shape).second || !table || purged.contains(shape)) continue;
       for (const Field& field : shape->fields) spellings.add(field.name);
     }
     for (auto& [shape, own] : names) {
@@ -145,6 +154,7 @@ class ColumnLayout {
     }
     if (keys.size() > Catalog::kColumnsMax) keys = fair_share(names, crowded);
     std::map<std::string, std::size_t> column_of_key;
+    std::set<std::size_t> only_purged;  // columns
     for (const auto& [node, shape] : declared_) {
       const Names own = std::exchange(names[shape], {});
       for (std::size_t i = 0; i < own.size(); ++i) {
@@ -153,22 +163,32 @@ class ColumnLayout {
         const auto [at, fresh] = column_of_key.try_emplace(own[i].key, out.columns.size());
         const Field& field = shape->fields[i];
         if (fresh) out.columns.push_back({own[i].shown, type, field.name});
+        (table ? shape->in_table : shape->in_stream).add(at->second, i);
         Catalog::Column& column = out.columns[at->second];
+        bool first = fresh;
+        if (purged.contains(shape)) {
+          if (fresh) only_purged.insert(at->second);
+          if (!only_purged.contains(at->second)) continue;
+        } else if (only_purged.erase(at->second) > 0) {
+          column = {own[i].shown, type, field.name};
+          first = true;
+        }
         column.same_name = column.same_name && column.declared == field.name;
         (field.type == FieldType::tag ? column.is_tag : column.is_field) = true;
         column.has_numbers = column.has_numbers || field.type <= FieldType::decimal;
-        if (fresh) column.marked = spellings.distinct(field.name) != field.name;
+        if (first) column.marked = spellings.distinct(field.name) != field.name;
         // Two nodes or schema versions give this field different types. Declare the SQL column as
         // NUMERIC, so that its numbers still compare as numbers.
         if (column.type != type) column.type = "NUMERIC";
-        (table ? shape->in_table : shape->in_stream).add(at->second, i);
       }
     }
-    if (!table) set_traits();
+    if (!table) set_traits(purged);
   }
 
  private:
-  void set_traits() const {
+  using Written = std::pair<std::size_t, Catalog::Shape*>;
+
+  void set_traits(const PurgedShapes& purged) const {
     struct Declared {
       bool number = false, tag = false;
       std::set<std::string_view> units;
@@ -177,6 +197,7 @@ class ColumnLayout {
     for (const auto& [node, shape] : declared_) all.insert(shape);
     std::map<std::string_view, Declared> by_name;
     for (const Catalog::Shape* const shape : all) {
+      if (purged.contains(shape)) continue;
       for (const Field& field : shape->fields) {
         Declared& as = by_name[field.name];
         as.number = as.number || field.type <= FieldType::decimal;
@@ -191,26 +212,29 @@ class ColumnLayout {
         const Declared& as = by_name[field.name];
         // Our own streams have fixed types, which no device may change for the others.
         const bool fixed = shape->written.starts_with('@') && !shape->summary;
-        const bool number = fixed ? field.type <= FieldType::decimal : as.number;
+        const bool number =
+            fixed || purged.contains(shape) ? field.type <= FieldType::decimal : as.number;
         shape->traits.push_back({number && !as.tag, as.units.size() > 1});
       }
     }
-    for (std::size_t first = 0, end = 0; first < declared_.size(); first = end) {
-      while (end < declared_.size() && declared_[end].first == declared_[first].first) ++end;
-      mark_numeric_by_others(std::span(declared_).subspan(first, end - first));
+    std::vector<Written> sorted = writers_;
+    std::ranges::sort(sorted, {}, &Written::first);
+    for (std::size_t first = 0, end = 0; first < sorted.size(); first = end) {
+      while (end < sorted.size() && sorted[end].first == sorted[first].first) ++end;
+      mark_numeric_by_others(std::span(sorted).subspan(first, end - first));
     }
   }
 
-  // Takes the schemas of one node.
-  static void mark_numeric_by_others(std::span<const std::pair<NodeId, Catalog::Shape*>> own) {
+  // Takes the schemas of one writer.
+  static void mark_numeric_by_others(std::span<const Written> own) {
     std::multimap<std::string_view, Catalog::Shape::Traits*> texts;
-    for (const auto& [node, shape] : own) {
+    for (const auto& [writer, shape] : own) {
       for (std::size_t i = 0; i < shape->fields.size(); ++i) {
         if (shape->traits[i].numeric && shape->fields[i].type == FieldType::text)
           texts.emplace(shape->fields[i].name, &shape->traits[i]);
       }
     }
-    for (const auto& [node, shape] : own) {
+    for (const auto& [writer, shape] : own) {
       for (const Field& field : shape->fields) {
         if (field.type <= FieldType::decimal) texts.erase(field.name);
       }
@@ -256,6 +280,7 @@ class ColumnLayout {
   }
 
   std::vector<std::pair<NodeId, Catalog::Shape*>> declared_;
+  std::vector<Written> writers_;
 };
 
 int place_of(const std::vector<Field>& fields, const std::string& name) {
@@ -450,9 +475,9 @@ class Catalog::Builder {
                             std::bind_front(&Builder::read_definition, this, std::ref(db))));
     name_tables();
     for (const auto& [name, layout] : stream_layouts_)
-      layout.build(false, catalog_.streams_.at(name), catalog_.over_quota_);
+      layout.build(false, purged_, catalog_.streams_.at(name), catalog_.over_quota_);
     for (const auto& [name, layout] : table_layouts_)
-      layout.build(true, catalog_.tables_.at(name), catalog_.over_quota_);
+      layout.build(true, purged_, catalog_.tables_.at(name), catalog_.over_quota_);
     return {};
   }
 
@@ -570,12 +595,17 @@ class Catalog::Builder {
       return cost <= kOriginDefinitionsMax && repeats <= kRepeatedDefinitionsMax;
     }
   };
+  struct WriterShapes {
+    std::size_t number = 0;
+    std::unordered_set<const Shape*> all = {};
+  };
   struct Account {
     std::optional<NodeId> node = {};
     storage::DefinitionIds unused = {};
     // `with_unused` begins with all used definitions, so the others get only the room that is left.
     Usage used = {}, with_unused = {};
     std::unordered_set<const Shape*> shapes = {};
+    std::map<std::string, WriterShapes> writers = {};  // by token
   };
 
   // The next three functions take a row of the table `streams`.
@@ -599,8 +629,8 @@ class Catalog::Builder {
 
   Result<void> open_account(storage::Connection& db, const NodeId& node) {
     account_ = {node};
-    if (catalog_.partial_) return {};  // all definitions fit
     DUNLIN_ASSIGN(account_.unused, storage::unused_definitions(db, node));
+    if (catalog_.partial_) return {};  // all definitions fit
     if (account_.unused.empty()) return {};
     DUNLIN_ASSIGN(
         storage::Statement select,
@@ -646,6 +676,11 @@ class Catalog::Builder {
       return unused;
     }
     if (shape == nullptr) shapes_[std::move(key)] = shape = add_shape(schema);
+    if (!unused) purged_.erase(shape);
+    WriterShapes& writer = account_.writers[std::string(split_define(select.blob(3)).token)];
+    if (writer.all.empty()) writer.number = ++writer_count_;
+    if (writer.all.insert(shape).second)
+      stream_layouts_[shape->stream->name].add_writer(writer.number, *shape);
     if (account_.shapes.insert(shape).second) {
       stream_layouts_[shape->stream->name].add(node, *shape);
       declarations_.emplace_back(node, shape);
@@ -657,8 +692,19 @@ class Catalog::Builder {
 
   // Gives each stream a table. The summaries of a stream follow its name.
   void name_tables() {
+    std::set<std::string_view> live;
+    std::set<std::string> taken;
+    for (const Shape& shape : catalog_.shapes_) {
+      if (purged_.empty() || purged_.contains(&shape)) continue;
+      const std::string_view own = summarised_stream(shape.stream->name);
+      if (live.insert(own).second) taken.insert(lower(own));
+    }
+    const auto gives_way = [&](std::string_view own) {
+      return !live.contains(own) && taken.contains(lower(own));
+    };
     NameSpellings spellings;
     for (const auto& [name, stream] : catalog_.streams_) {
+      if (gives_way(summarised_stream(name))) continue;
       spellings.add(summarised_stream(name));
       if (name.starts_with('@')) spellings.add(lower(name));  // our own names are always taken
     }
@@ -666,7 +712,8 @@ class Catalog::Builder {
       const std::string& name = shape.stream->name;
       const std::string_view own = summarised_stream(name);
       const std::string distinct =
-          name.substr(0, name.size() - own.size()) + spellings.distinct(own);
+          name.substr(0, name.size() - own.size()) +
+          (gives_way(own) ? mark_capitals(own) + "^purged" : spellings.distinct(own));
       const std::string key = lower(sql_name_of("stream_" + distinct));
       const Stream table{key, {}, shape.stream->dropped, {}, name};
       shape.table = &catalog_.tables_.try_emplace(key, table).first->second;
@@ -694,6 +741,7 @@ class Catalog::Builder {
       if ((correction.undone && correction.set.empty()) ||
           !std::ranges::binary_search(correction.streams, name))
         continue;
+      if (correction.purged) purged_.insert(&shape);  // until a used definition has it
       dropped = dropped || correction.drops_streams();
       const int renamed = place_of(shape.fields, correction.old_name);
       if (!correction.undone) {
@@ -735,6 +783,8 @@ class Catalog::Builder {
   std::vector<std::pair<NodeId, Shape*>> declarations_;
   std::string mentions_;  // the SQL of a partial catalog, in lower case
   Account account_;
+  PurgedShapes purged_;
+  std::size_t writer_count_ = 0;
   std::set<NodeId> cut_off_;   // the nodes of which some definitions were left out
   std::set<Origin> counting_;  // the epochs in which readings count
   std::map<NodeId, Revoke> revoked_;

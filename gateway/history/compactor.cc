@@ -263,10 +263,12 @@ Result<void> Compactor::expire(Job& job, bool now) {
   return mark_unused_definitions(job, now);
 }
 
-// That reads the index of all chunks of a node, so it leaves out the nodes with ample room.
+// That reads the index of all chunks of a node, so it leaves out the nodes with ample room,
+// unless a purge concerns them.
 Result<void> Compactor::mark_unused_definitions(Job& job, bool now) {
+  constexpr std::size_t kPurgedAgainMax = 16;
   const auto purges = std::ranges::count_if(*corrections_, &query::Correction::purged);
-  std::set<NodeId> nodes = catalog_->over_quota();
+  std::set<NodeId> nodes = catalog_->over_quota(), purged;
   const Duration pause = std::chrono::minutes(nodes.empty() ? 60 : 1);
   if (!now && marked_ && now_ < *marked_ + pause && purges == marked_purges_) return {};
   for (std::span<const Catalog::Log> left = catalog_->logs(); !left.empty();) {
@@ -277,17 +279,21 @@ Result<void> Compactor::mark_unused_definitions(Job& job, bool now) {
       left = left.subspan(1);
       count += log.definitions->size();
       for (const auto& [id, shape] : *log.definitions) {
-        if (shapes.insert(shape).second)
-          cost += definition_cost(StreamSchema{shape->written, shape->as_written()});
+        if (!shapes.insert(shape).second) continue;
+        if (std::ranges::any_of(shape->stream->corrections, &query::Correction::purged))
+          purged.insert(node);
+        cost += definition_cost(StreamSchema{shape->written, shape->as_written()});
       }
     }
     if (cost > kOriginDefinitionsMax - kOwnDefinitionsMax ||
         count > kRepeatedDefinitionsMax / 8 * 7)
       nodes.insert(node);
   }
+  if (now || purges != marked_purges_ || purged.size() <= kPurgedAgainMax) nodes.merge(purged);
   for (const NodeId& node : nodes) {
     DUNLIN_TRY(job.commit());
     DUNLIN_ASSIGN(const auto ids, storage::definitions_without_chunks(job.db, node));
+    if (std::ranges::all_of(ids, [](const auto& each) { return each.second.empty(); })) continue;
     job.write([node, ids](History& to) { return storage::mark_unused(to.db(), node, ids); });
   }
   DUNLIN_TRY(job.commit());

@@ -195,6 +195,33 @@ TEST(Write, APurgeGivesTheQuotaOfAStreamBack) {
   EXPECT_EQ(gateway.sql_integer("SELECT count(t) + (SELECT sum(n) FROM junk0) FROM air"), 2 + 7);
 }
 
+TEST(Write, ATokenLeavesNoEffectOnNamesTypesAndImports) {
+  const test::TempDir folder;
+  Member gateway(folder, {.name = "home", .gateway = true, .storage_keys = "max_bytes = '1GiB'\n"});
+  DUNLIN_ASSERT_OK(gateway.start());
+  const std::string printed = gateway.dunlin({"token", "add", "garden", "--write"}).text;
+  const std::size_t at = printed.find("dunlin_");
+  const std::string token = printed.substr(at, printed.find('\n', at) - at);
+  ASSERT_EQ(post(gateway, kSeconds, "door state=\"open\" 1\nAir Temp=7i 1").status, 204);
+  ASSERT_EQ(
+      post(gateway, kSeconds + "&p=" + token, "door state=1 2\nAir temp=1 2\nair v=1 2").status,
+      204);
+  EXPECT_THAT(gateway.dunlin({"sql", "SELECT state FROM door"}).text, HasSubstr("words are NULL"));
+  test::purge(gateway,
+              test::correct(gateway, R"({"action":"delete","streams":["door","Air","air"],)"
+                                     R"("from":2000000})"));
+  ASSERT_TRUE(
+      eventually([&] { return gateway.sql_integer("SELECT count(state) FROM door") == 1; }));
+  EXPECT_EQ(gateway.sql_integer("SELECT Temp FROM Air"), 7);
+
+  const std::string import = "/v1/imports?db=old&policy=";
+  ASSERT_EQ(post(gateway, import + "week&p=" + token, "").status, 200);
+  EXPECT_EQ(post(gateway, import + "year&p=" + token, "").status, 400);
+  const test::HttpReply own = post(gateway, import + "month", "");
+  EXPECT_EQ(own.status, 200);
+  EXPECT_THAT(own.body, HasSubstr("week"));
+}
+
 TEST(Write, ATokenTakesOnlyItsShareOfStreamsAndFields) {
   DUNLIN_FLEET(fleet);  // in a fleet, each start of a gateway begins an epoch
   Member& gateway = fleet.add_gateway({.manages = true});
@@ -219,6 +246,9 @@ TEST(Write, ATokenTakesOnlyItsShareOfStreamsAndFields) {
   EXPECT_EQ(gateway.sql_integer("SELECT count(t + u + v) FROM air"), 1) << "it is one point";
   ASSERT_TRUE(house("air t=1,u=5 1"));
   ASSERT_TRUE(thief("air" + fields(0, 252) + " 2"));
+  ASSERT_TRUE(house("tank t=1,u=5 1") && thief("tank" + fields(0, 64) + " 2"));
+  ASSERT_EQ(post(gateway, kSeconds, "tank t=3 1").status, 204);
+  EXPECT_EQ(gateway.sql_integer("SELECT count(t + u) FROM tank"), 1);
   for (int version = 0; version < 3; ++version) {
     std::string lines;
     for (int i = 0; i < 50; ++i)

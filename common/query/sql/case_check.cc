@@ -64,7 +64,10 @@ Result<void> check_case(const SqlOutline& outline, const Catalog& catalog,
     const std::string stream = written.substr(prefix.size());
     const auto table = catalog.tables().find("stream_" + lower(stream));
     const bool found = table != catalog.tables().end(), capitals = stream != lower(stream);
-    if (!found || capitals || table->second.declared != stream) {
+    // Capitals are unmarked only if all other spellings are purged.
+    const std::string declared = found ? table->second.declared : "";
+    const bool alone = declared != lower(declared) && lower(declared) == lower(stream);
+    if (!alone && (!found || capitals || declared != stream)) {
       std::set<std::string> spellings;
       for (const auto& [each, unused] : catalog.streams()) {
         if (each.size() == stream.size() && lower(each) == lower(stream))

@@ -767,7 +767,7 @@ void result_cell(sqlite3_context* out, ReadingsCursor& cursor, int key, std::siz
   if (value.is_null() && traits.numeric_by_others && column.tag(row) == CellTag::text &&
       cursor.noted_words.insert(&declared).second) {
     cursor.table().context->read_set.warn(
-        "The words of a device are NULL, because another device has numbers in that field. The "
+        "Some words are NULL, because another device or token has numbers in that field. The "
         "argument 'stored' shows the words of",
         declared.name);
   }
