@@ -5,3 +5,11 @@ dunlin_library(storage CORE
     presence.cc sources.cc sql_words.cc sqlite.cc regexp.cc sandbox.cc slow_functions.cc views.cc
     backup.cc page_checksums.cc page_file.cc remains.cc repair.cc salvage_history.cc unused_definitions.cc
   DEPS dunlin::codec SQLite::SQLite3)
+
+# Replaces the allocator of each program that links it.
+add_library(dunlin_metered_heap OBJECT metered_heap.cc)
+target_link_libraries(dunlin_metered_heap PUBLIC dunlin::base SQLite::SQLite3)
+target_compile_options(dunlin_metered_heap PRIVATE ${DUNLIN_CORE_FLAGS})
+if(DUNLIN_SANITIZE)
+  target_compile_definitions(dunlin_metered_heap PRIVATE DUNLIN_SANITIZED)
+endif()
