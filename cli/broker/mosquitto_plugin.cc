@@ -90,6 +90,7 @@ struct Usage {
 struct Retained {
   Usage* owner = nullptr;
   std::size_t bytes = 0;
+  bool by_operator = false;
 };
 
 using FileStamp = std::tuple<ino_t, off_t, time_t, long>;
@@ -101,6 +102,7 @@ struct Broker {
   AccessList members;
   std::unordered_map<std::string, Usage> usage;
   std::unordered_map<std::string, Retained> retained;  // by topic
+  Retained replaced;                                   // by the message that was checked last
   std::uint64_t round = 0;
   int slot = -1;  // where an SSL object points to its Usage
 };
@@ -259,7 +261,23 @@ int check_delivery(const Rights& rights, Usage& usage, std::string_view topic, s
     return kDenied;
   if (enqueue(usage, topic.size() + bytes, share_of(rights).unsent_bytes)) return kSuccess;
   // Others fill the queue of a gateway, so it is not to blame.
-  return rights.size == Rights::Size::device ? refuse(rights, usage, "queues") : kDenied;
+  if (rights.size != Rights::Size::device) return kDenied;
+  return refuse(rights, usage, "queues, or a gateway or mirror floods it");
+}
+
+// Returns what the topic had before.
+Retained set_retained(const std::string& topic, const Retained& after) {
+  const Retained before = std::exchange(broker.retained[topic], after);
+  if (before.owner != nullptr) before.owner->retained_bytes -= before.bytes;
+  if (after.owner != nullptr) after.owner->retained_bytes += after.bytes;
+  if (after.owner == nullptr) broker.retained.erase(topic);
+  return before;
+}
+
+// Every device gets all of gate/+ when it connects. What a gateway retains there for other nodes
+// counts more, so that it fits into a device's queue.
+std::size_t weight_of(std::string_view topic, std::string_view writer) {
+  return topic.substr(0, topic.rfind('/')).ends_with("/gate") && !topic.ends_with(writer) ? 8 : 1;
 }
 
 // mosquitto repeats this check whenever it delivers the retained message.
@@ -267,15 +285,16 @@ int check_retaining(const Rights& rights, Usage& usage, const std::string& topic
                     std::size_t size) {
   const auto found = broker.retained.find(topic);
   const Retained before = found == broker.retained.end() ? Retained() : found->second;
+  // A gateway must not withhold a revocation from nodes that connect later.
+  const bool by_operator = rights.name == "the operator";
+  if (before.by_operator && !by_operator) return kDenied;
   // The topic of a cleared message stays in mosquitto's tree, so its owner goes on paying for that.
-  const Retained after{size == 0 ? before.owner : &usage, size + kRetainedOverhead};
-  if (after.owner == nullptr) return kSuccess;
+  const Retained after{size == 0 ? before.owner : &usage, size + kRetainedOverhead,
+                       by_operator && size > 0};
   const std::size_t others = usage.retained_bytes - (before.owner == &usage ? before.bytes : 0);
   if (size > 0 && others + after.bytes > share_of(rights).retained_bytes)
     return refuse(rights, usage, "retained messages");
-  if (before.owner != nullptr) before.owner->retained_bytes -= before.bytes;
-  after.owner->retained_bytes += after.bytes;
-  broker.retained[topic] = after;
+  broker.replaced = set_retained(topic, after);
   return kSuccess;
 }
 
@@ -291,8 +310,10 @@ int on_access(int, void* data, void*) {
   const bool fits =
       topic.size() <= kTopicBytesMax && std::ranges::count(topic, '/') < kTopicLevelsMax;
   if (event.access == kWrite) {
-    if (!fits || !allows(rights.write, topic)) return kDenied;
-    return event.retain ? check_retaining(rights, usage, event.topic, event.payloadlen) : kSuccess;
+    // A message of QoS 2 takes effect only when its sender releases it, which no plugin sees.
+    if (!fits || event.qos > 1 || !allows(rights.write, topic)) return kDenied;
+    if (!event.retain) return kSuccess;
+    return check_retaining(rights, usage, event.topic, event.payloadlen * weight_of(topic, node));
   }
   // Even the answer to a refused filter takes a byte.
   if (!enqueue(usage, 1, share_of(rights).unsent_bytes + kMiB)) hang_up(usage.connection);
@@ -307,7 +328,9 @@ int on_message(int, void* data, void*) {
   // Clearing a topic without a message would only add the topic to mosquitto's tree.
   if (event.payloadlen == 0 && !broker.retained.contains(event.topic)) event.retain = false;
   // Properties for the recipient take memory that nobody counts, and Dunlin sends none.
-  return event.properties == nullptr ? kSuccess : kDenied;
+  if (event.properties == nullptr) return kSuccess;
+  if (event.retain) set_retained(event.topic, broker.replaced);
+  return kDenied;
 }
 
 int start(void* plugin, const mosquitto_opt* options, int count) {
