@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
+#include <tuple>
 
 #include "cli/client/client.h"
 #include "common/base/host_port.h"
@@ -70,6 +71,36 @@ Result<std::vector<Revoke::End>> ends_of(const Target& gateway, const NodeId& no
   std::ranges::stable_sort(further, {}, [](const auto& each) { return each.first; });
   further.resize(std::min(further.size(), kFurtherGaps));
   for (const auto& each : further) ends.push_back(each.second);
+  return ends;
+}
+
+Result<void> check_hears(const Target& gateway, const std::vector<NodeId>& others) {
+  DUNLIN_ASSIGN(const auto client, open_node(gateway));
+  for (const NodeId& other : others) {
+    const std::string id = other.to_string();
+    const Result<json> report = client->ask("/v1/nodes?node=" + id);
+    if (!report.ok() && report.error().code == Errc::not_found) continue;
+    if (!report.ok()) return report.error();
+    if (!report->contains("nodes")) return {Errc::malformed, "the gateway sent no list of nodes"};
+    for (const json& each : report->at("nodes")) {
+      if (each.contains("state") && each.at("state") == "up") continue;
+      return {Errc::timeout,
+              "the gateway " + id + " is away, and may have more readings; start it, or revoke it"};
+    }
+  }
+  return {};
+}
+
+std::vector<Revoke::End> merge_ends(std::vector<Revoke::End> ends,
+                                    const std::vector<Revoke::End>& more) {
+  // The highest entry of each log must come first.
+  const auto place = [](const Revoke::End& end) {
+    return std::tuple(end.epoch.value, end.track.value, kSeqMax - end.last);
+  };
+  ends.insert(ends.end(), more.begin(), more.end());
+  std::ranges::stable_sort(ends, {}, place);
+  const auto same = [&](const auto& a, const auto& b) { return place(a) == place(b); };
+  ends.erase(std::unique(ends.begin(), ends.end(), same), ends.end());
   return ends;
 }
 

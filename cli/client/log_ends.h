@@ -16,4 +16,11 @@ namespace dunlin::cli {
 // answer and nobody may alter it in transit. Other errors are those of NodeClient.
 Result<std::vector<Revoke::End>> ends_of(const Target& gateway, const NodeId& node);
 
+// Returns `timeout` if the gateway knows one of the `others`, but does not hear it now.
+Result<void> check_hears(const Target& gateway, const std::vector<NodeId>& others);
+
+// Returns the ends that leave valid whatever one of the two lists does.
+std::vector<Revoke::End> merge_ends(std::vector<Revoke::End> ends,
+                                    const std::vector<Revoke::End>& more);
+
 }  // namespace dunlin::cli

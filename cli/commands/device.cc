@@ -55,7 +55,7 @@ Result<security::Certificate> find_member(const DeviceOptions& args) {
     DUNLIN_ASSIGN(members, fleet.members().named(args.name));
   }
   DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
-  std::vector<security::Certificate> found;
+  std::vector<security::Certificate> found, former;
   std::string choices;
   bool was_member = false;
   for (const security::Certificate& each : members) {
@@ -63,15 +63,16 @@ Result<security::Certificate> find_member(const DeviceOptions& args) {
     const bool by_id = each.node().to_string() == args.name;
     if (!by_id && !args.cell.empty() && member.cell != args.cell) continue;
     was_member = true;
-    // --invalidate-all also takes back what an earlier revocation has left valid.
+    // A further revocation extends what an earlier one has left valid, or takes it all back.
     const auto earlier = revoked.find(each.node());
     const bool is_revoked = earlier != revoked.end() && earlier->second.whole();
-    if (is_revoked && (!args.invalidate_all || earlier->second.ends.empty())) continue;
+    if (is_revoked && earlier->second.ends.empty()) continue;
     choices +=
         "\n  " + each.node().to_string() + " " + member.cell + (is_revoked ? " revoked" : "");
     if (by_id) return each;
-    found.push_back(each);
+    (is_revoked && !args.invalidate_all ? former : found).push_back(each);
   }
+  if (found.empty()) found = std::move(former);
   if (found.size() == 1) return found[0];
   if (found.empty() && was_member) return {Errc::invalid_argument, args.name + " is revoked"};
   return {Errc::invalid_argument,
@@ -99,13 +100,29 @@ Result<int> publish_revocation(Fleet fleet) {
   return published.error();
 }
 
-// Ends a membership although no gateway answers, which may be the thief's doing.
+// Returns the gateways that remain members when `node` is revoked.
+Result<std::vector<NodeId>> remaining_gateways(const DeviceOptions& args, const NodeId& node) {
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
+  DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
+  DUNLIN_ASSIGN(const auto fetchers, fleet.members().gateways_and_mirrors());
+  std::vector<NodeId> gateways;
+  for (const security::Certificate& each : fetchers) {
+    if (each.member()->role == "gateway" && each.node() != node && !revoked.contains(each.node()))
+      gateways.push_back(each.node());
+  }
+  // Once there are ends, further ones can only add readings, so no gateway is worth waiting for.
+  if (revoked.contains(node) && revoked.at(node).whole()) gateways.clear();
+  return gateways;
+}
+
+// Ends a membership although a gateway is away, which may be the thief's doing.
 Result<void> lock_out(const DeviceOptions& args, const NodeId& node) {
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
   DUNLIN_TRY(fleet.lock_out(node, utc_now()));
   std::fputs(
       "dunlin: the device is locked out, and its stored readings stay. Run the command again when "
-      "a gateway answers, so that other nodes can copy them\n",
+      "the gateways are back, so that other nodes can copy them. Name the gateway with the most "
+      "readings of the device with --gateway\n",
       stderr);
   DUNLIN_TRY(publish_revocation(std::move(fleet)));
   return {};
@@ -126,6 +143,13 @@ Result<int> revoke(const DeviceOptions& args) {
       DUNLIN_TRY(lock_out(args, node));
       return ends.error();
     }
+    if (ends.ok()) {
+      DUNLIN_ASSIGN(const std::vector<NodeId> others, remaining_gateways(args, node));
+      if (const Result<void> heard = check_hears(gateway, others); !heard.ok()) {
+        DUNLIN_TRY(lock_out(args, node));
+        return heard.error();
+      }
+    }
     if (ends.ok() && ends->empty())
       ends = Error{Errc::not_found, gateway.describe() + " has no log of " + node.to_string()};
   }
@@ -139,6 +163,8 @@ Result<int> revoke(const DeviceOptions& args) {
   }
   const std::size_t logs = ends->size();
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
+  DUNLIN_ASSIGN(const auto earlier, fleet.revocations());
+  if (logs > 0 && earlier.contains(node)) ends = merge_ends(earlier.at(node).ends, *ends);
   DUNLIN_TRY(fleet.revoke(node, *std::move(ends), utc_now()));
   const std::string valid = !has_logs   ? ""
                             : logs == 0 ? "; none of its readings stay valid"

@@ -206,6 +206,70 @@ TEST_F(Membership, ADeviceIsLockedOutWithoutAGatewayOrASignal) {
   EXPECT_TRUE(test::eventually([&] { return gateway.readings(a.node()) == 0; }));
 }
 
+TEST_F(Membership, ARevocationAtALaggingGatewayLosesNoReadings) {
+  Member gateway = make("gate", true), lagging = make("watch", true), a = make("a");
+  for (Member* member : {&gateway, &lagging, &a}) DUNLIN_ASSERT_OK(member->start());
+  const auto has = [&](Member& member, int count) {
+    return test::eventually([&] { return member.readings(a.node()) == count; });
+  };
+  const auto revoke = [&](const Member& at) {
+    return dunlin({"device", "revoke", "a", "--gateway",
+                   "http://127.0.0.1:" + std::to_string(at.http_port())});
+  };
+  const auto shows = [](const Member& member, const std::string& text) {
+    return member.get("/v1/status").body.find(text) != std::string::npos;
+  };
+  ASSERT_TRUE(a.say("pond level=1i\n") && has(lagging, 1));
+  lagging.stop();
+  ASSERT_TRUE(a.say("pond level=2i\n") && has(gateway, 2));
+  a.stop();
+  gateway.stop();
+  DUNLIN_ASSERT_OK(lagging.start());
+  ASSERT_TRUE(test::eventually([&] { return shows(lagging, gateway.node()); }));
+  EXPECT_NE(revoke(lagging), 0);
+  ASSERT_TRUE(test::eventually([&] { return shows(lagging, "revocation_incomplete"); }));
+  DUNLIN_ASSERT_OK(gateway.start());
+  EXPECT_TRUE(has(gateway, 2));
+  // The operator names the wrong gateway, is told so, and corrects that.
+  ASSERT_TRUE(test::eventually([&] { return revoke(lagging) == 0; }));
+  EXPECT_TRUE(has(gateway, 1));
+  EXPECT_TRUE(test::eventually([&] { return shows(gateway, "revocation_incomplete"); }));
+  gateway.stop();
+  DUNLIN_ASSERT_OK(gateway.start());
+  EXPECT_TRUE(shows(gateway, "revocation_incomplete"));
+  EXPECT_EQ(revoke(gateway), 0);
+  EXPECT_EQ(revoke(lagging), 0);
+  EXPECT_TRUE(has(gateway, 2));
+  EXPECT_TRUE(test::eventually([&] { return !shows(gateway, "revocation_incomplete"); }));
+}
+
+TEST_F(Membership, AGatewayCannotMisuseRetainedMessages) {
+  const Member rogue = stolen("rogue", true), a = stolen("a");
+  const std::string north = root_ + "north/",
+                    large = folder_.write("large", std::string(250'000, 'x'));
+  const auto retains = [&](const std::string& topic, std::vector<std::string> args,
+                           const char* qos = "1") {
+    for (const std::string& each : as(rogue, "thief")) args.push_back(each);
+    args.insert(args.end(), {"-r", "-q", qos, "-t", north + topic});
+    std::filesystem::remove(heard("thief"));
+    test::run_program({.program = "mosquitto_pub", .args = args, .output_file = heard("thief")});
+    return read_file(heard("thief")).empty();
+  };
+  const std::string log = "authority/" + authority().certificate().node().to_string();
+  ASSERT_EQ(dunlin({"fleet", "publish"}), 0);
+  retains(log, {"-m", "forged"});
+  retains(log, {"-n"});
+  ChildProcess listens = subscribe(a, "a");
+  EXPECT_TRUE(hears("a", log));
+  EXPECT_EQ(read_file(heard("a")).find("forged"), std::string::npos);
+
+  // Junk must fit into a device's queue, and a refused clearing makes no room for more.
+  for (int n = 0; n < 8; ++n) EXPECT_TRUE(retains("gate/junk" + std::to_string(n), {"-f", large}));
+  retains("gate/junk0", {"-n"}, "2");
+  retains("gate/junk1", {"-n", "-D", "publish", "user-property", "a", "b"});
+  EXPECT_FALSE(retains("gate/more", {"-f", large}));
+}
+
 TEST_F(Membership, BrokerEnforcesTheRightsOfEachMember) {
   Member gateway = make("gate", true), a = make("a");
   for (Member* member : {&gateway, &a}) ASSERT_TRUE(member->start().ok());
@@ -331,7 +395,11 @@ TEST_F(Membership, ARevokedNodeIsCutOffAndWhatItWroteBeforeStays) {
   ASSERT_TRUE(b.say("pond level=1i\n"));
   ASSERT_TRUE(test::eventually(
       [&] { return gateway.readings(a.node()) == 1 && gateway.readings(b.node()) == 1; }));
-  const Member watch = stolen("watch", true);
+  // This gateway never connects, so the revocation does not wait for it.
+  Member watch = make("watch", true);
+  watch.configure([](Member::Options& options) { options.broker_url = "mqtts://127.0.0.1:1"; });
+  DUNLIN_ASSERT_OK(watch.start());
+  watch.stop();
   ChildProcess listens = subscribe(watch, "watch");
   ASSERT_TRUE(test::eventually([&] { return !read_file(heard("watch")).empty(); }));
   const std::string url = "http://127.0.0.1:" + std::to_string(gateway.http_port());

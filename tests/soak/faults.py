@@ -63,7 +63,9 @@ class Faults:
             # Without the broker, no status could name a further fault.
             while deck and len(busy) < 3 and self.fleet.broker not in busy:
                 free = [each for each in self.victims(deck[-1][1]) if each not in busy]
-                if not free:
+                # A revocation stays incomplete while a gateway is away.
+                if not free or (deck[-1][0] == self.revoke and any(
+                        node.role == "gateway" and node in busy for node in self.fleet.nodes)):
                     break
                 fault, victim = deck.pop()[0], self.random.choice(free)
                 busy.append(victim)
@@ -210,8 +212,8 @@ class Faults:
 
     def revoke(self, node):
         with self.drained(node):
-            self.fleet.authority("device", "revoke", node.name,
-                                 "--gateway", f"http://127.0.0.1:{self.desk.port}")
+            eventually(self.fleet.authority, "device", "revoke", node.name,
+                       "--gateway", f"http://127.0.0.1:{self.desk.port}")
             node.retired = True
         # The model knows nothing of these writes, so they must appear nowhere.
         with contextlib.suppress(Failure):

@@ -66,6 +66,18 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
   return status;
 }
 
+// Returns whether a revocation leaves some of our entries of a node valid, but not all. It has then
+// taken its ends from a gateway that had less.
+bool ends_early(const Members& members, const std::vector<LogStatus>& logs) {
+  bool keeps = false, hides = false;
+  for (const LogStatus& each : logs) {
+    const Seq last = members.end_of(each.log)->last;
+    keeps = keeps || last > 0;
+    hides = hides || each.proven > last;
+  }
+  return keeps && hides;
+}
+
 }  // namespace
 
 bool NodeStatus::is_device() const {
@@ -174,6 +186,7 @@ std::vector<NodeStatus> Replica::status(const Moment& now, const NodeId* after,
       status.logs.back().before_gaps = entries_before_gaps(log->second.state, further_gaps);
       status.logs.back().forked = context_.table.forked.contains(log->first);
     }
+    if (status.revoked && ends_early(context_.members, status.logs)) status.lacks_ends = true;
   }
   return out;
 }

@@ -62,9 +62,12 @@ std::vector<Problem> incomplete_revocations(const node::NodeReport& report) {
                "This gateway lacks revocations, so it may accept readings of revoked nodes.",
                "Start another gateway, or run `dunlin fleet publish`."}};
     if (node.lacks_ends)
-      problems.push_back({Problem::Severity::warning, "revocation_incomplete",
-                          "The revocation of " + node.name + " does not say which readings stay.",
-                          "Run `dunlin device revoke " + node.node.to_string() + "` again."});
+      problems.push_back(
+          {Problem::Severity::warning, "revocation_incomplete",
+           "The revocation of " + node.name +
+               " does not cover all its readings on this gateway, so some may be hidden.",
+           "Run `dunlin device revoke " + node.node.to_string() +
+               "` again, and name this gateway with --gateway."});
   }
   return problems;
 }
