@@ -34,7 +34,8 @@ struct Table {
     std::vector<std::string> columns;
     std::string parent;  // the present name of the parent, which need not exist
     std::size_t on_delete = 0, on_update = 0;  // indexes into kActions
-    bool valid = true;  // false if the parent has another key, is built in, or is agreed
+    // False if the parent has another key, is built in, is agreed, or is not the author's to bind.
+    bool valid = true;
   };
 
   std::uint32_t number = 0;
@@ -87,7 +88,7 @@ struct View {
   DefinitionId id = 0;
   std::string name, wanted;  // as for a column
   std::string text;          // what follows the name in CREATE VIEW
-  // False once this view and the older ones exceed 128 KiB. SQL does not know such a view. SQLite
+  // False once this view and those before it exceed 128 KiB. SQL does not know such a view. SQLite
   // expands views by recursion without a limit, so a longer chain could overflow the stack.
   bool fits = true;
 };

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, utils
 
 from rig import TIMEOUT_SECONDS
 
-PROTOCOL = 2
+PROTOCOL, SEGMENT_FORMAT = 3, 2
 P256_ORDER = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
 CONTROL_TRACK, SAMPLES_TRACK, TABLES_TRACK = 0, 1, 2
 
@@ -129,7 +129,7 @@ class Forger(Connection):
         self.heads[track] = seq, after
         columns = (b"\x00" + constant(1) + constant(0) + constant(len(raw)) + raw
                    + b"\x00" + constant(millis) + constant(0))
-        return cbor([PROTOCOL, self.id, self.epoch, track, seq, seq, before, 0, 1, len(columns),
+        return cbor([SEGMENT_FORMAT, self.id, self.epoch, track, seq, seq, before, 0, 1, len(columns),
                      columns, self.sign(b"dunlin/1 head" + log + seq.to_bytes(8) + after)])
 
     def push(self, *segments):
