@@ -90,8 +90,9 @@ TEST_F(GpioInputTest, GoesOnFromItsCountWhenTheChipWasGone) {
     EXPECT_TRUE(test::eventually([&] { return sink_.rows() > before; }));
     edges("17", 1, 5);
     EXPECT_TRUE(reads(line));
-    ends_.clear();
+    ends_.erase("17");  // if both lines ended, the error could name either
     thread.join();
+    ends_.clear();
     return result;
   };
   EXPECT_THAT(run_until_gone("rain=5 wind=0").error().context, HasSubstr("gpiochip9 line 17"));
