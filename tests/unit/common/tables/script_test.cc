@@ -299,7 +299,8 @@ TEST_F(Scripts, EarlierAndForgedDefinitionsLeaveThoseOfTheOperatorAlone) {
   for (Replica* node : {&chief, &van}) {
     EXPECT_EQ(node->query("SELECT * FROM safe"), "2|0\n");
     EXPECT_EQ(node->query("SELECT text FROM dunlin_views WHERE name = 'sv'"), "AS SELECT 1\n");
-    EXPECT_EQ(node->query("SELECT name FROM dunlin_views WHERE name IN ('big', 'v7')"), "big\n");
+    EXPECT_EQ(node->query("SELECT sum(name = 'big'), sum(name LIKE 'v_') FROM dunlin_views"),
+              "1|7\n");
   }
 }
 
