@@ -18,10 +18,7 @@ constexpr Backoff kDigestPeriod{seconds(30), seconds(300)};
 constexpr Duration kDigestRetry = seconds(1);
 // After this node has broadcast the hashes of its logs, it accepts peers' replies for this long.
 constexpr Duration kAsked = seconds(10);
-// Limits on the traffic for comparing logs: the size of a message, and the byte rate to each peer.
 constexpr std::size_t kMessageBytes = 16 * 1024;
-constexpr std::int64_t kBytesPerSecond = 16 * 1024 / 30;
-constexpr std::int64_t kBurst = 64 * 1024;
 // A node compares logs more often while a peer's copies differ from its own. It slows down again
 // after this many comparisons without progress.
 constexpr int kLooksMax = 8;
@@ -91,7 +88,7 @@ void AntiEntropy::on_replica_up(const Moment& now, const NodeId& node, CellIndex
   const auto scope = scopes_.find(cell);
   if (scope == scopes_.end() || !c_.peers.add_replica(node, cell)) return;
   std::unique_ptr<DigestState>& state = c_.peers.find(node)->digests;
-  if (!state) state = std::make_unique<DigestState>(DigestState{{kBytesPerSecond, kBurst}});
+  if (!state) state = std::make_unique<DigestState>();
   // Compare logs soon, because the peer or this node may have missed entries while they were apart.
   // The random delay keeps all nodes from sending their hashes at the same moment.
   const bool gateways = role_ == Role::gateway && c_.peers.is_gateway(node);
@@ -333,7 +330,7 @@ void AntiEntropy::tick(const Moment& now) {
         continue;
       // We fetched new entries after the last comparison with this peer, so it may have more. Reset
       // the rate limit and compare again.
-      state_of(peer).budget = {kBytesPerSecond, kBurst};
+      state_of(peer).budget = DigestState::full_budget();
       refresh();
       send(now, cell, &peer, {scope.trie.roots(), {}, {}});
     }

@@ -204,7 +204,15 @@ void Fetcher::add_offers(const Moment& now, FetchState& source, Fetch& fetch) {
   std::erase_if(source.offers, [&](const auto& offer) {
     return wanted_of_offer(offer.first, offer.second).empty();
   });
-  for (const auto& [log, offer] : source.offers) {
+  // A thief may have left thousands of logs, so those of revoked nodes come last.
+  std::vector<const std::pair<const LogId, Offer>*> ordered;
+  for (const bool revoked : {false, true}) {
+    for (const auto& each : source.offers) {
+      if (c_.members.revoked(each.first.node) == revoked) ordered.push_back(&each);
+    }
+  }
+  for (const auto* const each : ordered) {
+    const auto& [log, offer] = *each;
     if (fetch.wants.size() == kFetchLogsMax) break;
     const IntervalSet wanted = not_asked_of_others(now, log, wanted_of_offer(log, offer));
     if (wanted.empty()) continue;

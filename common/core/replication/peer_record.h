@@ -39,7 +39,10 @@ struct DigestState {
     DigestPair ours, theirs;
     int looks = 0;  // number of comparisons since the logs last changed on either side
   };
-  TokenBucket budget;  // limits the bytes that we send to the peer to compare logs
+  // Limits the bytes that we send to the peer to compare logs. It starts afresh whenever either
+  // side has fetched entries from the other.
+  TokenBucket budget = full_budget();
+  static TokenBucket full_budget() { return {16 * 1024 / 30, 64 * 1024}; }
   // For each group of nodes, our log hashes and the peer's when they last differed.
   std::map<CellIndex, Difference> differences = {};
   // The groups of nodes whose logs we compare again once the peer has sent us new entries.

@@ -189,6 +189,9 @@ void Responder::answer(const Moment& now, const NodeId& requester, Request& requ
   // This node does not have the entries in those gaps.
   if (lowest <= request.asked.last) wanted.erase({lowest, request.asked.last});
   c_.send(TopicClass::inbox, requester, Lane::bulk, std::move(message));
+  // A peer that catches up compares again at once, and needs our lists of further logs.
+  if (PeerRecord* const peer = c_.peers.find(requester); peer != nullptr && peer->digests)
+    peer->digests->budget = DigestState::full_budget();
   // The answer to a few small gaps is over before their age matters.
   if (bytes >= kAnswerBytes / 4 || request.credit == 0 || c_.timers[Timer::respond])
     read_oldest(request);

@@ -137,6 +137,18 @@ TEST_F(AntiEntropyWalkTest, ManyDifferencesNeedSeveralMessages) {
   EXPECT_TRUE(settles(500s));
 }
 
+TEST_F(AntiEntropyWalkTest, ALateGatewayDoesNotWaitForTheBudgetOfItsPeer) {
+  constexpr std::uint64_t kAgents = 1200;
+  add_two();
+  for (std::uint64_t n = 0; n < kAgents; ++n) {
+    Peer each = agent(n);
+    net_.push(*one_, each, {each.open()});
+  }
+  link();
+  EXPECT_TRUE(
+      net_.pass_until(20s, [&] { return two_->store->load()->logs.size() >= kAgents + 2; }));
+}
+
 TEST_F(AntiEntropyWalkTest, FindsDifferencesOverABadNetwork) {
   add_two(500);
   std::vector<Peer> agents;
