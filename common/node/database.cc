@@ -16,6 +16,7 @@
 #include "common/base/file_descriptor.h"
 #include "common/base/openssl_sha256.h"
 #include "common/base/telemetry/log.h"
+#include "common/base/text.h"
 #include "common/base/version.h"
 #include "common/core/log/limits.h"
 #include "common/node/assessed_reader.h"
@@ -431,11 +432,18 @@ Result<std::size_t> Database::append_new(const StreamSchema& schema, Rows rows,
                                          std::stop_token stop,
                                          const std::vector<std::uint32_t>& copies) {
   DUNLIN_TRY(check_cells(schema, rows));
-  DUNLIN_ASSIGN(Rows fresh,
-                node::new_rows(impl_->path, impl_->key->node(), schema, rows, copies, stop));
+  std::uint64_t uncertain = 0;
+  DUNLIN_ASSIGN(Rows fresh, node::new_rows(impl_->path, impl_->key->node(), schema, rows, copies,
+                                           stop, &uncertain));
   const std::size_t count = fresh.size();
   if (count > 0) DUNLIN_TRY(append(schema, std::move(fresh), std::move(stop)));
-  return count;
+  if (uncertain == 0) return count;
+  return Error{Errc::compacted,
+               "left out " + count_of(uncertain, "reading") +
+                   " that an hourly rollup may count already; delete such hours to write them anew",
+               "retention",
+               R"({"stored":)" + std::to_string(count) + R"(,"uncertain":)" +
+                   std::to_string(uncertain) + "}"};
 }
 
 Result<SourcePosition> Database::position(const std::string& source) const {

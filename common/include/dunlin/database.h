@@ -121,6 +121,9 @@ class Database {
   //
   // A file may contain equal readings in different batches. In that case, pass in `copies` for each
   // row how many equal rows the earlier batches had.
+  //
+  // Where a gateway's retention has left only rollups, it cannot tell whether a reading is new. It
+  // then appends the others, and returns `compacted` with the payload {"stored":N,"uncertain":N}.
   Result<std::size_t> append_new(const StreamSchema& schema, Rows rows, std::stop_token stop = {},
                                  const std::vector<std::uint32_t>& copies = {});
   // Returns the position at which to resume reading an input source; see Rows::reached(). Errors:

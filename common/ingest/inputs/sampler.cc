@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <atomic>
 #include <condition_variable>
+#include <cstdlib>
 #include <functional>
 #include <thread>
 #include <utility>
@@ -190,11 +191,21 @@ Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool
 }
 
 Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) {
-  return store(schema, rows.size(), [&](Database& database, node::Node&) -> Result<void> {
+  std::optional<Error> left_out;
+  const auto write = [&](Database& database, node::Node&) -> Result<void> {
     books_->on_readings(schema, rows, false);
-    DUNLIN_TRY(database.append_new(schema, std::move(rows), stop_.get_token()));
+    const auto stored = database.append_new(schema, std::move(rows), stop_.get_token());
+    if (stored.ok()) return {};
+    if (stored.error().code != Errc::compacted) return stored.error();
+    left_out = stored.error();  // the input must go on, because a retry would change nothing
     return {};
-  });
+  };
+  DUNLIN_TRY(store(schema, rows.size(), write));
+  if (left_out) {
+    const std::string count = left_out->payload.substr(left_out->payload.rfind(':') + 1);
+    report(schema.name, *left_out, std::strtoull(count.c_str(), nullptr, 10));
+  }
+  return {};
 }
 
 Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t readings,

@@ -12,6 +12,8 @@
 #include "common/ingest/inputs/schedule.h"
 #include "common/node/node.h"
 #include "common/query/query.h"
+#include "common/security/keys.h"
+#include "tests/support/compaction.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_sink.h"
 #include "tests/support/log_file.h"
@@ -111,6 +113,50 @@ class SamplerTest : public ::testing::Test {
   const std::shared_ptr<Seen> failing_ = std::make_shared<Seen>();
   const std::shared_ptr<Seen> good_ = std::make_shared<Seen>();
 };
+
+TEST_F(SamplerTest, ReportsTheReadingsThatARollupMayCount) {
+  struct Repeating final : Input {
+    static Rows rows_at(std::initializer_list<std::int64_t> times) {
+      Rows rows(1);
+      for (const std::int64_t time : times) {
+        rows.begin_row(1'700'000'000'000'000 + time);
+        rows.add_integer(7);
+      }
+      return rows;
+    }
+    Result<void> run(InputSink& sink, std::stop_token) override {
+      EXPECT_TRUE(sink.append_new(kSchema, rows_at({1, 2, 99})).ok());
+      return {};
+    }
+  };
+  DatabaseOptions options{.name = "hub", .data_dir = folder_.file("hub")};
+  options.role = Role::gateway;
+  auto hub = Database::open(options).value();
+  ASSERT_TRUE(hub->append(kSchema, Repeating::rows_at({1, 2})).ok());
+  ASSERT_TRUE(hub->flush(60s).ok());
+  const std::string path = hub->path();
+  const NodeId id = *NodeId::from_string(hub->node_id());
+  hub.reset();
+  {
+    const auto verifier = security::make_mbedtls_verifier();
+    auto store = storage::LogStore::open({.path = path, .fresh_epoch = Epoch{1}, .history = true},
+                                         id, *verifier, nullptr);
+    ASSERT_TRUE(test::roll_up_until(*store).ok());
+  }
+  hub = Database::open(options).value();
+  EXPECT_EQ(hub->append_new(kSchema, Repeating::rows_at({1, 2, 50})).error().payload,
+            R"({"stored":1,"uncertain":2})");
+  DatabaseGate gate;
+  gate.open(*hub, node::Node::of(*hub));
+  Sampler sampler(gate);
+  sampler.start("file", std::make_unique<Repeating>());
+  EXPECT_TRUE(test::eventually([&] {
+    sampler.supervise();
+    return sampler.counts().errors["file"] == 2 &&
+           std::ranges::count(node::Node::of(*hub).problems().all(),
+                              std::string("readings_refused"), &Problem::code) == 1;
+  }));
+}
 
 TEST_F(SamplerTest, ReportsHangingAndFailedInputsWhileOthersContinue) {
   Sampler sampler(gate_);
