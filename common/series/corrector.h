@@ -58,6 +58,7 @@ class Corrector {
   // Counts such failures. Do not cache a result while this grows, or later answers lack the
   // warning.
   std::uint64_t failures() const { return failures_; }
+  const Corrections& corrections() const { return catalog_.corrections(); }
 
   // ---- decoded readings ----
 
@@ -69,6 +70,9 @@ class Corrector {
   // Returns whether a correction of a schema was made after an entry.
   Result<bool> covers(const Correction& correction, const Catalog::Log& log,
                       const Catalog::Shape& shape, Seq seq);
+  // Returns how many of some entries a correction covers, even if it is undone.
+  Result<Reach> reach_in_log(const Correction& correction, const Catalog::Log& log,
+                             Interval entries);
   Result<UtcMicros> clock_of(const Catalog::Log& log, Seq seq);  // see micros_of()
 
   // ---- series ----
@@ -90,6 +94,7 @@ class Corrector {
     // The ids of the corrections that some hours cannot follow, and of those that are not in force
     // but have changed the readings.
     std::set<std::string> ignored = {}, irreversible = {};
+    std::set<std::string> doubled = {};  // see doubling_undos(); only correct_rollups() sets it
   };
   Result<CorrectedRollups> rollups(const Chunk& chunk, RollupBody record);
 
@@ -111,8 +116,6 @@ class Corrector {
   Result<CorrectionCache::Clocks> read_clocks(const Catalog::Log& log, Interval entries);
   Result<bool> probe(const Catalog::Log& log, Seq low, Seq high, UtcMicros clock);
   Result<Seq> last_covered(const Correction& correction, const Catalog::Log& log, Interval entries);
-  Result<Reach> reach_in_log(const Correction& correction, const Catalog::Log& log,
-                             Interval entries);
   Result<bool> selects_series(const Step& step, const Catalog::Log& log, const Tags& tags);
   Result<bool> selects_tags(const Correction& correction, const Catalog::Log& log, const Tags& tags,
                             bool if_failed = false);

@@ -418,6 +418,7 @@ Result<void> Resolver::replay(const Catalog::Log& log, const Neighbours& neighbo
     DUNLIN_TRY(points.add(*each.log, other));
   }
   DUNLIN_ASSIGN(const std::vector<std::size_t> purged, points.run(as_written_));
+  if (on_split_ && points.split() != nullptr) on_split_(points.split()->name);
   for (const std::size_t row : purged) {
     if (!states.empty()) states[row] = ChunkState::purged;
   }
@@ -526,6 +527,12 @@ Result<std::vector<TaggedHours>> Resolver::read_rollups(const Chunk& chunk) {
   for (const std::string& id : found.ignored) {
     snapshot_.read_set.warn(
         "Retention has left only rollups of some hours, and they cannot follow the correction", id);
+  }
+  for (const std::string& id : found.doubled) {
+    snapshot_.read_set.warn(
+        "Retention has left only rollups of points that were written anew, and they may count "
+        "twice since the undoing of the correction",
+        id);
   }
   for (const std::string& id : found.irreversible) {
     snapshot_.read_set.warn(

@@ -12,6 +12,7 @@ struct CorrectedRecord {
   RollupBody body;
   RolledPoints points;
   Corrector::CorrectedRollups corrected;
+  std::string written_tags;
 
   static Result<CorrectedRecord> read(Resolver& resolver, storage::Connection& db,
                                       const Chunk& from) {
@@ -20,7 +21,37 @@ struct CorrectedRecord {
     DUNLIN_ASSIGN(RolledPoints rolled, RolledPoints::of_record(record));
     if (rolled.stream.empty()) rolled.stream = from.shape->written;
     DUNLIN_ASSIGN(auto found, resolver.corrector().rollups(from, stored));
-    return CorrectedRecord{&from, std::move(stored), std::move(rolled), std::move(found)};
+    return CorrectedRecord{&from, std::move(stored), std::move(rolled), std::move(found),
+                           record.tags};
+  }
+
+  // Visits the other records of rollups that may have the same series and times.
+  Result<void> for_each_neighbour(
+      Resolver& resolver, storage::Connection& db,
+      const std::function<Result<void>(const CorrectedRecord&)>& visit) const {
+    DUNLIN_ASSIGN(const std::vector<StoredSeries> related,
+                  resolver.related(*chunk->log, *chunk->shape, written_tags));
+    for (const StoredSeries& series : related) {
+      storage::History::Page page{series.id, series.span_max, chunk->times()};
+      DUNLIN_ASSIGN(const std::vector<storage::ChunkInfo> found, storage::History(db).next(page));
+      for (const storage::ChunkInfo& info : found) {
+        if (info.has_readings() || info.id == chunk->info.id) continue;
+        const std::optional<Chunk> neighbour = resolver.chunk(series, info);
+        if (!neighbour || info.entries.last > neighbour->log->last) continue;
+        const Result<CorrectedRecord> other = read(resolver, db, *neighbour);
+        if (!other.ok() && other.error().code == Errc::corrupt) continue;  // its own readers warn
+        if (!other.ok()) return other.error();
+        DUNLIN_TRY(visit(*other));
+      }
+    }
+    return {};
+  }
+
+  // Returns how many of the entries a correction has covered after they were rolled up.
+  Result<Reach> reached_by(Corrector& corrector, const Correction& correction) const {
+    if (body.followed.contains(correction.id) || !selects_log(correction, *chunk->log))
+      return Reach::none;
+    return corrector.reach_in_log(correction, *chunk->log, chunk->info.entries);
   }
 
   // Returns whether a field has values among those of its namesake in another record.
@@ -60,6 +91,21 @@ struct CorrectedRecord {
     return last;
   }
 };
+
+// Returns the undone corrections that may have taken points of a chunk out of their series.
+std::vector<const Correction*> undone_removals(const Corrections& all, const Chunk& chunk) {
+  std::vector<const Correction*> found;
+  if (!chunk.shape->has_points()) return found;
+  std::set<std::string> names{chunk.shape->written};
+  for (const Correction& each : all) {
+    if (std::ranges::find_first_of(each.streams, names) == each.streams.end()) continue;
+    if (each.action == Correction::Action::rename_stream) names.insert(each.new_name);
+    if (each.undone && (each.action == Correction::Action::remove || !each.set.empty()) &&
+        each.times().overlaps(chunk.times()))
+      found.push_back(&each);
+  }
+  return found;
+}
 
 }  // namespace
 
@@ -128,33 +174,48 @@ Catalog::Log log_of_writes(const Catalog& catalog, const Chunk& chunk, const Log
   return absent;
 }
 
+Result<std::set<std::string>> doubling_undos(Resolver& resolver, storage::Connection& db,
+                                             const Chunk& chunk) {
+  std::set<std::string> ids;
+  const std::vector<const Correction*> undone =
+      undone_removals(resolver.corrector().corrections(), chunk);
+  if (undone.empty()) return ids;
+  DUNLIN_ASSIGN(const CorrectedRecord own, CorrectedRecord::read(resolver, db, chunk));
+  const auto compare = [&](const CorrectedRecord& other) -> Result<void> {
+    bool meets = false;
+    for (std::size_t field = 0; !meets && field < chunk.shape->fields.size(); ++field) {
+      DUNLIN_ASSIGN(meets, own.meets(field, other));
+    }
+    for (const Correction* const each : undone) {
+      if (!meets || !each->times().overlaps(other.chunk->times())) continue;
+      DUNLIN_ASSIGN(const Reach ours, own.reached_by(resolver.corrector(), *each));
+      DUNLIN_ASSIGN(const Reach theirs, other.reached_by(resolver.corrector(), *each));
+      if (ours != theirs || ours == Reach::some) ids.insert(each->id);
+    }
+    return {};
+  };
+  DUNLIN_TRY(own.for_each_neighbour(resolver, db, compare));
+  return ids;
+}
+
 Result<Corrector::CorrectedRollups> correct_rollups(Resolver& resolver, storage::Connection& db,
                                                     const Chunk& chunk) {
   DUNLIN_ASSIGN(CorrectedRecord own, CorrectedRecord::read(resolver, db, chunk));
+  DUNLIN_ASSIGN(own.corrected.doubled, doubling_undos(resolver, db, chunk));
   const Catalog::Shape& shape = *chunk.shape;
   if (!shape.has_points() || !chunk.series.corrections ||
       (!shape.stream->joins && own.points.writes.empty()))
     return std::move(own.corrected);
-  DUNLIN_ASSIGN(const std::vector<StoredSeries> related,
-                resolver.related(*chunk.log, shape, tags_json(chunk.series.corrections->tags)));
-  for (const StoredSeries& series : related) {
-    storage::History::Page page{series.id, series.span_max, chunk.times()};
-    DUNLIN_ASSIGN(const std::vector<storage::ChunkInfo> found, storage::History(db).next(page));
-    for (const storage::ChunkInfo& info : found) {
-      if (info.has_readings() || info.id == chunk.info.id) continue;
-      const std::optional<Chunk> neighbour = resolver.chunk(series, info);
-      if (!neighbour || info.entries.last > neighbour->log->last) continue;
-      const Result<CorrectedRecord> other = CorrectedRecord::read(resolver, db, *neighbour);
-      if (!other.ok() && other.error().code == Errc::corrupt) continue;  // its own readers warn
-      if (!other.ok()) return other.error();
-      for (std::size_t field = 0; field < shape.fields.size(); ++field) {
-        const Correction* const join = own.joined_by(field, *other);
-        if (join == nullptr) continue;
-        DUNLIN_ASSIGN(const bool meets, own.meets(field, *other));
-        if (meets) own.corrected.ignored.insert(join->id);
-      }
+  const auto compare = [&](const CorrectedRecord& other) -> Result<void> {
+    for (std::size_t field = 0; field < shape.fields.size(); ++field) {
+      const Correction* const join = own.joined_by(field, other);
+      if (join == nullptr) continue;
+      DUNLIN_ASSIGN(const bool meets, own.meets(field, other));
+      if (meets) own.corrected.ignored.insert(join->id);
     }
-  }
+    return {};
+  };
+  DUNLIN_TRY(own.for_each_neighbour(resolver, db, compare));
   return std::move(own.corrected);
 }
 

@@ -35,6 +35,11 @@ struct RolledPoints {
 // Returns one of the logs of a chunk's `writes`, or a stand-in if the catalog lacks it.
 Catalog::Log log_of_writes(const Catalog& catalog, const Chunk& chunk, const LogId& log);
 
+// Returns the ids of the undone corrections that had made room for points which another record has
+// rolled up at the same times as this one. Both records may now count these points.
+Result<std::set<std::string>> doubling_undos(Resolver& resolver, storage::Connection& db,
+                                             const Chunk& chunk);
+
 // Returns Corrector::rollups(). A correction also counts as ignored if it has moved the chunk's
 // points among those of another record, so that some may count twice.
 Result<Corrector::CorrectedRollups> correct_rollups(Resolver& resolver, storage::Connection& db,

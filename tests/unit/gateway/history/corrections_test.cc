@@ -5,6 +5,7 @@
 #include "common/base/random.h"
 #include "common/query/correction_request.h"
 #include "common/series/tail.h"
+#include "common/storage/log_file.h"
 #include "tests/support/compaction.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
@@ -342,6 +343,53 @@ TEST_F(CorrectedReadings, APurgeTakesItsReadingsWithThoseTheyReplacedAndNoOthers
   EXPECT_THAT(values(), ElementsAre("hall -99 -", "hall 21 -"));
 }
 
+TEST_F(CorrectedReadings, JunkDefinitionsCostNoReadingsAndAPurgeUnloadsThem) {
+  define();
+  Random random(1);
+  for (std::int64_t entry = 0; entry < 40; ++entry) {
+    std::vector<Given> some;
+    for (std::int64_t i = 0; i < 500; ++i)
+      some.push_back(
+          {kStart + entry * 500 + i, "hall", static_cast<std::int64_t>(random.below(1ULL << 40))});
+    write(some);
+  }
+  deliver();
+  pack();
+  const std::uint64_t bound = *store_->used_bytes() + 100'000;
+  for (std::uint64_t id = 3; id < 200; ++id) {
+    StreamSchema junk{"junk", {}};
+    for (int i = 0; i < 40; ++i)
+      junk.fields.push_back(
+          {std::string(100, 'f') + std::to_string(i), FieldType::int64, std::to_string(id)});
+    origin_.append(kControlTrack, {Define{id, id, junk, "thief"}});
+  }
+  origin_.flush(kControlTrack);
+  const auto write_junk = [this] {
+    written_ =
+        origin_.append({storage::fleet::integers(9, {{kStart, std::vector<std::int64_t>(40)}})});
+    deliver();
+  };
+  const auto expect_problem = [&](Problem::Severity severity) {
+    Compactor compactor = *test::open_compactor(*store_, {.bytes_max = bound});
+    ASSERT_TRUE(compactor.compact_all(kStart).ok());
+    EXPECT_THAT(ask("SELECT count(*) || '' FROM air"), ElementsAre("20000"));
+    ASSERT_EQ(compactor.problems().size(), 1U);
+    EXPECT_EQ(compactor.problems()[0].code, "max_bytes_exceeded");
+    EXPECT_EQ(compactor.problems()[0].severity, severity);
+  };
+  write_junk();
+  expect_problem(Problem::Severity::warning);
+
+  correct("DELETE FROM junk");
+  ASSERT_TRUE(record("purge", "[]", "1").ok());
+  pack();
+  expect_problem(Problem::Severity::notice);
+  storage::Connection db = storage::open_log_file(path_).value();
+  EXPECT_FALSE(Catalog::load(db).value()->streams().contains("junk"));
+  write_junk();
+  EXPECT_THAT(ask("SELECT count(*) || '' FROM junk"), ElementsAre("1"));
+}
+
 TEST_F(CorrectedReadings, APointThatARollupMayCountIsLeftOutWithAWarning) {
   define(true);
   write({{kMidnight, "hall", 1}, {kMidnight + kSecond, "hall", 2}});
@@ -478,6 +526,31 @@ TEST_F(RolledUpPoints, CannotReturnAfterTheyWereWrittenAnew) {
   deliver();
   expire();
   EXPECT_FALSE(query::check_undo(reader(), "1").ok());
+}
+
+TEST_F(RolledUpPoints, WarnIfAnotherGatewayBringsThemBackAfterTheyWereWrittenAnew) {
+  define(true);
+  // The record of a later period lets the earlier ones merge.
+  constexpr std::int64_t kEarly = kMidnight - 1000 * kHour;
+  for (const std::string sql :
+       {"DELETE FROM air", "UPDATE air SET a = NULL", "UPDATE air SET room = 'attic'"}) {
+    const std::string room = "r" + std::to_string(records_), where = " WHERE room = '" + room + "'";
+    for (const bool anew : {false, true}) {
+      if (anew) correct(sql + where);
+      write({{kEarly, room, 1}, {kMidnight, room, 1}});
+      deliver();
+      ASSERT_TRUE(test::roll_up_until(*store_, kStart + kHour).ok());
+    }
+    EXPECT_THAT(warnings(), ElementsAre()) << sql;
+    undo(records_);
+    EXPECT_THAT(warnings(), ElementsAre(HasSubstr("count twice"))) << sql;
+    reader().read_set() = {};
+    const auto early = reader().query("SELECT a FROM air('1h', 'sum') WHERE time < " +
+                                      std::to_string(kEarly + kHour));
+    EXPECT_THAT(early.value().warnings, ElementsAre(HasSubstr("count twice"))) << sql;
+    correct("DELETE FROM air" + where);
+    EXPECT_THAT(warnings(), ElementsAre()) << sql;
+  }
 }
 
 TEST_F(RolledUpPoints, WarnIfTheWriteThatGotThemDeletedIsWithdrawn) {
