@@ -343,6 +343,11 @@ Result<void> Copier::review(Job& job) {
            std::chrono::abs(Duration(job.now.utc - gap.at)) < kWarnOfMissing;
   });
   DUNLIN_TRY(plan_refills(job));
+  for (auto& [node, peer] : peers_) {
+    if (peer.failed_log && expired_.empty() &&
+        std::ranges::count(gaps, peer.failed_log, &Gap::log) == 0)
+      peer.failure.clear();
+  }
   std::erase_if(lacks_, [&logs](const auto& each) { return !logs.contains(each.first); });
   review_at_ = now_ + seconds(coming_.empty() && !last_copied_ ? 10 : 1) +
                milliseconds(2) * std::ssize(gaps);
@@ -374,8 +379,17 @@ Result<void> Copier::take_page(Job& job, Peer& peer, RecordPage page) {
     const Errc code = taken.error().code;
     retry_at = now_ + seconds(code == Errc::backpressure ? 5 : 60);
     peer.listing.due = std::min(peer.listing.due, retry_at);
-    if (code == Errc::malformed) peer.failure = taken.error().context;
-    return code == Errc::malformed || code == Errc::backpressure ? job.commit() : taken;
+    if (code != Errc::malformed && code != Errc::not_found)
+      return code == Errc::backpressure ? job.commit() : taken;
+    // The peer is not to blame for definitions that are still on their way.
+    DUNLIN_ASSIGN(const LocalLog control, LocalLog::read(job, log.control()));
+    const Seq end = revoked_.contains(log.node) ? valid_entries(log.control()).last().value_or(0)
+                                                : control.state.head();
+    if (code == Errc::malformed || control.state.complete() >= end) {
+      peer.failure = taken.error().context;
+      peer.failed_log = log;
+    }
+    return job.commit();
   }
   if (!transfer.is_done()) {
     transfer_ = std::move(transfer);
@@ -400,6 +414,7 @@ Result<void> Copier::receive(Job& job, const PeerMessage& message) {
   Result<CopyMessage> decoded = decode_copy_message(message.body);
   if (!decoded.ok()) {
     peer.failure = decoded.error().context;
+    peer.failed_log.reset();
     return {};
   }
   const std::uint64_t id = decoded->request;
@@ -414,7 +429,7 @@ Result<void> Copier::receive(Job& job, const PeerMessage& message) {
     if (id == 0 || id != peer.listing.id) return {};
     if (std::exchange(peer.manages, message.manages) != message.manages)
       review_at_ = refill_at_ = now_;
-    if (retry_at_.empty()) peer.failure.clear();
+    if (retry_at_.empty() || !peer.failed_log) peer.failure.clear();
     return take_list(job, peer, *list);
   } else if (transfer_ && transfer_->peer() == message.peer && id != 0 && id == fetching_.id) {
     peer.manages = message.manages;

@@ -54,6 +54,7 @@ class Copier {
     std::int64_t listed = 0;  // the cursor of the listing
     Duration period = {};
     std::string failure = {};
+    std::optional<LogId> failed_log = {};  // the failure ends when this log needs no copy
   };
   struct Lack {
     IntervalSet entries;

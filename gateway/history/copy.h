@@ -104,11 +104,13 @@ class Transfer {
   bool is_declined() const { return declined_; }  // the peer lacks readings of a refill
 
   // Stores and commits the answer to request(). Any error ends the transfer. `malformed` blames the
-  // peer, and `backpressure` means that either history has changed too much meanwhile.
+  // peer, and `backpressure` means that either history has changed too much meanwhile. `not_found`
+  // means that we lack the definition of some readings.
   Result<void> take(Job& job, RecordPage page);
 
  private:
   struct Decoded;
+  struct HeldHours;
   using Neighbours = std::vector<std::pair<SeriesInfo, ChunkInfo>>;
 
   Result<void> begin(Job& job);
@@ -119,8 +121,12 @@ class Transfer {
   Result<Neighbours> neighbours(Job& job, const ChunkRecord& record) const;
   Result<TimeSpan> erased_times(Job& job, const ChunkRecord& record) const;
   Result<void> take_readings(Job& job, const ChunkRecord& record, bool is_new);
+  Result<HeldHours> held_hours(Job& job, const ChunkRecord& record, const Neighbours& stored) const;
+  Result<void> note_incomplete(const RecordPage::Chunk& chunk, const HeldHours& held);
   Result<void> merge_rollup(Job& job, RecordPage::Chunk chunk);
+  Result<void> replace_copies(Job& job, ChunkRecord record, bool exhaustive);
   Result<void> store(Job& job, ChunkRecord record);
+  Gap gap_for(const ChunkRecord& record, TimeSpan times) const;
   void leave_out(const ChunkRecord& record, TimeSpan times);
   void take_gap(Gap gap);
   Result<void> finish(Job& job);
@@ -134,7 +140,7 @@ class Transfer {
   std::optional<std::pair<std::uint64_t, std::uint64_t>> began_;
   IntervalSet fresh_;      // no chunk had readings of these entries before this transfer
   TimeSpan times_;         // of the ranges and chunks that it has stored
-  std::vector<Gap> gaps_;  // the peer's
+  std::vector<Gap> gaps_;  // the peer's, and the hours that stay incomplete
   std::map<storage::SeriesKey, Gap> left_out_;  // what might have counted twice
   std::optional<Refill> refill_;
   std::vector<ChunkRecord> refilled_;  // they wait for the last page

@@ -123,9 +123,13 @@ Result<std::map<Track, Keep>> keeps_of(Job& job, const Retention& retention,
 Result<void> expire_by_age(Job& job, const Retention& retention);
 // Returns how often that is worth doing for readings that stay this long.
 Duration expiry_step(Duration age);
-// Frees about `bytes`, oldest raw readings first, and those of a HeavyWriter before all others.
-// Returns false if nothing is left to take.
-Result<bool> expire_by_size(Job& job, std::uint64_t bytes);
+struct SizeExpiry {
+  bool took = false;  // if not, nothing is left to take, or the burst explains the excess
+  std::optional<Burst> burst = {};
+};
+// Frees a part of the file's `excess`, up to about `bytes_max`, oldest raw readings first. It takes
+// nothing from others for a burst (docs/internals/history.md#shares).
+Result<SizeExpiry> expire_by_size(Job& job, std::uint64_t excess, std::uint64_t bytes_max);
 Result<void> limit_raw_bytes(Job& job, Track track, std::uint64_t bytes_max);
 
 // ---- rollups.cc ----
@@ -147,6 +151,9 @@ Result<void> resolve_rollups(Job& job, const SeriesInfo& series, const query::Ch
 // Returns a record without the rollups that end by `time`, and the times of those. The record must
 // end later.
 Result<std::pair<ChunkRecord, TimeSpan>> trim_rollups(ChunkRecord record, UtcMicros time);
+// Returns the parts of a record around some of its hours, which are given by their starts.
+Result<std::vector<ChunkRecord>> split_rollups(ChunkRecord record,
+                                               const std::set<UtcMicros>& without);
 
 // ---- ranges.cc ----
 

@@ -67,7 +67,10 @@ Result<std::optional<Refill>> Refill::plan(Job& job, const Retention& retention,
     if (!fetch.entries.empty()) out.fetches.push_back(std::move(fetch));
   }
   if (!copied) return {std::nullopt};
-  if (!keeps_raw || series.key.is_mixed()) out.fetches.clear();
+  // A copy must not replace what we have made of signed readings.
+  const auto is_own = [](const ChunkInfo& each) { return each.senders.empty(); };
+  if (!keeps_raw || std::ranges::any_of(out.rollups, is_own) || series.key.is_mixed())
+    out.fetches.clear();
   return {std::move(out)};
 }
 

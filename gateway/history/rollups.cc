@@ -362,6 +362,9 @@ Result<void> merge_records(Job& job, const SeriesInfo& series, std::span<const C
     like->info = chunk;
     DUNLIN_ASSIGN(const std::optional<Rollups> next, read_rollups(job, series, chunk));
     if (!next || next->points.revoked(job.catalog, *like) != query::Reach::none) continue;
+    // Within one record, readers could not see that points count twice.
+    DUNLIN_ASSIGN(const auto doubled, query::doubling_undos(job.resolver(), job.db, *like));
+    if (!doubled.empty()) continue;
     DUNLIN_ASSIGN(const auto steps, open_steps(job, *like, *next));
     alike
         .try_emplace({Names(next->points.stream, next->tags), steps},
@@ -488,7 +491,7 @@ Result<void> resolve_rollups(Job& job, const SeriesInfo& series, const query::Ch
     }
   }
   // Readers resolve what is not exact themselves, and so get the warnings.
-  const bool exact = found.ignored.empty() && found.irreversible.empty();
+  const bool exact = found.ignored.empty() && found.irreversible.empty() && found.doubled.empty();
   const storage::Stamp stamp = exact ? query::stamp_of(left) : storage::kUnresolved;
   const Bytes cached =
       exact && found.changed && !only_purged ? RollupBody{{}, found.series}.encode() : Bytes();
@@ -508,6 +511,18 @@ Result<std::pair<ChunkRecord, TimeSpan>> trim_rollups(ChunkRecord record, UtcMic
   ChunkRecord left = rest.encode();
   if (left.times.empty()) left.times = rest.record.times;
   return std::pair(std::move(left), gone);
+}
+
+Result<std::vector<ChunkRecord>> split_rollups(ChunkRecord record,
+                                               const std::set<UtcMicros>& without) {
+  DUNLIN_ASSIGN(Rollups rest, Rollups::decode(std::move(record)));
+  std::vector<ChunkRecord> parts;
+  for (const UtcMicros start : without) {
+    append_records(rest.take_before(start), parts);
+    rest.take_before(saturating_add(start, query::kHourMicros));
+  }
+  append_records(std::move(rest), parts);
+  return parts;
 }
 
 }  // namespace dunlin::gateway::history

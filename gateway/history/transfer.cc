@@ -1,4 +1,5 @@
 // Checks the records of a peer, and adds those readings that history lacks.
+#include "common/series/rolled_points.h"
 #include "common/storage/row_values.h"
 #include "common/storage/unused_definitions.h"
 #include "gateway/history/copy.h"
@@ -13,7 +14,7 @@ using storage::SeriesKey;
 // Makes the next catalog load those definitions of a page that are marked as unused.
 // Returns whether there are any.
 Result<bool> recall_definitions(Job& job, const Catalog::Log& log, const RecordPage& page) {
-  if (!log.over_quota) return false;
+  if (!log.over_quota && !log.purged) return false;
   DUNLIN_ASSIGN(const auto unused, storage::unused_definitions(job.db, log.log.node));
   std::vector<std::uint64_t> ids;
   for (const RecordPage::Chunk& chunk : page.chunks) {
@@ -42,6 +43,15 @@ Result<void> add_sender(storage::Senders& senders, const NodeId& peer) {
 bool is_written_tags(const std::string& json) {
   const Result<Tags> tags = tags_from_json(json);
   return tags.ok() && tags_json(*tags) == json;
+}
+
+bool is_same_rollup(const ChunkInfo& own, const ChunkRecord& record) {
+  return !own.has_readings() && own.times == record.times && own.entries == record.entries &&
+         own.readings == record.readings && own.definition == record.definition;
+}
+
+TimeSpan hour_from(UtcMicros start) {
+  return {start, saturating_add(start, query::kHourMicros - 1)};
 }
 
 // Keeps repeated transfers from multiplying gaps.
@@ -255,12 +265,17 @@ Result<TimeSpan> Transfer::erased_times(Job& job, const ChunkRecord& record) con
   return times;
 }
 
+Gap Transfer::gap_for(const ChunkRecord& record, TimeSpan times) const {
+  return {.series = record.key(),
+          .times = times,
+          .reason = gap_ ? gap_->reason : Gap::Reason::missing,
+          .at = gap_ ? gap_->at : 0,
+          .log = record.log,
+          .entries = {*fetch_.entries.first(), *fetch_.entries.last()}};
+}
+
 void Transfer::leave_out(const ChunkRecord& record, TimeSpan times) {
-  const Gap first{.series = record.key(),
-                  .reason = gap_ ? gap_->reason : Gap::Reason::missing,
-                  .log = record.log,
-                  .entries = {*fetch_.entries.first(), *fetch_.entries.last()}};
-  left_out_.try_emplace(record.key(), first)
+  left_out_.try_emplace(record.key(), gap_for(record, {}))
       .first->second.times.extend(times.intersection(fetch_.times));
 }
 
@@ -324,7 +339,80 @@ Result<void> Transfer::take_readings(Job& job, const ChunkRecord& record, bool i
   return {};
 }
 
-// A rollup cannot be split by entry. So it replaces what we have of its readings, or stays out.
+// What we have of the readings that a peer's rollups may count. Hours are given by their starts.
+struct Transfer::HeldHours {
+  std::map<UtcMicros, std::uint64_t> readings;
+  std::set<UtcMicros> unsure;     // their numbers may include other readings
+  std::set<UtcMicros> authentic;  // some of their readings came with the device's signature
+  bool untimed = false;           // some readings may belong to any hour
+};
+
+Result<Transfer::HeldHours> Transfer::held_hours(Job& job, const ChunkRecord& record,
+                                                 const Neighbours& stored) const {
+  const IntervalSet counted = theirs_ & to_set(record.entries);
+  HeldHours held;
+  for (const auto& each : stored) {
+    DUNLIN_ASSIGN(const std::optional<ChunkRecord> own, job.read(each.first, each.second));
+    if (!own) continue;
+    const auto add = [&](UtcMicros start, std::uint64_t readings) {
+      held.readings[start] += readings;
+      if (own->senders.empty()) held.authentic.insert(start);
+    };
+    if (own->rollup) {
+      const bool within = ((local_.coverage.entries & to_set(own->entries)) - counted).empty();
+      DUNLIN_ASSIGN(const auto body, query::RollupBody::of_record(own->body));
+      DUNLIN_ASSIGN(const auto hours, query::decode_hours(body.series[0].hours));
+      for (const auto& [start, hour] : hours) {
+        const TimeSpan times = hour.fields.empty() ? hour_from(start) : hour.times();
+        if (!record.times.overlaps(times)) continue;
+        add(start, hour.readings);
+        if (!within || !record.times.contains(times)) held.unsure.insert(start);
+      }
+      continue;
+    }
+    DUNLIN_ASSIGN(const Decoded rows, decode(*own));
+    for (std::size_t row = 0; row < own->readings; ++row) {
+      if (!counted.contains(rows.entry(row)) || !record.times.overlaps(rows.time(row)) ||
+          rows.tags_of(row) != record.tags)
+        continue;
+      if (!rows.started) {
+        held.untimed = true;
+      } else if (!query::is_open_end(rows.time(row).first)) {
+        add(query::start_of_hour(rows.time(row).first), 1);
+      }
+    }
+  }
+  return held;
+}
+
+// Leaves a gap in each authentic hour of which the peer's rollups may know more.
+Result<void> Transfer::note_incomplete(const RecordPage::Chunk& chunk, const HeldHours& held) {
+  constexpr std::size_t kSeparateGapsMax = 10'000;
+  const ChunkRecord& record = chunk.record;
+  DUNLIN_ASSIGN(const auto body, query::RollupBody::of_record(record.body));
+  DUNLIN_ASSIGN(const auto hours, query::decode_hours(body.series[0].hours));
+  DUNLIN_ASSIGN(const auto points, query::RolledPoints::of_record(record));
+  // Equal numbers prove nothing where readings were replaced or deleted.
+  TimeSpan changed = points.merged;
+  for (const auto& [id, times] : body.followed) changed.extend(times);
+  std::vector<TimeSpan> spans;
+  for (const UtcMicros start : held.authentic) {
+    const TimeSpan times = hour_from(start).intersection(gap_ ? fetch_.times : times_);
+    const bool complete =
+        !hours.contains(start) || (chunk.exhaustive && !held.unsure.contains(start) &&
+                                   hours.at(start).readings == held.readings.at(start));
+    if (times.empty() || (complete && !changed.overlaps(hour_from(start)))) continue;
+    if (spans.empty() || spans.back().last + 1 != times.first) spans.emplace_back();
+    spans.back().extend(times);
+  }
+  for (const TimeSpan& times : spans)
+    gaps_.size() < kSeparateGapsMax ? gaps_.push_back(gap_for(record, times))
+                                    : leave_out(record, times);
+  return {};
+}
+
+// Rollups can be split by hour, but not by entry. They have no signature of the device, so they
+// stay out of the hours in which we have readings that had one.
 Result<void> Transfer::merge_rollup(Job& job, RecordPage::Chunk chunk) {
   ChunkRecord& record = chunk.record;
   DUNLIN_ASSIGN(const TimeSpan erased, erased_times(job, record));
@@ -333,16 +421,36 @@ Result<void> Transfer::merge_rollup(Job& job, RecordPage::Chunk chunk) {
     DUNLIN_ASSIGN(const auto trimmed, trim_rollups(record, erased.last));
     record = trimmed.first;
   }
+  DUNLIN_ASSIGN(const Neighbours stored, neighbours(job, record));
+  for (const auto& [series, own] : stored) {
+    if (is_same_rollup(own, record)) return {};
+  }
+  DUNLIN_ASSIGN(const HeldHours held, held_hours(job, record, stored));
+  if (held.untimed) {
+    leave_out(record, record.times);
+    return {};
+  }
+  if (held.authentic.empty()) return replace_copies(job, std::move(record), chunk.exhaustive);
+  DUNLIN_TRY(note_incomplete(chunk, held));
+  DUNLIN_ASSIGN(auto parts, split_rollups(std::move(record), held.authentic));
+  for (ChunkRecord& part : parts) {
+    if (part.times.overlaps(fetch_.times))
+      DUNLIN_TRY(replace_copies(job, std::move(part), chunk.exhaustive));
+  }
+  return {};
+}
+
+// Lets rollups replace all that we have copied of their readings, or leaves them out.
+Result<void> Transfer::replace_copies(Job& job, ChunkRecord record, bool exhaustive) {
   const IntervalSet counted = theirs_ & to_set(record.entries);
   DUNLIN_ASSIGN(const Neighbours stored, neighbours(job, record));
   std::vector<std::pair<ChunkInfo, std::optional<ChunkRecord>>> replaced;  // with what stays
   std::uint64_t readings = 0;
-  bool superset = chunk.exhaustive;
+  bool superset = exhaustive;
   for (const auto& [series, own] : stored) {
+    if (own.senders.empty()) continue;  // it has none of these hours
+    if (is_same_rollup(own, record)) return {};
     if (!own.has_readings()) {
-      if (own.times == record.times && own.entries == record.entries &&
-          own.readings == record.readings && own.definition == record.definition)
-        return {};
       superset = superset && record.times.contains(own.times) &&
                  ((local_.coverage.entries & to_set(own.entries)) - counted).empty();
       readings += own.readings;
@@ -359,7 +467,6 @@ Result<void> Transfer::merge_rollup(Job& job, RecordPage::Chunk chunk) {
         rest.push_back(row);
     }
     if (rest.size() == own.readings) continue;
-    superset = superset && rows.started;
     if (own.state == ChunkInfo::State::visible) readings += own.readings - rest.size();
     replaced.emplace_back(own, std::nullopt);
     if (!rest.empty())
@@ -384,7 +491,7 @@ Result<void> Transfer::take_chunk(Job& job, RecordPage::Chunk chunk) {
   DUNLIN_TRY(add_sender(record.senders, peer_));
   const auto shape = log_->definitions->find(record.definition);
   if (shape == log_->definitions->end())
-    return bad_record("readings whose definition this gateway lacks");
+    return {Errc::not_found, "it has sent readings whose definition this gateway lacks"};
   const bool mixed = record.tags == SeriesKey::kOverflow || record.tags == SeriesKey::kUntimed;
   if (record.log != fetch_.log || record.stream != shape->second->written ||
       record.entries.first == 0 || !may_match(record.key(), fetch_) ||
@@ -411,7 +518,7 @@ void Transfer::take_gap(Gap gap) {
   if (awaits_copy(gap) || !may_match(gap.series, fetch_) ||
       gap.log.value_or(fetch_.log) != fetch_.log)
     return;
-  // Where we have taken rollups, merge_rollup() has said so.
+  // Where we have taken rollups, replace_copies() has said so.
   if (gap_ && gap.rolled_up) return;
   gap.series.node = fetch_.log.node;
   const bool untimed = gap.series.tags == SeriesKey::kUntimed;

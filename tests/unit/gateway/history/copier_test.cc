@@ -282,14 +282,36 @@ TEST_F(CopierTest, TheSenderMayRollUpDuringACopy) {
   EXPECT_EQ(new_.hours(), hours_);
 }
 
-TEST_F(CopierTest, RollupsReplaceWhatARestoredGatewayHasOfThem) {
+TEST_F(CopierTest, RollupsFillOnlyTheHoursThatARestoredGatewayLacks) {
   replicate(new_, {1, 3});
   must(test::roll_up_until(new_.store, end_of_hour(2)));
   must(test::roll_up_until(old_.store));
   join();
   pass();
   EXPECT_EQ(new_.hours(), hours_);
-  EXPECT_THAT(new_.ask(), HasSubstr("Retention has deleted"));
+  EXPECT_THAT(new_.ask(),
+              testing::AllOf(testing::StartsWith("4000 "), HasSubstr("Retention has deleted")));
+  new_.compact();
+  new_.revoke({old_.id, {}});
+  pass();
+  EXPECT_THAT(new_.hours(), testing::StartsWith("6000.0 "));
+}
+
+TEST_F(CopierTest, AnHourThatARollupCannotCompleteKeepsItsReadingsAndWarns) {
+  write(kEntries);  // the last hour gets a second entry
+  replicate(old_, {kEntries + 1, kEntries + 1});
+  must(test::roll_up_until(old_.store));
+  replicate(new_, {kEntries + 1, kEntries + 1});
+  pass(60);
+  EXPECT_THAT(new_.ask(), testing::StartsWith("1000 "));
+  EXPECT_THAT(new_.hours(),
+              testing::AllOf(testing::StartsWith(hours_), HasSubstr("lacks readings")));
+  EXPECT_EQ(new_.ask("SELECT '' || total(n) FROM air('1h', 'count') WHERE time <= " +
+                     std::to_string(end_of_hour(47))),
+            "47000.0");
+  pages_ = 0;
+  pass(100);
+  EXPECT_EQ(pages_, 0);
 }
 
 TEST_F(CopierTest, RollupsThatOverlapInPartNeverCountTwice) {
@@ -534,6 +556,30 @@ TEST_F(CopierTest, RefusesChunksThatContradictTheirDescription) {
     EXPECT_THAT(new_.problems(), HasSubstr("history_peer_failed")) << &each - forgeries.data();
     EXPECT_THAT(new_.ask(), testing::AllOf(testing::StartsWith("3000 "), HasSubstr("lacks")));
   }
+}
+
+TEST_F(CopierTest, AFailureEndsWithTheRevocationOfThePeerOrOfTheDevice) {
+  join();
+  forge_ = [](ChunkRecord& chunk) { chunk.readings += 1; };
+  pass_pages(1);
+  ASSERT_THAT(new_.problems(), HasSubstr("history_peer_failed"));
+  new_.revoke({log().node, {}});
+  pass(15);
+  EXPECT_EQ(new_.problems(), "");
+  new_.inbox = {{old_.id, {0xff}}};
+  step(new_, old_);
+  ASSERT_EQ(new_.problems(), "history_peer_failed");
+  new_.revoke({old_.id, {}});
+  step(new_, old_);
+  EXPECT_EQ(new_.problems(), "");
+}
+
+TEST_F(CopierTest, APeerIsNotBlamedForDefinitionsThatHaveYetToCome) {
+  join();
+  new_.revoke({log().node, {{Epoch{7}, kControlTrack, 3}, {Epoch{7}, kSamplesTrack, kEntries}}});
+  forge_ = [](ChunkRecord& chunk) { chunk.definition += 1; };
+  pass_pages(1);
+  EXPECT_EQ(new_.problems(), "history_copying");
 }
 
 TEST(CopyMessages, MatchTheirVectors) {
