@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <utility>
@@ -26,7 +27,7 @@ struct Contents {
   // The stream definitions in this node's current logs. On a gateway, the latest definitions of the
   // streams that only former epochs have follow them, with the id 0, as do a token's earlier
   // versions. Unused definitions (unused_definitions.h) have no fields; they only keep their ids
-  // and versions taken.
+  // and versions taken. An agent whose current logs are empty has those of its former epochs here.
   std::vector<Define> own_streams;
   // The records in which this node reported that some of its own entries are gone for good.
   std::vector<Lost> own_lost;
@@ -37,6 +38,12 @@ struct Contents {
   std::vector<LogId> forked = {};  // logs of which we saw two conflicting versions
   std::vector<std::pair<Hlc, Revoke>> revocations = {};
   Bytes link = {};  // as the last write had it in Changes::link
+
+  // Adds a definition of a former epoch to `own_streams`, unless another epoch has added it.
+  void inherit(const Define& define) {
+    const auto at = std::ranges::lower_bound(own_streams, define.id, {}, &Define::id);
+    if (at == own_streams.end() || at->id != define.id) own_streams.insert(at, define);
+  }
 };
 
 }  // namespace dunlin::storage

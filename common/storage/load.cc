@@ -156,13 +156,17 @@ Result<void> LogStore::load_own_control(const LogRow& row, Contents& contents) {
     return sum;
   };
   const bool present = row.state.id().epoch == epoch_;
+  const LogState* const control = state({node_, epoch_, kControlTrack});
+  const bool inherits = control == nullptr || control->head() == 0;
   select_oldest_.with(row.id, 1, 1);
   DUNLIN_FOR_EACH_ROW(select_oldest_) {
     DUNLIN_ASSIGN(const std::vector<Entry> entries, entries_of(select_oldest_.blob(4)));
     for (const Entry& entry : entries) {
       for (const Op& op : entry.ops) {
-        if (const auto* define = std::get_if<Define>(&op); define && present)
-          contents.own_streams.push_back(*define);
+        if (const auto* define = std::get_if<Define>(&op)) {
+          if (present) contents.own_streams.push_back(*define);
+          if (inherits) contents.inherit(*define);
+        }
         if (const auto* anchor = std::get_if<TimeAnchor>(&op); anchor && present)
           contents.own_anchors.push_back(*anchor);
         const auto* lost = std::get_if<Lost>(&op);

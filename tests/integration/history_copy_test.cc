@@ -29,7 +29,12 @@ TEST(Truncation, MakesAGatewayWarnOfWhatARestoredCardSendsAgain) {
   Member& agent = fleet.add_agent("north");
   fleet.broker().kill();
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(say_noise(agent, 0, 100));
+  // The restored agent cannot tell this restart from an earlier restore.
+  ASSERT_TRUE(say_noise(agent, 0, 50));
+  ASSERT_TRUE(eventually([&] { return agent.readings() == 50; }));
+  ASSERT_EQ(agent.stop(), 0);
+  DUNLIN_ASSERT_OK(agent.start());
+  ASSERT_TRUE(say_noise(agent, 50, 50));
   ASSERT_TRUE(eventually([&] { return agent.readings() == 100; }));
   ASSERT_EQ(agent.stop(), 0);
   const std::string card = fleet.folder().file("card.db");

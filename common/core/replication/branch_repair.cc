@@ -114,14 +114,24 @@ void BranchRepair::on_segments(const Moment& now, const Segments& segments) {
 void BranchRepair::denied(const Moment& now) {
   job_->request = 0;
   if (!job_->proven) return give_up(now, "it did not send the segment");
-  // The gateway has deleted the older entries, so we cannot compare their hashes. Assume that its
-  // copy equals ours up to our last acknowledged entry, because gateways once stored those entries.
-  const Seq acked = c_.table.log(job_->said.log).state.acked().last().value_or(0);
-  job_->at = std::min(job_->at, acked);
-  job_->uncompared = job_->their_clock;
+  // The gateway has truncated its log, so we cannot compare hashes. But it once stored our last
+  // acknowledged entry, and a restored database can only have left its original at a restart.
+  const LogId& log = job_->said.log;
+  const Seq acked = c_.table.log(log).state.acked().last().value_or(0);
+  const Seq inherited = origin_.last_inherited(log, acked);
+  job_->at = std::min(job_->at, inherited < job_->differs ? inherited : acked);
+  job_->asked = 0;
   job_->first.reset();
-  if (job_->at > 0 && !job_->own.covers(job_->at)) return read(job_->said.log, job_->at);
-  found(now, job_->at, job_->at == 0 ? chain_start(job_->said.log) : job_->own.at(job_->at));
+  if (job_->at > acked) {
+    if (!job_->own.covers(job_->at) || job_->at == job_->own.before) return read(log, job_->at);
+    // Clocks rise along a branch, so an entry is not shared if the gateway's later one is no newer.
+    const auto index = static_cast<std::size_t>(job_->at - job_->own.before - 1);
+    if (job_->own_clocks[index] >= job_->their_clock) job_->at = acked;
+  }
+  if (job_->at > 0 && !job_->own.covers(job_->at)) return read(log, job_->at);
+  if (!origin_.wrote(log, job_->at + 1) || uplink_.public_beyond(log, job_->at))
+    job_->uncompared = job_->their_clock;
+  found(now, job_->at, job_->at == 0 ? chain_start(log) : job_->own.at(job_->at));
 }
 
 bool BranchRepair::on_read_finished(const Moment& now, const ReadFinished& finished) {
@@ -143,6 +153,9 @@ Result<void> BranchRepair::on_own(const Moment& now, const std::vector<StoredSeg
   if (job_->found) return origin_.move(now, segments.front(), job_->at, job_->uncompared);
   DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(segments.front().bytes));
   DUNLIN_ASSIGN(job_->own, entry_hashes(header));
+  DUNLIN_ASSIGN(const std::vector<Entry> entries, decode_entries(header));
+  job_->own_clocks.clear();
+  for (const Entry& entry : entries) job_->own_clocks.push_back(entry.hlc);
   if (job_->needs_beyond && header.needs <= *std::exchange(job_->needs_beyond, {})) {
     finish(now);
   } else if (job_->proven) {
@@ -200,6 +213,7 @@ bool BranchRepair::meet() {
     const Hash& theirs = job_->theirs.at(job_->at);
     if (own == theirs) return true;
     job_->first = Job::Difference{job_->at, own, theirs};
+    job_->differs = job_->at;
   }
   return false;
 }
@@ -216,6 +230,7 @@ void BranchRepair::skip_absent(const Moment& now) {
     return origin_.roll_back(now, job_->said.log, beyond ? run->last : job_->at,
                              beyond ? run->after : job_->shared);
   }
+  if (job_->denied) job_->uncompared = job_->their_clock;
   if (run == nullptr) return found(now, 0, chain_start(job_->said.log));
   job_->at = run->last;
   job_->first.reset();
@@ -233,7 +248,7 @@ void BranchRepair::found(const Moment& now, Seq last, const Hash& hash) {
               "gateway " + job_->gateway.to_string() + " has another branch of " + log.to_string() +
                   " from entry " + std::to_string(last + 1) + " on; this database has " +
                   std::to_string(head - last) + " other entries there" +
-                  (job_->denied && head > last
+                  (job_->uncompared != Hlc{} && head > last
                        ? "; the gateway cannot compare them, so some may count twice"
                        : ""));
   }

@@ -46,10 +46,12 @@ class BranchRepair {
     // The entry to compare next with the gateway's copy. The search goes backwards, so all later
     // entries are known to differ.
     Seq at = 0;
-    EntryHashes own;  // hashes of our entries near the current search position
+    EntryHashes own;              // hashes of our entries near the current search position
+    std::vector<Hlc> own_clocks;  // of the same entries
     EntryHashes theirs;
-    Hlc their_clock{};  // of the first of these entries
-    Hlc uncompared{};   // the gateway has truncated its entries before this clock
+    Hlc their_clock{};      // of the first of these entries
+    Hlc uncompared{};       // the gateway may have the moving entries before this clock
+    Seq differs = ~Seq{0};  // this entry and all later ones are known to differ
     struct Difference {
       Seq seq = 0;
       Hash own{};

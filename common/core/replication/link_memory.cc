@@ -8,7 +8,7 @@ namespace dunlin::replication {
 
 namespace {
 
-constexpr std::uint64_t kLinkMemoryItems = 11;
+constexpr std::uint64_t kLinkMemoryItems = 11;  // without the optional branch points
 
 auto numbers_of(auto& m) {
   return std::array{&m.time,        &m.month_end, &m.used_bytes, &m.previous_bytes,
@@ -20,7 +20,7 @@ auto numbers_of(auto& m) {
 Bytes encode_link_memory(const LinkMemory& memory) {
   Bytes out;
   CborWriter w(out);
-  w.array(kLinkMemoryItems);
+  w.array(kLinkMemoryItems + (memory.branch_points.empty() ? 0U : 1U));
   for (const std::uint64_t* number : numbers_of(memory)) w.uint(*number);
   w.boolean(memory.withholds);
   w.array(memory.summarised.size());
@@ -33,6 +33,13 @@ Bytes encode_link_memory(const LinkMemory& memory) {
   for (const auto& [epoch, entries] : memory.released) {
     w.array(2);
     w.uint(epoch.value);
+    encode_intervals(w, entries);
+  }
+  if (!memory.branch_points.empty()) w.array(memory.branch_points.size());
+  for (const auto& [log, entries] : memory.branch_points) {
+    w.array(3);
+    w.uint(log.first.value);
+    w.uint(log.second.value);
     encode_intervals(w, entries);
   }
   return out;
@@ -58,6 +65,15 @@ Result<LinkMemory> decode_link_memory(ByteView bytes) {
     DUNLIN_TRY(r.array_of(2));
     DUNLIN_ASSIGN(const std::uint64_t epoch, r.uint());
     DUNLIN_ASSIGN(memory.released[Epoch{epoch}], decode_intervals(r));
+  }
+  if (items == kLinkMemoryItems) return memory;
+  DUNLIN_ASSIGN(const std::uint64_t resumed, r.array());
+  for (std::uint64_t i = 0; i < resumed; ++i) {
+    DUNLIN_TRY(r.array_of(3));
+    DUNLIN_ASSIGN(const std::uint64_t epoch, r.uint());
+    DUNLIN_ASSIGN(const std::uint64_t track, r.uint());
+    IntervalSet& points = memory.branch_points[{Epoch{epoch}, Track{track}}];
+    DUNLIN_ASSIGN(points, decode_intervals(r));
   }
   return memory;
 }

@@ -5,6 +5,7 @@
 
 #include "common/base/time.h"
 #include "common/core/log/interval_set.h"
+#include "common/core/log/log_id.h"
 #include "dunlin/bytes.h"
 
 namespace dunlin::replication {
@@ -24,6 +25,8 @@ struct LinkMemory {
   // The last withheld entry with summaries, for each epoch in which more may need them.
   std::map<Epoch, Seq> summarised = {};
   std::map<Epoch, IntervalSet> released = {};  // withheld entries that the agent must deliver
+  // The entries of own logs with which a branch may begin, such as the first one after a restart.
+  std::map<std::pair<Epoch, Track>, IntervalSet> branch_points = {};
   bool operator==(const LinkMemory&) const = default;
 };
 

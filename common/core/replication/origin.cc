@@ -52,24 +52,6 @@ bool has_tags(const StreamSchema& schema) {
   return std::ranges::count(schema.fields, FieldType::tag, &Field::type) > 0;
 }
 
-// The writes of a point merge into one row only if the last one's schema has all their fields. So a
-// writer adopts the fields of another, up to a number that leaves it room for its own.
-void adopt_fields(StreamMapping& mapping, const StreamSchema& other, std::uint64_t next_id) {
-  constexpr std::size_t kAdoptedUpTo = 64;
-  constexpr std::uint8_t kDecimalsMax = 6;  // with more, ordinary numbers would overflow
-  std::vector<Field>& own = mapping.latest.schema.fields;
-  if (std::ranges::count(own, kDatabaseTag, &Field::name) == 0) return;
-  for (const Field& field : other.fields) {
-    if (own.size() >= kAdoptedUpTo) return;
-    if (field.type == FieldType::tag || std::ranges::count(own, field.name, &Field::name) > 0)
-      continue;
-    own.emplace_back(field).decimals = std::min(field.decimals, kDecimalsMax);
-    mapping.identity = false;
-    mapping.latest.id = next_id;
-    if (!std::exchange(mapping.defines, true)) mapping.latest.version += 1;
-  }
-}
-
 // Returns whether one of an origin's tracks has a large entry of tagged readings as its newest
 // unwritten one.
 bool has_bulk(const auto& tracks, const std::vector<Define>& defines) {
@@ -158,8 +140,15 @@ Result<void> Origin::start(const Moment& now, const std::vector<Define>& streams
   const bool renamed =
       std::exchange(c_.table.nodes[c_.self()], {c_.signer.public_key(), options_.name}).name !=
       options_.name;
-  if (control_.next_seq == 1 || renamed)
+  const bool begins_epoch = control_.next_seq == 1;
+  if (begins_epoch || renamed)
     cut_entry(now, control_, {Open{c_.signer.public_key(), options_.name}});
+  if (begins_epoch) {
+    // Streams keep their ids, because readings of former epochs may still move or get summaries.
+    for (const Define& define : defines_) cut_entry(now, control_, {define});
+    // A restored snapshot adds nothing to its former logs, so its original has all their entries.
+    if (!c_.budget.memory().branch_points.empty()) c_.budget.change().branch_points.clear();
+  }
   start_write(now);
   return {};
 }
@@ -313,17 +302,13 @@ Result<void> Origin::buffer(const Moment& now, const Append& append, OwnTrack& h
       !holds(known->second, rows)) {
     Define latest = known == streams_.end() ? Define{0, 1, {}, append.token} : known->second.latest;
     if (inherited) latest.id = last_stream_id_ + 1;
-    DUNLIN_ASSIGN(fresh, map_stream(append.schema, rows, latest, last_stream_id_ + 1));
+    std::vector<const Define*> others;
+    for_other_writers([&](const StreamMapping& other) { others.push_back(&other.latest); });
     // Others must not be able to spend much of this writer's share.
-    if (token_costs_[append.token] < kOwnDefinitionsMax / 8 &&
-        defines_cost_ < kOwnDefinitionsMax / 2) {
-      // Small schemas go first, so that a wide one does not crowd them out.
-      std::multimap<std::size_t, const StreamSchema*> others;
-      for_other_writers([&](const StreamMapping& other) {
-        others.emplace(other.latest.schema.fields.size(), &other.latest.schema);
-      });
-      for (const auto& other : others) adopt_fields(*fresh, *other.second, last_stream_id_ + 1);
-    }
+    const bool adopts = token_costs_[append.token] < kOwnDefinitionsMax / 8 &&
+                        defines_cost_ < kOwnDefinitionsMax / 2;
+    DUNLIN_ASSIGN(fresh, map_shared_stream(append.schema, rows, latest, last_stream_id_ + 1,
+                                           std::move(others), adopts));
     if (fresh->defines) reuse_definition(*fresh, defines_);
   }
   DUNLIN_ASSIGN(const std::vector<std::size_t> sizes,
@@ -522,6 +507,9 @@ void Origin::start_write(const Moment& now) {
     if (segment.info.log.track == kWithheldTrack &&
         !c_.budget.memory().summarised.contains(c_.epoch))
       c_.budget.change().summarised[c_.epoch] = 0;
+    const SegmentInfo& info = segment.info;
+    if (first_written_.try_emplace(info.log, info.first).second && !wrote(control_.log, 1))
+      add_branch_point(info.log, info.first);
   }
   write->link = c_.budget.take_memory();
   write->entries_cut = entries_cut_;
@@ -741,6 +729,39 @@ void Origin::cut_again(const Moment& now, OwnTrack& track, std::vector<Op> ops) 
   if (!ops.empty()) cut_entry(now, track, std::move(ops));
 }
 
+bool Origin::wrote(const LogId& log, Seq seq) const {
+  const auto first = first_written_.find(log);
+  return first != first_written_.end() && first->second <= seq;
+}
+
+// The next write stores the point. Old points merge into a range, so none is forgotten.
+void Origin::add_branch_point(const LogId& log, Seq seq) {
+  constexpr std::size_t kRangesMax = 16;
+  if (c_.role != Role::agent || log.track == kControlTrack) return;
+  auto& all = c_.budget.change().branch_points;
+  std::erase_if(all, [&](const auto& each) {
+    const LogRecord* const old = c_.table.find({c_.self(), each.first.first, each.first.second});
+    return each.first.first != c_.epoch &&
+           (old == nullptr || old->state.head() < each.second.first().value_or(kSeqMax) ||
+            old->state.acked().contains(old->state.head()));
+  });
+  IntervalSet& points = all[{log.epoch, log.track}];
+  points.insert({seq, seq});
+  if (points.intervals().size() > kRangesMax)
+    points.insert({points.intervals()[0].first, points.intervals()[1].last});
+}
+
+Seq Origin::last_inherited(const LogId& log, Seq acked) const {
+  if (log.track == kControlTrack || wrote(log, acked + 1)) return acked;
+  const auto& all = c_.budget.memory().branch_points;
+  if (const auto points = all.find({log.epoch, log.track}); points != all.end()) {
+    for (const Interval& range : points->second.intervals()) {
+      if (range.last > acked) return std::max(acked + 1, range.first) - 1;
+    }
+  }
+  return c_.table.log(log).state.head();
+}
+
 // Tells the gateways which readings may now count twice. Points replace their copies.
 void Origin::mark_repeats(const Moment& now, const std::vector<Entry>& entries, Seq last,
                           Hlc uncompared) {
@@ -793,6 +814,7 @@ Result<void> Origin::move(const Moment& now, const StoredSegment& segment, Seq l
   }
   // From here on nothing fails.
   mark_repeats(now, entries, last, uncompared);
+  add_branch_point(header.log, last + 1);  // so that the rest moves after a crash
   OwnTrack& track = header.log.track == kControlTrack ? control_ : owner_of(header.log);
   for (Entry& entry : entries) {
     // Skip entries that stay in the old log. Also skip the entries that end a snapshot of the

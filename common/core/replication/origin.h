@@ -73,6 +73,11 @@ class Origin {
   // Switches to a fresh set of logs (a new epoch) with the next write. Unwritten entries move into
   // the new logs.
   void begin_epoch(const Moment& now);
+  // Returns the last entry of a log that a restored database shares with its original: the end of
+  // the run that wrote entry `acked`. Returns `acked` itself if that is the present run.
+  Seq last_inherited(const LogId& log, Seq acked) const;
+  // Returns whether the present run has written this entry.
+  bool wrote(const LogId& log, Seq seq) const;
   // Prepares to move entries out of a diverged log, and protects that log from deletions until
   // end_move(). Returns false while the log is current, or earlier changes are not yet durable.
   bool begin_move(const LogId& log);
@@ -147,6 +152,7 @@ class Origin {
   bool has_work() const;
   void switch_epoch(const Moment& now);
   void cut_again(const Moment& now, OwnTrack& track, std::vector<Op> ops);
+  void add_branch_point(const LogId& log, Seq seq);
   void mark_repeats(const Moment& now, const std::vector<Entry>& entries, Seq last, Hlc uncompared);
   void start_write(const Moment& now);
   Result<OwnWrite> build_write();
@@ -215,7 +221,8 @@ class Origin {
   // True on a gateway that started with an existing database, which might be a restored backup.
   // Appending to the old logs could fork them, so its first change or reading starts new logs.
   bool perhaps_copied_ = false;
-  std::optional<Epoch> fresh_epoch_;  // id of a new set of logs, which the next write must store
+  std::optional<Epoch> fresh_epoch_;    // id of a new set of logs, which the next write must store
+  std::map<LogId, Seq> first_written_;  // by the present run
   std::vector<Rollback> rollbacks_;
   // When a log is truncated within a segment, the entries that stay wait here to be stored again.
   std::vector<SegmentRecord> kept_;

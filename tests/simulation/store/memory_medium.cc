@@ -143,14 +143,18 @@ Result<SimStore::Contents> MemoryStore::load() {
 Result<void> MemoryStore::load_own(const Log& log, Contents& contents) const {
   const LogId& id = log.state.id();
   const bool here = id.epoch == data_->epoch;
+  const auto control = data_->logs.find(LogId{node_, data_->epoch, kControlTrack});
+  const bool inherits = control == data_->logs.end() || control->second.state.head() == 0;
   for (const auto& [interval, segment] : log.segments) {
     if (id.track != kControlTrack) continue;
     DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(*segment.bytes));
     DUNLIN_ASSIGN(const DecodedSegment decoded, decode_segment(header));
     for (const Entry& entry : decoded.entries) {
       for (const Op& op : entry.ops) {
-        if (const auto* define = std::get_if<Define>(&op); define && here)
-          contents.own_streams.push_back(*define);
+        if (const auto* define = std::get_if<Define>(&op)) {
+          if (here) contents.own_streams.push_back(*define);
+          if (inherits) contents.inherit(*define);
+        }
         if (const auto* lost = std::get_if<Lost>(&op)) add_lost(contents.own_lost, *lost);
         if (const auto* anchor = std::get_if<TimeAnchor>(&op); anchor && here)
           contents.own_anchors.push_back(*anchor);

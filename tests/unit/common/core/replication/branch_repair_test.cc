@@ -201,6 +201,88 @@ TEST_F(BranchRepairTest, EntriesOfAnOldCopyMoveToANewEpoch) {
 
 // A failed disk read aborts the repair of a forked log without changing the log. The gateway's next
 // version vector starts the repair again.
+// The backup has three entries without an Ack. The gateway has truncated all but entry 20.
+class TruncatedBranchTest : public BranchRepairTest {
+ protected:
+  void restore_card() {
+    live_first_life(3);
+    const UtcMicros saved_at = now_.utc;
+    pass(1h);
+    for (int i = 3; i < 20; ++i) store_entry();
+    now_.utc = saved_at;  // as on a board without a clock
+    go_back(2, 20);
+    std::erase_if(segments_[kSamplesTrack],
+                  [](const auto& bytes) { return parse_segment(*bytes).value().last < 20; });
+    old_ = own();
+  }
+  void restart() {
+    start(agent_options());
+    serve();
+  }
+  void restart_as_snapshot() {
+    store_.reset();
+    ASSERT_TRUE(storage::Connection::open(folder_.file("log.db"), SQLITE_OPEN_READWRITE)
+                    .value()
+                    .execute("INSERT INTO meta VALUES('restored', 7)")
+                    .ok());
+    fresh_epoch_ = Epoch{8};
+    restart();
+    ASSERT_EQ(replica_->epoch(), fresh_epoch_);
+  }
+  // Returns how many entries have moved.
+  std::uint64_t repair() {
+    link();
+    say(there_);
+    for (int i = 0; i < 8; ++i) {
+      be_the_gateway();
+      pass(500ms);
+    }
+    EXPECT_EQ(seals(old_.epoch)[kSamplesTrack], 20u);
+    return replica_->stats().entries_moved;
+  }
+  bool warns() { return store_->load().value().own_streams.back().schema.name == "@repeats"; }
+
+  LogId old_;
+};
+
+TEST_F(TruncatedBranchTest, ACardMovesOnlyItsNewEntries) {
+  restore_card();
+  store_entry();
+  store_entry();
+  EXPECT_EQ(repair(), 2u);
+  EXPECT_EQ(stored(old_).held(), set_of(1, 3));
+  EXPECT_FALSE(warns());
+}
+
+TEST_F(TruncatedBranchTest, ACardMovesTheEntriesOfAllItsRuns) {
+  restore_card();
+  for (int run = 0; run < 18; ++run) {
+    store_entry();
+    store_entry();
+    restart();
+  }
+  EXPECT_EQ(repair(), 36u);
+  EXPECT_EQ(stored(old_).held(), set_of(1, 3));
+}
+
+TEST_F(TruncatedBranchTest, ASnapshotMovesNothing) {
+  restore_card();
+  restart_as_snapshot();
+  store_entry();
+  EXPECT_EQ(repair(), 0u);
+}
+
+TEST_F(TruncatedBranchTest, ASnapshotOfANewerBranchMovesWithItsStreams) {
+  restore_card();
+  pass(2h);
+  store_entry();
+  const std::vector<Define> streams = store_->load().value().own_streams;
+  restart_as_snapshot();
+  EXPECT_EQ(store_->load().value().own_streams, streams);
+  EXPECT_EQ(repair(), 4u);
+  EXPECT_TRUE(warns());
+}
+
 TEST_F(BranchRepairTest, AFailedReadStopsTheRepair) {
   live_first_life(3);
   store_entry();

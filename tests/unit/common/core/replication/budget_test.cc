@@ -102,6 +102,10 @@ TEST(LinkMemory, KeepsItsFormat) {
   memory.released[Epoch{8}].insert({2, 5});
   EXPECT_EQ(to_hex(encode_link_memory(memory)), "8b0102030405060708f581820809818208820203");
   EXPECT_EQ(decode_link_memory(encode_link_memory(memory)).value(), memory);
+  memory.branch_points[{Epoch{8}, Track{1}}] = memory.released.at(Epoch{8});
+  EXPECT_EQ(to_hex(encode_link_memory(memory)),
+            "8c0102030405060708f58182080981820882020381830801820203");
+  EXPECT_EQ(decode_link_memory(encode_link_memory(memory)).value(), memory);
 }
 
 }  // namespace

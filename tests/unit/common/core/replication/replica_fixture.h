@@ -36,7 +36,7 @@ class ReplicaTest : public testing::Test {
     replica_.reset();
     store_.reset();
     outputs_.clear();
-    storage::LogStore::Options file{.path = folder_.file("log.db"), .fresh_epoch = Epoch{7}};
+    storage::LogStore::Options file{.path = folder_.file("log.db"), .fresh_epoch = fresh_epoch_};
     file.history = gateway_file;
     if (options.admission != nullptr) file.authority = options.admission->authority();
     auto store = storage::LogStore::open(file, key_->node(), *verifier_, nullptr);
@@ -259,6 +259,7 @@ class ReplicaTest : public testing::Test {
   std::unique_ptr<Verifier> verifier_ = security::make_mbedtls_verifier();
   std::unique_ptr<storage::LogStore> store_;
   std::unique_ptr<Replica> replica_;
+  Epoch fresh_epoch_{7};
   Nonce nonce_{100};
   Moment now_{Instant(1h), SegmentMaker::kStart, true};
   std::vector<Output> outputs_;
