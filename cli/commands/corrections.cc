@@ -153,8 +153,10 @@ Result<int> delete_import(const NodeArguments& args, CorrectionOptions options) 
 class TokenStreams final : public query::RowSink {
  public:
   static constexpr char kSql[] =
-      "SELECT DISTINCT name, iif(substr(definition, 1, 1) = x'86', lower(hex(definition)), '')"
-      " FROM streams UNION ALL SELECT value, '' FROM fleet_corrections c,"
+      "SELECT DISTINCT name, iif(substr(definition, 1, 1) > x'85', lower(hex(definition)), '')"
+      " FROM streams WHERE name IN"
+      " (SELECT name FROM streams WHERE present_stream(node, epoch, id) NOT NULL)"
+      " UNION ALL SELECT value, '' FROM fleet_corrections c,"
       " json_each(json_insert(c.streams, '$[#]', json_extract(c.details, '$.new_name')))"
       " WHERE c.action = 'rename_stream'";
   explicit TokenStreams(std::string token) : token_(std::move(token)) {}

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <numeric>
 #include <set>
 #include <tuple>
 #include <unordered_map>
@@ -420,15 +421,52 @@ std::pair<const Catalog::Log*, const Catalog::Shape*> Catalog::find(
     const NodeId& node, std::string_view written) const {
   const auto stream = by_written_name_.find(written);
   if (stream == by_written_name_.end()) return {};
-  const auto& all = stream->second->definitions;
-  const auto node_of = [this](const auto& each) { return logs_[each.first].log.node; };
-  for (auto at = std::ranges::lower_bound(all, node, {}, node_of);
-       at != all.end() && node_of(*at) == node; ++at) {
-    const Log& log = logs_[at->first];
-    const Shape* const shape = log.definitions->at(at->second);
-    if (shape->written == written) return {&log, shape};
+  const auto own =
+      std::ranges::lower_bound(logs_, node, {}, [](const Log& each) { return each.log.node; });
+  const auto first = static_cast<std::size_t>(own - logs_.begin());
+  const auto& ranges = stream->second->logs;
+  const auto end_of = [](const auto& each) { return each.second; };
+  for (auto at = std::ranges::upper_bound(ranges, first, {}, end_of); at != ranges.end(); ++at) {
+    for (std::size_t i = std::max(first, at->first); i < at->second; ++i) {
+      const Log& log = logs_[i];
+      if (log.log.node != node) return {};
+      for (const std::uint32_t place : log.definitions->places_in(stream->second->table)) {
+        const Shape* const shape = log.definitions->shape_at(place);
+        if (shape->written == written) return {&log, shape};
+      }
+    }
   }
   return {};
+}
+
+std::vector<std::pair<std::size_t, std::uint64_t>> Catalog::definitions_of(
+    const Stream& stream) const {
+  std::vector<std::pair<std::size_t, std::uint64_t>> found;
+  const bool is_table = stream.table == nullptr;
+  for (const auto& [first, end] : stream.logs) {
+    for (std::size_t i = first; i < end; ++i) {
+      const Definitions& all = *logs_[i].definitions;
+      for (const std::uint32_t place : all.places_in(is_table ? &stream : stream.table)) {
+        if (is_table || all.shape_at(place)->stream == &stream)
+          found.emplace_back(i, all.id_at(place));
+      }
+    }
+  }
+  return found;
+}
+
+Catalog::Definitions::Iterator Catalog::Definitions::find(std::uint64_t id) const {
+  if (ids_.empty())
+    return id >= 1 && id <= size() ? Iterator{this, static_cast<std::size_t>(id - 1)} : end();
+  const auto found = std::ranges::lower_bound(ids_, id);
+  if (found == ids_.end() || *found != id) return end();
+  return {this, static_cast<std::size_t>(found - ids_.begin())};
+}
+
+std::span<const std::uint32_t> Catalog::Definitions::places_in(const Stream* table) const {
+  const auto table_at = [this](std::uint32_t place) { return shape_at(place)->table; };
+  return {std::ranges::lower_bound(by_table_, table, {}, table_at),
+          std::ranges::upper_bound(by_table_, table, {}, table_at)};
 }
 
 std::span<const Catalog::Log> Catalog::logs_of(const NodeId& author) const {
@@ -473,7 +511,15 @@ class Catalog::Builder {
                             "SELECT node, epoch, id, definition, name FROM streams WHERE node > ?1"
                             " ORDER BY node, epoch, id",
                             std::bind_front(&Builder::read_definition, this, std::ref(db))));
+    finish_epoch();
     name_tables();
+    for (auto& each : catalog_.definitions_) {
+      Definitions& all = each.second;
+      all.by_table_.resize(all.size());
+      std::iota(all.by_table_.begin(), all.by_table_.end(), 0U);
+      std::ranges::stable_sort(all.by_table_, {},
+                               [&all](std::uint32_t place) { return all.shape_at(place)->table; });
+    }
     for (const auto& [name, layout] : stream_layouts_)
       layout.build(false, purged_, catalog_.streams_.at(name), catalog_.over_quota_);
     for (const auto& [name, layout] : table_layouts_)
@@ -540,7 +586,8 @@ class Catalog::Builder {
     for (Log& log : catalog_.logs_) {
       const Origin origin{log.log.node, log.log.epoch};
       log.over_quota = cut_off_.contains(origin.node);
-      if (!log.over_quota && !revoked_.contains(origin.node) &&
+      log.purged = with_purged_.contains(origin);
+      if (!log.over_quota && !log.purged && !revoked_.contains(origin.node) &&
           !catalog_.definitions_.contains(origin))
         continue;
       log.definitions = &catalog_.definitions_[origin];
@@ -557,8 +604,11 @@ class Catalog::Builder {
     }
     for (std::size_t i = 0; i < catalog_.logs_.size(); ++i) {
       for (const auto& [id, shape] : *catalog_.logs_[i].definitions) {
-        writable[shape->stream]->definitions.emplace_back(i, id);
-        writable[shape->table]->definitions.emplace_back(i, id);
+        for (const Stream* const stream : {shape->stream, shape->table}) {
+          auto& ranges = writable[stream]->logs;
+          if (ranges.empty() || ranges.back().second < i) ranges.emplace_back(i, i);
+          ranges.back().second = i + 1;
+        }
       }
     }
   }
@@ -601,7 +651,7 @@ class Catalog::Builder {
   };
   struct Account {
     std::optional<NodeId> node = {};
-    storage::DefinitionIds unused = {};
+    storage::DefinitionIds unused = {}, purged = {};
     // `with_unused` begins with all used definitions, so the others get only the room that is left.
     Usage used = {}, with_unused = {};
     std::unordered_set<const Shape*> shapes = {};
@@ -630,8 +680,9 @@ class Catalog::Builder {
   Result<void> open_account(storage::Connection& db, const NodeId& node) {
     account_ = {node};
     DUNLIN_ASSIGN(account_.unused, storage::unused_definitions(db, node));
-    if (catalog_.partial_) return {};  // all definitions fit
     if (account_.unused.empty()) return {};
+    DUNLIN_ASSIGN(account_.purged, storage::purged_definitions(db, node));
+    if (catalog_.partial_) return {};  // all definitions fit
     DUNLIN_ASSIGN(
         storage::Statement select,
         db.prepare("SELECT node, epoch, id, definition FROM streams WHERE node = ?1", node.bytes));
@@ -659,10 +710,15 @@ class Catalog::Builder {
     if (revoked_.contains(node) && !counting_.contains(origin)) return true;
     if (account_.node != node) DUNLIN_TRY(open_account(db, node));
     const bool unused = is_unused(select);
+    const std::uint64_t id = storage::loaded(select.integer(2));
+    if (unused && storage::has_definition(account_.purged, origin.epoch, id)) {
+      with_purged_.insert(origin);
+      return true;
+    }
     Usage& usage = unused ? account_.with_unused : account_.used;
     std::string key = schema_key(select);
-    const auto known = shapes_.find(key);
-    Shape* shape = known != shapes_.end() ? known->second : nullptr;
+    auto known = shapes_.find(key);
+    Shape* shape = known != shapes_.end() ? &catalog_.shapes_[known->second] : nullptr;
     StreamSchema schema;
     if (account_.shapes.contains(shape)) {
       usage.repeats += 1;
@@ -675,7 +731,11 @@ class Catalog::Builder {
       if (!unused) catalog_.over_quota_.insert(node);
       return unused;
     }
-    if (shape == nullptr) shapes_[std::move(key)] = shape = add_shape(schema);
+    if (shape == nullptr) {
+      known = shapes_.emplace(std::move(key), static_cast<std::uint32_t>(catalog_.shapes_.size()))
+                  .first;
+      shape = add_shape(schema);
+    }
     if (!unused) purged_.erase(shape);
     WriterShapes& writer = account_.writers[std::string(split_define(select.blob(3)).token)];
     if (writer.all.empty()) writer.number = ++writer_count_;
@@ -685,9 +745,24 @@ class Catalog::Builder {
       stream_layouts_[shape->stream->name].add(node, *shape);
       declarations_.emplace_back(node, shape);
     }
-    Definitions& definitions = catalog_.definitions_[origin];
-    definitions.emplace_hint(definitions.end(), storage::loaded(select.integer(2)), shape);
+    if (origin != epoch_) finish_epoch();
+    epoch_ = origin;
+    of_epoch_.emplace_back(id, known->second);
     return true;
+  }
+
+  void finish_epoch() {
+    if (of_epoch_.empty()) return;
+    std::ranges::sort(of_epoch_);  // SQLite takes ids for signed numbers
+    const bool dense = of_epoch_.front().first == 1 && of_epoch_.back().first == of_epoch_.size();
+    Definitions& out = catalog_.definitions_[epoch_];
+    out.all_ = &catalog_.shapes_;
+    out.shapes_.reserve(of_epoch_.size());
+    for (const auto& [id, shape] : of_epoch_) {
+      if (!dense) out.ids_.push_back(id);
+      out.shapes_.push_back(shape);
+    }
+    of_epoch_.clear();
   }
 
   // Gives each stream a table. The summaries of a stream follow its name.
@@ -717,6 +792,7 @@ class Catalog::Builder {
       const std::string key = lower(sql_name_of("stream_" + distinct));
       const Stream table{key, {}, shape.stream->dropped, {}, name};
       shape.table = &catalog_.tables_.try_emplace(key, table).first->second;
+      catalog_.streams_.at(name).table = shape.table;
     }
     for (const auto& [node, shape] : declarations_)
       table_layouts_[shape->table->name].add(node, *shape);
@@ -778,7 +854,10 @@ class Catalog::Builder {
 
   Catalog& catalog_;
   // Lets nodes that declare identical streams share one schema object, by schema_key().
-  std::unordered_map<std::string, Shape*> shapes_;
+  std::unordered_map<std::string, std::uint32_t> shapes_;
+  Origin epoch_{};                                                 // the one that is being read
+  std::vector<std::pair<std::uint64_t, std::uint32_t>> of_epoch_;  // its ids and schemas
+  std::set<Origin> with_purged_;
   std::map<std::string, ColumnLayout> stream_layouts_, table_layouts_;
   std::vector<std::pair<NodeId, Shape*>> declarations_;
   std::string mentions_;  // the SQL of a partial catalog, in lower case

@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -45,12 +46,13 @@ class Catalog {
     // In the order of their declarations: by node, then by log, then by stream version.
     std::vector<Column> columns;
     bool dropped = false;  // a correction has deleted all readings, but later ones may exist
-    // Its definitions in ascending order: the index of a log in logs(), and the definition's id.
-    std::vector<std::pair<std::size_t, std::uint64_t>> definitions = {};
+    // The logs that define it, as ascending half-open ranges of indexes in logs().
+    std::vector<std::pair<std::size_t, std::size_t>> logs = {};
     std::string declared = {};  // the name of the stream, also in a table
     // A table does not have these members.
     std::vector<const Correction*> corrections = {};  // those in force, in their order
     bool joins = false;  // they may give different written series the same names
+    const Stream* table = nullptr;
   };
   // Puts ^ before each capital, as in "^Temp". A name in lower case stays as it is.
   static std::string mark_capitals(std::string_view name);
@@ -136,8 +138,49 @@ class Catalog {
     bool has_points() const { return database_tag >= 0; }
     int field_at(std::size_t column) const { return in_stream.field_at(column); }
   };
-  // Maps the id of each stream definition to the schema that it declares.
-  using Definitions = std::map<std::uint64_t, const Shape*>;
+  // Maps the id of each stream definition of an epoch to the schema that it declares. It reads like
+  // a std::map, but takes 8 bytes for each, because a gateway has an epoch for each start.
+  class Definitions {
+   public:
+    using value_type = std::pair<std::uint64_t, const Shape*>;
+    struct Iterator {
+      using value_type = Definitions::value_type;
+      using difference_type = std::ptrdiff_t;
+      struct Pointer {
+        value_type value;
+        const value_type* operator->() const { return &value; }
+      };
+      const Definitions* of;
+      std::size_t place;
+
+      value_type operator*() const { return {of->id_at(place), of->shape_at(place)}; }
+      Pointer operator->() const { return {**this}; }
+      Iterator& operator++() {
+        ++place;
+        return *this;
+      }
+      Iterator operator++(int) { return {of, place++}; }
+      bool operator==(const Iterator&) const = default;
+    };
+
+    std::size_t size() const { return shapes_.size(); }
+    Iterator begin() const { return {this, 0}; }
+    Iterator end() const { return {this, size()}; }
+    Iterator find(std::uint64_t id) const;
+    bool contains(std::uint64_t id) const { return find(id).place < size(); }
+    const Shape* at(std::uint64_t id) const { return shape_at(find(id).place); }
+
+   private:
+    friend class Catalog;
+    std::uint64_t id_at(std::size_t place) const { return ids_.empty() ? place + 1 : ids_[place]; }
+    const Shape* shape_at(std::size_t place) const { return &(*all_)[shapes_.at(place)]; }
+    std::span<const std::uint32_t> places_in(const Stream* table) const;
+
+    const std::deque<Shape>* all_ = nullptr;
+    std::vector<std::uint64_t> ids_;       // ascending; empty if they are 1, 2, 3 and so on
+    std::vector<std::uint32_t> shapes_;    // indexes in `all_`
+    std::vector<std::uint32_t> by_table_;  // all places, sorted by Shape::table
+  };
   // Maps a device's boot number to the UTC time of that boot, in microseconds. If the device logged
   // that time more than once, the first record counts.
   using Boots = std::map<std::uint64_t, UtcMicros>;
@@ -156,6 +199,7 @@ class Catalog {
     // Orders the logs of a device with points: the clock (Hlc) at which the epoch began. Else 0.
     std::uint64_t began = 0;
     bool over_quota = false;  // some definitions of the node are left out, perhaps only unused ones
+    bool purged = false;      // purged definitions of the epoch are left out
     bool corrected = false;   // some of the definitions have `steps`
     std::uint64_t stamp = 0;  // a hash of the device's revocations and replacements; 0 without any
   };
@@ -167,9 +211,9 @@ class Catalog {
   static constexpr std::size_t kBootsMax = 100'000;  // of one node; further boots have no time
 
   // Builds the catalog from the tables `streams`, `anchors` and `logs` and the view `nodes`.
-  // Leaves out definitions beyond a node's quota (log/stream_quota.h), and those of a revoked
-  // node's epochs in which no reading counts. Returns `corrupt` when a stream definition cannot be
-  // decoded.
+  // Leaves out definitions beyond a node's quota (log/stream_quota.h), purged ones, and those of a
+  // revoked node's epochs in which no reading counts. Returns `corrupt` when a stream definition
+  // cannot be decoded.
   //
   // With `only_for`, a database of very many streams gives a partial catalog. That has only the
   // streams whose names occur in this SQL, and serves only statements that read their tables.
@@ -189,6 +233,9 @@ class Catalog {
   const Log* find(const LogId& log) const;
   // Returns any log and schema in which a node has written a stream, or nulls.
   std::pair<const Log*, const Shape*> find(const NodeId& node, std::string_view written) const;
+  // Returns the definitions of a stream or table in ascending order: the index of a log in logs(),
+  // and the definition's id.
+  std::vector<std::pair<std::size_t, std::uint64_t>> definitions_of(const Stream& stream) const;
   // Returns the tables `stream_<name>`, keyed by their names, which are in lower case.
   const std::map<std::string, Stream>& tables() const { return tables_; }
   // Returns the nodes of which definitions, boot times or columns are left out for lack of room.

@@ -49,7 +49,7 @@ Result<void> ChunkIndex::start(ScanFilter filter) {
     }
   } else if (const auto stream = streams.find(*filter_.wanted.stream); stream != streams.end()) {
     for (const Catalog::Shape* last = nullptr;
-         const auto& [index, id] : stream->second.definitions) {
+         const auto& [index, id] : catalog.definitions_of(stream->second)) {
       const Catalog::Log& log = catalog.logs()[index];
       if (logs_.empty() || logs_.back().log != &log) {
         if (filter_.logs && !filter_.logs(log)) continue;
@@ -335,6 +335,13 @@ Result<void> ChunkIndex::for_each_rollup(
 
 // ---- gaps ----
 
+bool is_dropped(const storage::Gap& gap, const Corrections& corrections) {
+  return gap.at > 0 && std::ranges::any_of(corrections, [&gap](const Correction& each) {
+           return each.purged && each.drops_streams() && each.time > gap.at &&
+                  std::ranges::binary_search(each.streams, gap.series.stream);
+         });
+}
+
 Result<std::vector<ChunkIndex::FoundGap>> ChunkIndex::gaps(TimeSpan times) {
   const Catalog& catalog = *snapshot_->catalog;
   std::vector<FoundGap> out;
@@ -361,6 +368,7 @@ Result<std::vector<ChunkIndex::FoundGap>> ChunkIndex::gaps(TimeSpan times) {
         return step.correction->drops_streams() && step.correction->time > gap.at;
       };
       if (shape != nullptr && gap.at > 0 && std::ranges::any_of(shape->steps, drops)) continue;
+      if (shape == nullptr && is_dropped(gap, catalog.corrections())) continue;
       if (log != nullptr && shape != nullptr && !key.tags.empty() && !key.is_mixed()) {
         DUNLIN_ASSIGN(const auto series, resolver_->corrector().series(*log, *shape, key.tags));
         for (const Tags& each : series->outcomes) {

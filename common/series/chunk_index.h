@@ -10,6 +10,9 @@
 
 namespace dunlin::query {
 
+// Returns whether the stream of a gap was dropped and purged later, so that nobody misses anything.
+bool is_dropped(const storage::Gap& gap, const Corrections& corrections);
+
 // Constraints that let a scan skip data. Filtering is approximate, so the caller must recheck each
 // returned reading.
 struct ScanFilter {

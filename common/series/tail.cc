@@ -5,6 +5,7 @@
 #include "common/base/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "common/series/corrector.h"
+#include "common/storage/history.h"
 
 namespace dunlin::query {
 
@@ -90,7 +91,13 @@ Result<std::vector<Reading>> Tail::next() {
     }
     DUNLIN_ASSIGN(const auto catalog, follower_.catalog(replaced_, corrections_));
     const Catalog::Log* const known = catalog->find(log.log);
-    if (!is_defined(known, entries)) {
+    bool defined = is_defined(known, entries);
+    // The log may still have compacted segments whose readings and definitions were purged.
+    if (!defined && known != nullptr && known->purged) {
+      const auto covered = storage::History(follower_.db()).coverage(known->id);
+      defined = covered.ok() && covered->entries.contains(segment->interval);
+    }
+    if (!defined) {
       undefined_[log.log] = log;
       continue;
     }

@@ -3,6 +3,7 @@
 #include <sstream>
 
 #include "common/core/codec/cbor.h"
+#include "common/core/log/limits.h"
 #include "common/storage/history.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"
@@ -11,8 +12,10 @@ namespace dunlin::storage {
 
 namespace {
 
-std::string unused_prefix(const NodeId& node) {
-  return "unused " + node.to_string() + " ";
+constexpr char kUnusedMark[] = "unused ", kPurgedMark[] = "purged ";
+
+std::string mark_prefix(const char* mark, const NodeId& node) {
+  return mark + node.to_string() + " ";
 }
 
 IntervalSet parse_unused(std::string_view value) {
@@ -23,8 +26,9 @@ IntervalSet parse_unused(std::string_view value) {
 }
 
 // Lets `change` edit the marks of one epoch.
-Result<void> change_unused(Connection& db, const NodeId& node, Epoch epoch, const auto& change) {
-  const std::string key = unused_prefix(node) + std::to_string(stored(epoch.value));
+Result<void> change_marks(Connection& db, const char* mark, const NodeId& node, Epoch epoch,
+                          const auto& change) {
+  const std::string key = mark_prefix(mark, node) + std::to_string(stored(epoch.value));
   DUNLIN_ASSIGN(Statement select, db.cached("SELECT value FROM meta WHERE key = ?1"));
   DUNLIN_ASSIGN(const bool found, select.with(key).step());
   const IntervalSet before = found ? parse_unused(select.text(0)) : IntervalSet();
@@ -45,10 +49,7 @@ void erase_definition(IntervalSet& ids, std::uint64_t id) {
   if (ids.contains(id)) ids.erase(Interval{id, id});
 }
 
-}  // namespace
-
-Result<DefinitionIds> unused_definitions(Connection& db, const NodeId& node) {
-  const std::string prefix = unused_prefix(node);
+Result<DefinitionIds> read_marks(Connection& db, const std::string& prefix) {
   DUNLIN_ASSIGN(Statement select, db.cached("SELECT substr(key, length(?1) + 1), value FROM meta"
                                             " WHERE key > ?1 AND key < ?1 || ':'"));
   DefinitionIds ids;
@@ -57,6 +58,16 @@ Result<DefinitionIds> unused_definitions(Connection& db, const NodeId& node) {
     ids[Epoch{loaded(select.integer(0))}] = parse_unused(select.text(1));
   }
   return ids;
+}
+
+}  // namespace
+
+Result<DefinitionIds> unused_definitions(Connection& db, const NodeId& node) {
+  return read_marks(db, mark_prefix(kUnusedMark, node));
+}
+
+Result<DefinitionIds> purged_definitions(Connection& db, const NodeId& node) {
+  return read_marks(db, mark_prefix(kPurgedMark, node));
 }
 
 Result<DefinitionIds> definitions_without_chunks(Connection& db, const NodeId& node) {
@@ -99,14 +110,31 @@ Result<void> mark_unused(Connection& db, const NodeId& node, DefinitionIds witho
     }
   }
   for (const auto& each : without_chunks)
-    DUNLIN_TRY(change_unused(db, node, each.first, [&](IntervalSet& ids) { ids = each.second; }));
+    DUNLIN_TRY(change_marks(db, kUnusedMark, node, each.first,
+                            [&](IntervalSet& ids) { ids = each.second; }));
+  return {};
+}
+
+Result<void> mark_purged(Connection& db, const NodeId& node, const DefinitionIds& ids) {
+  DUNLIN_ASSIGN(DefinitionIds unused, unused_definitions(db, node));
+  for (const auto& each : ids) {
+    const auto add = [&](IntervalSet& purged) {
+      purged.insert(each.second);
+      purged.erase(unused[each.first].complement({1, kSeqMax}));
+    };
+    DUNLIN_TRY(change_marks(db, kPurgedMark, node, each.first, add));
+  }
   return {};
 }
 
 Result<void> mark_used(Connection& db, const LogId& log, std::span<const std::uint64_t> ids) {
-  return change_unused(db, log.node, log.epoch, [ids](IntervalSet& unused) {
-    for (const std::uint64_t id : ids) erase_definition(unused, id);
-  });
+  bool has_marks = false;
+  const auto unmark = [&](IntervalSet& marked) {
+    has_marks = !marked.empty();
+    for (const std::uint64_t id : ids) erase_definition(marked, id);
+  };
+  DUNLIN_TRY(change_marks(db, kUnusedMark, log.node, log.epoch, unmark));
+  return has_marks ? change_marks(db, kPurgedMark, log.node, log.epoch, unmark) : Result<void>();
 }
 
 }  // namespace dunlin::storage

@@ -20,12 +20,16 @@ inline bool has_definition(const DefinitionIds& ids, Epoch epoch, std::uint64_t 
 
 // Returns the marked definitions.
 Result<DefinitionIds> unused_definitions(Connection& db, const NodeId& node);
+// Returns those of them that are also marked as purged. No catalog loads these.
+Result<DefinitionIds> purged_definitions(Connection& db, const NodeId& node);
 
 // Reads the index of all chunks of the node. The result has every epoch with definitions.
 Result<DefinitionIds> definitions_without_chunks(Connection& db, const NodeId& node);
 // Marks those of these that the head does not use. No chunk may have been added in between.
 Result<void> mark_unused(Connection& db, const NodeId& node, DefinitionIds without_chunks);
-// Removes marks. Call it in each transaction that adds readings.
+// Marks those of these as purged that are still marked as unused.
+Result<void> mark_purged(Connection& db, const NodeId& node, const DefinitionIds& ids);
+// Removes both marks. Call it in each transaction that adds readings.
 Result<void> mark_used(Connection& db, const LogId& log, std::span<const std::uint64_t> ids);
 
 }  // namespace dunlin::storage

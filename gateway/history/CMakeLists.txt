@@ -6,6 +6,7 @@ dunlin_library(gateway_history
     copier.cc
     copy_messages.cc
     copy_source.cc
+    definitions.cc
     expire.cc
     job.cc
     peer_link.cc

@@ -45,6 +45,22 @@ Result<void> mark_for_merging(Job& job, const NodeId& node) {
   return {};
 }
 
+Problem problem_of(const ExemptDefinitions& exempt) {
+  Problem out{Problem::Severity::notice, "max_bytes_exceeded",
+              "The database exceeds max_bytes by up to " + std::to_string(exempt.bytes / 1000) +
+                  " kB of stream definitions. No readings are deleted for them.",
+              "Leave that much more room on the disk."};
+  if (!exempt.writer) return out;
+  const std::string& token = exempt.writer->token;
+  out.severity = Problem::Severity::warning;
+  out.cause += (token.empty() ? std::string(" This device") : " The token " + foreign_text(token)) +
+               " has defined more than its share.";
+  out.advice =
+      "If its streams are junk, revoke it, and delete and purge them. Otherwise raise max_bytes.";
+  out.node = exempt.writer->node;
+  return out;
+}
+
 }  // namespace
 
 // Head readings make queries slow, and short chunks make compaction slow.
@@ -289,12 +305,15 @@ Result<void> Compactor::mark_unused_definitions(Job& job, bool now) {
         count > kRepeatedDefinitionsMax / 8 * 7)
       nodes.insert(node);
   }
-  if (now || purges != marked_purges_ || purged.size() <= kPurgedAgainMax) nodes.merge(purged);
+  if (now || purges != marked_purges_ || purged.size() <= kPurgedAgainMax)
+    nodes.insert(purged.begin(), purged.end());
   for (const NodeId& node : nodes) {
     DUNLIN_TRY(job.commit());
     DUNLIN_ASSIGN(const auto ids, storage::definitions_without_chunks(job.db, node));
     if (std::ranges::all_of(ids, [](const auto& each) { return each.second.empty(); })) continue;
     job.write([node, ids](History& to) { return storage::mark_unused(to.db(), node, ids); });
+    DUNLIN_TRY(job.commit());
+    if (purged.contains(node)) DUNLIN_TRY(mark_purged_definitions(job, node));
   }
   DUNLIN_TRY(job.commit());
   marked_ = now_;
@@ -304,9 +323,11 @@ Result<void> Compactor::mark_unused_definitions(Job& job, bool now) {
 
 // Segments that came during this job do not count, because compaction will make them smaller.
 Result<std::uint64_t> Compactor::excess_bytes() {
-  std::uint64_t used = 0;
+  std::uint64_t used = 0, logged = 0;
   const auto measure = [&](LogStore& store) -> Result<void> {
     DUNLIN_ASSIGN(used, store.used_bytes());
+    for (const auto& [track, bytes] : store.track_bytes())
+      logged += track == kControlTrack ? bytes : 0;
     if (used <= options_.bytes_max) return {};
     DUNLIN_ASSIGN(Statement fresh,
                   follower_.db().prepare("SELECT sum(length(body)) FROM segments WHERE id > ?1",
@@ -316,7 +337,16 @@ Result<std::uint64_t> Compactor::excess_bytes() {
     return {};
   };
   DUNLIN_TRY(options_.use_store(measure));
-  return used - std::min(used, options_.bytes_max);
+  exceeds_bound_ = used > options_.bytes_max;
+  // Definitions may have come during this job, too. The forecast needs the count before the bound.
+  const bool recount = used > options_.bytes_max / 4 * 3 &&
+                       (exempt_for_.lock() != catalog_ || logged != exempt_logged_);
+  if (recount) {
+    DUNLIN_ASSIGN(exempt_, find_exempt_definitions(follower_.db(), *catalog_, options_.bytes_max));
+    exempt_for_ = catalog_;
+    exempt_logged_ = logged;
+  }
+  return used - std::min(used, options_.bytes_max + exempt_.bytes);
 }
 
 // Gives up the oldest segments that cannot be compacted, such as those without definitions, so
@@ -348,10 +378,18 @@ ORDER BY s.id DESC)sql",
 }
 
 Result<void> Compactor::keep_bound(Job& job) {
-  constexpr std::uint64_t kShareAtOnce = 32;
   DUNLIN_ASSIGN(std::uint64_t excess, excess_bytes());
   over_bound_ = over_bound_ && excess > 0;
-  if (excess == 0) return {};
+  if (excess == 0) {
+    tolerated_ = 0;
+    options_.on_burst(std::nullopt);
+    return {};
+  }
+  // A burst may stay for a day, and each look at it reads the index of all chunks.
+  if (tolerated_ > 0 && now_ < tolerated_at_ + seconds(60) &&
+      std::max(excess, tolerated_) - std::min(excess, tolerated_) < options_.bytes_max / 64)
+    return {};
+  tolerated_ = 0;
   DUNLIN_TRY(compact_head(job, Haste::all));
   DUNLIN_TRY(discard_stuck(job));
   DUNLIN_ASSIGN(const std::int64_t of_ranges,
@@ -368,11 +406,20 @@ Result<void> Compactor::keep_bound(Job& job) {
     // If other things fill the file, the last readings would go in vain.
     const std::uint64_t least = options_.bytes_max / 16;
     over_bound_ = excess > 0 && (!took || loaded(of_chunks) <= least);
-    if (excess == 0 || over_bound_) return {};
-    // Chunks take more room than their bytes, so half of the excess at a time avoids taking too
-    // much.
-    DUNLIN_ASSIGN(took, expire_by_size(job, std::min(excess / 2 + options_.bytes_max / kShareAtOnce,
-                                                     loaded(of_chunks) / 2)));
+    if (excess == 0 || over_bound_) {
+      options_.on_burst(std::nullopt);
+      return {};
+    }
+    if (!paused_until_) paused_until_ = now_ + options_.warning_time;
+    if (now_ < *paused_until_) return {};
+    DUNLIN_ASSIGN(const SizeExpiry done, expire_by_size(job, excess, loaded(of_chunks) / 2));
+    options_.on_burst(done.burst);
+    took = done.took;
+    if (!took && done.burst) {
+      tolerated_ = excess;
+      tolerated_at_ = now_;
+      return {};
+    }
     DUNLIN_TRY(settle(job));
   }
 }
@@ -391,6 +438,8 @@ Result<void> Compactor::find_repeats(Job& job) {
 Result<void> Compactor::tick(Instant now, UtcMicros utc, const std::stop_token& stop) {
   now_ = now;
   stop_ = stop;
+  // Without compaction, heavy writers stall, so the file does not grow much meanwhile.
+  if (paused_until_ && now < *paused_until_) return {};
   const auto work = [this](Job& job) -> Result<void> {
     for (; !newest_.empty() && newest_.front().first + kSettle <= now_; newest_.pop_front())
       DUNLIN_TRY(count_arrivals(newest_.front().second));
@@ -453,6 +502,7 @@ std::vector<Problem> Compactor::problems() const {
                    "Definitions, tables and indexes take the room.",
                    "Raise max_bytes in [storage]."});
   }
+  if (exceeds_bound_ && exempt_.bytes > 0) all.push_back(problem_of(exempt_));
   for (const std::string& device : repeating_) {
     all.push_back(
         {Problem::Severity::warning, "readings_repeated",

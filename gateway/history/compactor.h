@@ -2,6 +2,7 @@
 
 #include "common/base/problem.h"
 #include "common/series/follower.h"
+#include "gateway/history/definitions.h"
 #include "gateway/history/job.h"
 
 namespace dunlin::gateway::history {
@@ -27,7 +28,8 @@ class Compactor {
   bool is_behind() const { return behind_; }
   // Returns the number of logs that tick() will work on, even if they get no more readings.
   std::size_t pending() const;
-  std::size_t logs() const { return logs_.size(); }  // each tick() visits that many logs
+  std::size_t logs() const { return logs_.size(); }             // each tick() visits that many logs
+  std::uint64_t exempt_bytes() const { return exempt_.bytes; }  // max_bytes does not count them
   std::vector<Problem> problems() const;
 
  private:
@@ -83,7 +85,14 @@ class Compactor {
   std::map<std::int64_t, Log> logs_;                     // by row id
   std::optional<Duration> expired_, thinned_;            // when that was last done, in running time
   std::optional<Instant> limited_, marked_;
-  std::ptrdiff_t marked_purges_ = 0;  // the number of purges at `marked_`
+  std::ptrdiff_t marked_purges_ = 0;     // the number of purges at `marked_`
+  std::optional<Instant> paused_until_;  // see Options::warning_time
+  std::uint64_t tolerated_ = 0;          // the bytes by which a burst exceeds the bound
+  Instant tolerated_at_{};
+  ExemptDefinitions exempt_;
+  std::weak_ptr<const Catalog> exempt_for_;
+  std::uint64_t exempt_logged_ = 0;  // the bytes of all logs of metadata at that count
+  bool exceeds_bound_ = false;       // with the exempt definitions
   std::optional<Instant> repeats_read_;
   std::set<std::string> repeating_;  // the devices that may have sent readings twice
   bool behind_ = false, freed_ = true, over_bound_ = false;

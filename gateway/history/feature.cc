@@ -13,6 +13,7 @@
 #include "gateway/history/compactor.h"
 #include "gateway/history/peer_link.h"
 #include "gateway/history/scrubber.h"
+#include "gateway/retention/room.h"
 #include "gateway/retention/rules.h"
 
 namespace dunlin::gateway {
@@ -29,7 +30,10 @@ const char* test_pack_file() {
 class Compaction {
  public:
   explicit Compaction(Context& context)
-      : context_(context), rules_(*context.find<retention::Rules>()), thread_(start()) {}
+      : context_(context),
+        rules_(*context.find<retention::Rules>()),
+        exempt_(*context.find<retention::ExemptRoom>()),
+        thread_(start()) {}
   std::size_t pending() const { return pending_; }
 
  private:
@@ -56,12 +60,37 @@ class Compaction {
     options.may_truncate = std::bind_front(&history::Copier::may_truncate, &peers_->copier());
     options.release = std::bind_front(&node::Disk::truncate, &disk);
     options.may_expire = context_.config().database.may_expire;
-    options.on_flood = [this, self = disk.options().node](const Writer& writer) {
-      context_.problems().share_exceeded(
-          node::excess_of_writer(writer, self, "max_bytes, so its own oldest readings go first"));
+    options.self = disk.options().node;
+    options.on_burst = std::bind_front(&Compaction::respond_to, this);
+    // A stalled request waits twice as long, so none fails for this.
+    if (test_pack_file() == nullptr) options.warning_time = std::chrono::seconds(10);
+    options.on_split = [this](const std::string& stream) {
+      context_.problems().set(
+          "points",
+          Problem{Problem::Severity::warning, "points_split",
+                  "Some points of " + foreign_text(stream) +
+                      " show as several rows, because their writers have too many fields.",
+                  "Write all their fields again with one token. A restart ends this warning."});
     };
     DUNLIN_ASSIGN(compactor_, history::Compactor::open(context_.log_path(), std::move(options)));
     return {};
+  }
+
+  void respond_to(const std::optional<history::Burst>& burst) {
+    using enum history::Burst::Response;
+    node::Disk& disk = context_.disk();
+    const NodeId& self = disk.options().node;
+    std::optional<Writer> refused;
+    if (burst && burst->response == refuse)
+      refused = burst->writer.node == self ? burst->writer : Writer{burst->writer.node};
+    disk.refuse(refused);
+    if (!burst) return;
+    context_.problems().share_exceeded(node::excess_of_writer(
+        burst->writer, self,
+        burst->response == take_own
+            ? std::string("max_bytes, so its own oldest readings go first")
+            : std::string(refused ? "max_bytes, so its writes are refused" : "max_bytes") +
+                  ". Within a day, the oldest readings of all writers will make room"));
   }
 
   // A failed step is repeated, and must not hold up compaction.
@@ -107,6 +136,7 @@ class Compaction {
       const Result<void> done = tick(stop);
       if (stop.stop_requested()) return;
       std::vector<Problem> problems = compactor_ ? compactor_->problems() : std::vector<Problem>();
+      if (compactor_) exempt_.bytes = compactor_->exempt_bytes();
       retries = done.ok() ? 0 : retries + 1;
       const bool fails =
           !done.ok() && (done.error().code != Errc::backpressure || retries > kRetriesMax);
@@ -138,6 +168,7 @@ class Compaction {
                                 return context_.disk().use_store(task, false);
                               }};
   retention::Rules& rules_;
+  retention::ExemptRoom& exempt_;
   query::RetentionRules followed_;
   std::optional<history::Compactor> compactor_;
   std::atomic<std::size_t> pending_ = 1;

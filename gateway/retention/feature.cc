@@ -87,7 +87,10 @@ Result<void> add_bypassed_policies(storage::Connection& db, const RetentionRules
 class Monitor {
  public:
   Monitor(Context& context, Rules& rules)
-      : context_(context), rules_(rules), thread_(std::bind_front(&Monitor::run, this)) {}
+      : context_(context),
+        rules_(rules),
+        exempt_(*context.find<ExemptRoom>()),
+        thread_(std::bind_front(&Monitor::run, this)) {}
 
   void add_status(feature::Status& status) {
     const Room::Use now = use();
@@ -120,8 +123,8 @@ class Monitor {
   Room::Use use() const {
     const node::DiskState disk = context_.node().disk_state();
     const node::DiskOptions& options = context_.disk().options();
-    return {disk.database_bytes, options.retain_bytes,
-            disk.disk_free - std::min(disk.disk_free, options.free_min)};
+    return {disk.database_bytes - std::min(disk.database_bytes, exempt_.bytes.load()),
+            options.retain_bytes, disk.disk_free - std::min(disk.disk_free, options.free_min)};
   }
 
   Result<void> read_gaps(storage::Connection& db) {
@@ -184,6 +187,7 @@ class Monitor {
 
   Context& context_;
   Rules& rules_;
+  const ExemptRoom& exempt_;
   std::optional<storage::Connection> db_;
   std::mutex mutex_;
   Room room_;
@@ -204,6 +208,7 @@ Feature retention_feature(config::Table&) {
   return {.prepare = prepare, .start = [](Context& context) -> Result<void> {
             retention::Rules& rules = context.keep(std::make_unique<retention::Rules>(context));
             retention::add_endpoints(context, rules);
+            context.keep(std::make_unique<retention::ExemptRoom>());
             Monitor& monitor = context.keep(std::make_unique<Monitor>(context, rules));
             context.on_status(std::bind_front(&Monitor::add_status, &monitor));
             context.on_metrics(std::bind_front(&Monitor::add_metrics, &monitor));

@@ -1,11 +1,17 @@
 #pragma once
 
+#include <atomic>
 #include <deque>
 
 #include "common/base/problem.h"
 #include "common/storage/history_records.h"
 
 namespace dunlin::gateway::retention {
+
+// The bytes of the file that do not count against max_bytes. Compaction sets them.
+struct ExemptRoom {
+  std::atomic<std::uint64_t> bytes = 0;
+};
 
 // Forecasts when the disk or max_bytes will be full, and says what max_bytes has deleted. It does
 // no I/O. Not thread-safe.

@@ -144,6 +144,12 @@ bool defines(const query::Catalog::Log& log, const std::set<std::string>& stream
   });
 }
 
+// A purge may have taken the definitions of its streams before the output has followed it.
+bool concerns_log(const Correction& correction, const query::Catalog::Log& log,
+                  const std::set<std::string>& streams) {
+  return defines(log, streams, false) || (correction.purged && log.purged && !streams.empty());
+}
+
 bool has_points(const query::Catalog& catalog, const std::set<std::string>& streams) {
   return std::ranges::any_of(catalog.logs(),
                              [&](const auto& log) { return defines(log, streams, true); });
@@ -370,7 +376,8 @@ Result<void> Correcting::plan(Due& due, const Entries& in_time, const ProgressBy
   for (const auto& [id, stored] : pass.logs) {
     const query::Catalog::Log* const log = pass.probe->catalog().find(id);
     const auto sent = progress.find(id);
-    if (log == nullptr || stored.excluded || sent == progress.end() || !defines(*log, taken, false))
+    if (log == nullptr || stored.excluded || sent == progress.end() ||
+        !concerns_log(correction, *log, taken))
       continue;
     const bool widened = !correction.entries.empty() && defines(*log, taken, true);
     if (!widened && !pass.probe->selects(correction, id)) continue;
@@ -527,7 +534,7 @@ Result<Correcting::Unsent> Correcting::unsent_of(const Due& due) {
   for (auto& [id, entries] : all) {
     const query::Catalog::Log* const log = pass.probe->catalog().find(id);
     if (!pass.probe->selects(correction, id) ||
-        (log != nullptr && !defines(*log, due.streams, false)))
+        (log != nullptr && !concerns_log(correction, *log, due.streams)))
       continue;
     const auto head = correction.heads.find(id);
     if (!correction.entries.empty()) entries = both(entries, correction.entries.at(id));

@@ -184,7 +184,7 @@ std::optional<std::size_t> StoredLogs::add(const query::FollowedSegment& segment
     timed = timed && (part.started || !segment.fresh.contains(part.seq));
   }
   // The catalog leaves out a definition of compacted readings only after they are gone.
-  if (defined < segment.readings && log != nullptr && log->over_quota &&
+  if (defined < segment.readings && log != nullptr && (log->over_quota || log->purged) &&
       !catalog_->over_quota().contains(log->log.node)) {
     const auto covered = storage::History(follower_.db()).coverage(log->id);
     if (covered.ok() && covered->entries.contains(segment.interval)) defined = segment.readings;

@@ -25,7 +25,7 @@ inline bool is_within_share(std::size_t own, std::size_t all) {
 inline constexpr char kDefinitionsShare[] = "definitions_share";  // the reason of a token's refusal
 // Queries, rules and sinks ignore the further definitions of one node, counted over all its epochs.
 inline constexpr std::size_t kOriginDefinitionsMax = 12 << 20;
-// Definitions of a schema that the node has had before take no quota, but 96 bytes of memory each.
+// Definitions of a schema that the node has had before take no quota, but 8 bytes of memory each.
 inline constexpr std::size_t kRepeatedDefinitionsMax = 2'000'000;
 
 inline std::size_t definition_cost(const Field& field) {

@@ -176,7 +176,7 @@ Result<void> ExportPage::open(Snapshot& snapshot) {
 Result<void> ExportPage::select_devices(Snapshot& snapshot) {
   std::set<NodeId> authors;
   Texts known;
-  for (const auto& [index, id] : fields.stream->definitions) {
+  for (const auto& [index, id] : snapshot.catalog->definitions_of(*fields.stream)) {
     const Catalog::Log& log = snapshot.catalog->logs()[index];
     authors.insert(log.log.node);
     if (!wanted_devices.empty()) {

@@ -200,7 +200,7 @@ bool Measurement::has_deletions() const {
 const Measurement::Declared& Measurement::declared() const {
   if (declared_) return *declared_;
   declared_ = Declared{};
-  for (const auto& [index, id] : stream_->definitions) {
+  for (const auto& [index, id] : session_->context.catalog->definitions_of(*stream_)) {
     const Catalog::Log& log = session_->context.catalog->logs()[index];
     declared_->shapes.insert(log.definitions->at(id));
     declared_->by_others = declared_->by_others || log.node != session_->request.self;

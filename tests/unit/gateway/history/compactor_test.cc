@@ -1,6 +1,7 @@
 #include "gateway/history/compactor.h"
 
 #include <gmock/gmock.h>
+#include <malloc.h>
 #include <rapidcheck/gtest.h>
 
 #include "common/base/random.h"
@@ -158,6 +159,31 @@ TEST_F(HistoryTest, DefinitionsTakeQuotaOnlyWhileReadingsUseThem) {
   EXPECT_TRUE(is_loaded(last)) << "a reading needs no compaction to get its definition back";
 }
 
+TEST_F(HistoryTest, ARepeatedDefinitionTakesFewBytesOfMemory) {
+  constexpr std::uint64_t kStreams = 400, kStarts = 25;
+  const auto memory_after_starts = [this](std::uint64_t first) {
+    for (std::uint64_t epoch = first; epoch < first + kStarts; ++epoch) {
+      origin_.set_epoch(epoch);
+      for (std::uint64_t id = 1; id <= kStreams; ++id) {
+        const StreamSchema schema{"stream" + std::to_string((id + epoch) % kStreams),
+                                  {{"v", FieldType::int64}}};
+        origin_.append(kControlTrack, {Define{id, 1, schema}});
+      }
+      origin_.flush(kControlTrack);
+      origin_.append({storage::fleet::integers(kStreams - epoch, {{kStart, {1}}})});
+      origin_.flush();
+    }
+    storage::Connection db = storage::open_log_file(path_).value();
+    auto catalog = Catalog::load(db).value();
+    const std::size_t with = ::mallinfo2().uordblks;
+    catalog.reset();
+    return with - ::mallinfo2().uordblks;
+  };
+  const std::size_t before = memory_after_starts(100);
+  EXPECT_LE(memory_after_starts(200), before + 16 * kStreams * kStarts);
+  EXPECT_EQ(answer("SELECT sum(v) FROM stream0"), "50");
+}
+
 TEST_F(HistoryTest, WaitsUntilALogHasEnoughReadingsOrGoesQuiet) {
   Compactor compactor = *test::open_compactor(*store_);
   Instant now{};
@@ -303,9 +329,27 @@ class HistorySharesTest : public HistoryTest {
     pack({.bytes_max = 1'000'000});
     std::set<Writer> floods;
     const std::uint64_t bound = *store_->used_bytes() - 40'000;
-    pack({.bytes_max = bound, .on_flood = [&](const Writer& writer) { floods.insert(writer); }});
+    pack({.bytes_max = bound, .on_burst = [&](const std::optional<Burst>& burst) {
+            if (burst) floods.insert(burst->writer);
+          }});
     EXPECT_LE(*store_->used_bytes(), bound);
     return floods;
+  }
+  // Stores nine old days, and returns a bound that they just fit.
+  std::uint64_t fill_hall() {
+    for (int day = 1; day <= 9; ++day) write_noise(day, "hall", 4000);
+    pack({.bytes_max = 700'000});
+    EXPECT_TRUE(store_->pass(2 * kDay, {}).ok());
+    define_for_token(origin_, 2);
+    return *store_->used_bytes();
+  }
+  std::optional<Burst::Response> response_of(const NodeId& self, std::uint64_t bound) {
+    std::optional<Burst::Response> response;
+    const auto note = [&](const std::optional<Burst>& burst) {
+      response = burst ? std::optional(burst->response) : std::nullopt;
+    };
+    pack({.bytes_max = bound, .self = self, .on_burst = note});
+    return response;
   }
   std::string in_hall() { return answer("SELECT count(*) FROM air WHERE room = 'hall'"); }
 };
@@ -318,6 +362,52 @@ TEST_F(HistorySharesTest, AFloodOfATokenPushesOutOnlyItsOwnReadings) {
   for (int day = 10; day < 17; ++day) write_noise(origin_, 2, day, "junk", 4000);
   EXPECT_TRUE(squeeze().contains({origin_.log().node, "token2"}));
   EXPECT_EQ(in_hall(), "36000");
+}
+
+TEST_F(HistorySharesTest, AFullBoundRefusesAFloodAndDeletesNothingForADay) {
+  const std::uint64_t bound = fill_hall();
+  const NodeId self = origin_.log().node;
+  write_noise(origin_, 2, 10, "junk", 4000);
+  pack({.bytes_max = bound, .self = self});
+  EXPECT_EQ(response_of(self, *store_->used_bytes() - 10'000), Burst::Response::tolerate);
+  for (int day = 11; day < 15; ++day) write_noise(origin_, 2, day, "junk", 4000);
+  EXPECT_EQ(response_of(self, bound), Burst::Response::refuse);
+  EXPECT_EQ(answer("SELECT count(*) FROM air"), "56000");
+
+  ASSERT_TRUE(store_->pass(2 * kDay, {}).ok());
+  EXPECT_EQ(response_of(self, bound), std::nullopt);
+  EXPECT_LE(*store_->used_bytes(), bound);
+  EXPECT_EQ(answer("SELECT count(*) FROM air WHERE room = 'junk'"), "20000");
+}
+
+TEST_F(HistorySharesTest, AFloodAmongTheReadingsOfAnotherTakesNoneAlong) {
+  const std::uint64_t bound = fill_hall();
+  for (int day = 1; day <= 6; ++day) write_noise(origin_, 2, day, "hall", 4000);
+  EXPECT_EQ(response_of(NodeId{}, bound), Burst::Response::refuse);
+  EXPECT_EQ(in_hall(), "60000");
+}
+
+TEST_F(HistorySharesTest, TheFirstDeletionWaitsForTheWarning) {
+  Compactor compactor = *test::open_compactor(
+      *store_, {.bytes_max = fill_hall() - 100'000, .warning_time = seconds(10)});
+  for (const int second : {0, 9, 10}) {
+    EXPECT_EQ(in_hall(), "36000");
+    ASSERT_TRUE(compactor.tick(Instant() + seconds(second), utc_now()).ok());
+  }
+  EXPECT_NE(in_hall(), "36000");
+}
+
+TEST_F(HistorySharesTest, ReportsAPointThatRemainsTwoRows) {
+  for (const std::uint64_t id : {2U, 3U}) {
+    origin_.define(
+        id, id,
+        {"tank",
+         {{"f" + std::to_string(id), FieldType::int64, "", 0}, {"_db", FieldType::tag, "", 0}}});
+    write_noise(origin_, id, 1, "home", 1);
+  }
+  std::string split;
+  pack({.on_split = [&](const std::string& stream) { split = stream; }});
+  EXPECT_EQ(split, "tank");
 }
 
 TEST_F(HistorySharesTest, ADeviceGainsNothingByInventingTokens) {
