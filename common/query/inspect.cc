@@ -119,7 +119,7 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
       const Table latest,
       reader.query(
           "SELECT node, epoch, id, min(node), name, of_token FROM (SELECT *, max(version),"
-          " iif(substr(definition, 1, 1) = x'86', definition, NULL) AS of_token FROM streams"
+          " iif(substr(definition, 1, 1) > x'85', definition, NULL) AS of_token FROM streams"
           " WHERE ?1 IN ('', present_node(lower(hex(node))))"
           " AND present_definition(node, epoch, id)"
           " GROUP BY name, node, of_token)"

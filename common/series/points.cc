@@ -222,6 +222,11 @@ void PointReplay::merge_point(std::span<Write* const> writes, bool copy) {
     if (!holder.filled) continue;
     holder.write->gone = false;
     holder.write->source->changes[holder.change].drop = false;
+    const Write& last = *writes.front();
+    if (holder.write != &last &&
+        holder.write->source->log->log.node == last.source->log->log.node &&
+        holder.write->columns->shape->written == last.columns->shape->written)
+      split_ = last.columns->shape->stream;
   }
 }
 

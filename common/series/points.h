@@ -28,6 +28,8 @@ class PointReplay {
   // With `copy`, a value that a later write inherits also stays where it is. That is for readers
   // that may take the later write as it was written.
   Result<std::vector<std::size_t>> run(bool copy);
+  // Returns a stream in which run() has left a point of one node as several rows, or null.
+  const Catalog::Stream* split() const { return split_; }
 
  private:
   struct Source {
@@ -68,6 +70,7 @@ class PointReplay {
   std::size_t replaced_ = 0;   // so many own writes are sure to disappear
   std::map<std::string, int> names_;
   std::map<std::pair<const Catalog::Shape*, std::size_t>, std::vector<int>> names_of_;
+  const Catalog::Stream* split_ = nullptr;
   std::optional<Error> failure_;
 };
 

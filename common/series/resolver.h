@@ -59,6 +59,8 @@ class Resolver {
   Result<std::vector<TaggedHours>> rollups(const Chunk& chunk);
   void note_gap(const Chunk& chunk, storage::Gap::Reason reason);
   void allow_replaced_points(bool allow) { as_written_ = allow; }  // see ScanFilter::as_written
+  // `tell` learns the names of the streams of PointReplay::split().
+  void on_split(std::function<void(const std::string&)> tell) { on_split_ = std::move(tell); }
 
  private:
   // A head segment, or a chunk of mixed series.
@@ -121,6 +123,7 @@ class Resolver {
   const WantedFields all_;
   const bool head_;
   bool as_written_ = false;
+  std::function<void(const std::string&)> on_split_;
   std::map<std::string_view, Device> devices_;  // by node; filled at the first point
   std::unordered_map<std::int64_t, std::shared_ptr<const Digest>> digests_;  // by Mixed::key()
   std::size_t digest_bytes_ = 0;

@@ -81,7 +81,8 @@ Result<void> Job::commit_if_large() {
 }
 
 query::Resolver& Job::resolver() {
-  if (!resolver_) resolver_.emplace(snapshot_, query::WantedFields(), false);
+  if (!resolver_)
+    resolver_.emplace(snapshot_, query::WantedFields(), false).on_split(options.on_split);
   return *resolver_;
 }
 

@@ -249,6 +249,8 @@ TEST(Write, ATokenTakesOnlyItsShareOfStreamsAndFields) {
   ASSERT_TRUE(house("tank t=1,u=5 1") && thief("tank" + fields(0, 64) + " 2"));
   ASSERT_EQ(post(gateway, kSeconds, "tank t=3 1").status, 204);
   EXPECT_EQ(gateway.sql_integer("SELECT count(t + u) FROM tank"), 1);
+  ASSERT_TRUE(house("tank w=1 2"));
+  EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM tank"), 2) << "a wide point is one row, too";
   for (int version = 0; version < 3; ++version) {
     std::string lines;
     for (int i = 0; i < 50; ++i)

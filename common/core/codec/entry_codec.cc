@@ -1,5 +1,7 @@
 #include "common/core/codec/entry_codec.h"
 
+#include <algorithm>
+#include <functional>
 #include <string>
 
 #include "common/base/check.h"
@@ -28,7 +30,7 @@ struct OpEncoder {
     w.bytes(op.hash);
   }
   void operator()(const Define& op) {
-    w.array(op.token.empty() ? 5 : 6);
+    w.array(!op.adopted.empty() ? 7 : op.token.empty() ? 5 : 6);
     w.uint(Define::kCode);
     w.uint(op.id);
     w.uint(op.version);
@@ -41,7 +43,8 @@ struct OpEncoder {
       w.text(field.unit);
       w.uint(field.decimals);
     }
-    if (!op.token.empty()) w.text(op.token);
+    if (!op.token.empty() || !op.adopted.empty()) w.text(op.token);
+    if (!op.adopted.empty()) w.bytes(op.adopted);
   }
   void operator()(const Samples& op) {
     w.array(4);
@@ -150,6 +153,18 @@ Result<Op> decode_define_with_token(CborReader& r) {
   std::string& token = std::get<Define>(op).token;
   DUNLIN_ASSIGN(token, read_name(r, "token name"));
   if (token.empty()) return r.error(Errc::malformed, "an empty token name");
+  return op;
+}
+
+Result<Op> decode_define_with_adopted(CborReader& r) {
+  DUNLIN_ASSIGN(Op op, decode_define(r));
+  Define& define = std::get<Define>(op);
+  DUNLIN_ASSIGN(define.token, read_name(r, "token name"));
+  DUNLIN_ASSIGN(const ByteView places, r.bytes());
+  if (places.empty() || places.back() >= define.schema.fields.size() ||
+      std::adjacent_find(places.begin(), places.end(), std::greater_equal<>()) != places.end())
+    return r.error(Errc::malformed, "places of adopted fields");
+  define.adopted.assign(places.begin(), places.end());
   return op;
 }
 
@@ -270,11 +285,15 @@ struct Layout {
   std::uint64_t items;
   Result<Op> (*decode)(CborReader&);
 };
-constexpr Layout kLayouts[] = {
-    {Open::kCode, 3, decode_open},     {Seal::kCode, 5, decode_seal},
-    {Define::kCode, 5, decode_define}, {Samples::kCode, 4, decode_samples},
-    {Lost::kCode, 4, decode_lost},     {TimeAnchor::kCode, 6, decode_time_anchor},
-    {Revoke::kCode, 5, decode_revoke}, {Define::kCode, 6, decode_define_with_token}};
+constexpr Layout kLayouts[] = {{Open::kCode, 3, decode_open},
+                               {Seal::kCode, 5, decode_seal},
+                               {Define::kCode, 5, decode_define},
+                               {Samples::kCode, 4, decode_samples},
+                               {Lost::kCode, 4, decode_lost},
+                               {TimeAnchor::kCode, 6, decode_time_anchor},
+                               {Revoke::kCode, 5, decode_revoke},
+                               {Define::kCode, 6, decode_define_with_token},
+                               {Define::kCode, 7, decode_define_with_adopted}};
 
 }  // namespace
 

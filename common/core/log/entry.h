@@ -53,6 +53,8 @@ struct Define {
   // The name of the access token whose readings use this definition, or "". Each token has its own
   // versions of a stream, so every stored reading has a known writer (log/writer.h).
   std::string token = {};
+  // The places of the fields that the writer has only adopted from others, in ascending order.
+  Bytes adopted = {};
   bool operator==(const Define&) const = default;
 };
 

@@ -2,11 +2,14 @@
 
 #include <algorithm>
 #include <array>
+#include <set>
 
 #include "common/base/utf8.h"
 #include "common/core/codec/cbor.h"
 #include "common/core/codec/entry_codec.h"
 #include "common/core/log/limits.h"
+#include "common/core/log/points.h"
+#include "common/core/log/stream_quota.h"
 
 namespace dunlin::replication {
 
@@ -131,6 +134,41 @@ Result<void> check_limits(const StreamSchema& next) {
   return {};
 }
 
+std::set<std::string_view> field_names_of(const StreamSchema& schema) {
+  std::set<std::string_view> names;
+  for (const Field& field : schema.fields) names.insert(field.name);
+  return names;
+}
+
+bool is_adopted(const Define& define, std::size_t place) {
+  return std::ranges::binary_search(define.adopted, static_cast<std::uint8_t>(place));
+}
+
+void add_adopted(Define& define, const Field& field) {
+  define.adopted.push_back(static_cast<std::uint8_t>(define.schema.fields.size()));
+  define.schema.fields.push_back(field);
+}
+
+// Keeps the adopted fields that are still `offered` and leave room. The incoming ones become own.
+Define review_adopted(const Define& latest, const StreamSchema& incoming,
+                      const std::set<std::string_view>& offered) {
+  const std::vector<Field>& fields = latest.schema.fields;
+  std::set<std::string_view> own = field_names_of(incoming);
+  for (std::size_t i = 0; i < fields.size(); ++i) {
+    if (!is_adopted(latest, i)) own.insert(fields[i].name);
+  }
+  Define out{latest.id, latest.version, {latest.schema.name, {}}, latest.token};
+  for (std::size_t i = 0; i < fields.size(); ++i) {
+    if (is_adopted(latest, i) && !offered.contains(fields[i].name)) continue;
+    if (own.contains(fields[i].name)) {
+      out.schema.fields.push_back(fields[i]);
+    } else if (own.size() + out.adopted.size() < kFieldsMax) {
+      add_adopted(out, fields[i]);
+    }
+  }
+  return out;
+}
+
 }  // namespace
 
 Result<StreamMapping> map_stream(const StreamSchema& incoming, const Rows& rows,
@@ -181,6 +219,49 @@ Result<StreamMapping> map_stream(const StreamSchema& incoming, const Rows& rows,
     const int shift = next.fields[mapping.positions[i]].decimals - incoming.fields[i].decimals;
     mapping.shifts.push_back(shift);
     mapping.identity = mapping.identity && mapping.positions[i] == i && shift == 0;
+  }
+  return mapping;
+}
+
+Result<StreamMapping> map_shared_stream(const StreamSchema& incoming, const Rows& rows,
+                                        const Define& latest, std::uint64_t next_id,
+                                        std::vector<const Define*> others, bool adopts) {
+  constexpr std::size_t kCostMax = 32 * 1024;  // enough for all fields, unless their names are long
+  constexpr std::uint8_t kAdoptedDecimalsMax = 6;  // with more, ordinary numbers would overflow
+  if (others.empty() && latest.adopted.empty()) return map_stream(incoming, rows, latest, next_id);
+  // Small schemas go first, so that a wide one does not crowd them out.
+  std::ranges::stable_sort(others, {}, [](const Define* each) {
+    return each->schema.fields.size() - each->adopted.size();
+  });
+  std::vector<const Field*> offers;
+  std::set<std::string_view> offered;
+  for (const Define* const other : others) {
+    for (std::size_t i = 0; i < other->schema.fields.size(); ++i) {
+      const Field& field = other->schema.fields[i];
+      if (field.type != FieldType::tag && !is_adopted(*other, i) &&
+          offered.insert(field.name).second)
+        offers.push_back(&field);
+    }
+  }
+  DUNLIN_ASSIGN(StreamMapping mapping,
+                map_stream(incoming, rows, review_adopted(latest, incoming, offered), next_id));
+  Define& next = mapping.latest;
+  for (const Field& field : next.schema.fields) offered.erase(field.name);
+  if (adopts && std::ranges::count(next.schema.fields, kDatabaseTag, &Field::name) > 0) {
+    std::size_t cost = definition_cost(next.schema);
+    for (const Field* const field : offers) {
+      if (!offered.contains(field->name)) continue;
+      cost += definition_cost(*field);
+      if (cost > kCostMax || next.schema.fields.size() >= kFieldsMax) break;
+      add_adopted(next, *field);
+      next.schema.fields.back().decimals = std::min(field->decimals, kAdoptedDecimalsMax);
+      mapping.identity = false;
+    }
+  }
+  if (!mapping.defines && next.schema != latest.schema) {
+    mapping.defines = true;
+    next.id = next_id;
+    next.version += 1;
   }
   return mapping;
 }

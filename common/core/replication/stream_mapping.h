@@ -27,6 +27,14 @@ struct StreamMapping {
 Result<StreamMapping> map_stream(const StreamSchema& incoming, const Rows& rows,
                                  const Define& latest, std::uint64_t next_id);
 
+// Does the same for a stream of which `others` are the latest definitions of the other writers.
+// The writes of a point merge into one row only if the last one's schema has all their fields. So a
+// writer of points `adopts` the fields of the others. It drops those that it has not used when it
+// needs their room, or when no other writer has them any more.
+Result<StreamMapping> map_shared_stream(const StreamSchema& incoming, const Rows& rows,
+                                        const Define& latest, std::uint64_t next_id,
+                                        std::vector<const Define*> others, bool adopts);
+
 // Makes a mapping that `defines` use an earlier definition with the same schema, if there is one.
 // Otherwise two sources that disagree whether a name is a tag would fill the log with definitions.
 void reuse_definition(StreamMapping& mapping, const std::vector<Define>& earlier);

@@ -34,6 +34,9 @@ std::vector<EntryCase> entry_cases() {
       {"define_token",
        "Define 3, version 1: air(t) of the token mast",
        {2, hlc, {Define{3, 1, {"air", {{"t"}}}, "mast"}}}},
+      {"define_adopted",
+       "Define 3, version 1: air(t) without a token, where t is adopted",
+       {2, hlc, {Define{3, 1, {"air", {{"t"}}}, "", {0}}}}},
       {"samples",
        "Samples of stream 1: two rows of decimal, float64, bool, text",
        {4, hlc, {test::greenhouse_samples()}}},
@@ -125,9 +128,12 @@ TEST(EntryCodec, KeepsOperationsWithExtraFieldsAndRefusesMissingFields) {
   for (const EntryCase& c : entry_cases()) {
     for (const Op& op : c.entry.ops) {
       if (std::holds_alternative<UnknownOp>(op)) continue;
-      // The token of a Define is optional, so extra fields follow it.
+      // The last items of a Define are optional, so extra fields follow them.
       const auto with_token = [](Op changed, const char* token) {
-        if (auto* const define = std::get_if<Define>(&changed)) define->token = token;
+        if (auto* const define = std::get_if<Define>(&changed)) {
+          define->token = token;
+          define->adopted = Bytes(define->token.empty() ? 0 : 1);
+        }
         return op_bytes(changed);
       };
       const Bytes bytes = with_token(op, "");

@@ -41,5 +41,25 @@ TEST(StreamMapping, ATagMustBeText) {
   EXPECT_EQ(row_sizes(mapping, rows).error().code, Errc::invalid_argument);
 }
 
+TEST(StreamMapping, AdoptedFieldsGiveWayAndEndWithTheirSource) {
+  Define other{1, 1, {"air", {}}, "garden"}, own;
+  for (int i = 0; i < 256; ++i) other.schema.fields.push_back({"j" + std::to_string(i)});
+  const auto write = [&](const std::string& field) {
+    const StreamSchema point{"air", {{"_db", FieldType::tag}, {field}}};
+    const StreamMapping mapping =
+        map_shared_stream(point, Rows(2), own, own.id + 2, {&other}, true).value();
+    own = mapping.latest;
+    return mapping.defines;
+  };
+  EXPECT_TRUE(write("t"));
+  EXPECT_EQ(own.adopted.size(), 254U);
+  EXPECT_TRUE(write("u"));
+  EXPECT_FALSE(write("j7"));
+  EXPECT_EQ(own.adopted.size(), 252U);
+  other.schema.fields.clear();
+  EXPECT_TRUE(write("t"));
+  EXPECT_EQ(own.schema, (StreamSchema{"air", {{"_db", FieldType::tag}, {"t"}, {"j7"}, {"u"}}}));
+}
+
 }  // namespace
 }  // namespace dunlin::replication
