@@ -60,6 +60,8 @@ class Disk {
   // Asks whether a client of a gateway may append about `bytes`, and charges them to its token.
   // Returns the errors of use_store() and of DiskShares::admit().
   Result<void> admit_client(const std::string& token, std::uint64_t bytes);
+  // Names the writer whose readings a gateway refuses while it exceeds its size limit.
+  void refuse(std::optional<Writer> writer) { shares_.refuse(std::move(writer)); }
 
   // Asks the replica to release segments that history has taken in, and does not wait for that.
   Result<void> truncate(std::vector<OldSegment> segments);

@@ -48,6 +48,11 @@ void DiskShares::charge(const Writer& writer, Kind kind, std::uint64_t bytes, In
   daily_.add(writer, bytes, now);
 }
 
+void DiskShares::refuse(std::optional<Writer> writer) {
+  const std::lock_guard lock(mutex_);
+  refused_ = std::move(writer);
+}
+
 Result<void> DiskShares::admit(const Writer& writer, Kind kind, const Room& room, Instant now) {
   // No share is smaller, so that nobody is blamed when another program fills the disk.
   constexpr std::uint64_t kShareMin = 4 << 20;
@@ -58,6 +63,8 @@ Result<void> DiskShares::admit(const Writer& writer, Kind kind, const Room& room
     if (metadata_.of(writer) <= std::max(all / 32, kShareMin)) return {};
     return Error{Errc::storage_full, "a node has used up today's share of metadata", kDiskShare};
   }
+  if (writer == refused_)
+    return {Errc::storage_full, "max_bytes is reached, and this writer has used up today's share"};
   // A file that is too large for another reason stalls no write, since waiting would not help.
   const std::uint64_t slack =
       std::max<std::uint64_t>(room.bound / 4, 2 << 20) * (burst_.is_heavy(writer) ? 1 : 2);

@@ -2,6 +2,7 @@
 
 #include <map>
 #include <mutex>
+#include <optional>
 
 #include "common/base/problem.h"
 #include "common/core/log/writer.h"
@@ -30,6 +31,8 @@ class DiskShares {
   // Returns `backpressure` while the writer must wait for compaction, and `storage_full` if it must
   // leave the rest of the room to others.
   Result<void> admit(const Writer& writer, Kind kind, const Room& room, Instant now);
+  // Refuses the readings of a writer until the next call.
+  void refuse(std::optional<Writer> writer);
 
  private:
   // Counts the bytes of each writer, and halves them once in each period.
@@ -46,6 +49,7 @@ class DiskShares {
   };
 
   std::mutex mutex_;
+  std::optional<Writer> refused_;
   Meter burst_{std::chrono::minutes(1)}, daily_{std::chrono::hours(24)};
   Meter metadata_{std::chrono::hours(24)};
 };

@@ -429,8 +429,7 @@ class Oldest {
 
 // Frees about `bytes` in the series of a writer, or of all. The newest raw readings keep an eighth
 // of the room, or half of that in a flood. Beyond that the oldest rollups go.
-Result<bool> take_oldest(Job& job, std::uint64_t bytes, const std::optional<HeavyWriter>& heavy,
-                         bool spares_others) {
+Result<bool> take_oldest(Job& job, std::uint64_t bytes, const std::optional<HeavyWriter>& heavy) {
   WriterLookup writers(job.db);
   const auto counts = [&](const ChunkInfo& chunk) -> Result<bool> {
     if (!heavy || chunk.log.node != heavy->writer.node) return !heavy;
@@ -441,7 +440,7 @@ Result<bool> take_oldest(Job& job, std::uint64_t bytes, const std::optional<Heav
     return chunk.has_readings() && !chunk.sparse ? counts(chunk) : Result<bool>(false);
   };
   Expiry expiry{{}, Expiry::How::roll_up_if_smaller, Gap::Reason::size};
-  if (spares_others) {
+  if (heavy) {
     expiry.held = [&](const ChunkInfo& chunk) -> Result<IntervalSet> {
       DUNLIN_ASSIGN(const bool own, counts(chunk));
       return own ? IntervalSet() : all_of(chunk.entries);
@@ -516,17 +515,33 @@ Result<void> expire_by_age(Job& job, const Retention& retention) {
   return {};
 }
 
-Result<bool> expire_by_size(Job& job, std::uint64_t bytes) {
+Result<SizeExpiry> expire_by_size(Job& job, std::uint64_t excess, std::uint64_t bytes_max) {
+  using enum Burst::Response;
+  // Chunks take more room than their bytes, so half of the excess at a time avoids taking too much.
+  const auto step = [&] { return std::min(excess / 2 + job.options.bytes_max / 32, bytes_max); };
+  const std::optional<NodeId>& self = job.options.self;
   DUNLIN_ASSIGN(const std::optional<HeavyWriter> heavy, find_heavy_writer(job));
+  SizeExpiry out;
   if (heavy) {
-    if (heavy->floods && job.options.on_flood) job.options.on_flood(heavy->writer);
-    // All writes of one hour of a series go together, so a token can hide among another's points.
-    for (const bool spares_others : {true, false}) {
-      DUNLIN_ASSIGN(const bool took, take_oldest(job, bytes, heavy, spares_others));
-      if (took) return true;
+    const Writer& writer = heavy->writer;
+    // Refusing a node would hold up its alerts, and its other tokens.
+    const bool is_own_token = writer.node == self && !writer.token.empty();
+    if (heavy->dominates || (heavy->floods && !is_own_token)) {
+      // This takes nothing where the writer's points lie among those of others.
+      DUNLIN_ASSIGN(out.took, take_oldest(job, step(), heavy));
+      if (out.took && heavy->floods) out.burst = Burst{writer, take_own};
+      if (out.took) return out;
+    }
+    const bool can_refuse = is_own_token || writer.node != self;
+    if (self && heavy->burst_bytes > 0 && (can_refuse || !heavy->floods)) {
+      out.burst = Burst{writer, heavy->floods ? refuse : tolerate};
+      // The pages of the file are not full, and the log keeps a tail.
+      excess -= std::min(excess, heavy->burst_bytes + heavy->burst_bytes / 2);
+      if (excess == 0) return out;
     }
   }
-  return take_oldest(job, bytes, std::nullopt, false);
+  DUNLIN_ASSIGN(out.took, take_oldest(job, step(), std::nullopt));
+  return out;
 }
 
 Result<void> limit_raw_bytes(Job& job, Track track, std::uint64_t bytes_max) {

@@ -21,6 +21,14 @@ struct Retention {
   std::function<bool()> is_current = [] { return true; };
 };
 
+// A writer that stores far more than before, and what a full bound does about it.
+struct Burst {
+  enum class Response { tolerate, refuse, take_own };
+  Writer writer;
+  Response response;
+  bool operator==(const Burst&) const = default;
+};
+
 struct Options {
   std::uint64_t bytes_max = 0;  // of the used pages of the file; 0: no limit
   std::map<Track, std::uint64_t> raw_bytes_max = {};
@@ -38,8 +46,15 @@ struct Options {
   std::function<bool(const LogId&, const Interval&)> may_truncate = {};
   // Retention by age keeps entries while this function returns false. May be empty.
   std::function<bool(const LogId&, const Interval&)> may_expire = {};
-  // Learns that `bytes_max` takes the readings of a writer that floods it. May be empty.
-  std::function<void(const Writer&)> on_flood = {};
+
+  // The gateway's own id. With it, `bytes_max` refuses floods and deletes nothing for a burst.
+  std::optional<NodeId> self = {};
+  // Learns of the burst that exceeds `bytes_max`, at least once a minute, or that there is none.
+  std::function<void(const std::optional<Burst>&)> on_burst = [](const auto&) {};
+  // All work pauses this long before `bytes_max` first deletes, so that the status warns before.
+  Duration warning_time = {};
+  // Learns of a stream in which the writes of a point remain several rows. May be empty.
+  std::function<void(const std::string&)> on_split = {};
 };
 
 }  // namespace dunlin::gateway::history

@@ -52,18 +52,20 @@ Result<std::optional<HeavyWriter>> find_heavy_writer(Job& job) {
     return {};
   };
   DUNLIN_TRY(job.history.for_each<ChunkInfo>(count, "SELECT record FROM history_index"));
-  std::optional<HeavyWriter> largest;
+  std::optional<HeavyWriter> heaviest;
   for (const bool whole_node : {false, true}) {
     for (const auto& [writer, own] : whole_node ? of_nodes : of_writers) {
       if (own.bytes == all.bytes) continue;
-      // A backlog is no flood, because its device has stored as much before.
-      if (own.recent > std::max({all.bytes / 8, own.bytes / 2, all.recent / 2}))
-        return std::optional(HeavyWriter{writer, whole_node, true});
-      if (!largest && own.bytes > all.bytes / 16 * 15)
-        largest = HeavyWriter{writer, whole_node, false};
+      // A backlog is no burst, because its device has stored as much before.
+      const bool bursts = own.recent > std::max({all.bytes / 64, own.bytes / 2, all.recent / 2});
+      const HeavyWriter found{writer, whole_node, bursts ? own.recent : 0,
+                              bursts && own.recent > all.bytes / 8,
+                              own.bytes > all.bytes / 16 * 15};
+      if (bursts) return std::optional(found);
+      if (!heaviest && found.dominates) heaviest = found;
     }
   }
-  return largest;
+  return heaviest;
 }
 
 // A series belongs to the writer of its oldest chunk.
@@ -71,10 +73,10 @@ Result<void> SeriesRoom::count_by_token() {
   counted_ = true;
   for (auto left = std::span(job_.catalog.logs()); !left.empty(); ++nodes_)
     left = left.subspan(job_.catalog.logs_of(left.front().log.node).size());
-  // Only the definitions of tokens have six items. A node without any needs no look at its chunks.
+  // The definitions of tokens have over five items. A node without any needs no look at its chunks.
   DUNLIN_ASSIGN(storage::Statement select, job_.db.cached(R"sql(
 SELECT stream, CASE WHEN EXISTS(
-    SELECT 1 FROM streams WHERE node = ?1 AND substr(definition, 1, 1) = x'86')
+    SELECT 1 FROM streams WHERE node = ?1 AND substr(definition, 1, 1) > x'85')
   THEN (SELECT i.record FROM history_index i WHERE i.series = s.id LIMIT 1) END
 FROM history_series s WHERE node = ?1 AND content = 2 AND NOT mixed)sql"));
   select.with(log_.node.bytes);

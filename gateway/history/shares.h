@@ -18,11 +18,13 @@ class WriterLookup {
   Writer writer_;
 };
 
-// A writer beyond its share of max_bytes. Its readings go before those of others.
+// A writer beyond its share of max_bytes.
 struct HeavyWriter {
   Writer writer;
-  bool whole_node;  // it stands for all tokens of its node
-  bool floods;      // it has taken that room within a day
+  bool whole_node;            // it stands for all tokens of its node
+  std::uint64_t burst_bytes;  // what it has stored within a day, if that is unusual
+  bool floods;                // those are over an eighth of all chunks
+  bool dominates;             // it has nearly all chunks
   bool includes(const Writer& other) const {
     return whole_node ? other.node == writer.node : other == writer;
   }

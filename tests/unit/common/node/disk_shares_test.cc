@@ -55,6 +55,14 @@ TEST_F(DiskSharesTest, AFloodStallsFirst) {
   EXPECT_EQ(fill("house"), 25);
 }
 
+TEST_F(DiskSharesTest, ARefusalHitsOneWriterUntilItEnds) {
+  shares_.refuse(Writer{{}, "flood"});
+  EXPECT_EQ(fill("flood", 1), 0);
+  EXPECT_EQ(fill("house", 1), 1);
+  shares_.refuse(std::nullopt);
+  EXPECT_EQ(fill("flood", 1), 1);
+}
+
 TEST_F(DiskSharesTest, MetadataTakesASmallPartOfABound) {
   room_.bound = 320 << 20;
   EXPECT_EQ(fill("flood", 100, Kind::metadata), 11);
