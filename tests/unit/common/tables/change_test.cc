@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "common/core/codec/entry_codec.h"
+#include "common/tables/operator_mark.h"
 #include "tests/unit/common/tables/replica.h"
 #include "tests/vectors/golden.h"
 
@@ -40,9 +41,15 @@ TEST(Change, AlterationsComeBackFromTheirBytes) {
       {Alteration{Alteration::Kind::rename, id, {key_id(id, 0)}, "part"}, kTime + 1},
       {Alteration{Alteration::Kind::drop, id, {id}, "", "", kTime}, kTime + 2}};
   const Bytes bytes = encode_change(change).cbor;
+  Change marked{.time = kTime};
+  marked.definitions = {
+      {with_operator_mark({Alteration::Kind::view, 0, {}, "one", "AS SELECT 1"}), kTime}};
+  const Bytes marked_bytes = encode_change(marked).cbor;
   test::expect_golden(
       "alterations.txt", "Changes of a schema (docs/internals/tables.md).",
-      {{"alterations", "a second table stock, a rename of its key, its drop", bytes}});
+      {{"alterations", "a second table stock, a rename of its key, its drop", bytes},
+       {"marked", "the operator's CREATE VIEW one AS SELECT 1", marked_bytes}});
+  EXPECT_EQ(decode_change(marked_bytes).value(), marked);
   EXPECT_EQ(decode_change(bytes).value(), change);
 }
 
