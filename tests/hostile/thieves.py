@@ -111,6 +111,17 @@ def flood_alerts(_, me):
     me.client.status_of(WRITE, "\n".join(f"freezer,unit={noise(3000)} t=9" for _ in range(150)))
 
 
+def crowd_the_list_of_alerts(fleet, me):
+    """Raises more alerts than the list holds, all of them newer than the honest ones."""
+    fleet.raise_alarm("attic")
+    fleet.check_all()
+    fleet.gate.ask("/v1/rules/ajar", {"condition": "door.open > 0", "scope": "fleet"}, "PUT")
+    me.client.status_of(WRITE, "\n".join(f"door,unit={n} open=1" for n in range(10_100)))
+    fleet.eventually(lambda: expect(fleet.gate.ask("/v1/alerts")["truncated"], "all alerts fit"))
+    fleet.check_rest(fleet.gate)
+    fleet.gate.ask("/v1/rules/ajar", None, "DELETE")
+
+
 def exhaust_names(_, me):
     for stream in range(3):
         fields = ",".join(f"{noise(120)}=1" for _ in range(180))
@@ -294,8 +305,8 @@ class Gateway(Member):
 class WriteToken(Token):
     """Comes last, because its many definitions slow all later queries down."""
     name, right = "garden", "--write"
-    attacks = [manage_the_fleet, pose_as_others, flood_alerts, fill_the_disk, expand_bodies,
-               exhaust_names]
+    attacks = [manage_the_fleet, pose_as_others, flood_alerts, crowd_the_list_of_alerts,
+               fill_the_disk, expand_bodies, exhaust_names]
 
     def __init__(self, fleet):
         super().__init__(fleet)
