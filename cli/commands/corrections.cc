@@ -206,6 +206,11 @@ Result<int> delete_of_token(const NodeArguments& args, CorrectionOptions options
   }
   if (corrections.empty())
     return {Errc::not_found, "there is no stream that only the token " + options.token + " writes"};
+  if (!options.from.empty() || !options.to.empty())
+    std::fputs(
+        "Warning: --from and --to select by the timestamps that the token has chosen, not by "
+        "arrival. Backdated or postdated readings stay. Omit both options to delete those too.\n",
+        stderr);
   if (options.reason.empty()) options.reason = "written by the token " + options.token;
   return correct(args, options, std::move(corrections));
 }

@@ -267,6 +267,8 @@ TEST(Write, ATokenTakesOnlyItsShareOfStreamsAndFields) {
     EXPECT_TRUE(house("air t=2," + name + "=1 1\n" + name + fields(0, 250)));
     EXPECT_FALSE(thief("more" + fields(0, 250)));
   }
+  EXPECT_THAT(gateway.dunlin({"delete", "--token", "garden", "--from", "1h", "--dry-run"}).text,
+              HasSubstr("Backdated"));
   EXPECT_THAT(gateway.dunlin({"delete", "--token", "garden", "--yes"}).text,
               testing::AllOf(HasSubstr("also written to \"air\""), HasSubstr("To undo")));
   EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM \"stream_a*\""), 0);
