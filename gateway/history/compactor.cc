@@ -7,6 +7,7 @@
 #include "common/series/repeats.h"
 #include "common/storage/row_values.h"
 #include "common/storage/unused_definitions.h"
+#include "gateway/history/shares.h"
 
 namespace dunlin::gateway::history {
 
@@ -411,7 +412,14 @@ Result<void> Compactor::keep_bound(Job& job) {
       return {};
     }
     if (!paused_until_) paused_until_ = now_ + options_.warning_time;
-    if (now_ < *paused_until_) return {};
+    if (now_ < *paused_until_) {
+      // Only deletion waits. Otherwise each restart would readmit a refused token for the pause.
+      DUNLIN_ASSIGN(const std::optional<HeavyWriter> heavy, find_heavy_writer(job));
+      if (heavy && heavy->floods && !heavy->dominates && heavy->writer.node == options_.self &&
+          !heavy->writer.token.empty())
+        options_.on_burst(Burst{heavy->writer, Burst::Response::refuse});
+      return {};
+    }
     DUNLIN_ASSIGN(const SizeExpiry done, expire_by_size(job, excess, loaded(of_chunks) / 2));
     options_.on_burst(done.burst);
     took = done.took;

@@ -374,6 +374,15 @@ TEST_F(HistorySharesTest, AFullBoundRefusesAFloodAndDeletesNothingForADay) {
   EXPECT_EQ(response_of(self, bound), Burst::Response::refuse);
   EXPECT_EQ(answer("SELECT count(*) FROM air"), "56000");
 
+  bool refused = false;
+  Options restarted{.bytes_max = bound, .self = self};
+  restarted.warning_time = kDay;
+  restarted.on_burst = [&](const std::optional<Burst>& burst) {
+    refused = burst && burst->response == Burst::Response::refuse;
+  };
+  pack(restarted);
+  EXPECT_TRUE(refused);
+
   ASSERT_TRUE(store_->pass(2 * kDay, {}).ok());
   EXPECT_EQ(response_of(self, bound), std::nullopt);
   EXPECT_LE(*store_->used_bytes(), bound);
