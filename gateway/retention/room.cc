@@ -80,9 +80,10 @@ std::vector<Problem> Room::problems(Instant now, UtcMicros utc, const Use& use) 
              ? warning
              : notice,
          "max_bytes_reached",
-         "max_bytes has deleted the oldest readings. Raw readings reach back to " +
+         "max_bytes has deleted the oldest readings. It has spared all raw readings back to " +
              utc_second_text(*taken_.raw_from) + ", and hourly rollups to " +
              (taken_.rollups_from ? utc_second_text(*taken_.rollups_from) : "the beginning") +
+             ". Earlier ones may remain in part" +
              (rollups_next ? ". The oldest rollups will go next." : "."),
          advice});
   }

@@ -58,6 +58,7 @@ TEST_F(RoomTest, SaysHowFarBackTheHistoryReaches) {
   };
   take(2, true);
   EXPECT_THAT(said(1000), AllOf(StartsWith("!max_bytes_reached"), HasSubstr("back to 2025-12-30")));
+  EXPECT_THAT(said(1000), HasSubstr("Earlier ones may remain"));
   grow(25, 0);
   EXPECT_THAT(said(1000), StartsWith("max_bytes_reached"));
   taken.rollup_bytes = 600;
