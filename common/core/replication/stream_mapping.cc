@@ -150,19 +150,26 @@ void add_adopted(Define& define, const Field& field) {
 }
 
 // Keeps the adopted fields that are still `offered` and leave room. The incoming ones become own.
+// The room goes first to the `preferred` fields, in their order, even if they are not adopted yet.
 Define review_adopted(const Define& latest, const StreamSchema& incoming,
-                      const std::set<std::string_view>& offered) {
+                      const std::set<std::string_view>& offered,
+                      const std::vector<const Field*>& preferred) {
   const std::vector<Field>& fields = latest.schema.fields;
   std::set<std::string_view> own = field_names_of(incoming);
   for (std::size_t i = 0; i < fields.size(); ++i) {
     if (!is_adopted(latest, i)) own.insert(fields[i].name);
+  }
+  std::set<std::string_view> kept = own;
+  for (const Field* const field : preferred) {
+    if (kept.size() < kFieldsMax) kept.insert(field->name);
   }
   Define out{latest.id, latest.version, {latest.schema.name, {}}, latest.token};
   for (std::size_t i = 0; i < fields.size(); ++i) {
     if (is_adopted(latest, i) && !offered.contains(fields[i].name)) continue;
     if (own.contains(fields[i].name)) {
       out.schema.fields.push_back(fields[i]);
-    } else if (own.size() + out.adopted.size() < kFieldsMax) {
+    } else if (kept.contains(fields[i].name) || kept.size() < kFieldsMax) {
+      kept.insert(fields[i].name);
       add_adopted(out, fields[i]);
     }
   }
@@ -243,11 +250,13 @@ Result<StreamMapping> map_shared_stream(const StreamSchema& incoming, const Rows
         offers.push_back(&field);
     }
   }
-  DUNLIN_ASSIGN(StreamMapping mapping,
-                map_stream(incoming, rows, review_adopted(latest, incoming, offered), next_id));
+  if (!adopts) offers.clear();
+  DUNLIN_ASSIGN(
+      StreamMapping mapping,
+      map_stream(incoming, rows, review_adopted(latest, incoming, offered, offers), next_id));
   Define& next = mapping.latest;
   for (const Field& field : next.schema.fields) offered.erase(field.name);
-  if (adopts && std::ranges::count(next.schema.fields, kDatabaseTag, &Field::name) > 0) {
+  if (std::ranges::count(next.schema.fields, kDatabaseTag, &Field::name) > 0) {
     std::size_t cost = definition_cost(next.schema);
     for (const Field* const field : offers) {
       if (!offered.contains(field->name)) continue;

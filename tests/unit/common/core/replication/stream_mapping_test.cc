@@ -41,6 +41,17 @@ TEST(StreamMapping, ATagMustBeText) {
   EXPECT_EQ(row_sizes(mapping, rows).error().code, Errc::invalid_argument);
 }
 
+TEST(StreamMapping, ALaterSmallSchemaDisplacesFieldsAdoptedFromAWideOne) {
+  Define wide{1, 1, {"air", {}}, "garden"};
+  for (int i = 0; i < 255; ++i) wide.schema.fields.push_back({"j" + std::to_string(i)});
+  const Define small{3, 1, {"air", {{"_db", FieldType::tag}, {"h"}}}, "house"};
+  const StreamSchema point{"air", {{"_db", FieldType::tag}, {"t"}}};
+  Define own = map_shared_stream(point, Rows(2), {}, 2, {&wide}, true).value().latest;
+  own = map_shared_stream(point, Rows(2), own, 4, {&wide, &small}, true).value().latest;
+  EXPECT_EQ(own.schema.fields.back().name, "h");
+  EXPECT_FALSE(map_shared_stream(point, Rows(2), own, 5, {&wide, &small}, true).value().defines);
+}
+
 TEST(StreamMapping, AdoptedFieldsGiveWayAndEndWithTheirSource) {
   Define other{1, 1, {"air", {}}, "garden"}, own;
   for (int i = 0; i < 256; ++i) other.schema.fields.push_back({"j" + std::to_string(i)});
