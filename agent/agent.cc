@@ -16,18 +16,29 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/version.h"
 #include "common/ingest/inputs/sampler.h"
+#include "common/ingest/inputs/settings_check.h"
 #include "common/ingest/inputs/trial.h"
 #include "common/node/node.h"
+#include "common/web/api/fleet/settings_check.h"
 
 namespace dunlin::agent {
 
 namespace {
+
+// The operator's agent takes settings, too, but knows nothing about the devices.
+Result<api::SettingsCheck::Warnings> check_for_any_device(
+    const std::vector<std::string>&, const fleet::PlanWriter::Changes& changes) {
+  if (const auto error = inputs::error_of_settings({}, changes))
+    return {Errc::invalid_argument, *error};
+  return api::SettingsCheck::Warnings();
+}
 
 void attach_inputs(feature::Context& context, node::Node& node, inputs::Sampler& sampler,
                    const std::stop_token& stop) {
   context.appender = feature::make_appender(context.database(), node, context.config().database,
                                             sampler.on_readings(), stop);
   context.on_metrics(std::bind_front(&inputs::Sampler::add_metrics, &sampler));
+  context.keep(std::make_unique<api::SettingsCheck>()).run = check_for_any_device;
   context.inputs = [&sampler] { return fleet::inputs_text(sampler.states()); };
 }
 

@@ -37,6 +37,7 @@ void read_outputs(config::Table& root, AgentConfig& out) {
 
 AgentConfig read_agent_config(config::Table& root) {
   AgentConfig out;
+  out.outline = root.outline();
   out.inputs = inputs::read_inputs(root);
   read_programs(root, out);
   read_outputs(root, out);

@@ -31,6 +31,7 @@ struct AgentConfig {
   Duration rollback_after{};  // revert new settings if no gateway answers within this time
   std::vector<AllowedProgram> programs;
   std::vector<Output> outputs;
+  std::string outline = {};  // see config::Table::outline()
 };
 
 // Reads the sections that only agents have, and leaves `node` empty. Records errors in the

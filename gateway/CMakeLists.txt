@@ -6,16 +6,16 @@ set(features
   consensus
   manage
   rules
-  enrolment
   segment_import
   sinks
   timeline
+  enrolment
   backup
 )
 
 dunlin_library(gateway COLD
   SOURCES feature.cc remote_server.cc
-  DEPS dunlin::api dunlin::appender dunlin::fleet dunlin::retention dunlin::rule_engine dunlin::daemon dunlin::shared_tables dunlin::update
+  DEPS dunlin::api dunlin::appender dunlin::fleet dunlin::inputs dunlin::retention dunlin::rule_engine dunlin::daemon dunlin::shared_tables dunlin::update
   PRIVATE_DEPS CURL::libcurl nlohmann_json::nlohmann_json)
 
 # Each folder becomes the library dunlin::gateway_NAME, and may use the features before it.

@@ -9,6 +9,7 @@
 #include "common/base/files.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
+#include "common/fleet/plan.h"
 #include "common/node/daemon/service_manager.h"
 #include "common/security/private_file.h"
 
@@ -162,7 +163,8 @@ Result<std::optional<fleet::Report>> Commands::run(const fleet::Command& command
   }
   if (name != "restart-input" && !command.argument.empty())
     return {Errc::invalid_argument, name + " takes no argument"};
-  std::string known = "restart-input, restart, reboot, flush, diagnose, fetch, free, allow";
+  std::string known =
+      "restart-input, restart, reboot, flush, diagnose, report-config, fetch, free, allow";
   for (const AgentConfig::AllowedProgram& program : device_.config().programs) {
     if (program.name == name) {
       start_program(command, program);
@@ -185,6 +187,8 @@ Result<std::optional<fleet::Report>> Commands::run(const fleet::Command& command
   }
   if (name == "restart-input") {
     DUNLIN_TRY(device_.restart_input(command.argument));
+  } else if (name == fleet::kReportConfig) {
+    device_.report_configuration(/*asked=*/true);
   } else if (name == "flush") {
     DUNLIN_TRY(device_.database().flush(std::chrono::seconds(5)));
     device_.node().send_now();

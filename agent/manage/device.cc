@@ -5,8 +5,11 @@
 #include <set>
 
 #include "common/base/config/nearest.h"
+#include "common/base/files.h"
 #include "common/base/telemetry/log.h"
+#include "common/base/wall_clock.h"
 #include "common/node/topics.h"
+#include "common/security/private_file.h"
 
 namespace dunlin::agent {
 
@@ -108,6 +111,7 @@ Result<void> Device::restart_input(const std::string& id) {
   for (inputs::ConfiguredInput& each : fresh.inputs) {
     if (each.id == id) sampler_.start(each, config_.node.database.data_dir);
   }
+  if (std::exchange(config_.outline, fresh.outline) != fresh.outline) report_configuration();
   return {};
 }
 
@@ -139,6 +143,26 @@ void Device::report_all(std::vector<fleet::Report> reports) {
     unwritten_.push_back(std::move(each));
   }
   store_reports();
+}
+
+void Device::report_configuration(bool asked) {
+  const std::string& outline = config_.outline;
+  const auto digest = static_cast<std::uint32_t>(std::hash<std::string>()(outline));
+  const std::string path = file("configuration"), mark = std::to_string(digest);
+  const Result<std::string> reported = read_small_file(path);
+  const Instant now = steady_now();
+  // The first desired state causes a report, and may also have the command that asks for one.
+  const bool just_sent = outline_sent_at_ && now < *outline_sent_at_ + std::chrono::minutes(1);
+  if (reported.ok() && *reported == mark && (!asked || just_sent)) {
+    if (digest_sent_at_ && now < *digest_sent_at_ + std::chrono::hours(23)) return;
+    digest_sent_at_ = now;
+    return report({"configuration", "digest", "unchanged", "", digest});
+  }
+  outline_sent_at_ = digest_sent_at_ = now;
+  const bool fits = outline.size() <= fleet::kDataBytesMax;
+  report({"configuration", "", fits ? "changed" : "too_large", "", digest, fits ? outline : ""});
+  if (const Result<void> stored = security::write_private_file(path, mark); !stored.ok())
+    log::warn("configuration_digest_not_stored", {{"error", stored.error().message()}});
 }
 
 bool Device::store_reports() {

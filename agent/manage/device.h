@@ -74,6 +74,9 @@ class Device {
   void report(fleet::Report report);
   // Does the same for several reports, and waits for the disk once.
   void report_all(std::vector<fleet::Report> reports);
+  // Reports the device's own configuration if it has changed, or if a person has `asked` for it.
+  // Otherwise reports only its digest, at most once a day.
+  void report_configuration(bool asked = false);
   // Tries again to write waiting reports. Returns whether all reports are on the disk.
   bool store_reports();
   // Returns whether a gateway has acknowledged all reports. After a new report, this proves that
@@ -106,6 +109,7 @@ class Device {
   bool restarts_ = false;
   std::deque<fleet::Report> unwritten_;
   bool flushed_ = true;
+  std::optional<Instant> outline_sent_at_, digest_sent_at_;
   FileDescriptor wake_;
   std::map<std::string, node::ControlChannel::OnMessage> subscriptions_;
 };

@@ -99,6 +99,7 @@ Duration RemoteSettings::work() {
 void RemoteSettings::repeat_reports() {
   if (device_.reopening()) return (void)(unreported_ = true);
   unreported_ = false;
+  device_.report_configuration();
   device_.report({"settings", "", stored_.state, stored_.detail, stored_.wanted_time,
                   fleet::settings_text(running_)});
 }

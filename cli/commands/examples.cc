@@ -15,7 +15,7 @@ dunlin gaps --json
 dunlin doctor
 dunlin doctor --config agent.toml
 dunlin console
-dunlin console https://gate.example.org:7443 --bundle ada.bundle
+dunlin console --browser-url https://home.example.org/dunlin
 dunlin streams
 dunlin widen air temperature 'decimal(2):Cel'
 dunlin tail air
@@ -59,6 +59,11 @@ dunlin del config/interval
 dunlin keys config/
 dunlin set greenhouse-7 input.host.interval=10s
 dunlin set --cell north track.samples.flush_interval=1min log.level=
+dunlin set pump input.meter.register.power.address=14
+dunlin config pump
+dunlin label add pump,well freezers
+dunlin label remove well freezers
+dunlin label list
 dunlin diff
 dunlin diff greenhouse-7
 dunlin rule add warm "freezer.temperature > -15 for 10m" --notify ops --switch siren
@@ -85,22 +90,36 @@ dunlin update dunlin-agent-arm64.tar.xz shed
 dunlin rollout
 dunlin rollout 1a1f2c3d4e5f60 --pause
 dunlin rollout 1a1f2c3d4e5f60 --stop
+dunlin server
+dunlin server --host fleet.example.org --dir /srv/dunlin
+dunlin server backup /backup/monday
+dunlin server restore /backup/monday
 dunlin fleet init mountain --broker broker.example.org
 dunlin fleet show
 dunlin fleet export > authority.crt
 dunlin fleet rotate
 dunlin fleet publish
 dunlin fleet token greenhouse-7 --cell north > greenhouse-7.token
-dunlin fleet serve --listen 127.0.0.1:7390
+dunlin fleet token --uses 100 --expires 7d
+dunlin fleet token --role gateway --manage
+dunlin fleet serve --socket /run/dunlin-authority/authority.sock
 dunlin device add greenhouse-7 --cell north
 dunlin device add --list devices.csv
 dunlin device add gate --gateway --manage --cell north --host gate.example.org
 dunlin device renew greenhouse-7.bundle
 dunlin device revoke greenhouse-7
+dunlin device readmit greenhouse-7
 dunlin device replace greenhouse-7 spare-3
 dunlin device replace greenhouse-7 --undo
-dunlin enrol --token-file greenhouse-7.token
+dunlin join TOKEN
+dunlin join --token-file token --name greenhouse-7 --dir greenhouse
 dunlin renew --now
+dunlin user add ada --role operator
+dunlin user list
+dunlin user set ada --role administrator
+dunlin user remove ada
+dunlin login https://gate.example.org:7443 --user ada
+dunlin logout
 dunlin token add telegraf --write
 dunlin token add grafana --read > grafana.token
 dunlin token list

@@ -76,11 +76,12 @@ Result<int> add_rule(const NodeArguments& args, const RuleArguments& given) {
   if (given.device.find(',') != std::string::npos)
     return {Errc::invalid_argument,
             "a rule takes only one --device; add a rule with its own name for each device, or use "
-            "--cell or --class"};
+            "--label, --cell or --class"};
   if (!given.device.empty()) {
     DUNLIN_ASSIGN(const auto devices, find_devices(args, given.device));
     if (!scope.empty())
-      return {Errc::invalid_argument, "name one device, or use one of --cell, --class and --fleet"};
+      return {Errc::invalid_argument,
+              "name one device, or use one of --label, --cell, --class and --fleet"};
     scope = "device:" + devices[0].name;
   }
   const nlohmann::json rule{{"condition", given.condition},
@@ -89,6 +90,7 @@ Result<int> add_rule(const NodeArguments& args, const RuleArguments& given) {
                             {"switch", given.output}};
   DUNLIN_ASSIGN(const nlohmann::json answer,
                 call_gateway(args, "PUT", "/v1/rules/" + client::escaped(given.name), rule));
+  if (!given.scope.label.empty()) note_empty_scope(args, given.scope);
   std::puts("Saved. `dunlin rule list` shows where it runs, and what is wrong.");
   if (!answer.at("replaced").is_null()) explain_change(answer["replaced"], given.condition);
   if (notify.empty() && given.output.empty())

@@ -150,9 +150,8 @@ void add_run_commands(CLI::App& app, Command& chosen) {
                         run_on_devices);
   run.app
       ->add_option("command", given->words,
-                   "The names of the devices, separated by commas, unless you use --cell, --class "
-                   "or --fleet. "
-                   "Then the command")
+                   "The names of the devices, separated by commas, unless you use --label, --cell, "
+                   "--class or --fleet. Then the command")
       ->required();
   given->scope.add_to(*run.app);
   run.app->add_option("--expires", given->expires,

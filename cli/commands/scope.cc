@@ -11,19 +11,39 @@ void ScopeArguments::add_to(CLI::App& command, bool with_class) {
   CLI::Option* const all = command.add_flag("--fleet", fleet, "Address all devices");
   CLI::Option* const one_cell =
       command.add_option("--cell", cell, "Address the devices of this cell")->excludes(all);
+  CLI::Option* const one_label =
+      command.add_option("--label", label, "Address the devices with this label")
+          ->excludes(all, one_cell);
   if (!with_class) return;
   command.add_option("--class", device_class, "Address the devices of this class")
-      ->excludes(all, one_cell);
+      ->excludes(all, one_cell, one_label);
 }
 
 std::string ScopeArguments::of_options() const {
+  if (!label.empty()) return "label:" + label;
   if (!cell.empty()) return "cell:" + cell;
   if (!device_class.empty()) return "class:" + device_class;
   return fleet ? "fleet" : "";
 }
 
+Result<SqlResult> list_labels(const NodeArguments& args) {
+  DUNLIN_ASSIGN(const SqlResult devices, ask_gateway(args, "/v1/devices"));
+  const auto column = static_cast<std::size_t>(
+      std::ranges::find(devices.columns, std::string("labels")) - devices.columns.begin());
+  SqlResult out{{"label", "device", "node"}, {}};
+  for (const SqlValues& row : devices.rows) {
+    if (column >= row.size() || row[column] == SqlValue())
+      return {Errc::not_found, args.node.describe() + " does not know the labels; ask a gateway"};
+    std::istringstream labels(query::plain_text(row[column]));
+    for (std::string label; std::getline(labels, label, ',');)
+      out.rows.push_back({label, row.at(1), row.at(0)});
+  }
+  std::ranges::sort(out.rows);
+  return out;
+}
+
 void note_empty_scope(const NodeArguments& args, const ScopeArguments& scope) {
-  if (scope.cell.empty() && scope.device_class.empty()) return;
+  if (scope.label.empty() && scope.cell.empty() && scope.device_class.empty()) return;
   const auto node = open_node(args.node);
   const Result<nlohmann::json> report = node.ok() ? (*node)->ask("/v1/nodes") : node.error();
   if (!report.ok()) return;  // skip the check if the node does not answer
@@ -32,6 +52,11 @@ void note_empty_scope(const NodeArguments& args, const ScopeArguments& scope) {
     if (each.at("role") != "agent") continue;
     known.push_back("cell:" + each.at("cell").get<std::string>());
     known.push_back("class:" + each.value("class", ""));
+  }
+  if (!scope.label.empty()) {
+    const Result<SqlResult> labels = list_labels(args);
+    if (!labels.ok()) return;
+    for (const SqlValues& row : labels->rows) known.push_back("label:" + query::plain_text(row[0]));
   }
   const std::string chosen = scope.of_options();
   if (std::ranges::count(known, chosen) > 0) return;

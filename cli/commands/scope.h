@@ -4,20 +4,24 @@
 
 namespace dunlin::cli {
 
-// The devices that a command addresses: one cell, one device class, the fleet, or named devices.
+// The devices that a command addresses: one label, cell or class, the fleet, or named devices.
 struct ScopeArguments {
-  std::string cell, device_class;
+  std::string label, cell, device_class;
   bool fleet = false;
 
-  // Adds --cell and --fleet, and --class if `with_class` is set. `this` must outlive `command`.
+  // Adds --label, --cell and --fleet, and --class if `with_class` is set. `this` must outlive
+  // `command`.
   void add_to(CLI::App& command, bool with_class = true);
   // Returns the scope of the options, such as "cell:north"; "" if the user gave none of them.
   std::string of_options() const;
 };
 
-// Prints a note if the node knows no device of the chosen cell or class, because that may be a
+// Prints a note if the node knows no device of the chosen scope, because that may be a
 // typo.
 void note_empty_scope(const NodeArguments& args, const ScopeArguments& scope);
+
+// Returns a row for each label of each device, with the columns label, device and node.
+Result<SqlResult> list_labels(const NodeArguments& args);
 
 struct NamedDevice {
   std::string name, node;

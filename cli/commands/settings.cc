@@ -1,7 +1,11 @@
-// The commands set and diff (docs/guides/manage.md, "Settings").
+// The commands set, diff, config and label (docs/guides/manage.md).
 #include <cstdio>
 
 #include "cli/commands/scope.h"
+#include "cli/commands/terminal.h"
+#include "common/base/wall_clock.h"
+#include "common/fleet/plan.h"
+#include "common/ingest/formats/format_table.h"
 
 namespace dunlin::cli {
 
@@ -10,7 +14,7 @@ namespace {
 struct SettingsArguments {
   ScopeArguments scope;
   std::vector<std::string> words;
-  bool all = false;
+  bool all = false, force = false;
 };
 
 // Returns the settings as a JSON object. An empty value becomes null, which removes the setting.
@@ -34,15 +38,18 @@ Result<int> set_settings(const NodeArguments& args, SettingsArguments given) {
   std::vector<std::string> scopes{given.scope.of_options()};
   if (scopes[0].empty()) {
     if (given.words[0].find('=') != std::string::npos)
-      return {Errc::invalid_argument, "name a device first, or use --cell, --class or --fleet"};
+      return {Errc::invalid_argument,
+              "name a device first, or use --label, --cell, --class or --fleet"};
     DUNLIN_ASSIGN(const auto devices, find_devices(args, given.words[0]));
     given.words.erase(given.words.begin());
     scopes.clear();
     for (const NamedDevice& device : devices) scopes.push_back("device:" + device.name);
   }
   DUNLIN_ASSIGN(const nlohmann::json settings, settings_in(given.words));
-  DUNLIN_TRY(
-      call_gateway(args, "POST", "/v1/settings", {{"scopes", scopes}, {"settings", settings}}));
+  const nlohmann::json request{{"scopes", scopes}, {"settings", settings}, {"force", given.force}};
+  DUNLIN_ASSIGN(const nlohmann::json answer, call_gateway(args, "POST", "/v1/settings", request));
+  for (const std::string& warning : answer.value("warnings", std::vector<std::string>()))
+    std::fprintf(stderr, "Warning: %s\n", query::printable(warning).c_str());
   note_empty_scope(args, given.scope);
   std::puts("Saved. `dunlin diff` shows whether the devices have it.");
   return kOk;
@@ -53,7 +60,8 @@ Result<int> print_diff(const NodeArguments& args, const SettingsArguments& given
   if (args.text) {
     DUNLIN_ASSIGN(const auto devices, find_devices(args, *args.text));
     if (!scope.empty() || devices.size() > 1)
-      return {Errc::invalid_argument, "name one device, or use one of --cell, --class and --fleet"};
+      return {Errc::invalid_argument,
+              "name one device, or use one of --label, --cell, --class and --fleet"};
     scope = "device:" + devices[0].node;
   }
   DUNLIN_ASSIGN(SqlResult table,
@@ -74,21 +82,83 @@ Result<int> print_diff(const NodeArguments& args, const SettingsArguments& given
   return differs ? kFailure : kOk;
 }
 
+// Asks the device for its configuration if the gateway lacks it.
+Result<int> print_configuration(const NodeArguments& args) {
+  DUNLIN_ASSIGN(const auto devices, find_devices(args, args.key));
+  if (devices.size() > 1) return {Errc::invalid_argument, "name one device"};
+  const std::string path = "/v1/configuration?node=" + devices[0].node;
+  if (const auto known = ask_gateway(args, path);
+      !known.ok() && known.error().code == Errc::not_found) {
+    const nlohmann::json command{{"scopes", std::vector{"device:" + devices[0].node}},
+                                 {"name", fleet::kReportConfig},
+                                 {"expires_seconds", 31 * 24 * 3600}};
+    DUNLIN_TRY(call_gateway(args, "POST", "/v1/commands", command));
+  }
+  const Instant deadline = steady_now() + std::chrono::seconds(30);
+  do {
+    DUNLIN_ASSIGN(const SqlResult table, ask_gateway(args, path));
+    if (table.rows.empty()) continue;
+    DUNLIN_TRY(print_devices(table, args.format));
+    return kOk;
+  } while (steady_now() < deadline && !output_ended(200));
+  return {Errc::timeout, "the device has not answered yet; try again when it has connected"};
+}
+
+Result<int> change_labels(const NodeArguments& args, const std::vector<std::string>& labels,
+                          bool attached) {
+  DUNLIN_ASSIGN(const auto devices, find_devices(args, args.key));
+  nlohmann::json request;
+  for (const NamedDevice& device : devices) request["nodes"].push_back(device.node);
+  for (const std::string& label : labels) request["labels"][label] = attached;
+  DUNLIN_ASSIGN(const nlohmann::json answer, call_gateway(args, "POST", "/v1/labels", request));
+  if (!attached && answer.value("changed", 0) == 0)
+    return {Errc::not_found, "these devices have no such label; `dunlin label list` shows all"};
+  std::puts("Saved.");
+  return kOk;
+}
+
+Result<int> print_labels(const NodeArguments& args) {
+  DUNLIN_ASSIGN(const SqlResult labels, list_labels(args));
+  DUNLIN_TRY(print_devices(labels, args.format));
+  return kOk;
+}
+
+void add_label_commands(CLI::App& app, Command& chosen) {
+  CLI::App* const group =
+      app.add_subcommand("label", "Group devices for settings, rules, commands and updates");
+  group->require_subcommand(1);
+  const auto labels = std::make_shared<std::vector<std::string>>();
+  for (const bool attached : {true, false}) {
+    NodeCommand change(
+        *group, chosen, attached ? "add" : "remove",
+        attached ? "Give labels to devices" : "Take labels from devices",
+        [labels, attached](const NodeArguments& args) {
+          return change_labels(args, *labels, attached);
+        },
+        Needs::gateway);
+    change.with("devices", &NodeArguments::key, "The names of the devices, separated by commas");
+    change.app->add_option("labels", *labels, "One or more labels")->required();
+  }
+  NodeCommand(*group, chosen, "list", "List the devices of each label", print_labels,
+              Needs::gateway)
+      .with_format();
+}
+
 }  // namespace
 
 void add_settings_commands(CLI::App& app, Command& chosen) {
   const auto given = std::make_shared<SettingsArguments>();
   const NodeCommand set(
       app, chosen, "set",
-      "Change settings of devices. The narrowest scope wins: device, cell, class, fleet",
+      "Change settings of devices. The narrowest scope wins: device, label, cell, class, fleet",
       [given](const NodeArguments& args) { return set_settings(args, *given); });
   set.app
       ->add_option("settings", given->words,
-                   "The names of the devices, separated by commas, unless you use --cell, --class "
-                   "or --fleet. "
-                   "Then KEY=VALUE for each setting; KEY= removes one")
+                   "The names of the devices, separated by commas, unless you use --label, --cell, "
+                   "--class or --fleet. Then KEY=VALUE for each setting; KEY= removes one")
       ->required();
   given->scope.add_to(*set.app);
+  set.app->add_flag("--force", given->force, "Save the settings even if they seem to be wrong");
 
   NodeCommand diff(
       app, chosen, "diff",
@@ -98,6 +168,12 @@ void add_settings_commands(CLI::App& app, Command& chosen) {
   diff.with_text("device", "Show all settings of this device").with_format();
   diff.app->add_flag("--all", given->all, "Also list the settings that do not differ");
   given->scope.add_to(*diff.app);
+
+  NodeCommand(app, chosen, "config", "Show the whole configuration of a device, without secrets",
+              print_configuration, Needs::gateway)
+      .with("device", &NodeArguments::key, "The name of the device")
+      .with_format();
+  add_label_commands(app, chosen);
 }
 
 }  // namespace dunlin::cli

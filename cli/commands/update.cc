@@ -32,7 +32,7 @@ Result<double> percent_in(const std::string& text, const std::string& option) {
 Result<std::string> scope_of_update(const NodeArguments& args, const UpdateArguments& given) {
   const std::string scope = given.scope.of_options();
   if (scope.empty() == given.devices.empty() || given.devices.find(',') != std::string::npos)
-    return {Errc::invalid_argument, "name one device, or use --cell or --fleet"};
+    return {Errc::invalid_argument, "name one device, or use --label, --cell or --fleet"};
   if (!scope.empty()) return scope;
   DUNLIN_ASSIGN(const auto devices, find_devices(args, given.devices));
   return "device:" + devices[0].node;
@@ -117,7 +117,7 @@ void add_update_command(CLI::App& app, Command& chosen) {
                "An image from `dunlin image build`, or an archive from `./package portable`");
   CLI::App& options = *command.app;
   options.add_option("device", given->devices,
-                     "Name of one device; omit it with --cell or --fleet");
+                     "Name of one device; omit it with --label, --cell or --fleet");
   given->scope.add_to(options, false);
   options.add_option("--class", given->device_class,
                      "Update only devices with this [manage] class (default: the image's class; "

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/config/nearest.h"
 #include "common/base/sha256.h"
 
 namespace dunlin::fleet {
@@ -167,11 +168,11 @@ Result<DesiredMessage> open_message(ByteView bytes, const Recipient& recipient) 
 }
 
 Result<void> check_setting_key(std::string_view key) {
-  constexpr std::string_view kSections[] = {"input.",   "track.", "stream.", "storage.",
-                                            "archive.", "log.",   "broker.", "link."};
-  constexpr std::string_view kLinkKeys[] = {"link.send_interval", "link.budget", "link.billing_day",
-                                            "link.disconnect", "link.catch_up_rate"};
-  const auto refuse = [&](const char* why) {
+  const std::vector<std::string> sections{"input",   "track", "stream", "storage",
+                                          "archive", "log",   "broker", "link"};
+  const std::vector<std::string> link_keys{"link.send_interval", "link.budget", "link.billing_day",
+                                           "link.disconnect", "link.catch_up_rate"};
+  const auto refuse = [&](const std::string& why) {
     return Error{Errc::invalid_argument, "cannot set " + std::string(key) + ": " + why};
   };
   // A part in quotes, such as the name of a field, may have dots and blanks.
@@ -186,12 +187,15 @@ Result<void> check_setting_key(std::string_view key) {
   parts += '.';
   if (forbidden || quoted || parts.find("..") != parts.npos)
     return refuse("write a key like input.host.interval");
-  if (std::ranges::none_of(kSections, [&](auto section) { return key.starts_with(section); }))
-    return refuse("a key begins with input, track, stream, storage, archive, log, broker or link");
+  const std::string_view section = key.substr(0, key.find('.'));
+  if (section == key || std::ranges::count(sections, section) == 0)
+    return refuse("a key begins with input, track, stream, storage, archive, log, broker or link" +
+                  config::did_you_mean(section, sections));
   // The other keys of [link] name programs.
-  if (key.starts_with("link.") && std::ranges::count(kLinkKeys, key) == 0)
+  if (key.starts_with("link.") && std::ranges::count(link_keys, key) == 0)
     return refuse(
-        "a desk sets only send_interval, budget, billing_day, disconnect and catch_up_rate");
+        "a desk sets only send_interval, budget, billing_day, disconnect and catch_up_rate" +
+        config::did_you_mean(key, link_keys));
   if (key.starts_with("input.") && parts.find(".command.", 6) != parts.npos)
     return refuse("only the device's own configuration may name a program");
   return {};

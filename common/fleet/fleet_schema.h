@@ -51,6 +51,10 @@ inline constexpr FleetTable kFleetTables[] = {
                    " renames_until INTEGER, requested_by TEXT, time INTEGER,"
                    " PRIMARY KEY(streams, db)) WRITERS operator",
      .replaces_rows = true},
+    {.name = "fleet_labels",
+     .definition = "CREATE TABLE fleet_labels(node TEXT, label TEXT, attached INTEGER,"
+                   " requested_by TEXT, time INTEGER, PRIMARY KEY(node, label)) WRITERS operator",
+     .replaces_rows = true},
     {"fleet_dashboards",
      "CREATE TABLE fleet_dashboards(id TEXT PRIMARY KEY, dashboard TEXT, position INTEGER,"
      " kind TEXT, title TEXT, query TEXT, wide INTEGER, requested_by TEXT, time INTEGER)"

@@ -20,6 +20,12 @@ constexpr char kHasStopped[] =
     "(ifnull(stopped, '') <> '' AND stopped || ' ' NOT GLOB 'paused *'"
     " AND stopped || ' ' NOT GLOB 'resumed *')";
 
+// The time of a new setting or label, at least ?1. It grows even if this machine's clock is behind,
+// so that devices try the settings again.
+constexpr char kNextSettingTime[] =
+    "max(?1, (SELECT ifnull(max(time), 0) + 1 FROM fleet_settings),"
+    " (SELECT ifnull(max(time), 0) + 1 FROM fleet_labels))";
+
 // One row of a query. Users may write these tables with SQL, so any cell may be NULL or absurd.
 struct PlanRow {
   storage::Statement& select;
@@ -42,6 +48,16 @@ Result<void> for_each_row(storage::Connection& db, const std::string& sql,
     take({select});
   }
   return {};
+}
+
+Result<std::vector<Label>> labels_in(storage::Connection& db) {
+  std::vector<Label> labels;
+  DUNLIN_TRY(for_each_row(
+      db, "SELECT node, label, attached IS NOT 0, time FROM fleet_labels ORDER BY time, node",
+      [&](const PlanRow& row) {
+        labels.push_back({row.text(0), row.text(1), row.select.integer(2) != 0, row.time(3)});
+      }));
+  return labels;
 }
 
 std::string text_in(const SqlValue& cell) {
@@ -122,7 +138,13 @@ Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before) {
              row.time(11),
              row.text(12)});
       }));
+  DUNLIN_ASSIGN(plan.labels, labels_in(db));
   return plan;
+}
+
+Result<std::vector<Label>> read_labels(const std::string& data_dir) {
+  DUNLIN_ASSIGN(auto db, storage::Connection::open(tables_file_in(data_dir), SQLITE_OPEN_READONLY));
+  return labels_in(db);
 }
 
 Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir) {
@@ -216,13 +238,24 @@ Result<void> PlanWriter::set(const std::vector<std::string>& scopes,
   nlohmann::json values = nlohmann::json::object();
   for (const auto& [key, value] : settings)
     values[key] = value ? nlohmann::json(*value) : nlohmann::json();
-  // The time grows even if this machine's clock is behind, so that devices try the settings again.
   DUNLIN_TRY(tables.write_as(user,
                              "REPLACE INTO fleet_settings(scope, key, value, time)"
-                             " SELECT scope.value, setting.key, setting.value,"
-                             " max(?3, (SELECT ifnull(max(time), 0) + 1 FROM fleet_settings))"
-                             " FROM json_each(?1) scope, json_each(?2) setting",
-                             {nlohmann::json(scopes).dump(), values.dump(), now}));
+                             " SELECT scope.value, setting.key, setting.value, " +
+                                 std::string(kNextSettingTime) +
+                                 " FROM json_each(?2) scope, json_each(?3) setting",
+                             {now, nlohmann::json(scopes).dump(), values.dump()}));
+  return {};
+}
+
+Result<void> PlanWriter::put_labels(const std::vector<Label>& labels) const {
+  nlohmann::json rows = nlohmann::json::array();
+  for (const Label& each : labels) rows.push_back({each.node, each.name, each.attached});
+  DUNLIN_TRY(tables.write_as(user,
+                             "REPLACE INTO fleet_labels(node, label, attached, time)"
+                             " SELECT json_extract(value, '$[0]'), json_extract(value, '$[1]'),"
+                             " json_extract(value, '$[2]'), " +
+                                 std::string(kNextSettingTime) + " FROM json_each(?2)",
+                             {now, rows.dump()}));
   return {};
 }
 

@@ -16,6 +16,9 @@ namespace dunlin::fleet {
 // `expired_before`. Returns `backpressure` while the file is still being built from the logs.
 Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before);
 
+// Reads the table fleet_labels, the oldest row first.
+Result<std::vector<Label>> read_labels(const std::string& data_dir);
+
 struct AlertKey {
   std::string channel, rule, node;
   std::string series =
@@ -51,6 +54,8 @@ struct PlanWriter {
   // Sets each key in each scope. A key without a value is removed.
   using Changes = std::map<std::string, std::optional<std::string>>;
   Result<void> set(const std::vector<std::string>& scopes, const Changes& settings) const;
+  // Attaches and removes labels. Ignores their times.
+  Result<void> put_labels(const std::vector<Label>& labels) const;
   // Returns the rule that had this name before, if any.
   Result<std::optional<Plan::ScopedRule>> put_rule(const Plan::ScopedRule& rule) const;
   // Returns the removed rule, or `not_found`.

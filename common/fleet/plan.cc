@@ -96,6 +96,23 @@ void for_settings_of(const Plan& plan, const Device& device, Visit visit) {
 
 }  // namespace
 
+std::map<std::string, Labels> labels_by_node(const std::vector<Label>& rows,
+                                             const std::map<std::string, std::string>& successors) {
+  std::map<std::string, Labels> all;
+  for (const Label& row : rows)
+    all[successors.contains(row.node) ? successors.at(row.node) : row.node][row.name] = row;
+  return all;
+}
+
+const Report* Device::configuration() const {
+  const Heard* const whole = heard("configuration");
+  const Heard* const digest = heard("configuration", "digest");
+  if (whole == nullptr) return nullptr;
+  const bool outdated = digest != nullptr && digest->logged > whole->logged &&
+                        digest->report.number != whole->report.number;
+  return outdated ? nullptr : &whole->report;
+}
+
 const Device::Heard* Device::heard(const std::string& kind, const std::string& subject) const {
   const auto found = reports.find({kind, subject});
   return found == reports.end() ? nullptr : &found->second;
@@ -146,6 +163,9 @@ std::vector<std::string> Device::scopes() const {
   std::vector<std::string> all{"fleet"};
   if (!device_class.empty() && !class_uncertified) all.push_back("class:" + device_class);
   if (!cell.empty()) all.push_back("cell:" + cell);
+  for (const auto& [label, row] : labels) {
+    if (row.attached) all.push_back("label:" + label);
+  }
   all.push_back("device:" + name);
   all.insert(all.end(), inherited.begin(), inherited.end());
   all.push_back("device:" + node.to_string());
@@ -189,6 +209,11 @@ DesiredState Plan::desired_for(const Device& device, UtcMicros now) const {
     if (setting.value) state.settings[setting.key] = *setting.value;
     state.settings_time = std::max(state.settings_time, setting.time);
   });
+  // The time must not fall when a device loses a label, or the gateway would wait for newer rows.
+  for (const auto& [label, row] : device.labels) {
+    if (settings.contains("label:" + label))
+      state.settings_time = std::max(state.settings_time, row.time);
+  }
   for (const ScopedRule& each : rules) {
     if (device.is_in(each.scope) && each.obstacle().empty()) state.rules.push_back(each.rule);
   }

@@ -10,6 +10,22 @@
 
 namespace dunlin::fleet {
 
+// The command that makes a device report its configuration.
+inline constexpr char kReportConfig[] = "report-config";
+
+// A row of fleet_labels.
+struct Label {
+  std::string node, name;
+  bool attached = false;  // false after the operator has removed the label
+  UtcMicros time = 0;
+};
+using Labels = std::map<std::string, Label>;  // those of one device, by name
+
+// Returns the labels of each device, by its id. `rows` has the oldest first. The labels of a
+// replaced board go to its successor (query::Replacements::successors).
+std::map<std::string, Labels> labels_by_node(const std::vector<Label>& rows,
+                                             const std::map<std::string, std::string>& successors);
+
 // What a gateway knows about one agent.
 struct Device {
   NodeId node;
@@ -48,6 +64,11 @@ struct Device {
   std::size_t alert_bytes = 0;
   bool alerts_refused = false;  // the last new series has found no room
 
+  Labels labels = {};
+  std::string inputs = {};  // the inputs_capability() of its Hello; empty if unknown
+
+  // Returns the report of the device's present configuration, or null.
+  const Report* configuration() const;
   // Returns the newest report of a kind and subject, or null.
   const Heard* heard(const std::string& kind, const std::string& subject = {}) const;
   // Keeps a report unless a newer one is known. `order` is query::Reading::logged. Keeps at most
@@ -58,8 +79,8 @@ struct Device {
   rules::SeriesStates series_states(const Rule& rule) const;
 
   // Returns the scopes that include this device, from the widest to the narrowest: "fleet",
-  // "class:NAME", "cell:NAME", and then its own, which are equally narrow: "device:NAME", the
-  // inherited scopes and "device:ID".
+  // "class:NAME", "cell:NAME", each "label:NAME" by name, and then its own, which are equally
+  // narrow: "device:NAME", the inherited scopes and "device:ID".
   std::vector<std::string> scopes() const;
   bool is_in(const std::string& scope) const;
 };
@@ -98,6 +119,7 @@ struct Plan {
   std::vector<ScopedRule> rules;
   std::multimap<std::string, Command> commands;  // by scope
   std::vector<Rollout> rollouts;                 // the newest first
+  std::vector<Label> labels = {};                // the oldest first
 
   bool empty() const;
   // Returns the newest rollout that includes the device, or null.

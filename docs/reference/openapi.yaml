@@ -623,7 +623,31 @@ paths:
               properties:
                 scopes: {$ref: "#/components/schemas/Texts"}
                 settings: {type: object, additionalProperties: {type: string, nullable: true}}
+                force: {type: boolean, description: Skips the check of keys and values.}
             example: {scopes: ["cell:north"], settings: {log.level: debug}}
+      responses: *object
+  /v1/configuration:
+    get:
+      operationId: getConfiguration
+      tags: [management, gateway]
+      summary: Lists the keys of a device's files, environment and settings, without secrets.
+      parameters: [{name: node, in: query, required: true, schema: {type: string}}]
+      responses: *rows
+  /v1/labels:
+    post:
+      operationId: changeLabels
+      tags: [management]
+      summary: Adds labels to devices. The value false removes a label.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [nodes, labels]
+              properties:
+                nodes: {$ref: "#/components/schemas/Texts"}
+                labels: {type: object, additionalProperties: {type: boolean}}
       responses: *object
   /v1/rules:
     get: {operationId: listRules, tags: [management, gateway], summary: Lists the rules and their states., responses: *rows}
@@ -810,7 +834,7 @@ paths:
     get:
       operationId: getJoining
       tags: [management, gateway]
-      summary: Says what a new device has to know, such as the fleet's name and broker.
+      summary: Says what a new device has to know, such as the gateway's cells.
       responses: *object
   /v1/results:
     get:
@@ -946,28 +970,86 @@ paths:
             schema:
               type: object
               required: [name]
-              properties: {name: {type: string}, read: {type: boolean}, write: {type: boolean}}
+              properties: {name: {type: string}, read: {type: boolean}, write: {type: boolean}, confirm: {type: boolean}}
             example: {name: grafana, read: true}
       responses: *object
   /v1/tokens/{name}:
     parameters: [{name: name, in: path, required: true, schema: {type: string}, example: grafana}]
     delete: {operationId: revokeToken, tags: [access], summary: Makes a token invalid., responses: *done}
-  /v1/ticket:
+  /v1/users:
+    get: {operationId: listUsers, tags: [access], summary: Lists the accounts in `users`., responses: *object}
     post:
-      operationId: issueTicket
+      operationId: addUser
       tags: [access]
-      summary: Returns a ticket with which a browser signs in once.
-      responses: *text
+      summary: Makes an account for a viewer, an operator or an administrator.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [name, role, password]
+              properties: {name: {type: string}, role: {type: string}, password: {type: string}, confirm: {type: boolean}}
+            example: {name: ada, role: viewer, password: correct horse}
+      responses: *object
+  /v1/users/{name}:
+    parameters: [{name: name, in: path, required: true, schema: {type: string}, example: ada}]
+    post:
+      operationId: setUser
+      tags: [access]
+      summary: Changes the role or the password of an account.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties: {role: {type: string}, password: {type: string}}
+            example: {role: operator}
+      responses: *object
+    delete: {operationId: removeUser, tags: [access], summary: Removes an account with its sessions and tokens., responses: *done}
   /v1/sign-in:
     post:
       operationId: signIn
       tags: [access]
-      summary: Exchanges a ticket for a session.
-      requestBody: {required: true, content: {text/plain: {schema: {type: string}}}}
-      responses:
-        "204": {description: Over HTTPS the session is a cookie.}
-        "200": {$ref: "#/components/responses/Object"}
-        default: {$ref: "#/components/responses/Problem"}
+      summary: Starts a session, as a cookie or in `token`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [name, password]
+              properties: {name: {type: string}, password: {type: string}, bearer: {type: boolean}}
+      responses: *object
+  /v1/setup:
+    post:
+      operationId: setUp
+      tags: [access]
+      summary: Makes the first account with the code of `dunlin console`, and signs in.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [code, name, password]
+              properties: {code: {type: string}, name: {type: string}, password: {type: string}, bearer: {type: boolean}, confirm: {type: boolean}}
+      responses: *object
+  /v1/password:
+    post:
+      operationId: changePassword
+      tags: [access]
+      summary: Changes the password of the session's account.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [old, new]
+              properties: {old: {type: string}, new: {type: string}}
+      responses: *object
   /v1/session:
     get: {operationId: getSession, tags: [access], summary: Says who the client is and whether it `may_write` and `may_manage`., responses: *object}
     delete: {operationId: signOut, tags: [access], summary: Ends the session., responses: *done}
@@ -975,7 +1057,7 @@ paths:
     get:
       operationId: getAuthority
       tags: [access, gateway, enrolment]
-      summary: Returns the certificate of the fleet's authority. It needs HTTPS and `[enrol]`.
+      summary: Returns the certificate of the fleet's authority. It needs HTTPS and `[authority]`.
       responses:
         "200": {description: PEM., content: {"*/*": {schema: {type: string}}}}
         default: {$ref: "#/components/responses/Problem"}
@@ -983,7 +1065,7 @@ paths:
     post:
       operationId: enrol
       tags: [access, gateway, enrolment]
-      summary: Gives a device its certificate in `answer`. It needs HTTPS and `[enrol]`.
+      summary: Gives a device its certificate in `answer`. It needs HTTPS and `[authority]`.
       requestBody:
         required: true
         content:
@@ -991,8 +1073,43 @@ paths:
             schema:
               type: object
               required: [request]
-              properties: {request: {type: string}, token: {type: string}, proof: {type: string}}
+              properties: {request: {type: string}, token: {type: string}, proof: {type: string}, name: {type: string}, hosts: {type: array, items: {type: string}}, certificate: {type: string}}
       responses: *object
+  /v1/join-tokens:
+    get: {operationId: listJoinTokens, tags: [access, gateway, enrolment], summary: Lists the valid join tokens without their secrets., responses: *object}
+    post:
+      operationId: addJoinToken
+      tags: [access, gateway, enrolment]
+      summary: Makes a join token for ordinary devices, and shows it once in `token`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties: {name: {type: string}, cell: {type: string}, uses: {type: integer, minimum: 0, default: 1}, expires: {type: string, default: 24h}}
+      responses: *object
+  /v1/join-tokens/{id}:
+    parameters: [{name: id, in: path, required: true, schema: {type: string}}]
+    delete: {operationId: removeJoinToken, tags: [access, gateway, enrolment], summary: Revokes a join token., responses: {"204": {description: Done.}}}
+  /v1/members/revoke:
+    post:
+      operationId: revokeMember
+      tags: [access, gateway, enrolment]
+      summary: Revokes an ordinary device. Unless `complete`, it is only locked out, and `note` says why.
+      requestBody: {required: true, content: {application/json: {schema: {type: object, required: [node], properties: {node: {type: string}, invalidate_all: {type: boolean}}}}}}
+      responses: *object
+  /v1/members/replace:
+    post:
+      operationId: replaceMember
+      tags: [access, gateway, enrolment]
+      summary: Revokes an ordinary device, and makes the join token for the one that continues it.
+      requestBody: &member {required: true, content: {application/json: {schema: {type: object, required: [node], properties: {node: {type: string}}}}}}
+      responses: *object
+  /v1/members/readmit:
+    post: {operationId: readmitMember, tags: [access, gateway, enrolment], summary: Lets a refused device in again., requestBody: *member, responses: {"204": {description: Done.}}}
+  /v1/refusals:
+    get: {operationId: listRefusals, tags: [status, gateway], summary: Lists the devices that the authority or the broker has refused lately., responses: *object}
 
   /:
     get: {operationId: getOverview, tags: [console], summary: Returns the console to browsers and else a list of endpoints., responses: &file {"200": {description: The file., content: {"*/*": {schema: {type: string}}}}}}

@@ -4,6 +4,7 @@
 #include "common/base/data_files.h"
 #include "common/base/telemetry/log.h"
 #include "common/fleet/fleet_tables.h"
+#include "common/fleet/input_states.h"
 #include "common/fleet/problems.h"
 #include "common/node/topics.h"
 #include "gateway/manage/corrected_rules.h"
@@ -34,6 +35,7 @@ void describe(const replication::NodeStatus& status, fleet::Device& device) {
   device.cell = status.cell;
   device.replaced = false;
   device.inherited.clear();
+  device.labels.clear();
   device.up = status.state == replication::PeerState::up;
   device.sleeps = status.state == replication::PeerState::asleep ||
                   (device.up && status.link && status.link->sleeps);
@@ -41,10 +43,12 @@ void describe(const replication::NodeStatus& status, fleet::Device& device) {
   if (status.speaks == nullptr) return;
   device.managed = false;
   device.device_class.clear();
+  device.inputs.clear();
   for (const std::string& capability : status.speaks->capabilities) {
     const std::string value = capability.substr(capability.find('/') + 1);
     if (capability == fleet::kManagedCapability) device.managed = true;
     if (capability.starts_with(fleet::kClassCapability)) device.device_class = value;
+    if (fleet::inputs_announced(capability)) device.inputs = capability;
     if (capability.starts_with("dunlin/")) device.version = value;
   }
   device.class_uncertified = status.certified_class == "";
@@ -172,6 +176,13 @@ Result<void> Controller::read_view(const std::function<void(const FleetView&)>& 
   return {};
 }
 
+Result<void> Controller::read_devices(const std::function<void(const FleetView&)>& read) {
+  std::unique_lock lock(view_mutex_);
+  devices_wanted_ = true;
+  lock.unlock();
+  return read_view(read, true);
+}
+
 void Controller::run(const std::stop_token& stop) {
   for (Instant refresh_at{}; !stop.stop_requested();) {
     const Moment now = node::Node::now();
@@ -276,6 +287,12 @@ void Controller::read_nodes(const Moment& now) {
     }
   }
   hand_over(view_.replacements, view_.devices);
+  for (auto& [id, labels] :
+       fleet::labels_by_node(view_.plan.labels, view_.replacements.successors)) {
+    const Result<NodeId> node = NodeId::from_string(id);
+    if (node.ok() && view_.devices.contains(*node))
+      view_.devices.at(*node).labels = std::move(labels);
+  }
 }
 
 bool Controller::read_reports(const Moment& now) {

@@ -64,6 +64,8 @@ class Controller {
   // `fresh`, reads the tables first, so that a client sees the rows that it has just written. The
   // view lists no devices until the controller has seen a report, or a plan that is not empty.
   Result<void> read_view(const std::function<void(const FleetView&)>& read, bool fresh = false);
+  // Like read_view() with `fresh`, but lists the devices even before that.
+  Result<void> read_devices(const std::function<void(const FleetView&)>& read);
 
  private:
   struct Published {
@@ -79,7 +81,7 @@ class Controller {
   void run(const std::stop_token& stop);
   // Brings the view up to date. Returns whether it has changed.
   Result<bool> refresh(const Moment& now, bool fresh = false);
-  bool idle() const { return !had_plan_ && view_.devices.empty(); }
+  bool idle() const { return !had_plan_ && !devices_wanted_ && view_.devices.empty(); }
   void read_nodes(const Moment& now);
   bool read_reports(const Moment& now);
   Result<void> stop_rollouts();
@@ -103,10 +105,11 @@ class Controller {
   std::map<NodeId, Published> published_;
   std::uint64_t connects_ = 0;
   Instant connected_at_{}, nodes_at_{};
-  bool had_plan_ = false;       // the plan has had a row since the start
-  bool tables_behind_ = false;  // changes of the tables are still on their way to this gateway
-  bool unfinished_ = false;     // publish_all() has to run again
-  NodeId resume_at_;            // publish_all() was interrupted at this device
+  bool had_plan_ = false;        // the plan has had a row since the start
+  bool devices_wanted_ = false;  // somebody has called read_devices()
+  bool tables_behind_ = false;   // changes of the tables are still on their way to this gateway
+  bool unfinished_ = false;      // publish_all() has to run again
+  NodeId resume_at_;             // publish_all() was interrupted at this device
   RateLimit warnings_;
 
   std::mutex mutex_;

@@ -1,5 +1,6 @@
 #include "gateway/feature.h"
 
+#include "gateway/manage/configurations.h"
 #include "gateway/manage/device_endpoints.h"
 #include "gateway/manage/releases.h"
 
@@ -12,6 +13,7 @@ Feature manage_feature(config::Table&) {
     Controller& controller = context.keep(std::move(started));
     context.on_event(std::bind_front(&Controller::on_event, &controller));
     add_device_endpoints(context, controller);
+    attach_configurations(context, controller);
     DUNLIN_ASSIGN(auto releases, Releases::start(context.database().node_id(),
                                                  context.control_channel(), context.config()));
     context.keep(std::move(releases)).attach(context);

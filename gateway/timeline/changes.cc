@@ -97,6 +97,11 @@ TimelineEntry entry_of_row(const std::string& name, const WrittenRow& row) {
     out.action = removes || (!row.has("value") && row.has("time")) ? "removed" : "set";
     out.subject = row.text("key");
     out.detail = row.text("value");
+  } else if (name == "fleet_labels") {
+    out.kind = "label";
+    out.action = row.deleted || row.text("attached") == "0" ? "removed" : "added";
+    out.subject = row.text("label");
+    out.scope = "device:" + row.text("node");
   } else if (name == "fleet_rules") {
     out.kind = "rule";
     out.action = row.deleted ? "removed" : "set";

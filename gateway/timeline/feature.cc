@@ -8,6 +8,7 @@
 #include "common/base/text.h"
 #include "common/base/version.h"
 #include "common/base/wall_clock.h"
+#include "common/web/api/fleet/audit.h"
 #include "gateway/timeline/changes.h"
 #include "gateway/timeline/happenings.h"
 
@@ -34,8 +35,9 @@ Result<TimelineStore::Filter> filter_of(const http::Request& request) {
   if (filter.limit < 1 || filter.limit > kTimelineRowsMax)
     return {Errc::invalid_argument, "limit must be between 1 and 1000"};
   constexpr std::string_view kKinds[] = {
-      "setting", "rule",        "silence",    "command",    "rollout", "update",  "alert",
-      "device",  "replacement", "correction", "revocation", "problem", "program", "retention"};
+      "setting", "rule",        "silence",    "command",    "rollout",   "update",  "alert",
+      "device",  "replacement", "correction", "revocation", "problem",   "program", "retention",
+      "label",   "member",      "user",       "token",      "join_token"};
   for (const auto& [name, value] : request.query) {
     if (name != "kind") continue;
     if (std::ranges::count(kKinds, value) == 0)
@@ -68,6 +70,25 @@ class FleetTimeline {
     if (event.kind == Event::Kind::schema || event.subject == "fleet_corrections" ||
         event.subject == "fleet_replacements")
       rows_changed_ = true;
+  }
+
+  void add(const api::AuditEntry& change) {
+    const Result<void> stored =
+        store_.insert({.kind = change.kind,
+                       .action = change.action,
+                       .node = change.node,
+                       .subject = change.subject,
+                       .detail = change.detail,
+                       .requested_by = change.user,
+                       // ChangeRecorder derives the same entry, without the user.
+                       .identity = change.kind == "revocation" ? "revocation " + change.node : "",
+                       // The holder of a join token must not displace the changes of people.
+                       .is_change = change.action != "joined"});
+    if (stored.ok()) return;
+    log::error("timeline_not_recorded",
+               {{"error", stored.error().message()},
+                {"change", change.kind + " " + change.subject + " " + change.action},
+                {"user", change.user}});
   }
 
   void run(const std::stop_token& stop) {
@@ -143,6 +164,8 @@ Feature timeline_feature(config::Table&) {
             api::Deletions& deletions = context.keep(std::make_unique<api::Deletions>());
             FleetTimeline& timeline =
                 context.keep(std::make_unique<FleetTimeline>(context, deletions));
+            context.keep(std::make_unique<api::AuditTrail>()).add =
+                std::bind_front(&FleetTimeline::add, &timeline);
             context.on_event(std::bind_front(&FleetTimeline::on_event, &timeline));
             context.route("GET", "/v1/timeline", Permission::read,
                           std::bind_front(&FleetTimeline::answer, &timeline));

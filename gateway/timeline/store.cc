@@ -95,6 +95,23 @@ void TimelineStore::add(TimelineEntry entry) {
   unsaved_.push_back(std::move(entry));
 }
 
+Result<void> TimelineStore::insert(TimelineEntry entry) {
+  for (std::string* const text : {&entry.subject, &entry.detail, &entry.requested_by})
+    cut_long_text(*text);
+  const std::string key = key_of_node(entry.node);
+  const std::lock_guard lock(mutex_);
+  if (!db_) return {Errc::closed, "the timeline is not open"};
+  DUNLIN_TRY(db_->run(R"sql(
+INSERT INTO entries VALUES(NULL, ?, ?, ?, '', ?, ifnull((SELECT text FROM states WHERE key = ?), ''),
+  '', ?, ?, ?, ?, nullif(?, 0))
+ON CONFLICT(identity) DO UPDATE SET requested_by = excluded.requested_by WHERE requested_by = '')sql",
+                      utc_now(), entry.kind, entry.action, entry.node, key, entry.subject,
+                      entry.detail, entry.requested_by, entry.is_change,
+                      identity_hash(entry.identity)));
+  until_pruning_ -= 1;
+  return {};
+}
+
 void TimelineStore::set(const std::string& key, State state) {
   cut_long_text(state.text);
   const auto [place, is_new] = states_.try_emplace(key);

@@ -25,7 +25,8 @@ struct TimelineEntry {
 };
 
 // Keeps the timeline in the file timeline.db, together with the last recorded state of each node,
-// problem and alert. Any thread may call list(). Only one thread may call the other functions.
+// problem and alert. Any thread may call list() and insert(). Only one thread may call the other
+// functions.
 class TimelineStore {
  public:
   static constexpr std::int64_t kChangesMax = 10'000, kOthersMax = 30'000;
@@ -65,6 +66,8 @@ class TimelineStore {
   // Returns the key of a node's state, whose text is the node's name.
   static std::string key_of_node(const std::string& node) { return "node " + node; }
 
+  // Writes an entry at once. If the store has one with the same identity, adds the missing user.
+  Result<void> insert(TimelineEntry entry);
   // Returns the newest entries that match. `truncated` says that older ones exist.
   Result<SqlResult> list(const Filter& filter);
 

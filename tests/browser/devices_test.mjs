@@ -1,8 +1,11 @@
 // Tests the table of devices, and the page of one device.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
+import net from 'node:net';
 import { click, isAccessible, scenario, shows } from './browser.mjs';
 import { cellsOf, crowd, introduce } from './crowd.mjs';
+import { eventually } from './fleet.mjs';
+import { post } from './network.mjs';
 
 const NAMES = 'td[data-column=name] a';
 const BROKEN_INPUT = '[[input]]\nid = "meter"\ntype = "csv"\nfile = "meter.csv"';
@@ -102,6 +105,10 @@ scenario('an operator repairs an input, changes settings and runs commands', asy
   await click(page, 'Remove from 1 device');
   await shows(page, `${column('Reported')}, ${column('State')}`, ['error', 'Applied']);
   await set('input.meter.colour', 'red', '', 'Set on 1 device');
+  await shows(page, 'dialog .error', /colour: unknown key/);
+  await click(page, 'Cancel');
+  await post(gateway.port, '/v1/settings',
+    { scopes: [`device:${pond.id}`], settings: { 'input.meter.colour': 'red' }, force: true });
   await shows(page, column('State'), /^Refused.*colour.*\nApplied$/);
   assert.deepEqual(await plan(gateway),
     [[`device:${pond.id}`, 'input.meter.colour', 'red'], ['fleet', 'log.level', 'error']]);
@@ -124,6 +131,49 @@ scenario('an operator repairs an input, changes settings and runs commands', asy
   await page.getByLabel('Program', { exact: true }).fill('greet');
   await click(page, 'Run on 2 devices');
   await shows(page, '[aria-label=Results] :is(a, .badge)', ['mast', 'Failed', 'pond', 'Done']);
+});
+
+scenario('an operator labels a device and changes its registers', async (fleet, browser) => {
+  // A Modbus server whose register n has the value 1000 + n.
+  const meter = net.createServer((socket) => socket.unref().on('error', () => {}).on('data', (ask) => {
+    const count = ask.readUInt16BE(10);
+    const answer = Buffer.concat([ask.subarray(0, 8), Buffer.of(2 * count)], 9 + 2 * count);
+    answer.writeUInt16BE(3 + 2 * count, 4);
+    for (let n = 0; n < count; ++n) answer.writeUInt16BE(1000 + ask.readUInt16BE(8) + n, 9 + 2 * n);
+    socket.write(answer);
+  })).listen(0, '127.0.0.1').unref();
+  const gateway = await fleet.gateway();
+  const pump = await fleet.agent('pump', { toml: `[[input]]\ntype = "modbus"\ninterval = "200ms"
+    url = "tcp://127.0.0.1:${meter.address().port}"\nregister = [{field = "power", address = 1}]` });
+  const page = await browser.signedIn(gateway,
+    { role: 'operator', name: 'ada', path: `#/device?id=${pump.id}&tab=configuration` });
+  const enter = (label, text) => page.getByLabel(label, { exact: true }).fill(text);
+  await click(page, 'Labels');
+  await enter('New labels', 'meters');
+  await click(page, 'Save the labels');
+  await shows(page, '.device-label', ['meters']);
+
+  await click(page, 'Change the register power');
+  await enter('Address', '70000');
+  await click(page, 'Save the register');
+  await shows(page, 'dialog .error', /0 to 65535/);
+  await enter('Address', '7');
+  await enter('Scale', '0.5');
+  await page.locator('dialog select').last().selectOption('label:meters');
+  await click(page, 'Save the register');
+  await click(page, 'Add a register');
+  await enter('Field', 'volts:decimal(1):V');
+  await enter('Address', '3');
+  await click(page, 'Save the register');
+  await shows(page, column('Address'), ['7', '3']);
+  await isAccessible(page);
+  await eventually(async () =>
+    (await gateway.sql('SELECT * FROM modbus')).some((row) => row.includes(503.5) && row.includes(100.3)));
+
+  await page.goto(`${gateway.url}#/events`);
+  await shows(page, '.timeline-text', /ada gave the label meters to pump/);
+  await shows(page, '.timeline-text', /ada set \S+power.address to 7 for the label meters/);
+  await shows(page, '.timeline-text', /added the account ada/);
 });
 
 scenario('a reader follows a device that is cut off, and gets no buttons', async (fleet, browser) => {

@@ -33,7 +33,7 @@ scenario('the timeline tells each story once, across restarts', async (fleet, br
   await recorded(gateway, 'device appeared');
   dunlin('rule', 'add', 'flood', 'water.level > 9');
   dunlin('rule', 'add', 'flood', 'water.level > 5');
-  dunlin('set', 'pond', 'log.level=loud');
+  dunlin('set', 'pond', 'log.level=loud', '--force');
   await send(gateway, 'POST', 'v1/commands', { scopes: ['fleet'], name: 'no-such-program' });
   await pond.say('water,basin=left level=6');
   await recorded(gateway, 'alert fired flood');

@@ -1,8 +1,8 @@
-// Plays a home user and an operator from start to end, on a desktop and on a phone. Both sign in
-// with a link, and reach every page by its links. The desktop's user activates them with the keyboard.
+// Plays a home user and an operator from start to end, on a desktop and on a phone. Both sign in,
+// and reach every page by its links. The desktop's user activates them with the keyboard.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
-import { isAccessible, scenario, shows } from './browser.mjs';
+import { isAccessible, scenario, shows, signIn } from './browser.mjs';
 import { eventually } from './fleet.mjs';
 import { furnish } from './house.mjs';
 import { HOST, freePort } from './network.mjs';
@@ -40,6 +40,7 @@ for (const phone of [false, true]) {
       await shows(page, '.error', []);
       await isAccessible(page);
     }
+    await signIn(page, 'eve');
     await shows(page, 'h1', ['No readings yet']);
     await furnish(home);
     await shows(page, 'h1', /^\d+ sensors; 1 silent$/);
@@ -76,10 +77,10 @@ for (const phone of [false, true]) {
     await shows(page, '.alert-group li strong', ['-4.5 °C']);
     await press('Acknowledge');
     await confirm('Acknowledge 1 alert');
-    await shows(page, '.alert-group li', /Acknowledged by \S+@/);
+    await shows(page, '.alert-group li', /Acknowledged by eve/);
     await isFine();
     await visit('Events');
-    for (const story of [/@\S+ corrected readings/, /@\S+ .*rule thaw/, /thaw fired/]) {
+    for (const story of [/eve corrected readings/, /eve .*rule thaw/, /thaw fired/]) {
       await shows(page, '.timeline-text', story);
     }
     await isFine();
@@ -87,8 +88,9 @@ for (const phone of [false, true]) {
 
   scenario(`an operator finds and removes three faults on ${screen}`, async (fleet, browser) => {
     const port = await freePort(), url = `https://localhost:${port}`;
-    await fleet.gateway({ manages: true, anonymous: false, toml: `[https]\nlisten = "${HOST}:${port}"` });
-    const page = await browser.open(fleet.dunlin('console', url), { phone });
+    const gateway =
+      await fleet.gateway({ manages: true, anonymous: false, toml: `[https]\nlisten = "${HOST}:${port}"` });
+    const page = await browser.signedIn(gateway, { url, phone, name: 'otto', role: 'operator' });
     const { use, press, confirm, visit } = userOf(page, phone);
     // One click leads from Overview to the cause of a problem.
     async function follow(problem) {
@@ -97,12 +99,9 @@ for (const phone of [false, true]) {
       await (phone ? line.click() : line.locator('a').last().press('Enter'));
     }
     await shows(page, 'h1', ['No devices yet']);
-    await use(page.getByRole('link', { name: 'Add a device' }));
-    await page.getByLabel('Name').fill('pond');
-    await shows(page, '.arrival b', ['Waiting for pond']);
+    await shows(page, 'a[href="#/add-device"], a[href="#/access"]', []);
     const pond = await fleet.agent('pond', { toml: '[[input]]\ntype = "csv"\nfile = "meter.csv"' });
     await pond.say('water level=7');
-    await shows(page, '.arrival b', ['pond has joined']);
 
     await follow('meter.csv');
     await shows(page, 'td[data-label="Last error"]', /meter\.csv/);
@@ -116,10 +115,8 @@ for (const phone of [false, true]) {
     await press('Change a setting');
     await page.getByLabel('Key', { exact: true }).fill('log.level');
     await page.getByLabel('Value', { exact: true }).fill('loud');
-    await confirm('Set on 1 device');
-    await follow(/refused/);
-    await shows(page, 'td[data-label=State]', /^Refused.*level/);
-    await press('Change log.level');
+    await press('Set on 1 device');
+    await shows(page, 'dialog .error', /not saved.*level/i);
     await page.getByLabel('Value', { exact: true }).fill('warn');
     await confirm('Set on 1 device');
     await shows(page, 'td[data-label=Reported]', ['warn']);
@@ -136,10 +133,8 @@ for (const phone of [false, true]) {
     await shows(page, '.alert-group li :is(a, strong)', ['pond · water', '7']);
     await isAccessible(page);
 
-    // A reader sees the same pages, and no control that changes anything.
-    fleet.dunlin('device', 'add', 'ada', '--reader');
-    const reader = await browser.open(fleet.dunlin('console', url, '--bundle', 'ada.bundle'), { phone });
-    await shows(reader, '#session', /ada, read-only/);
+    // A viewer sees the same pages, and no control that changes anything.
+    const reader = await browser.signedIn(gateway, { url, phone, name: 'ada', role: 'viewer' });
     for (const [path, sign] of [['', '.sensor'], ['explore', '.legend li'], ['alerts', '.alert-group li'],
       ['devices', 'td a'], [`device?id=${pond.id}&tab=settings`, 'td'], ['events', '.timeline-text'],
       [`device?id=${pond.id}&tab=commands`, 'summary'], ['tables', 'th']]) {
@@ -147,7 +142,7 @@ for (const phone of [false, true]) {
       await reader.locator(sign).first().waitFor();
       await shows(reader, '.error', []);
       assert.deepEqual(await reader.locator('main').getByRole('button', {
-        name: /rename|delete|rule|pin|acknowledge|^silence|edit|change|restart|diagnose|undo|add/i,
+        name: /rename|delete|rule|pin|acknowledge|^silence|edit|change|restart|diagnose|undo|add|label/i,
       }).allTextContents(), [], path);
     }
 

@@ -82,7 +82,7 @@ export async function trouble(fleet) {
   await sendBadSegment(fleet, pump);
   await addRule(gateway, 'battery', 'air.battery < 5');
   await post(gateway.port, '/v1/settings',
-    { scopes: [`device:${first.id}`], settings: { 'log.level': 'loud' } });
+    { scopes: [`device:${first.id}`], settings: { 'log.level': 'loud' }, force: true });
   await post(gateway.port, '/v1/rollouts', { scope: 'fleet', version: '0.4.0', manifest: 'ab'.repeat(32) });
   await pinAll(gateway, 'Greenhouses', [['chart', 'Temperature', 'stream=air&field=temperature'],
     ['value', 'Humidity', 'stream=air&field=humidity'], ['sql', 'Crops', 'SELECT * FROM sensors']]);

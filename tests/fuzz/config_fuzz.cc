@@ -2,6 +2,7 @@
 // have a message, and syntax errors must also have a position.
 #include "common/base/config/table.h"
 #include "common/ingest/inputs/input.h"
+#include "common/ingest/inputs/settings_check.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace dunlin::fuzz {
@@ -25,15 +26,25 @@ void ask_everything(config::Table& root) {
   }
 }
 
+// Does what a gateway does with a device's report. Returns whether the outline is well-formed.
+bool check_outline(const std::string& outline) {
+  (void)inputs::error_of_settings({outline}, {{"input.modbus.register.a.field", "b"}});
+  const auto document = config::Document::from_outline(outline, {});
+  if (document.ok()) (void)document->values();
+  return document.ok();
+}
+
 }  // namespace
 
 void take(ByteView input) {
+  check_outline(std::string(as_text(input)));
   const config::Environment environment = {{"DUNLIN_NODE__NAME", "a"}, {"NAME", "value"}};
   auto document = config::Document::parse(as_text(input), "fuzz.toml", environment);
   if (!document.ok()) {
     DUNLIN_CHECK(document.error().message().find("fuzz.toml") != std::string::npos);
     return;
   }
+  DUNLIN_CHECK(check_outline(document->root().outline()));
   ask_everything(document->root());
   for (const std::string& error : document->errors()) DUNLIN_CHECK(!error.empty());
 }

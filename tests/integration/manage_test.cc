@@ -15,6 +15,7 @@
 #include "tests/support/eventually.h"
 #include "tests/support/faketime.h"
 #include "tests/support/fleet.h"
+#include "tests/support/modbus_slave.h"
 
 namespace dunlin {
 namespace {
@@ -80,6 +81,52 @@ TEST(Settings, ReachTheirScopeAndTheNarrowestWins) {
   EXPECT_TRUE(desk.sees({"diff", "own"}, "own,input.host.interval,2h,2h,cell:north,applied"));
 }
 
+TEST(Settings, ALabelIsAScopeForRegistersRulesAndCommands) {
+  const test::ModbusSlaves meter({1});
+  DUNLIN_OPEN_FLEET(fleet);
+  const Desk desk(fleet);
+  fleet.add_agent(
+      "pump",
+      {.more = "[[input]]\ntype = 'modbus'\ninterval = '100ms'\nurl = '" + meter.url() +
+               "'\nregister = [{field = 'power', address = 1}]\n" + marking("login", "hunter2")});
+  fleet.add_agent("well", {.more = kSlowHost});
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.sees({"nodes"}, "well,agent,default,up"));
+  ASSERT_TRUE(desk.does({"label", "add", "pump", "meters"}));
+  const auto set = [&](const std::string& setting) {
+    return desk.gateway.dunlin({"set", "--label", "meters", setting}).text;
+  };
+  const std::string key = "input.modbus.register.";
+  EXPECT_THAT(set(key + "power.adress=7"), HasSubstr("did you mean \"address\""));
+  ASSERT_TRUE(desk.sees({"config", "pump"}, key + "power.address,1,/"));
+  EXPECT_THAT(set(key + "powr.address=7"), HasSubstr("did you mean \"power\""));
+  EXPECT_EQ(desk.gateway.sql_integer("SELECT count(*) FROM fleet_settings"), 0);
+  EXPECT_EQ(desk.gateway.sql_integer(
+                "SELECT count(*) FROM 'stream_@reports' WHERE data GLOB '*hunter2*'"),
+            0);
+
+  ASSERT_TRUE(desk.does({"set", "--label", "meters", key + "power.address=7",
+                         "input.modbus.clean.power.scale=0.5", key + "energy.field=energy",
+                         key + "energy.address=2", key + "energy.type=u32"}));
+  ASSERT_TRUE(desk.does({"rule", "add", "high", "modbus.energy > 1", "--label", "meters"}));
+  const Words latest{"sql", "SELECT power, energy FROM modbus ORDER BY time DESC LIMIT 1"};
+  ASSERT_TRUE(desk.sees(latest, "503.5," + std::to_string(1002 << 16 | 1003)));
+  EXPECT_TRUE(desk.sees({"config", "pump"}, "power.address,7,setting for label:meters"));
+  EXPECT_TRUE(desk.sees({"sql", "SELECT name, state FROM 'stream_@reports'"}, "pump,firing"));
+  EXPECT_THAT(desk.gateway.dunlin({"run", "--label", "meters", "flush"}).text,
+              HasSubstr("pump  done"));
+  EXPECT_EQ(desk.gateway.sql_integer("SELECT count(*) FROM 'stream_@reports' WHERE name = 'well'"),
+            0);
+
+  ASSERT_TRUE(desk.does({"label", "remove", "pump", "meters"}));
+  EXPECT_TRUE(desk.sees(latest, "\n1001"));
+  EXPECT_EQ(desk.gateway.sql_integer(
+                "SELECT count(*) FROM 'stream_@reports' WHERE kind = 'configuration'"),
+            1);
+  EXPECT_THAT(desk.gateway.dunlin({"set", "--fleet", "input.host.interval=2h"}).text,
+              HasSubstr("Warning: 1 device in fleet"));
+}
+
 TEST(Settings, SetTheCleaningStepsOfAnInput) {
   DUNLIN_FLEET(fleet);
   const Desk desk(fleet);
@@ -137,7 +184,9 @@ TEST(Settings, AWrongSettingIsRefusedWithTheReason) {
   ASSERT_TRUE(desk.does({"set", "pump,hermit", "input.host.interval=2h"}));
   ASSERT_TRUE(desk.sees({"diff", "pump"}, "2h,2h,device:pump,applied"));
   EXPECT_TRUE(desk.sees({"diff", "hermit"}, "disables [manage]"));
-  ASSERT_TRUE(desk.does({"set", "pump", "input.host.interval=soon"}));
+  EXPECT_THAT(desk.gateway.dunlin({"set", "pump", "input.host.interval=soon"}).text,
+              HasSubstr("should be a duration"));
+  ASSERT_TRUE(desk.does({"set", "pump", "input.host.interval=soon", "--force"}));
   EXPECT_TRUE(desk.sees({"diff", "pump"}, "soon,2h,device:pump,refused"));
   EXPECT_TRUE(desk.sees({"diff", "pump"}, "should be a duration"));
   EXPECT_THAT(desk.gateway.dunlin({"set", "pmup", "log.level=warn"}).text,
@@ -225,7 +274,7 @@ TEST(Settings, TheLogChangesWithoutAReconnectAlsoInModules) {
   ASSERT_EQ(pump.dunlin({"nodes"}).code, 0);  // loads the HTTP module
   ASSERT_TRUE(desk.does({"set", "pump", "log.format=logfmt"}));
   ASSERT_TRUE(desk.sees({"diff", "pump"}, "logfmt,logfmt,device:pump,applied"));
-  EXPECT_NE(over_socket(pump, "/v1/sign-in", "wrong"), "");
+  EXPECT_NE(over_socket(pump, "/v1/sign-in", R"({"name":"a","password":"wrong"})"), "");
   EXPECT_THAT(pump.log(), HasSubstr("event=http_refused"));
   EXPECT_THAT(pump.log(), testing::Not(HasSubstr("event=started")));
 }
@@ -336,6 +385,7 @@ TEST(Settings, CrossCellsAndComeFromTheOperatorsAgent) {
       fleet.add_agent("laptop", {.of_operator = true, .cells = {"north"}, .more = "[tables]\n"});
   const Member& pump = fleet.add_agent("pump", {.cells = {"south"}, .more = kSlowHost});
   DUNLIN_ASSERT_OK(fleet.start());
+  EXPECT_THAT(laptop.dunlin({"set", "--fleet", "log.levle=warn"}).text, HasSubstr("did you mean"));
   EXPECT_EQ(laptop.dunlin({"set", "--cell", "south", "input.host.interval=50ms"}).code, 0);
   EXPECT_TRUE(test::after_replication([&] { return host_readings(pump, "pump") > 10; }))
       << south.log();

@@ -23,7 +23,7 @@ TEST(Status, ListsAlarmsRefusedSettingsAndFailingInputs) {
       "pond", {.more = "[[input]]\ntype = 'csv'\nid = 'logger'\nfile = '/no/such.csv'\n"});
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.t > -15"}));
-  ASSERT_TRUE(desk.does({"set", "pond", "log.level=loud"}));
+  ASSERT_TRUE(desk.does({"set", "pond", "log.level=loud", "--force"}));
   for (const test::Member* const member : {&desk.gateway, &pond})
     ASSERT_TRUE(status_says(*member, "has refused its new settings"));
   ASSERT_TRUE(pond.say("freezer t=-9\n"));

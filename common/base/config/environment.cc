@@ -1,12 +1,11 @@
 #include <algorithm>
 #include <cctype>
 
+#include "common/base/child_program.h"
 #include "common/base/config/nearest.h"
 #include "common/base/config/table.h"
 #include "common/base/config/tree.h"
 #include "common/base/text.h"
-
-extern char** environ;  // NOLINT: POSIX declares it nowhere
 
 namespace dunlin::config {
 
@@ -56,19 +55,22 @@ bool is_replaceable(const Tree* node, const std::string& origin) {
          (node->kind != Tree::Kind::table || (node->members.empty() && node->file == origin));
 }
 
+std::string name_key_of(const std::string& section) {
+  return section == "input" ? "id" : section == "register" ? "field" : "name";
+}
+
 // Returns the table of [[section]] that is called `name`. Adds one if `may_add` is set.
 Result<Tree*> named_table(Tree& root, const std::string& section, const std::string& name,
                           bool may_add) {
   Tree* const tables = step(root, section, "setting");
+  if (tables == nullptr) return {Errc::config, "the configuration has no such key"};
   if (tables->kind == Tree::Kind::table && tables->members.empty())
     tables->kind = Tree::Kind::array;
-  const std::string name_key = section == "input" ? "id" : "name";
+  const std::string name_key = name_key_of(section);
   std::vector<std::string> names;
   Tree* found = nullptr;
   for (Tree& table : tables->items) {
-    const Tree* own = table.find(name_key);
-    if (own == nullptr) own = table.find("type");
-    names.push_back(own == nullptr ? "" : own->text);
+    names.push_back(name_of_table(section, table));
     if (names.back() != name) continue;
     if (found != nullptr && section == "input")  // of other sections, the last one counts
       return {Errc::config, "several [[" + section + "]] are called " + name + "; give each an " +
@@ -126,6 +128,7 @@ void substitute(Tree& tree, const std::string& section, const std::string& key,
     if (tree.from_environment) return;
     Result<std::string> text = expand_all(tree.text, environment);
     if (text.ok()) {
+      tree.substituted = tree.text != *text;
       tree.text = std::move(text).value();
     } else {
       errors.push_back(tree.place() + ": " + (section.empty() ? "" : "[" + section + "] ") + key +
@@ -172,20 +175,47 @@ void apply_overrides(Tree& root, const Environment& environment, std::vector<std
   }
 }
 
+std::vector<std::string> split_key(std::string_view key) {
+  std::vector<std::string> path(1);
+  bool quoted = false;
+  for (const char c : key) {
+    if (c == '"') {
+      quoted = !quoted;
+    } else if (c == '.' && !quoted) {
+      path.emplace_back();
+    } else {
+      path.back().push_back(c);
+    }
+  }
+  return path;
+}
+
+std::string join_key(const std::vector<std::string>& parts) {
+  std::string key;
+  for (const std::string& part : parts) {
+    if (&part != &parts.front()) key += '.';
+    key += part.find_first_of(". ") == part.npos ? part : '"' + part + '"';
+  }
+  return key;
+}
+
+std::string name_of_table(const std::string& section, Tree& table) {
+  if (!table.text.empty()) return table.text;
+  const Tree* own = table.find(name_key_of(section));
+  if (own == nullptr) own = table.find("type");
+  if (own == nullptr) return "";
+  return section == "register" ? own->text.substr(0, own->text.find(':')) : own->text;
+}
+
 void apply_settings(Tree& root, const std::map<std::string, std::string>& settings,
                     std::vector<std::string>& errors) {
   for (const auto& [key, value] : settings) {
     const std::string origin = "setting " + key;
-    std::vector<std::string> path(1);
-    bool quoted = false;
-    for (const char c : key) {
-      if (c == '"') {
-        quoted = !quoted;
-      } else if (c == '.' && !quoted) {
-        path.emplace_back();
-      } else {
-        path.back().push_back(c);
-      }
+    std::vector<std::string> path = split_key(key);
+    // Functions walk the tree by recursion, so its depth needs a bound.
+    if (constexpr std::size_t kPartsMax = 16; path.size() > kPartsMax) {
+      errors.push_back(origin + ": the configuration has no such key");
+      continue;
     }
     Tree* node = &root;
     if (path.size() > 2 && (path[0] == "input" || path[0] == "track" || path[0] == "stream")) {
@@ -195,7 +225,14 @@ void apply_settings(Tree& root, const std::map<std::string, std::string>& settin
       bool may_add = path[0] == "stream" || settings.contains("input." + path[1] + ".type");
       if (path[0] == "track")
         may_add = path[1] == "samples" || std::ranges::any_of(settings, sends_there);
-      const Result<Tree*> table = named_table(root, path[0], path[1], may_add);
+      Result<Tree*> table = named_table(root, path[0], path[1], may_add);
+      if (table.ok() && path.size() > 4 && path[2] == "register") {
+        may_add = settings.contains(join_key({path[0], path[1], path[2], path[3], "field"}));
+        table = named_table(**table, path[2], path[3], may_add);
+        // Later settings must find the register even if this one renames its field.
+        if (table.ok()) (*table)->text = path[3];
+        path.erase(path.begin(), path.begin() + 2);
+      }
       if (!table.ok()) {
         errors.push_back(origin + ": " + table.error().context);
         continue;
@@ -219,8 +256,7 @@ void substitute(Tree& tree, const Environment& environment, std::vector<std::str
 
 Environment process_environment() {
   Environment out;
-  for (char** entry = environ; entry != nullptr && *entry != nullptr; ++entry) {
-    const std::string_view text(*entry);
+  for (const std::string& text : own_environment()) {
     const std::size_t cut = text.find('=');
     if (cut == std::string_view::npos) continue;
     out.emplace_back(text.substr(0, cut), text.substr(cut + 1));

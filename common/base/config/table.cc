@@ -114,6 +114,10 @@ std::string Table::contents() const {
   return tree_ == nullptr ? "" : contents_of(*tree_);
 }
 
+const std::string& Table::outline() const {
+  return state_->outline;
+}
+
 Table::Table(std::shared_ptr<State> state, Tree* tree, std::string path, bool in_array)
     : state_(std::move(state)), tree_(tree), path_(std::move(path)), in_array_(in_array) {
   if (tree_ != nullptr) tree_->opened = true;
@@ -138,6 +142,7 @@ std::string Table::path(std::string_view key, std::string fallback) {
     return fallback;
   }
   const std::string given = text(key, std::move(fallback));
+  if (state_->foreign && member != nullptr) return "/proc/no-such-file";
   if (member == nullptr || member->from_environment || given.empty() || given.starts_with('/'))
     return given;
   const std::string& file = state_->root.file;
@@ -374,6 +379,7 @@ Document::Document(Tree tree, const Environment& environment)
       root_(state_, &state_->root, "", false) {
   substitute(state_->root, environment, state_->errors);
   apply_overrides(state_->root, environment, state_->errors);
+  state_->outline = outline_of(state_->root);
 }
 
 Result<Document> Document::load(const Source& source) {

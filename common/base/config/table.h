@@ -64,6 +64,9 @@ class Table {
   // Returns all keys and values as one text, to tell whether two tables say the same. The text may
   // contain secrets.
   std::string contents() const;
+  // Returns what the files and the environment of the whole document say, without secrets. Another
+  // machine can read this text with Document::from_outline().
+  const std::string& outline() const;
 
   // Records an error about a key of this table; `what` describes it.
   void add_error(std::string_view key, const std::string& what);
@@ -112,9 +115,19 @@ class Document {
   static Result<Document> load(const Source& source);
   static Result<Document> parse(std::string_view toml, const std::string& name,
                                 const Environment& environment);
+  // Reads the outline of another machine, and puts `settings` on top. All paths of the document
+  // lead nowhere, so that its readers open no file of this machine. Errors: `malformed`.
+  static Result<Document> from_outline(std::string_view outline,
+                                       const std::map<std::string, std::string>& settings);
   Table& root() { return root_; }
   // Returns all errors so far, including unknown keys. Call it after asking for all keys.
   std::vector<std::string> errors();
+
+  struct Value {
+    std::string key, text;  // as a setting would have them
+    std::string source;     // a file, an environment variable, or "setting KEY"
+  };
+  std::vector<Value> values() const;  // in file order
 
  private:
   Document(Tree tree, const Environment& environment);

@@ -20,13 +20,14 @@ struct Tree {
   Kind kind = Kind::table;
   std::string file;        // the file or environment variable that set this value
   std::uint32_t line = 0;  // 0 = not from a file
-  std::string text;
+  std::string text;        // of a table, the name by which a setting has selected it
   std::int64_t integer = 0;
   double real = 0;
   bool boolean = false;
   // The value is the text of an environment variable. It is converted when the program reads it.
   bool from_environment = false;
   bool remote = false;             // the value comes from Document::Source::settings
+  bool substituted = false;        // the text had a ${VAR}, so it may be a secret
   bool optional = false;           // never report this key as unknown
   bool opened = false;             // the program has read this table, so report its unknown keys
   std::vector<Member> members;     // a table's members, in file order
@@ -47,6 +48,8 @@ struct Tree::Member {
 struct State {
   Tree root;
   std::vector<std::string> errors;
+  std::string outline = {};
+  bool foreign = false;  // the configuration is that of another machine
 };
 
 // Parses TOML. `name` is the file name for error messages. Returns `config` for a syntax error:
@@ -62,11 +65,21 @@ void apply_overrides(Tree& root, const Environment& environment, std::vector<std
 
 // Sets a.b for every setting "a.b". In [[input]], the second part of a key selects the table by its
 // `id`, or else by its `type`. In [[track]] and [[stream]], it selects the table by its `name`.
+// An [[input.register]] goes by the name of its field, and a setting of `field` adds one.
 // A part in double quotes may contain dots, as in TOML.
 // Adds such a table if none matches. To catch typos, a new [[input]] needs a setting for its
 // `type`, and a new [[track]] other than "samples" needs a setting that sends a stream there.
 void apply_settings(Tree& root, const std::map<std::string, std::string>& settings,
                     std::vector<std::string>& errors);
+
+// Splits the key of a setting into its parts, and joins them again.
+std::vector<std::string> split_key(std::string_view key);
+std::string join_key(const std::vector<std::string>& parts);
+// Returns the name by which settings select a table of [[section]]; "" if it has none.
+std::string name_of_table(const std::string& section, Tree& table);
+
+// Writes an outline (docs/internals/management.md, "Configurations").
+std::string outline_of(const Tree& root);
 
 // Replaces ${VAR} and ${VAR:-default} in all texts that come from a file; $${ is a literal ${.
 void substitute(Tree& tree, const Environment& environment, std::vector<std::string>& errors);

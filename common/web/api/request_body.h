@@ -66,10 +66,10 @@ class Body {
 
  private:
   std::string checked_scope(const std::string& scope) {
-    const bool narrow =
-        scope.starts_with("class:") || scope.starts_with("cell:") || scope.starts_with("device:");
+    const bool narrow = scope.starts_with("class:") || scope.starts_with("cell:") ||
+                        scope.starts_with("label:") || scope.starts_with("device:");
     require(scope == "fleet" || (narrow && scope.find(':') + 1 < scope.size()),
-            "a scope is fleet, class:NAME, cell:NAME, device:NAME or device:ID");
+            "a scope is fleet, class:NAME, cell:NAME, label:NAME, device:NAME or device:ID");
     return scope;
   }
 

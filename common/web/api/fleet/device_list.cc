@@ -4,9 +4,11 @@
 
 #include "common/core/replication/origin_options.h"
 #include "common/fleet/desired_state.h"
+#include "common/fleet/fleet_tables.h"
 #include "common/fleet/input_states.h"
 #include "common/fleet/report.h"
 #include "common/ingest/formats/format_table.h"
+#include "common/series/replacements.h"
 #include "common/web/api/status/node_state.h"
 #include "common/web/api/status/replaced_nodes.h"
 
@@ -43,14 +45,31 @@ Result<std::optional<NodeId>> node_parameter(const http::Request& request) {
   return std::optional(id);
 }
 
+// Returns the labels of each node, separated by commas. Only a gateway is sure to have the rows.
+std::optional<std::map<std::string, std::string>> label_lists(const feature::Context& context) {
+  if (context.config().database.role != Role::gateway) return std::nullopt;
+  const auto rows = fleet::read_labels(context.config().database.data_dir);
+  const auto replacements = query::Replacements::beside(context.log_path());
+  if (!rows.ok() || !replacements.ok()) return std::nullopt;
+  std::map<std::string, std::string> lists;
+  for (const auto& [id, labels] : fleet::labels_by_node(*rows, replacements->successors)) {
+    for (const auto& [name, label] : labels) {
+      if (label.attached) lists[id] += (lists[id].empty() ? "" : ",") + name;
+    }
+  }
+  return lists;
+}
+
 http::Response list_devices(const feature::Context& context, const http::Request& request) {
   const Result<std::optional<NodeId>> only = node_parameter(request);
   if (!only.ok()) return http::problem(only.error());
   const node::NodeReport report = in_service(context.node().report(), context.log_path());
-  SqlResult out{{"node", "name", "cell", "class", "role", "state", "managed", "version",
-                 "last_seen_us", "lag_entries", "lag_seconds", "log_bytes", "free_bytes",
-                 "link_bytes", "link_forecast_bytes", "link_budget_bytes", "staleness_seconds"},
-                {}};
+  SqlResult out{
+      {"node", "name", "cell", "class", "role", "state", "managed", "version", "last_seen_us",
+       "lag_entries", "lag_seconds", "log_bytes", "free_bytes", "link_bytes", "link_forecast_bytes",
+       "link_budget_bytes", "staleness_seconds", "labels"},
+      {}};
+  auto labels = label_lists(context);
   for (const NodeStatus& node : report.nodes) {
     if (node.authority || node.node != only->value_or(node.node)) continue;
     const Lag lag = lag_of(node, report.now);
@@ -67,7 +86,8 @@ http::Response list_devices(const feature::Context& context, const http::Request
          node.storage ? sql_count(node.storage->log_bytes) : SqlValue(),
          node.storage ? sql_count(node.storage->free_bytes) : SqlValue(), known(link.used_bytes),
          known(link.forecast_bytes), known(link.budget_bytes),
-         std::int64_t{lag.staleness / std::chrono::seconds(1)}});
+         std::int64_t{lag.staleness / std::chrono::seconds(1)},
+         labels ? SqlValue((*labels)[node.node.to_string()]) : SqlValue()});
   }
   return {.body = query::format_json(out) + "\n"};
 }

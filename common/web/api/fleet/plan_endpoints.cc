@@ -2,13 +2,16 @@
 
 #include <cmath>
 #include <nlohmann/json.hpp>
+#include <set>
 
 #include "common/base/wall_clock.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/fleet/link_commands.h"
 #include "common/rules/condition.h"
 #include "common/security/keys.h"
+#include "common/series/replacements.h"
 #include "common/tables/access.h"
+#include "common/web/api/fleet/settings_check.h"
 #include "common/web/api/request_body.h"
 
 namespace dunlin::api {
@@ -25,7 +28,7 @@ std::string name_in(const http::Request& request) {
   return request.path.substr(request.path.find('/', std::string_view("/v1/").size()) + 1);
 }
 
-bool is_rule_name(const std::string& name) {
+bool is_name_in_plan(const std::string& name) {
   const auto fits = [](unsigned char c) {
     return std::isalnum(c) != 0 || c == '_' || c == '.' || c == '-';
   };
@@ -39,10 +42,12 @@ json describe_rule(const fleet::Plan::ScopedRule& row) {
           {"switch", row.rule.output}};
 }
 
-Result<json> post_settings(const PlanWriter& plan, const http::Request& request) {
+Result<json> post_settings(const feature::Context& context, const PlanWriter& plan,
+                           const http::Request& request) {
   Body body(request);
   const std::vector<std::string> scopes = body.scopes();
   const json settings = body.take("settings");
+  const bool force = body.get<bool>("force", false);
   body.require(settings.is_object() && !settings.empty(),
                "name a setting, such as input.host.interval");
   DUNLIN_TRY(body.check());
@@ -55,8 +60,43 @@ Result<json> post_settings(const PlanWriter& plan, const http::Request& request)
       return {Errc::invalid_argument, "the value of " + key + " must be one line of text, or null"};
     changes[key] = value.get<std::string>();
   }
+  SettingsCheck::Warnings warnings;
+  if (const SettingsCheck* const check = force ? nullptr : context.find<SettingsCheck>()) {
+    DUNLIN_ASSIGN(warnings, check->run(scopes, changes));
+  }
   DUNLIN_TRY(plan.set(scopes, changes));
-  return json::object();
+  return warnings.empty() ? json::object() : json{{"warnings", warnings}};
+}
+
+Result<json> post_labels(const feature::Context& context, const PlanWriter& plan,
+                         const http::Request& request) {
+  constexpr std::size_t kLabelsMax = 32;
+  Body body(request);
+  const auto nodes = body.get<std::set<std::string>>("nodes");
+  const auto wanted = body.get<std::map<std::string, bool>>("labels");
+  body.require(!nodes.empty(), "name a device");
+  body.require(!wanted.empty() && wanted.size() <= kLabelsMax, "name 1 to 32 labels");
+  for (const auto& [name, attached] : wanted)
+    body.require(!attached || is_name_in_plan(name),
+                 "a label has 1 to 64 letters, digits, '_', '.' or '-'");
+  DUNLIN_TRY(body.check());
+  std::set<std::string> known;
+  for (const replication::NodeStatus& each : context.node().gaps_report().nodes) {
+    if (each.role == Role::agent) known.insert(each.node.to_string());
+  }
+  DUNLIN_ASSIGN(const auto replacements, query::Replacements::beside(context.log_path()));
+  DUNLIN_ASSIGN(const auto rows, fleet::read_labels(context.config().database.data_dir));
+  auto present = fleet::labels_by_node(rows, replacements.successors);
+  std::vector<fleet::Label> changed;
+  for (const std::string& id : nodes) {
+    if (!known.contains(id)) return {Errc::not_found, "no device has the id " + foreign_text(id)};
+    for (const auto& [name, attached] : wanted) {
+      if (present[replacements.present(id)][name].attached != attached)
+        changed.push_back({id, name, attached});
+    }
+  }
+  if (!changed.empty()) DUNLIN_TRY(plan.put_labels(changed));
+  return json{{"changed", changed.size()}};
 }
 
 Result<json> put_rule(const PlanWriter& plan, const http::Request& request) {
@@ -65,7 +105,7 @@ Result<json> put_rule(const PlanWriter& plan, const http::Request& request) {
       {name_in(request), body.get<std::string>("condition"), body.get<std::string>("switch", "")},
       body.scope(),
       body.get<std::string>("notify", "")};
-  body.require(is_rule_name(row.rule.name),
+  body.require(is_name_in_plan(row.rule.name),
                "a rule's name has 1 to 64 letters, digits, '_', '.' or '-'");
   DUNLIN_TRY(body.check());
   DUNLIN_ASSIGN(const auto condition, rules::Condition::parse(row.rule.condition));
@@ -209,17 +249,19 @@ http::Response plan_problem(Error error) {
   return http::problem(error);
 }
 
-void add_plan_endpoints(std::vector<feature::Route>& routes,
-                        const std::shared_ptr<Queries>& queries, SharedTables& tables) {
+void add_plan_endpoints(std::vector<feature::Route>& routes, const feature::Context& context,
+                        const std::shared_ptr<Queries>& queries) {
+  SharedTables& tables = *context.tables();
   const auto writes = [&](const char* method, const char* path, auto handle) {
     const auto handler = [&tables, queries, handle](const http::Request& request) {
       return queries->write([&] {
-        return respond_to_write(handle({tables, request.user, utc_now()}, request));
+        return respond_to_write(handle(PlanWriter{tables, request.user, utc_now()}, request));
       });
     };
     routes.push_back({method, path, feature::Permission::write, handler});
   };
-  writes("POST", "/v1/settings", post_settings);
+  writes("POST", "/v1/settings", std::bind_front(post_settings, std::cref(context)));
+  writes("POST", "/v1/labels", std::bind_front(post_labels, std::cref(context)));
   writes("PUT", "/v1/rules/*", put_rule);
   writes("DELETE", "/v1/rules/*", delete_rule);
   writes("POST", "/v1/acknowledgements", post_silence);

@@ -5,11 +5,12 @@
 
 namespace dunlin::api {
 
-// Adds the endpoints that change settings, rules, commands, rollouts and replacements, and those
-// that list commands (docs/reference/http.md, "Management"). They are not a feature of the gateway,
-// because the operator's agent writes the plan, too. `tables` must outlive the routes.
-void add_plan_endpoints(std::vector<feature::Route>& routes,
-                        const std::shared_ptr<Queries>& queries, SharedTables& tables);
+// Adds the endpoints that change settings, labels, rules, commands, rollouts and replacements, and
+// those that list commands (docs/reference/http.md, "Management"). They are not a feature of the
+// gateway, because the operator's agent writes the plan, too. `context` must have tables, and
+// outlive the routes.
+void add_plan_endpoints(std::vector<feature::Route>& routes, const feature::Context& context,
+                        const std::shared_ptr<Queries>& queries);
 
 // Returns a new id for a command, rollout or correction. Later ids sort after earlier ones.
 std::string new_id(UtcMicros now);

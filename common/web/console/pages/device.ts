@@ -8,12 +8,15 @@ import { Page } from "../page";
 import { problemList } from "../problems";
 import { sensorCards } from "../sensors";
 import { commandsTab } from "./device_commands";
+import { configurationTab } from "./device_configuration";
 import {
   Device, diskOf, lastSeen, linkText, loadDevices, mayOrder, size, takesOrders,
 } from "./device_data";
 import { inputsTab } from "./device_inputs";
+import { changeLabels, labelLinks } from "./device_labels";
 import { settingsTab } from "./device_settings";
 import "./devices.css";
+import { membershipActions } from "./membership";
 
 interface Log { missing_entries: number; unacked_entries: number; lost_readings: number }
 // A node of GET /v1/nodes.
@@ -85,6 +88,7 @@ function tabsOf(id: string, known: () => Device) {
   ]);
   if (isGateway() && takesOrders(members.get(id)!)) {
     tabs.set("settings", visit => deaf() || settingsTab(visit, id));
+    tabs.set("configuration", visit => deaf() || configurationTab(visit, id));
     tabs.set("commands", visit => deaf() || commandsTab(visit, known(), obeys()));
   }
   return tabs;
@@ -141,7 +145,9 @@ export function device(page: Page) {
     const { condition, role, cell } = members.get(id)!;
     update(title, h("h1", {}, nameOf(id)), badge(condition, CONDITIONS[condition]),
       muted(isAlone() ? id === status.self && "this machine" : [role, cell && ` in cell ${cell}`],
-        known?.class && `, class ${known.class}`));
+        known?.class && `, class ${known.class}`),
+      labelLinks(known), mayOrder() && takesOrders(members.get(id)!) &&
+        button("Labels", () => page.attempt("labels", () => changeLabels([id]))));
   }
 
   const state = page.task(async () => {
@@ -172,10 +178,13 @@ export function device(page: Page) {
   showTitle();
   fill(page.root,
     h("div", { class: "row spread heading" }, title,
-      h("a", { class: "button", href: `#/events?node=${id}` }, "Its events")),
+      h("div", { class: "row" },
+        h("a", { class: "button", href: `#/events?node=${id}` }, "Its events"),
+        membershipActions(page, id))),
     problems, details, links, content);
   page.signal.addEventListener("abort", () => visit?.leave());
   // A problem can change while the node's row stays the same, so every status counts.
   page.on("nodes", state.soon);
+  page.on("tables", tables => tables.includes("fleet_labels") && state.soon());
   page.every(10 * SECOND, state.soon);
 }

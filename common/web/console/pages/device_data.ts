@@ -10,7 +10,10 @@ export interface Device {
   version: string | null; last_seen_us: number; lag_entries: number; lag_seconds: number;
   staleness_seconds: number; log_bytes: number | null; free_bytes: number | null;
   link_bytes: number | null; link_forecast_bytes: number | null; link_budget_bytes: number | null;
+  labels: string | null;
 }
+
+export const labelsOf = (device?: Device) => device?.labels?.split(",").filter(Boolean) ?? [];
 
 // Returns the rows of all nodes, or of one, by id.
 export async function loadDevices(node?: string) {

@@ -2,7 +2,7 @@
 import { Refusal } from "../api";
 import { byName, members, nameOf } from "../fleet";
 import { count, number } from "../format";
-import { Device, takesOrders } from "./device_data";
+import { Device, labelsOf, takesOrders } from "./device_data";
 
 // Each named device costs a row in a shared table, so larger groups need a wider scope.
 const NAMED_MAX = 1000;
@@ -19,13 +19,13 @@ export interface Target {
 export function scopeText(scope: string) {
   const [kind, name] = scope.split(/:(.*)/);
   if (kind === "device") return `Device ${members.has(name) ? nameOf(name) : name}`;
-  return kind === "fleet" ? "Whole fleet" : `${kind === "cell" ? "Cell" : "Class"} ${name}`;
+  return kind === "fleet" ? "Whole fleet" : `${kind.charAt(0).toUpperCase()}${kind.slice(1)} ${name}`;
 }
 
 // Returns the scopes that include a device, from the widest to the narrowest.
 export const scopesOf = (device: Device) => ["fleet",
   ...device.class ? [`class:${device.class}`] : [], ...device.cell ? [`cell:${device.cell}`] : [],
-  `device:${device.node}`];
+  ...labelsOf(device).map(label => `label:${label}`), `device:${device.node}`];
 
 // Returns the chosen devices, and then each wider scope that includes all of them.
 export function targetsFor(ids: string[], known: Map<string, Device>): Target[] {

@@ -67,17 +67,26 @@ function effectOf(target: Target, present: Map<string, string>, removes: boolean
   return { changed, narrower };
 }
 
+// Returns a warning about the devices that will refuse the settings, or "".
+export async function saveSettings(scopes: string[], settings: Record<string, string | null>) {
+  const { warnings = [] } =
+    await send<{ warnings?: string[] }>("POST", "v1/settings", { scopes, settings });
+  return warnings.map(warning => ` But ${warning}`).join("");
+}
+
 // Writes the former values back. `before` has them by scope.
 async function restore(key: string, scopes: string[], before: Map<string, string>) {
   for (const value of new Set(scopes.map(scope => before.get(scope)))) {
     await writeInBatches(scopes.filter(scope => before.get(scope) === value), new Set(),
-      batch => send("POST", "v1/settings", { scopes: batch, settings: { [key]: value ?? null } }));
+      batch => saveSettings(batch, { [key]: value ?? null }));
   }
 }
 
 // Opens the form that sets or removes a setting for the devices `ids`, or for a wider scope.
 // Rejects if the plan cannot be loaded.
-export async function changeSetting(ids: string[], edited?: Setting) {
+export async function changeSetting(
+  ids: string[], edited?: Pick<Setting, "key" | "wanted" | "scope">,
+) {
   const [known, inputs] = await Promise.all([loadDevices(), loadInputs(ids[0])]);
   const plan = await loadPlan([...known.values()]);
   const targets = targetsFor(ids, known);
@@ -122,9 +131,9 @@ export async function changeSetting(ids: string[], edited?: Setting) {
     const name = key.value.trim(), before = present();
     const scopes = target().scopes.filter(each => !remove.checked || before.has(each));
     const settings = { [name]: remove.checked ? null : value.value.trim() };
-    await writeInBatches(scopes, done,
-      batch => send("POST", "v1/settings", { scopes: batch, settings }));
-    notify(`${name} is ${remove.checked ? "removed" : "set"}.`,
+    let warning = "";
+    await writeInBatches(scopes, done, async batch => (warning += await saveSettings(batch, settings)));
+    notify(`${name} is ${remove.checked ? "removed" : "set"}.${warning}`,
       () => restore(name, scopes, before));
   }
 

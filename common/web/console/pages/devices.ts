@@ -1,17 +1,19 @@
 // The table of all nodes. It paints from the status at once, and adds the other columns later.
 import { Child, badge, button, fill, h, heading, muted, placeholder, toggle, update } from "../dom";
 import {
-  CONDITIONS, Condition, Member, isAlone, isGateway, linkTo, members, nameOf, status,
+  CONDITIONS, Condition, Member, isAlone, linkTo, members, nameOf, status,
 } from "../fleet";
 import { SECOND, number } from "../format";
 import { Page } from "../page";
 import { inOrder } from "../tags";
 import { resultsPanel, runCommand } from "./device_commands";
 import {
-  Device, diskOf, lagText, lastSeen, linkText, loadDevices, mayOrder, size, takesOrders,
+  Device, diskOf, labelsOf, lagText, lastSeen, linkText, loadDevices, mayOrder, size, takesOrders,
 } from "./device_data";
+import { changeLabels, labelLinks } from "./device_labels";
 import { changeSetting } from "./device_settings";
 import "./devices.css";
+import { addDeviceLink, refusedDevices } from "./membership";
 
 const PAGE_ROWS = 50;
 const URGENCY: Condition[] = ["offline", "trouble", "behind", "remote", "ok", "revoked"];
@@ -32,8 +34,8 @@ interface Column {
 
 const COLUMNS = new Map(Object.entries<Column>({
   name: { title: "Name", key: ({ name }) => natural(name),
-    show: ({ id, role }) => [linkTo(id), isAlone() ? id === status.self && muted(" this machine")
-      : role !== "agent" && muted(` (${role})`)] },
+    show: ({ id, role }, device) => [linkTo(id), isAlone() ? id === status.self && muted(" this machine")
+      : role !== "agent" && muted(` (${role})`), labelLinks(device)] },
   state: { title: "State", key: ({ condition }) => URGENCY.indexOf(condition),
     show: ({ condition }) => badge(condition, CONDITIONS[condition]) },
   cell: { title: "Cell", fleetOnly: true, key: ({ cell }) => natural(cell),
@@ -112,8 +114,7 @@ class DeviceTable {
       h("option", { value: name }, `By ${title.toLowerCase()}`),
       h("option", { value: `-${name}` }, `By ${title.toLowerCase()}, reversed`)]));
     fill(page.root,
-      heading("Devices",
-        isGateway() && h("a", { class: "button primary", href: "#/add-device" }, "Add a device")),
+      heading("Devices", addDeviceLink()), refusedDevices(page),
       this.results.element,
       h("section", {},
         h("div", { class: "row spread devices-filters" },
@@ -132,6 +133,7 @@ class DeviceTable {
       this.follow();
       if (nodes.length) load.soon();
     });
+    page.on("tables", tables => tables.includes("fleet_labels") && load.soon());
     page.every(10 * SECOND, load.soon);
     this.card.onpointerleave = () => this.follow();
   }
@@ -193,8 +195,9 @@ class DeviceTable {
     const matching = !cell && !words.length ? this.sorted : this.sorted.filter(id => {
       const member = members.get(id)!, device = this.details?.get(id);
       const text = `${member.name} ${device?.class ?? ""} ${device?.version ?? ""}`.toLowerCase();
-      return (!cell || member.cell === cell) &&
-        words.every(word => text.includes(word) || (word.length >= 8 && id.startsWith(word)));
+      const labels = labelsOf(device).map(label => label.toLowerCase());
+      return (!cell || member.cell === cell) && words.every(word => text.includes(word) ||
+        labels.includes(word.replace(/^label:/, "")) || (word.length >= 8 && id.startsWith(word)));
     });
     this.showStates(matching);
     this.found = matching.filter(id => !this.state || members.get(id)!.condition === this.state);
@@ -314,6 +317,7 @@ class DeviceTable {
         button("×", () => this.select([...selected], false),
           { "aria-label": "Clear the selection" })),
       h("div", { class: "row" },
+        button("Labels", () => page.attempt("action", () => changeLabels([...selected]))),
         button("Change a setting",
           () => page.attempt("action", () => changeSetting([...selected]))),
         button("Run a command", () => page.attempt("action", () => this.run()),

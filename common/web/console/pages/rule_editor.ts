@@ -7,6 +7,8 @@ import { byName, isAlone, members, nameOf } from "../fleet";
 import { count } from "../format";
 import { Condition } from "../tags";
 import { Comparison, conditionBuilder, conditionText } from "./condition_builder";
+import { loadDevices } from "./device_data";
+import { scopesOf } from "./device_scopes";
 import { RulePreview } from "./rule_preview";
 
 // The body of PUT /v1/rules/NAME.
@@ -39,14 +41,11 @@ async function storedRules() {
 async function scopes() {
   const found = new Map<string, string[]>();
   if (isAlone()) return found;
-  const { nodes } =
-    await request<{ nodes: { node: string; class: string }[] }>("GET", "v1/nodes");
-  for (const { node, class: kind } of nodes.sort((a, b) => byName(a.node, b.node))) {
+  for (const [node, device] of [...await loadDevices()].sort(([a], [b]) => byName(a, b))) {
     const member = members.get(node);
     if (!member || member.condition === "revoked") continue;
-    const groups = member.role !== "agent" ? []
-      : ["fleet", `cell:${member.cell}`, ...kind ? [`class:${kind}`] : []];
-    for (const scope of [...groups, `device:${node}`, `device:${member.name}`]) {
+    const own = member.role === "agent" ? scopesOf(device) : [`device:${node}`];
+    for (const scope of [...own, `device:${member.name}`]) {
       if (!found.has(scope)) found.set(scope, []);
       found.get(scope)!.push(node);
     }
@@ -55,7 +54,7 @@ async function scopes() {
 }
 
 function scopePicker(nodesIn: Map<string, string[]>, chosen: string) {
-  const groups = [...nodesIn.keys()].filter(scope => /^(cell|class):./.test(scope)).sort();
+  const groups = [...nodesIn.keys()].filter(scope => /^(cell|class|label):./.test(scope)).sort();
   const singles = [...nodesIn.keys()].filter(scope => members.has(scope.replace("device:", "")));
   return select([...new Set(["fleet", ...groups, ...singles, chosen])].map(scope => {
     const devices = nodesIn.get(scope)?.length ?? 0;

@@ -9,7 +9,12 @@ export interface Entry {
   device: string; scope: string; subject: string; detail: string; requested_by: string;
 }
 
+const KEY_ICON = "M11 12a4 4 0 10-8 0 4 4 0 008 0h10v4M17 12v3";
 const ICONS = new Map([
+  ["user", "M16 8a4 4 0 10-8 0 4 4 0 008 0M4 21a8 6 0 0116 0"],
+  ["token", KEY_ICON],
+  ["join_token", KEY_ICON],
+  ["label", "M4 4h8l9 9-8 8-9-9zM8 8v.1"],
   ["setting", "M4 7h8M16 7h4M4 17h4M12 17h8M14 4v6M10 14v6"],
   ["rule", "M4 20l1-5L16 4l4 4L9 19z"],
   ["silence", "M4 17h16l-2-3v-4a6 6 0 00-12 0v4zM4 3l16 18"],
@@ -48,7 +53,8 @@ function scopeText({ scope, node, device }: Entry, tab: string): Child {
 function sentence(entry: Entry, many?: string): Child {
   const { kind, action, subject, detail } = entry;
   const tab = kind === "setting" ? "settings" : kind === "command" ? "commands" : "";
-  const device = many ? h("b", {}, many) : deviceLink(entry.node, entry.device, tab);
+  const device = many ? h("b", {}, many) : deviceLink(entry.node,
+    entry.device || (["member", "revocation"].includes(kind) ? subject : ""), tab);
   const scope = (word: string) =>
     entry.scope !== "" && [` ${word} `, many ? device : scopeText(entry, tab)];
   const user = h("b", {}, entry.requested_by || "Somebody");
@@ -81,7 +87,13 @@ function sentence(entry: Entry, many?: string): Child {
     case "correction purged": return [user, " purged deleted readings"];
     case "retention set": return [user, " set the retention of ", code(subject)];
     case "retention removed": return [user, " removed the rule of retention for ", code(subject)];
-    case "revocation revoked": return ["The fleet's authority revoked ", device];
+    case "revocation revoked":
+      return [entry.requested_by ? user : "The fleet's authority", " revoked ", device];
+    case "label added": return [user, " gave the label ", code(subject), " to ", device];
+    case "label removed": return [user, " took the label ", code(subject), " from ", device];
+    case "member joined": return [device, " joined", entry.requested_by && [" with a token of ", user]];
+    case "member replaced": return [user, " began to replace ", device];
+    case "member readmitted": return [user, " let ", device, " in again"];
     case "alert fired": return ["An alert of ", rule, " fired on ", device];
     case "alert ended": return ["An alert of ", rule, " ended on ", device];
     case "alert withdrawn": return ["An alert of ", rule, " was withdrawn on ", device];
@@ -94,6 +106,8 @@ function sentence(entry: Entry, many?: string): Child {
     case "program started": return ["Dunlin started on ", device];
     case "program reloaded": return ["Dunlin reloaded its configuration on ", device];
   }
+  if (kind === "user") return [user, ` ${action} the account `, h("b", {}, subject)];
+  if (kind.endsWith("token")) return [user, ` ${action} the ${kind.replace("_", " ")} `, code(subject)];
   if (kind !== "rollout") return [`${kind} ${action} ${subject}`];
   if (action === "stopped" && !entry.requested_by) return [rollout("A rollout"), " stopped"];
   return [user, ` ${action} `, rollout("a rollout"), scope("to")];

@@ -1,0 +1,20 @@
+#pragma once
+
+#include <functional>
+
+#include "common/fleet/fleet_tables.h"
+
+namespace dunlin::api {
+
+// Checks settings before POST /v1/settings saves them. A program keeps this part in its context,
+// because the HTTP API does not contain the parsers of the inputs.
+struct SettingsCheck {
+  using Warnings = std::vector<std::string>;
+  // Returns `invalid_argument` if no device of some scope would accept the changes, and a warning
+  // if only some would refuse them. Any thread may call it.
+  std::function<Result<Warnings>(const std::vector<std::string>& scopes,
+                                 const fleet::PlanWriter::Changes& changes)>
+      run;
+};
+
+}  // namespace dunlin::api

@@ -1,0 +1,35 @@
+// Shows and changes the labels of devices.
+import { send } from "../api";
+import { ask, field, notify } from "../dialog";
+import { h } from "../dom";
+import { Device, labelsOf, loadDevices } from "./device_data";
+import { namesOf, writeInBatches } from "./device_scopes";
+
+export const labelLinks = (device?: Device) => labelsOf(device).map(label => [" ",
+  h("a", { class: "device-label", href: `#/devices?${new URLSearchParams({ q: `label:${label}` })}` },
+    label)]);
+
+// Opens the form that adds labels to the devices `ids`, and removes some.
+export async function changeLabels(ids: string[]) {
+  const known = await loadDevices(), devices = ids.flatMap(id => known.get(id) ?? []);
+  const namesIn = (some: Device[]) => [...new Set(some.flatMap(labelsOf))].sort();
+  const added = h("input", { list: "known-labels", autocomplete: "off", autocapitalize: "off" });
+  const boxes = namesIn(devices).map(value => h("input", { type: "checkbox", value }));
+  ask({
+    title: `Labels of ${namesOf(devices)}`, action: "Save the labels", subject: ids,
+    body: [
+      field("New labels", added,
+        "Separate them with blanks. A device gets the settings, rules and updates of its labels."),
+      h("datalist", { id: "known-labels" },
+        namesIn([...known.values()]).map(value => h("option", { value }))),
+      boxes.map(box => h("label", { class: "row" }, box, `Remove ${box.value}`)),
+    ],
+    submit: async () => {
+      const labels = Object.fromEntries([
+        ...boxes.filter(box => box.checked).map(box => [box.value, false]),
+        ...added.value.split(/[\s,]+/).filter(Boolean).map(label => [label, true])]);
+      await writeInBatches(ids, new Set(), nodes => send("POST", "v1/labels", { nodes, labels }));
+      notify("The labels are saved.");
+    },
+  });
+}

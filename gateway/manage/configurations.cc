@@ -1,0 +1,115 @@
+#include "gateway/manage/configurations.h"
+
+#include <algorithm>
+
+#include "common/base/text.h"
+#include "common/base/utf8.h"
+#include "common/base/wall_clock.h"
+#include "common/ingest/formats/format_table.h"
+#include "common/ingest/inputs/settings_check.h"
+#include "common/web/api/fleet/settings_check.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+Result<SqlResult> configuration_of(const FleetView& view, const NodeId& id) {
+  if (!view.devices.contains(id)) return {Errc::invalid_argument, "no device has this id"};
+  const fleet::Device& device = view.devices.at(id);
+  if (device.up && !device.managed)
+    return {Errc::invalid_argument,
+            "the device runs no dunlin-agent, or its configuration disables [manage]"};
+  SqlResult out{{"key", "value", "source"}, {}};
+  const fleet::Report* const report = device.configuration();
+  if (report == nullptr) {
+    for (const fleet::Command& command : view.plan.desired_for(device, utc_now()).commands) {
+      if (command.name == fleet::kReportConfig) return out;
+    }
+    return {Errc::not_found, "nobody has asked the device for its configuration yet"};
+  }
+  if (report->state != "changed")
+    return {Errc::too_large, "the device's configuration exceeds the 32 KiB of a report"};
+  const fleet::Device::Heard* const heard = device.heard("settings");
+  const fleet::Settings running = fleet::settings_from(heard == nullptr ? "" : heard->report.data);
+  DUNLIN_ASSIGN(const auto document, config::Document::from_outline(report->data, running));
+  std::map<std::string, std::string> scopes = view.plan.scopes_of_settings(device);
+  fleet::Settings wanted = view.plan.desired_for(device, utc_now()).settings;
+  for (config::Document::Value& value : document.values()) {
+    if (constexpr std::string_view kSetting = "setting "; value.source.starts_with(kSetting)) {
+      const std::string key = value.source.substr(kSetting.size());
+      value.source = wanted[key] == value.text ? "setting for " + scopes[key] : "setting";
+    }
+    out.rows.push_back({value.key, value.text, value.source});
+  }
+  return out;
+}
+
+http::Response answer_configuration(Controller& controller, const http::Request& request) {
+  const Result<NodeId> id = NodeId::from_string(request.parameter("node").value_or(""));
+  if (!id.ok()) return http::problem(id.error());
+  Result<SqlResult> rows = SqlResult();
+  const auto read = [&](const FleetView& view) { rows = configuration_of(view, *id); };
+  // Clients poll, so read the tables again only if the cached view has no answer.
+  Result<void> seen = controller.read_view(read);
+  if (!rows.ok()) seen = controller.read_devices(read);
+  return respond(seen.ok() ? rows : seen.error());
+}
+
+// The names of the devices in one scope. Devices with equal configurations share an entry.
+using DeviceGroups = std::map<inputs::KnownDevice, std::vector<std::string>>;
+
+void group_devices(const FleetView& view, std::map<std::string, DeviceGroups>& by_scope) {
+  const UtcMicros now = utc_now();
+  for (const auto& [id, device] : view.devices) {
+    if (!device.managed) continue;
+    const fleet::Report* const report = device.configuration();
+    for (const std::string& scope : device.scopes()) {
+      if (!by_scope.contains(scope)) continue;
+      const inputs::KnownDevice known{report == nullptr ? "" : report->data, device.inputs,
+                                      view.plan.desired_for(device, now).settings};
+      by_scope[scope][known].push_back(device.name);
+    }
+  }
+}
+
+// One device cannot veto the settings of a whole scope, because its reports may be false.
+Result<api::SettingsCheck::Warnings> check_settings(Controller& controller,
+                                                    const std::vector<std::string>& scopes,
+                                                    const fleet::PlanWriter::Changes& changes) {
+  constexpr std::size_t kShownErrorBytesMax = 600;
+  std::map<std::string, DeviceGroups> by_scope;
+  for (const std::string& scope : scopes) by_scope.try_emplace(scope);
+  DUNLIN_TRY(
+      controller.read_devices([&](const FleetView& view) { group_devices(view, by_scope); }));
+  api::SettingsCheck::Warnings warnings;
+  for (auto& [scope, groups] : by_scope) {
+    if (groups.empty()) groups.try_emplace(inputs::KnownDevice());
+    bool accepted = false;
+    std::size_t refusing = 0;
+    std::string reason;
+    for (const auto& [known, names] : groups) {
+      const std::optional<std::string> error = inputs::error_of_settings(known, changes);
+      accepted = accepted || !error;
+      if (!error) continue;
+      refusing += names.size();
+      reason = (names.empty() ? "every device" : foreign_text(names.front())) +
+               " would refuse this: " + query::printable(fitted_utf8(*error, kShownErrorBytesMax));
+    }
+    if (!accepted) return {Errc::invalid_argument, "not saved, because " + reason};
+    if (refusing > 0)
+      warnings.push_back(count_of(refusing, "device") + " in " + scope +
+                         " will take no new settings, because " + reason);
+  }
+  return warnings;
+}
+
+}  // namespace
+
+void attach_configurations(Context& context, Controller& controller) {
+  context.route("GET", "/v1/configuration", Permission::read,
+                std::bind_front(answer_configuration, std::ref(controller)));
+  context.keep(std::make_unique<api::SettingsCheck>()).run =
+      std::bind_front(check_settings, std::ref(controller));
+}
+
+}  // namespace dunlin::gateway
