@@ -31,14 +31,14 @@ function(dunlin_package component name description)
   endif()
 endfunction()
 
-dunlin_package(cli dunlin "The command line shows, queries and manages a fleet." dunlin-broker dunlin-issuer)
+dunlin_package(cli dunlin "The command line shows, queries and manages a fleet." dunlin-broker dunlin-authority)
 dunlin_package(agent dunlin-agent "The agent stores a device's readings and replicates them." dunlin-agent)
 dunlin_package(gateway dunlin-gateway "The gateway stores the readings of one machine or of a whole fleet." dunlin-gateway)
 dunlin_package(library libdunlin-dev "The shared library and its headers embed a node in a C++ program.")
 set(CPACK_DEBIAN_CLI_PACKAGE_DEPENDS "passwd, procps")  # groupadd, and kill for the units
 set(CPACK_DEBIAN_CLI_PACKAGE_SUGGESTS mosquitto)
 set(CPACK_DEBIAN_AGENT_PACKAGE_DEPENDS "dunlin (= ${PROJECT_VERSION})")
-set(CPACK_DEBIAN_GATEWAY_PACKAGE_DEPENDS ${CPACK_DEBIAN_AGENT_PACKAGE_DEPENDS})
+set(CPACK_DEBIAN_GATEWAY_PACKAGE_DEPENDS "${CPACK_DEBIAN_AGENT_PACKAGE_DEPENDS}, mosquitto")
 set(CPACK_DEBIAN_LIBRARY_PACKAGE_SECTION libdevel)
 
 set(CPACK_GENERATOR DEB)

@@ -14,6 +14,7 @@
 #include <tuple>
 
 #include "cli/authority/enrolment.h"
+#include "cli/authority/owned_folder.h"
 #include "cli/broker/broker.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
@@ -149,10 +150,8 @@ Result<Fleet> Fleet::create(const std::string& folder, const Plan& plan, UtcMicr
   if (fs::exists(key_path(folder))) return exists;
   std::error_code failed;
   const std::string root = fs::absolute(folder).lexically_normal().string();
-  for (const char* each : {"/tokens", "/broker"}) {
-    fs::create_directories(root + each, failed);
-    if (failed) return {Errc::io, "cannot create " + root + each + ": " + failed.message()};
-  }
+  fs::create_directories(root + "/broker", failed);
+  if (failed) return {Errc::io, "cannot create " + root + "/broker: " + failed.message()};
   DUNLIN_ASSIGN(FileDescriptor lock, lock_folder(root));
   // Refuse if the folder has a key or members. Another process may have just created the fleet, or
   // an existing fleet may keep its key elsewhere.
@@ -214,7 +213,7 @@ Result<void> Fleet::unlock() {
 
 Result<void> Fleet::write_authority() const {
   const std::string pem = authority_.to_pem();
-  DUNLIN_TRY(security::write_private_file(folder_ + "/broker/fleet.crt", pem));
+  DUNLIN_TRY(write_broker_file("fleet.crt", pem));
   return security::write_private_file(certificate_path(folder_), write_addresses(addresses_) + pem);
 }
 
@@ -224,19 +223,75 @@ Result<void> Fleet::make_login(const std::string& role, security::Validity valid
   DUNLIN_ASSIGN(const std::string pem, key->to_pem());
   DUNLIN_ASSIGN(const Certificate certificate,
                 unlocked_->issue(key->public_key(), {name(), "", role, role}, validity, hosts));
-  const std::string stem = folder_ + (role == "broker" ? "/broker/" : "/") + role;
+  if (role == "broker") {
+    DUNLIN_TRY(write_broker_file("broker.key", pem));
+    return write_broker_file("broker.crt", certificate.to_pem());
+  }
+  const std::string stem = folder_ + "/" + role;
   DUNLIN_TRY(security::write_private_file(stem + ".key", pem));
   return security::write_private_file(stem + ".crt", certificate.to_pem());
 }
 
-Result<void> Fleet::rotate(UtcMicros now) {
-  DUNLIN_TRY(unlock());
+Result<void> Fleet::write_broker_file(const std::string& name, std::string_view text) const {
+  return security::write_private_file(OwnedFolder(folder_ + "/broker").path() + "/" + name, text);
+}
+
+std::string Fleet::broker_url() const {
+  const std::string& url = addresses_.broker;
+  if (::access((folder_ + "/server").c_str(), F_OK) != 0) return url;
+  return "mqtts://127.0.0.1:" + url.substr(url.rfind(':') + 1);
+}
+
+Result<Certificate> Fleet::broker_certificate() const {
   DUNLIN_ASSIGN(const Certificate broker, read_certificate(broker_path(folder_)));
   // The broker's user can write this file, so its host names count only if we have signed them.
   if (!verify(broker, authority(), std::nullopt).ok() || broker.member()->role != "broker")
     return {Errc::untrusted,
             broker_path(folder_) +
                 " is not the broker's certificate of this fleet; restore it from a backup"};
+  return broker;
+}
+
+Result<std::vector<std::string>> Fleet::broker_hosts() const {
+  DUNLIN_ASSIGN(const Certificate broker, broker_certificate());
+  return broker.hosts();
+}
+
+Result<void> Fleet::serve_here(const std::vector<std::string>& hosts,
+                               const security::Addresses& addresses, UtcMicros now) {
+  DUNLIN_TRY(unlock());
+  const Result<Certificate> broker = broker_certificate();
+  if (!broker.ok() || broker->hosts() != hosts)
+    DUNLIN_TRY(make_login("broker", long_validity(now), hosts));
+  if (std::exchange(addresses_, addresses) != addresses) DUNLIN_TRY(write_authority());
+  return security::write_private_file(folder_ + "/server", "");
+}
+
+Result<void> Fleet::refresh(UtcMicros now) {
+  DUNLIN_ASSIGN(const Certificate broker, broker_certificate());
+  DUNLIN_ASSIGN(const Certificate me, read_certificate(operator_path(folder_, "crt")));
+  const UtcMicros until =
+      std::min({authority_.validity().until, broker.validity().until, me.validity().until});
+  if (until > now + kYears * 365 * kUtcDay / 2) return {};
+  DUNLIN_TRY(verify(me, authority_, std::nullopt));
+  DUNLIN_TRY(unlock());
+  DUNLIN_TRY(unlocked_->renew(long_validity(now)));
+  authority_ = unlocked_->certificate();
+  DUNLIN_TRY(write_authority());
+  const auto extend = [&](const Certificate& former) {
+    return unlocked_->issue(former.public_key(), *former.member(), long_validity(now),
+                            former.hosts());
+  };
+  DUNLIN_ASSIGN(const Certificate of_broker, extend(broker));
+  DUNLIN_TRY(write_broker_file("broker.crt", of_broker.to_pem()));
+  DUNLIN_TRY(reload_broker(folder_ + "/broker/mosquitto.pid"));
+  DUNLIN_ASSIGN(const Certificate of_operator, extend(me));
+  return security::write_private_file(operator_path(folder_, "crt"), of_operator.to_pem());
+}
+
+Result<void> Fleet::rotate(UtcMicros now) {
+  DUNLIN_TRY(unlock());
+  DUNLIN_ASSIGN(const Certificate broker, broker_certificate());
   DUNLIN_ASSIGN(const Certificate former, read_certificate(operator_path(folder_, "crt")));
   const security::Validity validity = long_validity(now);
   DUNLIN_TRY(unlocked_->renew(validity));
@@ -250,7 +305,7 @@ Result<void> Fleet::rotate(UtcMicros now) {
   return write_rights();
 }
 
-Result<std::optional<Certificate>> Fleet::holder(const Member& member) {
+Result<void> check_member(const Member& member) {
   DUNLIN_TRY(check_cells(member));
   if (member.is_agent()) {
     const std::vector<std::string> cells = security::cells_of(member.cell);
@@ -267,6 +322,11 @@ Result<std::optional<Certificate>> Fleet::holder(const Member& member) {
       !std::all_of(member.name.begin(), member.name.end(), printable))
     return {Errc::invalid_argument,
             "the name of a member must have 1 to 128 bytes of printable UTF-8"};
+  return {};
+}
+
+Result<std::optional<Certificate>> Fleet::holder(const Member& member) {
+  DUNLIN_TRY(check_member(member));
   DUNLIN_ASSIGN(std::vector<Certificate> namesakes, members_.named(member.name));
   std::erase_if(namesakes, [&](const auto& each) { return each.member()->cell != member.cell; });
   DUNLIN_ASSIGN(namesakes, unrevoked(std::move(namesakes)));
@@ -277,12 +337,6 @@ Result<std::optional<Certificate>> Fleet::holder(const Member& member) {
 Result<void> Fleet::check_free(const Member& member, const NodeId& node) {
   DUNLIN_ASSIGN(const std::optional<Certificate> other, holder(member));
   if (!other || other->node() == node) return {};
-  return {Errc::exists, "cell " + member.cell + " already has a member " + member.name};
-}
-
-Result<void> Fleet::check_inviting(const Member& member, UtcMicros now) {
-  DUNLIN_ASSIGN(const std::optional<Certificate> other, holder(member));
-  if (!other || other->validity().until < now) return {};
   return {Errc::exists, "cell " + member.cell + " already has a member " + member.name};
 }
 
@@ -368,6 +422,17 @@ Result<Certificate> Fleet::renew(const NodeId& node, UtcMicros now, int days) {
   return renewed;
 }
 
+Result<Certificate> Fleet::readmit(const Certificate& former, UtcMicros now, int days) {
+  DUNLIN_ASSIGN(const auto gone, revocations());
+  if (gone.contains(former.node()))
+    return {Errc::revoked, former.node().to_string() + " was revoked, and needs a new key"};
+  if (former.validity().until < now)
+    return admit(former.public_key(), *former.member(), now, days, former.hosts());
+  DUNLIN_TRY(check_free(*former.member(), former.node()));
+  DUNLIN_TRY(record({&former, 1}));
+  return former;
+}
+
 Result<std::string> Fleet::answer(const Certificate& certificate) {
   DUNLIN_TRY(unlock());
   return write_answer({certificate, authority_, addresses_}, unlocked_->key());
@@ -419,7 +484,7 @@ Result<void> Fleet::publish() && {
   for (const std::string& cell : cells) messages[cell] = for_cells;
   DUNLIN_ASSIGN(messages[std::string(kBackboneName)], written.messages(true));
   TransportOptions how;
-  how.url = addresses_.broker;
+  how.url = broker_url();
   how.client_id = "dunlin-operator-" + authority().node().to_string().substr(0, 7);
   how.seed = security::random_u64();
   how.ca_file = certificate_path(folder_);  // not the copy that the broker's user can write
@@ -451,15 +516,16 @@ std::string Fleet::broker_advice() const {
          ",\nand restart the broker:\n  max_queued_messages 100000\n";
 }
 
-Result<void> Fleet::write_rights() {
+Result<void> Fleet::write_rights(bool reloads_anyway) {
   DUNLIN_ASSIGN(const std::string stored, members_.stamp());
   DUNLIN_ASSIGN(std::string stamp, rights_stamp());
+  if (stamp == stored && !reloads_anyway) return {};
   if (stamp != stored) {
     DUNLIN_ASSIGN(const std::vector<Certificate> known, unrevoked(members_.all()));
     DUNLIN_ASSIGN(const Certificate me, read_certificate(operator_path(folder_, "crt")));
-    DUNLIN_TRY(security::write_private_file(
-        rights_path(folder_), operator_rights(name(), authority().node(), me.node()) +
-                                  member_rights(name(), authority().node(), known, known)));
+    DUNLIN_TRY(
+        write_broker_file("acl", operator_rights(name(), authority().node(), me.node()) +
+                                     member_rights(name(), authority().node(), known, known)));
     DUNLIN_ASSIGN(stamp, rights_stamp());
     DUNLIN_TRY(members_.put({}, stamp));
   }

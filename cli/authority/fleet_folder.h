@@ -17,14 +17,17 @@ namespace dunlin::cli {
 // Reads a certificate from a file that only its owner may read.
 Result<security::Certificate> read_certificate(const std::string& path);
 
+// Returns `invalid_argument` if no member can have this name, cell or class.
+Result<void> check_member(const security::Member& member);
+
 // The operator's folder, which defines a fleet. It contains:
 //
 //   authority.key, authority.crt   the authority's key (0600, perhaps with a passphrase)
 //   log.db                         the authority's log
 //   operator.key, operator.crt     the operator's login for broker and gateways
-//   members.db                     the certificate of every member
-//   tokens/                        see Invitation in issuer.h
-//   broker/                        files for the broker
+//   members.db                     the certificate of every member, and the join tokens
+//   broker/                        files for the broker, whose user may own them
+//   server                         an empty file, if `dunlin server` runs the broker
 //
 // Anybody with the authority's key can make members, so never put it on a device. Only functions
 // that sign read it: make_bundle, admit, renew, answer, revoke, rotate. They return `untrusted` for
@@ -57,9 +60,6 @@ class Fleet {
   // Checks that `node` may join the fleet as `member`. Returns `exists` when another node in the
   // same cell (group of nodes) has that name, and `invalid_argument` when `member` is invalid.
   Result<void> check_free(const security::Member& member, const NodeId& node);
-  // Checks that an enrolment token may be made for `member`, whose node id is not known yet. The
-  // token may reuse the name of a node whose certificate has expired.
-  Result<void> check_inviting(const security::Member& member, UtcMicros now);
   // Issues a certificate for the holder of a key, who must have proved possession of it. The broker
   // accepts the member after its next reload. A gateway's certificate is valid from 1970, so that
   // devices without a clock can enrol.
@@ -75,8 +75,12 @@ class Fleet {
   // for a new agent does not depend on the size of the fleet.
   Result<void> record(std::span<const security::Certificate> certificates);
   // Reissues a member's certificate with a new validity period. Returns `not_found`, `revoked`, or
-  // `expired` when the previous certificate has expired; the device then needs a token.
+  // `expired` when the previous certificate has expired; see readmit().
   Result<security::Certificate> renew(const NodeId& node, UtcMicros now, int days);
+  // Makes the holder of a verified certificate a member again, unless it is `revoked` or its name
+  // `exists`. Returns that certificate, or a new one if it has expired.
+  Result<security::Certificate> readmit(const security::Certificate& former, UtcMicros now,
+                                        int days);
   // Returns a member's certificate; `not_found` when the node never had one.
   Result<security::Certificate> member(const NodeId& node);
   // Returns the signed enrolment answer that delivers a certificate; see
@@ -84,10 +88,24 @@ class Fleet {
   Result<std::string> answer(const security::Certificate& certificate);
   // Returns the issued certificates, including revoked ones.
   MemberStore& members() { return members_; }
+  Result<MemberStore::Certificates> unrevoked(Result<MemberStore::Certificates> certificates);
   // Replaces the keys of operator and broker and revokes the operator's old key. Also extends the
   // authority's certificate by kYears with the same key. Members still trust the new certificate,
   // and get it with their next renewal. After a crash, call it again.
   Result<void> rotate(UtcMicros now);
+  // Renews the certificates of authority, broker and operator once one of them has less than half
+  // of kYears left. All keys stay. Does nothing otherwise.
+  Result<void> refresh(UtcMicros now);
+  // Makes this the folder of a server with a local broker. Devices reach it under `hosts`, which
+  // must include 127.0.0.1, and new members get `addresses`.
+  Result<void> serve_here(const std::vector<std::string>& hosts,
+                          const security::Addresses& addresses, UtcMicros now);
+  // Returns the names in the broker's certificate, or `untrusted` unless the authority signed it.
+  Result<std::vector<std::string>> broker_hosts() const;
+  // Returns the address at which this machine reaches the broker.
+  std::string broker_url() const;
+  // Replaces a file of broker/, which then belongs to that folder's owner.
+  Result<void> write_broker_file(const std::string& name, std::string_view text) const;
   // Reads the authority's key now, to find a wrong passphrase early.
   Result<void> unlock();
   // Revokes a node and removes it from the broker's files. `ends` gives the last valid entry of
@@ -101,7 +119,7 @@ class Fleet {
   Result<void> publish() &&;
   // Writes broker/acl again unless it is up to date, and makes a broker on this machine reload it.
   // Only logs a failed reload; until the next one the broker uses the old rights.
-  Result<void> write_rights();
+  Result<void> write_rights(bool reloads_anyway = true);
   // Returns what the operator should do if the fleet has outgrown mosquitto's queues, else "".
   std::string broker_advice() const;
 
@@ -117,7 +135,6 @@ class Fleet {
 
   // Returns the certificate of the node that now has this member's name. Ignores revoked nodes.
   Result<std::optional<security::Certificate>> holder(const security::Member& member);
-  Result<MemberStore::Certificates> unrevoked(Result<MemberStore::Certificates> certificates);
   // Describes the file broker/acl and all else that it depends on, apart from the members.
   Result<std::string> rights_stamp();
   Result<AuthorityLog> log() const;
@@ -126,6 +143,7 @@ class Fleet {
                                       UtcMicros now, int days,
                                       const std::vector<std::string>& hosts);
   Result<void> write_authority() const;
+  Result<security::Certificate> broker_certificate() const;
   // Makes the key and the certificate of the "operator" or the "broker".
   Result<void> make_login(const std::string& role, security::Validity validity,
                           const std::vector<std::string>& hosts = {});

@@ -128,14 +128,15 @@ std::string broker_plugin() {
 }
 
 std::string broker_configuration(const std::string& folder, const std::vector<std::string>& hosts,
-                                 std::uint16_t port, const std::string& user) {
+                                 std::uint16_t port, const std::string& user,
+                                 const std::string& plugin) {
   const bool local = std::all_of(hosts.begin(), hosts.end(), [](const std::string& host) {
     return HostPort{host}.is_loopback();
   });
   const auto file = [&](const char* key, const char* name) {
     return std::string(key) + " " + folder + "/" + name + "\n";
   };
-  return "# Configures mosquitto 2.0. Made by `dunlin fleet init`. Send SIGHUP after a change.\n"
+  return "# Configures mosquitto 2.0. Made by dunlin. Send SIGHUP after a change.\n"
          "user " +
          user + "\nlistener " + std::to_string(port) + (local ? " 127.0.0.1\n" : "\n") +
          file("cafile", "fleet.crt") + file("certfile", "broker.crt") +
@@ -145,7 +146,7 @@ std::string broker_configuration(const std::string& folder, const std::vector<st
          "use_identity_as_username true\n"
          "use_username_as_clientid true\n"
          "plugin " +
-         broker_plugin() + "\n" + file("plugin_opt_acl_file", "acl") +
+         plugin + "\n" + file("plugin_opt_acl_file", "acl") +
          "set_tcp_nodelay true\n"
          "message_size_limit 262144\n"
          "max_packet_size 266240\n"
@@ -154,7 +155,8 @@ std::string broker_configuration(const std::string& folder, const std::vector<st
          "max_queued_bytes 16777216\n"
          "memory_limit 536870912\n"
          // An agent on a paid link asks for 18 hours. With less, it would pay for many pings.
-         "max_keepalive 65535\n";
+         "max_keepalive 65535\n" +
+         std::string(kOwnBrokerLines);
 }
 
 std::string operator_rights(const std::string& fleet, const NodeId& authority,

@@ -20,7 +20,11 @@ std::string broker_plugin();
 // has fleet.crt, broker.crt, broker.key and acl. When started as root, mosquitto becomes `user`,
 // who must be able to read them. Listens only on loopback if all `hosts` are loopback addresses.
 std::string broker_configuration(const std::string& folder, const std::vector<std::string>& hosts,
-                                 std::uint16_t port, const std::string& user);
+                                 std::uint16_t port, const std::string& user,
+                                 const std::string& plugin = broker_plugin());
+// The last line of that configuration.
+inline constexpr std::string_view kOwnBrokerLines =
+    "# Add your own lines below. Dunlin keeps them.\n";
 
 // Returns the beginning of the access list, with the rights of the operator. Our plugin reads it,
 // and it has the syntax of mosquitto's acl_file.

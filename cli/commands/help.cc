@@ -25,7 +25,7 @@ const std::map<std::string, std::string> kSectionAt = {{"status", "Watch the fle
                                                        {"streams", "Readings"},
                                                        {"sql", "SQL and tables"},
                                                        {"set", "Manage devices"},
-                                                       {"fleet", "Members and certificates"},
+                                                       {"server", "Members and certificates"},
                                                        {"snapshot", "Maintenance"},
                                                        {"context", "This program"}};
 
@@ -64,7 +64,9 @@ std::string summary_of(const CLI::App& command) {
 }
 
 std::string usage_of(const CLI::App& command) {
-  std::string usage = full_name(command) + (subcommand_names(command).empty() ? "" : " COMMAND");
+  std::string usage = full_name(command);
+  if (!subcommand_names(command).empty())
+    usage += command.get_require_subcommand_min() > 0 ? " COMMAND" : " [COMMAND]";
   for (const CLI::Option* const option : command.get_options()) {
     if (option->get_required()) usage += " " + term_of(*option);
     if (!option->get_required() && option->get_positional()) usage += " [" + term_of(*option) + "]";

@@ -26,6 +26,7 @@ const std::map<std::string, std::string> kPackages = {
     {"depmod", "kmod"},
     {"mmdebstrap", "mmdebstrap"},
     {"mksquashfs", "squashfs-tools"},
+    {"mosquitto", "mosquitto"},
     {"mformat", "mtools"},
     {"mcopy", "mtools"},
     {"mmd", "mtools"},
@@ -42,18 +43,6 @@ const std::map<std::string, std::string> kPackages = {
     {"qemu-system-arm", "qemu-system-arm"},
     {"qemu-system-x86_64", "qemu-system-x86"},
 };
-
-Result<std::string> find_program(const std::string& name) {
-  std::istringstream folders(environment_variable("PATH") + ":/usr/bin:/usr/sbin:/bin:/sbin");
-  for (std::string folder; std::getline(folders, folder, ':');) {
-    const std::string file = folder + "/" + name;
-    if (::access(file.c_str(), X_OK) == 0) return file;
-  }
-  const auto package = kPackages.find(name);
-  return {Errc::not_found,
-          name + " is not installed" +
-              (package == kPackages.end() ? "" : "; run apt-get install " + package->second)};
-}
 
 using File = std::unique_ptr<std::FILE, int (*)(std::FILE*)>;
 
@@ -74,6 +63,18 @@ Result<Spawn> spawn_of(const Command& command) {
 }
 
 }  // namespace
+
+Result<std::string> find_program(const std::string& name) {
+  std::istringstream folders(environment_variable("PATH") + ":/usr/bin:/usr/sbin:/bin:/sbin");
+  for (std::string folder; std::getline(folders, folder, ':');) {
+    const std::string file = folder + "/" + name;
+    if (::access(file.c_str(), X_OK) == 0) return file;
+  }
+  const auto package = kPackages.find(name);
+  return {Errc::not_found,
+          name + " is not installed" +
+              (package == kPackages.end() ? "" : "; run apt-get install " + package->second)};
+}
 
 Result<std::string> run(const Command& command) {
   const File in(std::tmpfile(), std::fclose);

@@ -14,6 +14,9 @@ struct Command {
   std::string stdin_text = {};
 };
 
+// Returns the path of a program, or `not_found` as run() does.
+Result<std::string> find_program(const std::string& name);
+
 // Runs a program and returns its standard output. Returns `not_found` when it is not installed, if
 // possible with the Debian package to install; `io` with the tail of its error output when it
 // fails.

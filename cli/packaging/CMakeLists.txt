@@ -1,5 +1,4 @@
-dunlin_units(cli dunlin-broker.service dunlin-enrol@.service dunlin-issuer.service dunlin-renew@.service)
-install(FILES dunlin-renew@.timer DESTINATION lib/systemd/system COMPONENT cli)
+dunlin_units(cli dunlin-broker.service dunlin-authority.service)
 install(FILES allow-gpio.conf allow-serial.conf DESTINATION ${DUNLIN_DATADIR} COMPONENT cli)
 
 # The program writes its own manual pages and completions. A cross build cannot run it, and has none.

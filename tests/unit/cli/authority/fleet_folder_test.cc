@@ -10,6 +10,7 @@
 #include <sstream>
 
 #include "cli/authority/device_list.h"
+#include "cli/authority/join_tokens.h"
 #include "cli/broker/broker.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/chain.h"
@@ -51,6 +52,24 @@ class FleetTest : public testing::Test {
   test::TempDir folder_;
   std::string path_ = folder_.file("fleet");
 };
+
+TEST_F(FleetTest, RefreshKeepsAuthorityBrokerAndOperatorValidWithTheirKeys) {
+  const security::Certificate first = create().authority();
+  const auto broker = [&] { return read_certificate(path_ + "/broker/broker.crt").value(); };
+  const auto login = [&] { return read_certificate(path_ + "/operator.crt").value(); };
+  const security::Certificate first_broker = broker(), first_login = login();
+  for (const int year : {1, 11, 22, 33}) {
+    const UtcMicros now = kNow + year * 365 * kUtcDay, later = now + 3650 * kUtcDay;
+    ASSERT_TRUE(Fleet::open(path_).value().refresh(now).ok());
+    const security::Certificate authority = read_certificate(path_ + "/broker/fleet.crt").value();
+    EXPECT_EQ(succeeds(authority, first), year > 1);
+    EXPECT_TRUE(verify(broker(), authority, later).ok()) << year;
+    EXPECT_TRUE(verify(login(), authority, later).ok()) << year;
+  }
+  EXPECT_EQ(broker().node(), first_broker.node());
+  EXPECT_EQ(broker().hosts(), first_broker.hosts());
+  EXPECT_EQ(login().node(), first_login.node());
+}
 
 TEST_F(FleetTest, IsOpenedAsItWasMade) {
   const Bytes made = create().authority().der();
@@ -313,8 +332,8 @@ TEST_F(FleetTest, InvitesExpiredMembers) {
   const security::Member pond{"mountain", "north", "agent", "pond"};
   const security::Bundle made = add(fleet, pond, kNow, 10).value();
   const UtcMicros until = made.membership.certificate.validity().until;
-  EXPECT_EQ(fleet.check_inviting(pond, until).error().code, Errc::exists);
-  EXPECT_TRUE(fleet.check_inviting(pond, until + 1).ok());
+  EXPECT_EQ(check_join_token(fleet, {pond, 1, until + 2}, until).error().code, Errc::exists);
+  EXPECT_TRUE(check_join_token(fleet, {pond, 1, until + 2}, until + 1).ok());
   EXPECT_TRUE(fleet.check_free(pond, made.membership.certificate.node()).ok());
   EXPECT_EQ(fleet.check_free(pond, NodeId{}).error().code, Errc::exists);
 }

@@ -1,0 +1,45 @@
+#include "cli/server/server.h"
+
+#include "cli/commands/commands.h"
+
+namespace dunlin::cli {
+
+void add_server_commands(CLI::App& app, Command& chosen) {
+  struct Arguments {
+    ServerOptions options;
+    std::string dir, folder;
+  };
+  const auto args = std::make_shared<Arguments>();
+  CLI::App* const server =
+      app.add_subcommand("server", "Run a fleet's authority, broker and gateway on this machine");
+  server->require_subcommand(0, 1);
+  server
+      ->add_option("--host", args->options.hosts,
+                   "Name or address by which devices reach this machine (default: its own)")
+      ->allow_extra_args(false);
+  server->add_option("--fleet", args->options.fleet, "Name of the fleet (default: default)");
+  server->add_option("--broker-port", args->options.broker_port,
+                     "Port of the broker (default: 8883)");
+  server->add_option("--https-port", args->options.https_port, "Port for HTTPS (default: 7443)");
+  server->add_option("--dir", args->dir,
+                     "Keep everything in this folder, and stay in the foreground without systemd");
+  CLI::App* const backup =
+      server->add_subcommand("backup", "Copy authority, data and settings of a running server");
+  backup->add_option("folder", args->folder, "New folder; - prints a tar archive")->required();
+  CLI::App* const restore = server->add_subcommand("restore", "Fill an empty server from a backup");
+  restore->add_option("folder", args->folder, "Folder of the backup")->required();
+  for (CLI::App* const each : {backup, restore})
+    each->add_option("--dir", args->dir, "Folder of a server without systemd");
+  server->callback([&chosen, args, backup, restore] {
+    chosen = [args, backup, restore]() -> Result<int> {
+      pause_progress();
+      DUNLIN_ASSIGN(const ServerPaths paths, ServerPaths::of(args->dir));
+      DUNLIN_TRY(backup->parsed()    ? back_up_server(paths, args->folder)
+                 : restore->parsed() ? restore_server(paths, args->folder)
+                                     : run_server(paths, args->options));
+      return kOk;
+    };
+  });
+}
+
+}  // namespace dunlin::cli

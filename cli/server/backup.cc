@@ -1,0 +1,160 @@
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cstdio>
+
+#include "cli/authority/fleet_folder.h"
+#include "cli/server/server.h"
+#include "common/base/child_program.h"
+#include "common/base/files.h"
+#include "common/storage/backup.h"
+#include "common/storage/page_checksums.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+namespace fs = std::filesystem;
+
+// Copies files and folders with their modes, and links as links. Root also keeps their owners.
+Result<void> copy_tree(const fs::path& from, const fs::path& to) {
+  const std::string name = from.filename();
+  if (name.find(".db-") != std::string::npos || name.ends_with(".pid")) return {};
+  struct stat info {};
+  if (::lstat(from.c_str(), &info) != 0) return os_error(from);
+  std::error_code error;
+  if (S_ISDIR(info.st_mode)) {
+    if (::mkdir(to.c_str(), 0700) != 0 && errno != EEXIST) return os_error(to);
+    for (const auto& each : fs::directory_iterator(from, error))
+      DUNLIN_TRY(copy_tree(each.path(), to / each.path().filename()));
+  } else if (S_ISREG(info.st_mode) && name.ends_with(".db")) {
+    DUNLIN_ASSIGN(auto db, storage::Connection::open(from, SQLITE_OPEN_READONLY));
+    DUNLIN_TRY(storage::vacuum_into(db, to));
+  } else if (S_ISREG(info.st_mode) || S_ISLNK(info.st_mode)) {
+    ::unlink(to.c_str());
+    fs::copy(from, to, fs::copy_options::copy_symlinks, error);
+  } else {
+    return {};
+  }
+  if (error) return {Errc::io, "cannot copy " + from.string() + ": " + error.message()};
+  const bool kept = (S_ISLNK(info.st_mode) || ::chmod(to.c_str(), info.st_mode & 0777) == 0) &&
+                    ::lchown(to.c_str(), info.st_uid, info.st_gid) == 0;
+  if (!kept && errno != EPERM) return os_error(to);
+  return {};
+}
+
+Result<void> copy_settings(const fs::path& from, const fs::path& to) {
+  const std::set<std::string> data{
+      "authority", "authority.unfinished", "authority.backup", "gateway", "agent", "run",
+      "lost+found"};
+  std::error_code error;
+  for (const auto& each : fs::directory_iterator(from, error)) {
+    const std::string name = each.path().filename();
+    if (!data.contains(name)) DUNLIN_TRY(copy_tree(each.path(), to / name));
+  }
+  if (error) return {Errc::io, "cannot read " + from.string() + ": " + error.message()};
+  return {};
+}
+
+// Call this last. Then the authority knows all that the gateway has heard from it, and a copy
+// without an authority is known to be incomplete.
+Result<void> copy_authority(const fs::path& from, const fs::path& to) {
+  const std::string unfinished = to.string() + ".unfinished";
+  std::error_code ignored;
+  fs::remove_all(unfinished, ignored);
+  DUNLIN_TRY(copy_tree(from / "", unfinished));
+  {
+    DUNLIN_ASSIGN(Fleet copy, Fleet::open(unfinished));
+    DUNLIN_TRY(copy.unlock());
+    DUNLIN_TRY(copy.members().all());
+    DUNLIN_TRY(copy.revocations());
+  }
+  return storage::put_in_place(unfinished, to);
+}
+
+Result<void> need_empty(const fs::path& folder) {
+  std::error_code absent;
+  for (const auto& each : fs::directory_iterator(folder, absent)) {
+    if (each.path().filename() != "lost+found")
+      return {Errc::exists, folder.string() + " is not empty; move its contents away"};
+  }
+  return {};
+}
+
+Result<void> save_server(const ServerPaths& paths, const fs::path& folder) {
+  DUNLIN_TRY(need_empty(folder));
+  // A snapshot follows links, so a restore could hand the authority's key to the gateway's user.
+  std::error_code ignored;
+  for (const auto& each : fs::recursive_directory_iterator(paths.gateway, ignored)) {
+    if (each.is_symlink(ignored) && each.is_regular_file(ignored))
+      return {Errc::untrusted, "a backup follows no link; remove " + each.path().string()};
+  }
+  fs::create_directories(folder, ignored);
+  if (::chmod(folder.c_str(), 0700) != 0 && errno != EPERM) return os_error(folder);
+  DUNLIN_ASSIGN(const auto lost, storage::save_snapshot(paths.gateway, folder / "gateway"));
+  if (lost.places > 0)
+    std::fputs("Damage has cost readings; see `dunlin gaps`. Keep your older backups.\n", stderr);
+  DUNLIN_TRY(copy_settings(paths.config, folder));
+  DUNLIN_ASSIGN(const Fleet locked, Fleet::open(paths.authority));
+  return copy_authority(locked.folder(), folder / "authority");
+}
+
+Result<void> print_archive(const ServerPaths& paths, const std::string& stage) {
+  DUNLIN_TRY(save_server(paths, stage));
+  DUNLIN_ASSIGN(const pid_t tar, spawn({.command = {"tar", "-cf", "-", "-C", stage, "."},
+                                        .environment = {},
+                                        .out = STDOUT_FILENO,
+                                        .err = STDERR_FILENO}));
+  int status = 0;
+  if (::waitpid(tar, &status, 0) == tar && status == 0) return {};
+  return {Errc::io, "tar has failed, so the backup is incomplete"};
+}
+
+}  // namespace
+
+Result<void> back_up_server(const ServerPaths& paths, const std::string& folder) {
+  DUNLIN_TRY(Fleet::open(paths.authority));
+  std::error_code ignored;
+  if (folder == "-") {
+    const std::string stage = paths.authority.string() + ".backup";
+    // The lock keeps a second backup out of the stage.
+    const FileDescriptor lock(::open(paths.gateway.c_str(), O_RDONLY | O_CLOEXEC));
+    if (::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) return {Errc::exists, "another backup runs"};
+    fs::remove_all(stage, ignored);
+    const Result<void> printed = print_archive(paths, stage);
+    fs::remove_all(stage, ignored);
+    return printed;
+  }
+  const std::string to = fs::weakly_canonical(fs::absolute(folder), ignored);
+  for (const fs::path& each : {paths.config, paths.authority, paths.gateway}) {
+    if (to.starts_with(fs::weakly_canonical(each, ignored).string() + "/"))
+      return {Errc::invalid_argument, "name a folder outside of " + each.string()};
+  }
+  DUNLIN_TRY(save_server(paths, folder));
+  std::printf("Saved the server in %s, and verified it. It contains the fleet's secret keys.\n",
+              folder.c_str());
+  return {};
+}
+
+Result<void> restore_server(const ServerPaths& paths, const std::string& folder) {
+  if (::access((folder + "/authority/authority.key").c_str(), R_OK) != 0)
+    return {Errc::not_found, folder + " is no complete backup of a server: " + last_os_error()};
+  DUNLIN_TRY(need_empty(paths.authority));
+  DUNLIN_TRY(need_empty(paths.gateway));
+  std::error_code ignored;
+  fs::create_directories(paths.config, ignored);
+  DUNLIN_ASSIGN(const bool sound, storage::restore_snapshot(folder + "/gateway", paths.gateway));
+  if (!sound)
+    std::puts("The backup is damaged. The gateway will repair it; then see `dunlin gaps`.");
+  DUNLIN_TRY(copy_settings(folder, paths.config));
+  DUNLIN_TRY(copy_authority(folder + "/authority", paths.authority));
+  std::puts(
+      "Restored the server. Start it with `dunlin server`.\n"
+      "It knows of no device that joined or was revoked after the backup.");
+  return {};
+}
+
+}  // namespace dunlin::cli

@@ -1,0 +1,44 @@
+#pragma once
+
+#include <cstdint>
+#include <filesystem>
+#include <string>
+#include <vector>
+
+#include "dunlin/result.h"
+
+// A fleet's server: its authority, its broker and a gateway on one machine
+// (docs/guides/first-fleet.md). These functions print for the user, and need the main thread.
+namespace dunlin::cli {
+
+// The absolute paths of a server.
+struct ServerPaths {
+  // Returns the paths within `dir`. If `dir` is empty, returns those of the systemd units, or
+  // `invalid_argument` without root or systemd.
+  static Result<ServerPaths> of(const std::string& dir);
+
+  bool systemd = false;
+  std::filesystem::path config;     // the folder with gateway.toml
+  std::filesystem::path authority;  // the fleet's folder
+  std::filesystem::path gateway;    // the data directory
+  std::filesystem::path run;        // the folder with the authority's socket
+};
+
+// An empty or zero value keeps what the server has, or else takes the default.
+struct ServerOptions {
+  std::vector<std::string> hosts;
+  std::string fleet;
+  std::uint16_t broker_port = 0, https_port = 0;
+};
+
+// Sets up whatever is missing, starts the three programs, and prints a join token. With systemd it
+// then returns; otherwise it supervises them until SIGTERM or SIGINT. Repeat it after any error.
+Result<void> run_server(const ServerPaths& paths, ServerOptions options);
+
+// Copies a server, which may be running, into a new or empty folder with the layout of `--dir`.
+// The folder "-" stands for a tar archive on standard output.
+Result<void> back_up_server(const ServerPaths& paths, const std::string& folder);
+// Does the reverse, and starts nothing. Returns `exists` if there is an authority or a gateway.
+Result<void> restore_server(const ServerPaths& paths, const std::string& folder);
+
+}  // namespace dunlin::cli
