@@ -1,10 +1,11 @@
 // Tests who gets into the console.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import fs from 'node:fs';
 import http from 'node:http';
 import tls from 'node:tls';
-import { click, scenario, shows } from './browser.mjs';
-import { eventually } from './fleet.mjs';
+import { click, isAccessible, scenario, shows, signIn } from './browser.mjs';
+import { PASSWORD, eventually } from './fleet.mjs';
 import { HOST, freePort } from './network.mjs';
 
 const WRITE = JSON.stringify({ sql: "INSERT INTO kv VALUES('a', 1)" });
@@ -13,82 +14,187 @@ const statusOf = (page, path, body) => page.evaluate(async ([path, body]) =>
 
 async function secureGateway(fleet, keys = '') {
   const port = await freePort();
-  await fleet.gateway({ toml: `[https]\nlisten = "${HOST}:${port}"\n${keys}` });
-  return { port, url: `https://localhost:${port}` };
+  const gateway =
+    await fleet.gateway({ locked: true, toml: `[https]\nlisten = "${HOST}:${port}"\n${keys}` });
+  return { gateway, port, url: `https://localhost:${port}/` };
 }
 
-scenario('a link signs in once, with the role of whoever asked for it', async (fleet, browser) => {
-  const { url } = await secureGateway(fleet);
-  const link = fleet.dunlin('console', url);
-  const operator = await browser.open(link);
-  await shows(operator, 'h1', ['No devices yet']);
-  assert.doesNotMatch(operator.url(), /ticket/);
-  const [cookie] = await operator.context().cookies();
+const sessionCookies = async (page) =>
+  (await page.context().cookies()).filter(({ name }) => name.startsWith('__Host-'));
+const setupLink = (gateway, url) => url + /#setup=\S+/.exec(gateway.dunlin('console'))[0];
+const write = async (gateway, token, line) => (await fetch(`${gateway.url}write?db=home`,
+  { method: 'POST', headers: token ? { Authorization: `Token ${token}` } : {}, body: line })).status;
+
+async function inAccount(page, action) {
+  await page.getByTitle('Your account').click();
+  await click(page, action);
+}
+
+scenario('a link makes the first account, whose session outlives a restart', async (fleet, browser) => {
+  const { gateway, url } = await secureGateway(fleet);
+  const guest = await browser.open(url);
+  await shows(guest, 'h1', ['Nobody has an account yet']);
+  assert.equal(await write(gateway, '', 'air t=1'), 204);
+  const link = setupLink(gateway, url);
+  const owner = await browser.open(link, { phone: true });
+  await signIn(owner, 'eve');
+  await shows(owner, '.caution', /locks them out: \w/);
+  await isAccessible(owner);
+  await owner.getByLabel('Lock them out').check();
+  await click(owner, 'Create the account');
+  await shows(owner, '.sensor-main b', ['1']);
+  assert.doesNotMatch(owner.url(), /setup/);
+  const [cookie] = await sessionCookies(owner);
   assert.deepEqual([cookie.httpOnly, cookie.secure, cookie.sameSite], [true, true, 'Strict']);
-  assert.equal(await statusOf(operator, 'v1/sql', WRITE), 200);
-  assert.equal(await statusOf(operator, 'v1/ticket', '-'), 401);
+  assert(cookie.expires > Date.now() / 1000 + 7 * 86_400);
 
-  const guest = await browser.open(link);
-  await shows(guest, '.error', /already used/);
+  await gateway.stop();
+  await shows(owner, '#connection', ['Reconnecting']);
+  await gateway.start();
+  await shows(owner, '#connection', ['Live']);
+  assert.equal(await statusOf(owner, 'v1/sql', WRITE), 200);
+
+  await guest.goto(link);
+  await shows(guest, '.sign-in p', /exists already/);
+  await signIn(guest, 'eve', 'not her password');
+  await shows(guest, '.error', /password/);
+  await isAccessible(guest);
   assert.equal(await statusOf(guest, 'v1/status'), 401);
-  assert.throws(() => fleet.dunlin('console', url, '--bundle', 'gateway.bundle'), /may not read/);
+  await signIn(guest, 'eve');
+  await shows(guest, '#connection', ['Live']);
 
-  fleet.dunlin('device', 'add', 'ada', '--reader');
-  await guest.goto(fleet.dunlin('console', url, '--bundle', 'ada.bundle'));
-  await shows(guest, '#session', /ada, read-only/);
-  await guest.getByRole('link', { name: 'Tables' }).click();
-  await shows(guest, 'td', ['a', '1']);
-  assert.equal(await statusOf(guest, 'v1/sql', WRITE), 403);
-  assert.equal(await statusOf(guest, 'v1/quarantine?action=discard&hash=00', '-'), 403);
+  await inAccount(owner, 'Change your password');
+  await owner.getByLabel('Current password').fill(PASSWORD);
+  await owner.getByLabel('New password').fill('the tide covers the mud');
+  await owner.getByLabel('Repeat').fill('the tide covers the mud');
+  assert.doesNotMatch(await owner.evaluate(() => JSON.stringify(localStorage)), /mud/);
+  await click(owner, 'Change the password');
+  await shows(guest, '.sign-in p', /session has ended/);
+  await signIn(guest, 'eve', 'the tide covers the mud');
+  await shows(guest, '.sensor-main b', ['1']);
 
-  await operator.getByRole('link', { name: 'Events' }).click();
-  fleet.dunlin('device', 'revoke', 'ada');
-  await shows(operator, '.timeline-text', /authority revoked/);
-  await shows(guest, 'main', /^Sign in.*revoked/);
+  const cookies = await owner.context().cookies();
+  await inAccount(owner, 'Sign out');
+  await shows(owner, '.sign-in :is(h1, p)', ['Sign in']);
+  await owner.context().addCookies(cookies);
+  assert.equal(await statusOf(owner, 'v1/status'), 401);
+}, { alone: true });
 
-  await click(operator, 'Sign out');
-  await shows(operator, 'h1', ['Sign in']);
-  await operator.context().addCookies([cookie]);
-  assert.equal(await statusOf(operator, 'v1/status'), 401);
-}, { certificates: true });
+scenario('an administrator gives and takes access', async (fleet, browser) => {
+  const gateway = await fleet.gateway({ locked: true });
+  const owner = await browser.signedIn(gateway, { path: '#/access' });
+  assert.deepEqual(await sessionCookies(owner), []);
+  await click(owner, 'Add a person');
+  await owner.getByLabel('Name').fill('ada');
+  await owner.getByLabel('Password').fill(PASSWORD);
+  await click(owner, 'Add');
+  await shows(owner, 'td[data-label=Role]', ['viewer', 'administrator']);
+  const ada = await browser.open(`${gateway.url}#/tables`);
+  await signIn(ada, 'ada');
+  await shows(ada, 'th', /key/);
+  await shows(ada, 'a[href="#/access"], button:text("Add row")', []);
 
-scenario('plain HTTP writes only after a link from the socket', async (fleet, browser) => {
-  await fleet.gateway({ anonymous: false });
-  const link = fleet.dunlin('console');
-  const owner = await browser.open(link);
-  await shows(owner, '#session', /@.*Sign out/);
-  assert.deepEqual(await owner.context().cookies(), []);
-  await owner.getByRole('link', { name: 'SQL' }).click();
-  await owner.locator('textarea').fill(JSON.parse(WRITE).sql);
-  await owner.locator('textarea').press('Control+Enter');
-  await click(owner, 'Run the statement');
-  await eventually(() => fleet.dunlin('get', 'a') === '1');
+  await click(owner, 'Edit ada');
+  await owner.getByLabel('Role').selectOption('operator');
+  await click(owner, 'Save');
+  await shows(owner, 'td[data-label=Role]', ['operator', 'administrator']);
+  await ada.getByRole('link', { name: 'kv' }).click();
+  await shows(ada, 'a[href="#/access"], button:text("Add row")', ['Add row']);
 
-  const guest = await browser.open(link);
-  await shows(guest, '#session', /Read-only/);
-  await shows(guest, 'dialog .error', /already used/);
-  assert.equal(await statusOf(guest, 'v1/sql', WRITE), 403);
-  await click(owner, 'Sign out');
-  await click(owner, 'Sign in');
-  const [, ...words] = (await owner.locator('dialog pre').textContent()).split(' ');
-  await owner.goto(fleet.dunlin(...words));
-  await shows(owner, '#session', /Sign out/);
-  await shows(owner, 'dialog', []);
-});
+  await click(owner, 'Add a token');
+  await owner.getByLabel('Name').fill('telegraf');
+  await click(owner, 'Add');
+  const token = await owner.locator('dialog code').textContent();
+  await click(owner, 'Close');
+  assert.equal(await write(gateway, token, 'air t=1'), 204);
+  await isAccessible(owner);
+  await click(owner, 'Revoke telegraf');
+  await click(owner, 'Revoke');
+  await shows(owner, 'td[data-label=Rights]', []);
+  assert.equal(await write(gateway, token, 'air t=2'), 401);
+
+  // The next person at a browser does not get the form of the person before.
+  await click(ada, 'Add row');
+  await ada.getByLabel('key', { exact: true }).fill('private');
+  await click(owner, 'Remove ada');
+  await click(owner, 'Remove');
+  await signIn(ada, 'owner');
+  await click(ada, 'Add row');
+  assert.equal(await ada.getByLabel('key', { exact: true }).inputValue(), '');
+
+  await owner.getByRole('link', { name: 'Events' }).click();
+  for (const story of [/owner removed .*ada/, /owner .*token telegraf/]) {
+    await shows(owner, '.timeline-text', story);
+  }
+}, { alone: true });
+
+// Each proxy serves `target` over HTTPS below /dunlin/, and otherwise keeps its defaults.
+const PROXIES = {
+  nginx: (folder, port, target) => [['nginx', '-e', 'stderr', '-p', folder, '-c', 'proxy.conf'], `
+    daemon off; master_process off; pid nginx.pid; events {}
+    http { access_log off;
+      ${['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((kind) => `${kind}_temp_path tmp;`).join('')}
+      server { listen ${HOST}:${port} ssl; ssl_certificate proxy.crt; ssl_certificate_key proxy.key;
+        location /dunlin/ { proxy_pass http://${target}/; } } }`],
+  Caddy: (folder, port, target) => [
+    [`HOME=${folder}`, 'caddy', 'run', '--adapter', 'caddyfile', '--config', 'proxy.conf'], `{
+      admin off
+      auto_https off
+    }
+    https://:${port} {
+      bind ${HOST}
+      tls proxy.crt proxy.key
+      handle_path /dunlin/* {
+        reverse_proxy ${target}
+      }
+    }`],
+};
+
+for (const [name, proxy] of Object.entries(PROXIES)) {
+  scenario(`a phone acknowledges an alert behind ${name}, below a path`, async (fleet, browser) => {
+    const gateway = await fleet.gateway({ locked: true }), port = await freePort();
+    fleet.run('openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=home.test',
+      '-addext', 'subjectAltName=DNS:home.test', '-keyout', 'proxy.key', '-out', 'proxy.crt');
+    const [command, config] = proxy(fleet.folder, port, `${HOST}:${gateway.port}`);
+    fs.writeFileSync(`${fleet.folder}/proxy.conf`, config);
+    fleet.launch('proxy', 'env', command);
+    await eventually(() => fetch(`http://${HOST}:${port}/`));
+    const base = `https://home.test:${port}/dunlin/`;
+    const page = await browser.open(setupLink(gateway, base), { phone: true });
+    page.on('request', (each) => each.url().startsWith(base) || browser.faults.push(each.url()));
+    await signIn(page, 'eve');
+    await page.getByRole('link', { name: 'Add a device' }).click();
+    await shows(page, '.arrival b', ['Waiting for a new sensor']);
+    await click(page, 'Add a token');
+    await click(page, 'Add');
+    fleet.run('sh', '-ec', await page.locator('code', { hasText: 'Token dunlin_' }).textContent());
+    await shows(page, '.arrival b', ['A new sensor reports']);
+
+    gateway.dunlin('rule', 'add', 'warm', 'climate.temperature > 20');
+    await page.reload();
+    await page.getByRole('link', { name: 'Alerts' }).click();
+    await click(page, 'Acknowledge');
+    await click(page, 'Acknowledge 1 alert');
+    await shows(page, '.alert-group li', /Acknowledged by eve/);
+    await isAccessible(page);
+    await shows(await browser.open(base), 'h1', ['Sign in']);
+  }, { alone: true });
+}
 
 scenario('browsers get their own certificate, and devices that of the fleet', async (fleet, browser) => {
   fleet.run('openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=console',
     '-addext', 'subjectAltName=DNS:console.localhost,DNS:localhost',
     '-keyout', 'console.key', '-out', 'console.crt');
-  const { port, url } =
+  const { gateway, port } =
     await secureGateway(fleet, 'cert_file = "console.crt"\nkey_file = "console.key"');
   const socket = tls.connect(
     { host: HOST, port, servername: 'console.localhost', ca: fleet.read('console.crt') });
   await once(socket, 'secureConnect');
   assert(socket.authorized);
   socket.destroy();
-  const link = fleet.dunlin('console', url, '--browser-url', `https://console.localhost:${port}`);
-  await shows(await browser.open(link), 'h1', ['No devices yet']);
+  fleet.dunlin('sql', 'SELECT 1', '--url', `https://localhost:${port}`);
+  const page = await browser.signedIn(gateway, { url: `https://console.localhost:${port}/` });
+  await shows(page, 'h1', ['No devices yet']);
 }, { certificates: true });
 
 scenario('a page of another site cannot write through the browser', async (fleet, browser) => {
@@ -104,7 +210,7 @@ scenario('a page of another site cannot write through the browser', async (fleet
 });
 
 scenario('the security policy stops an injected script', async (fleet, browser) => {
-  const page = await browser.open(fleet.dunlin('console', (await fleet.gateway()).url));
+  const page = await browser.open((await fleet.gateway()).url);
   page.removeAllListeners('console');
   assert.equal(await page.evaluate(() => {
     document.body.append(Object.assign(document.createElement('script'), { text: 'ran = true' }));

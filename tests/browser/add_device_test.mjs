@@ -1,82 +1,102 @@
 // Tests the page "Add a device" by running the commands that it shows.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
-import { click, isAccessible, scenario, shows } from './browser.mjs';
+import { click, isAccessible, scenario, shows, signIn } from './browser.mjs';
 import { eventually } from './fleet.mjs';
-import { HOST, freePort } from './network.mjs';
+import { HOST } from './network.mjs';
 
 const BIN = process.env.DUNLIN_BIN;
-const NAME = "Ada's $(pond) `1`";
 
 // Runs shown commands in the fleet's folder, where `etc` stands for /etc/dunlin. The test does the
 // work of systemd itself, and all machines share the folder.
 const run = (fleet, commands) => fleet.run('sh', '-ec', `PATH=${BIN}:$PATH
-  sudo() { "$@"; }; systemctl() { :; }; scp() { test -s "$1"; }; mkdir -p etc
+  sudo() { "$@"; }; systemctl() { :; }; mkdir -p etc
   ${commands.replaceAll('/etc/dunlin', 'etc')}`);
 
 // Waits until the page shows this many blocks to copy, and returns them.
 const blocks = (page, amount) => eventually(async () => {
-  const texts = await page.locator('.copyable code').allTextContents();
+  const texts = await page.locator('.add-steps .copyable code').allTextContents();
   return texts.length === amount && texts;
 });
 
-// Starts an agent that has only the installed configuration, and whatever the commands have saved.
-function startAgent(fleet, keys = '') {
-  fs.writeFileSync(`${fleet.folder}/etc/agent.toml`, `[node]\ndata_dir = "../new"\n${keys}
-    [broker]\n[[track]]\nname = "samples"\nflush_interval = "20ms"
-    [[input]]\ntype = "exec"\ncommand = ["echo", '{"level": 1.5}']\nstream = "water"`);
-  fleet.launch('new', `${BIN}/dunlin-agent`, ['run', '--config', 'etc/agent.toml']);
+// Runs the shown line on a new device, whose sensor reports `level`. Returns the process.
+function join(fleet, line, folder, level) {
+  assert.match(line, /^sudo dunlin join \S+$/);
+  fs.mkdirSync(`${fleet.folder}/${folder}/agent.d`, { recursive: true });
+  fs.writeFileSync(`${fleet.folder}/${folder}/agent.d/water.toml`,
+    `[[input]]\ntype = "exec"\ncommand = ["echo", '{"level": ${level}}']\nstream = "water"`);
+  return fleet.launch(folder, `${BIN}/dunlin`,
+    [...line.split(' ').slice(2), '--dir', folder, '--foreground']);
 }
 
-async function arrives(page) {
-  await shows(page, '.arrival b', [`${NAME} has joined`]);
-  await shows(page, 'td', /^water \nlevel\n1.5\n/);
-}
-
-scenario('the commands for an open fleet add a device', async (fleet, browser) => {
-  const gateway = await fleet.gateway({ cells: ['north', 'south'] });
-  const page = await browser.open(`${gateway.url}#/add-device`, { phone: true });
+scenario('an administrator adds, replaces and revokes a device', async (fleet, browser) => {
+  const server = await fleet.server();
+  const page = await browser.open(/https:\S+#setup=\S+/.exec(fleet.read('server.log'))[0]);
+  const follow = (name) => page.getByRole('link', { name, exact: true }).click();
+  async function arrives(folder, level) {
+    await shows(page, '.arrival b', ['Waiting for pond']);
+    join(fleet, (await blocks(page, 1))[0], folder, level);
+    await shows(page, '.arrival b', ['pond has joined']);
+    await isAccessible(page);
+    await follow('Open pond');
+    await shows(page, '.sensor-main b', new RegExp(`^${level}$`, 'm'));
+  }
+  await signIn(page, 'eve');
+  await follow('Add a device');
   await page.getByLabel('Name').fill('a"b');
-  await shows(page, '.error', /ASCII/);
-  await page.getByLabel('Name').fill(NAME);
-  await page.getByLabel('Cell').selectOption('south');
-  await shows(page, '.add-warning', /Only this machine reaches the broker/);
-  await shows(page, '.arrival b', [`Waiting for ${NAME}`]);
-  run(fleet, (await blocks(page, 1))[0]);
-  startAgent(fleet);
-  await arrives(page);
-  const { nodes } = await gateway.get('v1/nodes');
-  assert.equal(nodes.find(({ name }) => name === NAME).cell, 'south');
+  await click(page, 'Show the command');
+  await shows(page, '.error', /name/);
+  await page.getByLabel('Name').fill('pond');
+  await click(page, 'Show the command');
+  await arrives('old', 1.5);
+
+  await follow('Replace');
+  await click(page, 'Revoke it, and show the command');
+  await arrives('new', 2.5);
   await isAccessible(page);
+  const operator = await browser.signedIn(server,
+    { name: 'otto', role: 'operator', path: new URL(page.url()).hash });
+  await shows(operator, '.sensor-main b', /2\.5/);
+  assert.doesNotMatch(await operator.locator('.heading').textContent(), /Replace|Revoke/);
 
-  await page.getByLabel('Address of the broker').fill('mqtt://hub.example.org:1883');
-  await shows(page, '.add-warning', []);
-  run(fleet, `${(await blocks(page, 1))[0]}\ndunlin-agent check --config etc/agent.toml`);
-});
+  await click(page, 'Revoke');
+  await click(page, 'Revoke the device');
+  await shows(operator, '.device-title .badge', ['Revoked']);
+  await follow('Events');
+  await shows(page, '.timeline-text', /eve revoked/);
+}, { alone: true });
 
-scenario('the commands for a bundle add a device', async (fleet, browser) => {
-  const page = await browser.open(`${(await fleet.gateway()).url}#/add-device`);
-  await page.getByLabel('Name').fill(NAME);
-  run(fleet, (await blocks(page, 3)).join('\n'));
-  startAgent(fleet, 'bundle = "agent.bundle"');  // an installed agent finds this file by itself
-  await arrives(page);
-}, { certificates: true });
-
-scenario('the commands for a token enrol a device', async (fleet, browser) => {
-  const issuer = `${HOST}:${await freePort()}`;
-  fleet.launch('issuer', `${BIN}/dunlin`, ['fleet', 'serve', '--listen', issuer]);
-  const toml =
-    `[https]\nlisten = "${HOST}:${await freePort()}"\n[enrol]\nissuer = "http://${issuer}"`;
-  const gateway = await fleet.gateway({ toml });
-  const page = await browser.open(`${gateway.url}#/add-device`, { dark: true });
-  await page.getByLabel('Name').fill(NAME);
-  run(fleet, (await blocks(page, 3)).join('\n'));
-  await eventually(() => fetch(`http://${issuer}/`));
-  fleet.dunlin('enrol', '--token-file', 'etc/token', '--data-dir', 'new');  // dunlin-enrol@agent
-  startAgent(fleet);
-  await arrives(page);
+scenario('a phone revokes a join token, and readmits a device', async (fleet, browser) => {
+  const page = await browser.signedIn(await fleet.server(), { path: '#/add-device', phone: true });
+  await page.getByLabel('Admits').selectOption('Any number of devices');
+  await click(page, 'Show the command');
+  const [line] = await blocks(page, 1);
   await isAccessible(page);
-}, { certificates: true });
+  await click(page, 'More');
+  await page.getByRole('link', { name: 'Access' }).click();
+  await shows(page, 'td[data-label=Uses]', Array(2).fill('0 of any number'));
+  await isAccessible(page);
+  await page.locator('[aria-label="Join tokens"] tr', { hasText: 'owner' }).getByRole('button').click();
+  await click(page, 'Revoke');
+  await shows(page, 'td[data-label="Made by"]', ['dunlin server']);
+  join(fleet, line, 'stranger', 1);
+  await eventually(() => assert.match(fleet.read('stranger.log'), /does not know this token/));
+
+  const token = fleet.dunlin('fleet', 'token', 'pond', '--expires', '1s', '--dir', 'server/authority');
+  const expired = `sudo dunlin join ${token}`, end = Date.now() + 1000;
+  await eventually(() => Date.now() > end);
+  const attempt = join(fleet, expired, 'late', 1);
+  await page.getByRole('link', { name: 'Devices' }).click();
+  await shows(page, 'td[data-label=Reason]', /token has expired/);
+  attempt.kill();
+  await isAccessible(page);
+  await click(page, 'Readmit pond');
+  await click(page, 'Readmit the device');
+  await shows(page, '#notice', /pond may return/);
+  join(fleet, expired, 'late', 1);
+  await shows(page, 'td[data-column=name] a', ['pond', 'server']);
+  await shows(page, 'td[data-label=Reason]', []);
+}, { alone: true });
 
 scenario('one machine gets its first sensors', async (fleet, browser) => {
   const machine = await fleet.gateway({ name: 'home' });
@@ -84,7 +104,7 @@ scenario('one machine gets its first sensors', async (fleet, browser) => {
   const page = await browser.open(`${machine.url}#/add-device`);
   await shows(page, '.arrival b', ['Waiting for a new sensor']);
   await fetch(`${machine.url}write?db=home`, { method: 'POST', body: 'nonsense' });
-  await shows(page, '.add-warning', /cannot be stored/);
+  await shows(page, '.caution', /cannot be stored/);
   run(fleet, (await blocks(page, 1))[0]);
   await shows(page, 'td', /^climate room=kitchen\ntemperature\n21.5\n[^\n]*$/);
   await isAccessible(page);

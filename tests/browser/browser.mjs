@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import test from 'node:test';
 import axe from 'axe-core';
 import playwright from 'playwright-core';
-import { Fleet, eventually } from './fleet.mjs';
+import { Fleet, PASSWORD, eventually } from './fleet.mjs';
 
 function installed(program) {
   const found = process.env.PATH.split(':').map((folder) => `${folder}/${program}`)
@@ -14,7 +14,8 @@ function installed(program) {
 
 function launchChromium() {
   const args = ['--disable-gpu', '--disable-quic', '--no-proxy-server',
-    '--host-resolver-rules=MAP *localhost 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'];
+    '--host-resolver-rules=MAP *localhost 127.0.0.1, MAP *.test 127.0.0.1, ' +
+      'MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'];
   return playwright.chromium.launch({ executablePath: installed('chromium'), args });
 }
 
@@ -55,6 +56,25 @@ export class Browser {
     await page.goto(url);
     return page;
   }
+
+  // Makes an account at `gateway`, and returns a page on which that person has signed in.
+  async signedIn(gateway, options = {}) {
+    const { name = 'owner', role = 'administrator', url = gateway.url, path = '' } = options;
+    gateway.addUser(name, role);
+    const page = await this.open(url + path, options);
+    await page.getByRole('button', { name: 'Sign in', exact: true }).waitFor();
+    if (await page.locator('.sign-in').isHidden()) await click(page, 'Sign in');
+    await signIn(page, name);
+    await shows(page, '#session b, #connection', ['Live', name]);
+    return page;
+  }
+}
+
+// Fills in the form that signs in or creates the first account, and submits it.
+export async function signIn(page, name, password = PASSWORD) {
+  await page.locator('.sign-in [autocomplete=username]').fill(name);
+  for (const input of await page.locator('.sign-in [type=password]').all()) await input.fill(password);
+  await page.keyboard.press('Enter');
 }
 
 // Calls `work` with a new fleet and browser, and fails if the browser met a fault.

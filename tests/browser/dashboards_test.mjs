@@ -1,6 +1,6 @@
 // Tests dashboards, and that an edit survives the end of a session.
 import assert from 'node:assert/strict';
-import { click, isAccessible, scenario, shows } from './browser.mjs';
+import { click, isAccessible, scenario, shows, signIn } from './browser.mjs';
 import { eventually } from './fleet.mjs';
 
 const TITLES = '.dashboard h2 a';
@@ -63,21 +63,17 @@ scenario('a panel never writes with the rights of its viewer', async (fleet, bro
 }, { alone: true });
 
 scenario('an edit survives the end of a session, and a reload', async (fleet, browser) => {
-  const gateway = await fleet.gateway({ anonymous: false });
-  const page = await browser.open(fleet.dunlin('console'));
+  const gateway = await fleet.gateway({ locked: true });
+  const page = await browser.signedIn(gateway);
   await page.getByRole('link', { name: 'Tables' }).click();
   await click(page, 'Add row');
   await page.getByLabel('key', { exact: true }).fill('motto');
   await page.reload();
   await click(page, 'Add row');
   await page.getByLabel('value', { exact: true }).fill('calm');
-  await gateway.stop();
-  await gateway.start();
-  await shows(page, '#session', /Read-only/);
-  await click(page, 'Save');
-  await shows(page, 'dialog .error', /session has ended/);
-  await page.goto(fleet.dunlin('console'));
-  await shows(page, '#session', /Sign out/);
+  gateway.dunlin('user', 'set', 'owner', '--password-file', 'password');
+  await shows(page, '.sign-in p', /session has ended/);
+  await signIn(page, 'owner');
   await click(page, 'Save');
   await shows(page, 'td:not(:has(button))', ['motto', 'calm']);
 }, { alone: true });

@@ -1,4 +1,5 @@
 // Runs a real broker, gateways and agents in a temporary folder.
+import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
@@ -8,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { HOST, freePort, post, startLink } from './network.mjs';
 
 const BIN = process.env.DUNLIN_BIN;
+export const PASSWORD = 'a dunlin probes the mud';
 
 // Calls `check` until it neither throws nor returns false, and returns its result.
 export async function eventually(check, seconds = 60) {
@@ -43,6 +45,14 @@ class Member {
   events(name) {
     return this.fleet.read(`${this.name}.log`).split('\n').slice(0, -1)
       .filter((line) => line.includes(`"event":"${name}"`)).map((line) => JSON.parse(line));
+  }
+
+  // Runs a command of `dunlin` at this member's socket.
+  dunlin = (...args) => this.fleet.dunlin(...args, '--config', this.config ?? `${this.name}.toml`);
+
+  addUser(name, role) {
+    fs.writeFileSync(`${this.fleet.folder}/password`, PASSWORD, { mode: 0o600 });
+    this.dunlin('user', 'add', name, '--role', role, '--password-file', 'password');
   }
 
   get = async (path) => (await fetch(this.url + path)).json();
@@ -101,9 +111,10 @@ export class Fleet {
     execFileSync(program, args, { cwd: this.folder, encoding: 'utf8', stdio: 'pipe' }).trim();
   dunlin = (...args) => this.run(`${BIN}/dunlin`, ...args);
 
-  // With `cuttable`, the member reaches the broker through `member.link`.
+  // With `cuttable`, the member reaches the broker through `member.link`. With `locked`, local
+  // clients need credentials once an account exists, as they do by default.
   async #add(role, name, nodeKeys, options) {
-    const { toml = '', level = 'info', cuttable, anonymous = true, manages } = options;
+    const { toml = '', level = 'info', cuttable, anonymous = true, manages, locked } = options;
     const member = new Member(this, role, name, await freePort());
     if (cuttable) {
       member.link = await startLink(this.port);
@@ -125,7 +136,8 @@ export class Fleet {
       max_bytes = 0
       [http]
       listen = "${HOST}:${member.port}"
-      ${anonymous ? 'anonymous_writes = true' : ''}
+      ${anonymous && !locked ? 'anonymous_writes = true' : ''}
+      ${locked ? '' : 'allow_loopback = true'}
       [log]
       format = "json"
       level = "${level}"
@@ -137,6 +149,20 @@ export class Fleet {
 
   gateway({ name = 'gateway', cells = ['default'], ...options } = {}) {
     return this.#add('gateway', name, `cells = ${JSON.stringify(cells)}`, options);
+  }
+
+  // Runs `dunlin server` in a fleet that was started `alone`, and returns its gateway.
+  async server() {
+    const member = new Member(this, 'gateway', 'server', await freePort());
+    fs.chmodSync(this.folder, 0o755);
+    fs.mkdirSync(`${this.folder}/server/gateway.d`, { recursive: true });
+    fs.writeFileSync(`${this.folder}/server/gateway.d/test.toml`,
+      `[http]\nlisten = "${HOST}:${await freePort()}"`);
+    this.launch('server', `${BIN}/dunlin`, ['server', '--dir', 'server', '--host', HOST,
+      '--broker-port', `${this.port}`, '--https-port', `${member.port}`]);
+    await eventually(() => assert.match(this.read('server.log'), /The server is ready/));
+    return Object.assign(member,
+      { url: `https://${HOST}:${member.port}/`, config: 'server/gateway.toml' });
   }
 
   agent(name, { cell = 'default', toml = '', flush = 'flush_interval = "20ms"', ...options } = {}) {

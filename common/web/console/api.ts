@@ -9,14 +9,25 @@ interface Options { limit?: number; signal?: AbortSignal; readOnly?: boolean }
 // An error response of the node.
 export class Refusal extends Error {
   constructor(readonly status: number, readonly code: string, detail: string,
-    readonly reason = "") {
+    readonly reason = "", readonly writers?: string[]) {
     super(detail);
   }
 }
 
 // `may_write` covers shared tables. `may_manage` covers settings, rules, commands and corrections.
-export const session: { may_write: boolean; may_manage: boolean; name?: string; role?: string } =
-  { may_write: false, may_manage: false };
+// `may_admin` covers people, tokens and the members of the fleet.
+const NOBODY = { signed_in: false, name: "", role: "", has_accounts: false,
+  may_read: false, may_write: false, may_manage: false, may_admin: false };
+export const session = { ...NOBODY };
+
+let refreshed: Promise<unknown> = Promise.resolve();
+
+// Asks the node who is signed in, and sends the event "session" to the window. The requests take
+// turns, so that an old answer never replaces a newer one.
+export const refreshSession = () => (refreshed = refreshed.catch(() => {}).then(async () => {
+  Object.assign(session, NOBODY, await request<object>("GET", "v1/session"));
+  dispatchEvent(new Event("session"));
+}));
 
 // Parses JSON. Integers beyond 2^53, such as generated row ids, stay exact where browsers allow it.
 function parse(text: string) {
@@ -26,10 +37,20 @@ function parse(text: string) {
       ? BigInt(context!.source!) : value));
 }
 
+// A proxy may serve several nodes below different paths.
+const TOKEN_KEY = `token ${location.pathname}`;
+
 // Plain HTTP has a token in place of a cookie, because the browser keeps it apart for each port.
 export function setToken(token?: string) {
-  if (token) localStorage.setItem("token", token);
-  else localStorage.removeItem("token");
+  if (token) localStorage.setItem(TOKEN_KEY, token);
+  else localStorage.removeItem(TOKEN_KEY);
+}
+
+// X-Requested-With proves that no page of another site sent the request. It also makes the node omit
+// the challenge that opens the browser's password prompt.
+export function requestHeaders(): HeadersInit {
+  const token = localStorage.getItem(TOKEN_KEY);
+  return { "X-Requested-With": "console", ...(token && { Authorization: `Bearer ${token}` }) };
 }
 
 // Throws Refusal. Aborting `signal` cancels the query in the node. `read` gets the body of JSON.
@@ -39,17 +60,19 @@ export async function request<Answer>(
 ): Promise<Answer> {
   const noAnswer = (detail: string) => () => { throw new Refusal(0, "no_answer", detail); };
   for (let attempt = 1; ; attempt++) {
-    const token = localStorage.getItem("token");
-    const headers: HeadersInit = token ? { Authorization: `Bearer ${token}` } : {};
-    const response = await fetch(path, { method, body, headers, signal })
+    const response = await fetch(path, { method, body, headers: requestHeaders(), signal })
       .catch(noAnswer("The node does not answer."));
     const json = response.headers.get("Content-Type")?.includes("json");
     const answer = json
       ? parse(await read(response).catch(noAnswer("The node's answer broke off."))) : {};
     if (response.ok) return answer;
+    if ([401, 403].includes(response.status) && session.signed_in && path !== "v1/session") {
+      await refreshSession();
+      if (!session.signed_in) answer.detail = "Your session had ended. Try again.";
+    }
     if (answer.code !== "busy" || attempt === 3) {
       throw new Refusal(response.status, answer.code, answer.detail ?? `HTTP ${response.status}`,
-        answer.reason);
+        answer.reason, answer.writers);
     }
     await new Promise(resume => setTimeout(resume, 1000));
   }

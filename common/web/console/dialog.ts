@@ -1,5 +1,5 @@
 // Dialogs that ask before a change, and short notices after it.
-import { Refusal } from "./api";
+import { session } from "./api";
 import { Child, button, fill, h, muted, prose, update } from "./dom";
 
 export interface Question {
@@ -19,10 +19,11 @@ const isSwitch = (control: Control): control is HTMLInputElement =>
   control.type === "checkbox" || control.type === "radio";
 
 // Keeps what the user has entered in the browser's storage, so that it survives a reload and the
-// end of a session. A draft applies only to the same form with the same initial values. Returns a
-// function that discards the draft.
+// end of a session. A draft applies only to the same form with the same initial values, and never
+// holds a password. Returns a function that discards the draft.
 function keepDraft(form: HTMLFormElement, identity: unknown, onRestore: () => void) {
-  const controls = () => [...form.querySelectorAll<Control>("input, select, textarea")];
+  const controls = () =>
+    [...form.querySelectorAll<Control>("input:not([type=password]), select, textarea")];
   const values = () => controls().map(each => (isSwitch(each) ? each.checked : each.value));
   const key = JSON.stringify([identity, values()]);
   const draft = JSON.parse(localStorage.getItem("draft") ?? "{}");
@@ -43,7 +44,18 @@ function keepDraft(form: HTMLFormElement, identity: unknown, onRestore: () => vo
     localStorage.removeItem("draft");
 }
 
-// Opens a modal form. It stays open if the session ends, so the user can sign in and go on.
+// Takes the open dialogs off the screen. Returns a function that shows them again.
+export function suspendDialogs() {
+  const open = [...document.querySelectorAll<HTMLDialogElement>("dialog[open]")];
+  open.forEach(dialog => dialog.remove());
+  return () => open.forEach(dialog => {
+    dialog.open = false;
+    document.body.append(dialog);
+    dialog.showModal();
+  });
+}
+
+// Opens a modal form.
 export function ask({ title, body, action, danger, wide, subject, aside, submit }: Question) {
   const message = h("div", { role: "alert" });
   const confirm = h("button", { class: danger ? "primary danger" : "primary" }, action);
@@ -58,11 +70,7 @@ export function ask({ title, body, action, danger, wide, subject, aside, submit 
       await submit();
       dialog.close();
     } catch (error) {
-      const { status, code, message: text } = error as Refusal;
-      const signedOut = status === 401 || (status === 403 && code !== "untrusted");
-      update(message, h("p", { class: "error" }, prose(!signedOut ? text
-        : `Your session has ended. Open a new link from \`dunlin console\`, and press ` +
-          `"${action}" again. This form keeps what you have entered.`)));
+      update(message, h("p", { class: "error" }, prose((error as Error).message)));
     }
     confirm.removeAttribute("aria-busy");
     busy = false;
@@ -74,7 +82,7 @@ export function ask({ title, body, action, danger, wide, subject, aside, submit 
   const dialog: HTMLDialogElement =
     h("dialog", { class: wide ? "card wide" : "card", "aria-label": title }, form);
   document.body.append(dialog);
-  const discard = keepDraft(form, [title, subject],
+  const discard = keepDraft(form, [location.pathname, session.name, title, subject],
     () => update(message, muted("This form shows an edit that you did not save.")));
   dialog.onclose = () => {
     discard();

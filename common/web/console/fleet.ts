@@ -1,4 +1,5 @@
 // Keeps the state of the fleet up to date, over one connection to GET /v1/stream.
+import { requestHeaders } from "./api";
 import { h } from "./dom";
 import { DAY, MINUTE, SECOND, duration } from "./format";
 
@@ -91,11 +92,28 @@ function onNodes(update: Status) {
   emit("nodes", update);
 }
 
-let source: EventSource | undefined;
+// Reads server-sent events until the stream ends. EventSource cannot send a session's token.
+async function readEvents(signal: AbortSignal, onEvent: (name: string, data: string) => void) {
+  const response = await fetch("v1/stream", { headers: requestHeaders(), cache: "no-store", signal });
+  if (!response.ok) return;
+  const reader = response.body!.getReader(), decoder = new TextDecoder();
+  for (let rest = ""; ;) {
+    const { done, value } = await reader.read();
+    if (done) return;
+    const events = (rest + decoder.decode(value, { stream: true })).split("\n\n");
+    rest = events.pop()!;
+    for (const event of events) {
+      const parts = /^event: (\w+)\ndata: (.*)/s.exec(event);
+      if (parts && !signal.aborted) onEvent(parts[1], parts[2]);
+    }
+  }
+}
+
+let source: AbortController | undefined;
 let timer = 0;
 
 export function disconnect() {
-  source?.close();
+  source?.abort();
   clearTimeout(timer);
 }
 
@@ -111,14 +129,12 @@ export function connect() {
     clearTimeout(timer);
     timer = setTimeout(retry, 40 * SECOND);  // the node sends an event at least every 15 s
   };
-  source = new EventSource("v1/stream");
-  source.onerror = retry;
+  const { signal } = (source = new AbortController());
+  const ended = () => signal.aborted || retry();
   expectEvent();
-  for (const name of ["nodes", "readings", "tables", "alive"] as const) {
-    source.addEventListener(name, ({ data }) => {
-      expectEvent();
-      if (name === "nodes") onNodes(JSON.parse(data));
-      else if (name !== "alive") emit(name, JSON.parse(data));
-    });
-  }
+  readEvents(signal, (name, data) => {
+    expectEvent();
+    if (name === "nodes") onNodes(JSON.parse(data));
+    else if (name === "readings" || name === "tables") emit(name, JSON.parse(data));
+  }).then(ended, ended);
 }

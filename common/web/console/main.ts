@@ -1,17 +1,21 @@
 // Signs in, connects to the node, and shows the page that the address names.
 import "./style.css";
-import { Refusal, request, session, setToken } from "./api";
-import { button, fill, h, muted, placeholder, update } from "./dom";
-import { connect, disconnect, listen, status } from "./fleet";
+import { refreshSession, request, session, setToken } from "./api";
+import { inform, suspendDialogs } from "./dialog";
+import { button, fill, h, muted, prose, update } from "./dom";
+import { connect, disconnect, listen } from "./fleet";
 import { PAGES, showLinks } from "./navigation";
 import { Page } from "./page";
-import { endExplanation, explainSignIn } from "./sign_in";
+import { changePassword, signInPage } from "./sign_in";
 import "./pages/pages.css";
 
 const element = (selector: string) => document.querySelector<HTMLElement>(selector)!;
 const main = element("main");
 let page: Page | undefined;
-let admitted = false;
+let user = { ...session };  // the session for which the console built the page
+let admitted = false;  // whether the console shows the node's data
+let resumeDialogs: (() => void) | undefined;  // set while the console asks for a sign-in
+let retry = 0;
 let shown = "/";  // the path of the present page
 
 function showPage() {
@@ -33,74 +37,106 @@ function showConnection(state: "Live" | "Reconnecting" | "") {
     state === "Reconnecting" && "The connection is lost. This page may be out of date.");
 }
 
-function showSignIn(reason?: string) {
+const setupCode = () => /^#setup=(.+)/.exec(location.hash)?.[1];
+
+// Sets the page and its dialogs aside, so that the same person finds them again after a sign-in.
+function showSignIn(note?: string) {
   admitted = false;
+  resumeDialogs ??= suspendDialogs();
   disconnect();
-  page?.leave();
-  page = undefined;
   showConnection("");
   showLinks();
   fill(element("#session"));
-  fill(main, h("div", { class: "page" }, h("h1", {}, "Sign in"),
-    reason && h("p", { class: "error", role: "alert" }, `Access refused: ${reason}.`),
-    placeholder("This console needs a sign-in link",
-      `Run \`dunlin console ${location.origin}\` next to the fleet's folder, and open the link ` +
-      "that it prints.")));
+  fill(element("#notice"));
+  fill(main, signInPage({ code: setupCode(), note, async done() {
+    await refreshSession();
+    if (!session.may_read) throw new Error("The browser lost the session. Allow this site's cookies.");
+    if (!admitted) enter();
+  } }));
+  main.querySelector("input")?.focus();
 }
 
-// Asks the node who is signed in. `failure` is the reason why a sign-in has just failed.
-async function checkSession(failure?: string) {
-  try {
-    const known = await request<typeof session>("GET", "v1/session");
-    const changed = known.may_write !== session.may_write;
-    Object.assign(session, { name: undefined, role: undefined }, known);
-    if (changed && page) showPage();
-  } catch (error) {
-    const { status, message } = error as Refusal;
-    if (status === 401 || status === 403) showSignIn(status === 403 ? message : failure);
-    return;
-  }
-  const signOut = () => page?.attempt("sign out", async () => {
+function showAccount() {
+  const message = h("div", { role: "alert" });
+  // The reload clears the person's data from the browser's memory.
+  async function signOut() {
     await request("DELETE", "v1/session");
     setToken();
-    await start();
-  });
-  const rights = !session.may_write && (session.name ? "read-only" : "Read-only");
-  update(element("#session"), muted([session.name, rights].filter(Boolean).join(", ")),
-    session.name ? button("Sign out", signOut) : rights && button("Sign in", () => explainSignIn()));
-  if (session.may_write) endExplanation();
-  else if (failure) explainSignIn(failure);
+    localStorage.removeItem("draft");
+    location.reload();
+  }
+  const dialog = inform("Your account",
+    h("p", {}, "You are ", h("b", {}, session.name), `, with the role ${session.role}.`), message,
+    h("div", { class: "row" },
+      button("Change your password", () => {
+        dialog.close();
+        changePassword();
+      }),
+      button("Sign out", () => signOut()
+        .catch(error => fill(message, h("p", { class: "error" }, error.message))))));
 }
 
-// After a sign-in, the console shows the address `back`.
-async function start(back = "#/") {
-  const ticket = /^#ticket=(.*)/.exec(location.hash)?.[1];
-  let failure: string | undefined;
-  if (ticket) {
-    history.replaceState(null, "", back);
-    await request<{ token?: string }>("POST", "v1/sign-in", ticket)
-      .then(answer => setToken(answer.token), error => (failure = error.message));
+const sessionChanged = () => JSON.stringify(user) !== JSON.stringify(session);
+
+// Shows the node's data. The page stays only if the person and the rights are the same as before.
+function enter() {
+  if (setupCode()) history.replaceState(null, "", "#/");
+  const resume = resumeDialogs ?? suspendDialogs();
+  if (page && !sessionChanged()) {
+    fill(main, page.errors, page.root);
+    resume();
+  } else {
+    dropPage();
+    fill(main);
   }
+  user = { ...session };
+  admitted = true;
+  resumeDialogs = undefined;
+  fill(element("#session"), session.signed_in
+    ? button([h("b", {}, session.name), " ", muted(session.role)], showAccount, { title: "Your account" })
+    : [!session.may_write && muted("Read-only"), button("Sign in", () => showSignIn())]);
+  if (!document.hidden) connect();
+}
+
+function dropPage() {
   page?.leave();
   page = undefined;
-  admitted = true;
-  await checkSession(failure);
-  if (admitted && !document.hidden) connect();
+}
+
+addEventListener("session", () => {
+  if (resumeDialogs) {
+    if (session.signed_in && session.may_read) enter();
+  } else if (user.signed_in && !session.signed_in) {
+    showSignIn("Your session has ended. Sign in to go on where you were.");
+  } else if (!session.may_read || (setupCode() && !session.signed_in)) {
+    showSignIn(setupCode() && "The first account exists already.");
+  } else if (!admitted || sessionChanged()) {
+    enter();
+  }
+});
+
+function checkSession() {
+  clearTimeout(retry);
+  refreshSession().catch(error => {
+    if (admitted || resumeDialogs) return;  // the stream or the form reports the failure
+    update(main, h("p", { class: "error", role: "alert" }, prose(error.message)));
+    retry = setTimeout(checkSession, 2000);
+  });
 }
 
 listen("connected", connected => {
   showConnection(connected ? "Live" : "Reconnecting");
-  // A session may have expired, or ended with a restart of the node.
+  // The session may have ended, or its role may have changed.
   if (!connected || page) checkSession();
   else queueMicrotask(showPage);
 });
 
 listen("nodes", () => page && showLinks(shown));
 
-addEventListener("hashchange", ({ oldURL }) => {
-  const back = new URL(oldURL).hash;
-  if (!admitted || location.hash.startsWith("#ticket=")) return void start(back || "#/");
-  if (!status) return;
+addEventListener("hashchange", () => {
+  if (setupCode()) return location.reload();
+  if (!admitted) return dropPage();
+  if (!page) return;
   document.querySelectorAll("dialog").forEach(dialog => dialog.close());
   const [named, ...params] = location.hash.slice(1).split("?");
   if (named === shown && page?.onAddress) {
@@ -109,13 +145,14 @@ addEventListener("hashchange", ({ oldURL }) => {
   main.focus({ preventScroll: true });
   scrollTo(0, 0);
   showPage();
+  if (session.signed_in) checkSession();  // an administrator may have changed the role
 });
 
 // Browsers allow six connections to a host, so a hidden tab gives up its stream.
 document.addEventListener("visibilitychange", () => {
   if (document.hidden) disconnect();
   else if (admitted) connect();
-  else start();  // the user may have signed in through another tab
+  else checkSession();  // the user may have signed in through another tab
 });
 
-start();
+checkSession();

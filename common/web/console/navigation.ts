@@ -1,7 +1,9 @@
 // The list of pages, and the links to them.
+import { session } from "./api";
 import { button, h, icon, update } from "./dom";
 import { isAlone, isGateway, status } from "./fleet";
 import { Page } from "./page";
+import { access } from "./pages/access";
 import { addDevice } from "./pages/add_device";
 import { alerts } from "./pages/alerts";
 import { dashboards } from "./pages/dashboards";
@@ -45,6 +47,8 @@ export const PAGES = new Map<string, Entry>([
   ["/events", { title: "Events", show: events, icon: "M3 12a9 9 0 1018 0 9 9 0 10-18 0M12 7v5l3 3" }],
   ["/sql", { title: "SQL", show: query, icon: "M5 7l5 5-5 5M13 18h6" }],
   ["/tables", { title: "Tables", show: browse, icon: "M4 5h16v14H4zM4 10h16M10 5v14" }],
+  ["/access", { title: "Access", show: access, offered: () => session.may_admin,
+    icon: "M5 11h14v9H5zM8 11V8a4 4 0 018 0v3" }],
 ]);
 
 const bar = document.querySelector<HTMLElement>("#pages")!;

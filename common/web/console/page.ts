@@ -1,3 +1,4 @@
+import { session } from "./api";
 import { h, update } from "./dom";
 import { Events, listen } from "./fleet";
 
@@ -56,7 +57,7 @@ export class Page {
     let wanted: "now" | "soon" | undefined;
     const run = async () => {
       clearTimeout(timer);
-      if (running || !wanted || this.signal.aborted) return;
+      if (running || !wanted || this.signal.aborted || !session.may_read) return;
       const began = performance.now();
       if (wanted === "soon" && began < restUntil) {
         timer = setTimeout(run, restUntil - began);
@@ -72,6 +73,7 @@ export class Page {
     };
     const now = () => { wanted = "now"; run(); };
     const soon = () => { wanted ??= "soon"; run(); };
+    this.on("connected", connected => connected && (this.failures.has(work) ? now() : run()));
     queueMicrotask(now);
     return { now, soon };
   }

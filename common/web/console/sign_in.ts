@@ -1,36 +1,97 @@
-// Tells a reader how to sign in. The way depends on how the browser reaches the node.
-import { copyable, inform } from "./dialog";
-import { Child, h, muted, prose } from "./dom";
+// The forms with passwords: the first account, signing in, and a new password.
+import { Refusal, send, session, setToken } from "./api";
+import { ask, copyable, field, notify } from "./dialog";
+import { Child, button, fill, h, muted, prose } from "./dom";
+import { isLoopback } from "./pages/joining";
 
-const USUAL_ORIGIN = "http://127.0.0.1:7380";
+const PASSWORD_LENGTH_MIN = 8;
+export const PASSWORD_HINT = `Use at least ${PASSWORD_LENGTH_MIN} characters.`;
 
-const say = (text: string) => h("p", {}, prose(text));
+// Password managers recognise the fields by `name` and `autocomplete`.
+export const nameInput = (attributes = {}) => h("input", { name: "username", required: true,
+  autocomplete: "username", autocapitalize: "none", spellcheck: "false", ...attributes });
 
-function steps(): Child {
-  const { protocol, hostname, port, origin } = location;
-  const open = say("Open the link that it prints. The link works once, within five minutes.");
-  if (protocol === "https:") {
-    return [say("Run this next to the fleet's folder:"), copyable(`dunlin console ${origin}`), open];
-  }
-  if (/^(127(\.\d+){3}|\[::1\]|(.+\.)?localhost)$/.test(hostname)) {
-    return [say("Run this on the machine that runs Dunlin:"),
-      copyable(`dunlin console${origin === USUAL_ORIGIN ? "" : ` --browser-url ${origin}`}`), open];
-  }
-  const inner = port || "7380";
-  return [
-    say("This address is not encrypted, so it can only read. On a computer, open an SSH tunnel:"),
-    copyable(`ssh -L ${inner}:127.0.0.1:${inner} ${hostname.replace(/[[\]]/g, "")}`),
-    say("Run `dunlin console` in that shell, and open the link that it prints."),
-    muted("A phone needs such a tunnel too, or HTTPS. The guide to the console describes both.")];
+export const passwordInput = (kind: "current" | "new", required = true) => h("input", {
+  type: "password", name: `${kind}-password`, autocomplete: `${kind}-password`, required,
+  minlength: kind === "new" && PASSWORD_LENGTH_MIN });
+
+// Asks for a password again, because a typing error would lock the user out.
+function repetitionOf(password: HTMLInputElement) {
+  const again = Object.assign(passwordInput("new"), { name: "repeated-password" });
+  password.oninput = again.oninput =
+    () => again.setCustomValidity(again.value === password.value ? "" : "The passwords differ.");
+  return field("Repeat the password", again);
 }
 
-let dialog: HTMLDialogElement | undefined;
+const frame = (title: string, ...body: Child[]) =>
+  h("div", { class: "page card sign-in" }, h("h1", {}, title), body);
 
-// `failure` is the reason why a sign-in has just failed.
-export function explainSignIn(failure?: string) {
-  dialog?.close();
-  dialog = inform("Sign in", failure ? h("p", { class: "error" }, `The link failed: ${failure}.`)
-    : say("After a sign-in, you can make rules, pin charts, and correct readings."), steps());
+interface SignIn {
+  code?: string;  // from the link that creates the first account
+  note?: string;
+  done: () => Promise<unknown>;  // runs after a sign-in, or if a reader goes on without one
 }
 
-export const endExplanation = () => dialog?.close();
+// Returns the page that signs in, or that creates the first account.
+export function signInPage({ code, note, done }: SignIn) {
+  const first = !session.has_accounts;
+  const skip = session.may_read && button("Go on without signing in", done);
+  if (first && !code) {
+    return frame("Nobody has an account yet",
+      h("p", {}, "Run this on the machine that runs Dunlin, and open the link that it prints:"),
+      copyable("sudo dunlin console"), skip);
+  }
+  const name = nameInput(), password = passwordInput(first ? "new" : "current");
+  const consent = h("input", { type: "checkbox", required: true });
+  const message = h("div", { role: "alert" }), lockOut = h("section");
+  const submit = h("button", { class: "primary" }, first ? "Create the account" : "Sign in");
+
+  async function onsubmit(event: Event) {
+    event.preventDefault();
+    if (submit.hasAttribute("aria-busy")) return;
+    submit.setAttribute("aria-busy", "true");
+    fill(message);
+    try {
+      const { token } = await send<{ token?: string }>("POST", first ? "v1/setup" : "v1/sign-in", {
+        name: name.value.trim(), password: password.value,
+        ...(first && { code, confirm: consent.checked }) });
+      setToken(token);
+      await done();
+    } catch (error) {
+      const { writers, message: text } = error as Refusal;
+      if (!writers) fill(message, h("p", { class: "error" }, prose(text)));
+      else fill(lockOut, h("p", { class: "caution", role: "alert" },
+        "These programs write without a token, and an account locks them out: ",
+        h("b", {}, writers.join(", ")),
+        prose(". Give each a token under Access, or first set `allow_loopback = true` in `[http]`.")),
+      h("label", { class: "row" }, consent, "Lock them out for now"));
+    }
+    submit.removeAttribute("aria-busy");
+  }
+
+  return frame(first ? "Create the first account" : "Sign in",
+    first ? h("p", {}, "You become the administrator, and can then add devices and people.")
+      : note && h("p", {}, note),
+    location.protocol === "http:" && !isLoopback(location.host) && h("p", { class: "caution" },
+      "This address is not encrypted, so others on the network can read your password."),
+    h("form", { method: "post", onsubmit }, field("Name", name),
+      field("Password", password, first && PASSWORD_HINT), first && repetitionOf(password),
+      lockOut, message, submit, skip),
+    !first && muted(prose("If you forget your password, an administrator sets a new one under " +
+      "Access, or with `dunlin user set`.")));
+}
+
+export function changePassword() {
+  const old = passwordInput("current"), fresh = passwordInput("new");
+  ask({
+    title: "Change your password", action: "Change the password",
+    body: [field("Name", nameInput({ value: session.name, readonly: true })),
+      field("Current password", old), field("New password", fresh, PASSWORD_HINT),
+      repetitionOf(fresh)],
+    async submit() {
+      await send("POST", "v1/password", { old: old.value, new: fresh.value });
+      notify("Your password is changed, and your other sessions have ended.");
+    },
+  });
+  old.focus();
+}

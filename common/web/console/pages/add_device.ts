@@ -1,98 +1,78 @@
-// The page "Add a device". It shows commands to copy, and waits until the device appears. It never
-// makes a token or a certificate, so the authority's key stays away from gateway and browser.
-import { request } from "../api";
+// The page "Add a device". It shows a line to copy, and waits until the device appears.
+import { request, send, session } from "../api";
 import { copyable, field, select } from "../dialog";
-import { Child, fill, h, heading, muted, placeholder, prose, toggle, update } from "../dom";
-import { isAlone, isGateway } from "../fleet";
+import {
+  Child, button, fill, h, heading, muted, placeholder, prose, toggle, update,
+} from "../dom";
+import { isAlone, isGateway, members, nameOf } from "../fleet";
+import { withLocalTimes } from "../format";
 import { Page } from "../page";
+import { addToken, forAdministrators } from "./access";
 import "./add_device.css";
 import { awaitDevice, awaitSensor } from "./arrival";
-import {
-  Joining, certifiedCommands, isLoopback, nameError, openCommands, restart, saveFile, writers,
-} from "./joining";
+import { Joining, isLoopback, restart, saveFile, writers } from "./joining";
+import { mayAddDevices } from "./membership";
 
 const step = (title: string, ...body: Child[]) =>
   h("li", { class: "card" }, h("h2", {}, title), h("div", { class: "add-body" }, body));
 const steps = (...items: Child[]) => h("ol", { class: "add-steps" }, items);
 const say = (text: string) => h("p", {}, prose(text));
-const warn = (text: string) => h("p", { class: "add-warning" }, prose(text));
 
-function certifiedSteps(joining: Joining, name: string, cell: string) {
-  const urls = joining.enrols ? joining.https_urls : [];
-  const gateway = urls.find(url => !isLoopback(url)) ?? urls[0];
-  const { admit, copy, start } = certifiedCommands({ name, cell }, gateway);
-  return [[
-    say("Run this command on the machine that has the fleet's folder. It " + (gateway
-      ? "makes a token, which admits one device within 24 hours."
-      : "makes a bundle with the device's key and certificate.")),
-    copyable(admit),
-    say("Copy the file to the device, and keep it secret. For example:"), copyable(copy),
-    [gateway, joining.broker_urls[0]].some(url => url && isLoopback(url)) &&
-      warn("This fleet's certificates name `localhost`, so other machines may not reach it."),
-  ], [
-    say("Install the packages `dunlin` and `dunlin-agent` on the device. Then run there:"),
-    copyable(start),
-  ]];
+interface Invitation { command: string; expires: string; complete?: boolean; note: string }
+
+// Returns the steps of joining. The form calls `invite` once, which makes the join token.
+function joinSteps(page: Page, title: string, body: Child, submit: HTMLElement,
+  name: () => string, invite: () => Promise<Invitation>) {
+  const line = h("div", { class: "add-body" }, muted("The command appears here."));
+  const arrival = h("div", {}, muted("The device appears here, with its first readings."));
+  const controls = h("fieldset", { class: "add-body" }, body, h("div", { class: "row" }, submit));
+  async function onsubmit(event: Event) {
+    event.preventDefault();
+    controls.disabled = true;
+    await page.attempt("invite", async () => {
+      const { command, expires, complete, note } = await invite();
+      submit.remove();
+      fill(line, complete === false && h("p", { class: "caution" }, prose(note)),
+        say("The device needs the packages `dunlin` and `dunlin-agent`."), copyable(command),
+        muted(`Keep the command secret. It works until ${withLocalTimes(expires)}.`));
+      fill(arrival, awaitDevice(page, name()));
+      line.querySelector("button")!.focus();
+    });
+    controls.disabled = !controls.contains(submit);
+  }
+  return steps(step(title, h("form", { onsubmit }, controls)),
+    step("Run one command on the device", line), step("See it arrive", arrival));
 }
 
 function addToFleet(page: Page, joining: Joining) {
-  const name = h("input", { value: page.params.get("name") ?? "", placeholder: "greenhouse-7",
-    autocapitalize: "none", spellcheck: "false" });
-  const cell =
-    select(joining.cells.map(each => [each, each]), page.params.get("cell") ?? undefined);
-  const broker = h("input", { value: page.params.get("broker") ?? joining.broker_urls.join(" "),
-    autocapitalize: "none", spellcheck: "false" });
-  const user = h("input", { value: page.params.get("user") ?? "", autocapitalize: "none" });
-  const error = h("div", { role: "alert" });
-  const admit = h("div", { class: "add-body" }), start = h("div", { class: "add-body" });
-  const arrival = awaitDevice(page, () => name.value.trim());
-
-  function openStep(device: string) {
-    const urls = broker.value.trim().split(/\s+/);
-    const port = /:\d+$/.exec(urls[0])?.[0] ?? "";
-    if (!urls.every(url => /^mqtts?:\/\/[^/@]+$/.test(url))) {
-      return warn("The broker's address must look like `mqtt://HOST:1883`.");
-    }
-    return [
-      urls.some(isLoopback) && warn("Only this machine reaches the broker at that address. For " +
-        `another machine, enter an address such as \`mqtt://${joining.host_name}${port}\` above, ` +
-        "and let the broker listen on the network."),
-      joining.broker_login && say("The broker needs a login. Save the password on the device, in " +
-        "`/etc/dunlin/broker.password`."),
-      joining.broker_ca &&
-        say("Copy the broker's authority to `/etc/dunlin/broker-ca.crt` on the device."),
-      say("Install the packages `dunlin` and `dunlin-agent` on the device. Then run there:"),
-      copyable(openCommands(joining, { name: device, cell: cell.value }, urls, user.value)),
-      muted("This fleet has no certificates, so anyone who reaches the broker can join it."),
-    ];
+  if (!joining.enrols) {
+    return steps(
+      step("Admit it where the fleet is managed", say("This gateway cannot admit devices. Use the " +
+        "console of the machine that runs `dunlin server`. If you run your own broker, follow " +
+        "the guide `docs/guides/certificates.md`.")),
+      step("See it arrive", awaitDevice(page)));
   }
+  if (!session.may_admin) return forAdministrators();
+  const name = h("input", { placeholder: "its host name", autocapitalize: "none", spellcheck: "false" });
+  const cell = select(joining.cells.map(each => [each, each]));
+  const uses = select([["1", "One device"], ["0", "Any number of devices"]]);
+  uses.onchange = () => Object.assign(name, { disabled: uses.value === "0", value: "" });
+  return joinSteps(page, "Make a join token",
+    h("div", { class: "add-fields" }, field("Admits", uses), field("Name (optional)", name),
+      joining.cells.length > 1 && field("Cell", cell)),
+    h("button", { class: "primary" }, "Show the command"), () => name.value.trim(),
+    () => send("POST", "v1/join-tokens", { name: name.value.trim() || undefined,
+      cell: cell.value || undefined, uses: Number(uses.value), expires: "24h" }));
+}
 
-  function draw() {
-    const device = name.value.trim(), wrong = nameError(device);
-    update(error, wrong && h("p", { class: "error" }, wrong));
-    const missing = muted("The commands appear once the device has a name.");
-    const [first, second] = !device || wrong ? [missing, missing.cloneNode(true)]
-      : joining.certificates ? certifiedSteps(joining, device, cell.value) : ["", openStep(device)];
-    update(admit, first);
-    update(start, second);
-  }
-  function oninput() {
-    const changed = broker.value !== joining.broker_urls.join(" ");
-    page.remember([["name", name.value], ["cell", cell.value], ["user", user.value],
-      ["broker", changed ? broker.value : ""]].filter(([, value]) => value));
-    draw();
-    arrival.refresh();
-  }
-
-  draw();
-  return steps(
-    step("Name the device", h("div", { class: "add-fields", oninput }, field("Name", name),
-      joining.cells.length > 1 && field("Cell", cell),
-      !joining.certificates && field("Address of the broker", broker),
-      !joining.certificates && joining.broker_login && field("User at the broker", user)), error),
-    joining.certificates && step("Admit it to the fleet", admit),
-    step("Start it", start),
-    step("See it arrive", arrival.element));
+function replaceDevice(page: Page, node: string) {
+  if (!members.has(node)) return placeholder("This device is no longer in service");
+  const name = nameOf(node);
+  return joinSteps(page, "Revoke the old device",
+    h("p", {}, "The new device gets the name ", h("b", {}, name), ", and continues its history, " +
+      "labels and settings. The old device is shut out at once. You cannot undo this."),
+    h("button", { class: "primary danger" }, "Revoke it, and show the command"), () => name,
+    () => send("POST", "v1/members/replace", { node }));
 }
 
 const SOURCES = [["curl", "A script"], ["telegraf", "Telegraf"],
@@ -108,20 +88,26 @@ function zigbeeSteps() {
   ];
 }
 
-function writerSteps(joining: Joining, source: string, remote: boolean) {
+// `secret` is the access token that the user has made with `makeToken`, if any.
+function writerSteps(joining: Joining, source: string, remote: boolean, makeToken: () => void,
+  secret?: string) {
   const [, host = "", port = "7380"] = /^(.*):(\d+)$/.exec(joining.http_listen) ?? [];
   const everywhere = ["0.0.0.0", "[::]"].includes(host);
   const opens = remote ? !host || isLoopback(host) : !host;
   const outside = isLoopback(location.hostname) ? joining.host_name : location.hostname;
   const reached = !everywhere && !opens ? host : remote ? outside : "127.0.0.1";
   const url = `http://${reached}:${port}`;
-  const token = remote || !joining.anonymous_readings || !isLoopback(reached);
+  const open = !remote && joining.anonymous_readings && isLoopback(reached);
+  const token = open ? "" : secret ?? "TOKEN";
   return [
     opens && [say("Dunlin does not take such connections yet. Set `listen` in the section " +
       "`[http]` of its configuration, and restart it:"),
       copyable(`[http]\nlisten = "${remote ? "0.0.0.0" : "127.0.0.1"}:${port}"`)],
-    token && [say("Make a token on this machine, and put it in place of `TOKEN` below:"),
-      copyable(`dunlin token add ${source} --write`)],
+    !open && !secret && (session.may_admin
+      ? h("div", { class: "row" }, button("Add a token", makeToken, { class: "primary" }),
+        muted(prose("It takes the place of `TOKEN` below.")))
+      : [say("Make a token on this machine, and put it in place of `TOKEN` below:"),
+        copyable(`dunlin token add ${source} --write`)]),
     source === "telegraf" ? [say("Add this to `telegraf.conf`, and restart Telegraf:"),
       copyable(writers.telegraf(url, token))]
     : source === "home-assistant" ? [
@@ -137,6 +123,11 @@ function addToMachine(page: Page, joining: Joining) {
   let source = (SOURCES.find(([name]) => name === page.params.get("source")) ?? SOURCES[0])[0];
   let remote = page.params.has("remote");
   const choices = h("div", { class: "add-body" }), body = h("div", { class: "add-body" });
+  const secrets = new Map<string, string>();
+  const makeToken = () => addToken(secret => {
+    secrets.set(source, secret);
+    draw();
+  }, source);
   function choose(chosen: string, elsewhere: boolean) {
     source = chosen;
     remote = elsewhere;
@@ -152,7 +143,8 @@ function addToMachine(page: Page, joining: Joining) {
       source !== "zigbee" && group("Place", [muted("It runs"),
         toggle("on this machine", !remote, () => choose(source, false)),
         toggle("on another machine, or in a container", remote, () => choose(source, true))]));
-    update(body, source === "zigbee" ? zigbeeSteps() : writerSteps(joining, source, remote));
+    update(body, source === "zigbee" ? zigbeeSteps()
+      : writerSteps(joining, source, remote, makeToken, secrets.get(source)));
   }
   draw();
   return [
@@ -160,16 +152,20 @@ function addToMachine(page: Page, joining: Joining) {
       step("See it arrive", awaitSensor(page))),
     h("details", { class: "add-more" }, h("summary", {}, "Grow into a fleet"),
       h("div", { class: "add-body" },
-        say("A second site can keep recording while it is offline, and catch up later. It runs " +
-          "the program `dunlin-agent`, which reaches this machine through an MQTT server such as " +
-          "mosquitto. Your readings and rules stay."),
-        say("Follow \"Add agents\" in the guide `docs/guides/one-machine.md`. This page then " +
-          "shows the commands for each new device."))),
+        say("A second site can keep recording while it is offline, and catch up later. This " +
+          "command makes this machine the server of a fleet. Your readings and rules stay."),
+        copyable("sudo dunlin server"))),
   ];
 }
 
 export function addDevice(page: Page) {
-  fill(page.root, heading("Add a device"));
+  const replaced = page.params.get("replace");
+  const title = heading(replaced ? "Replace a device" : "Add a device");
+  if (!(replaced ? session.may_admin : mayAddDevices())) {
+    return fill(page.root, title, forAdministrators());
+  }
+  if (replaced) return fill(page.root, title, replaceDevice(page, replaced));
+  fill(page.root, title);
   if (!isGateway()) {
     page.root.append(placeholder("This device cannot add others",
       isAlone() ? "It only records its own readings."
@@ -179,6 +175,6 @@ export function addDevice(page: Page) {
   page.task(async () => {
     const joining = await request<Joining>("GET", "v1/joining");
     const add = isAlone() ? addToMachine : addToFleet;
-    fill(page.root, heading("Add a device"), add(page, joining));
+    fill(page.root, title, add(page, joining));
   });
 }

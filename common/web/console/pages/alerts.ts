@@ -170,7 +170,7 @@ export function alerts(page: Page) {
       : only ? placeholder(`No rule is called ${only}`, "Somebody may have deleted it.")
         : placeholder("There are no rules yet", "A rule tells you when a value passes a limit, " +
           "or when a sensor falls silent. " + (session.may_manage
-          ? "Add one here, or from a chart in Explore." : "Sign in to add one, or run `dunlin rule add`.")));
+          ? "Add one here, or from a chart in Explore." : "An operator can add one.")));
     update(silencePart, part("Silences", silences.filter(each =>
       (!only || [only, "*"].includes(each.rule)) && matches(selectionText(each))), 5, silenceRow));
     update(rulePart, part(only ? "Rule" : "Rules",

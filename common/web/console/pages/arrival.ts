@@ -1,7 +1,7 @@
 // Waits for a new device or sensor, and shows its first readings or what is still missing.
 import { Value, anySql } from "../api";
 import { Child, h, muted, prose, table, update } from "../dom";
-import { Problem, ago, members, nameOf, status } from "../fleet";
+import { Problem, ago, linkTo, members, nameOf, status } from "../fleet";
 import { SECOND, count, number } from "../format";
 import { Page } from "../page";
 import { parseTags, tagsText } from "../tags";
@@ -15,7 +15,7 @@ const state = (done: boolean, title: Child, hint?: Child) =>
     h("span", {}, h("b", {}, title), hint && muted(hint)));
 
 const obstacles = (problems: Problem[]) => problems.slice(0, 3).map(({ cause, advice }) =>
-  h("p", { class: "add-warning" }, cause, h("br"), prose(advice)));
+  h("p", { class: "caution" }, cause, h("br"), prose(advice)));
 
 const ownProblems = (...codes: string[]) =>
   obstacles(status.problems.filter(each => each.node === status.self && codes.includes(each.code)));
@@ -36,42 +36,39 @@ function firstReadings(rows: Latest[]) {
 const link = (href: string, text: string) =>
   h("div", { class: "row" }, h("a", { class: "button primary", href }, text));
 
-// Watches for the agent with the name that `wanted` returns. Call `refresh` when the name changes.
-export function awaitDevice(page: Page, wanted: () => string) {
+// Watches for a new agent with the name `wanted`, or for any new agent if the name is empty.
+export function awaitDevice(page: Page, wanted = "") {
   const element = h("div", { class: "add-body", role: "status" });
   const known = new Set(members.keys());
   const load = page.task(async () => {
-    const name = wanted();
-    const agents = [...members.values()]
-      .filter(({ role, condition }) => role === "agent" && condition !== "revoked");
-    const fresh = agents.filter(({ id }) => !known.has(id));
-    const device = [...fresh, ...agents].find(each => name !== "" && each.name === name);
+    const fresh = [...members.values()].filter(({ id, role, condition }) =>
+      role === "agent" && condition !== "revoked" && !known.has(id));
+    const device = fresh.find(each => !wanted || each.name === wanted);
+    const rest = fresh.filter(each => each !== device);
+    const others = rest.length > 0 && h("p", {}, `${count(rest.length, "other device")} appeared:`,
+      rest.slice(-3).map(({ id }) => [" ", linkTo(id)]));
     if (!device) {
-      const others = fresh.slice(0, 3).map(({ id }) =>
-        [" ", h("a", { href: `#/device?id=${id}` }, nameOf(id))]);
       return update(element,
-        state(false, `Waiting for ${name || "the device"}`, prose("This page updates itself. " +
-          "If nothing happens within a minute, `sudo dunlin doctor` on the device says why.")),
+        state(false, `Waiting for ${wanted || "the device"}`, "This page updates itself."),
         ownProblems("broker_not_connected"),
-        fresh.length > 0 && h("p", {}, `${count(fresh.length, "other device")} appeared:`, others));
+        obstacles(status.problems.filter(each => each.code === "device_refused")), others);
     }
+    const name = nameOf(device.id);
     const { rows } = await anySql<Latest>(
       `SELECT ${COLUMNS} FROM latest('*', '*', 'stored') WHERE node = ? LIMIT ${SHOWN_MAX + 1}`,
       [device.id]);
     const problems = status.problems.filter(each => each.node === device.id);
     const offline = device.condition === "offline";
     update(element,
-      known.has(device.id) && h("p", { class: "add-warning" },
-        "A device had this name before you opened the page. Give a further device another name."),
       state(!offline, `${name} ${offline ? "has joined, but is offline" : "has joined"}`),
       obstacles(problems),
       rows.length > 0 ? firstReadings(rows) : state(false, "Waiting for its first readings",
         "A device sends them every five seconds, once it has an input that works."),
-      link(`#/device?id=${device.id}`, `Open ${name}`));
+      link(`#/device?id=${device.id}`, `Open ${name}`), others);
   }, SECOND / 2);
   page.on("nodes", load.soon);
   page.on("readings", load.soon);
-  return { element, refresh: load.now };
+  return element;
 }
 
 // Watches for series that did not exist when the page was opened.

@@ -172,7 +172,7 @@ export function dashboards(page: Page) {
     update(rest, own.length > PANELS_SHOWN &&
       placeholder(`A dashboard shows ${PANELS_SHOWN} panels`, `This one has ${own.length}.`),
     !own.length && placeholder(name ? `There is no dashboard ${name}` : "No dashboards yet",
-      `${session.may_write ? "Press" : "Sign in, and press"} Pin on a chart in Explore, ` +
+      `${session.may_write ? "Press" : "An operator can press"} Pin on a chart in Explore, ` +
       "or on a result in SQL."));
   }
 

@@ -5,6 +5,7 @@ import { SECOND, count, number } from "../format";
 import { Page } from "../page";
 import { ProblemSummary } from "../problems";
 import { Tally, sensorCards } from "../sensors";
+import { addDeviceLink } from "./membership";
 import "./overview.css";
 
 const SIGNS =
@@ -55,7 +56,7 @@ function welcome() {
     icon("M2 13h4l3-8 5 15 3-7h5"),
     h("strong", {}, waits ? "Waiting for the first reading" : "Waiting for the first device"),
     muted("Each sensor gets a card here as soon as it reports. You need not configure this page."),
-    isGateway() && h("a", { class: "button primary", href: "#/add-device" }, "Add a device"));
+    addDeviceLink());
 }
 
 export function overview(page: Page) {

@@ -1,0 +1,117 @@
+// The administrator's page: people, the access tokens of programs, and the join tokens of devices.
+import { Rows, request, send, session } from "../api";
+import { ask, copyable, field, inform, notify, select } from "../dialog";
+import { Child, button, fill, h, heading, muted, placeholder, table, update } from "../dom";
+import { SECOND, number, withLocalTimes } from "../format";
+import { Page } from "../page";
+import { PASSWORD_HINT, nameInput, passwordInput } from "../sign_in";
+import { hasAuthority } from "./membership";
+
+interface User { name: string; role: string; created: string }
+interface JoinToken {
+  id: string; role: string; name: string; cell: string; uses: number; used: number;
+  expires: string; by: string;
+}
+
+const ROLES: [string, string][] = [["viewer", "Viewer: only reads"],
+  ["operator", "Operator: also changes rules and settings"],
+  ["administrator", "Administrator: also decides who has access"]];
+
+const pathOf = (list: string, name: string) => `v1/${list}/${encodeURIComponent(name)}`;
+
+// Returns a button that deletes `path` after a question.
+function removal(action: string, name: string, effect: string, path: string, done: () => unknown) {
+  const title = `${action} ${name}`;
+  return button(action, () => ask({ title, action, danger: true, body: h("p", {}, effect),
+    submit: () => request("DELETE", path).then(done) }), { class: "danger", "aria-label": title });
+}
+
+// Without `user`, the form adds a person.
+function editPerson(done: () => unknown, user?: User) {
+  const name = nameInput({ value: user?.name, readonly: Boolean(user), autocomplete: "off" });
+  const role = select(ROLES, user?.role), password = passwordInput("new", !user);
+  ask({
+    title: user ? `Edit ${user.name}` : "Add a person", action: user ? "Save" : "Add",
+    body: [field("Name", name),
+      field("Role", role, user?.role === "administrator" &&
+        "A lower role revokes the tokens that the person has made."),
+      field("Password", password, user
+        ? "Leave it empty to keep the password. A new one signs the person out."
+        : `${PASSWORD_HINT} The person can change it.`)],
+    async submit() {
+      await send("POST", user ? pathOf("users", user.name) : "v1/users", { role: role.value,
+        password: password.value || undefined, name: user ? undefined : name.value.trim() });
+      notify(`The account ${name.value} is saved.`);
+      done();
+    },
+  });
+}
+
+// Asks for a new access token, and hands its secret to `made`.
+export function addToken(made: (secret: string) => unknown, suggestedName = "") {
+  const name = h("input", { value: suggestedName, required: true, autocapitalize: "none" });
+  const rights = select([["write", "Write readings"], ["read", "Read"], ["both", "Read and write"]]);
+  ask({
+    title: "Add an access token", action: "Add",
+    body: [field("Name", name, "Name the program that will use it."), field("Rights", rights)],
+    submit: () => send<{ token: string }>("POST", "v1/tokens", { name: name.value.trim(),
+      read: rights.value !== "write", write: rights.value !== "read",
+    }).then(({ token }) => made(token)),
+  });
+}
+
+// Returns a section with a table that loads itself, so that one failure leaves the others working.
+function listing(page: Page, title: string, about: string, columns: string[],
+  add: (reload: () => void) => Child, rowsOf: (reload: () => void) => Promise<Child[][]>) {
+  const content = h("div", { class: "stacked" });
+  const load = page.task(async () => {
+    const rows = await rowsOf(load.now);
+    update(content, rows.length ? table(title, [...columns, "Actions"], rows)
+      : h("p", { class: "card none" }, muted("There are none.")));
+  });
+  page.every(10 * SECOND, load.soon);
+  return h("section", {}, h("div", { class: "row spread" }, h("h2", {}, title), add(load.now)),
+    muted(about), content);
+}
+
+const people = (page: Page) => listing(page, "People", "People sign in with a name and a password.",
+  ["Name", "Role", "Added"], reload => button("Add a person", () => editPerson(reload)),
+  async reload => (await request<{ users: User[] }>("GET", "v1/users")).users.map(user => {
+    const { name, role, created } = user, own = name === session.name;
+    return [[name, own && muted(" (you)")], role, withLocalTimes(created),
+      !own && [button("Edit", () => editPerson(reload, user), { "aria-label": `Edit ${name}` }), " ",
+        removal("Remove", name, "This deletes the account, and revokes the tokens that it has made.",
+          pathOf("users", name), reload)]];
+  }));
+
+const accessTokens = (page: Page) => listing(page, "Access tokens",
+  "Programs such as Telegraf and Grafana send a token as their password.",
+  ["Name", "Rights", "Added", "Made by"], reload => button("Add a token", () => addToken(secret => {
+    reload();
+    inform("Copy the token", h("p", {}, "You cannot see it again later."), copyable(secret));
+  })),
+  async reload => (await request<Rows<string[]>>("GET", "v1/tokens")).rows.map(
+    ([name, rights, created, by]) => [name, rights.replace(",", " and "), withLocalTimes(created), by,
+      removal("Revoke", name, "Programs with this token lose their access at once.",
+        pathOf("tokens", name), reload)]));
+
+const joinTokens = (page: Page) => listing(page, "Join tokens",
+  "Anybody who has one of these tokens can add a device.",
+  ["Id", "Admits", "Uses", "Expires", "Made by"],
+  () => h("a", { class: "button", href: "#/add-device" }, "Add a device"),
+  async reload => (await request<{ tokens: JoinToken[] }>("GET", "v1/join-tokens")).tokens.map(
+    ({ id, role, name, cell, uses, used, expires, by }) => [h("code", {}, id),
+      [name || `any ${role === "agent" ? "device" : role}`, cell && muted(` in cell ${cell}`)],
+      `${number(used)} of ${uses ? number(uses) : "any number"}`, withLocalTimes(expires), by,
+      removal("Revoke", id,
+        "No further device can join with this token. The devices that have joined stay.",
+        pathOf("join-tokens", id), reload)]));
+
+export const forAdministrators = () =>
+  placeholder("This page is for administrators", "Sign in as one, or ask one.");
+
+export function access(page: Page) {
+  if (!session.may_admin) return fill(page.root, heading("Access"), forAdministrators());
+  fill(page.root, heading("Access"), people(page), accessTokens(page));
+  page.task(async () => await hasAuthority() && page.root.append(joinTokens(page)));
+}
