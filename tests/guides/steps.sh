@@ -11,8 +11,13 @@ installed() {
   inside usermod -aG dunlin ada
 }
 
-open_fleet() { follow docs/guides/first-fleet.md "Add a reading"; }
-certified_fleet() { follow docs/guides/certificates.md "Give a person access"; }
+open_fleet() {
+  installed raspberrypi agent gateway
+  save $'[broker]\nurl = "mqtt://127.0.0.1:1883"\n' /etc/dunlin/gateway.d/broker.toml
+  inside systemctl enable --now mosquitto dunlin-gateway dunlin-agent
+  arrives host
+}
+certified_fleet() { follow docs/guides/first-fleet.md "Sign in"; }
 
 three_greenhouses() {
   local n
@@ -53,6 +58,15 @@ hears_room() {
 # agent_has TABLE TEXT
 agent_has() { inside dunlin sql --config /etc/dunlin/agent.toml "SELECT * FROM $1" | grep -F "$2"; }
 
+# Looks for the authority's key with the user and the mounts of the gateway and of the broker.
+key_is_hidden() {
+  local key=/var/lib/dunlin-authority/authority.key gateway broker
+  gateway=$(inside systemctl show --value -p MainPID dunlin-gateway)
+  broker=$(inside systemctl show --value -p MainPID dunlin-broker)
+  inside test -s $key -a -d "/proc/$broker/root/var" -a ! -e "/proc/$broker/root$key"
+  inside setpriv --reuid "$(inside stat -c %u "/proc/$gateway")" --regid dunlin --clear-groups test ! -r $key
+}
+
 refuses_a_bundle() {
   user 'dunlin fleet init valley; dunlin device add pump; sudo cp pump.bundle /etc/dunlin/'
   save "node.bundle = 'pump.bundle'" /etc/dunlin/agent.d/fleet.toml
@@ -86,7 +100,13 @@ keep_restocking() {
 new_hardware() {
   on "$1"
   inside systemctl disable --now dunlin-agent
-  inside rm -r /var/lib/{,private/}dunlin-agent /etc/dunlin/agent.bundle
+  inside rm -r /var/lib/{,private/}dunlin-agent
+}
+
+# Leaves the server nothing but its packages.
+new_server() {
+  inside systemctl disable --now dunlin-{gateway,authority,broker}
+  inside rm -r /var/lib/{,private/}dunlin-gateway /var/lib/dunlin-authority /etc/dunlin/gateway.d
 }
 
 # carry FOLDER MACHINE: copies a folder to a machine, and goes on there.
