@@ -29,8 +29,9 @@ struct GatewayConfig {
 };
 
 // Tells a new user how to begin.
-void greet(const daemon::NodeConfig& config, int port) {
+void greet(const daemon::NodeConfig& config, int port, const std::string& setup_code) {
   HostPort address = HostPort::parse(config.http_listen).value_or(HostPort());
+  const bool for_others = !address.is_loopback();
   if (address.host.empty() || address.host == "0.0.0.0" || address.host == "::")
     address.host = "127.0.0.1";
   const std::string url = "http://" + address.bracketed() + ":" + std::to_string(port);
@@ -38,10 +39,13 @@ void greet(const daemon::NodeConfig& config, int port) {
       "Dunlin keeps its data in %s.\nThe console is at %s/\nWrite a first reading:\n"
       "  curl '%s/write?db=home' -d 'climate,room=kitchen temperature=21.5'\n",
       config.database.data_dir.c_str(), url.c_str(), url.c_str());
-  if (config.http_exposed)
+  if (for_others)
     std::puts(
         "From another machine or container, add -H 'Authorization: Token TOKEN'.\n"
         "`dunlin token add NAME --write` prints such a token.");
+  if (!setup_code.empty())
+    std::printf("Create the first account within a day:\n  %s/#setup=%s\n", url.c_str(),
+                setup_code.c_str());
   std::fflush(stdout);
 }
 
@@ -92,7 +96,7 @@ Result<void> serve(Database& database, const daemon::NodeConfig& config, Gateway
   }
   sampler.apply(own.inputs, data_dir, /*revive=*/true);
   if (is_new && config.database.broker_url.empty() && http->port() != 0)
-    greet(config, http->port());
+    greet(config, http->port(), http->setup_code());
   const auto answer_commands = [&](FileDescriptor listener) {
     http->answer_commands(std::move(listener));
     return Result<void>();

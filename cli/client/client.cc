@@ -16,6 +16,7 @@
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
 #include "common/series/read_set.h"
+#include "common/web/http/tls.h"
 
 namespace dunlin::cli {
 
@@ -60,6 +61,14 @@ Error unanswered(const Target& target, httplib::Error why) {
             target.url +
                 " does not answer; start the gateway, or name another node with --url or --config",
             client::kNotRunning};
+  if (target.pin && why != httplib::Error::Read && why != httplib::Error::Write &&
+      why != httplib::Error::Canceled && target.url.starts_with("https://"))
+    return {Errc::untrusted,
+            target.url +
+                (target.pin->empty() ? " shows no certificate that this machine trusts"
+                                     : " does not show the expected key") +
+                "; check the address, and run `dunlin login`",
+            kUnknownServer};
   if (why == httplib::Error::SSLServerVerification)
     return {Errc::untrusted, target.url +
                                  " has no certificate of this fleet for that host name, is "
@@ -92,46 +101,77 @@ Result<std::set<NodeId>> revoked_in(const std::string& credentials) {
 // A connection over TCP. `trust` must outlive `http`.
 struct Connection {
   std::optional<Trust> trust;
+  std::string pin, shown;  // the fingerprints of the wanted key and of the server's
   std::unique_ptr<httplib::Client> http;
 };
 
+// Makes the handshake fail unless the server has this key. Names and dates then do not count.
+void pin_key(Connection& connection, const std::string& pin) {
+  const auto verify = [](X509_STORE_CTX* chain, void* argument) {
+    Connection& self = *static_cast<Connection*>(argument);
+    self.shown = http::key_fingerprint(X509_STORE_CTX_get0_cert(chain));
+    return !self.shown.empty() && self.shown == self.pin ? 1 : 0;
+  };
+  connection.pin = pin;
+  connection.http->enable_server_certificate_verification(false);
+  SSL_CTX_set_verify(connection.http->ssl_context(), SSL_VERIFY_PEER, nullptr);
+  SSL_CTX_set_cert_verify_callback(connection.http->ssl_context(), verify, &connection);
+}
+
 Result<void> open_https(const Target& target, Connection& connection) {
+  if (target.pin) {
+    connection.http = std::make_unique<httplib::Client>(origin_of_url(target.url));
+    if (connection.http->ssl_context() == nullptr)
+      return {Errc::invalid_argument, "cannot use TLS with " + target.url};
+    connection.http->enable_server_certificate_verification(true);
+    if (!target.pin->empty()) pin_key(connection, *target.pin);
+    return {};
+  }
   DUNLIN_ASSIGN(const std::string path, find_fleet_folder(target.credentials));
   std::error_code missing;
   const bool folder = std::filesystem::is_directory(path, missing);
   const Result<security::Certificate> authority = authority_in(path, folder);
   if (!authority.ok())
-    return {authority.error().code, authority.error().context +
-                                        "; HTTPS needs the fleet's --dir or a reader's --bundle, "
-                                        "which `dunlin context add` stores"};
+    return {authority.error().code,
+            authority.error().context +
+                "; HTTPS needs the fleet's --dir or a reader's --bundle, "
+                "which `dunlin context add` stores, or else `dunlin login`"};
   DUNLIN_ASSIGN(std::set<NodeId> revoked, revoked_in(path));
   DUNLIN_ASSIGN(connection.trust, Trust::make(*authority, std::move(revoked)));
-  connection.http = std::make_unique<httplib::Client>(
-      target.url, folder ? path + "/operator.crt" : path, folder ? path + "/operator.key" : path);
+  connection.http = std::make_unique<httplib::Client>(origin_of_url(target.url),
+                                                      folder ? path + "/operator.crt" : path,
+                                                      folder ? path + "/operator.key" : path);
   if (!connection.http->is_valid() || connection.http->ssl_context() == nullptr)
     return {Errc::invalid_argument, "cannot read a certificate and its key from " + path};
   connection.trust->give(*connection.http);
   return {};
 }
 
-Result<client::Transport> network_transport(const Target& target) {
+Result<client::Transport> network_transport(Target target) {
+  const std::string origin = origin_of_url(target.url);
+  // A token needs no certificate of the fleet.
+  if (!target.pin && target.credentials.empty() && !environment_variable("DUNLIN_TOKEN").empty()) {
+    const Result<std::string> folder = find_fleet_folder("");
+    if (folder.ok() && ::access(folder->c_str(), R_OK) != 0) target.pin = "";
+  }
   const auto connection = std::make_shared<Connection>();
   if (target.url.starts_with("https://")) DUNLIN_TRY(open_https(target, *connection));
-  if (!connection->http) connection->http = std::make_unique<httplib::Client>(target.url);
+  if (!connection->http) connection->http = std::make_unique<httplib::Client>(origin);
   connection->http->set_connection_timeout(10);
   connection->http->set_read_timeout(60);
   connection->http->set_tcp_nodelay(true);
-  return client::Transport([connection, target](const client::Request& request,
-                                                client::Answer& answer,
-                                                const auto& on_body) -> Result<void> {
+  return client::Transport([connection, target, origin](const client::Request& request,
+                                                        client::Answer& answer,
+                                                        const auto& on_body) -> Result<void> {
     httplib::Request sent;
     sent.method = request.method;
-    sent.path = request.target;
+    sent.path = target.url.substr(origin.size()) + request.target;
     sent.headers = {request.headers.begin(), request.headers.end()};
     sent.body = request.body;
     if (!sent.has_header("Content-Type")) sent.set_header("Content-Type", "application/json");
-    if (const std::string token = environment_variable("DUNLIN_TOKEN"); !token.empty())
-      sent.set_header("Authorization", "Bearer " + token);
+    std::string token = environment_variable("DUNLIN_TOKEN");
+    if (token.empty()) token = target.session;
+    if (!token.empty()) sent.set_header("Authorization", "Bearer " + token);
     const auto take_head = [&](const httplib::Response& head) {
       answer.status = head.status;
       for (const auto& [name, value] : head.headers) answer.headers[lower(name)] = value;
@@ -150,6 +190,16 @@ Result<client::Transport> network_transport(const Target& target) {
 }
 
 }  // namespace
+
+Result<std::string> fingerprint_at(const std::string& url) {
+  Connection connection;
+  DUNLIN_TRY(open_https({.url = url, .pin = std::string("matches no key")}, connection));
+  connection.http->set_connection_timeout(10);
+  (void)connection.http->Get("/ping");
+  if (connection.shown.empty())
+    return {Errc::io, "TLS with " + url + " failed; use the port of the gateway's [https]"};
+  return connection.shown;
+}
 
 Result<nlohmann::json> query_node(const NodeClient& node, const std::string& path,
                                   const std::string& sql, const SqlValues& values,

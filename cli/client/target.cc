@@ -30,6 +30,10 @@ Result<std::vector<Target>> at_url(const std::string& given) {
   DUNLIN_ASSIGN(const std::string url, checked_url(given));
   Target target{url, environment_variable("DUNLIN_CREDENTIALS")};
   DUNLIN_ASSIGN(const Contexts contexts, Contexts::load());
+  // A login has its address as its name.
+  const auto login = contexts.all.find(url);
+  if (login != contexts.all.end() && target.credentials.empty() && !login->second.session.empty())
+    return std::vector{login->second};
   for (const auto& [name, stored] : contexts.all) {
     if (stored.url == url && target.credentials.empty()) target.credentials = stored.credentials;
   }
@@ -97,15 +101,23 @@ std::string Target::describe() const {
 
 Result<std::string> find_fleet_folder(const std::string& named) {
   if (!named.empty()) return named;
-  const std::string here = "fleet", of_service = std::string(kStateFolder) + "dunlin-issuer";
+  const std::string here = "fleet", of_service = std::string(kStateFolder) + "dunlin-authority";
   if (!may_exist(here)) return may_exist(of_service) ? of_service : here;
   DUNLIN_TRY(daemon::check_found_file(here, "--dir"));
   return here;
 }
 
+std::string origin_of_url(const std::string& url) {
+  return url.substr(0, url.find('/', std::string_view("https://").size()));
+}
+
 Result<std::string> checked_url(std::string url) {
   if (url.ends_with('/')) url.pop_back();
-  if (HostPort::parse_url(url, "http://") || HostPort::parse_url(url, "https://")) return url;
+  const std::string origin = origin_of_url(url);
+  const bool plain =
+      std::ranges::all_of(url, [](char c) { return c > ' ' && c <= '~' && c != '?' && c != '#'; });
+  if (plain && (HostPort::parse_url(origin, "http://") || HostPort::parse_url(origin, "https://")))
+    return url;
   return {Errc::invalid_argument, url + ": use http://HOST:PORT or https://HOST:PORT"};
 }
 
@@ -142,14 +154,20 @@ Result<Contexts> Contexts::load() {
   for (const auto& [name, each] : stored["contexts"].items()) {
     if (!checked_url(text_of(each, "url")).ok()) return damaged;
     contexts.all[name] = {text_of(each, "url"), text_of(each, "credentials")};
+    if (each.contains("pin")) contexts.all[name].pin = text_of(each, "pin");
+    contexts.all[name].session = text_of(each, "session");
   }
   return contexts;
 }
 
 Result<void> Contexts::save() const {
   nlohmann::json stored{{"current", current}, {"contexts", nlohmann::json::object()}};
-  for (const auto& [name, each] : all)
+  for (const auto& [name, each] : all) {
     stored["contexts"][name] = {{"url", each.url}, {"credentials", each.credentials}};
+    if (!each.pin) continue;
+    stored["contexts"][name]["pin"] = *each.pin;
+    stored["contexts"][name]["session"] = each.session;
+  }
   std::error_code ignored;  // if this fails, writing the file reports the error
   std::filesystem::create_directories(contexts_file().parent_path(), ignored);
   return security::write_private_file(contexts_file(), stored.dump(2) + "\n");

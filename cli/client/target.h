@@ -12,10 +12,14 @@ namespace dunlin::cli {
 
 // The agent or gateway that a command works on. It has either a URL or a data directory.
 struct Target {
-  std::string url = {};          // http://HOST:PORT or https://HOST:PORT
+  std::string url = {};          // http://HOST:PORT or https://HOST:PORT, perhaps with a path
   std::string credentials = {};  // for HTTPS: the bundle of a reader, or the folder of the fleet
   std::string data_dir = {};
   std::string config = {};  // the configuration file of a local node, if it is known
+  // `dunlin login` sets these two, which replace `credentials`. `pin` is the fingerprint of the
+  // server's key, or "" to trust the system's authorities.
+  std::optional<std::string> pin = {};
+  std::string session = {};
 
   // Returns whether this process may open the node's files.
   bool has_files() const;
@@ -41,9 +45,11 @@ Result<std::string> find_fleet_folder(const std::string& named);
 
 // Returns `url` without a slash at its end, or `invalid_argument` if it is no address of a node.
 Result<std::string> checked_url(std::string url);
+// Returns a URL without its path.
+std::string origin_of_url(const std::string& url);
 
 // The gateways that the user has stored under a name, in ~/.config/dunlin/contexts.json. The file
-// has the paths of credentials, but no secrets.
+// has the paths of credentials, and the secrets of sessions.
 struct Contexts {
   static constexpr const char* kLocal = "local";  // the built-in context for this machine
 

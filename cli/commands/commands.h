@@ -29,8 +29,10 @@ void add_reading_commands(CLI::App& app, Command& chosen);
 void add_export_command(CLI::App& app, Command& chosen);
 void add_context_commands(CLI::App& app, Command& chosen);
 void add_shell_commands(CLI::App& app, Command& chosen);
+void add_server_commands(CLI::App& app, Command& chosen);
 void add_fleet_commands(CLI::App& app, Command& chosen);
 void add_device_commands(CLI::App& app, Command& chosen);
+void add_user_commands(CLI::App& app, Command& chosen);
 void add_token_commands(CLI::App& app, Command& chosen);
 void add_enrol_commands(CLI::App& app, Command& chosen);
 void add_quarantine_commands(CLI::App& app, Command& chosen);
@@ -51,6 +53,8 @@ void add_update_command(CLI::App& app, Command& chosen);
 void add_backup_commands(CLI::App& app, Command& chosen);
 
 // Helpers for all commands.
+// Saves the contexts with `name` as the current one, and tells the user.
+Result<int> make_current(Contexts contexts, const std::string& name);
 std::string day_of(UtcMicros time);  // returns a date such as "2026-11-22"
 CLI::Option* add_folder(CLI::App* command, std::string& folder);
 // Returns a command that calls `run` after it has filled in the default of the option --dir.

@@ -2,7 +2,7 @@
 #include <memory>
 
 #include "cli/commands/node_command.h"
-#include "common/base/host_port.h"
+#include "common/ingest/formats/format_table.h"
 #include "common/web/http/json_text.h"
 
 namespace dunlin::cli {
@@ -14,38 +14,36 @@ struct ConsoleOptions {
   std::string credentials, browser_url;
 };
 
-// Asks a local node through its socket where a browser on this machine reaches it.
-Result<std::string> local_url(NodeClient& node, const Target& target) {
-  DUNLIN_ASSIGN(const nlohmann::json session, node.ask("/v1/session"));
-  const std::string address = text_of(session, "http_address");
-  const std::optional<HostPort> at = HostPort::parse(address);
-  if (!at || !at->port)
-    return {Errc::config, target.describe() + " serves no console; set listen in its [http]"};
-  if (at->host != "0.0.0.0" && at->host != "::") return "http://" + address;
-  return (at->host == "::" ? "http://[::1]:" : "http://127.0.0.1:") + std::to_string(*at->port);
-}
-
 Result<int> print_link(const ConsoleOptions& args) {
   DUNLIN_ASSIGN(Target target, find_node(args.node, Needs::node));
-  if (!args.credentials.empty()) target.credentials = args.credentials;
+  if (!args.credentials.empty()) target = {target.url, args.credentials, target.data_dir};
   DUNLIN_ASSIGN(const auto node, open_node(target));
-  std::string url = target.url;
-  if (url.empty()) {
-    DUNLIN_ASSIGN(url, local_url(*node, target));
+  DUNLIN_ASSIGN(const nlohmann::json session, node->ask("/v1/session"));
+  const std::string https = query::printable(text_of(session, "https_url"));
+  std::string url;
+  for (const std::string& each :
+       {args.browser_url, target.url, text_of(session, "http_url"), https}) {
+    if (url.empty()) url = each;
   }
-  DUNLIN_ASSIGN(url, checked_url(args.browser_url.empty() ? url : args.browser_url));
-  if (target.url.starts_with("http://")) {
-    DUNLIN_ASSIGN(const nlohmann::json session, node->ask("/v1/session"));
-    if (!session.value("may_write", false))
-      std::fputs("This link only reads. To sign in, name the node with --config.\n", stderr);
-    std::printf("%s/\n", url.c_str());
-    return kOk;
+  if (url.empty())
+    return {Errc::config, target.describe() + " serves no console; set listen in its [http]"};
+  DUNLIN_ASSIGN(url, checked_url(url));
+  // Put the code after '#'. Browsers do not send that part of a URL, so no proxy logs it.
+  const std::string code = query::printable(text_of(session, "setup_code"));
+  const std::string rest = code.empty() ? "/" : "/#setup=" + code;
+  if (!code.empty()) {
+    std::fputs("Open this link to create the first account.\n", stderr);
+  } else if (!session.value("has_accounts", true)) {
+    std::fputs("The node has no account yet. Make one with `dunlin user add` on its machine.\n",
+               stderr);
   }
-  DUNLIN_ASSIGN(const client::Answer ticket, node->send({"POST", "/v1/ticket"}));
-  DUNLIN_TRY(from_hex(ticket.body));
-  std::fprintf(stderr, "Open this link within five minutes. It works once.\n");
-  // Put the sign-in ticket after '#'. Browsers do not send that part of a URL, so no proxy logs it.
-  std::printf("%s/#ticket=%s\n", url.c_str(), ticket.body.c_str());
+  std::printf("%s%s\n", url.c_str(), rest.c_str());
+  std::fflush(stdout);
+  if (https.empty() || !target.url.empty() || !args.browser_url.empty()) return kOk;
+  if (url != https)
+    std::fprintf(stderr, "From other machines: %s%s\n", https.c_str(), rest.c_str());
+  for (const nlohmann::json& each : session.at("https_fingerprints"))
+    std::fprintf(stderr, "Fingerprint of its key: %s\n", each.get<std::string>().c_str());
   return kOk;
 }
 
@@ -53,8 +51,8 @@ Result<int> print_link(const ConsoleOptions& args) {
 
 void add_console_command(CLI::App& app, Command& chosen) {
   const auto args = std::make_shared<ConsoleOptions>();
-  CLI::App* command =
-      app.add_subcommand("console", "Print a link that signs you in to the web console");
+  CLI::App* command = app.add_subcommand(
+      "console", "Print the link to the web console. At first, it creates an account");
   CLI::Option* const url = command->add_option(
       "gateway", args->node.url,
       "https://HOST:PORT of the gateway (default: the one that `dunlin status` uses)");

@@ -16,16 +16,6 @@ struct ContextOptions {
   bool json = false;
 };
 
-Result<int> make_current(Contexts contexts, const std::string& name) {
-  contexts.current = name;
-  DUNLIN_TRY(contexts.save());
-  std::printf("Commands now use %s.\n",
-              contexts.all.contains(name) ? contexts.all[name].url.c_str() : "this machine");
-  if (std::getenv("DUNLIN_URL") != nullptr || std::getenv("DUNLIN_DIR") != nullptr)
-    std::fputs("DUNLIN_URL or DUNLIN_DIR is set and overrides the context; unset it.\n", stderr);
-  return kOk;
-}
-
 Result<int> add_context(const ContextOptions& args) {
   if (args.name == Contexts::kLocal || args.name.empty())
     return {Errc::invalid_argument, "this name means the local machine; choose another one"};
@@ -67,6 +57,16 @@ Result<int> list_contexts(const ContextOptions& args) {
 }
 
 }  // namespace
+
+Result<int> make_current(Contexts contexts, const std::string& name) {
+  contexts.current = name;
+  DUNLIN_TRY(contexts.save());
+  std::printf("Commands now use %s.\n",
+              contexts.all.contains(name) ? contexts.all[name].url.c_str() : "this machine");
+  if (std::getenv("DUNLIN_URL") != nullptr || std::getenv("DUNLIN_DIR") != nullptr)
+    std::fputs("DUNLIN_URL or DUNLIN_DIR is set and overrides the context; unset it.\n", stderr);
+  return kOk;
+}
 
 void add_context_commands(CLI::App& app, Command& chosen) {
   const auto args = std::make_shared<ContextOptions>();

@@ -40,6 +40,10 @@ struct NodeCommand {
   const std::shared_ptr<NodeArguments> arguments = std::make_shared<NodeArguments>();
 };
 
+// Posts a new account or token. Without `yes`, asks the user first if that locks out local writers.
+Result<nlohmann::json> add_credential(const NodeClient& node, const std::string& path,
+                                      nlohmann::json body, bool yes);
+
 // Returns the text argument, or else standard input. Returns `too_large` above 1 MiB.
 Result<std::string> text_or_input(const NodeArguments& args);
 // If the user gave --wait, waits until the requested number of gateways have stored the write.

@@ -62,6 +62,7 @@ class Terminal {
   Terminal(const Terminal&) = delete;
   Terminal& operator=(const Terminal&) = delete;
 
+  bool exists() const { return is_one_; }
   Result<std::string> ask(const std::string& what) {
     if (!is_one_)
       return {Errc::invalid_argument,
@@ -170,6 +171,24 @@ Result<std::string> new_passphrase(const std::string& file) {
   DUNLIN_ASSIGN(std::string first, terminal.ask("new passphrase of the authority's key: "));
   DUNLIN_ASSIGN(const std::string second, terminal.ask("repeat the passphrase: "));
   if (first != second) return {Errc::invalid_argument, "the two passphrases differ"};
+  return first;
+}
+
+Result<std::string> read_password(const std::string& file, bool is_new) {
+  if (file == "-") {
+    char line[1024] = "";
+    const std::string text = std::fgets(line, sizeof line, stdin) != nullptr ? line : "";
+    return text.substr(0, text.find_first_of("\r\n"));
+  }
+  if (!file.empty()) return line_of(file);
+  Terminal terminal;
+  if (!terminal.exists())
+    return {Errc::invalid_argument,
+            "cannot ask for the password without a terminal; use --password-file"};
+  DUNLIN_ASSIGN(std::string first, terminal.ask(is_new ? "new password: " : "password: "));
+  if (!is_new) return first;
+  DUNLIN_ASSIGN(const std::string second, terminal.ask("repeat the password: "));
+  if (first != second) return {Errc::invalid_argument, "the two passwords differ"};
   return first;
 }
 

@@ -49,5 +49,7 @@ Result<bool> confirms(const char* question);
 std::function<Result<std::string>()> passphrase_from(const std::string& file);
 // Reads a new passphrase. At a terminal, prompts twice for confirmation.
 Result<std::string> new_passphrase(const std::string& file);
+// Reads an account's password in the same ways, or from standard input if `file` is "-".
+Result<std::string> read_password(const std::string& file, bool is_new);
 
 }  // namespace dunlin::cli

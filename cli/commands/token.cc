@@ -11,7 +11,7 @@ namespace dunlin::cli {
 namespace {
 
 struct TokenRights {
-  bool read = false, write = false;
+  bool read = false, write = false, yes = false;
 };
 
 Result<int> add_access_token(const NodeArguments& args, const TokenRights& rights) {
@@ -19,8 +19,9 @@ Result<int> add_access_token(const NodeArguments& args, const TokenRights& right
     return {Errc::invalid_argument, "say what the token may do with --read, --write or both"};
   DUNLIN_ASSIGN(const auto node, open_node(args.node));
   DUNLIN_ASSIGN(const nlohmann::json answer,
-                node->ask("/v1/tokens",
-                          {{"name", args.key}, {"read", rights.read}, {"write", rights.write}}));
+                add_credential(*node, "/v1/tokens",
+                               {{"name", args.key}, {"read", rights.read}, {"write", rights.write}},
+                               rights.yes));
   daemon::print_line(answer.at("token").get<std::string>());
   if (::isatty(STDOUT_FILENO) != 0)
     std::fputs("Use it as the password or token of the client. It is not shown again.\n", stderr);
@@ -50,11 +51,10 @@ Result<int> revoke_access_token(const NodeArguments& args) {
 
 void add_token_commands(CLI::App& app, Command& chosen) {
   const auto rights = std::make_shared<TokenRights>();
-  CLI::App& tokens =
-      *app.add_subcommand("token",
-                          "Let programs on other machines read or write over HTTP. For a device "
-                          "that joins a fleet, use `dunlin fleet token`")
-           ->require_subcommand(1);
+  CLI::App& tokens = *app.add_subcommand("token",
+                                         "Let programs read or write over HTTP. For a device "
+                                         "that joins a fleet, use `dunlin fleet token`")
+                          ->require_subcommand(1);
   CLI::App* const add =
       NodeCommand(tokens, chosen, "add",
                   "Make a token for this gateway or agent, and print it. It is shown only once",
@@ -63,6 +63,7 @@ void add_token_commands(CLI::App& app, Command& chosen) {
           .app;
   add->add_flag("--read", rights->read, "Let the client read all readings, tables and the status");
   add->add_flag("--write", rights->write, "Let the client write readings");
+  add->add_flag("-y,--yes", rights->yes, "Go on even if that locks out local writers");
   NodeCommand(tokens, chosen, "list", "List the names and rights of the tokens", list_access_tokens)
       .with_format();
   NodeCommand(tokens, chosen, "revoke", "Make a token invalid at once", revoke_access_token)

@@ -8,6 +8,8 @@ namespace dunlin {
 inline constexpr char kLogFile[] = "log.db";
 inline constexpr char kTablesFile[] = "tables.db";
 inline constexpr char kTokensFile[] = "tokens.json";
+inline constexpr char kAccountsFile[] = "accounts.json";
+inline constexpr char kSetupCodeFile[] = "setup.code";
 inline constexpr char kCommandSocket[] = "dunlin.sock";
 inline constexpr char kHealthSocket[] = "health.sock";
 inline constexpr char kSinkProgressFile[] = "progress.db";  // in the folder of each sink

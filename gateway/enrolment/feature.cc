@@ -1,48 +1,14 @@
-#include <httplib.h>
 #include <unistd.h>
 
-#include <chrono>
 #include <fstream>
 #include <nlohmann/json.hpp>
 
 #include "common/base/host_port.h"
-#include "common/base/wall_clock.h"
-#include "gateway/enrolment/enrolment.h"
+#include "gateway/enrolment/authority_link.h"
 
 namespace dunlin::gateway {
 
 namespace {
-
-constexpr std::size_t kBytesMax = 16 * 1024;
-constexpr std::chrono::seconds kTimeout{5};
-
-class IssuerProxy {
- public:
-  explicit IssuerProxy(std::string issuer_url) : issuer_url_(std::move(issuer_url)) {}
-
-  http::Response pass_on(const http::Request& request) {
-    if (request.body.size() > kBytesMax)
-      return http::problem(413, "too_large", "Content Too Large", "the request is too large");
-    if (!limit_.take(request, steady_now())) {
-      http::Response busy = http::problem(503, "busy", "Busy",
-                                          "too many devices ask at once; try again in ten seconds");
-      busy.headers.emplace_back("Retry-After", "10");
-      return busy;
-    }
-    httplib::Client issuer(issuer_url_);
-    issuer.set_connection_timeout(kTimeout);
-    issuer.set_read_timeout(kTimeout);
-    const httplib::Result answer = issuer.Post("/v1/enrol", request.body, "application/json");
-    if (!answer)
-      return http::problem(503, "issuer_not_reached", "No issuer",
-                           "the issuer, which has the authority's key, does not answer");
-    return {answer->status, answer->get_header_value("Content-Type"), answer->body};
-  }
-
- private:
-  const std::string issuer_url_;
-  EnrolmentLimit limit_;
-};
 
 http::Response authority(const std::string& file) {
   std::ifstream in(file, std::ios::binary);
@@ -54,57 +20,53 @@ http::Response authority(const std::string& file) {
   return {.content_type = "application/x-pem-file", .body = text.substr(pem)};
 }
 
-// Answers GET /v1/joining with what a new device has to know. The answer has no secret, because
-// the configuration refuses credentials in the address of a broker.
-http::Response joining(const daemon::NodeConfig& config, const http::Request&) {
-  const DatabaseOptions& options = config.database;
-  const auto membership = security::load_membership(options.data_dir);
-  if (!membership.ok()) return http::problem(membership.error());
-  const std::optional<security::Membership>& member = *membership;
-  std::vector<std::string> brokers = options.transport.more_urls, https_urls;
-  if (!options.broker_url.empty()) brokers.insert(brokers.begin(), options.broker_url);
+// Returns the address under which devices reach this gateway's HTTPS; "" if it knows none.
+std::string own_url(const daemon::NodeConfig& config,
+                    const std::optional<security::Membership>& member) {
   const std::optional<HostPort> https = HostPort::parse(config.https_listen);
-  if (member && https && https->port) {
-    for (const std::string& host : member->certificate.hosts())
-      https_urls.push_back("https://" + HostPort{host}.bracketed() + ":" +
-                           std::to_string(*https->port));
-  }
+  if (!member || member->certificate.hosts().empty() || !https || !https->port) return "";
+  return "https://" + HostPort{member->certificate.hosts()[0]}.bracketed() + ":" +
+         std::to_string(*https->port);
+}
+
+// Answers GET /v1/joining with what a new device or writer has to know.
+http::Response joining(const Context& context, const http::Request&) {
+  const daemon::NodeConfig& config = context.config();
   char host_name[256] = {};
   ::gethostname(host_name, sizeof host_name - 1);
-  const nlohmann::json answer{{"fleet", options.fleet},
-                              {"cells", options.cells},
-                              {"broker_urls", brokers},
-                              {"broker_login", !options.transport.username.empty()},
-                              {"broker_ca", !member && !options.transport.ca_file.empty()},
-                              {"certificates", member.has_value()},
+  const nlohmann::json answer{{"cells", config.database.cells},
                               {"enrols", !config.issuer.empty()},
-                              {"https_urls", https_urls},
                               {"http_listen", config.http_listen},
-                              {"anonymous_readings", config.http_anonymous_readings},
+                              {"anonymous_readings", context.admits_loopback()},
                               {"host_name", std::string(host_name)}};
   return {.body = answer.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
 }
 
-}  // namespace
-
-bool EnrolmentLimit::Share::take(const std::string& asker, Instant now) {
-  // Forget all clients when there are too many. An attacker with that many addresses could avoid
-  // the per-client limit anyway.
-  if (of_each.size() >= kAskersMax) of_each.clear();
-  const auto of_one = of_each.try_emplace(asker, kPerSecondOfOne, kBurstOfOne).first;
-  return of_one->second.take(now) && of_all.take(now);
-}
-
-bool EnrolmentLimit::take(const http::Request& request, Instant now) {
-  const Bytes& shown = request.client_certificate;
-  const std::lock_guard lock(mutex_);
-  return shown.empty() ? strangers_.take(request.client_address, now)
-                       : members_.take({shown.begin(), shown.end()}, now);
-}
-
 Result<void> start_enrolment(Context& context) {
   const daemon::NodeConfig& config = context.config();
+  context.route("GET", "/v1/joining", Permission::read,
+                std::bind_front(joining, std::cref(context)));
+  DUNLIN_ASSIGN(const auto member, security::load_membership(config.database.data_dir));
+  auto& link =
+      context.keep(std::make_unique<AuthorityLink>(context, member, own_url(config, member)));
+  const auto offer = [&](const char* method, const char* path, Permission needed, auto handler) {
+    context.route(method, path, needed, [&link, handler](const http::Request& request) {
+      const AuthorityLink::Answer answer = (link.*handler)(request);
+      if (!answer.ok()) return http::problem(answer.error());
+      if (answer->is_null()) return http::Response{.status = 204};
+      return http::Response{
+          .body = answer->dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
+    });
+  };
+  offer("GET", "/v1/refusals", Permission::read, &AuthorityLink::list_refusals);
+  offer("GET", "/v1/join-tokens", Permission::admin, &AuthorityLink::list_tokens);
+  offer("POST", "/v1/join-tokens", Permission::admin, &AuthorityLink::add_token);
+  offer("DELETE", "/v1/join-tokens/*", Permission::admin, &AuthorityLink::remove_token);
+  offer("POST", "/v1/members/revoke", Permission::admin, &AuthorityLink::revoke);
+  offer("POST", "/v1/members/replace", Permission::admin, &AuthorityLink::revoke);
+  offer("POST", "/v1/members/readmit", Permission::admin, &AuthorityLink::readmit);
   if (config.issuer.empty()) return {};
+  context.end_join_tokens = std::bind_front(&AuthorityLink::remove_tokens_of, &link);
   // A request carries a secret token, so only HTTPS serves these routes.
   const auto add = [&](const char* method, const char* path, const http::Handler& handler) {
     context.route(method, path, Permission::anybody, [handler](const http::Request& request) {
@@ -114,17 +76,14 @@ Result<void> start_enrolment(Context& context) {
   };
   add("GET", "/v1/authority",
       [&config](const http::Request&) { return authority(config.member_files.authority); });
-  add("POST", "/v1/enrol",
-      std::bind_front(&IssuerProxy::pass_on, std::make_shared<IssuerProxy>(config.issuer)));
+  add("POST", "/v1/enrol", std::bind_front(&AuthorityLink::enrol, &link));
   return {};
 }
 
+}  // namespace
+
 Feature enrolment_feature(config::Table&) {
-  return {.start = [](Context& context) {
-    context.route("GET", "/v1/joining", Permission::read,
-                  std::bind_front(joining, std::cref(context.config())));
-    return start_enrolment(context);
-  }};
+  return {.start = start_enrolment};
 }
 
 }  // namespace dunlin::gateway

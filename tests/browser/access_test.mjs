@@ -195,6 +195,9 @@ scenario('browsers get their own certificate, and devices that of the fleet', as
   fleet.dunlin('sql', 'SELECT 1', '--url', `https://localhost:${port}`);
   const page = await browser.signedIn(gateway, { url: `https://console.localhost:${port}/` });
   await shows(page, 'h1', ['No devices yet']);
+  // The gateway knows a browser by its handshake, and then asks for no client certificate either.
+  const shared = await (await page.context().newPage()).goto(`https://localhost:${port}/icon.svg`);
+  assert.equal((await shared.securityDetails()).subjectName, 'console');
 }, { certificates: true });
 
 scenario('a page of another site cannot write through the browser', async (fleet, browser) => {

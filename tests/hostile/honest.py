@@ -9,10 +9,11 @@ import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from rig import Client, Node, Refused, Rig, expect, same
+from rig import BIN, Client, Node, Refused, Rig, expect, same
 
 MEMORY_BYTES = 256 * 10**6
 DISK_BYTES = 8 << 20
+PASSWORD = "correct horse"
 
 
 def influxql(query):
@@ -32,9 +33,14 @@ class Fleet(Rig):
 
     def begin(self):
         self.broker_port = self.free_port()
+        https = f"127.0.0.1:{self.free_port()}"
         self.dunlin("fleet", "init", "valley", "--port", self.broker_port)
+        self.start("authority", BIN / "dunlin", "fleet", "serve", "--socket", "authority.sock")
         url, self.messages = self.receiver()
         self.gate = self.admit("gateway", "gate", "--manage", settings=f"""
+            http.allow_loopback = true
+            https.listen = "{https}"
+            authority.socket = "authority.sock"
             storage.max_bytes = {DISK_BYTES}
             channel = [{{name = "ops", type = "webhook", url = "{url}", group_wait = "1s"}}]""")
         self.spare = self.admit("gateway", "spare")
@@ -64,6 +70,16 @@ class Fleet(Rig):
         secret = self.gate.dunlin("token", "add", name, right)
         return Client(self.gate.port, {"Authorization": f"Token {secret}",
                                        "X-Forwarded-For": f"192.0.2.{next(self.addresses)}"})
+
+    def account(self, name, role):
+        """Returns a browser behind the proxy, with its session and its cookie."""
+        login = {"name": name, "password": PASSWORD}
+        self.gate.ask("/v1/users", {"role": role, **login})
+        browser = Client(self.gate.port, {"X-Forwarded-For": f"192.0.2.{next(self.addresses)}"})
+        with browser.open("/v1/sign-in", login) as answer:
+            browser.headers |= {"Authorization": f"Bearer {json.load(answer)['token']}",
+                                "Cookie": answer.headers["Set-Cookie"].partition(";")[0]}
+        return browser
 
     def revoke(self, node, *options):
         self.dunlin("device", "revoke", node.name, *options,

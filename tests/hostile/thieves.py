@@ -13,8 +13,9 @@ import socket
 from concurrent.futures import ThreadPoolExecutor
 
 from forger import CONTROL_TRACK, SAMPLES_TRACK, Connection, Forger, definition_id
-from honest import DISK_BYTES, influxql
-from rig import Refused, expect, same
+from honest import DISK_BYTES, PASSWORD, influxql
+from joiner import Joiner
+from rig import Client, Refused, expect, same
 
 THIEVES = {}
 WRITE = "/write?db=home"
@@ -48,6 +49,32 @@ def manage_the_fleet(fleet, me):
                     ("/v1/commands", {"scopes": ["fleet"], "name": "drain"}),
                     ("/v1/tokens/house", None, "DELETE")]:
         expect(me.client.status_of(*request) >= 400, f"{request} is not refused")
+
+
+def become_administrator(fleet, me):
+    before = fleet.gate.ask("/v1/users")
+    login = {"name": "eve", "password": PASSWORD}
+    for request in [("/v1/users", {"role": "administrator", **login}),
+                    (f"/v1/users/{me.name}", {"role": "administrator"}),
+                    ("/v1/setup", {"code": "", **login}), ("/v1/join-tokens", {"uses": 0}),
+                    ("/v1/tokens", {"name": "eve", "write": True})]:
+        expect(me.client.status_of(*request) >= 400, f"{request} is not refused")
+    same("the accounts", fleet.gate.ask("/v1/users"), before)
+
+
+def guess_passwords(fleet, me):
+    """Keeps many guesses waiting, from the owner's own address."""
+    guess = json.dumps({"name": "owner", "password": "123456"})
+    address = me.owner.headers["X-Forwarded-For"]
+    with contextlib.ExitStack() as held:
+        for _ in range(40):
+            held.enter_context(socket.create_connection(("127.0.0.1", fleet.gate.port))).sendall(
+                f"POST /v1/sign-in HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: {address}\r\n"
+                f"Content-Length: {len(guess)}\r\n\r\n{guess}".encode())
+        fleet.eventually(lambda: expect(address in str(fleet.gate.problems("password_guessing")),
+                                        "the status does not name the guesser"))
+        for browser in me.owner, Client(fleet.gate.port, {"X-Forwarded-For": "198.51.100.1"}):
+            browser.ask("/v1/sign-in", {"name": "owner", "password": PASSWORD})
 
 
 def hold_connections(fleet, _):
@@ -250,6 +277,87 @@ class Member:
 class ReadToken(Token):
     name, right = "guest", "--read"
     attacks = [manage_the_fleet, pose_as_others, hold_connections, exhaust_memory, hold_query_slots]
+
+
+@thief
+class ViewerLogin:
+    name = "visitor"
+    attacks = [manage_the_fleet, become_administrator, pose_as_others, exhaust_memory,
+               hold_query_slots]
+
+    def __init__(self, fleet):
+        self.client = fleet.account(self.name, "viewer")
+
+    def recover(self, fleet):
+        fleet.gate.dunlin("user", "remove", self.name)
+        same("the ended session", self.client.status_of("/v1/status"), 401)
+
+
+@thief
+class PasswordGuesser:
+    """Knows only the name of the administrator."""
+    name = "owner"
+    attacks = [become_administrator, guess_passwords]
+
+    def __init__(self, fleet):
+        self.owner = fleet.account(self.name, "administrator")
+        self.client = Client(fleet.gate.port, {"X-Forwarded-For": "203.0.113.1"})
+
+    def recover(self, _):
+        self.owner.ask("/v1/users")
+
+
+@thief
+class JoinToken:
+    """Has a reusable token, and one that is used up."""
+
+    def __init__(self, fleet):
+        self.attacks = [self.take_names_and_roles, self.flood_the_refusals, self.ask_as_a_gateway]
+        self.reusable, self.spent = (fleet.retry(fleet.gate.ask, "/v1/join-tokens", {"uses": uses})
+                                     for uses in (0, 1))
+        self.expect(fleet, Joiner(fleet, "owl"), self.spent["token"], "ok")
+        self.device = Joiner(fleet, "cuckoo")
+        self.expect(fleet, self.device, self.reusable["token"].replace("agent", "gateway"), "ok")
+
+    @staticmethod
+    def expect(fleet, device, token, wanted):
+        same(device.name, fleet.eventually(device.join, token, ["localhost"]), wanted)
+
+    def take_names_and_roles(self, fleet, _):
+        same("the role", self.device.certified_names(), ["dunlin://valley/north/agent/cuckoo"])
+        for name in "pond", "POND.", "Gate":
+            self.expect(fleet, Joiner(fleet, name), self.reusable["token"], "name_taken")
+        for name in fleet.pond.id, "p\u043end", "a\ntopic readwrite #":
+            self.expect(fleet, Joiner(fleet, name), self.reusable["token"], "invalid_argument")
+
+    def flood_the_refusals(self, fleet, _):
+        for n in range(25):
+            answer = fleet.eventually(Joiner(fleet, f"egg{n}").join, self.spent["token"])
+            expect(answer in ("token_used_up", "busy"), answer)
+        listed = fleet.gate.ask("/v1/refusals")["refusals"]
+        same("listed", sum(each["name"].startswith("egg") for each in listed), 16)
+        expect(not any(each["may_readmit"] for each in listed), listed)
+        honest = Joiner(fleet, "wren")
+        self.expect(fleet, honest, self.reusable["token"], "ok")
+        honest.connect(fleet.broker_port).close()
+
+    def ask_as_a_gateway(self, fleet, _):
+        for client in Client(f"{fleet.folder}/authority.sock"), fleet.house, fleet.grafana:
+            for request in [("/v1/join-tokens", {"role": "gateway", "cell": "north"}),
+                            ("/v1/members/revoke", {"node": fleet.spare.id}),
+                            ("/v1/members/replace", {"node": fleet.gate.id})]:
+                same(request, client.status_of(*request), 403)
+
+    def recover(self, fleet):
+        fleet.gate.ask(f"/v1/join-tokens/{self.reusable['id']}", None, "DELETE")
+        self.expect(fleet, Joiner(fleet, "later"), self.reusable["token"], "token_unknown")
+        with self.device.connect(fleet.broker_port) as link, contextlib.suppress(ConnectionError):
+            fleet.gate.ask("/v1/members/revoke", {"node": self.device.id, "invalidate_all": True})
+            same("the revoked connection", link.recv(1), b"")
+        # The broker allows the operator one connection, so let the authority finish with it.
+        fleet.eventually(lambda: expect(self.device.id in "".join(
+            line for line in (fleet.folder / "gate.log").read_text().splitlines()
+            if "node_revoked" in line), "the gateway has not heard of the revocation"))
 
 
 @thief

@@ -70,7 +70,6 @@ class Server(unittest.TestCase):
     """Has a server on `port` for all its tests. Each test has a database of its own."""
 
     write_token = read_token = ""
-    reader_headers = {}
 
     @classmethod
     def setUpClass(cls):
@@ -119,7 +118,7 @@ class Server(unittest.TestCase):
         form = {"q": statement} if method == "POST" else None
         answer = requests.request(method, f"{self.url}/query", data=form,
                                   params=parameters if form else {**parameters, "q": statement},
-                                  auth=self.basic(self.read_token), headers=self.reader_headers)
+                                  auth=self.basic(self.read_token))
         self.assertEqual(answer.status_code, 200, answer.text)
         (result,) = answer.json()["results"]
         self.assertNotIn("error", result, statement)
@@ -338,13 +337,10 @@ class GatewayWithoutTokens(Version1Clients, Version2Clients, Server):
 
 
 class GatewayWithTokens(Version1Clients, Version2Clients, Server):
-    # Only a reader on another machine needs a token, so Grafana comes through a proxy.
-    reader_headers = {"X-Forwarded-For": "192.0.2.1"}
-
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        cls.start_node("gateway", cls.port, "anonymous_writes = false")
+        cls.start_node("gateway", cls.port, "")
         cls.write_token = cls.dunlin("token", "add", "writer", "--write").strip()
         cls.read_token = cls.dunlin("token", "add", "reader", "--read").strip()
 
@@ -358,7 +354,7 @@ class GatewayWithTokens(Version1Clients, Version2Clients, Server):
     def test_reading_needs_the_right_token(self):
         for token, status in ("", 401), (self.write_token, 403):
             answer = requests.get(f"{self.url}/query", {"db": "home", "q": "SHOW measurements"},
-                                  auth=self.basic(token), headers=self.reader_headers)
+                                  auth=self.basic(token))
             self.assertEqual(answer.status_code, status)
 
     def test_a_writer_cannot_hide_a_query_in_the_body(self):
@@ -366,7 +362,7 @@ class GatewayWithTokens(Version1Clients, Version2Clients, Server):
         for method in "GET", "POST":
             answer = requests.request(method, f"{self.url}/query?db=home&q=SHOW+DATABASES",
                                       data={"q": "SELECT * FROM /./"},
-                                      auth=self.basic(self.write_token), headers=self.reader_headers)
+                                      auth=self.basic(self.write_token))
             self.assertNotIn("secret", answer.text)
 
 

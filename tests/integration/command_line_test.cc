@@ -73,16 +73,17 @@ TEST_F(CommandLine, PlainHttpOnlyReadsAndTheNodeRecordsWhoAsked) {
     }
   )sh";
   EXPECT_EQ(sh(setup + R"sh(write; status -X PUT -d 1 $url/v1/kv/a
-    for path in readings quarantine release sinks/replay ticket; do status -d '' $url/v1/$path; done
+    for path in tokens quarantine release sinks/replay users; do status -d '' $url/v1/$path; done
     status -d '{"sql": "SELECT 1"}' $url/v1/sql)sh"),
-            "403 403 401 403 403 403 401 200 ");
-  EXPECT_EQ(sh(setup + R"sh(ticket=$(dunlin console --config boss.toml 2>/dev/null)
-    token=$(curl -s -d "${ticket#$url/#ticket=}" $url/v1/sign-in | jq -r .token)
+            "403 403 403 403 403 403 403 200 ");
+  EXPECT_EQ(sh(setup + R"sh(echo 'long enough' |
+      dunlin user add ada --role operator --password-file - --config boss.toml >/dev/null 2>&1
+    token=$(curl -s -d '{"name": "ada", "password": "long enough"}' $url/v1/sign-in | jq -r .token)
     write -H "Authorization: Bearer $token"
     status -X DELETE -H "Authorization: Bearer $token" $url/v1/session
     write -H "Authorization: Bearer $token"
     sql 'SELECT requested_by FROM fleet_settings')sh"),
-            "200 204 403 " + me);
+            "200 204 401 ada\n");
   EXPECT_EQ(sh(setup + R"sh(sql "UPDATE fleet_settings SET requested_by = 'eve'" >/dev/null
     SUDO_USER=eve dunlin set --config boss.toml --fleet log.level=debug >/dev/null
     sql 'SELECT DISTINCT requested_by FROM fleet_settings')sh"),
@@ -182,7 +183,7 @@ TEST_F(CommandLine, TextsOfDevicesControlNeitherTerminalNorSpreadsheet) {
 TEST_F(CommandLine, UsesNoFleetThatAnotherUserCouldHaveMade) {
   EXPECT_THAT(sh("chmod o+w .; dunlin fleet show"), HasSubstr("add --dir fleet"));
   EXPECT_THAT(sh("dunlin device add d"), HasSubstr("add --dir fleet"));
-  EXPECT_THAT(sh("dunlin console " + https()), HasSubstr("add --dir fleet"));
+  EXPECT_THAT(sh("dunlin lag --url " + https()), HasSubstr("add --dir fleet"));
   EXPECT_THAT(sh("dunlin fleet show --dir fleet"), Not(HasSubstr("exit ")));
 }
 

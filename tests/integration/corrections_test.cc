@@ -230,7 +230,8 @@ TEST_F(LoneGateway, InfluxQlDeletesOnlyPointsAndNeedsTheRightToWrite) {
   std::string token = sh("dunlin token add both --read --write 2>/dev/null");
   token.pop_back();
   for (const std::string& target : {drop, drop + "&p=" + token}) {
-    EXPECT_EQ(test::http_post(gateway_.http_port(), target, "")->status, 403);
+    EXPECT_EQ(test::http_post(gateway_.http_port(), target, "")->status,
+              target == drop ? 401 : 403);
     EXPECT_NE(gateway_.get(target).status, 200);
   }
   const client::NodeClient socket(

@@ -134,7 +134,9 @@ TEST(RetentionPolicies, KeepTheirPointsApartAndNeedAnOperator) {
   ASSERT_EQ(write_points(gateway, "tank v=4", "/write?db=home" + token), 204);
   EXPECT_THAT(ask_influxql(gateway, "CREATE DATABASE new WITH DURATION 1d", token),
               HasSubstr("error"));
-  EXPECT_THAT(gateway.get("/v1/retention").body, testing::Not(HasSubstr("new")));
+  const auto listed = gateway.dunlin({"sql", "SELECT * FROM fleet_retention"});
+  EXPECT_EQ(listed.code, 0);
+  EXPECT_THAT(listed.text, testing::Not(HasSubstr("new")));
 }
 
 TEST(RetentionPolicies, TheStatusNamesRulesThatMissTheirReadings) {

@@ -57,7 +57,7 @@ def keys_without_effect_are_refused(rig):
     for role, valid, needless in [
         ("agent", "[broker]\n", f"ca_file = {pem}"),
         ("agent", "[broker]\nurl = ['mqtt://localhost', 'mqtt://[::1]']\n", f"ca_file = {pem}"),
-        ("agent", "[http]\n", "plain = true"),
+        ("agent", "[http]\n", "allow_loopback = true"),
         ("agent", "[http]\n", "hosts = ['a']"),
         ("agent", "[http]\n", "anonymous_writes = true"),
         ("agent", "", "[[track]]\nname = 'sample'"),
@@ -281,10 +281,10 @@ def the_table_quota_bounds_a_device(rig):
 @test
 def http_admits_the_configured_clients(rig):
     for name, keys, statuses in [
-            ("usual", "", [421, 401, 204, 403]),
-            ("closed", "http.anonymous_writes = false", [421, 401, 401, 403]),
-            ("open", "http.hosts = ['a.test']\nhttp.plain = true\nhttp.anonymous_writes = true",
-             [200, 200, 204, 200])]:
+            ("usual", "", [401, 401, 401, 401]),
+            ("local", "http.allow_loopback = true", [421, 401, 204, 403]),
+            ("open", "http.hosts = ['a.test']\nhttp.anonymous_writes = true",
+             [200, 401, 204, 200])]:
         gate = Node(rig, "gateway", name, keys).start()
         gate.dunlin("token", "add", "any", "--read")
         client = Client(gate.port)

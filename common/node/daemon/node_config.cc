@@ -356,8 +356,6 @@ void read_stream_tracks(config::Table& root, DatabaseOptions& options) {
 
 void read_https(config::Table https, NodeConfig& out) {
   out.https_listen = https.text("listen");
-  if (!out.https_listen.empty() && out.member_files.certificate.empty())
-    https.add_error("listen", "needs a certificate of a fleet; set bundle in [node]");
   out.browser_certificate = security::find_private_file(https.path("cert_file"));
   out.browser_key = security::find_private_file(https.path("key_file"));
   if (out.browser_certificate.empty() && out.browser_key.empty()) return;
@@ -446,26 +444,23 @@ NodeConfig read_node_config(config::Table& root, Role role) {
 
   config::Table http = root.table("http");
   out.http_listen = http.text("listen", role == Role::gateway ? "127.0.0.1:7380" : "");
-  out.http_plain = http.boolean("plain", false);
-  out.http_exposed =
-      out.http_plain && !out.http_listen.empty() && !is_loopback_address(out.http_listen);
   out.http_hosts = http.texts("hosts");
   out.http_anonymous_writes = http.boolean("anonymous_writes", false);
-  out.http_anonymous_readings = out.http_anonymous_writes || !http.has("anonymous_writes");
+  const bool allow_loopback = http.boolean("allow_loopback", true);
+  if (http.has("allow_loopback")) out.http_allow_loopback = allow_loopback;
+  if (out.http_anonymous_writes && !allow_loopback)
+    http.add_error("anonymous_writes", "has no effect with allow_loopback = false");
   if (role == Role::agent && !http.has("listen")) {
-    for (const char* const key : {"plain", "hosts", "anonymous_writes"})
+    for (const char* const key : {"allow_loopback", "hosts", "anonymous_writes"})
       if (http.has(key)) http.add_error(key, "has no effect without listen");
   }
   read_readings(http, out);
   if (role == Role::gateway) {
     read_https(root.table("https"), out);
-    config::Table enrol = root.table("enrol");
-    out.issuer = enrol.text("issuer");
-    if (!out.issuer.empty() &&
-        !HostPort::parse_url(out.issuer, "http://").value_or(HostPort()).is_loopback())
-      enrol.add_error("issuer", "should be http://127.0.0.1:PORT, on this machine");
+    config::Table authority = root.table("authority");
+    out.issuer = authority.path("socket");
     if (!out.issuer.empty() && out.https_listen.empty())
-      enrol.add_error("issuer", "devices enrol over HTTPS; set listen in [https], too");
+      authority.add_error("socket", "devices enrol over HTTPS; set listen in [https], too");
   }
   config::Table logging = root.table("log");
   out.log_level =

@@ -24,15 +24,14 @@ struct NodeConfig {
   };
   Files member_files;                   // paths of the installed credentials; "" if there are none
   std::string http_listen;              // address for plain HTTP; "" = no HTTP
-  bool http_plain = false;              // other machines may read over plain HTTP without a token
-  bool http_exposed = false;            // `http_plain` is set, and they can reach `http_listen`
   std::vector<std::string> http_hosts;  // names of this machine that HTTP requests may use
-  // What clients on this machine may write over plain HTTP without credentials.
-  bool http_anonymous_readings = true;  // readings
-  bool http_anonymous_writes = false;   // tables and everything else
-  std::string https_listen;             // address for HTTPS, which needs a certificate; "" = none
+  // Whether clients on this machine may read, and write readings, over plain HTTP without
+  // credentials. Nothing means: until the node has an account or a token.
+  std::optional<bool> http_allow_loopback = {};
+  bool http_anonymous_writes = false;  // they always may, and may change what an operator may
+  std::string https_listen;            // address for HTTPS; "" = none
   std::string browser_certificate, browser_key;  // PEM files for HTTPS; "" = none
-  std::string issuer;  // http://HOST:PORT that serves /v1/enrol; "" = none
+  std::string issuer;  // the path of the authority's Unix socket; "" = none
   // Maps stream names to the fields whose latest values are exported at /metrics.
   std::map<std::string, std::vector<std::string>> http_readings;
   log::Level log_level = log::Level::info;
@@ -42,7 +41,7 @@ struct NodeConfig {
   std::stop_token reloading, reload_refused;
 };
 
-// Parses [node] [broker] [storage] [http] [https] [enrol] [log] [[stream]] [[track]]. Records
+// Parses [node] [broker] [storage] [http] [https] [authority] [log] [[stream]] [[track]]. Records
 // errors in the config::Document of `root`; the result is valid only if there are none.
 NodeConfig read_node_config(config::Table& root, Role role);
 

@@ -32,6 +32,7 @@ enum class Permission {
   read,     // the right to read
   append,   // the right to write readings, and nothing else
   write,    // the right to write; the handler finds the client's name in Request::user
+  admin,    // like `write`, with the right to admit and remove devices, people and tokens
 };
 
 struct Route {
@@ -113,12 +114,17 @@ class Context {
   void on_metrics(std::function<void(telemetry::MetricsPage&)> callback);
   void on_status(std::function<void(Status&)> callback);
 
-  // A feature may set the next five members, which the HTTP API uses.
+  // A feature may set the next members, which the HTTP API uses.
   query::Archives archives;            // queries ask them for older readings
   std::unique_ptr<Appender> appender;  // stores what clients post; null only in tests
   std::size_t agreed_writes_max = 0;  // this many writes may wait for etcd, on threads of their own
   std::function<std::string()> inputs;  // describes the own inputs, as fleet::inputs_text() does
   std::function<void(std::chrono::seconds)> set_link_free;  // only an agent has it
+  // Deletes the join tokens that a person has made. May wait for the authority.
+  std::function<Result<void>(const std::string& by)> end_join_tokens;
+
+  // Says whether programs on this machine need no token. The HTTP API sets it.
+  std::function<bool()> admits_loopback = [] { return true; };
 
   // The HTTP API calls these functions.
   const std::vector<Route>& routes() const { return routes_; }

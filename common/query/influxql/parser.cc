@@ -36,7 +36,7 @@ constexpr Operator kOperators[] = {
 constexpr const char* kNoContinuousQueries =
     "Dunlin has no continuous queries and no SELECT INTO; it keeps hourly summaries by itself, so "
     "query the measurement with GROUP BY time(1h) or more";
-constexpr const char* kNoUsers = "Dunlin has no users; make credentials with `dunlin token add`";
+constexpr const char* kNoUsers = "make credentials with `dunlin token add` or `dunlin user add`";
 constexpr const char* kNoSubscriptions =
     "Dunlin has no subscriptions; use a [[sink]], or GET /v1/readings";
 constexpr const char* kNoInsight =

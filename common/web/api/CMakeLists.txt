@@ -1,7 +1,8 @@
 dunlin_library(api COLD
   SOURCES
     console.cc endpoints.cc http_api.cc
-    auth/guard.cc auth/refused_writers.cc auth/sessions.cc auth/tokens.cc
+    auth/access_endpoints.cc auth/accounts.cc auth/guard.cc auth/password_queue.cc
+    auth/recent_writers.cc auth/tokens.cc
     fleet/device_list.cc fleet/link_endpoints.cc fleet/plan_endpoints.cc
     read/influx_query.cc read/queries.cc
     read/query_pool.cc read/reading_endpoints.cc read/result_stream.cc read/series_endpoint.cc
@@ -13,7 +14,7 @@ dunlin_library(api COLD
   DEPS dunlin::completeness dunlin::feature dunlin::http dunlin::input_streams dunlin::replication
   PRIVATE_DEPS dunlin::formats dunlin::fleet dunlin::security dunlin::query dunlin::table_reading
     dunlin::gunzip dunlin::influxql dunlin_console dunlin_mbedcrypto nlohmann_json::nlohmann_json
-    dunlin::export prometheus-cpp::core)
+    dunlin::export OpenSSL::Crypto prometheus-cpp::core)
 dunlin_hot_sources(write/posted_body.cc)
 # Compiled alone, so that a change of the console takes seconds to build.
 set_source_files_properties(console.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

@@ -1,12 +1,17 @@
 #include "common/web/api/http_api.h"
 
+#include <unistd.h>
+
 #include <atomic>
 #include <filesystem>
+#include <nlohmann/json.hpp>
 
-#include "common/base/data_files.h"
+#include "common/base/host_port.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
+#include "common/security/private_file.h"
 #include "common/tables/service/table_endpoints.h"
+#include "common/web/api/auth/access_endpoints.h"
 #include "common/web/api/endpoints.h"
 #include "common/web/api/fleet/deletions.h"
 #include "common/web/api/read/influx_query.h"
@@ -31,12 +36,33 @@ bool is_health_check(const http::Request& request) {
          (request.path == "/healthz" || request.path == "/health" || request.path == "/ping");
 }
 
+// Returns HOST:PORT for a link. `own_name` replaces a wildcard address.
+std::string reachable_address(const std::string& listen, const std::string& own_name, int port) {
+  HostPort at = HostPort::parse(listen).value_or(HostPort());
+  if (at.host == "0.0.0.0" || at.host == "::") at.host = own_name;
+  return at.bracketed() + ":" + std::to_string(port);
+}
+
+// Returns the names of this gateway for HTTPS, the best one first.
+std::vector<std::string> https_names(const daemon::NodeConfig& config) {
+  const auto membership = security::load_membership(config.database.data_dir);
+  if (membership.ok() && *membership && !(*membership)->certificate.hosts().empty())
+    return (*membership)->certificate.hosts();
+  std::vector<std::string> names = config.http_hosts;
+  if (char own[256] = {}; ::gethostname(own, sizeof own - 1) == 0 && own[0] != 0)
+    names.insert(names.end(), {std::string(own), std::string(own) + ".local"});
+  for (const char* const name : {"localhost", "127.0.0.1"}) names.emplace_back(name);
+  return names;
+}
+
 class Serving final : public HttpApi {
  public:
   explicit Serving(feature::Context& context) : context_(context) {
     context_.on_status([this](feature::Status& status) {
       std::ranges::copy(guard_.problems(), std::back_inserter(status.problems));
+      std::ranges::copy(passwords_.problems(), std::back_inserter(status.problems));
     });
+    context_.admits_loopback = [this] { return guard_.admits_loopback(); };
     const DatabaseOptions& database = config_.database;
     if (database.role == Role::gateway || database.interest != InterestScope::own ||
         !database.follows.empty())
@@ -51,6 +77,7 @@ class Serving final : public HttpApi {
     http_.stop();
     local_.stop();
     if (https_ != nullptr) https_->stop();
+    passwords_.stop();
     guard_.stop();
     https_.reset();
   }
@@ -72,11 +99,15 @@ class Serving final : public HttpApi {
   }
   Result<void> listen(const std::string& address) override {
     DUNLIN_ASSIGN(port_, http_.start(address));
-    guard_.set_http_address(address.substr(0, address.rfind(':') + 1) + std::to_string(port_));
-    if (config_.http_exposed) log::warn("http_exposed", {{"listen", address}});
+    const std::lock_guard lock(urls_mutex_);
+    http_url_ = "http://" + reachable_address(address, "127.0.0.1", port_);
     return {};
   }
   void answer_commands(FileDescriptor listener) override { local_.start(std::move(listener)); }
+  std::string setup_code() override {
+    const Result<std::string> code = guard_.accounts().setup_code(utc_now(), true);
+    return code.ok() ? *code : "";
+  }
   int port() const override { return port_; }
   int https_port() const override { return https_port_; }
 
@@ -91,7 +122,8 @@ class Serving final : public HttpApi {
   }
 
   void add_routes(http::Server& server) {
-    guard_.serve(server, guard_.routes());
+    guard_.serve(server, access_routes(context_, guard_, passwords_,
+                                       std::bind_front(&Serving::add_addresses, this)));
     guard_.serve(server, noting_deletions(node_routes(context_, guard_, events_, queries_)));
     guard_.serve(server, influx_routes_);
     guard_.serve(server, readings_.routes());
@@ -126,9 +158,6 @@ class Serving final : public HttpApi {
     add_node_metrics(page, report);
     page.counter("dunlin_http_refused_total", "Requests refused, by reason.")
         .add_all("reason", guard_.refused());
-    page.gauge("dunlin_http_exposed",
-               "1 if plain HTTP, without authentication, is open to other machines.")
-        .add(config_.http_exposed);
     const QueryPool::Load queries = queries_->load();
     page.gauge("dunlin_queries_running", "Queries over HTTP that run now.").add(queries.running);
     page.gauge("dunlin_queries_waiting", "Queries over HTTP that wait for a reader.")
@@ -152,24 +181,45 @@ class Serving final : public HttpApi {
     wake_streams();
   }
 
-  Result<void> start_https() {
-    http::ServerOptions members_only = server_options(true);
+  void add_addresses(nlohmann::json& session) {
+    const std::lock_guard lock(urls_mutex_);
+    if (!http_url_.empty()) session["http_url"] = http_url_;
+    if (https_url_.empty()) return;
+    session["https_url"] = https_url_;
+    session["https_fingerprints"] = tls_->fingerprints();
+  }
+
+  Result<http::TlsFiles> tls_files() const {
     const auto& [certificate, key, authority] = config_.member_files;
-    DUNLIN_ASSIGN(members_only.tls,
-                  http::TlsContext::load({certificate, key, authority, config_.browser_certificate,
-                                          config_.browser_key}));
-    members_only.on_no_handshake = std::bind_front(&Guard::note_no_handshake, &guard_);
-    https_ = std::make_unique<http::Server>(std::move(members_only));
+    const std::string &own = config_.browser_certificate, &own_key = config_.browser_key;
+    if (!certificate.empty()) return http::TlsFiles{certificate, key, authority, own, own_key};
+    if (!own.empty()) return http::TlsFiles{own, own_key, ""};
+    return http::self_signed_files(folder_, https_names(config_), security::write_private_file);
+  }
+
+  Result<void> start_https() {
+    DUNLIN_ASSIGN(const http::TlsFiles files, tls_files());
+    DUNLIN_ASSIGN(tls_, http::TlsContext::load(files));
+    http::ServerOptions options = server_options(true);
+    options.tls = tls_;
+    options.on_no_handshake = std::bind_front(&Guard::note_no_handshake, &guard_);
+    https_ = std::make_unique<http::Server>(std::move(options));
     add_routes(*https_);
     DUNLIN_ASSIGN(https_port_, https_->start(config_.https_listen));
+    const std::lock_guard lock(urls_mutex_);
+    https_url_ = "https://" +
+                 reachable_address(config_.https_listen, https_names(config_).front(), https_port_);
     return {};
   }
 
   feature::Context& context_;
   const daemon::NodeConfig& config_ = context_.config();
-  Guard guard_{context_.node(), config_,
-               std::filesystem::path(context_.log_path()).replace_filename(kTokensFile),
-               [this] { wake_streams(); }};
+  const std::string folder_ = std::filesystem::path(context_.log_path()).parent_path().string();
+  Guard guard_{context_.node(), config_, folder_, [this] { wake_streams(); }};
+  PasswordQueue passwords_;
+  std::shared_ptr<http::TlsContext> tls_;
+  std::mutex urls_mutex_;
+  std::string http_url_, https_url_;
   Metrics metrics_;
   table::EventBuffer table_events_;
   Readings newest_{context_.log_path(), config_.http_readings};

@@ -17,9 +17,11 @@ class HttpApi {
   virtual ~HttpApi() = default;
   // Starts plain HTTP on HOST:PORT; port 0 takes any free one. After an error, you may try again.
   virtual Result<void> listen(const std::string& address) = 0;
-  // Serves the same endpoints on a listening Unix socket, whose clients may all write. Call it
+  // Serves the same endpoints on a listening Unix socket, whose clients are administrators. Call it
   // once.
   virtual void answer_commands(FileDescriptor listener) = 0;
+  // Returns the code of the link that creates the first account; "" if there is none.
+  virtual std::string setup_code() = 0;
   virtual int port() const = 0;        // returns 0 if HTTP is off
   virtual int https_port() const = 0;  // returns 0 if HTTPS is off
 };

@@ -14,7 +14,7 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// Limits for TLS clients without a certificate.
+// Limits for TLS clients without credentials.
 constexpr std::size_t kStrangersBodyBytesMax = 16 << 10;
 constexpr milliseconds kStrangerTimeout{2'000};
 // Closing a socket with unread input resets the connection, and the reset may overtake the answer.
@@ -53,6 +53,7 @@ std::string format(const Response& response, Framing framing, bool with_body, bo
   if (!empty && framing == Framing::length)
     add("Content-Length", std::to_string(response.body.size()));
   if (framing == Framing::chunks) add("Transfer-Encoding", "chunked");
+  if (response.more) add("X-Accel-Buffering", "no");  // else nginx holds events back
   if (last) add("Connection", "close");
   // Without this header, Node.js may reuse a connection just when the server closes it.
   if (!last) add("Keep-Alive", "timeout=" + std::to_string(idle_timeout.count() / 1000));

@@ -86,7 +86,9 @@ class Exchange {
   // Returns whether the client of a deferred response has closed its connection.
   bool client_left();
 
-  bool is_stranger() const { return options_.tls != nullptr && certificate_.empty(); }
+  bool is_stranger() const {
+    return options_.tls != nullptr && certificate_.empty() && !request().authenticated;
+  }
   std::chrono::milliseconds timeout_for_peer(std::chrono::milliseconds of_members) const;
   std::size_t body_bytes_max() const;
 

@@ -36,6 +36,7 @@ struct Request {
   std::string client = {};  // whose shares the request uses, such as "the token grafana"
   bool may_read = true;     // false if the client may only write
   std::shared_ptr<RequestBudget> budget = {};
+  bool authenticated = false;  // the client has shown a valid session or token
 
   // Returns the first value of a query parameter.
   std::optional<std::string> parameter(const std::string& name) const;

@@ -54,7 +54,7 @@ struct ServerOptions {
 // connection has a deadline, and handlers run within the budget of their request.
 //
 // Accepts 128 connections. Beyond that, the client with the most connections loses its oldest one.
-// Over TLS, a client without a certificate may send 16 KiB and has 2 s each for head and body,
+// Over TLS, a client without credentials may send 16 KiB and has 2 s each for head and body,
 // except in an upload that the guard has admitted. Every error is a problem+json. No ranges or
 // multipart.
 //

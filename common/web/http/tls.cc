@@ -1,12 +1,15 @@
 #include "common/web/http/tls.h"
 
 #include <openssl/err.h>
+#include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
+#include <algorithm>
 #include <array>
 
 #include "common/base/owned.h"
+#include "common/base/sha256.h"
 #include "common/base/telemetry/log.h"
 
 namespace dunlin::http {
@@ -18,6 +21,19 @@ Error failed(Errc code, const std::string& what) {
   ERR_error_string_n(ERR_get_error(), text.data(), text.size());
   ERR_clear_error();
   return {code, what + ": " + text.data()};
+}
+
+// Asks no browser for a certificate, because phones would show a dialog. Chrome and Safari offer a
+// GREASE cipher first (RFC 8701), and Firefox offers delegated credentials (RFC 9345). A client
+// that poses as a browser only remains anonymous.
+int spare_browsers(SSL* session, int*, void*) {
+  constexpr unsigned kDelegatedCredentials = 34;
+  const unsigned char* bytes = nullptr;
+  std::size_t size = SSL_client_hello_get0_ciphers(session, &bytes);
+  if ((size >= 2 && bytes[0] == bytes[1] && (bytes[0] & 0x0f) == 0x0a) ||
+      SSL_client_hello_get0_ext(session, kDelegatedCredentials, &bytes, &size) == 1)
+    SSL_set_verify(session, SSL_VERIFY_NONE, nullptr);
+  return SSL_CLIENT_HELLO_SUCCESS;
 }
 
 Result<std::shared_ptr<SSL_CTX>> make(const TlsFiles& files) {
@@ -34,6 +50,8 @@ Result<std::shared_ptr<SSL_CTX>> make(const TlsFiles& files) {
     return failed(Errc::untrusted, files.key);
   if (SSL_CTX_check_private_key(context.get()) != 1)
     return failed(Errc::untrusted, files.key + " is not the key of " + files.certificate);
+  if (files.authority.empty()) return context;
+  SSL_CTX_set_client_hello_cb(context.get(), spare_browsers, nullptr);
   if (SSL_CTX_load_verify_locations(context.get(), files.authority.c_str(), nullptr) != 1)
     return failed(Errc::io, files.authority);
   SSL_CTX_set_client_CA_list(context.get(), SSL_load_client_CA_file(files.authority.c_str()));
@@ -46,7 +64,104 @@ bool has_name(const SSL_CTX& context, const char* host) {
   return X509_check_host(SSL_CTX_get0_certificate(&context), host, 0, 0, nullptr) == 1;
 }
 
+bool is_ip_address(const std::string& host) {
+  return Owned<ASN1_OCTET_STRING, ASN1_OCTET_STRING_free>(a2i_IPADDRESS(host.c_str())) != nullptr;
+}
+
+bool is_still_good(X509* certificate, const EVP_PKEY* key, const std::vector<std::string>& hosts) {
+  int days = 0, seconds = 0;
+  return X509_check_private_key(certificate, key) == 1 &&
+         ASN1_TIME_diff(&days, &seconds, nullptr, X509_get0_notAfter(certificate)) == 1 &&
+         days >= 90 && std::ranges::all_of(hosts, [&](const std::string& host) {
+           return 1 == (is_ip_address(host)
+                            ? X509_check_ip_asc(certificate, host.c_str(), 0)
+                            : X509_check_host(certificate, host.c_str(), 0, 0, nullptr));
+         });
+}
+
+// Apple's devices want alternative names, the usage serverAuth, and at most 825 days. Firefox
+// refuses a serial number that it has seen on another certificate.
+bool self_sign(X509* made, EVP_PKEY* key, const std::vector<std::string>& hosts) {
+  std::string names;
+  for (const std::string& host : hosts)
+    names += std::string(names.empty() ? "" : ",") + (is_ip_address(host) ? "IP:" : "DNS:") + host;
+  const auto extend = [&](int id, const char* value) {
+    const Owned<X509_EXTENSION, X509_EXTENSION_free> extension(
+        X509V3_EXT_conf_nid(nullptr, nullptr, id, value));
+    return extension != nullptr && X509_add_ext(made, extension.get(), -1) == 1;
+  };
+  const Owned<BIGNUM, BN_free> serial(BN_new());
+  X509_NAME* const name = X509_get_subject_name(made);
+  return serial && BN_rand(serial.get(), 127, BN_RAND_TOP_ONE, BN_RAND_BOTTOM_ANY) == 1 &&
+         BN_to_ASN1_INTEGER(serial.get(), X509_get_serialNumber(made)) &&
+         X509_set_version(made, X509_VERSION_3) == 1 &&
+         X509_time_adj_ex(X509_getm_notBefore(made), -1, 0, nullptr) &&
+         X509_time_adj_ex(X509_getm_notAfter(made), 820, 0, nullptr) &&
+         X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC,
+                                    reinterpret_cast<const unsigned char*>("Dunlin"), -1, -1,
+                                    0) == 1 &&
+         X509_set_issuer_name(made, name) == 1 && X509_set_pubkey(made, key) == 1 &&
+         extend(NID_subject_alt_name, names.c_str()) && extend(NID_ext_key_usage, "serverAuth") &&
+         extend(NID_basic_constraints, "critical,CA:FALSE") &&
+         X509_sign(made, key, EVP_sha256()) > 0;
+}
+
+// Empties a memory buffer, and returns its text.
+std::string drain_pem(BIO* buffer) {
+  std::string text(BIO_ctrl_pending(buffer), ' ');
+  BIO_read(buffer, text.data(), static_cast<int>(text.size()));
+  return text;
+}
+
 }  // namespace
+
+Result<TlsFiles> self_signed_files(const std::string& folder, const std::vector<std::string>& hosts,
+                                   Result<void> (*write)(const std::string& path,
+                                                         std::string_view text)) {
+  TlsFiles files{folder + "/https.crt", folder + "/https.key", ""};
+  const Owned<BIO, BIO_free> old_key(BIO_new_file(files.key.c_str(), "r")),
+      old(BIO_new_file(files.certificate.c_str(), "r")), pem(BIO_new(BIO_s_mem()));
+  Owned<EVP_PKEY, EVP_PKEY_free> key(
+      old_key ? PEM_read_bio_PrivateKey(old_key.get(), nullptr, nullptr, nullptr) : nullptr);
+  const Owned<X509, X509_free> present(
+      old && key ? PEM_read_bio_X509(old.get(), nullptr, nullptr, nullptr) : nullptr),
+      made(X509_new());
+  if (present && is_still_good(present.get(), key.get(), hosts)) return files;
+  ERR_clear_error();
+  if (!key) {
+    key.reset(EVP_PKEY_Q_keygen(nullptr, nullptr, "EC", "P-256"));
+    if (!key ||
+        PEM_write_bio_PrivateKey(pem.get(), key.get(), nullptr, nullptr, 0, nullptr, nullptr) != 1)
+      return failed(Errc::io, files.key);
+    DUNLIN_TRY(write(files.key, drain_pem(pem.get())));
+  }
+  if (!made || !self_sign(made.get(), key.get(), hosts) ||
+      PEM_write_bio_X509(pem.get(), made.get()) != 1)
+    return failed(Errc::io, files.certificate);
+  // On a full disk, the gateway starts with the present certificate.
+  const Result<void> written = write(files.certificate, drain_pem(pem.get()));
+  if (!written.ok() && !present) return written.error();
+  if (written.ok()) log::info("certificate_made", {{"file", files.certificate}});
+  return files;
+}
+
+std::string key_fingerprint(const X509* certificate) {
+  unsigned char* der = nullptr;
+  const int size = i2d_X509_PUBKEY(X509_get_X509_PUBKEY(certificate), &der);
+  if (size <= 0) return "";
+  const Bytes key(der, der + size);
+  OPENSSL_free(der);
+  return to_hex(sha256(key));
+}
+
+std::vector<std::string> TlsContext::fingerprints() {
+  const std::lock_guard lock(mutex_);
+  std::vector<std::string> all;
+  for (const SSL_CTX* const each : {current_.get(), for_browsers_.get()}) {
+    if (each != nullptr) all.push_back(key_fingerprint(SSL_CTX_get0_certificate(each)));
+  }
+  return all;
+}
 
 void TlsFree::operator()(SSL* ssl) const {
   SSL_free(ssl);
@@ -82,12 +197,14 @@ Result<void> TlsContext::read() {
 }
 
 // Chooses the server's certificate by the host name that the client asks for. If both the fleet's
-// certificate and the one for browsers have that name, uses the fleet's: devices trust no other.
+// certificate and the one for browsers have that name, only browsers get theirs: devices trust only
+// the fleet's.
 int TlsContext::choose_certificate(SSL* session, int*, void* context) {
   TlsContext& self = *static_cast<TlsContext*>(context);
   const char* const host = SSL_get_servername(session, TLSEXT_NAMETYPE_host_name);
   const std::lock_guard lock(self.mutex_);
-  if (host != nullptr && has_name(*self.for_browsers_, host) && !has_name(*self.current_, host))
+  if (host != nullptr && has_name(*self.for_browsers_, host) &&
+      (SSL_get_verify_mode(session) == SSL_VERIFY_NONE || !has_name(*self.current_, host)))
     SSL_set_SSL_CTX(session, self.for_browsers_.get());
   return SSL_TLSEXT_ERR_OK;
 }

@@ -8,19 +8,21 @@
 #include <memory>
 #include <mutex>
 #include <string>
+#include <vector>
 
 #include "dunlin/bytes.h"
 
 namespace dunlin::http {
 
 // Paths of PEM files: the server's certificate and key, and the authority that signs the clients'
-// certificates.
+// certificates. Without an authority, the server asks for none.
 struct TlsFiles {
   std::string certificate;
   std::string key;
   std::string authority;
   // An optional second certificate, which browsers trust. The server presents it to clients that
-  // ask for one of its host names, unless `certificate` has that name too.
+  // ask for one of its host names, unless `certificate` has that name too and the client is no
+  // browser.
   std::string browser_certificate = {}, browser_key = {};
 };
 
@@ -39,6 +41,8 @@ class TlsContext {
   // Returns the server side of a connected socket, before the handshake; null if out of memory.
   // Reloads changed PEM files at most once a second, but only if the new key and certificate match.
   TlsSession session(int fd);
+  // Returns key_fingerprint() of each certificate that the server presents.
+  std::vector<std::string> fingerprints();
 
  private:
   using Times = std::array<std::filesystem::file_time_type, 5>;
@@ -54,6 +58,16 @@ class TlsContext {
   Times read_;  // modification times of the loaded files
   std::chrono::steady_clock::time_point looked_{};
 };
+
+// Returns the files https.crt and https.key in `folder`. Makes a self-signed certificate if the
+// present one is missing, lacks one of `hosts`, or expires within 90 days. The key stays the same.
+// `write` must store a private file.
+Result<TlsFiles> self_signed_files(const std::string& folder, const std::vector<std::string>& hosts,
+                                   Result<void> (*write)(const std::string& path,
+                                                         std::string_view text));
+
+// Returns the SHA-256 of a certificate's public key as hex text; "" after an error.
+std::string key_fingerprint(const X509* certificate);
 
 // Returns the client's certificate as DER; empty if it presented none.
 Bytes client_certificate(const SSL& session);

@@ -10,12 +10,33 @@
 #include "common/base/request_budget.h"
 #include "common/base/telemetry/rate_limit.h"
 #include "common/node/feature/context.h"
-#include "common/web/api/auth/refused_writers.h"
-#include "common/web/api/auth/sessions.h"
+#include "common/web/api/auth/accounts.h"
+#include "common/web/api/auth/recent_writers.h"
 #include "common/web/api/auth/tokens.h"
 #include "common/web/http/server.h"
 
 namespace dunlin::api {
+
+// The reason for refusing a request.
+struct Denial {
+  int status;
+  std::string code, detail;
+};
+
+// Who is behind a request, and what that client may do.
+struct Rights {
+  bool read = false, append = false, write = false, admin = false;
+  std::string client = {};  // as Request::client
+  std::string user = {};    // the name under which the node records changes
+  std::string role = {};    // as Account::role; "" unless the client has proven who it is
+  // The credentials on which the rights depend.
+  std::optional<Account> account = {};
+  std::string session = {};  // the secret of the account's session
+  std::optional<AccessToken> token = {};
+  std::string token_secret = {};
+  std::optional<NodeId> certificate = {};
+  std::optional<Denial> flaw = {};  // why a certificate or a local address gives no rights
+};
 
 // Decides who may read and write (docs/reference/http.md, "Access"). A client has the rights of its
 // token, its certificate or its session, and those that the configuration gives to clients without
@@ -23,91 +44,93 @@ namespace dunlin::api {
 // are always refused. Counts refusals, and logs them once a minute for each reason. Thread-safe.
 class Guard {
  public:
-  // Copies what it needs of `config`. `tokens_file` may be missing. The guard calls
-  // `on_revoked` from any thread, after it has revoked the budgets of running requests.
-  Guard(node::NodeView& node, const daemon::NodeConfig& config, std::string tokens_file,
+  // Copies what it needs of `config`. `folder` has the files of tokens and accounts, if any. The
+  // guard calls `on_revoked` from any thread, after it has revoked the budgets of running requests.
+  Guard(node::NodeView& node, const daemon::NodeConfig& config, const std::string& folder,
         std::function<void()> on_revoked = {});
+
+  // Works out a request's rights; all other functions rely on this one. Without `ask_node` it never
+  // blocks, but overlooks revoked certificates.
+  Rights rights_of(const http::Request& request, bool ask_node = true) const;
+  // Returns whether programs on this machine may read, and write readings, without credentials.
+  bool admits_loopback() const { return allow_loopback_.value_or(!has_credentials()); }
+  // Returns whether the next account or token ends those rights.
+  bool would_close_loopback() const { return !allow_loopback_.has_value() && !has_credentials(); }
+  // Returns the programs that have used those rights to write within the last day.
+  std::vector<std::string> loopback_writers() const;
 
   // Serves as ServerOptions::identify. A revocation of the client's credential ends the budget.
   void identify(http::Request& request);
-  // Ends the calls of `on_revoked`. Call it after the servers have stopped.
+  // Ends the running requests whose session or token is no longer valid.
+  void end_revoked_requests();
+  // Ends the guard's own calls of `on_revoked`. Call it after the servers have stopped.
   void stop() { watcher_ = {}; }
 
   // Checks the head of a request over HTTP or HTTPS against the permission of its route. Returns
   // the error response, or nothing if the request may go on.
   std::optional<http::Response> refusal(const http::Request& request);
-  // Returns an error response if the client may not write. Check its right to read first, with
-  // refusal().
-  std::optional<http::Response> write_refusal(const http::Request& request);
-  // Returns the name under which the node records the client's writes, or nothing if the client may
-  // not write.
-  std::optional<std::string> writer_of(const http::Request& request) const;
-
-  // Sets the HOST:PORT on which plain HTTP listens, for `dunlin console`.
-  void set_http_address(std::string address);
-  // Returns the routes for signing in and out, and for managing tokens.
-  std::vector<feature::Route> routes();
+  // Returns an error response unless `rights` include the permission.
+  std::optional<http::Response> check(const http::Request& request, const Rights& rights,
+                                      feature::Permission needed);
+  // Counts a refusal, and returns its response.
+  http::Response refuse(const http::Request& request, const Denial& why);
   // Adds routes to a server, and enforces their permissions. The guard must outlive the server.
   void serve(http::Server& server, const std::vector<feature::Route>& routes);
+
+  AccessTokens& tokens() { return tokens_; }
+  Accounts& accounts() { return accounts_; }
+  // Returns whether the certificate or the administrator that made a token still has that right.
+  bool has_valid_maker(const AccessToken& token, bool ask_node = true) const;
+
   // Counts a client whose TLS handshake failed.
   void note_no_handshake(const Error& why);
   // Returns the number of refused requests and failed handshakes for each reason, such as
   // "revoked".
   std::map<std::string, std::uint64_t> refused() const;
-  // Returns the problems for the status: refused writers, and a damaged file of tokens.
-  std::vector<Problem> problems() const;
+  // Returns the problems for the status: refused writers, and damaged files.
+  std::vector<Problem> problems();
 
  private:
-  struct Denial {
-    int status;
-    std::string code, detail;
-  };
-
-  // A request that depends on a token, a certificate or both.
+  // A request that depends on credentials. `session` and `token` are secrets, or "".
   struct Running {
     std::weak_ptr<RequestBudget> budget;
-    std::string token = {};
+    std::string session, token;
     std::vector<NodeId> certificates = {};
   };
 
+  bool has_credentials() const { return tokens_.were_used() || accounts_.were_used(); }
+  void add_certificate(const http::Request& request, bool ask_node, Rights& rights) const;
+  void add_loopback(const http::Request& request, Rights& rights) const;
+  std::optional<AccessToken> valid_token(const std::string& secret, bool ask_node) const;
   void end_requests(const std::function<bool(const Running&)>& is_revoked);
   void watch_certificates(const std::stop_token& stop);
-  Result<http::Response> revoke_token(const http::Request& request);
   feature::Permission permission_of(const http::Request& request) const;
-  std::optional<AccessToken> token_of(const http::Request& request) const;
-  std::optional<http::Response> access_refusal(const http::Request& request);
-  std::optional<Denial> denial(const http::Request& request, feature::Permission needed) const;
-  // These two functions judge a client without the help of a token.
-  std::optional<Denial> https_denial(const http::Request& request,
-                                     feature::Permission needed) const;
-  std::optional<Denial> http_denial(const http::Request& request, feature::Permission needed) const;
-  http::Response manage_tokens(const http::Request& request);
-  // Returns the client's own identity, or that of its session; empty if it has neither.
-  Identity identity_of(const http::Request& request) const;
-  http::Response describe_session(const http::Request& request) const;
-  http::Response issue_ticket(const http::Request& request);
-  http::Response sign_in(const http::Request& request);
   // Returns whether a certificate for `cell` (a group of nodes) may read all data of this node.
   bool covers(const std::string& cell) const;
   void note(const std::string& code, const std::string& detail);
-  http::Response refuse(const http::Request& request, const Denial& why);
 
   node::NodeView& node_;
   const std::vector<std::string> cells_, hosts_;
-  const bool plain_, anonymous_readings_, anonymous_writes_;
-  const bool manages_;  // this node may change settings, rules and readings of the fleet
+  const std::optional<bool> allow_loopback_;
+  const bool anonymous_writes_;
   AccessTokens tokens_;
-  RefusedWriters refused_writers_;
-  Sessions sessions_;
+  Accounts accounts_;
+  RecentWriters refused_writers_, loopback_writers_;
   RateLimit logged_;
   mutable std::mutex mutex_;
   std::map<std::string, std::uint64_t> refused_;
-  std::string http_address_;
   // The permission of each route, by method and path.
   std::map<std::pair<std::string, std::string>, feature::Permission> permissions_;
   std::vector<Running> running_;
   const std::function<void()> on_revoked_;
   std::jthread watcher_;  // starts with the first request that depends on a certificate
 };
+
+// Returns the name of a cookie for this server. Browsers share cookies among the ports of a host,
+// so each port needs its own name.
+std::string cookie_name(const http::Request& request, const std::string& prefix);
+// Returns the value of that cookie, or "".
+std::string cookie_of(const http::Request& request, const std::string& prefix);
+inline constexpr const char* kSessionCookie = "__Host-dunlin-";
 
 }  // namespace dunlin::api

@@ -21,16 +21,6 @@ namespace {
 // Lets people and scanners for leaked secrets recognise a token.
 constexpr std::string_view kTokenPrefix = "dunlin_";
 
-std::string token_hash(std::string_view secret) {
-  return to_hex(sha256(as_bytes(secret)));
-}
-
-bool is_token_name(const std::string& name) {
-  constexpr std::string_view kAllowed = "abcdefghijklmnopqrstuvwxyz0123456789._-";
-  return !name.empty() && name.size() <= 64 && name[0] != '.' && name[0] != '-' &&
-         lower(name).find_first_not_of(kAllowed) == std::string::npos;
-}
-
 // Returns "" for invalid Base64.
 std::string decoded_base64(std::string_view text) {
   Bytes bytes(text.size());
@@ -42,7 +32,26 @@ std::string decoded_base64(std::string_view text) {
 
 }  // namespace
 
-AccessTokens::AccessTokens(std::string file) : file_(std::move(file)), tokens_(load(file_)) {}
+std::string random_secret() {
+  Bytes random(24);
+  security::random_bytes(random);
+  return to_hex(random);
+}
+
+std::string secret_hash(std::string_view secret) {
+  return to_hex(sha256(as_bytes(secret)));
+}
+
+bool is_credential_name(const std::string& name) {
+  constexpr std::string_view kAllowed = "abcdefghijklmnopqrstuvwxyz0123456789._-";
+  return !name.empty() && name.size() <= 64 && name[0] != '.' && name[0] != '-' &&
+         lower(name).find_first_not_of(kAllowed) == std::string::npos;
+}
+
+AccessTokens::AccessTokens(std::string file)
+    : file_(std::move(file)),
+      used_(::access(file_.c_str(), F_OK) == 0 || errno != ENOENT),
+      tokens_(load(file_)) {}
 
 Result<AccessTokens::ByHash> AccessTokens::load(const std::string& file) try {
   ByHash tokens;
@@ -55,9 +64,13 @@ Result<AccessTokens::ByHash> AccessTokens::load(const std::string& file) try {
     if (each.contains("maker")) {
       DUNLIN_ASSIGN(maker, NodeId::from_string(each.at("maker").get<std::string>()));
     }
-    tokens[each.at("sha256").get<std::string>()] = {
-        each.at("name").get<std::string>(), each.at("read").get<bool>(),
-        each.at("write").get<bool>(), each.at("created_us").get<UtcMicros>(), maker};
+    tokens[each.at("sha256").get<std::string>()] = {each.at("name").get<std::string>(),
+                                                    each.at("read").get<bool>(),
+                                                    each.at("write").get<bool>(),
+                                                    each.at("created_us").get<UtcMicros>(),
+                                                    maker,
+                                                    each.value("by", ""),
+                                                    each.value("generation", "")};
   }
   return tokens;
 } catch (const nlohmann::json::exception&) {
@@ -71,17 +84,20 @@ Result<void> AccessTokens::replace_all(ByHash tokens) {
                                 {"read", token.read},
                                 {"write", token.append},
                                 {"created_us", token.created},
+                                {"by", token.by},
+                                {"generation", token.generation},
                                 {"sha256", hash}});
     if (token.maker) stored["tokens"].back()["maker"] = token.maker->to_string();
   }
   DUNLIN_TRY(security::write_private_file(file_, stored.dump(2) + "\n"));
   const std::lock_guard lock(mutex_);
   tokens_ = std::move(tokens);
+  used_ = true;
   return {};
 }
 
 Result<std::string> AccessTokens::add(const AccessToken& token) {
-  if (!is_token_name(token.name))
+  if (!is_credential_name(token.name))
     return {Errc::invalid_argument,
             "name the token with up to 64 letters, digits, dots, hyphens and underscores"};
   if (!token.read && !token.append)
@@ -92,10 +108,8 @@ Result<std::string> AccessTokens::add(const AccessToken& token) {
     return {Errc::exists, "the token " + token.name + " exists; revoke it, or choose another name"};
   if (tokens.size() >= kTokensMax)
     return {Errc::too_large, "the node has " + count_of(kTokensMax, "token") + "; revoke some"};
-  Bytes random(24);
-  security::random_bytes(random);
-  std::string secret = std::string(kTokenPrefix) + to_hex(random);
-  tokens[token_hash(secret)] = token;
+  std::string secret = std::string(kTokenPrefix) + random_secret();
+  tokens[secret_hash(secret)] = token;
   DUNLIN_TRY(replace_all(std::move(tokens)));
   return secret;
 }
@@ -120,17 +134,13 @@ Result<void> AccessTokens::revoke(const std::string& name) {
 
 std::optional<AccessToken> AccessTokens::find(std::string_view secret) const {
   if (!secret.starts_with(kTokenPrefix)) return std::nullopt;
-  const std::string hash = token_hash(secret);
+  const std::string hash = secret_hash(secret);
   const std::lock_guard lock(mutex_);
   if (!tokens_.ok()) return std::nullopt;
   const auto found = tokens_->find(hash);
   if (found == tokens_->end() || (!found->second.read && !found->second.append))
     return std::nullopt;
   return found->second;
-}
-
-bool AccessTokens::were_used() const {
-  return ::access(file_.c_str(), F_OK) == 0 || errno != ENOENT;
 }
 
 Result<std::vector<AccessToken>> AccessTokens::list() const {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <map>
 #include <mutex>
 #include <optional>
@@ -20,8 +21,10 @@ struct AccessToken {
   bool read = false;    // may read everything that the node has
   bool append = false;  // may write readings, and nothing else
   UtcMicros created = 0;
-  // The certificate that made the token, which ends with it. Nothing for a user of the socket.
+  // The certificate that made the token, which ends with it.
   std::optional<NodeId> maker = {};
+  std::string by = {};          // the maker's name
+  std::string generation = {};  // of the account that made the token, which ends with it; or ""
 };
 
 // The access tokens of one node (docs/reference/http.md, "Tokens"). A token's secret is random, so
@@ -43,7 +46,7 @@ class AccessTokens {
   Result<void> revoke(const std::string& name);
   std::optional<AccessToken> find(std::string_view secret) const;
   // Returns whether the file exists. That stays so after the last token is revoked.
-  bool were_used() const;
+  bool were_used() const { return used_; }
   // Returns all tokens, sorted by name.
   Result<std::vector<AccessToken>> list() const;
   std::vector<Problem> problems() const;
@@ -54,11 +57,19 @@ class AccessTokens {
   Result<void> replace_all(ByHash tokens);
 
   const std::string file_;
+  std::atomic<bool> used_;
   std::mutex change_mutex_;  // held while a change waits for the disk, so that find() need not
   mutable std::mutex mutex_;
   Result<ByHash> tokens_;
   std::string unsaved_;  // a revoked token that the file still has
 };
+
+// Returns 192 random bits as hex text.
+std::string random_secret();
+// Returns the SHA-256 of a random secret as hex text.
+std::string secret_hash(std::string_view secret);
+// Returns whether a text may name a token or an account.
+bool is_credential_name(const std::string& name);
 
 // Returns the values of a parameter in the URL, and then those in a form that is posted to /query.
 std::vector<std::string> parameter_values(const http::Request& request, const std::string& name);

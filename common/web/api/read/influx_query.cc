@@ -307,8 +307,9 @@ std::vector<feature::Route> influx_query_routes(const feature::Context& context,
         return influx_refusal(
             {Errc::invalid_argument, "send retention policies, DELETE and DROP with POST"});
       // Ask for the name first: a session that has expired by then is also refused below.
-      const std::string user = guard.writer_of(request).value_or("anonymous");
-      if (std::optional<http::Response> refused = guard.write_refusal(request)) return *refused;
+      const Rights rights = guard.rights_of(request);
+      const std::string user = rights.user;
+      if (auto refused = guard.check(request, rights, feature::Permission::write)) return *refused;
       if (context.tables() == nullptr)
         return influx_refusal(
             {Errc::invalid_argument, "send retention policies, DELETE and DROP to a gateway"});

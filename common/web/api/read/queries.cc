@@ -116,8 +116,9 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
     if (request.parameter("format").value_or("json") != "json")
       return http::problem({Errc::invalid_argument, "the answer to a write is always JSON"});
     // Ask for the name first: a session that has expired by then is also refused below.
-    const std::string user = guard.writer_of(request).value_or("anonymous");
-    if (std::optional<http::Response> refused = guard.write_refusal(request)) return *refused;
+    const Rights rights = guard.rights_of(request);
+    const std::string user = rights.user;
+    if (auto refused = guard.check(request, rights, feature::Permission::write)) return *refused;
     if (tables == nullptr) return no_tables();
     http::Response response = write([&] { return table::answer_write(*tables, user, *sql); });
     if (response.status != 400 || !query::may_correct(sql->sql)) return response;

@@ -92,16 +92,6 @@ class HttpApiTest : public testing::Test {
   test::Served served_;
 };
 
-TEST_F(HttpApiTest, SaysWhenItIsExposed) {
-  const auto says = [&](const std::string& value) {
-    const std::string page = test::http_get(port(), "/metrics")->body;
-    return page.find("dunlin_http_exposed " + value) != std::string::npos;
-  };
-  EXPECT_TRUE(says("0"));
-  serve({.http_exposed = true});
-  EXPECT_TRUE(says("1"));
-}
-
 TEST_F(HttpApiTest, WritesToTheTables) {
   EXPECT_EQ(ask("DELETE FROM stock"), "404 no_tables");
   NotingTables tables;
@@ -181,7 +171,7 @@ TEST_F(HttpApiTest, AnswersUnderItsOwnNamesAlone) {
                ? client.Post(path, headers, body_of("SELECT 1"), "application/json")->status
                : client.Get(path, headers)->status;
   };
-  for (const char* path : {"/v1/nodes", "/v1/lag", "/v1/gaps", "/v1/sql", "/metrics", "/healthz"}) {
+  for (const char* path : {"/v1/nodes", "/v1/lag", "/v1/gaps", "/v1/sql", "/metrics", "/"}) {
     EXPECT_EQ(status(path, "page.example:80"), 421) << path;
     EXPECT_EQ(status(path, "gate.example.org:80"), 200) << path;
     EXPECT_EQ(status(path, "localhost"), 200) << path;

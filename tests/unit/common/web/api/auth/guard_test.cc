@@ -6,6 +6,7 @@
 #include <set>
 
 #include "common/security/certificate.h"
+#include "common/web/api/auth/access_endpoints.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_node.h"
 #include "tests/support/temp_dir.h"
@@ -47,29 +48,32 @@ TEST_F(GuardTest, LetsReadersRead) {
     EXPECT_EQ(ask("/v1/sql", certificate(role).der()), "403 not_allowed") << role;
   EXPECT_EQ(ask("/v1/sql", authority_.certificate().der()), "403 not_allowed");
   EXPECT_EQ(ask("/v1/sql", {1, 2, 3}), "403 not_allowed");
-  EXPECT_EQ(ask("/v1/sql", {}), "401 no_certificate");
+  EXPECT_EQ(ask("/v1/sql", {}), "401 no_token");
 }
 
 TEST_F(GuardTest, OnlyTheSocketAndTheOperatorWrite) {
   const auto allows = [&](const std::string& address, Bytes der) {
     const bool tls = !der.empty();
-    return !guard_.write_refusal({.path = "/v1/sql",
-                                  .client_certificate = std::move(der),
-                                  .client_address = address,
-                                  .tls = tls});
+    return guard_
+        .rights_of({.path = "/v1/sql",
+                    .client_certificate = std::move(der),
+                    .client_address = address,
+                    .tls = tls})
+        .write;
   };
   const std::string here("\x7f\0\0\1", 4), there("\x0a\0\0\1", 4), here6(8, '\0');
   EXPECT_FALSE(allows(here, {}));
   EXPECT_FALSE(allows(here6, {}));
-  EXPECT_FALSE(guard_.write_refusal({.client_address = here, .client_user = 1000}));
+  EXPECT_TRUE(guard_.rights_of({.client_address = here, .client_user = 1000}).admin);
   const Guard open{node_, {.http_anonymous_writes = true}, ""};
-  EXPECT_EQ(open.writer_of({.client_address = here}), "anonymous");
-  EXPECT_EQ(open.writer_of({.client_address = here6}), "anonymous");
-  EXPECT_FALSE(open.writer_of({.client_address = there}));
-  EXPECT_FALSE(open.writer_of({.client_address = here, .tls = true}));
+  EXPECT_TRUE(open.rights_of({.client_address = here}).write);
+  EXPECT_TRUE(open.rights_of({.client_address = here6}).write);
+  EXPECT_FALSE(open.rights_of({.client_address = there}).write);
+  EXPECT_FALSE(open.rights_of({.client_address = here, .tls = true}).write);
+  EXPECT_FALSE(open.rights_of({.client_address = here}).admin);
   EXPECT_FALSE(allows(there, {}));
   EXPECT_FALSE(allows("", {}));
-  EXPECT_TRUE(guard_.write_refusal({.client_address = here, .tls = true})) << "has no session";
+  EXPECT_FALSE(guard_.rights_of({.client_address = here, .tls = true}).write) << "has no session";
   EXPECT_FALSE(allows(there, certificate("reader").der()));
   EXPECT_TRUE(allows(there, certificate("operator").der()));
 }
@@ -109,7 +113,6 @@ TEST_F(GuardTest, CountsClientsThatTlsRefuses) {
 TEST_F(GuardTest, OnlyRoutesForAnybodyAreOpen) {
   using enum feature::Permission;
   http::Server server;
-  guard_.serve(server, guard_.routes());
   guard_.serve(server, {{"GET", "/healthz", anybody, {}},
                         {"GET", "/v1/enrol", anybody, {}},
                         {"POST", "/v1/nodes", anybody, {}},
@@ -118,9 +121,9 @@ TEST_F(GuardTest, OnlyRoutesForAnybodyAreOpen) {
     EXPECT_EQ(ask(path, {}), "200") << path;
   for (const std::string path :
        {"/", "", "/readyz", "/metrics", "/v1/sql", "/v1/nodes", "/healthz/", "//healthz",
-        "/HEALTHZ", "/healthz/../v1/sql", "/v1/enrol/../nodes", "/v1/enrolment", "/v1/ticket",
+        "/HEALTHZ", "/healthz/../v1/sql", "/v1/enrol/../nodes", "/v1/enrolment", "/v1/users",
         "/v1/session", "/v1/stream"})
-    EXPECT_EQ(ask(path, {}), "401 no_certificate") << path;
+    EXPECT_EQ(ask(path, {}), "401 no_token") << path;
 }
 
 TEST_F(GuardTest, RefusesACertificateThatExpiredAfterTheHandshake) {
@@ -144,6 +147,8 @@ TEST_F(GuardTest, PagesOfOtherSitesMayOnlyLinkHere) {
   };
   EXPECT_TRUE(allows({{"origin", "http://localhost:7380"}, {"sec-fetch-site", "same-origin"}}));
   EXPECT_TRUE(allows({{"sec-fetch-site", "cross-site"}, {"sec-fetch-dest", "document"}}));
+  EXPECT_TRUE(allows({{"origin", "https://proxy.example"}, {"sec-fetch-site", "same-origin"}}));
+  EXPECT_TRUE(allows({{"origin", "http://proxy.example"}, {"x-requested-with", "console"}}));
   EXPECT_FALSE(allows({{"origin", "http://localhost:8000"}}));
   EXPECT_FALSE(allows({{"sec-fetch-site", "cross-site"}, {"sec-fetch-dest", "script"}}));
   EXPECT_FALSE(allows({{"sec-fetch-site", "same-site"}, {"sec-fetch-dest", "iframe"}}));
@@ -155,7 +160,7 @@ class TokenAccess : public testing::Test {
   TokenAccess() { configure({}); }
   void configure(const daemon::NodeConfig& config) {
     using enum feature::Permission;
-    guard_.emplace(node_, config, folder_.file("tokens.json"));
+    guard_.emplace(node_, config, folder_.file(""));
     http::Server server;
     guard_->serve(server, {{"POST", "/write", append, {}},
                            {"GET", "/query", read, {}},
@@ -198,20 +203,23 @@ TEST_F(TokenAccess, OtherMachinesAndHttpsHaveOnlyTheRightsOfTheirToken) {
     EXPECT_EQ(rights(from, reader_, tls), "200 403");
     EXPECT_EQ(rights(from, writer_, tls), "403 200");
     EXPECT_EQ(rights(from, both_, tls), "200 200");
-    EXPECT_TRUE(guard_->write_refusal(request("/v1/sql", from, both_)));
+    EXPECT_FALSE(guard_->rights_of(request("/v1/sql", from, both_)).write);
   }
   EXPECT_EQ(status(request("/metrics", kThere)), 401);
   EXPECT_EQ(status(request("/ping", kThere)), 200);
-  configure({.http_plain = true, .http_anonymous_writes = true});
-  EXPECT_EQ(rights(kThere), "200 401");
-  EXPECT_EQ(rights(kThere, "root:root"), "200 401");
+  configure({.http_anonymous_writes = true});
+  EXPECT_EQ(rights(kThere), "401 401");
+  EXPECT_EQ(rights(kThere, "root:root"), "401 401");
   EXPECT_EQ(rights(kThere, "", true), "401 401");
 }
 
-TEST_F(TokenAccess, ThisMachineNeedsNoCredentialsUnlessTheConfigurationSaysSo) {
+TEST_F(TokenAccess, ThisMachineNeedsATokenUnlessTheConfigurationSaysOtherwise) {
+  EXPECT_EQ(rights(kHere), "401 401");
+  EXPECT_EQ(rights(kHere, writer_), "403 200");
+  configure({.http_allow_loopback = true});
   for (const std::string& token : {std::string(), std::string("root:root"), reader_, writer_}) {
     EXPECT_EQ(rights(kHere, token), "200 200");
-    EXPECT_TRUE(guard_->write_refusal(request("/v1/sql", kHere, token)));
+    EXPECT_FALSE(guard_->rights_of(request("/v1/sql", kHere, token)).write);
   }
   http::Request proxied = request("/write", kHere);
   proxied.headers["x-forwarded-for"] = "203.0.113.9";
@@ -220,9 +228,7 @@ TEST_F(TokenAccess, ThisMachineNeedsNoCredentialsUnlessTheConfigurationSaysSo) {
   proxied.path = "/metrics";
   EXPECT_EQ(status(proxied), 401);
   EXPECT_FALSE(Guard(node_, {}, "").refusal(proxied)) << "a node that never had a token";
-  configure({.http_anonymous_readings = false});
-  EXPECT_EQ(rights(kHere), "200 401");
-  EXPECT_EQ(rights(kHere, writer_), "200 200");
+  EXPECT_TRUE(Guard(node_, {.http_allow_loopback = false}, "").refusal(request("/query", kHere)));
 }
 
 TEST_F(TokenAccess, RevokingATokenEndsOnlyItsRequests) {
@@ -232,8 +238,8 @@ TEST_F(TokenAccess, RevokingATokenEndsOnlyItsRequests) {
   guard_->identify(honest);
   EXPECT_EQ(stolen.client, "the token grafana");
   EXPECT_FALSE(honest.may_read);
-  const http::Request revoke{.method = "DELETE", .path = "/v1/tokens/grafana", .client_user = 0};
-  EXPECT_EQ(guard_->routes().front().handler(revoke).status, 204);
+  ASSERT_TRUE(guard_->tokens().revoke("grafana").ok());
+  guard_->end_revoked_requests();
   EXPECT_TRUE(stolen.budget->revoked());
   EXPECT_FALSE(honest.budget->revoked());
 }
@@ -241,16 +247,20 @@ TEST_F(TokenAccess, RevokingATokenEndsOnlyItsRequests) {
 TEST_F(GuardTest, ATokenEndsWithTheCertificateThatMadeIt) {
   const test::TempDir folder;
   const Certificate thief = certificate("operator");
-  const http::Response made = Guard(node_, {}, folder.file("tokens.json"))
-                                  .routes()
-                                  .front()
-                                  .handler({.method = "POST",
-                                            .body = R"({"name":"door","read":true})",
-                                            .client_certificate = thief.der()});
+  const daemon::NodeConfig config{};
+  const feature::Context context({node_, config, ""});
+  Guard first(node_, config, folder.file(""));
+  PasswordQueue queue;
+  http::Response made;
+  for (const feature::Route& route : access_routes(context, first, queue, {})) {
+    if (route.method == "POST" && route.path == "/v1/tokens")
+      made = route.handler(
+          {.body = R"({"name":"door","read":true})", .client_certificate = thief.der()});
+  }
   http::Request by_token{.method = "GET", .path = "/query", .tls = true}, direct = by_token;
   by_token.query.emplace("p", nlohmann::json::parse(made.body).at("token").get<std::string>());
   direct.client_certificate = thief.der();
-  Guard restarted(node_, {}, folder.file("tokens.json"));
+  Guard restarted(node_, {}, folder.file(""));
   EXPECT_FALSE(restarted.refusal(by_token));
   node_.out.insert(thief.node());
   EXPECT_TRUE(restarted.refusal(by_token));
@@ -276,6 +286,7 @@ TEST_F(TokenAccess, AWriterMayOnlyCreateAndListDatabases) {
 }
 
 TEST_F(TokenAccess, ATokenAllowsAnyHostButNoForeignPage) {
+  configure({.http_allow_loopback = true});
   const auto with = [&](http::Request asked, const char* name, const char* value) {
     asked.headers[name] = value;
     return status(asked);

@@ -13,18 +13,18 @@ namespace dunlin::api {
 // Returns the address of a client, or "this machine".
 std::string address_text(const http::Request& request);
 
-// Remembers the clients whose readings the guard has refused, because they lose data. A client is
-// an address with a User-Agent. It is forgotten when it may write, or an hour after its last
-// attempt. Thread-safe.
-class RefusedWriters {
+// Remembers a few clients that write readings, so that the guard can name those that it refuses or
+// is about to refuse. A client is an address with a User-Agent. Thread-safe.
+class RecentWriters {
  public:
   static constexpr std::size_t kClientsMax = 8;  // a further one replaces the longest silent
   static constexpr Duration kRemembered = std::chrono::hours(1);
 
   // `why` must not contain a secret.
-  void refused(const http::Request& request, const std::string& why, UtcMicros now);
-  void admitted(const http::Request& request);
-  // Returns one problem for each client.
+  void add(const http::Request& request, const std::string& why, UtcMicros now);
+  void forget(const http::Request& request);
+  std::vector<std::string> names_since(UtcMicros time) const;
+  // Describes each client of the last hour as refused.
   std::vector<Problem> problems(UtcMicros now) const;
 
  private:

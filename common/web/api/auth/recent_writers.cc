@@ -1,4 +1,4 @@
-#include "common/web/api/auth/refused_writers.h"
+#include "common/web/api/auth/recent_writers.h"
 
 #include <arpa/inet.h>
 
@@ -30,7 +30,7 @@ std::string address_text(const http::Request& request) {
   return std::string(address) + (ipv4 ? "" : "/64");
 }
 
-void RefusedWriters::refused(const http::Request& request, const std::string& why, UtcMicros now) {
+void RecentWriters::add(const http::Request& request, const std::string& why, UtcMicros now) {
   const std::string name = writer_text(request);
   const std::lock_guard lock(mutex_);
   if (clients_.size() == kClientsMax && !clients_.contains(name)) {
@@ -44,12 +44,21 @@ void RefusedWriters::refused(const http::Request& request, const std::string& wh
   client.why = why;
 }
 
-void RefusedWriters::admitted(const http::Request& request) {
+void RecentWriters::forget(const http::Request& request) {
   const std::lock_guard lock(mutex_);
   if (!clients_.empty()) clients_.erase(writer_text(request));
 }
 
-std::vector<Problem> RefusedWriters::problems(UtcMicros now) const {
+std::vector<std::string> RecentWriters::names_since(UtcMicros time) const {
+  std::vector<std::string> names;
+  const std::lock_guard lock(mutex_);
+  for (const auto& [name, client] : clients_) {
+    if (client.last >= time) names.push_back(name);
+  }
+  return names;
+}
+
+std::vector<Problem> RecentWriters::problems(UtcMicros now) const {
   std::vector<Problem> problems;
   const std::lock_guard lock(mutex_);
   for (const auto& [name, client] : clients_) {

@@ -1,0 +1,376 @@
+#include "common/web/api/auth/access_endpoints.h"
+
+#include <arpa/inet.h>
+
+#include <nlohmann/json.hpp>
+
+#include "common/base/telemetry/log.h"
+#include "common/base/text.h"
+#include "common/base/wall_clock.h"
+#include "common/security/bundle.h"
+#include "common/security/certificate.h"
+#include "common/web/api/fleet/audit.h"
+#include "common/web/api/request_body.h"
+#include "common/web/http/json_text.h"
+
+namespace dunlin::api {
+
+namespace {
+
+constexpr const char* kDeviceCookie = "dunlin-known-";
+
+bool is_managing_gateway(const DatabaseOptions& database) {
+  if (database.role != Role::gateway) return false;
+  const auto membership = security::load_membership(database.data_dir);
+  return membership.ok() && (!*membership || (*membership)->certificate.member()->may_manage());
+}
+
+// Names the address from which somebody signs in. A proxy on this machine appends it to a header.
+// A client may forge that header, and then only meets the rate that all strangers share.
+std::string sign_in_source(const http::Request& request) {
+  if (!http::is_loopback(request.client_address)) return address_text(request);
+  const std::string hops = request.header("x-forwarded-for");
+  const std::string last =
+      hops.empty() ? request.header("x-real-ip") : hops.substr(hops.find_last_of(", ") + 1);
+  for (const int family : {AF_INET, AF_INET6}) {
+    char bytes[sizeof(in6_addr)] = {};
+    if (::inet_pton(family, last.c_str(), bytes) == 1)
+      return address_text({.client_address = std::string(bytes, family == AF_INET ? 4U : 8U)});
+  }
+  return "this machine, or a client of its proxy";
+}
+
+class AccessEndpoints {
+ public:
+  using Answer = Result<http::Response>;
+  using Endpoint = Answer (AccessEndpoints::*)(const http::Request&, const Rights&);
+
+  AccessEndpoints(const feature::Context& context, Guard& guard,
+                  std::function<void(nlohmann::json&)> add_addresses)
+      : context_(context), guard_(guard), add_addresses_(std::move(add_addresses)) {}
+
+  // Checks the rights again, because a client may lose them while its request waits.
+  http::Response call(Endpoint endpoint, feature::Permission needed, const http::Request& request) {
+    const Rights rights = guard_.rights_of(request);
+    if (const auto refused = guard_.check(request, rights, needed)) return *refused;
+    const Answer answer = (this->*endpoint)(request, rights);
+    return answer.ok() ? *answer : http::problem(answer.error());
+  }
+
+  PasswordQueue::Client client_of(const http::Request& request, feature::Permission needed) const {
+    if (needed != feature::Permission::anybody) return {request.client, false};
+    const std::string name =
+        lower(text_of(nlohmann::json::parse(request.body, nullptr, false), "name"));
+    if (is_same_secret(cookie_of(request, kDeviceCookie), accounts_.device_cookie(name)))
+      return {"a browser of " + name, false};
+    return {sign_in_source(request)};
+  }
+
+  Answer describe_session(const http::Request&, const Rights& rights) {
+    nlohmann::json session{{"signed_in", !rights.role.empty()},
+                           {"name", rights.role.empty() ? "" : rights.user},
+                           {"role", rights.role},
+                           {"may_read", rights.read},
+                           {"may_write", rights.write},
+                           {"may_manage", rights.write && manages_},
+                           {"may_admin", rights.admin},
+                           {"has_accounts", !accounts_.empty()}};
+    if (rights.admin) {
+      add_addresses_(session);
+      const Result<std::string> code = accounts_.setup_code(utc_now(), true);
+      if (code.ok() && !code->empty()) session["setup_code"] = *code;
+    }
+    return reply(session);
+  }
+
+  Answer sign_in(const http::Request& request, const Rights&) {
+    Body body(request);
+    const std::string name = lower(body.get<std::string>("name"));
+    const auto password = body.get<std::string>("password");
+    const bool bearer = body.get<bool>("bearer", false);
+    DUNLIN_TRY(body.check());
+    const Result<void> verified = accounts_.verify(name, password);
+    // The log does not get the name, because people type their password there by mistake.
+    if (!verified.ok() && verified.error().code == Errc::untrusted)
+      return guard_.refuse(request, {401, "bad_password", verified.error().context});
+    DUNLIN_TRY(verified);
+    return begin_session(request, name, bearer);
+  }
+
+  Answer sign_out(const http::Request& request, const Rights& rights) {
+    if (rights.account) {
+      accounts_.close_session(rights.session);
+      guard_.end_revoked_requests();
+    }
+    http::Response response{.status = 204};
+    if (request.tls) set_session_cookie(request, "", response);
+    return response;
+  }
+
+  Answer set_up(const http::Request& request, const Rights&) {
+    Body body(request);
+    const auto code = body.get<std::string>("code"), password = body.get<std::string>("password");
+    const std::string name = lower(body.get<std::string>("name"));
+    const bool bearer = body.get<bool>("bearer", false), sure = body.get<bool>("confirm", false);
+    DUNLIN_TRY(body.check());
+    DUNLIN_ASSIGN(const std::string wanted, accounts_.setup_code(utc_now(), false));
+    if (!is_same_secret(code, wanted))
+      return guard_.refuse(
+          request,
+          {403, "bad_code",
+           accounts_.empty() ? "this link is wrong or too old; `dunlin console` prints a new one"
+                             : "this link was already used; sign in with your name and password"});
+    if (const auto warning = lock_out_warning(sure)) return *warning;
+    DUNLIN_TRY(accounts_.add({name, "administrator", utc_now()}, password));
+    record("user", "added", name, "administrator", name);
+    return begin_session(request, name, bearer);
+  }
+
+  Answer change_password(const http::Request& request, const Rights& rights) {
+    Body body(request);
+    const auto old = body.get<std::string>("old"), password = body.get<std::string>("new");
+    body.require(rights.account.has_value(), "sign in first, or use `dunlin user set`");
+    DUNLIN_TRY(body.check());
+    const Result<void> verified = accounts_.verify(rights.user, old);
+    if (!verified.ok() && verified.error().code == Errc::untrusted)
+      return guard_.refuse(request, {403, "bad_password", "the old password is wrong"});
+    DUNLIN_TRY(verified);
+    return change(request, rights, rights.user, std::nullopt, password);
+  }
+
+  Answer list_users(const http::Request&, const Rights&) {
+    DUNLIN_ASSIGN(const std::vector<Account> all, accounts_.list());
+    nlohmann::json users = nlohmann::json::array();
+    for (const Account& each : all) {
+      users.push_back(
+          {{"name", each.name}, {"role", each.role}, {"created", utc_second_text(each.created)}});
+    }
+    return reply({{"users", users}});
+  }
+
+  Answer add_user(const http::Request& request, const Rights& rights) {
+    Body body(request);
+    const Account account{lower(body.get<std::string>("name")), body.get<std::string>("role"),
+                          utc_now()};
+    const auto password = body.get<std::string>("password");
+    const bool sure = body.get<bool>("confirm", false), closes = guard_.would_close_loopback();
+    DUNLIN_TRY(body.check());
+    if (const auto warning = lock_out_warning(sure)) return *warning;
+    DUNLIN_TRY(accounts_.add(account, password));
+    record("user", "added", account.name, account.role, rights.user);
+    return reply({{"closed_loopback", closes}});
+  }
+
+  Answer set_user(const http::Request& request, const Rights& rights) {
+    Body body(request);
+    const auto given = [&](const std::string& key) -> std::optional<std::string> {
+      const nlohmann::json value = body.take(key);
+      if (value.is_string()) return value.get<std::string>();
+      body.require(value.is_null(), "\"" + key + "\" has the wrong type");
+      return std::nullopt;
+    };
+    const std::optional<std::string> role = given("role"), password = given("password");
+    const std::string name = lower(name_in(request));
+    body.require(role || password, "give a new role, a new password, or both");
+    body.require(!role || *role == rights.role || !is_own(rights, name),
+                 "only another administrator can change your own role");
+    DUNLIN_TRY(body.check());
+    return change(request, rights, name, role, password);
+  }
+
+  Answer remove_user(const http::Request& request, const Rights& rights) {
+    const std::string name = lower(name_in(request));
+    if (is_own(rights, name))
+      return {Errc::invalid_argument, "only another administrator can remove your own account"};
+    const std::optional<Account> before = accounts_.find(name);
+    const Result<void> saved = accounts_.remove(name);
+    if (before) {
+      record("user", "removed", name, before->role, rights.user);
+      context_.problems().forget_client("the account " + name);
+      DUNLIN_TRY(end_lost_rights(*before));
+    }
+    DUNLIN_TRY(saved);
+    return http::Response{.status = 204};
+  }
+
+  Answer list_tokens(const http::Request&, const Rights&) {
+    DUNLIN_ASSIGN(const std::vector<AccessToken> all, guard_.tokens().list());
+    nlohmann::json rows = nlohmann::json::array();
+    for (const AccessToken& token : all) {
+      rows.push_back(nlohmann::json::array(
+          {token.name, rights_text(token), utc_second_text(token.created), token.by}));
+    }
+    return reply(
+        {{"columns", {"name", "rights", "created", "by"}}, {"rows", rows}, {"truncated", false}});
+  }
+
+  Answer add_token(const http::Request& request, const Rights& rights) {
+    Body body(request);
+    const AccessToken token{body.get<std::string>("name"),
+                            body.get<bool>("read", false),
+                            body.get<bool>("write", false),
+                            utc_now(),
+                            rights.certificate,
+                            rights.user,
+                            rights.account ? rights.account->generation : ""};
+    const bool sure = body.get<bool>("confirm", false), closes = guard_.would_close_loopback();
+    DUNLIN_TRY(body.check());
+    if (const auto warning = lock_out_warning(sure)) return *warning;
+    DUNLIN_ASSIGN(const std::string secret, guard_.tokens().add(token));
+    record("token", "added", token.name, rights_text(token), rights.user);
+    return reply({{"token", secret}, {"closed_loopback", closes}});
+  }
+
+  Answer revoke_token(const http::Request& request, const Rights& rights) {
+    const std::string name = name_in(request);
+    const Result<void> saved = guard_.tokens().revoke(name);
+    guard_.end_revoked_requests();
+    context_.problems().forget_client("the token " + name);
+    DUNLIN_TRY(saved);
+    record("token", "removed", name, "", rights.user);
+    return http::Response{.status = 204};
+  }
+
+ private:
+  static http::Response reply(const nlohmann::json& body) {
+    return {.body = body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
+  }
+  // Returns NAME of the path /v1/THINGS/NAME.
+  static std::string name_in(const http::Request& request) {
+    return request.path.substr(request.path.find('/', 4) + 1);
+  }
+  static bool is_own(const Rights& rights, const std::string& name) {
+    return rights.account && rights.account->name == name;
+  }
+  std::string rights_text(const AccessToken& token) const {
+    if ((!token.read && !token.append) || !guard_.has_valid_maker(token)) return "revoked";
+    return !token.append ? "read" : token.read ? "read,write" : "write";
+  }
+
+  void record(const std::string& kind, const std::string& action, const std::string& name,
+              const std::string& detail, const std::string& by) const {
+    log::info("access_changed", {{"kind", kind}, {"action", action}, {"name", name}, {"by", by}});
+    record_change(context_,
+                  {.kind = kind, .action = action, .subject = name, .detail = detail, .user = by});
+  }
+
+  std::optional<http::Response> lock_out_warning(bool confirmed) const {
+    const std::vector<std::string> writers = guard_.loopback_writers();
+    if (confirmed || writers.empty() || !guard_.would_close_loopback()) return std::nullopt;
+    std::string names;
+    for (const std::string& writer : writers) names += (names.empty() ? "" : ", ") + writer;
+    http::Response response = http::problem(
+        409, "would_lock_out", http::reason_phrase(409),
+        "the first account or token locks out these writers, which send no token: " + names +
+            ". Give them a token afterwards, or first set allow_loopback = true in [http]");
+    nlohmann::json body = nlohmann::json::parse(response.body);
+    body["writers"] = writers;
+    response.body = reply(body).body;
+    return response;
+  }
+
+  // An empty session deletes the cookie.
+  static void set_session_cookie(const http::Request& request, const std::string& session,
+                                 http::Response& response) {
+    response.headers.emplace_back(
+        "Set-Cookie",
+        cookie_name(request, kSessionCookie) + "=" + session +
+            "; Path=/; Secure; HttpOnly; SameSite=Strict; Max-Age=" +
+            std::to_string(session.empty() ? 0 : Accounts::kSessionLifetime / 1'000'000));
+  }
+
+  // Without Path, the cookie belongs to the request's folder. That also holds below a proxy's path.
+  void set_device_cookie(const http::Request& request, const std::string& name,
+                         http::Response& response) const {
+    response.headers.emplace_back(
+        "Set-Cookie", cookie_name(request, kDeviceCookie) + "=" + accounts_.device_cookie(name) +
+                          "; HttpOnly; SameSite=Strict; Max-Age=34560000" +
+                          (request.tls ? "; Secure" : ""));
+  }
+
+  // Plain HTTP uses a bearer token. A browser would also send a cookie to the ports on which other
+  // users of the machine listen.
+  http::Response begin_session(const http::Request& request, const std::string& name, bool bearer) {
+    const std::string session = accounts_.open_session(name, utc_now());
+    log::info("signed_in", {{"name", name}, {"from", sign_in_source(request)}});
+    const bool cookie = request.tls && !bearer;
+    http::Response response =
+        cookie ? reply(nlohmann::json::object()) : reply({{"token", session}});
+    if (cookie) set_session_cookie(request, session, response);
+    set_device_cookie(request, name, response);
+    return response;
+  }
+
+  Answer change(const http::Request& request, const Rights& rights, const std::string& name,
+                const std::optional<std::string>& role,
+                const std::optional<std::string>& password) {
+    const std::optional<Account> before = accounts_.find(name);
+    const Result<void> saved = accounts_.set(name, role, password, rights.session);
+    if (saved.ok() && role) record("user", "changed", name, *role, rights.user);
+    if (saved.ok() && password) record("user", "changed", name, "password", rights.user);
+    if (before) DUNLIN_TRY(end_lost_rights(*before));
+    DUNLIN_TRY(saved);
+    http::Response response = reply(nlohmann::json::object());
+    if (is_own(rights, name)) set_device_cookie(request, name, response);
+    return response;
+  }
+
+  // Ends the requests and the join tokens to which a changed account no longer has the right.
+  Result<void> end_lost_rights(const Account& before) {
+    guard_.end_revoked_requests();
+    const std::optional<Account> after = accounts_.find(before.name);
+    if (before.role != "administrator" || (after && after->role == before.role) ||
+        !context_.end_join_tokens)
+      return {};
+    const Result<void> ended = context_.end_join_tokens(before.name);
+    if (ended.ok()) return {};
+    return {Errc::io, before.name +
+                          " is no administrator any more, but you must delete that person's join "
+                          "tokens yourself: " +
+                          ended.error().context};
+  }
+
+  const feature::Context& context_;
+  Guard& guard_;
+  const std::function<void(nlohmann::json&)> add_addresses_;
+  Accounts& accounts_ = guard_.accounts();
+  // This node may change settings, rules and readings of the fleet.
+  const bool manages_ = is_managing_gateway(context_.config().database);
+};
+
+}  // namespace
+
+std::vector<feature::Route> access_routes(const feature::Context& context, Guard& guard,
+                                          PasswordQueue& queue,
+                                          std::function<void(nlohmann::json&)> add_addresses) {
+  using feature::Permission;
+  using Self = AccessEndpoints;
+  const auto self = std::make_shared<Self>(context, guard, std::move(add_addresses));
+  const auto direct = [&](const char* method, const char* path, Permission needed,
+                          Self::Endpoint endpoint) -> feature::Route {
+    return {method, path, needed, std::bind_front(&Self::call, self, endpoint, needed)};
+  };
+  const auto queued = [&](const char* method, const char* path, Permission needed,
+                          Self::Endpoint endpoint) -> feature::Route {
+    return {method, path, needed, [self, endpoint, needed, &queue](const http::Request& request) {
+              if (request.body.size() > 4096)
+                return http::problem({Errc::too_large, "the body may have at most 4096 bytes"});
+              return queue.submit(self->client_of(request, needed),
+                                  std::bind_front(&Self::call, self, endpoint, needed, request));
+            }};
+  };
+  return {direct("GET", "/v1/session", Permission::anybody, &Self::describe_session),
+          direct("DELETE", "/v1/session", Permission::anybody, &Self::sign_out),
+          queued("POST", "/v1/sign-in", Permission::anybody, &Self::sign_in),
+          queued("POST", "/v1/setup", Permission::anybody, &Self::set_up),
+          queued("POST", "/v1/password", Permission::read, &Self::change_password),
+          direct("GET", "/v1/users", Permission::admin, &Self::list_users),
+          queued("POST", "/v1/users", Permission::admin, &Self::add_user),
+          queued("POST", "/v1/users/*", Permission::admin, &Self::set_user),
+          queued("DELETE", "/v1/users/*", Permission::admin, &Self::remove_user),
+          direct("GET", "/v1/tokens", Permission::admin, &Self::list_tokens),
+          direct("POST", "/v1/tokens", Permission::admin, &Self::add_token),
+          direct("DELETE", "/v1/tokens/*", Permission::admin, &Self::revoke_token)};
+}
+
+}  // namespace dunlin::api

@@ -1,0 +1,102 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/base/problem.h"
+#include "common/base/time.h"
+#include "dunlin/result.h"
+#include "dunlin/role.h"
+
+namespace dunlin::api {
+
+// A person who may sign in.
+struct Account {
+  std::string name;
+  std::string role;  // "viewer", "operator" or "administrator"
+  UtcMicros created = 0;
+  // A random text that changes at each demotion. The tokens that the person makes depend on it.
+  std::string generation = {};
+};
+
+// The accounts and sessions of one node (docs/reference/http.md, "Accounts"). One file has the
+// scrypt hashes of the passwords, and the SHA-256 of the sessions' random secrets.
+//
+// Thread-safe. Functions with a password take a quarter of a second, and 16 MiB on a gateway or
+// 2 MiB on an agent, so call them through a PasswordQueue. If the disk fails, a change returns that
+// error but holds in memory, and problems() says so. Only add() then changes nothing.
+class Accounts {
+ public:
+  static constexpr std::size_t kAccountsMax = 200;
+  static constexpr std::size_t kSessionsMax = 32;  // of one account; the oldest makes room
+  static constexpr UtcMicros kSessionLifetime = 30 * kUtcDay;
+  static constexpr std::string_view kSessionPrefix = "dunlin-session_";
+
+  // Loads the file, which may be missing. If it is damaged, no password or session is valid,
+  // changes fail with `corrupt`, and problems() says so.
+  Accounts(std::string file, Role role);
+  ~Accounts();
+
+  // Errors: `invalid_argument` for a bad name, role or password, `exists` and `too_large`.
+  Result<void> add(Account account, const std::string& password);
+  // Changes the role, the password or both. A demotion ends all sessions, and a new password all
+  // but `kept_session`. Errors: `invalid_argument` and `not_found`.
+  Result<void> set(const std::string& name, const std::optional<std::string>& role,
+                   const std::optional<std::string>& password, const std::string& kept_session);
+  Result<void> remove(const std::string& name);
+
+  // Returns `untrusted` for a wrong password or an unknown name, which takes as long.
+  Result<void> verify(const std::string& name, const std::string& password) const;
+  // Returns the secret of a new session, also on a full disk.
+  std::string open_session(const std::string& name, UtcMicros now);
+  void close_session(const std::string& secret);
+  std::optional<Account> holder_of(const std::string& session, UtcMicros now) const;
+  // Returns the secret by which a browser shows that it has signed in with the present password
+  // before; "" for an unknown name. It gives no rights.
+  std::string device_cookie(const std::string& name) const;
+
+  // Returns the code that creates the first account; "" if one exists. A file beside the accounts
+  // keeps it for a day. With `renew`, the code is valid for at least twelve hours more; without it,
+  // a missing or expired code is "".
+  Result<std::string> setup_code(UtcMicros now, bool renew);
+
+  std::optional<Account> find(const std::string& name) const;
+  Result<std::vector<Account>> list() const;  // sorted by name
+  bool empty() const;                         // false for a damaged file
+  bool were_used() const;                     // stays true after the last account is removed
+  // Also tries again to save a change that the disk has refused.
+  std::vector<Problem> problems();
+
+ private:
+  struct Password {
+    std::uint64_t cost = 0;  // scrypt's N
+    std::string salt = {}, hash = {};
+  };
+  struct Stored {
+    Account account;
+    Password password;
+    std::map<std::string, UtcMicros> sessions = {};  // the expiry, by the hash of the secret
+  };
+  using ByName = std::map<std::string, Stored>;
+
+  Result<ByName> load();
+  Result<void> save(const ByName& all);
+  Result<Password> hashed(const std::string& password) const;
+  Result<void> change(const std::string& name, const std::function<void(Stored&)>& edit);
+
+  const std::string file_, code_file_;
+  const std::uint64_t cost_;
+  std::mutex change_mutex_;  // held while a change waits for the disk, so that readers need not
+  mutable std::mutex mutex_;
+  bool used_ = true, unsaved_ = false;
+  Result<ByName> all_;
+};
+
+// Compares two secrets in a time that reveals nothing about them. An empty one matches nothing.
+bool is_same_secret(const std::string& given, const std::string& wanted);
+
+}  // namespace dunlin::api

@@ -1,0 +1,219 @@
+#!/usr/bin/python3 -Bu
+"""Tests accounts over HTTP, over HTTPS, and behind nginx and Caddy."""
+import contextlib
+import http.client
+import json
+import os
+import re
+import shutil
+import ssl
+import subprocess
+import sys
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
+
+from rig import Client, Node, Rig, expect, same
+from server import Server
+
+PASSWORD = "correct horse"
+READ, APPEND = ("/v1/status",), ("/write?db=home", "air t=1")
+CHANGE, ADMINISTER = ("/v1/sql", {"sql": "DELETE FROM kv"}), ("/v1/users",)
+NOTHING = [401] * 4
+
+
+def rights(client, prefix=""):
+    return [client.status_of(prefix + path, *body) for path, *body in (READ, APPEND, CHANGE, ADMINISTER)]
+
+
+def bearer(port, answer):
+    return Client(port, {"Authorization": f"Bearer {answer['token']}"})
+
+
+def sign_in(gate, name, password=PASSWORD):
+    return bearer(gate.port, Client(gate.port).ask("/v1/sign-in", {"name": name, "password": password}))
+
+
+def add(gate, name, role):
+    gate.dunlin("user", "add", name, "--role", role, "--password-file", "password")
+    return sign_in(gate, name)
+
+
+def refused(rig, words, *arguments):
+    done = rig.run("dunlin", *arguments)
+    expect(done.returncode != 0 and words in done.stderr, f"{arguments}: {done.stdout}{done.stderr}")
+    return done.stderr
+
+
+@contextlib.contextmanager
+def ending(client):
+    """Expects that the block ends a client's open stream, and all its rights."""
+    with client.open("/v1/stream") as stream:
+        yield
+        same("rights afterwards", rights(client), NOTHING)
+        with contextlib.suppress(ConnectionResetError):
+            expect(not all(stream.readline() for _ in range(50)), "the stream goes on")
+
+
+def the_first_account_closes_loopback(rig):
+    gate = Node(rig, "gateway", "gate").start()
+    local = Client(gate.port, {"User-Agent": "Telegraf"})
+    same("a new gateway", rights(local), [200, 204, 403, 403])
+    expect("setup_code" not in local.ask("/v1/session"), "any local client gets the code")
+    link = gate.dunlin("console")
+    expect(link in (rig.folder / "gate.log").read_text(), "the first start prints another link")
+    refused(rig, "Telegraf", "token", "add", "a", "--read", "--config", gate.config)
+    setup = {"code": link.partition("#setup=")[2], "name": "Ada", "password": PASSWORD}
+    same("setups", [local.status_of("/v1/setup", setup | change) for change in (
+        {"code": ""}, {}, {"confirm": True, "password": "short"})], [403, 409, 400])
+    with ending(local):
+        ada = bearer(gate.port, local.ask("/v1/setup", setup | {"confirm": True}))
+        ada.ask(*APPEND)
+    expect("Telegraf" in str(gate.problems("writes_refused")), "the status lacks the writer")
+    same("a second use", local.status_of("/v1/setup", setup | {"name": "eve"}), 403)
+
+    gate.dunlin("snapshot", "save", "copy")
+    gate.kill()
+    (gate.data / "accounts.json").write_text("{")
+    gate.start()
+    same("a damaged file", [rights(ada), rights(local)], [NOTHING, NOTHING])
+    expect(gate.problems("accounts_damaged"), "the status is silent")
+    gate.kill()
+    shutil.rmtree(gate.data)
+    gate.dunlin("snapshot", "restore", "copy")
+    gate.start()
+    same("after a restore", rights(ada), [200, 204, 200, 200])
+    for file in [*gate.data.glob("*.json"), *gate.data.glob("*.db*"), rig.folder / "gate.log"]:
+        expect(not re.search(b"dunlin-session|" + PASSWORD.encode(), file.read_bytes()), file)
+
+
+def rights_end_with_the_account(rig):
+    gate = Node(rig, "gateway", "gate").start()
+    ada, bob = add(gate, "ada", "administrator"), add(gate, "bob", "viewer")
+    same("a viewer", rights(bob), [200, 403, 403, 403])
+    gate.dunlin("user", "set", "bob", "--role", "operator")
+    same("an operator", rights(bob), [200, 204, 200, 403])
+    for request in [("/v1/users/bob", {"role": "administrator"}), ("/v1/users/ada", {"password": PASSWORD}),
+                    ("/v1/users", {"name": "b", "role": "administrator", "password": PASSWORD}),
+                    ("/v1/users/ada", None, "DELETE"), ("/v1/tokens", {"name": "b", "read": True}),
+                    ("/v1/password", {"old": "a guess", "new": PASSWORD})]:
+        same(request, bob.status_of(*request), 403)
+    same("the own account", ada.status_of("/v1/users/ADA", None, "DELETE"), 400)
+    with ending(sign_in(gate, "bob")):
+        bob.ask("/v1/password", {"old": PASSWORD, "new": "battery staple"})
+    with ending(bob):
+        bob.ask("/v1/session", None, "DELETE")
+    with ending(sign_in(gate, "bob", "battery staple")):
+        ada.ask("/v1/users/bob", None, "DELETE")
+    token = bearer(gate.port, ada.ask("/v1/tokens", {"name": "door", "read": True}))
+    with ending(ada), ending(token):
+        gate.dunlin("user", "set", "ada", "--role", "operator")
+    gate.dunlin("user", "set", "ada", "--role", "administrator")
+    same("the token after a promotion", rights(token), NOTHING)
+    events = json.dumps(gate.ask("/v1/timeline"))
+    expect('"door"' in events and '"bob"' in events, events)
+
+
+def https_with_a_generated_and_an_own_certificate(rig):
+    port = rig.free_port()
+    gate = Node(rig, "gateway", "gate", f"https.listen = '127.0.0.1:{port}'\n").start()
+    add(gate, "ada", "operator")
+    trust = ssl.create_default_context(cafile=gate.data / "https.crt")
+    with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", port, context=trust)) as browser:
+        browser.request("POST", "/v1/sign-in", json.dumps({"name": "ada", "password": PASSWORD}))
+        answer = browser.getresponse()
+        same("the body", json.load(answer), {})
+        browser.request("POST", "/v1/sql", '{"sql": "SELECT 1"' + " " * 100_000 + "}",
+                        {"Cookie": answer.headers["Set-Cookie"].partition(";")[0]})
+        same("a long request with the cookie", browser.getresponse().status, 200)
+
+    login = ["login", f"https://localhost:{port}", "--user", "ada", "--password-file", "password"]
+    fingerprint = rig.run("dunlin", "console", "--config", gate.config).stderr.split()[-1]
+    refused(rig, fingerprint, *login)
+    refused(rig, "expected key", *login, "--fingerprint", "0" * 64)
+    rig.dunlin(*login, "--fingerprint", fingerprint)
+    gate.kill()
+    gate.start(DUNLIN_HTTP__HOSTS="new.example.org")
+    rig.dunlin("put", "a", "1")
+    refused(rig, "needs an administrator", "user", "list")
+
+    subprocess.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a "
+                   "-addext subjectAltName=DNS:localhost -keyout own.key -out own.crt".split(),
+                   cwd=rig.folder, check=True, capture_output=True)
+    gate.kill()
+    gate.config.write_text(gate.config.read_text() + "https.cert_file = 'own.crt'\nhttps.key_file = 'own.key'")
+    gate.start()
+    refused(rig, "expected key", "get", "a")
+    refused(rig, "another key", *login)
+    os.environ["SSL_CERT_FILE"] = str(rig.folder / "own.crt")
+    rig.callback(os.environ.pop, "SSL_CERT_FILE")
+    refused(rig, "--fingerprint", "login", f"https://127.0.0.1:{port}", *login[2:])
+    rig.dunlin(*login)
+    same("the value", rig.dunlin("get", "a"), "1")
+    session = re.search(r"dunlin-session_\w+", (rig.folder / "dunlin/contexts.json").read_text())[0]
+    with ending(bearer(gate.port, {"token": session})):
+        rig.dunlin("logout")
+
+
+def proxies_with_their_defaults(rig):
+    gate = Node(rig, "gateway", "gate").start()
+    add(gate, "ada", "operator")
+    nginx, caddy = rig.free_port(), rig.free_port()
+    folders = "".join(f"{kind}_temp_path {rig.folder}/nginx;" for kind in "client_body proxy fastcgi uwsgi scgi".split())
+    (rig.folder / "nginx.conf").write_text(f"""
+        daemon off; master_process off; pid {rig.folder}/nginx.pid; events {{}}
+        http {{ access_log {rig.folder}/access.log; {folders}
+          server {{ listen 127.0.0.1:{nginx};
+            location /dunlin/ {{ proxy_pass http://127.0.0.1:{gate.port}/; }} }} }}""")
+    (rig.folder / "Caddyfile").write_text(f"""{{
+          admin off
+        }}
+        :{caddy} {{
+          bind 127.0.0.1
+          handle_path /dunlin/* {{
+            reverse_proxy 127.0.0.1:{gate.port}
+          }}
+        }}""")
+    rig.start("nginx", shutil.which("nginx") or "/usr/sbin/nginx", "-e", "stderr", "-c", rig.folder / "nginx.conf")
+    rig.start("caddy", "caddy", "run", XDG_DATA_HOME=str(rig.folder))
+    login = "/dunlin/v1/sign-in", {"name": "ada", "password": PASSWORD}
+    for port in nginx, caddy:
+        page = Client(port, {"Host": "home.example.org"})
+        rig.eventually(page.ask, "/dunlin/ping")
+        same("the script", page.status_of("/dunlin/console.js"), 200)
+        same("a stranger", [rights(page, "/dunlin"), rights(Client(port), "/dunlin")], [NOTHING, NOTHING])
+        for forged in {"Origin": "http://evil.example"}, {"Origin": "null"}, {"Sec-Fetch-Site": "same-site"}:
+            same(forged, [page.status_of(*login, method, forged) for method in ("POST", "OPTIONS")], [403, 403])
+        page.headers |= {"Origin": "http://home.example.org", "X-Requested-With": "console"}
+        page.headers |= bearer(port, page.ask(*login)).headers
+        same("an operator", rights(page, "/dunlin"), [200, 204, 200, 403])
+        with page.open("/dunlin/v1/stream") as stream:
+            expect(stream.readline(), "no live event")
+        rig.dunlin("login", f"http://127.0.0.1:{port}/dunlin/", "--user", "ada", "--password-file", "password")
+        (rig.folder / "lines").write_text("".join(f"p{port} value={n}.5 {n}\n" for n in range(1, 80_001)))
+        rig.dunlin("import", "lines", "--precision", "s")
+        same("the import", rig.dunlin("sql", "-o", "csv", f"SELECT count(*) n FROM p{port}").split(), ["n", "80000"])
+    expect("dunlin-session" not in (rig.folder / "access.log").read_text(), "the proxy logs a session")
+
+
+def join_tokens_end_with_their_maker(rig):
+    server = Server(rig).start()
+    server.ask("/v1/users", {"name": "eve", "role": "administrator", "password": PASSWORD})
+    port = int(server.ask("/v1/session")["http_url"].rpartition(":")[2])
+    before = server.ask("/v1/join-tokens")
+    eve = bearer(port, server.ask("/v1/sign-in", {"name": "eve", "password": PASSWORD}))
+    eve.ask("/v1/join-tokens", {"uses": 0})
+    server.ask("/v1/users/eve", None, "DELETE")
+    same("the join tokens", server.ask("/v1/join-tokens"), before)
+
+
+for test in (the_first_account_closes_loopback, rights_end_with_the_account,
+             https_with_a_generated_and_an_own_certificate, proxies_with_their_defaults,
+             join_tokens_end_with_their_maker):
+    if test.__name__ in (sys.argv[1:] or [test.__name__]):
+        print(test.__name__)
+        with Rig() as made:
+            os.environ["XDG_CONFIG_HOME"] = str(made.folder)
+            (made.folder / "password").touch(0o600)
+            (made.folder / "password").write_text(PASSWORD)
+            test(made)
