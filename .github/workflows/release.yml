@@ -81,7 +81,7 @@ jobs:
       - name: Build and push the images of this processor
         run: |
           version=${GITHUB_REF_NAME#v}
-          for target in gateway agent tools postgresql; do
+          for target in server agent; do
             image=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/dunlin-$target:$version-${{ matrix.architecture }}
             docker build -f docker/Dockerfile --target "$target" --tag "$image" \
               --build-arg VERSION="$version" --build-arg REVISION="${GITHUB_SHA:0:12}" .
@@ -106,7 +106,7 @@ jobs:
       - name: Join the images of both processors under one name
         run: |
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          for target in gateway agent tools postgresql; do
+          for target in server agent; do
             image=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/dunlin-$target:${GITHUB_REF_NAME#v}
             docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
           done

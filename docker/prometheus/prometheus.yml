@@ -6,11 +6,6 @@ rule_files: [/etc/prometheus/rules/*.yml]
 
 scrape_configs:
   - job_name: dunlin
-    scheme: https
-    # A reader's bundle contains its certificate, its key and the authority's certificate.
-    tls_config:
-      ca_file: /prometheus/node.bundle
-      cert_file: /prometheus/node.bundle
-      key_file: /prometheus/node.bundle
+    authorization: {credentials_file: /tmp/token}  # monitoring.yaml writes this file
     static_configs:
-      - targets: ["gateway-1:7443", "gateway-2:7443"]
+      - targets: ["server:7380"]

@@ -12,5 +12,8 @@ datasources:
     uid: dunlin
     type: influxdb
     access: proxy
-    url: http://gateway-1:7380
+    url: http://server:7380
     jsonData: {dbName: dunlin, httpMode: GET, timeInterval: 1s}
+    user: grafana
+    secureJsonData:
+      password: $DUNLIN_READ_TOKEN
