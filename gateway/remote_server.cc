@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/child_program.h"
 #include "common/base/files.h"
 #include "common/base/host_port.h"
 #include "common/ingest/formats/format_table.h"
@@ -124,6 +125,9 @@ Result<long> RemoteServer::request(const std::stop_token& stop,
   curl_easy_setopt(curl, CURLOPT_XFERINFODATA, &stop);
   curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, discard);
   if (local_) curl_easy_setopt(curl, CURLOPT_NOPROXY, "*");
+  // The MQTT transport hides these variables from all libraries. libcurl still applies no_proxy.
+  const std::string proxy = own_variable(url().substr(0, url().find(':')) + "_proxy");
+  if (!proxy.empty()) curl_easy_setopt(curl, CURLOPT_PROXY, proxy.c_str());
   if (!ca_file_.empty()) curl_easy_setopt(curl, CURLOPT_CAINFO, ca_file_.c_str());
   if (!cert_file_.empty()) curl_easy_setopt(curl, CURLOPT_SSLCERT, cert_file_.c_str());
   if (!key_file_.empty()) curl_easy_setopt(curl, CURLOPT_SSLKEY, key_file_.c_str());

@@ -1,14 +1,11 @@
 #include "cli/authority/enrolment.h"
 
-#include <httplib.h>
-
-#include <openssl/ssl.h>
 #include <algorithm>
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "cli/authority/trust.h"
-#include "common/base/check.h"
+#include "cli/authority/gateway_call.h"
+#include "cli/authority/join_tokens.h"
 #include "common/security/keys.h"
 #include "common/security/private_file.h"
 #include "common/storage/file_version.h"
@@ -42,76 +39,88 @@ Result<Signature> read_signature(const std::string& hex) {
 
 using security::NodeKey;
 
-// Makes an HTTPS client that presents the certificate in the data directory `member`, if given.
-httplib::Client client_of(const std::string& gateway, const std::string& member = {}) {
-  httplib::Client client(gateway, member.empty() ? member : security::certificate_file(member),
-                         member.empty() ? member : security::key_file(member));
-  client.set_connection_timeout(10);
-  client.set_read_timeout(20);
-  // Nagle's algorithm would delay the body by a round trip, and the gateway waits only 2 s for it.
-  client.set_tcp_nodelay(true);
-  if (SSL_CTX* const tls = client.ssl_context(); tls != nullptr)
-    DUNLIN_CHECK(SSL_CTX_set_min_proto_version(tls, TLS1_2_VERSION) == 1);
-  return client;
-}
-
-Error unreached(const std::string& gateway, const httplib::Result& answer) {
-  switch (answer.error()) {
-    case httplib::Error::SSLServerVerification:
-      return {Errc::untrusted, gateway + " is no gateway of this fleet with that host name"};
-    case httplib::Error::Connection:
-    case httplib::Error::ConnectionTimeout:
-      return {Errc::io, "cannot connect to " + gateway};
-    case httplib::Error::SSLConnection:
-      return {Errc::io, "the TLS handshake with " + gateway + " failed"};
-    case httplib::Error::Read:
-    case httplib::Error::Write:
-      return {Errc::io, gateway + " closed the connection, or did not answer in time"};
-    default:
-      return {Errc::io, gateway + ": " + httplib::to_string(answer.error())};
-  }
-}
-
 // Fetches the authority's certificate and checks that it is self-signed with the expected key.
-Result<Certificate> fetch_authority(const std::string& gateway, const NodeId& authority) {
-  httplib::Client client = client_of(gateway);
-  client.enable_server_certificate_verification(false);
-  const httplib::Result answer = client.Get("/v1/authority");
-  if (!answer) return unreached(gateway, answer);
-  if (answer->status != 200)
-    return {Errc::io, gateway + "/v1/authority: HTTP " + std::to_string(answer->status)};
-  DUNLIN_ASSIGN(Certificate certificate, Certificate::from_pem(answer->body));
-  if (!certificate.is_authority() || certificate.node() != authority ||
-      !is_signed_by_itself(certificate))
-    return {Errc::untrusted, gateway + " belongs to another fleet than the token"};
+Result<Certificate> fetch_authority(const std::string& gateway, const NodeId& authority,
+                                    const ProxySettings& proxies) {
+  const GatewayCall call{gateway, "/v1/authority"};
+  DUNLIN_ASSIGN(const GatewayCall::Answer answer, call.send(proxies));
+  Result<Certificate> certificate = Certificate::from_pem(answer.body);
+  if (!certificate.ok())
+    return {Errc::not_connected, gateway + " is not the server of a fleet, or is busy (HTTP " +
+                                     std::to_string(answer.status) + ")"};
+  if (!certificate->is_authority() || certificate->node() != authority ||
+      !is_signed_by_itself(*certificate))
+    return {Errc::untrusted,
+            gateway + " has another authority than the token; get a new token from that server"};
   return certificate;
 }
 
-Error refused(const httplib::Response& response) {
-  const json problem = json::parse(response.body, nullptr, false);
-  return {response.status == 403 || response.status == 409 ? Errc::untrusted : Errc::io,
-          "HTTP " + std::to_string(response.status) + " " + text_of(problem, "code") + ": " +
-              text_of(problem, "detail")};
+// The reason of an error that the right gateway has answered. Its other addresses would not help.
+constexpr const char* kGatewayAnswered = "gateway_answered";
+
+Error refusal_of_gateway(const GatewayCall::Answer& answer) {
+  const json problem = json::parse(answer.body, nullptr, false);
+  const bool passing = answer.status == 408 || answer.status == 429 || answer.status >= 500;
+  return {passing ? Errc::not_connected : Errc::untrusted,
+          text_of(problem, "detail") + " (HTTP " + std::to_string(answer.status) + " " +
+              text_of(problem, "code") + ")",
+          kGatewayAnswered};
 }
 
-// Requests a certificate and installs it.
-Result<Membership> ask(const std::string& gateway, const std::string& data_dir,
-                       bool shows_certificate, const Certificate& authority, const NodeKey& key,
-                       const json& body) {
-  DUNLIN_ASSIGN(const Trust trust, Trust::make(authority));
-  httplib::Client client = client_of(gateway, shows_certificate ? data_dir : "");
-  trust.give(client);
-  const httplib::Result answer = client.Post("/v1/enrol", body.dump(), "application/json");
-  if (!answer) return unreached(gateway, answer);
-  if (answer->status != 200) return refused(*answer);
-  Result<Membership> issued = read_answer(answer->body, authority, key.public_key());
-  if (!issued.ok()) return {issued.error().code, gateway + ": " + issued.error().context};
+HostPort server_in(const std::string& url) {
+  return HostPort::parse(url.substr(url.rfind('/') + 1)).value_or(HostPort());
+}
+
+// Requests a certificate and installs it. The authority names each server by one host, which this
+// node may not reach. So `adapt` may replace the addresses, knowing all hosts of the gateway.
+using AdaptAddresses = std::function<void(security::Addresses&, const std::vector<std::string>&)>;
+Result<Membership> ask(const GatewayCall& call, const ProxySettings& proxies,
+                       const std::string& data_dir, const NodeKey& key,
+                       const AdaptAddresses& adapt) {
+  DUNLIN_ASSIGN(const GatewayCall::Answer answer, call.send(proxies));
+  if (answer.status != 200) return refusal_of_gateway(answer);
+  Result<Membership> issued = read_answer(answer.body, *call.authority, key.public_key());
+  if (!issued.ok()) return {issued.error().code, call.gateway + ": " + issued.error().context};
   DUNLIN_ASSIGN(std::string key_pem, key.to_pem());
   security::Bundle bundle{*std::move(issued), std::move(key_pem)};
-  std::string& next = bundle.membership.addresses.gateway;
-  if (next.empty()) next = gateway;
+  adapt(bundle.membership.addresses, answer.hosts);
   DUNLIN_TRY(security::install(bundle, data_dir));
   return bundle.membership;
+}
+
+void use_host_for_broker(const std::string& gateway, security::Addresses& addresses) {
+  addresses.broker = "mqtts://" + server_in(gateway).bracketed() + ":" +
+                     std::to_string(server_in(addresses.broker).port.value_or(8883));
+}
+
+std::string renewal_body(const std::string& request, const Certificate& certificate) {
+  return json{{"request", request}, {"certificate", certificate.to_pem()}}.dump();
+}
+
+// Sends a request to the first address of the token that leads to the right gateway.
+Result<Membership> ask_any(const security::Token& token, const std::string& body,
+                           const ProxySettings& proxies, const std::string& data_dir,
+                           const NodeKey& key) {
+  Error all{Errc::not_connected, ""};
+  for (const std::string& gateway : token.gateways) {
+    const auto adapt = [&](security::Addresses& addresses, const std::vector<std::string>&) {
+      addresses.gateway = gateway;
+      for (const std::string& each : token.gateways) {
+        if (server_in(each).host == server_in(addresses.broker).host)
+          use_host_for_broker(gateway, addresses);
+      }
+    };
+    const Result<Certificate> authority = fetch_authority(gateway, token.authority, proxies);
+    Result<Membership> joined = authority.ok() ? ask({gateway, "/v1/enrol", body, &*authority},
+                                                     proxies, data_dir, key, adapt)
+                                               : authority.error();
+    if (joined.ok() || joined.error().reason == kGatewayAnswered) return joined;
+    if (joined.error().code != Errc::not_connected) all.code = joined.error().code;
+    all.context += (all.context.empty() ? "" : "; ") + joined.error().context;
+  }
+  if (all.code == Errc::not_connected && proxies.https_proxy.empty())
+    all.context += "; check the server and its firewall, or name a proxy with --proxy";
+  return all;
 }
 
 }  // namespace
@@ -147,35 +156,41 @@ Result<Membership> read_answer(std::string_view body, const Certificate& authori
                     {text_of(signed_by_it, "broker"), text_of(signed_by_it, "gateway")}};
 }
 
-Result<Membership> enrol(const security::Token& token, const std::string& data_dir, UtcMicros now) {
+Result<Membership> enrol(const security::Token& token, const std::string& data_dir, UtcMicros now,
+                         const Applicant& applicant, const ProxySettings& proxies) {
   DUNLIN_TRY(storage::refuse_older_data(data_dir));
   const Result<std::optional<Membership>> there = security::load_membership(data_dir);
   // `not_found` means that some membership files are missing, perhaps after an interrupted
   // enrolment. Continue, because enrolling restores them.
   if (!there.ok() && there.error().code != Errc::not_found) return there.error();
   const bool member = there.ok() && *there && (*there)->authority.node() == token.authority;
-  if (member && (*there)->certificate.validity().until >= now) return **there;
+  const bool valid = member && (*there)->certificate.validity().until >= now;
   if (!member && there.ok() && *there)
     return {Errc::exists,
-            data_dir + " belongs to a member of the fleet " + (*there)->authority.common_name()};
+            "this node is a member of another fleet, " + (*there)->authority.common_name() +
+                "; to leave it, stop the node and move the contents of its data directory away"};
   std::error_code failed;
   std::filesystem::create_directories(data_dir, failed);
   if (failed) return {Errc::io, "cannot create " + data_dir + ": " + failed.message()};
   DUNLIN_ASSIGN(const std::unique_ptr<NodeKey> key,
                 NodeKey::load_or_create(security::key_file(data_dir)));
   DUNLIN_ASSIGN(const std::string request, make_request(*key, key->node().to_string()));
-  DUNLIN_ASSIGN(const Certificate authority, fetch_authority(token.gateway, token.authority));
-  return ask(token.gateway, data_dir, /*shows_certificate=*/false, authority, *key,
-             {{"request", request},
-              {"token", token.id},
-              {"proof", to_hex(security::prove(token.secret, request))}});
+  if (valid) {
+    Result<Membership> renewed =
+        ask_any(token, renewal_body(request, (*there)->certificate), proxies, data_dir, *key);
+    // The token still helps if our clock is behind, or if a restored authority has forgotten us.
+    if (renewed.ok() || renewed.error().code != Errc::untrusted) return renewed;
+  }
+  const std::string body = join_request(token, request, applicant.name, applicant.hosts);
+  return ask_any(token, body, proxies, data_dir, *key);
 }
 
-Result<Membership> renew(const std::string& data_dir, const std::string& gateway, UtcMicros now) {
+Result<Membership> renew(const std::string& data_dir, const std::string& gateway, UtcMicros now,
+                         const ProxySettings& proxies) {
   DUNLIN_TRY(storage::refuse_older_data(data_dir));
   DUNLIN_ASSIGN(const std::optional<Membership> there, security::load_membership(data_dir));
   if (!there)
-    return {Errc::not_found, data_dir + " has no certificate to renew; use `dunlin enrol` first"};
+    return {Errc::not_found, data_dir + " has no certificate to renew; use `dunlin join` first"};
   const std::string& asked = gateway.empty() ? there->addresses.gateway : gateway;
   if (asked.empty())
     return {Errc::invalid_argument,
@@ -183,9 +198,25 @@ Result<Membership> renew(const std::string& data_dir, const std::string& gateway
   DUNLIN_ASSIGN(const std::string pem, security::read_private_file(security::key_file(data_dir)));
   DUNLIN_ASSIGN(const std::unique_ptr<NodeKey> key, NodeKey::from_pem(pem));
   DUNLIN_ASSIGN(const std::string request, make_request(*key, key->node().to_string()));
-  // Do not present an expired certificate: TLS would refuse the connection without a useful error.
-  const bool shows = there->certificate.validity().until >= now;
-  return ask(asked, data_dir, shows, there->authority, *key, {{"request", request}});
+  const auto adapt = [&](security::Addresses& addresses, const std::vector<std::string>& hosts) {
+    const auto is_same_machine = [&](const std::string& url) {
+      return std::ranges::count(hosts, server_in(url).host) > 0;
+    };
+    if (is_same_machine(addresses.broker) && is_same_machine(there->addresses.broker))
+      use_host_for_broker(there->addresses.broker, addresses);
+    if (addresses.gateway.empty() || is_same_machine(addresses.gateway)) addresses.gateway = asked;
+  };
+  GatewayCall call{asked, "/v1/enrol", renewal_body(request, there->certificate),
+                   &there->authority};
+  // TLS refuses an expired certificate without a useful error, and our clock may not show that it
+  // has expired. So the second attempt presents none.
+  if (there->certificate.validity().until >= now) {
+    call.member = data_dir;
+    Result<Membership> renewed = ask(call, proxies, data_dir, *key, adapt);
+    if (renewed.ok() || renewed.error().reason == kGatewayAnswered) return renewed;
+    call.member.clear();
+  }
+  return ask(call, proxies, data_dir, *key, adapt);
 }
 
 }  // namespace dunlin::cli

@@ -3,6 +3,7 @@
 #include <string>
 #include <string_view>
 
+#include "common/node/transport/mqtt/proxy.h"
 #include "common/security/bundle.h"
 #include "common/security/token.h"
 
@@ -21,22 +22,31 @@ Result<security::Membership> read_answer(std::string_view body,
                                          const security::Certificate& authority,
                                          ByteView public_key);
 
+// What a node asks for when it enrols.
+struct Applicant {
+  std::string name = {};                // a token with a name overrides it
+  std::vector<std::string> hosts = {};  // the names under which a gateway serves HTTPS
+};
+
 // Enrols this device (docs/reference/http.md, POST /v1/enrol). Generates the device's key in the
 // data directory; the key never leaves the device. The token names the fleet's authority. So this
 // function fetches the authority's certificate from the gateway, compares it with the token, and
 // then uses it to authenticate the gateway over TLS.
 //
-// A device that already has a valid certificate of this fleet keeps it. A device whose certificate
-// has expired needs a new token. Errors: `exists` when the data directory belongs to another fleet;
-// `untrusted` when the gateway is not of this fleet, or refuses; `io` when it is unreachable, so
-// try again.
+// Tries the token's addresses in turn. The node keeps the host that worked for renewals, and for
+// the broker if that runs on the same machine. A member with a valid certificate does not use up
+// the token. It asks for a renewal, which also tells it new addresses, or that it is revoked.
+//
+// Errors: `exists` when the data directory belongs to another fleet; `untrusted` when the gateway
+// is not of this fleet, or refuses; `not_connected` when it is unreachable or busy, so try again.
 Result<security::Membership> enrol(const security::Token& token, const std::string& data_dir,
-                                   UtcMicros now);
+                                   UtcMicros now, const Applicant& applicant = {},
+                                   const ProxySettings& proxies = {});
 
 // Renews a member's certificate, authenticating with the current one. If `gateway` is "", asks the
 // gateway that the bundle or token named. The gateway may return the same certificate if it is far
 // from expiry.
 Result<security::Membership> renew(const std::string& data_dir, const std::string& gateway,
-                                   UtcMicros now);
+                                   UtcMicros now, const ProxySettings& proxies = {});
 
 }  // namespace dunlin::cli

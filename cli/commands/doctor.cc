@@ -14,6 +14,7 @@
 #include "common/ingest/formats/format_table.h"
 #include "common/node/daemon/node_config.h"
 #include "common/node/daemon/print_sql.h"
+#include "common/node/transport/mqtt/proxy.h"
 #include "common/storage/file_version.h"
 
 namespace dunlin::cli {
@@ -171,6 +172,7 @@ class Examination {
     TransportOptions how = config_->database.transport;
     how.url = config_->database.broker_url;
     if (config_->bundle) how.ca_file = how.cert_file = how.key_file = config_->bundle_file;
+    ProxySettings::use_folder(node_.data_dir);
     const Result<void> reached = try_broker(how);
     if (reached.ok()) return say("broker", "ok", "The broker accepts this node.");
     say("broker", "failed", reached.error().context,
@@ -245,7 +247,7 @@ class Examination {
     if (valid.until == 0)
       return say("certificate", "warning",
                  "The node has none, so anyone who reaches the broker can join.",
-                 "That is fine on one machine. For more, begin with `dunlin fleet init`.");
+                 "That is fine on one machine. For more, begin with `dunlin server`.");
     const std::string period = "The certificate is valid until " + day_of(valid.until) + ".";
     if (valid.from > utc_now())
       return say("certificate", "failed",
@@ -253,7 +255,8 @@ class Examination {
                  "Check the clock.");
     if (valid.until < utc_now())
       return say("certificate", "failed", "The certificate expired on " + day_of(valid.until) + ".",
-                 "Run `dunlin device renew` on its bundle, and copy the bundle to the node.");
+                 "Check the clock. Then run `dunlin device readmit` on the server, or renew the "
+                 "node's bundle.");
     if (valid.until < utc_now() + 21 * kUtcDay)
       return say("certificate", "warning", period, "Run `dunlin renew`.");
     say("certificate", "ok", period);

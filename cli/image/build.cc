@@ -97,6 +97,8 @@ class Build {
       DUNLIN_ASSIGN(token_, read_file(options_.token));
       DUNLIN_ASSIGN(const security::Token token,
                     security::read_token(token_.substr(0, token_.find('\n'))));
+      if (token.role != "agent")
+        return {Errc::invalid_argument, "an image needs a token for devices, not for a gateway"};
       owner_ = token.id;
     }
     return {};

@@ -8,7 +8,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <cctype>
 #include <cerrno>
+#include <map>
+#include <mutex>
 #include <string_view>
 #include <system_error>
 #include <utility>
@@ -20,6 +23,14 @@ namespace dunlin {
 namespace {
 
 constexpr int kEndsWithinMs = 100;  // time that a program gets to exit after a signal
+
+std::mutex hidden_variables_mutex;
+// Maps each hidden NAME=value to its original. The environment points to the keys until the process
+// ends, so the map is never destroyed.
+std::map<std::string, std::string>& hidden_variables() {
+  static auto* const hidden = new std::map<std::string, std::string>;
+  return *hidden;
+}
 
 struct Pipe {
   FileDescriptor out, in;
@@ -50,8 +61,32 @@ std::string in_words(const siginfo_t& info) {
 
 std::vector<std::string> own_environment() {
   std::vector<std::string> all;
-  for (char** each = environ; *each != nullptr; ++each) all.emplace_back(*each);
+  const std::lock_guard lock(hidden_variables_mutex);
+  for (char** each = environ; each != nullptr && *each != nullptr; ++each) {
+    all.emplace_back(*each);
+    for (const auto& [renamed, original] : hidden_variables()) {
+      if (*each == renamed.c_str()) all.back() = original;
+    }
+  }
   return all;
+}
+
+std::string own_variable(const std::string& name) {
+  for (const std::string& each : own_environment()) {
+    if (each.starts_with(name + "=")) return each.substr(name.size() + 1);
+  }
+  return "";
+}
+
+void hide_variable(const std::string& name) {
+  const std::lock_guard lock(hidden_variables_mutex);
+  for (char** each = environ; each != nullptr && *each != nullptr; ++each) {
+    std::string renamed = *each;
+    if (!renamed.starts_with(name + "=")) continue;
+    for (std::size_t i = 0; i < name.size(); ++i)
+      renamed[i] = static_cast<char>(std::toupper(name[i]));
+    *each = const_cast<char*>(hidden_variables().emplace(renamed, *each).first->first.c_str());
+  }
 }
 
 std::vector<char*> c_strings(const std::vector<std::string>& texts) {

@@ -25,6 +25,11 @@ struct Spawn {
 Result<pid_t> spawn(const Spawn& how);
 // Returns the variables of this process, as NAME=value.
 std::vector<std::string> own_environment();
+// Returns the value of one of them, or "".
+std::string own_variable(const std::string& name);
+// Hides a variable from a library by putting its name in upper case. The two functions above still
+// return the original, so children get it. Safe while other threads call getenv().
+void hide_variable(const std::string& name);
 // Returns pointers to the texts and a null pointer, as exec() wants them.
 std::vector<char*> c_strings(const std::vector<std::string>& texts);
 

@@ -25,6 +25,7 @@
 #include "common/node/node.h"
 #include "common/node/topics.h"
 #include "common/node/transport/mqtt/broker_url.h"
+#include "common/node/transport/mqtt/proxy.h"
 #include "common/query/query.h"
 #include "common/security/bundle.h"
 #include "common/security/keys.h"
@@ -328,6 +329,7 @@ Result<std::unique_ptr<Transport>> connect(const DatabaseOptions& options, const
                          : options.link.paced()          ? std::chrono::hours(18)
                                                          : std::chrono::seconds(270);
   transport.seed = security::random_u64();
+  ProxySettings::use_folder(options.data_dir);
   return make_transport(std::move(transport));
 }
 

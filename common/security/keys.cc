@@ -133,7 +133,7 @@ Result<std::unique_ptr<NodeKey>> NodeKey::load_or_create(const std::string& path
   DUNLIN_ASSIGN(std::unique_ptr<NodeKey> key, generate());
   DUNLIN_ASSIGN(const std::string pem, key->to_pem());
   const Result<void> created = create_private_file(path, pem);
-  // Another process created the key first. The agent and `dunlin enrol` may start together.
+  // Another process created the key first. The agent and `dunlin join` may start together.
   if (!created.ok() && created.error().code == Errc::exists) return load_or_create(path);
   DUNLIN_TRY(created);
   return key;

@@ -13,18 +13,17 @@ TEST_F(Firmware, DeviceWithoutABundleEnrolsWithAToken) {
   begin("qemu-arm64");
   if (IsSkipped() || HasFatalFailure()) return;
   ChildProcess issuer;
-  const std::uint16_t issuer_port = free_port();
-  issuer = ChildProcess::start({.program = built_program("dunlin"),
-                                .args = {"fleet", "serve", "--dir", folder_.file("fleet"),
-                                         "--listen", "127.0.0.1:" + std::to_string(issuer_port)},
-                                .env = {},
-                                .output_file = folder_.file("issuer.log")})
+  const std::string socket = folder_.file("authority.sock");
+  issuer = ChildProcess::start(
+               {.program = built_program("dunlin"),
+                .args = {"fleet", "serve", "--dir", folder_.file("fleet"), "--socket", socket},
+                .env = {},
+                .output_file = folder_.file("issuer.log")})
                .value();
-  ASSERT_TRUE(eventually([&] { return accepts_connections(issuer_port); }));
+  ASSERT_TRUE(eventually([&] { return std::filesystem::exists(socket); }));
   ASSERT_EQ(gateway_->stop(), 0);
   gateway_->configure([&](Member::Options& options) {
-    options.more = "[https]\nlisten = \"127.0.0.1:0\"\n[enrol]\nissuer = \"http://127.0.0.1:" +
-                   std::to_string(issuer_port) + "\"\n";
+    options.more = "[https]\nlisten = \"127.0.0.1:0\"\n[authority]\nsocket = \"" + socket + "\"\n";
   });
   DUNLIN_ASSERT_OK(gateway_->start());
   const int port = gateway_->events("started").back()["https_port"];

@@ -28,21 +28,24 @@ class Enrolment : public Membership {
                         .gateway = true,
                         .broker_url = url(),
                         .node_keys = "bundle = \"" + bundle("front") + "\"\ncells = [\"north\"]\n",
-                        .more = "[https]\nlisten = \"127.0.0.1:0\"\n[enrol]\nissuer = \"" +
-                                issuer_url() + "\"\n"});
+                        .more = "[https]\nlisten = \"127.0.0.1:0\"\n[authority]\nsocket = \"" +
+                                issuer_socket() + "\"\n"});
     DUNLIN_ASSERT_OK(front_->start());
     const int port = front_->events("started").back()["https_port"];
     gateway_ = "https://localhost:" + std::to_string(port);
   }
-  std::string issuer_url() const { return "http://127.0.0.1:" + std::to_string(issuer_port_); }
+  std::string issuer_socket() const { return folder_.file("authority.sock"); }
   void start_issuer() {
-    issuer_ = ChildProcess::start({.program = test::built_program("dunlin"),
-                                   .args = {"fleet", "serve", "--dir", fleet_, "--listen",
-                                            "127.0.0.1:" + std::to_string(issuer_port_)},
-                                   .env = {},
-                                   .output_file = folder_.file("issuer.log")})
+    std::filesystem::remove(folder_.file("issuer.log"));
+    issuer_ = ChildProcess::start(
+                  {.program = test::built_program("dunlin"),
+                   .args = {"fleet", "serve", "--dir", fleet_, "--socket", issuer_socket()},
+                   .env = {},
+                   .output_file = folder_.file("issuer.log")})
                   .value();
-    ASSERT_TRUE(test::eventually([&] { return test::accepts_connections(issuer_port_); }));
+    ASSERT_TRUE(test::eventually([&] {
+      return read_file(folder_.file("issuer.log")).find("event=started") != std::string::npos;
+    }));
   }
   // Writes a token for a device of this name into a file.
   std::string invite(const std::string& name) {
@@ -64,8 +67,8 @@ class Enrolment : public Membership {
   }
   int enrol(const std::string& token_file, const std::string& data_dir,
             std::vector<std::string> environment = {}) {
-    return run({"enrol", "--token-file", token_file, "--data-dir", data_dir}, said(),
-               std::move(environment));
+    return run({"join", "--timeout", "0s", "--token-file", token_file, "--data-dir", data_dir},
+               said(), std::move(environment));
   }
   std::string said() const { return folder_.file("said"); }
   std::string data(const std::string& name) const { return folder_.file(name + "-data"); }
@@ -77,7 +80,6 @@ class Enrolment : public Membership {
                             .environment = std::move(environment)});
   }
 
-  std::uint16_t issuer_port_ = test::free_port();
   ChildProcess issuer_;
   std::unique_ptr<Member> front_;
   std::string gateway_;
@@ -93,7 +95,7 @@ TEST_F(Enrolment, ATokenIsAllThatADeviceNeeds) {
   // The same device may use the token again, and no other device may.
   EXPECT_EQ(enrol(token, data("late")), 0) << read_file(said());
   for (int again = 0; again < 2; ++again) EXPECT_NE(enrol(token, data("other")), 0);
-  EXPECT_NE(read_file(said()).find("409 exists"), std::string::npos) << read_file(said());
+  EXPECT_NE(read_file(said()).find("token_used_up"), std::string::npos) << read_file(said());
   const std::string key = read_file(data("late") + "/node.key");
   ASSERT_NE(key.find("PRIVATE KEY"), std::string::npos);
   const std::string secret = to_hex(security::read_token(read_file(token))->secret);
@@ -140,22 +142,22 @@ TEST_F(Enrolment, ADeviceWithoutAClockEnrolsAndConnects) {
 }
 
 TEST_F(Enrolment, DeviceTrustsOnlyTheAuthorityOfItsToken) {
-  const std::string token = read_file(invite("late"));
+  const std::string file = invite("late");
+  const security::Token token = security::read_token(read_file(file)).value();
   // Enrolment must fail if the token names another fleet's authority, a host name that is not in
   // the gateway's certificate, or an address without a server.
-  std::string foreign = token;
-  foreign[foreign.find('#') + 1] ^= 1;
-  const std::string port = gateway_.substr(gateway_.rfind(':'));
-  const std::string other_name = "https://127.0.0.1" + port + token.substr(token.find('#'));
-  const std::string nobody =
-      "https://localhost:" + std::to_string(test::free_port()) + token.substr(token.find('#'));
-  for (const std::string& text : {foreign, other_name, nobody}) {
-    EXPECT_EQ(enrol(folder_.write("bad.token", text), data("late")), 1) << text;
+  security::Token foreign = token, other_name = token, nobody = token;
+  foreign.authority.bytes[0] ^= 1;
+  other_name.gateways = {"https://127.0.0.1" + gateway_.substr(gateway_.rfind(':'))};
+  nobody.gateways = {"https://localhost:" + std::to_string(test::free_port())};
+  for (const auto& [bad, cause] : {std::pair{foreign, "another authority"},
+                                   {other_name, "lacks this host"},
+                                   {nobody, "cannot connect to https://"}}) {
+    EXPECT_EQ(enrol(folder_.write("bad.token", security::write_token(bad)), data("late")), 1);
+    EXPECT_THAT(read_file(said()), testing::HasSubstr(cause));
     EXPECT_FALSE(std::filesystem::exists(data("late") + "/node.crt"));
   }
-  EXPECT_NE(read_file(said()).find("cannot connect to https://"), std::string::npos)
-      << read_file(said());
-  EXPECT_EQ(enrol(folder_.write("good.token", token), data("late")), 0) << read_file(said());
+  EXPECT_EQ(enrol(file, data("late")), 0) << read_file(said());
 }
 
 TEST_F(Enrolment, FailsUntilTheIssuerIsReachable) {
@@ -163,7 +165,7 @@ TEST_F(Enrolment, FailsUntilTheIssuerIsReachable) {
   issuer_.kill(SIGKILL);
   ASSERT_TRUE(issuer_.wait(std::chrono::seconds(5)));
   EXPECT_EQ(enrol(token, data("late")), 1);
-  EXPECT_NE(read_file(said()).find("issuer_not_reached"), std::string::npos) << read_file(said());
+  EXPECT_NE(read_file(said()).find("HTTP 503"), std::string::npos) << read_file(said());
   const std::string key = read_file(data("late") + "/node.key");
   start_issuer();
   EXPECT_EQ(enrol(token, data("late")), 0) << read_file(said());
@@ -208,6 +210,20 @@ TEST_F(Enrolment, CommandRenewsABundleFile) {
   EXPECT_EQ(dunlin({"device", "revoke", "brief", "--invalidate-all"}), 0);
   EXPECT_EQ(dunlin({"device", "renew", bundle("brief")}), 1);
   EXPECT_EQ(read_file(bundle("brief")), first);
+}
+
+TEST_F(Enrolment, AnAgentRenewsItsCertificateByItself) {
+  ASSERT_EQ(dunlin({"device", "add", "brief", "--cell", "north", "--days", "1", "--out",
+                    bundle("brief")}),
+            0);
+  security::Bundle first = security::read_bundle(read_file(bundle("brief"))).value();
+  first.membership.addresses.gateway = gateway_;
+  DUNLIN_ASSERT_OK(security::install(first, data("brief")));
+  Member brief = enrolled("brief");
+  DUNLIN_ASSERT_OK(brief.start());
+  ASSERT_TRUE(test::eventually([&] { return brief.events("started").size() == 2; })) << brief.log();
+  EXPECT_GT(security::load_membership(data("brief")).value()->certificate.validity().until,
+            first.membership.certificate.validity().until);
 }
 
 // The agent uses a new certificate from its next connection on, without a restart.

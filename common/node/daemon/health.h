@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "common/node/daemon/node_config.h"
 #include "common/node/local_socket.h"
 #include "common/node/node_view.h"
 
@@ -17,7 +18,7 @@ class HealthSocket {
   int fd() const { return socket_.fd(); }  // readable when a client connects
   // Serves one client. Waits for the node's event loop, so that a hung node fails the check.
   // `warning` is included in the reply if the broker is connected.
-  void answer(node::NodeView& node, const std::string& warning) const;
+  void answer(node::NodeView& node, const NodeConfig& config, const std::string& warning) const;
 
  private:
   explicit HealthSocket(node::LocalSocket socket) : socket_(std::move(socket)) {}
@@ -31,6 +32,11 @@ struct Health {
   std::string broker_reason = {};      // why the broker is not connected, or else a warning
   std::uint64_t readings_refused = 0;  // readings refused since the program started
   bool broker_configured = true;
+  bool member = false;  // the node runs with a certificate of a fleet
+  // Only such an agent tells the rest.
+  bool hears_gateway = false;       // or it has connected, and rests until its next send
+  bool awaits_ack = false;          // it has sent entries that no gateway has acknowledged
+  std::uint64_t acked_entries = 0;  // its entries with readings that gateways have stored
 };
 
 // Queries the health of the node that uses `data_dir`. Returns `closed` if it is not running, or

@@ -25,6 +25,7 @@
 #include "common/node/daemon/ack_watch.h"
 #include "common/node/daemon/health.h"
 #include "common/node/daemon/print_sql.h"
+#include "common/node/daemon/renewal.h"
 #include "common/node/daemon/service_manager.h"
 #include "common/node/node.h"
 #include "common/query/inspect.h"
@@ -174,7 +175,7 @@ int restart(char** argv) {
   if (program.ends_with(kReplaced)) program.resize(program.size() - kReplaced.size());
   // In an archive for any Linux, /proc/self/exe is only the loader, and a script starts it.
   if (const char* const launcher = std::getenv("DUNLIN_LAUNCHER")) program = launcher;
-  ::execv(program.c_str(), argv);
+  ::execve(program.c_str(), argv, c_strings(own_environment()).data());
   return fail_to_start({Errc::io, "cannot restart " + program + ": " + last_os_error()});
 }
 
@@ -318,6 +319,9 @@ void serve_until(const std::stop_token& stop, node::NodeView& node, const NodeCo
                             "former one. It would not start again.",
                             "Run `dunlin doctor` on the node, correct the errors, and reload."});
   });
+  Renewal renewal(config, node);
+  const std::size_t renewing = chores.size();
+  chores.push_back({{}, [&] { chores[renewing].every = renewal.work(); }});
   if (hooks.work) chores.push_back({{}, [&] { chores.back().every = hooks.work(); }});
   const Result<HealthSocket> health = HealthSocket::listen(data_dir);
   if (!health.ok()) log::warn("no_healthcheck", {{"error", health.error().message()}});
@@ -343,7 +347,7 @@ void serve_until(const std::stop_token& stop, node::NodeView& node, const NodeCo
                        {hooks.wake_fd, POLLIN, 0}};
     if (::poll(polled, std::size(polled), wait_ms) <= 0) continue;
     if (polled[3].revents != 0) chores.back().at = Clock::now();
-    if (polled[1].revents != 0) health->answer(node, acks.warning());
+    if (polled[1].revents != 0) health->answer(node, config, acks.warning());
     if (polled[2].revents != 0 && hand_over(*commands, hooks)) unanswered = -1;
   }
 }

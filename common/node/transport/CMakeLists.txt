@@ -7,6 +7,7 @@ dunlin_library(transport COLD
     mqtt/diagnosis.cc
     mqtt/mqtt_session.cc
     mqtt/mqtt_transport.cc
+    mqtt/proxy.cc
     mqtt/tcp_sockets.cc
   DEPS dunlin::base
   PRIVATE_DEPS PahoMqttCpp::paho-mqttpp3 OpenSSL::SSL)

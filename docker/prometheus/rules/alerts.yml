@@ -99,8 +99,8 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: >-
-            Run `dunlin renew` on the gateway, or enable dunlin-renew@gateway.timer. This needs a gateway with
-            [https] and [enrol], and `dunlin fleet serve`. The broker refuses an expired certificate.
+            The gateway renews it through the fleet's server, and `dunlin status` says why that fails.
+            Without a server, renew its bundle. The broker refuses an expired certificate.
 
   - name: dunlin-replication
     rules:
@@ -242,5 +242,5 @@ groups:
         annotations:
           summary: "The certificate of {{ or $labels.name $labels.node }} expires in {{ $value | humanizeDuration }}"
           description: >-
-            Run `dunlin renew` on the node, or enable dunlin-renew@agent.timer. This needs a gateway with
-            [https] and [enrol], and `dunlin fleet serve`. The broker refuses an expired certificate.
+            The node renews it through the fleet's server, and `dunlin status` says why that fails.
+            Without a server, renew its bundle. The broker refuses an expired certificate.

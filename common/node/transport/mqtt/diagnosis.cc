@@ -1,7 +1,6 @@
 #include "common/node/transport/mqtt/diagnosis.h"
 
 #include <arpa/inet.h>
-#include <netdb.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
@@ -16,6 +15,7 @@
 #include "common/base/owned.h"
 #include "common/base/stop_event.h"
 #include "common/node/transport/mqtt/broker_role.h"
+#include "common/node/transport/mqtt/proxy.h"
 
 namespace dunlin {
 
@@ -61,40 +61,16 @@ Context make_context() {
   return Context(SSL_CTX_new(TLS_client_method()));
 }
 
-// Returns a connected socket, or the error of TCP.
-Result<FileDescriptor> connect_to(const addrinfo& address) {
-  FileDescriptor fd(::socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
-  ::setsockopt(fd.get(), SOL_SOCKET, SO_SNDTIMEO, &kTimeout,
-               sizeof kTimeout);  // the send timeout also limits connect()
-  if (::connect(fd.get(), address.ai_addr, address.ai_addrlen) == 0) return fd;
-  return {Errc::not_connected, errno == EINPROGRESS ? "no answer" : std::strerror(errno)};
-}
-
-Result<FileDescriptor> connect_to(const BrokerUrl& url, LinkMeter& meter) {
-  meter.add(lookup_bytes(url));
-  const std::string& host = url.host;
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_STREAM;
-  addrinfo* found = nullptr;
-  if (const int code =
-          ::getaddrinfo(host.c_str(), std::to_string(url.port).c_str(), &hints, &found))
-    return {Errc::not_connected, ::gai_strerror(code)};
-  const Owned<addrinfo, ::freeaddrinfo> addresses(found);
-  Result<FileDescriptor> connected{Errc::not_connected, "no address"};
-  for (const addrinfo* each = found; each != nullptr && !connected.ok(); each = each->ai_next) {
-    connected = connect_to(*each);
-    if (!connected.ok()) meter.add(kFailedConnectBytes);
-  }
-  return connected;
-}
-
 Error handshake_fault(SSL* session, const std::string& host) {
   const long verdict = SSL_get_verify_result(session);
   if (verdict == X509_V_ERR_HOSTNAME_MISMATCH || verdict == X509_V_ERR_IP_ADDRESS_MISMATCH)
     return {Errc::untrusted, "the broker's certificate does not name " + host};
+  const bool dated =
+      verdict == X509_V_ERR_CERT_HAS_EXPIRED || verdict == X509_V_ERR_CERT_NOT_YET_VALID;
   if (verdict != X509_V_OK)
     return {Errc::untrusted, std::string("the broker's certificate is not accepted: ") +
-                                 X509_verify_cert_error_string(verdict)};
+                                 X509_verify_cert_error_string(verdict) +
+                                 (dated ? "; check this machine's clock" : "")};
   const std::string why = last_error();
   return {Errc::not_connected, "the port does not speak TLS; use mqtt:// if it is a plain one" +
                                    (why.empty() ? "" : ": " + why)};
@@ -153,15 +129,21 @@ Error explain_failure(const BrokerUrl& url, const TransportOptions& options, Lin
   const auto at_broker = [&](const Error& error) {
     return Error{error.code, url.address() + ": " + error.context};
   };
-  const Result<FileDescriptor> socket = connect_to(url, meter);
-  if (!socket.ok()) return at_broker(socket.error());
+  const HostPort broker{url.host, url.port};
+  DUNLIN_ASSIGN(const std::optional<Proxy> proxy, ProxySettings::current().choose(broker, url.tls));
+  int failed = 0;
+  const Result<FileDescriptor> socket =
+      dial(broker, proxy, std::chrono::seconds(kTimeout.tv_sec), &failed);
+  meter.add(lookup_bytes(url) + static_cast<std::uint64_t>(failed) * kFailedConnectBytes);
+  if (!socket.ok()) return at_broker({Errc::not_connected, socket.error().context});
   meter.watch(socket->get());
-  const Error cause =
+  Error cause =
       url.tls
           ? explain_tls(url, options, socket->get())
           : Error{Errc::not_connected,
                   "the port accepts connections, but does not speak MQTT; it may need mqtts://"};
   meter.release();
+  if (proxy) cause.context += " (through the proxy " + proxy->address() + ")";
   return at_broker(cause);
 }
 

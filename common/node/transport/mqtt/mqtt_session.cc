@@ -7,6 +7,7 @@
 #include <thread>
 #include <utility>
 
+#include "common/base/child_program.h"
 #include "common/base/wall_clock.h"
 #include "common/node/transport/mqtt/broker_role.h"
 #include "common/node/transport/mqtt/diagnosis.h"
@@ -124,6 +125,9 @@ Result<void> MqttSession::connect(const std::vector<Transport::Subscription>& su
     const bool answered = connected_ || (!opened.ok() && opened.error().code != Errc::io);
     if (client_ && !metered_ && answered)
       meter_.add(url_.tls ? kTlsConnectBytes : kPlainConnectBytes);
+    if (!opened.ok() && proxy_)
+      return {opened.error().code,
+              opened.error().context + " (through the proxy " + proxy_->address() + ")"};
     DUNLIN_TRY(opened);
     return subscribe(subscriptions);
   } catch (const std::exception& exception) {
@@ -153,10 +157,15 @@ Result<void> MqttSession::open(const Will& will, std::chrono::seconds& keep_aliv
       return {Errc::closed, "stopped"};
     }
   }
-  const std::vector<std::uint16_t> others = local_ports_to(url_.port);
+  DUNLIN_ASSIGN(proxy_, ProxySettings::current().choose({url_.host, url_.port}, url_.tls));
+  if (proxy_ && url_.host.find(':') != url_.host.npos)  // Paho would omit the closing bracket
+    return {Errc::config, url_.address() + ": use a host name in place of an IPv6 address"};
+  // Paho reads these variables itself, ignores no_proxy, and has no option against that.
+  for (const char* const name : {"http_proxy", "https_proxy"}) hide_variable(name);
+  const std::vector<std::uint16_t> others = local_ports_to(peer_port());
 
   std::optional<BrokerRoleCheck> role;
-  if (url_.tls) role.emplace(url_.port);
+  if (url_.tls) role.emplace(peer_port());
   initialise_paho();
   client_ = std::make_unique<mqtt::async_client>((url_.tls ? "ssl://" : "tcp://") + url_.address(),
                                                  options_.client_id,
@@ -220,7 +229,7 @@ Result<void> MqttSession::open(const Will& will, std::chrono::seconds& keep_aliv
 
 void MqttSession::find_socket(const std::vector<std::uint16_t>& known_ports) {
   if (socket_.get() >= 0) return;
-  socket_ = duplicate_socket_to(url_.port, known_ports);
+  socket_ = duplicate_socket_to(peer_port(), known_ports);
   if (socket_.get() < 0) return;
   tune(socket_.get(), options_.in_flight_bytes_max, kReceiveBufferBytes);
   meter_.watch(socket_.get());
@@ -301,6 +310,9 @@ mqtt::connect_options MqttSession::connect_options(const Will& will,
   options.set_keep_alive_interval(keep_alive);
   options.set_connect_timeout(2 * kStepTimeMax);
   options.set_automatic_reconnect(false);
+  // Paho speaks plain HTTP to both proxies, but strips only these prefixes.
+  if (proxy_ && url_.tls) options.set_https_proxy("https://" + proxy_->with_login());
+  if (proxy_ && !url_.tls) options.set_http_proxy("http://" + proxy_->with_login());
   if (!options_.username.empty()) {
     options.set_user_name(options_.username);
     std::string password = options_.password;

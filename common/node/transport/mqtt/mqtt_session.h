@@ -15,6 +15,7 @@
 #include "common/base/time.h"
 #include "common/node/transport/mqtt/broker_url.h"
 #include "common/node/transport/mqtt/link_meter.h"
+#include "common/node/transport/mqtt/proxy.h"
 #include "dunlin/transport.h"
 
 namespace dunlin {
@@ -101,6 +102,8 @@ class MqttSession final : private mqtt::callback {
   void message_arrived(mqtt::const_message_ptr message) override;
 
   Result<void> open(const Will& will, std::chrono::seconds& keep_alive);
+  // Returns the port to which the socket connects.
+  std::uint16_t peer_port() const { return proxy_ ? *proxy_->at.port : url_.port; }
   void find_socket(const std::vector<std::uint16_t>& known_ports);
   void estimate(std::size_t message_bytes);
   Result<void> subscribe(const std::vector<Transport::Subscription>& subscriptions);
@@ -119,6 +122,7 @@ class MqttSession final : private mqtt::callback {
   const BrokerUrl url_;
   TransportEvents& events_;
   LinkMeter& meter_;
+  std::optional<Proxy> proxy_;
   FileDescriptor socket_;             // a duplicate of Paho's socket; none without /proc
   std::atomic<bool> metered_{false};  // the kernel counts the bytes of `socket_`
   std::atomic<bool> idle_{false};     // a NAT may have forgotten the connection

@@ -12,6 +12,7 @@
 
 #include "cli/authority/fleet_folder.h"
 #include "cli/authority/issuer.h"
+#include "cli/authority/join_tokens.h"
 #include "common/security/private_file.h"
 #include "common/web/http/server.h"
 #include "tests/support/temp_dir.h"
@@ -100,14 +101,15 @@ class EnrolTest : public testing::Test {
   EnrolTest() {
     const Fleet fleet = Fleet::create(folder_, {"mountain", {"broker"}}, now_).value();
     root_ = fleet.authority().to_pem();
-    authority_ = fleet.authority().node();
   }
   // Starts a fake gateway with a certificate issued by `by`. Each test supplies the request
   // handler.
-  void serve(Authority& by, const std::string& role = "gateway") {
+  void serve(Authority& by, const std::string& role = "gateway",
+             security::Validity valid = kNoEnd) {
     const auto key = NodeKey::generate().value();
     const security::Member member{by.fleet(), "north", role, "gate"};
-    const Certificate shown = by.issue(key->public_key(), member, kNoEnd, {"localhost"}).value();
+    const Certificate shown =
+        by.issue(key->public_key(), member, valid, {"localhost", "broker"}).value();
     const http::TlsFiles files{write("gate.crt", shown.to_pem()),
                                write("gate.key", key->to_pem().value()),
                                write("gate.ca", by.certificate().to_pem())};
@@ -134,10 +136,9 @@ class EnrolTest : public testing::Test {
     return dir_.file(name);
   }
   security::Token invite() {
-    const security::Token token = security::make_token(gateway_, authority_);
-    const security::Member member{"mountain", "north", "agent", "pond"};
-    EXPECT_TRUE(write_invitation(folder_, token.id, {token.secret, member, now_ + kDay, {}}).ok());
-    return token;
+    Fleet fleet = Fleet::open(folder_, {}).value();
+    const JoinToken plan{.member = {"mountain", "north", "agent", "pond"}, .until = now_ + kDay};
+    return make_join_token(fleet, plan, now_, gateway_).value();
   }
 
   test::TempDir dir_;
@@ -145,7 +146,6 @@ class EnrolTest : public testing::Test {
   UtcMicros now_ = machine_time();
   Issuer issuer_{folder_, 300};
   std::string root_;  // the CA certificate that the fake gateway presents
-  NodeId authority_;
   std::atomic<int> asked_{0};
   Bytes shown_;  // the certificate of the last client
   std::unique_ptr<http::Server> server_;
@@ -162,12 +162,29 @@ TEST_F(EnrolTest, MakesAMember) {
             membership->certificate.der());
 }
 
+TEST_F(EnrolTest, KeepsTheHostThatWorkedAlsoAtRenewals) {
+  Authority authority = own();
+  serve(authority);
+  security::Token token = invite();
+  token.gateways = {"https://127.0.0.1:1", gateway_, "https://broker:1"};
+  const security::Addresses reachable{"mqtts://localhost:8883", gateway_};
+  EXPECT_EQ(enrol(token, data_dir_, now_)->addresses, reachable);
+  EXPECT_EQ(renew(data_dir_, "", now_)->addresses, reachable);
+}
+
+TEST_F(EnrolTest, NamesTheClockIfTheGatewaysCertificateIsNotValidNow) {
+  Authority authority = own();
+  serve(authority, "gateway", {0, now_ - kDay});
+  EXPECT_NE(enrol(invite(), data_dir_, now_).error().context.find("clock"), std::string::npos);
+  EXPECT_EQ(asked_, 0);
+}
+
 TEST_F(EnrolTest, AnExpiredMemberEnrolsAgain) {
   Authority authority = own();
   serve(authority);
-  const Certificate first = enrol(invite(), data_dir_, now_)->certificate;
-  EXPECT_EQ(enrol(invite(), data_dir_, now_)->certificate.der(), first.der());
-  EXPECT_EQ(asked_, 1);
+  const security::Token token = invite();
+  const Certificate first = enrol(token, data_dir_, now_)->certificate;
+  EXPECT_EQ(enrol(token, data_dir_, now_)->certificate.der(), first.der());
   now_ = first.validity().until + kDay;
   const auto again = enrol(invite(), data_dir_, now_);
   ASSERT_TRUE(again.ok()) << again.error().message();

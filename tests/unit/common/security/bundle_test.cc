@@ -51,7 +51,7 @@ TEST_F(BundleTest, MayNameAWirelessNetwork) {
   }
 }
 
-// If an agent and `dunlin enrol` start together, they use the same key.
+// If an agent and `dunlin join` start together, they use the same key.
 TEST_F(BundleTest, AKeyIsMadeOnce) {
   for (int round = 0; round < 10; ++round) {
     const std::string file = folder_.file("node.key" + std::to_string(round));
