@@ -128,10 +128,9 @@ scenario('a list of many alerts is short, and an edit keeps the output', async (
   await control(page, 'Name').fill('hot');
   await shows(page, 'dialog .rule-warning', ['Saving replaces the rule hot: air.t >= 100']);
 
-  await page.route('**/v1/session', (route) => route.fulfill({ json: { may_manage: false } }));
-  await page.reload();
-  await shows(page, '.alert-group li a', ['pond · water']);
-  await shows(page, 'main button', []);
+  const viewer = await browser.signedIn(gateway, { role: 'viewer', path: '#/alerts?rule=dry' });
+  await shows(viewer, '.alert-group li a', ['pond · water']);
+  await shows(viewer, 'main button', []);
 });
 
 // These agents run from no archive, so each fails as soon as it gets the update.
