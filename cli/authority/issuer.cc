@@ -1,225 +1,439 @@
 #include "cli/authority/issuer.h"
 
-#include <pthread.h>
-#include <signal.h>
-
 #include <algorithm>
+#include <filesystem>
 #include <nlohmann/json.hpp>
 #include <optional>
 
-#include "cli/authority/fleet_folder.h"
+#include "cli/authority/revocation.h"
+#include "common/base/data_files.h"
+#include "common/base/host_port.h"
 #include "common/base/telemetry/log.h"
+#include "common/base/units.h"
+#include "common/base/utf8.h"
 #include "common/base/wall_clock.h"
-#include "common/node/transport/mqtt/broker_url.h"
-#include "common/security/private_file.h"
-#include "common/web/http/host.h"
 #include "common/web/http/json_text.h"
-#include "common/web/http/server.h"
 
 namespace dunlin::cli {
 
 namespace {
 
 using nlohmann::json;
-
-std::string path_of(const std::string& folder, const std::string& id) {
-  return folder + "/tokens/" + id + ".json";
-}
-
-bool is_id(const std::string& text) {
-  const auto digit = [](char c) { return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f'); };
-  return text.size() == 16 && std::all_of(text.begin(), text.end(), digit);
-}
-
 using security::Certificate;
+using security::Member;
 
-struct Request {
+// These bound the disk that a hostile gateway or a stolen token can fill.
+constexpr std::int64_t kJoinedMembersMax = 50'000;
+constexpr std::uintmax_t kRevocationBytesMax = 16 << 20;
+
+// ---- enrolment ----
+
+// A request for a certificate.
+struct Application {
   std::string request;  // the certificate signing request, as PEM
-  std::string token;    // id of the enrolment token; "" if a member renews its certificate
-  Hash proof{};
+  std::string name;
+  std::vector<std::string> hosts;
+  bool renews = false;
+  std::optional<JoinToken> token;  // set only if the proof is right
+  std::string shown;               // the present certificate of a node that renews, as PEM
+  // identify_applicant() sets the rest.
+  Bytes public_key;
+  NodeId node;
+  std::optional<Certificate> former;  // ours, although members.db may lack it
 };
 
-Result<Request> read(const std::string& body) {
+// Costs one lookup and one HMAC.
+Result<Application> read_application(MemberStore& store, const std::string& body) {
+  constexpr std::size_t kHostsMax = 16;
   const json read = json::parse(body, nullptr, false);
-  if (text_of(read, "request").empty())
+  Application asked;
+  asked.request = text_of(read, "request");
+  if (asked.request.empty())
     return {Errc::malformed, "the body must be {\"request\": PEM, \"token\": ID, \"proof\": HEX}"};
-  Request asked{text_of(read, "request"), text_of(read, "token")};
-  if (asked.token.empty()) return asked;
-  DUNLIN_ASSIGN(const Bytes proof, from_hex(text_of(read, "proof")));
-  if (proof.size() != asked.proof.size()) return {Errc::malformed, "the proof must have 32 bytes"};
-  std::copy(proof.begin(), proof.end(), asked.proof.begin());
+  asked.shown = text_of(read, "certificate");
+  asked.renews = text_of(read, "token").empty();
+  if (asked.renews) return asked;
+  asked.name = text_of(read, "name");
+  if (read.contains("hosts")) {
+    for (const json& each : read.at("hosts")) {
+      const HostPort host{each.is_string() ? each.get<std::string>() : std::string()};
+      if (asked.hosts.size() == kHostsMax ||
+          !security::is_gateway_url("https://" + host.bracketed()))
+        return {Errc::malformed, "\"hosts\" must have up to 16 host names or addresses"};
+      asked.hosts.push_back(host.host);
+    }
+  }
+  Hash proof{};
+  DUNLIN_ASSIGN(const Bytes given, from_hex(text_of(read, "proof")));
+  if (given.size() != proof.size()) return {Errc::malformed, "the proof must have 32 bytes"};
+  std::ranges::copy(given, proof.begin());
+  DUNLIN_ASSIGN(const auto tokens, store.token_with_id(text_of(read, "token")));
+  if (tokens.empty() || !security::proves(proof, tokens[0].secret,
+                                          proven_text(asked.request, asked.name, asked.hosts)))
+    return asked;
+  asked.token = tokens[0];
+  if (!tokens[0].member.name.empty()) asked.name = tokens[0].member.name;
   return asked;
 }
 
-Result<Certificate> enrol(Fleet& fleet, const Request& asked, const security::Request& request,
-                          UtcMicros now, int days) {
-  const NodeId node = node_id_of(request.public_key);
-  Result<Invitation> invitation = read_invitation(fleet.folder(), asked.token);
-  if (!invitation.ok() && invitation.error().code == Errc::not_found)
-    return {Errc::untrusted, "the authority does not know this token"};
-  if (!invitation.ok()) return invitation.error();
-  if (!security::proves(asked.proof, invitation->secret, asked.request))
-    return {Errc::untrusted, "the proof was not made with the token's secret"};
-  DUNLIN_ASSIGN(const auto gone, fleet.revocations());
-  if (gone.contains(node)) return {Errc::revoked, node.to_string() + " was revoked"};
-  if (invitation->used_by && *invitation->used_by != node)
-    return {Errc::exists, "another device has already used the token"};
-  if (invitation->used_by) {
-    Result<Certificate> certificate = fleet.member(node);
-    if (!certificate.ok() && certificate.error().code != Errc::not_found) return certificate;
-    if (certificate.ok() && certificate->validity().until >= now) {
-      // Rewrite the broker's ACL, in case the first attempt crashed after it issued the certificate
-      // but before it updated the ACL.
-      DUNLIN_TRY(fleet.write_rights());
-      return certificate;
-    }
-  }
-  if (now > invitation->until) return {Errc::expired, "the token has expired"};
-  DUNLIN_TRY(fleet.check_free(invitation->member, node));
-  // Bind the token to this node before issuing the certificate. After a crash in between, the same
-  // node can retry, but no second node can use the token.
-  invitation->used_by = node;
-  DUNLIN_TRY(write_invitation(fleet.folder(), asked.token, *invitation));
-  return fleet.admit(request.public_key, invitation->member, now, days);
+Error not_a_member() {
+  return {Errc::untrusted,
+          "the authority does not know this device; let it in again, or join it with a token",
+          "unknown"};
 }
 
-Result<Certificate> renew(Fleet& fleet, const security::Request& request, UtcMicros now, int days) {
-  const NodeId node = node_id_of(request.public_key);
-  DUNLIN_ASSIGN(const auto gone, fleet.revocations());
-  if (gone.contains(node)) return {Errc::revoked, node.to_string() + " was revoked"};
-  Result<Certificate> former = fleet.member(node);
-  if (!former.ok() && former.error().code == Errc::not_found)
-    return {Errc::untrusted, node.to_string() + " is not a member; enrol it with a token"};
-  if (!former.ok() || former->validity().until - now > days * kUtcDay / 3) return former;
-  return fleet.renew(node, now, days);
-}
-
-struct Issued {
-  Certificate certificate;
-  std::string answer;
-};
-
-Result<Issued> issue(const std::string& folder, const Fleet::Passphrase& passphrase,
-                     const Request& asked, UtcMicros now, int days) {
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(folder, passphrase));
+// Refuses strangers, who have neither a token nor a key that the authority has certified.
+Result<void> identify_applicant(const std::string& folder, MemberStore& store, Application& asked) {
+  if (!asked.renews && !asked.token)
+    return Error{Errc::untrusted,
+                 "the authority does not know this token; copy all of it, or make a new one",
+                 "token_unknown"};
   DUNLIN_ASSIGN(const security::Request request, security::read_request(asked.request));
-  DUNLIN_ASSIGN(Certificate certificate, asked.token.empty()
-                                             ? renew(fleet, request, now, days)
-                                             : enrol(fleet, asked, request, now, days));
-  DUNLIN_ASSIGN(std::string answer, fleet.answer(certificate));
-  return Issued{std::move(certificate), std::move(answer)};
+  asked.public_key = request.public_key;
+  asked.node = node_id_of(request.public_key);
+  DUNLIN_ASSIGN(const auto known, store.with_id(asked.node.to_string()));
+  if (!known.empty()) asked.former = known[0];
+  if (known.empty() && asked.renews) {
+    const Result<Certificate> shown = Certificate::from_pem(asked.shown);
+    if (!shown.ok() || shown->node() != asked.node) return not_a_member();
+    DUNLIN_ASSIGN(const Certificate authority, read_certificate(folder + "/authority.crt"));
+    if (!verify(*shown, authority, std::nullopt).ok()) return not_a_member();
+    asked.former = *shown;
+  }
+  if (asked.former) asked.name = asked.former->member()->name;
+  if (asked.former || !asked.token->member.name.empty()) return {};
+  return check_chosen_name(asked.name);
+}
+
+Result<void> check_unrevoked(Fleet& fleet, const NodeId& node) {
+  DUNLIN_ASSIGN(const auto gone, fleet.revocations());
+  if (!gone.contains(node)) return {};
+  return {Errc::revoked,
+          node.to_string() + " was revoked; remove its data directory, and join with a new token"};
+}
+
+// Settings and queries go by name. So a name that a device has `chosen` must also differ from those
+// of revoked members, and from those that tokens have reserved.
+Result<void> check_newcomer(Fleet& fleet, const std::string& name, bool chosen, UtcMicros now) {
+  DUNLIN_ASSIGN(const auto namesakes, fleet.members().alike(name));
+  DUNLIN_ASSIGN(const auto present, fleet.unrevoked(namesakes));
+  DUNLIN_ASSIGN(const auto tokens, fleet.members().tokens_for(name));
+  const bool reserved =
+      std::ranges::any_of(tokens, [&](const JoinToken& each) { return each.is_valid(now); });
+  if (!present.empty() || (chosen && (reserved || !namesakes.empty())))
+    return Error{Errc::exists,
+                 "the name " + name +
+                     " is taken; join with another --name, or replace that device in the console",
+                 "name_taken"};
+  DUNLIN_ASSIGN(const std::int64_t members, fleet.members().count());
+  if (members < kJoinedMembersMax) return {};
+  return Error{Errc::untrusted, "the fleet has had 50,000 members; use `dunlin device add`",
+               "fleet_full"};
+}
+
+Result<Certificate> admit_newcomer(Fleet& fleet, const Application& asked, UtcMicros now,
+                                   int days) {
+  const JoinToken& token = *asked.token;
+  DUNLIN_ASSIGN(const bool retries, fleet.members().has_used(token.id, asked.node));
+  if (token.is_used_up() && !retries)
+    return Error{Errc::exists, "the token is used up; make a new one", "token_used_up"};
+  if (now > token.until)
+    return Error{Errc::expired, "the token has expired; make a new one", "token_expired"};
+  DUNLIN_TRY(check_newcomer(fleet, asked.name, token.member.name.empty(), now));
+  Member member = token.member;
+  member.fleet = fleet.name();
+  member.name = asked.name;
+  // Count the use first. After a crash in between, the same node can retry, but no further one.
+  DUNLIN_TRY(fleet.members().add_use(token.id, asked.node));
+  return fleet.admit(asked.public_key, member, now, days,
+                     member.role == "gateway" ? asked.hosts : std::vector<std::string>());
+}
+
+// A token never changes what a member is. It only brings back an expired one of its own kind.
+Result<Certificate> certify(Fleet& fleet, const Application& asked, UtcMicros now, int days) {
+  DUNLIN_TRY(check_unrevoked(fleet, asked.node));
+  Result<Certificate> former = fleet.member(asked.node);
+  if (!former.ok() && former.error().code != Errc::not_found) return former;
+  if (!former.ok() && asked.renews) return not_a_member();
+  if (!former.ok()) return admit_newcomer(fleet, asked, now, days);
+  const UtcMicros left = former->validity().until - now;
+  if (left >= 0) {
+    // An earlier attempt may have crashed before it wrote the broker's access list.
+    if (!asked.renews) DUNLIN_TRY(fleet.write_rights(/*reloads_anyway=*/false));
+    if (!asked.renews || left > days * kUtcDay / 3) return former;
+    return fleet.renew(asked.node, now, days);
+  }
+  const Member& member = *former->member();
+  const auto fits = [&](const Member& offered) {
+    return offered.role == member.role && offered.cell == member.cell &&
+           offered.manages == member.manages &&
+           (offered.name.empty() || offered.name == member.name);
+  };
+  if (asked.renews || !asked.token->is_valid(now) || !fits(asked.token->member))
+    return {Errc::expired,
+            "the certificate has expired; let the device in again in the console, "
+            "or with `dunlin device readmit` on the server"};
+  DUNLIN_TRY(fleet.members().add_use(asked.token->id, asked.node));
+  return fleet.readmit(*former, now, days);
+}
+
+// Reads the token again under the folder's lock, because another request may have used it.
+Result<void> refresh_token(Fleet& fleet, Application& asked) {
+  if (!asked.token) return {};
+  DUNLIN_ASSIGN(const auto tokens, fleet.members().token_with_id(asked.token->id));
+  if (tokens.empty()) return Error{Errc::untrusted, "the token was removed", "token_unknown"};
+  asked.token = tokens[0];
+  return {};
+}
+
+Result<json> grant(Fleet& fleet, Application& asked, UtcMicros now, int days) {
+  DUNLIN_TRY(refresh_token(fleet, asked));
+  DUNLIN_ASSIGN(const Certificate certificate, certify(fleet, asked, now, days));
+  const bool fresh = !asked.former || asked.former->der() != certificate.der();
+  if (fresh)
+    log::info("issued", {{"what", asked.renews ? "renewal" : "enrolment"},
+                         {"node", asked.node.to_string()},
+                         {"name", asked.name},
+                         {"cell", certificate.member()->cell},
+                         {"until", certificate.validity().until},
+                         {"token", asked.token ? asked.token->id : std::string()}});
+  DUNLIN_ASSIGN(const std::string text, fleet.answer(certificate));
+  json answer = json::parse(text);
+  json& device = answer["device"] = {{"node", asked.node.to_string()}, {"name", asked.name}};
+  if (!asked.token) return answer;
+  DUNLIN_ASSIGN(const bool own, fleet.members().has_used(asked.token->id, asked.node));
+  device["joined"] = fresh;
+  device["by"] = asked.token->by;
+  if (own) device["replaces"] = asked.token->replaces;
+  return answer;
+}
+
+// An expired token without a name may be in anybody's hands, so it gives no ground to admit.
+bool may_readmit(const Application& asked, const Error& error) {
+  if (error.reason == "token_expired")
+    return asked.token->member.role == "agent" && !asked.token->member.name.empty();
+  return asked.former && asked.former->member()->role == "agent" &&
+         (error.code == Errc::expired || error.reason == "unknown");
+}
+
+http::Response refusal_of(const Error& error) {
+  const int status = error.code == Errc::bad_signature ? 403 : http::problem(error).status;
+  return http::problem(status, error.reason.empty() ? to_string(error.code) : error.reason,
+                       http::reason_phrase(status), error.context);
+}
+
+// ---- administration ----
+
+Result<void> check_ordinary(const Member& member) {
+  if (member.role == "agent") return {};
+  return {Errc::untrusted, member.name + " has the role " + member.role +
+                               "; only a command at the authority can admit or revoke it"};
+}
+
+Result<json> list_join_tokens(Fleet& fleet, UtcMicros now) {
+  DUNLIN_ASSIGN(const auto tokens, fleet.members().tokens());
+  json list = json::array();
+  for (const JoinToken& each : tokens) {
+    if (!each.is_valid(now)) continue;
+    list.push_back({{"id", each.id},
+                    {"role", each.member.role},
+                    {"name", each.member.name},
+                    {"cell", each.member.cell},
+                    {"uses", each.uses},
+                    {"used", each.used},
+                    {"expires", utc_second_text(each.until)},
+                    {"by", each.by}});
+  }
+  return json{{"tokens", std::move(list)}};
+}
+
+Result<json> hand_out_token(Fleet& fleet, JoinToken plan, const json& body, UtcMicros now) {
+  DUNLIN_ASSIGN(const Duration lifetime,
+                parse_duration(body.value("expires", "24h"), kJoinTokenLifetimeMax));
+  plan.until = now + lifetime.count();
+  plan.by = fitted_utf8(text_of(body, "by"), 128);
+  plan.from_gateway = true;
+  const std::string gateway = fleet.addresses().gateway.empty() ? text_of(body, "gateway") : "";
+  DUNLIN_ASSIGN(const security::Token token, make_join_token(fleet, plan, now, gateway));
+  log::info("join_token_added", {{"token", token.id}, {"name", plan.member.name}, {"by", plan.by}});
+  return json{{"id", token.id},
+              {"name", plan.member.name},
+              {"token", write_token(token)},
+              {"command", "sudo dunlin join " + write_token(token)},
+              {"expires", utc_second_text(plan.until)}};
+}
+
+Result<json> add_join_token(Fleet& fleet, const json& body, UtcMicros now) {
+  const Member member{"", body.value("cell", "default"), body.value("role", "agent"),
+                      body.value("name", "")};
+  if (member.role != "agent")
+    return {Errc::untrusted, "only `dunlin fleet token` at the authority chooses a role"};
+  if (!member.name.empty()) DUNLIN_TRY(check_chosen_name(member.name));
+  // Each cell costs a retained message at the broker, so a gateway may not invent any.
+  DUNLIN_ASSIGN(const auto cells, fleet.members().cells());
+  if (!cells.contains(member.cell))
+    return {Errc::invalid_argument, "no gateway serves the cell " + fitted_utf8(member.cell, 64)};
+  return hand_out_token(fleet, {.member = member, .uses = body.value("uses", std::int64_t{1})},
+                        body, now);
+}
+
+// A gateway adds at most three entries for a device: a lock-out, the ends, and the invalidation.
+Result<json> revoke_device(Fleet& fleet, const NodeId& node, const json& body, UtcMicros now) {
+  const auto outcome = [](bool complete, const std::string& note) {
+    return json{{"complete", complete}, {"note", note}};
+  };
+  DUNLIN_ASSIGN(const auto gone, fleet.revocations());
+  const bool settled = gone.contains(node) && gone.at(node).whole();
+  const bool invalidates = body.value("invalidate_all", false);
+  if (settled && (!invalidates || gone.at(node).ends.empty()))
+    return outcome(true, "The device was revoked before.");
+  log::info("revoking",
+            {{"node", node.to_string()}, {"by", fitted_utf8(text_of(body, "by"), 128)}});
+  if (invalidates) {
+    DUNLIN_TRY(fleet.revoke(node, {}, now));
+    return outcome(true, "None of its readings stay valid.");
+  }
+  std::error_code unknown;
+  Result<void> done{Errc::storage_full,
+                    "the authority's log is large; run `dunlin device revoke` at the authority"};
+  if (std::filesystem::file_size(log_file_in(fleet.folder()), unknown) < kRevocationBytesMax)
+    done = revoke_as_reported(fleet, node, body, now);
+  if (done.ok()) return outcome(true, "Its readings on this gateway stay valid.");
+  if (!gone.contains(node)) DUNLIN_TRY(fleet.lock_out(node, now));
+  return outcome(false,
+                 "The device is locked out, and its stored readings stay. Other gateways can "
+                 "copy them only after you revoke it again, because " +
+                     done.error().context + ".");
+}
+
+Result<json> revoke_or_replace(Fleet& fleet, bool replaces, const json& body, UtcMicros now) {
+  DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(text_of(body, "node")));
+  DUNLIN_ASSIGN(const Certificate old, fleet.member(node));
+  DUNLIN_TRY(check_ordinary(*old.member()));
+  // Do not revoke a device whose successor could not get the name.
+  DUNLIN_ASSIGN(const auto namesakes, fleet.unrevoked(fleet.members().alike(old.member()->name)));
+  for (const Certificate& each : namesakes) {
+    if (replaces && each.node() != node)
+      return {Errc::exists, "the member " + each.node().to_string() + " has this name, too"};
+  }
+  DUNLIN_ASSIGN(json answer, revoke_device(fleet, node, body, now));
+  answer["name"] = old.member()->name;
+  if (!replaces) return answer;
+  const JoinToken plan{.member = *old.member(), .replaces = node.to_string()};
+  DUNLIN_ASSIGN(const json token, hand_out_token(fleet, plan, body, now));
+  answer.update(token);
+  return answer;
+}
+
+// `evidence` is the body of the device's refused request, or just has its certificate.
+Result<json> readmit_device(Fleet& fleet, const json& body, UtcMicros now, int days) {
+  DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(text_of(body, "node")));
+  DUNLIN_TRY(check_unrevoked(fleet, node));
+  const std::string evidence = text_of(body, "evidence");
+  Result<Certificate> former = fleet.member(node);
+  if (!former.ok() && former.error().code != Errc::not_found) return former.error();
+  Result<Application> asked = read_application(fleet.members(), evidence);
+  if (!former.ok() && asked.ok() && asked->token) {
+    DUNLIN_TRY(check_ordinary(asked->token->member));
+    DUNLIN_TRY(identify_applicant(fleet.folder(), fleet.members(), *asked));
+    if (asked->node != node) return former.error();
+    if (!asked->token->member.name.empty()) asked->token->until = now;
+    former = admit_newcomer(fleet, *asked, now, days);
+    if (!former.ok()) return former.error();
+  } else if (!former.ok()) {
+    const auto shown =
+        Certificate::from_pem(text_of(json::parse(evidence, nullptr, false), "certificate"));
+    if (!shown.ok() || shown->node() != node) return former.error();
+    DUNLIN_TRY(verify(*shown, fleet.authority(), std::nullopt));
+    DUNLIN_TRY(check_newcomer(fleet, shown->member()->name, false, now));
+    former = shown;
+  }
+  DUNLIN_TRY(check_ordinary(*former->member()));
+  DUNLIN_TRY(fleet.readmit(*former, now, days));
+  log::info("readmitted", {{"node", node.to_string()}, {"name", former->member()->name}});
+  return json{{"name", former->member()->name}};
+}
+
+Result<json> administer_fleet(Fleet& fleet, const http::Request& request, UtcMicros now, int days) {
+  const std::string last = request.path.substr(request.path.rfind('/') + 1);
+  if (request.method == "GET") return list_join_tokens(fleet, now);
+  if (request.method == "DELETE") {
+    DUNLIN_TRY(fleet.members().remove_token(last));
+    return json{{"id", last}};
+  }
+  try {
+    const json body = json::parse(request.body);
+    if (last == "join-tokens") return add_join_token(fleet, body, now);
+    if (last == "readmit") return readmit_device(fleet, body, now, days);
+    return revoke_or_replace(fleet, last == "replace", body, now);
+  } catch (const json::exception&) {
+    return {Errc::malformed, "the body is no JSON object, or has a member of the wrong type"};
+  }
 }
 
 }  // namespace
 
-Result<void> write_invitation(const std::string& folder, const std::string& id,
-                              const Invitation& invitation) {
-  const security::Member& member = invitation.member;
-  json out{{"secret", to_hex(invitation.secret)},
-           {"fleet", member.fleet},
-           {"cell", member.cell},
-           {"role", member.role},
-           {"name", member.name},
-           {"class", member.device_class},
-           {"until_us", invitation.until}};
-  if (invitation.used_by) out["used_by"] = invitation.used_by->to_string();
-  return security::write_private_file(path_of(folder, id), out.dump(2) + "\n");
+bool FailureLimit::allows(const std::string& client, Instant now) {
+  const std::lock_guard lock(mutex_);
+  const auto found = forgiven_at_.find(client);
+  return found == forgiven_at_.end() || found->second <= now + std::chrono::seconds(19);
 }
 
-Result<Invitation> read_invitation(const std::string& folder, const std::string& id) {
-  if (!is_id(id)) return {Errc::not_found, "invalid token id"};
-  DUNLIN_ASSIGN(const std::string text, security::read_private_file(path_of(folder, id)));
-  try {
-    const json read = json::parse(text);
-    Invitation out;
-    DUNLIN_ASSIGN(out.secret, from_hex(read.at("secret").get<std::string>()));
-    out.member = {read.at("fleet"), read.at("cell"), read.at("role"), read.at("name")};
-    out.member.device_class = read.value("class", "");
-    out.until = read.at("until_us");
-    if (read.contains("used_by")) {
-      DUNLIN_ASSIGN(out.used_by, NodeId::from_string(read.at("used_by").get<std::string>()));
-    }
-    return out;
-  } catch (const json::exception& error) {
-    return {Errc::corrupt, path_of(folder, id) + ": " + error.what()};
-  }
+void FailureLimit::count_failure(const std::string& client, Instant now) {
+  const std::lock_guard lock(mutex_);
+  // An attacker with this many addresses avoids the limit anyway.
+  if (forgiven_at_.size() >= 4096) forgiven_at_.clear();
+  Instant& at = forgiven_at_[client];
+  at = std::max(at, now) + std::chrono::seconds(1);
 }
 
-http::Response Issuer::answer(const std::string& body, UtcMicros now) {
-  const Result<Request> asked = read(body);
-  if (!asked.ok()) return http::problem(asked.error());
-  const char* what = asked->token.empty() ? "renewal" : "enrolment";
-  const Result<Issued> issued = issue(folder_, passphrase_, *asked, now, days_);
-  if (!issued.ok()) {
-    const Error& error = issued.error();
-    if (const auto silent = logged_.pass(to_string(error.code), steady_now()))
-      log::warn("security", {{"what", what},
-                             {"reason", to_string(error.code)},
-                             {"token", asked->token},
-                             {"error", error.context},
-                             {"repeated", *silent}});
-    if (error.code == Errc::bad_signature)
-      return http::problem(403, to_string(error.code), "Forbidden", error.context);
-    return http::problem(error);
-  }
-  const security::Member& member = *issued->certificate.member();
-  log::info("issued", {{"what", what},
-                       {"node", issued->certificate.node().to_string()},
-                       {"name", member.name},
-                       {"cell", member.cell},
-                       {"until", issued->certificate.validity().until},
-                       {"token", asked->token}});
-  return {.body = issued->answer};
+http::Response Issuer::answer(const std::string& body, UtcMicros now, const std::string& client) {
+  Result<MemberStore> store = MemberStore::open(folder_);
+  if (!store.ok()) return http::problem({Errc::io, store.error().context});
+  Result<Application> asked = read_application(*store, body);
+  if (!asked.ok()) return refusal_of(asked.error());
+  // Devices behind one NAT share an address. So the failures of strangers count apart from those
+  // with a token, and a device with a taken name holds up no other one.
+  const std::string token = asked->token ? asked->token->id : "";
+  std::string account = client.substr(0, 64) + (asked->renews ? " renewal" : " " + token);
+  if (asked->token && asked->token->is_valid(now)) account += asked->name.substr(0, 64);
+  if (!failures_.allows(account, steady_now()))
+    return http::problem(429, http::kBusy, http::reason_phrase(429),
+                         "too many attempts have failed; try again in some seconds");
+  const Result<void> known = identify_applicant(folder_, *store, *asked);
+  const Result<json> granted = [&]() -> Result<json> {
+    DUNLIN_TRY(known);
+    DUNLIN_ASSIGN(Fleet fleet, Fleet::open(folder_, passphrase_));
+    return grant(fleet, *asked, now, days_);
+  }();
+  if (granted.ok()) return {.body = granted->dump() + "\n"};
+  const Error& error = granted.error();
+  failures_.count_failure(account, steady_now());
+  http::Response refusal = refusal_of(error);
+  json problem = json::parse(refusal.body);
+  if (const auto silent = logged_.pass(text_of(problem, "code"), steady_now()))
+    log::warn("security", {{"what", asked->renews ? "renewal" : "enrolment"},
+                           {"reason", text_of(problem, "code")},
+                           {"token", token},
+                           {"error", error.context},
+                           {"repeated", *silent}});
+  if (!known.ok()) return refusal;
+  problem["device"] = {{"node", asked->node.to_string()},
+                       {"name", asked->name},
+                       {"token", token},
+                       {"may_readmit", may_readmit(*asked, error)}};
+  refusal.body = problem.dump();
+  return refusal;
 }
 
-int serve_enrolments(const std::string& folder, const std::string& listen, int days,
-                     const Fleet::Passphrase& passphrase) {
-  sigset_t signals;
-  sigemptyset(&signals);
-  sigaddset(&signals, SIGINT);
-  sigaddset(&signals, SIGTERM);
-  pthread_sigmask(SIG_BLOCK, &signals, nullptr);
-  const auto fail = [](const Error& error) {
-    log::error("cannot_start", {{"error", error.message()}});
-    return 1;
-  };
-  if (!is_loopback_address(listen))
-    return fail({Errc::invalid_argument,
-                 listen + ": use an address of this machine such as 127.0.0.1:7390, because the "
-                          "requests are not encrypted"});
-  std::string name;
-  // Ask for the passphrase only once, although each request opens the fleet again.
-  std::optional<std::string> known;
-  const Fleet::Passphrase once = [&]() -> Result<std::string> {
-    if (!known) {
-      DUNLIN_ASSIGN(known, passphrase());
-    }
-    return *known;
-  };
-  {
-    Result<Fleet> fleet = Fleet::open(folder, once);
-    if (!fleet.ok()) return fail(fleet.error());
-    if (const Result<void> unlocked = fleet->unlock(); !unlocked.ok())
-      return fail(unlocked.error());
-    name = fleet->name();
-  }
-  Issuer issuer(folder, days, once);
-  http::Server server({.guard = [](const http::Request& request) -> std::optional<http::Response> {
-    if (http::is_own_host(request.header("host"), {})) return std::nullopt;
-    return http::problem(421, "wrong_host", "Misdirected Request",
-                         "the request is for another host name");
-  }});
-  server.route("POST", "/v1/enrol", [&](const http::Request& request) {
-    return issuer.answer(request.body, utc_now());
-  });
-  const Result<int> port = server.start(listen);
-  if (!port.ok()) return fail(port.error());
-  log::info("started", {{"fleet", name}, {"http_port", *port}});
-  int received = 0;
-  while (sigwait(&signals, &received) != 0) {
-  }
-  server.stop();
-  return 0;
+http::Response Issuer::administer(const http::Request& request, UtcMicros now) {
+  Result<Fleet> fleet = Fleet::open(folder_, passphrase_);
+  if (!fleet.ok()) return http::problem({Errc::io, fleet.error().context});
+  const Result<json> done = administer_fleet(*fleet, request, now, days_);
+  // A request can fail after it has revoked the device.
+  if (request.path.ends_with("/revoke") || request.path.ends_with("/replace")) unpublished_ = true;
+  if (!done.ok()) return http::problem(done.error());
+  return {.body = done->dump(-1, ' ', false, json::error_handler_t::replace) + "\n"};
 }
 
 }  // namespace dunlin::cli

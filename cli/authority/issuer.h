@@ -1,56 +1,58 @@
 #pragma once
 
-#include <optional>
+#include <atomic>
+#include <map>
+#include <mutex>
 #include <string>
 
-#include "cli/authority/fleet_folder.h"
+#include "cli/authority/join_tokens.h"
 #include "common/base/telemetry/rate_limit.h"
-#include "common/base/time.h"
-#include "common/security/certificate.h"
-#include "common/security/token.h"
 #include "common/web/http/message.h"
 
 namespace dunlin::cli {
 
-// What the operator's folder stores about a token, in `tokens/ID.json` (0600). Used tokens are
-// kept, because a device retries its enrolment if the response is lost.
-struct Invitation {
-  Bytes secret;
-  security::Member member;
-  UtcMicros until = 0;
-  std::optional<NodeId> used_by;
+// Lets each client fail 20 times at once, and then once a second. Thread-safe.
+class FailureLimit {
+ public:
+  bool allows(const std::string& client, Instant now);
+  void count_failure(const std::string& client, Instant now);
+
+ private:
+  std::mutex mutex_;
+  std::map<std::string, Instant> forgiven_at_;
 };
 
-Result<void> write_invitation(const std::string& folder, const std::string& id,
-                              const Invitation& invitation);
-// Returns `not_found` for an unknown or invalid id.
-Result<Invitation> read_invitation(const std::string& folder, const std::string& id);
-
-// Issues certificates to devices that enrol or renew (docs/reference/http.md, POST /v1/enrol).
-// Signs with the authority's key from the fleet's folder. The request `body` is untrusted. Logs
-// refusals once a minute for each reason. Thread-safe.
-//
-// Enrolment needs a token, which is valid for exactly one key. That key's holder may retry, because
-// responses can get lost. A member whose certificate has expired needs a new token.
-//
-// Renewal needs no token, and happens when less than a third of `days` is left. An attacker who
-// replays a request gains nothing, because the certificate is useless without the device's key.
+// Answers the requests of a gateway with the authority's key (docs/reference/http.md, "Enrolment").
+// All input is untrusted, because the gateway may be hostile. It can admit and revoke ordinary
+// devices alone, and the room that it takes in the fleet's folder is bounded. Thread-safe.
 class Issuer {
  public:
+  // Certificates last `days`.
   Issuer(std::string folder, int days, Fleet::Passphrase passphrase = {})
       : folder_(std::move(folder)), days_(days), passphrase_(std::move(passphrase)) {}
-  http::Response answer(const std::string& body, UtcMicros now);
+
+  // Answers POST /v1/enrol. `client` names the sender, for the limit on failures. A stranger never
+  // takes the folder's lock. Unless the sender is a stranger, the body has the further member
+  // `device`, which tells the gateway who was admitted or refused.
+  http::Response answer(const std::string& body, UtcMicros now, const std::string& client = "");
+  // Answers a request for /v1/join-tokens or /v1/members.
+  http::Response administer(const http::Request& request, UtcMicros now);
+  // Returns whether a gateway has asked for a revocation since the last call.
+  bool take_unpublished() { return unpublished_.exchange(false); }
 
  private:
   const std::string folder_;
   const int days_;
   const Fleet::Passphrase passphrase_;
+  FailureLimit failures_;
   RateLimit logged_;
+  std::atomic<bool> unpublished_ = false;
 };
 
-// Runs an Issuer on HOST:PORT of this machine until SIGINT or SIGTERM; returns an exit code. Asks
-// for the passphrase at the start if the key has one.
-int serve_enrolments(const std::string& folder, const std::string& listen, int days,
-                     const Fleet::Passphrase& passphrase);
+// Runs an Issuer on a Unix socket until SIGINT or SIGTERM, and returns an exit code. Whoever may
+// enter the socket's folder may ask. Publishes the revocations at the start, after each new one,
+// and when a broker on this machine has restarted. Asks for the passphrase once, at the start.
+int serve_authority(const std::string& folder, const std::string& socket, int days,
+                    const Fleet::Passphrase& passphrase);
 
 }  // namespace dunlin::cli

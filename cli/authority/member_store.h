@@ -8,8 +8,26 @@
 
 namespace dunlin::cli {
 
-// The newest certificate of every member that a fleet has ever had, in the file `members.db` of its
-// folder. Lists are sorted by cell and name. The caller holds the folder's lock.
+// What the authority stores about a join token.
+struct JoinToken {
+  // What the token makes of a node. If the name is empty, the node chooses one.
+  security::Member member{"", "default", "agent", ""};
+  std::int64_t uses = 1;  // how many keys it admits; 0: any number
+  UtcMicros until = 0;
+  std::string by = {};        // who made it
+  std::string replaces = {};  // the id of the device that the new one continues
+  bool from_gateway = false;
+  std::string id = {};
+  Bytes secret = {};
+  std::int64_t used = 0;
+
+  bool is_used_up() const { return uses != 0 && used >= uses; }
+  bool is_valid(UtcMicros now) const { return now <= until && !is_used_up(); }
+};
+
+// The newest certificate of every member that a fleet has ever had, and the join tokens, in the
+// file `members.db` of its folder. Lists of members are sorted by cell and name. A writer holds the
+// folder's lock.
 class MemberStore {
  public:
   using Certificates = std::vector<security::Certificate>;
@@ -30,10 +48,28 @@ class MemberStore {
     return select("role IN ('gateway', ?1)", security::kMirrorRole);
   }
   Result<std::set<std::string>> cells();
+  Result<std::int64_t> count() { return db_.query_integer("SELECT count(*) FROM members"); }
+  // Like named(), but ignores case, and treats '-', '_', '.' and a blank as the same.
+  Result<Certificates> alike(const std::string& name);
+
+  // Invalid tokens stay for a year after their expiry, so that a late device learns the reason. Of
+  // the tokens from gateways, the store keeps kGatewayTokensMax. It returns `too_large` if all of
+  // these are valid.
+  static constexpr std::int64_t kGatewayTokensMax = 1000;
+  using Tokens = std::vector<JoinToken>;
+  Result<void> add_token(const JoinToken& token, UtcMicros now);
+  Result<void> remove_token(const std::string& id);  // or `not_found`
+  Result<Tokens> tokens() { return select_tokens("?1 = ''", ""); }
+  Result<Tokens> token_with_id(const std::string& id) { return select_tokens("id = ?1", id); }
+  Result<Tokens> tokens_for(const std::string& name);  // compares as alike() does
+  // Counts a use of a token, once for each node.
+  Result<void> add_use(const std::string& id, const NodeId& node);
+  Result<bool> has_used(const std::string& id, const NodeId& node);
 
  private:
   explicit MemberStore(storage::Connection db) : db_(std::move(db)) {}
   Result<Certificates> select(const std::string& condition, const std::string& value);
+  Result<Tokens> select_tokens(const std::string& condition, const std::string& value);
 
   storage::Connection db_;
 };

@@ -45,9 +45,8 @@ struct mosquitto_evt_message {
 const char* mosquitto_client_username(const mosquitto* client);
 int mosquitto_client_sub_count(const mosquitto* client);
 void mosquitto_log_printf(int level, const char* format, ...);
-char* mosquitto_strdup(const char* text);
-int mosquitto_broker_publish(const char* client, const char* topic, int size, void* payload,
-                             int qos, bool retain, void* properties);
+int mosquitto_broker_publish_copy(const char* client, const char* topic, int size,
+                                  const void* payload, int qos, bool retain, void* properties);
 int mosquitto_callback_register(void* plugin, int event, int (*callback)(int, void*, void*),
                                 const void* event_data, void* user_data);
 }
@@ -84,7 +83,7 @@ struct Usage {
   bool blocked = false;     // the socket did not take the last write
   std::uint64_t round = 0;  // of the broker's loop, when `unsent_bytes` last grew
   std::size_t unsent_bytes = 0, retained_bytes = 0;
-  Clock::time_point report_at{};
+  Clock::time_point report_at{}, report_refusal_at{};
 };
 
 struct Retained {
@@ -97,7 +96,9 @@ using FileStamp = std::tuple<ino_t, off_t, time_t, long>;
 
 struct Broker {
   std::string path;
-  FileStamp loaded{}, seen{};
+  FileStamp loaded{}, seen{}, searched{};
+  int stale_looks = 0;
+  std::vector<std::string> gateway_topics;  // each lacks its last level
   Clock::time_point look_at{};
   AccessList members;
   std::unordered_map<std::string, Usage> usage;
@@ -107,6 +108,19 @@ struct Broker {
   int slot = -1;  // where an SSL object points to its Usage
 };
 Broker& broker = *new Broker;  // OpenSSL may call us while the process ends
+
+FileStamp stamp_of_list() {
+  struct stat file {};
+  std::ignore = ::stat(broker.path.c_str(), &file);
+  return {file.st_ino, file.st_size, file.st_ctim.tv_sec, file.st_ctim.tv_nsec};
+}
+
+// Gateways hear this on their topic for history, from a `sender` that no member can be.
+void tell_gateways(const char* sender, const std::string& text) {
+  for (const std::string& topic : broker.gateway_topics)
+    mosquitto_broker_publish_copy(nullptr, (topic + sender).c_str(), static_cast<int>(text.size()),
+                                  text.data(), 0, false, nullptr);
+}
 
 // ---- connections ----
 
@@ -121,10 +135,37 @@ std::string node_of(const X509* certificate) {
   return name;
 }
 
+// A device connects right after it has joined, so it must not wait for a reload. This only adds
+// members, because somebody may still be copying the file.
+bool is_member(const std::string& node) {
+  if (broker.members.contains(node)) return true;
+  const FileStamp stamp = stamp_of_list();
+  if (stamp == broker.loaded || std::exchange(broker.searched, stamp) == stamp) return false;
+  AccessList listed;
+  if (read_access_list(broker.path, listed).empty()) broker.members.merge(listed);
+  return broker.members.contains(node);
+}
+
+// Sends the reason, a line break, and the certificate as DER; at most every 20 s for each node.
+void report_refusal(const X509* certificate, const std::string& reason) {
+  Clock::time_point& due = broker.usage[node_of(certificate)].report_refusal_at;
+  if (Clock::now() < due) return;
+  due = Clock::now() + std::chrono::seconds(20);
+  unsigned char* der = nullptr;
+  const int size = i2d_X509(certificate, &der);
+  if (size > 0) tell_gateways("refused", reason + "\n" + std::string(der, der + size));
+  OPENSSL_free(der);
+}
+
 int verify_member(int valid, X509_STORE_CTX* chain) {
-  if (valid != 1 || X509_STORE_CTX_get_error_depth(chain) > 0) return valid;
-  const std::string node = node_of(X509_STORE_CTX_get0_cert(chain));
-  if (broker.members.contains(node)) return 1;
+  // OpenSSL checks the signature before the time, so the fleet has issued an expired certificate.
+  const bool expired = valid != 1 && X509_STORE_CTX_get_error(chain) == X509_V_ERR_CERT_HAS_EXPIRED;
+  if ((valid != 1 && !expired) || X509_STORE_CTX_get_error_depth(chain) > 0) return valid;
+  const X509* const certificate = X509_STORE_CTX_get0_cert(chain);
+  const std::string node = node_of(certificate);
+  if (!expired && is_member(node)) return 1;
+  report_refusal(certificate, expired ? "expired" : "unknown");
+  if (expired) return 0;
   mosquitto_log_printf(kLogWarning, "dunlin: %s is revoked, or not yet in %s", node.c_str(),
                        broker.path.c_str());
   X509_STORE_CTX_set_error(chain, X509_V_ERR_CERT_REVOKED);
@@ -175,17 +216,11 @@ void on_freed_connection(void* connection, void* data, CRYPTO_EX_DATA*, int, lon
 
 // ---- the access list ----
 
-FileStamp stamp_of_list() {
-  struct stat file {};
-  std::ignore = ::stat(broker.path.c_str(), &file);
-  return {file.st_ino, file.st_size, file.st_ctim.tv_sec, file.st_ctim.tv_nsec};
-}
-
 void clear_retained_of(Usage& usage) {
   if (std::exchange(usage.retained_bytes, 0) == 0) return;
   std::erase_if(broker.retained, [&](const auto& each) {
     if (each.second.owner != &usage) return false;
-    mosquitto_broker_publish(nullptr, each.first.c_str(), 0, nullptr, 0, true, nullptr);
+    mosquitto_broker_publish_copy(nullptr, each.first.c_str(), 0, nullptr, 0, true, nullptr);
     return true;
   });
 }
@@ -198,6 +233,15 @@ bool load_list() {
   if (!error.empty()) {
     broker.members.clear();
     mosquitto_log_printf(kLogError, "Error: dunlin: %s: %s", broker.path.c_str(), error.c_str());
+  }
+  broker.stale_looks = 0;
+  broker.gateway_topics.clear();
+  for (const auto& [node, reader] : broker.members) {
+    if (reader.size == Rights::Size::device) continue;
+    for (const std::string& filter : reader.read) {
+      if (filter.ends_with("/history/" + node + "/+"))
+        broker.gateway_topics.push_back(filter.substr(0, filter.size() - 1));
+    }
   }
   for (auto& [node, usage] : broker.usage) {
     if (broker.members.contains(node)) continue;
@@ -213,35 +257,27 @@ int on_reload(int, void*, void*) {
 }
 
 // A revocation must not depend on SIGHUP, which mosquitto loses during a reload. A changed file
-// must rest for a second, because somebody may still be copying it.
+// must rest for a second, because somebody may still be copying it. While devices join, it
+// never rests.
 int on_tick(int, void*, void*) {
   broker.round += 1;
   if (Clock::now() < broker.look_at) return kSuccess;
   broker.look_at = Clock::now() + std::chrono::seconds(1);
   const FileStamp before = std::exchange(broker.seen, stamp_of_list());
-  if (broker.seen == before && broker.seen != broker.loaded) load_list();
+  if (broker.seen != broker.loaded && (broker.seen == before || ++broker.stale_looks > 5))
+    load_list();
   return kSuccess;
 }
 
 // ---- shares ----
 
-// Tells the gateways of an excess, at most once a minute for each member. They hear it on their
-// topic for history, from the sender "broker", which no member can be.
+// Tells the gateways of an excess, at most once a minute for each member.
 int refuse(const Rights& rights, Usage& usage, const char* thing) {
   if (Clock::now() < usage.report_at) return kDenied;
   usage.report_at = Clock::now() + std::chrono::minutes(1);
   mosquitto_log_printf(kLogWarning, "dunlin: %s exceeds its share of the %s", rights.name.c_str(),
                        thing);
-  const std::string text = rights.name + "\n" + thing;
-  for (const auto& [node, reader] : broker.members) {
-    if (reader.size == Rights::Size::device) continue;
-    for (const std::string& filter : reader.read) {
-      if (!filter.ends_with("/history/" + node + "/+")) continue;
-      const std::string topic = filter.substr(0, filter.size() - 1) + "broker";
-      mosquitto_broker_publish(nullptr, topic.c_str(), static_cast<int>(text.size()),
-                               mosquitto_strdup(text.c_str()), 0, false, nullptr);
-    }
-  }
+  tell_gateways("broker", rights.name + "\n" + thing);
   return kDenied;
 }
 

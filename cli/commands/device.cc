@@ -7,6 +7,7 @@
 
 #include "cli/authority/device_list.h"
 #include "cli/authority/fleet_folder.h"
+#include "cli/authority/revocation.h"
 #include "cli/client/log_ends.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/scope.h"
@@ -41,7 +42,7 @@ struct DeviceOptions {
   std::string file;      // the certificate or bundle to renew
   std::string wifi_network;
   std::string wifi_passphrase_file;
-  std::string gateway_url;
+  TargetOptions gateway;
   bool invalidate_all = false;
   bool manages = false;
   bool backbone = false;
@@ -84,8 +85,7 @@ Result<security::Certificate> find_member(const DeviceOptions& args) {
 // Returns the gateway to ask how far it has stored the logs of the node being revoked. The readings
 // up to that point stay valid.
 Result<Target> gateway_for(const DeviceOptions& args) {
-  DUNLIN_ASSIGN(const std::vector<Target> found,
-                find_targets({.url = args.gateway_url}, Role::gateway));
+  DUNLIN_ASSIGN(const std::vector<Target> found, find_targets(args.gateway, Role::gateway));
   Target gateway = found.front();
   gateway.credentials = args.folder;
   return gateway;
@@ -100,24 +100,19 @@ Result<int> publish_revocation(Fleet fleet) {
   return published.error();
 }
 
-// Returns the gateways that remain members when `node` is revoked.
-Result<std::vector<NodeId>> remaining_gateways(const DeviceOptions& args, const NodeId& node) {
+// Returns the nodes of which a gateway must report before `node` is revoked.
+Result<std::set<NodeId>> node_and_gateways(const DeviceOptions& args, const NodeId& node) {
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
-  DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
-  DUNLIN_ASSIGN(const auto fetchers, fleet.members().gateways_and_mirrors());
-  std::vector<NodeId> gateways;
+  DUNLIN_ASSIGN(const auto fetchers, fleet.unrevoked(fleet.members().gateways_and_mirrors()));
+  std::set<NodeId> nodes{node};
   for (const security::Certificate& each : fetchers) {
-    if (each.member()->role == "gateway" && each.node() != node && !revoked.contains(each.node()))
-      gateways.push_back(each.node());
+    if (each.member()->role == "gateway") nodes.insert(each.node());
   }
-  // Once there are ends, further ones can only add readings, so no gateway is worth waiting for.
-  if (revoked.contains(node) && revoked.at(node).whole()) gateways.clear();
-  return gateways;
+  return nodes;
 }
 
 // Ends a membership although a gateway is away, which may be the thief's doing.
-Result<void> lock_out(const DeviceOptions& args, const NodeId& node) {
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
+Result<void> lock_out(Fleet fleet, const NodeId& node) {
   DUNLIN_TRY(fleet.lock_out(node, utc_now()));
   std::fputs(
       "dunlin: the device is locked out, and its stored readings stay. Run the command again when "
@@ -132,45 +127,38 @@ Result<int> revoke(const DeviceOptions& args) {
   DUNLIN_ASSIGN(const security::Certificate member, find_member(args));
   const NodeId node = member.node();
   const bool has_logs = member.member()->role != "reader";
-  Result<std::vector<Revoke::End>> ends = std::vector<Revoke::End>();
+  const bool keeps = has_logs && !args.invalidate_all;
+  Result<nlohmann::json> report = nlohmann::json();
   Target gateway;
   // Ask the gateway before locking the folder, so that a slow answer blocks no other command.
-  if (has_logs && !args.invalidate_all) {
+  if (keeps) {
     DUNLIN_ASSIGN(gateway, gateway_for(args));
-    ends = ends_of(gateway, node);
-    if (!ends.ok() && ends.error().code != Errc::invalid_argument &&
-        ends.error().code != Errc::not_found) {
-      DUNLIN_TRY(lock_out(args, node));
-      return ends.error();
-    }
-    if (ends.ok()) {
-      DUNLIN_ASSIGN(const std::vector<NodeId> others, remaining_gateways(args, node));
-      if (const Result<void> heard = check_hears(gateway, others); !heard.ok()) {
-        DUNLIN_TRY(lock_out(args, node));
-        return heard.error();
-      }
-    }
-    if (ends.ok() && ends->empty())
-      ends = Error{Errc::not_found, gateway.describe() + " has no log of " + node.to_string()};
+    DUNLIN_ASSIGN(const std::set<NodeId> nodes, node_and_gateways(args, node));
+    report = report_about(gateway, nodes);
   }
-  if (!ends.ok()) {
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
+  DUNLIN_TRY(fleet.unlock());
+  const Result<void> done = !keeps        ? fleet.revoke(node, {}, utc_now())
+                            : report.ok() ? revoke_as_reported(fleet, node, *report, utc_now())
+                                          : Result<void>(report.error());
+  if (!done.ok()) {
+    if (!keeps) return done.error();
+    if (done.error().code != Errc::invalid_argument && done.error().code != Errc::not_found) {
+      DUNLIN_TRY(lock_out(std::move(fleet), node));
+      return done.error();
+    }
     std::fprintf(
         stderr,
         "dunlin: the device is not revoked. Name a gateway that has its readings with --gateway, "
         "or hide all its readings with --invalidate-all. Use that option for a device that never "
         "ran\n");
-    return ends.error();
+    return done.error();
   }
-  const std::size_t logs = ends->size();
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
-  DUNLIN_ASSIGN(const auto earlier, fleet.revocations());
-  if (logs > 0 && earlier.contains(node)) ends = merge_ends(earlier.at(node).ends, *ends);
-  DUNLIN_TRY(fleet.revoke(node, *std::move(ends), utc_now()));
-  const std::string valid = !has_logs   ? ""
-                            : logs == 0 ? "; none of its readings stay valid"
-                                        : "; its readings on " + gateway.describe() + " stay valid";
+  const std::string valid = !has_logs ? ""
+                            : !keeps  ? "; none of its readings stay valid"
+                                      : "; its readings on " + gateway.describe() + " stay valid";
   std::printf("revoked %s%s\n", node.to_string().c_str(), valid.c_str());
-  if (logs == 0 && (member.member()->role == "gateway" || member.member()->may_manage()))
+  if (!keeps && (member.member()->role == "gateway" || member.member()->may_manage()))
     std::fputs(
         "Its writes to tables are undone, too. If it defined tables or columns that others\n"
         "wrote to, run those definitions again to get their rows back.\n"
@@ -429,6 +417,98 @@ Result<int> undo_replacement(const NodeArguments& args, const ReplaceArguments& 
   return kOk;
 }
 
+// Returns the id of the one item of a gateway's list that has the name or id of the arguments.
+// Items for which `second` holds count only if there is no other.
+Result<std::string> find_listed(const nlohmann::json& list, const DeviceOptions& args,
+                                const std::function<bool(const nlohmann::json&)>& second) {
+  if (NodeId::from_string(args.name).ok()) return args.name;
+  std::vector<std::string> found, others;
+  for (const nlohmann::json& each : list) {
+    if (each.at("name") != args.name ||
+        (!args.cell.empty() && each.value("cell", args.cell) != args.cell))
+      continue;
+    (second(each) ? others : found).push_back(each.at("node").get<std::string>());
+  }
+  if (found.empty()) found = others;
+  if (found.size() == 1) return found[0];
+  if (found.empty()) return {Errc::not_found, "the gateway lists no such device: " + args.name};
+  std::string ids;
+  for (const std::string& id : found) ids += "\n  " + query::printable(id);
+  return {Errc::invalid_argument, "several devices are called " + args.name + "; use an id:" + ids};
+}
+
+Result<int> revoke_through_gateway(const DeviceOptions& args) {
+  NodeArguments gateway;
+  DUNLIN_ASSIGN(gateway.node, find_node(args.gateway, Needs::gateway));
+  DUNLIN_ASSIGN(const nlohmann::json report, call_gateway(gateway, "GET", "/v1/nodes"));
+  const auto is_revoked = [](const nlohmann::json& each) { return each.value("revoked", false); };
+  DUNLIN_ASSIGN(const std::string node, find_listed(report.at("nodes"), args, is_revoked));
+  DUNLIN_ASSIGN(const nlohmann::json done,
+                call_gateway(gateway, "POST", "/v1/members/revoke",
+                             {{"node", node}, {"invalidate_all", args.invalidate_all}}));
+  const bool complete = done.value("complete", false);
+  std::puts(query::printable((complete ? "revoked " + node + ". " : "") + done.value("note", ""))
+                .c_str());
+  return complete ? kOk : kFailure;
+}
+
+constexpr const char* kReadmitted =
+    "The device may come in again, and does so at its next attempt.";
+
+Result<int> readmit_through_gateway(const DeviceOptions& args) {
+  NodeArguments gateway;
+  DUNLIN_ASSIGN(gateway.node, find_node(args.gateway, Needs::gateway));
+  DUNLIN_ASSIGN(const nlohmann::json list, call_gateway(gateway, "GET", "/v1/refusals"));
+  const auto is_final = [](const nlohmann::json& each) {
+    return !each.value("may_readmit", false);
+  };
+  DUNLIN_ASSIGN(const std::string node, find_listed(list.at("refusals"), args, is_final));
+  DUNLIN_ASSIGN(const auto client, open_node(gateway.node));
+  DUNLIN_TRY(client->send({"POST", "/v1/members/readmit", nlohmann::json{{"node", node}}.dump()}));
+  std::puts(kReadmitted);
+  return kOk;
+}
+
+Result<int> readmit(const DeviceOptions& args) {
+  {
+    DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
+    const bool is_id = NodeId::from_string(args.name).ok();
+    DUNLIN_ASSIGN(auto expired, fleet.unrevoked(is_id ? fleet.members().with_id(args.name)
+                                                      : fleet.members().named(args.name)));
+    std::erase_if(expired, [](const auto& each) { return each.validity().until >= utc_now(); });
+    if (expired.size() > 1)
+      return {Errc::invalid_argument, "several members are named " + args.name + "; give the id"};
+    if (expired.size() == 1) {
+      DUNLIN_ASSIGN(const security::Certificate verified, fleet.member(expired[0].node()));
+      DUNLIN_TRY(fleet.readmit(verified, utc_now(), args.days));
+      std::puts(kReadmitted);
+      return kOk;
+    }
+  }
+  // Only the gateway knows the refused devices that are no members.
+  return readmit_through_gateway(args);
+}
+
+// Lets a command go through a gateway if the user has no fleet's folder.
+void add_gateway_route(CLI::App& command, Command& chosen,
+                       const std::shared_ptr<DeviceOptions>& args,
+                       Result<int> (*in_folder)(const DeviceOptions&),
+                       Result<int> (*through_gateway)(const DeviceOptions&)) {
+  command.add_option(
+      "--gateway,--url", args->gateway.url,
+      "Address of a gateway that knows the device (default: that of `dunlin status`)");
+  command.add_option("--context", args->gateway.context, "Name of such a gateway's context")
+      ->excludes("--gateway");
+  command.callback([=, &chosen] {
+    chosen = [=]() -> Result<int> {
+      const bool named = !args->folder.empty();
+      DUNLIN_ASSIGN(args->folder, find_fleet_folder(args->folder));
+      const bool readable = ::access((args->folder + "/authority.crt").c_str(), R_OK) == 0;
+      return named || readable ? in_folder(*args) : through_gateway(*args);
+    };
+  });
+}
+
 // Adds `device replace` (docs/guides/manage.md, "Replace a broken board").
 void add_replace_command(CLI::App& device, Command& chosen) {
   const auto given = std::make_shared<ReplaceArguments>();
@@ -514,9 +594,11 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   command->add_flag("--invalidate-all", args->invalidate_all,
                     "Also hide all readings of the device that gateways already have");
   command->add_option("--cell", args->cell, "Cell of the device, if several cells have this name");
-  command->add_option(
-      "--gateway", args->gateway_url,
-      "Address of a gateway that has the node's readings (default: that of `dunlin status`)");
+  add_gateway_route(*command, chosen, args, revoke, revoke_through_gateway);
+
+  command = subcommand("readmit", "Let a refused device in again, such as an expired one", readmit);
+  command->add_option("name", args->name, "Name or node id of the device")->required();
+  add_gateway_route(*command, chosen, args, readmit, readmit_through_gateway);
 
   add_replace_command(*device, chosen);
 }

@@ -10,6 +10,7 @@
 #include "cli/client/target.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/terminal.h"
+#include "common/base/units.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/admission.h"
 
@@ -29,8 +30,10 @@ struct FleetOptions {
   security::Member member{"", "default", "agent", ""};
   std::string list;  // a file that names several devices
   std::string gateway;
-  int hours = 24;
-  std::string listen = "127.0.0.1:7390";
+  std::string expires = "24h";
+  std::int64_t uses = 1;
+  std::string revoked_token;
+  std::string socket;
   int days = kDays;
 };
 
@@ -40,7 +43,7 @@ Result<int> init(const FleetOptions& args) {
     DUNLIN_ASSIGN(plan.passphrase, new_passphrase(args.passphrase_file));
   }
   DUNLIN_ASSIGN(const Fleet fleet, Fleet::create(args.folder, plan, utc_now()));
-  const std::string start = fleet.folder() == "/var/lib/dunlin-issuer"
+  const std::string start = fleet.folder() == "/var/lib/dunlin-authority"
                                 ? "sudo systemctl enable --now dunlin-broker"
                                 : "mosquitto -c " + fleet.folder() + "/broker/mosquitto.conf";
   std::printf("fleet %s in %s\nStart its broker with: %s\n", fleet.name().c_str(),
@@ -124,27 +127,32 @@ Result<int> publish(const FleetOptions& args) {
 
 Result<int> serve(const FleetOptions& args) {
   pause_progress();
-  return serve_enrolments(args.folder, args.listen, args.days,
-                          passphrase_from(args.passphrase_file));
+  return serve_authority(args.folder, args.socket, args.days,
+                         passphrase_from(args.passphrase_file));
 }
 
 Result<int> token(const FleetOptions& args) {
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
-  const std::string& gateway = args.gateway.empty() ? fleet.addresses().gateway : args.gateway;
-  if (gateway.empty())
-    return {Errc::invalid_argument,
-            "the fleet has no gateway for enrolment; name one with --gateway https://HOST:PORT"};
-  if (!security::is_gateway_url(gateway))
-    return {Errc::invalid_argument, "the gateway's address must look like https://HOST[:PORT]"};
-  security::Member member = args.member;
-  member.fleet = fleet.name();
-  if (args.backbone) member.cell += "," + std::string(kBackboneName);
-  DUNLIN_ASSIGN(const auto members, listed_members(member, args.list));
-  for (const security::Member& each : members) DUNLIN_TRY(fleet.check_inviting(each, utc_now()));
-  const UtcMicros until = utc_now() + args.hours * UtcMicros{3'600'000'000};
+  if (!args.revoked_token.empty()) {
+    const Result<security::Token> whole = security::read_token(args.revoked_token);
+    DUNLIN_TRY(fleet.members().remove_token(whole.ok() ? whole->id : args.revoked_token));
+    std::puts("The token is revoked. Devices that have joined with it stay members.");
+    return kOk;
+  }
+  std::vector<security::Member> members{args.member};
+  if (args.backbone) members[0].cell += "," + std::string(kBackboneName);
+  if (!args.list.empty()) {
+    DUNLIN_ASSIGN(members, listed_members(members[0], args.list));
+  }
+  DUNLIN_ASSIGN(const Duration lifetime, parse_duration(args.expires, kJoinTokenLifetimeMax));
+  const UtcMicros now = utc_now();
+  const auto plan = [&](const security::Member& member) {
+    return JoinToken{member, args.uses, now + lifetime.count(), "dunlin fleet token"};
+  };
+  for (const security::Member& each : members) DUNLIN_TRY(check_join_token(fleet, plan(each), now));
   for (const security::Member& each : members) {
-    const security::Token made = security::make_token(gateway, fleet.authority().node());
-    DUNLIN_TRY(write_invitation(fleet.folder(), made.id, {made.secret, each, until, {}}));
+    DUNLIN_ASSIGN(const security::Token made,
+                  make_join_token(fleet, plan(each), now, args.gateway));
     std::puts(((args.list.empty() ? "" : each.name + ",") + write_token(made)).c_str());
   }
   std::fputs(fleet.broker_advice().c_str(), stderr);
@@ -182,16 +190,24 @@ void add_fleet_commands(CLI::App& app, Command& chosen) {
           rotate);
   add_passphrase(command, args->passphrase_file);
   add("publish", "Publish the authority's log to the broker again", publish);
-  command = add("token", "Print a token with which one device can enrol", token);
-  command->add_option("name", args->member.name, "Name of the device");
+  command = add("token", "Print a token for `dunlin join`", token);
+  command->add_option("name", args->member.name,
+                      "Name of the device (default: the device chooses)");
+  command->add_option("--role", args->member.role, "Role of the new member (default: agent)")
+      ->check(CLI::IsMember({"agent", "gateway"}));
+  command->add_flag("--manage", args->member.manages,
+                    "Let the gateway give settings, rules, commands and updates to devices");
+  command->add_option("--uses", args->uses, "Number of devices that may join; 0: any (default: 1)");
   command->add_option("--cell", args->member.cell, "Cell of the device (default: default)");
   command->add_option("--class", args->member.device_class,
                       "Class of the device, for settings, rules, commands and updates");
   command->add_option("--gateway", args->gateway,
                       "https://HOST:PORT of the gateway where the device enrols");
-  command->add_flag_callback(
-      "--mirror", [args] { args->member.role = security::kMirrorRole; },
-      "Make an agent that may keep all logs of its cell");
+  command
+      ->add_flag_callback(
+          "--mirror", [args] { args->member.role = security::kMirrorRole; },
+          "Make an agent that may keep all logs of its cell")
+      ->excludes("--role");
   command->add_flag("--backbone", args->backbone, "Let the mirror keep all cells")
       ->needs("--mirror");
   command
@@ -199,13 +215,16 @@ void add_fleet_commands(CLI::App& app, Command& chosen) {
                    "Print NAME,TOKEN for each line NAME or NAME,CELL of this file")
       ->option_text("FILE")
       ->excludes("--backbone");
-  command->add_option("--hours", args->hours, "Hours until the token expires (default: 24)")
-      ->check(CLI::Range(1, 24 * 366));
-  command =
-      add("serve", "Issue certificates to devices that enrol or renew through a gateway", serve);
+  command->add_option("--expires", args->expires, "Time until the token expires (default: 24h)");
+  command->add_option("--revoke", args->revoked_token, "Revoke this token, or the one with this id")
+      ->option_text("TOKEN")
+      ->excludes("name", "--list");
+  command = add("serve", "Admit, renew and revoke devices at a gateway's request", serve);
   add_passphrase(command, args->passphrase_file);
-  command->add_option("--listen", args->listen,
-                      "Address on this machine (default: 127.0.0.1:7390)");
+  command
+      ->add_option("--socket", args->socket,
+                   "Path of the Unix socket, in a folder that only the gateway may enter")
+      ->required();
   command->add_option("--days", args->days, "Days until certificates expire (default: 825)")
       ->check(CLI::Range(1, 7300));
 }

@@ -2,24 +2,29 @@
 
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "common/base/ids.h"
 #include "common/base/sha256.h"
 
 namespace dunlin::security {
 
-// A single-use token with which a device joins the fleet. It is written as one line of text,
-// `https://HOST[:PORT]#AUTHORITY.ID.SECRET`, with the three parts in hex: 16, 8 and 16 bytes.
+// A token with which nodes join the fleet. It is one word that a shell leaves alone:
+// `ROLE.AUTHORITY.ID.SECRET@HOST:PORT[,HOST:PORT]...`. The three parts in the middle are hex, of
+// 16, 8 and 16 bytes. An IPv6 address has no brackets.
 struct Token {
-  std::string gateway;  // https://HOST[:PORT] at which the device requests its certificate
-  NodeId authority;     // id of the fleet's authority, by which the device verifies the gateway
-  std::string id;       // 16 hex digits; not secret
-  Bytes secret;         // 16 bytes
+  std::vector<std::string> gateways;  // https://HOST:PORT; at least one, to be tried in this order
+  NodeId authority;  // id of the fleet's authority, by which the node verifies the gateway
+  std::string role;  // "agent" or "gateway": the program to run. The authority ignores this copy.
+  std::string id;    // 16 hex digits; not secret
+  Bytes secret;      // 16 bytes
 };
 
-// Makes a token with a random id and secret.
-Token make_token(std::string gateway, const NodeId& authority);
+// Makes a token with a random id and secret. Each gateway must pass is_gateway_url().
+Token make_token(std::vector<std::string> gateways, const NodeId& authority,
+                 std::string role = "agent");
 std::string write_token(const Token& token);
+// Ignores white space at the end. The error, `malformed`, does not repeat the text.
 Result<Token> read_token(std::string_view text);
 bool is_gateway_url(std::string_view text);  // https://HOST[:PORT]
 

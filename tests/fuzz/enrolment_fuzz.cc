@@ -7,6 +7,7 @@
 #include "cli/authority/fleet_folder.h"
 #include "cli/authority/issuer.h"
 #include "common/base/telemetry/log.h"
+#include "common/web/http/json_text.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/open_token.h"
 #include "tests/support/temp_dir.h"
@@ -42,8 +43,9 @@ class OpenFleet {
   void open() {
     const security::Token token = open_token();
     const security::Member member{"mountain", "north", "agent", "pond"};
-    DUNLIN_CHECK(
-        cli::write_invitation(folder_, token.id, {token.secret, member, kNow + 1, {}}).ok());
+    const cli::JoinToken stored{
+        .member = member, .until = kNow + 1, .id = token.id, .secret = token.secret};
+    DUNLIN_CHECK(cli::Fleet::open(folder_)->members().add_token(stored, kNow).ok());
   }
 
   test::TempDir dir_;
@@ -54,7 +56,10 @@ class OpenFleet {
 bool is_proved(const json& body) {
   const security::Token token = open_token();
   const std::string request = body.at("request");
-  const Hash right = security::prove(token.secret, request);
+  std::vector<std::string> hosts;
+  for (const json& each : body.value("hosts", json())) hosts.push_back(each.get<std::string>());
+  const Hash right =
+      security::prove(token.secret, cli::proven_text(request, text_of(body, "name"), hosts));
   return body.at("token") == token.id &&
          from_hex(body.at("proof").get<std::string>()).value() ==
              Bytes(right.begin(), right.end()) &&
@@ -66,7 +71,7 @@ bool is_proved(const json& body) {
 void take(ByteView input) {
   static OpenFleet fleet;
   const std::string body(as_text(input));
-  static cli::Issuer issuer(fleet.folder(), 300);
+  cli::Issuer issuer(fleet.folder(), 300);  // a new one has counted no failures
   const http::Response answer = issuer.answer(body, kNow);
   DUNLIN_CHECK(answer.status == 200 || (answer.status >= 400 && answer.status < 500));
   DUNLIN_CHECK((answer.status == 200) == fleet.has_members());

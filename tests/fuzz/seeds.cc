@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/authority/enrolment.h"
+#include "cli/authority/join_tokens.h"
 #include "common/base/check.h"
 #include "common/base/random.h"
 #include "common/core/codec/segment_codec.h"
@@ -107,10 +108,7 @@ void write_fleet() {
     write("request", role, as_bytes(request));
     const security::Token token = open_token();
     const nlohmann::json renewal{{"request", request}};
-    nlohmann::json enrolment = renewal;
-    enrolment["token"] = token.id;
-    enrolment["proof"] = to_hex(security::prove(token.secret, request));
-    write("enrolment", role, as_bytes(enrolment.dump()));
+    write("enrolment", role, as_bytes(cli::join_request(token, request, "pond")));
     write("enrolment", role + "_renewal", as_bytes(renewal.dump()));
     write("token", role, as_bytes(write_token(token)));
   }

@@ -155,7 +155,8 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
                  "common/rules",        "common/fleet",          "common/node",
                  "common/node/daemon",  "common/tables/service", "common/web/api",
                  "common/base/config",  "common/core/log",       "common/core/codec",
-                 "common/tables",       "common/base/telemetry", "common/ingest/inputs"}},
+                 "common/tables",       "common/base/telemetry", "common/ingest/inputs",
+                 "common/web/client"}},
 };
 
 // Headers that only have constants or plain values. The programs may include them, too.

@@ -32,20 +32,21 @@ class IssuerTest : public testing::Test {
             .value();
     authority_ = fleet.authority().node();
   }
+  security::Token make(const JoinToken& plan) {
+    Fleet fleet = Fleet::open(folder_).value();
+    return make_join_token(fleet, plan, plan.until - kIssuerDay).value();
+  }
   security::Token invite(const std::string& name, UtcMicros until = kIssuedAt + kIssuerDay) {
-    const security::Token token = security::make_token("https://gate:7443", authority_);
-    const security::Member member{"mountain", "north", "agent", name};
-    EXPECT_TRUE(write_invitation(folder_, token.id, {token.secret, member, until, {}}).ok());
-    return token;
+    return make({{"", "north", "agent", name}, name.empty() ? 0 : 1, until});
+  }
+  http::Response post(const std::string& path, const json& sent, UtcMicros now = kIssuedAt) {
+    return issuer_.administer({.method = "POST", .path = path, .body = sent.dump()}, now);
   }
   static std::string request_of(const NodeKey& key) {
     return make_request(key, key.node().to_string()).value();
   }
-  static json body(const NodeKey& key, const security::Token& token) {
-    const std::string request = request_of(key);
-    return {{"request", request},
-            {"token", token.id},
-            {"proof", to_hex(security::prove(token.secret, request))}};
+  static json body(const NodeKey& key, const security::Token& token, const std::string& name = "") {
+    return json::parse(join_request(token, request_of(key), name, {"gate"}));
   }
   http::Response ask(const json& body, UtcMicros now = kIssuedAt) {
     return issuer_.answer(body.dump(), now);
@@ -83,6 +84,7 @@ TEST_F(IssuerTest, IssuesACertificateForTheKeyThatPresentsAToken) {
   EXPECT_EQ(issued.node(), key_->node());
   EXPECT_EQ(*issued.member(), (security::Member{"mountain", "north", "agent", "pond"}));
   EXPECT_EQ(issued.validity().until, kIssuedAt + kDays * kIssuerDay);
+  EXPECT_TRUE(issued.hosts().empty());
   EXPECT_EQ(fleet.members().all()->size(), 1u);
   const json read = signed_part(answer);
   EXPECT_EQ(read.at("broker"), "mqtts://broker:8883");
@@ -96,8 +98,8 @@ TEST_F(IssuerTest, AnAnswerThatWasLostIsGivenAgain) {
   const Certificate first = certificate(ask(body(*key_, token)));
   EXPECT_EQ(certificate(ask(body(*key_, token), kIssuedAt + 5 * kIssuerDay)).der(), first.der());
   // Simulate a crash after the token was marked as used but before the certificate was saved.
-  std::filesystem::remove(folder_ + "/members.db");
-  ASSERT_TRUE(MemberStore::create(folder_).ok());
+  auto members = storage::Connection::open(folder_ + "/members.db", SQLITE_OPEN_READWRITE);
+  ASSERT_TRUE(members->execute("DELETE FROM members").ok());
   EXPECT_EQ(outcome(body(*key_, token)), "200");
   // Simulate a crash before the broker's ACL was written.
   const std::string rights = folder_ + "/broker/acl";
@@ -108,9 +110,9 @@ TEST_F(IssuerTest, AnAnswerThatWasLostIsGivenAgain) {
 
 TEST_F(IssuerTest, ATokenWorksOnceAndOnlyUntilItExpires) {
   const security::Token token = invite("pond");
-  EXPECT_EQ(outcome(body(*key_, token), kIssuedAt + kIssuerDay + 1), "403 expired");
+  EXPECT_EQ(outcome(body(*key_, token), kIssuedAt + kIssuerDay + 1), "403 token_expired");
   EXPECT_EQ(outcome(body(*key_, token)), "200");
-  EXPECT_EQ(outcome(body(*other_, token)), "409 exists");
+  EXPECT_EQ(outcome(body(*other_, token)), "409 token_used_up");
   EXPECT_EQ(Fleet::open(folder_)->members().all()->size(), 1u);
 }
 
@@ -118,19 +120,22 @@ TEST_F(IssuerTest, RefusesRequestsWithoutAToken) {
   const security::Token token = invite("pond");
   security::Token guessed = token;
   guessed.secret[3] ^= 1;
-  EXPECT_EQ(outcome(body(*key_, guessed)), "403 untrusted");
-  guessed = security::make_token("https://gate:7443", authority_);
-  EXPECT_EQ(outcome(body(*key_, guessed)), "403 untrusted");
+  EXPECT_EQ(outcome(body(*key_, guessed)), "403 token_unknown");
+  guessed = security::make_token({"https://gate:7443"}, authority_);
+  EXPECT_EQ(outcome(body(*key_, guessed)), "403 token_unknown");
   guessed.id = "../" + token.id;
-  EXPECT_EQ(outcome(body(*key_, guessed)), "403 untrusted");
+  EXPECT_EQ(outcome(body(*key_, guessed)), "403 token_unknown");
   // An eavesdropper cannot replay an enrolment request with a different key.
   json stolen = body(*key_, token);
   stolen["request"] = request_of(*other_);
-  EXPECT_EQ(outcome(stolen), "403 untrusted");
+  EXPECT_EQ(outcome(stolen), "403 token_unknown");
+  stolen = body(*key_, invite(""), "shed");
+  stolen["name"] = "barn";
+  EXPECT_EQ(outcome(stolen), "403 token_unknown");
   // Nobody can request a certificate for another device's key.
   std::string forged = request_of(*key_);
   forged[forged.size() - 60] = forged[forged.size() - 60] == 'A' ? 'B' : 'A';
-  const std::string proof = to_hex(security::prove(token.secret, forged));
+  const std::string proof = to_hex(security::prove(token.secret, proven_text(forged, "", {})));
   const std::string said = outcome({{"request", forged}, {"token", token.id}, {"proof", proof}});
   EXPECT_TRUE(said == "403 bad_signature" || said == "400 malformed") << said;
   EXPECT_TRUE(Fleet::open(folder_)->members().all()->empty());
@@ -153,21 +158,19 @@ TEST_F(IssuerTest, RefusesMalformedRequests) {
 TEST_F(IssuerTest, NamesAreNotGivenTwice) {
   const security::Token one = invite("pond"), two = invite("pond");
   EXPECT_EQ(outcome(body(*key_, one)), "200");
-  EXPECT_EQ(outcome(body(*other_, two)), "409 exists");
+  EXPECT_EQ(outcome(body(*other_, two)), "409 name_taken");
 }
 
 TEST_F(IssuerTest, AnExpiredMemberReturnsWithAToken) {
   const security::Token token = invite("pond", kIssuedAt + 1000 * kIssuerDay);
   const Certificate first = certificate(ask(body(*key_, token)));
   const UtcMicros late = kIssuedAt + (kDays + 1) * kIssuerDay;
-  EXPECT_EQ(outcome(body(*other_, invite("pond", late + kIssuerDay)), late), "409 exists");
+  EXPECT_EQ(outcome(body(*other_, invite("pond", late + kIssuerDay)), late), "409 name_taken");
   const Certificate second = certificate(ask(body(*key_, invite("pond", late + kIssuerDay)), late));
   EXPECT_EQ(second.node(), first.node());
   EXPECT_EQ(second.validity().until, late + kDays * kIssuerDay);
   EXPECT_EQ(Fleet::open(folder_)->members().all()->size(), 1u);
-  // The device can also enrol again with its first token, until that token expires.
-  EXPECT_EQ(certificate(ask(body(*key_, token), late + (kDays + 1) * kIssuerDay)).validity().until,
-            late + (2 * kDays + 1) * kIssuerDay);
+  EXPECT_EQ(outcome(body(*key_, token), late + (kDays + 1) * kIssuerDay), "403 expired");
   ASSERT_TRUE(Fleet::open(folder_)->revoke(key_->node(), {}, kIssuedAt).ok());
   EXPECT_EQ(outcome(body(*key_, invite("pond", 2 * late)), late), "403 revoked");
 }
@@ -182,7 +185,7 @@ TEST_F(IssuerTest, RenewsCertificatesThatExpireSoon) {
   EXPECT_EQ(*second.member(), *first.member());
   EXPECT_EQ(second.node(), first.node());
   EXPECT_EQ(outcome(renewal, kIssuedAt + (202 + kDays) * kIssuerDay), "403 expired");
-  EXPECT_EQ(outcome({{"request", request_of(*other_)}}), "403 untrusted");
+  EXPECT_EQ(outcome({{"request", request_of(*other_)}}), "403 unknown");
 }
 
 TEST_F(IssuerTest, RenewsAGatewayWithItsHosts) {
@@ -201,9 +204,87 @@ TEST_F(IssuerTest, RenewsAGatewayWithItsHosts) {
   EXPECT_EQ(renewed.validity().until, kIssuedAt + kDays * kIssuerDay);
 }
 
-TEST_F(IssuerTest, ListensOnThisMachine) {
-  for (const char* listen : {"0.0.0.0:0", "[::]:0", ":0", "example.org:0"})
-    EXPECT_EQ(serve_enrolments(folder_, listen, kDays, {}), 1) << listen;
+TEST_F(IssuerTest, ADeviceChoosesNoNameThatExistsInAnyCellOrSpelling) {
+  ASSERT_EQ(outcome(body(*key_, invite("Pond 1"))), "200");
+  invite("barn");
+  const security::Token token = make({{"", "south", "agent", ""}, 0, kIssuedAt + 1});
+  for (const char* name : {"pond-1", "POND_1", "pond.1.", "Barn"})
+    EXPECT_EQ(outcome(body(*other_, token, name)), "409 name_taken") << name;
+  for (const std::string& name : std::vector<std::string>{"", "p\u043end-1", "a\nuser b",
+                                                          "Operator", key_->node().to_string()})
+    EXPECT_EQ(outcome(body(*other_, token, name)), "400 invalid_argument") << name;
+  EXPECT_EQ(post("/v1/join-tokens", {{"name", "pond-1"}, {"cell", "north"}}).status, 409);
+  EXPECT_EQ(certificate(ask(body(*key_, token, "renamed"))).member()->name, "Pond 1");
+  ASSERT_TRUE(Fleet::open(folder_)->revoke(key_->node(), {}, kIssuedAt).ok());
+  EXPECT_EQ(outcome(body(*other_, token, "pond-1")), "409 name_taken");
+  EXPECT_EQ(outcome(body(*other_, token, "pond-11")), "200");
+}
+
+TEST_F(IssuerTest, StrangersAreLimitedUnlistedAndHoldUpNobody) {
+  const security::Token token = invite("");
+  security::Token guessed = token;
+  guessed.secret[0] ^= 1;
+  const json guess = body(*other_, guessed, "pond");
+  {
+    const Fleet locked = Fleet::open(folder_).value();
+    for (const json& each : {guess, json{{"request", request_of(*other_)}}})
+      EXPECT_FALSE(json::parse(ask(each).body).contains("device"));
+    for (int n = 0; ask(guess).status != 429; ++n) ASSERT_LT(n, 1000);
+  }
+  const json honest = body(*key_, token, "pond");
+  for (int n = 0; n < 25; ++n) EXPECT_EQ(outcome(honest), "200");
+}
+
+TEST_F(IssuerTest, AGatewayHasPowerOverOrdinaryDevicesOnly) {
+  const UtcMicros late = kIssuedAt + (kDays + 1) * kIssuerDay;
+  const security::Token ordinary = invite("", late + 1);
+  for (const char* role : {"gateway", "mirror", "operator", "reader"}) {
+    const auto key = NodeKey::generate().value();
+    const json request = body(*key, make({{"", "north", role, role}, 1, kIssuedAt + 1}));
+    const json about{{"node", key->node().to_string()}, {"evidence", request.dump()}};
+    EXPECT_EQ(post("/v1/members/readmit", about, late).status, 403) << role;
+    EXPECT_EQ(certificate(ask(request)).member()->role, role);
+    for (const std::string verb : {"revoke", "replace", "readmit"})
+      EXPECT_EQ(post("/v1/members/" + verb, about, late).status, 403) << role << verb;
+    EXPECT_EQ(outcome(body(*key, ordinary, "pond"), late), "403 expired") << role;
+    EXPECT_EQ(post("/v1/join-tokens", {{"role", role}, {"cell", "north"}}).status, 403);
+  }
+  for (const char* cell : {"_backbone", "north,_backbone", "#", "invented"})
+    EXPECT_EQ(post("/v1/join-tokens", {{"cell", cell}}).status, 400) << cell;
+  EXPECT_EQ(post("/v1/members/revoke", {{"node", authority_.to_string()}}).status, 404);
+  EXPECT_TRUE(Fleet::open(folder_)->revocations()->empty());
+}
+
+TEST_F(IssuerTest, AGatewayCannotFillTheFolderOrExtendARevocation) {
+  ASSERT_EQ(outcome(body(*key_, invite("pond"))), "200");
+  const std::string id = key_->node().to_string();
+  EXPECT_EQ(json::parse(post("/v1/members/revoke", {{"node", id}}).body).at("complete"), false);
+  for (const int last : {5, 9}) {
+    const json end{
+        {"epoch", "01"}, {"track", 1}, {"proven", last}, {"proven_hash", to_hex(Hash{})}};
+    const json device{{"node", id}, {"logs", json::array({end})}};
+    EXPECT_EQ(post("/v1/members/revoke", {{"node", id}, {"nodes", json::array({device})}}).status,
+              200);
+    EXPECT_EQ(Fleet::open(folder_)->revocations()->at(key_->node()).ends.at(0).last, 5u);
+  }
+  EXPECT_EQ(post("/v1/members/readmit", {{"node", id}}).status, 403);
+  auto db = storage::Connection::open(folder_ + "/members.db", SQLITE_OPEN_READWRITE).value();
+  ASSERT_TRUE(db.run("WITH RECURSIVE n(i) AS (VALUES(1) UNION SELECT i + 1 FROM n LIMIT 1000)"
+                     " INSERT INTO tokens(id, until, from_gateway) SELECT i, ?, 1 FROM n",
+                     kIssuedAt)
+                  .ok());
+  EXPECT_EQ(post("/v1/join-tokens", {{"cell", "north"}}).status, 413);
+  EXPECT_EQ(post("/v1/join-tokens", {{"cell", "north"}}, kIssuedAt + 1).status, 200);
+  EXPECT_EQ(db.query_integer("SELECT sum(from_gateway) FROM tokens").value(), 1000);
+}
+
+TEST_F(IssuerTest, AReadmittedDeviceGetsItsCertificateByRenewing) {
+  ASSERT_EQ(outcome(body(*key_, invite("pond"))), "200");
+  const UtcMicros late = kIssuedAt + (kDays + 1) * kIssuerDay;
+  const json renewal{{"request", request_of(*key_)}};
+  EXPECT_EQ(json::parse(ask(renewal, late).body).at("device").at("may_readmit"), true);
+  EXPECT_EQ(post("/v1/members/readmit", {{"node", key_->node().to_string()}}, late).status, 200);
+  EXPECT_GT(certificate(ask(renewal, late)).validity().until, late);
 }
 
 TEST_F(IssuerTest, RefusesRevokedMembers) {

@@ -4,6 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "cli/authority/revocation.h"
 #include "common/core/log/limits.h"
 #include "common/web/http/server.h"
 
@@ -11,6 +12,11 @@ namespace dunlin::cli {
 namespace {
 
 using nlohmann::json;
+
+Result<std::vector<Revoke::End>> ends_of(const Target& gateway, const NodeId& node) {
+  DUNLIN_ASSIGN(const json report, report_about(gateway, {node}));
+  return ends_in(report, node);
+}
 
 // A fake gateway that reports a single node with the given logs.
 class GatewayTest : public testing::Test {

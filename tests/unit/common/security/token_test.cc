@@ -8,29 +8,30 @@ namespace {
 TEST(Token, IsReadAsItWasWritten) {
   NodeId authority;
   authority.bytes.fill(0xab);
-  const Token token = make_token("https://gate.example.org:7443", authority);
+  const Token token =
+      make_token({"https://gate.example.org:7443", "https://[fd00::1]:443"}, authority, "gateway");
   const std::string text = write_token(token);
-  EXPECT_EQ(text.substr(0, 62), "https://gate.example.org:7443#" +
-                                    std::string(32, 'x').replace(0, 32, authority.to_string()));
+  EXPECT_EQ(text, "gateway." + authority.to_string() + "." + token.id + "." + to_hex(token.secret) +
+                      "@gate.example.org:7443,fd00::1:443");
   const Token read = read_token(text + "\r\n").value();
-  EXPECT_EQ(read.gateway, token.gateway);
+  EXPECT_EQ(read.gateways, token.gateways);
+  EXPECT_EQ(read.role, token.role);
   EXPECT_EQ(read.authority, authority);
   EXPECT_EQ(read.id, token.id);
   EXPECT_EQ(read.secret, token.secret);
-  EXPECT_NE(make_token("https://a", authority).secret, token.secret);
+  EXPECT_NE(make_token({"https://a"}, authority).secret, token.secret);
 }
 
 TEST(Token, RefusesMalformedTokens) {
   const std::string good =
-      "https://gate#0123456789abcdef0123456789abcdef.0123456789abcdef."
-      "0123456789abcdef0123456789abcdef";
+      "agent.0123456789abcdef0123456789abcdef.0123456789abcdef."
+      "0123456789abcdef0123456789abcdef@gate:1";
   ASSERT_TRUE(read_token(good).ok());
   for (std::size_t size = 0; size < good.size(); ++size)
     EXPECT_EQ(read_token(good.substr(0, size)).error().code, Errc::malformed) << size;
   for (const std::string& bad :
-       {good + "00", good + ".00", good + "x", "http" + good.substr(5), "#" + good.substr(13),
-        "https://" + good.substr(12), good.substr(0, 20) + "\n" + good.substr(20),
-        "https://gate/path" + good.substr(12), "https://ga te" + good.substr(12)})
+       {good + "00000", good + ",:1", good + "x", "mirror" + good.substr(5), good + ",a/b:1",
+        good + ",$(id):1", good + ",[::1]:1", good.substr(0, 20) + "\n" + good.substr(20)})
     EXPECT_FALSE(read_token(bad).ok()) << bad;
 }
 

@@ -1,0 +1,102 @@
+#include "cli/authority/join_tokens.h"
+
+#include <algorithm>
+#include <cctype>
+#include <nlohmann/json.hpp>
+
+#include "common/base/host_port.h"
+#include "common/base/text.h"
+#include "common/node/topics.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+// A gateway on the broker's machine has the broker's other hosts, too.
+std::vector<std::string> gateway_addresses(const Fleet& fleet) {
+  std::vector<std::string> urls{fleet.addresses().gateway};
+  const HostPort first = HostPort::parse_url(urls[0], "https://").value_or(HostPort());
+  const Result<std::vector<std::string>> hosts = fleet.broker_hosts();
+  if (!hosts.ok() || std::ranges::count(*hosts, first.host) == 0) return urls;
+  for (const std::string& host : *hosts) {
+    const std::string url =
+        "https://" + HostPort{host}.bracketed() + ":" + std::to_string(first.port.value_or(443));
+    if (host != first.host && !HostPort{host}.is_loopback() && security::is_gateway_url(url))
+      urls.push_back(url);
+  }
+  return urls;
+}
+
+}  // namespace
+
+Result<void> check_chosen_name(const std::string& name) {
+  if (!node::is_topic_level(name) || std::isalnum(static_cast<unsigned char>(name[0])) == 0)
+    return {
+        Errc::invalid_argument,
+        "a name has 1 to 64 letters, digits, '_', '.' or '-', and begins with a letter or digit"};
+  // A scope such as device:NAME also takes an id.
+  const std::string small = lower(name);
+  if (NodeId::from_string(small).ok() || small == "operator" || small == "broker")
+    return {Errc::invalid_argument, "the name " + name + " is reserved; choose another one"};
+  return {};
+}
+
+Result<void> check_join_token(Fleet& fleet, const JoinToken& plan, UtcMicros now) {
+  security::Member member = plan.member;
+  if (plan.uses < 0 || (!member.name.empty() && plan.uses != 1))
+    return {Errc::invalid_argument, "a token with a name has one use, and others 0 (any) or more"};
+  if (plan.until <= now) return {Errc::invalid_argument, "the token would expire at once"};
+  if (member.manages && member.role != "gateway")
+    return {Errc::invalid_argument, "only a gateway can get the right to manage devices"};
+  if (member.name.empty()) member.name = "any";
+  DUNLIN_TRY(check_member(member));
+  DUNLIN_ASSIGN(const auto namesakes, fleet.unrevoked(fleet.members().alike(plan.member.name)));
+  for (const security::Certificate& each : namesakes) {
+    const security::Member& other = *each.member();
+    if (each.validity().until >= now || other.name != member.name || other.cell != member.cell)
+      return {Errc::exists, "cell " + other.cell + " already has a member " + other.name};
+  }
+  return {};
+}
+
+Result<security::Token> make_join_token(Fleet& fleet, const JoinToken& plan, UtcMicros now,
+                                        const std::string& gateway) {
+  const std::vector<std::string> urls =
+      gateway.empty() ? gateway_addresses(fleet) : std::vector{gateway};
+  if (urls[0].empty())
+    return {Errc::invalid_argument,
+            "the fleet has no gateway for enrolment; name one with --gateway https://HOST:PORT"};
+  if (!security::is_gateway_url(urls[0]))
+    return {Errc::invalid_argument, "the gateway's address must look like https://HOST[:PORT]"};
+  DUNLIN_TRY(check_join_token(fleet, plan, now));
+  security::Token token = security::make_token(urls, fleet.authority().node(),
+                                               plan.member.is_agent() ? "agent" : "gateway");
+  JoinToken stored = plan;
+  stored.id = token.id;
+  stored.secret = token.secret;
+  DUNLIN_TRY(fleet.members().add_token(stored, now));
+  return token;
+}
+
+std::string proven_text(const std::string& request, const std::string& name,
+                        const std::vector<std::string>& hosts) {
+  const auto counted = [](const std::string& part) {
+    return std::to_string(part.size()) + ":" + part;
+  };
+  std::string text = counted(request) + counted(name);
+  for (const std::string& host : hosts) text += counted(host);
+  return text;
+}
+
+std::string join_request(const security::Token& token, const std::string& request,
+                         const std::string& name, const std::vector<std::string>& hosts) {
+  const Hash proof = security::prove(token.secret, proven_text(request, name, hosts));
+  const nlohmann::json body{{"request", request},
+                            {"name", name},
+                            {"hosts", hosts},
+                            {"token", token.id},
+                            {"proof", to_hex(proof)}};
+  return body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+}
+
+}  // namespace dunlin::cli

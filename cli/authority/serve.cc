@@ -1,0 +1,145 @@
+// Implements serve_authority() of issuer.h.
+#include <fcntl.h>
+#include <pthread.h>
+#include <signal.h>
+#include <sys/stat.h>
+
+#include <filesystem>
+#include <utility>
+
+#include "cli/authority/issuer.h"
+#include "common/base/telemetry/log.h"
+#include "common/base/wall_clock.h"
+#include "common/node/local_socket.h"
+#include "common/web/http/server.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+// Keeps the broker's access list, its certificate and its retained revocations current.
+class BrokerUpdates {
+ public:
+  BrokerUpdates(std::string folder, Fleet::Passphrase passphrase)
+      : folder_(std::move(folder)), passphrase_(std::move(passphrase)) {}
+
+  // Waits up to 10 s for a broker that does not answer.
+  void step(bool changed) {
+    if (steady_now() >= refresh_at_) refresh();
+    // mosquitto writes this file at each start. Its process id may repeat in a container.
+    std::error_code missing;
+    const auto start = std::filesystem::last_write_time(folder_ + "/broker/mosquitto.pid", missing);
+    if ((!missing && std::exchange(started_, start) != start) || changed) due_ = steady_now();
+    if (!due_ || steady_now() < *due_) return;
+    const Result<void> done = update();
+    due_.reset();
+    if (!done.ok()) due_ = steady_now() + std::chrono::seconds(10);
+    const std::lock_guard lock(mutex_);
+    if (!done.ok() && last_.ok()) log::warn("not_published", {{"error", done.error().message()}});
+    last_ = done;
+  }
+
+  // Thread-safe.
+  http::Response health() {
+    const std::lock_guard lock(mutex_);
+    if (!refreshed_.ok())
+      return http::problem(
+          {Errc::io, "the broker's certificate cannot be renewed: " + refreshed_.error().context});
+    if (last_.ok()) return {.body = "{}\n"};
+    return http::problem(
+        {Errc::io, "the revocations have not reached the broker: " + last_.error().context});
+  }
+
+ private:
+  void refresh() {
+    Result<Fleet> fleet = Fleet::open(folder_, passphrase_);
+    const Result<void> done = fleet.ok() ? fleet->refresh(utc_now()) : Result<void>(fleet.error());
+    refresh_at_ = steady_now() + std::chrono::minutes(done.ok() ? 60 : 1);
+    const std::lock_guard lock(mutex_);
+    refreshed_ = done;
+  }
+
+  Result<void> update() const {
+    DUNLIN_ASSIGN(Fleet fleet, Fleet::open(folder_));
+    DUNLIN_ASSIGN(const auto gone, fleet.revocations());
+    if (gone.empty()) return fleet.write_rights(/*reloads_anyway=*/false);
+    return std::move(fleet).publish();
+  }
+
+  const std::string folder_;
+  const Fleet::Passphrase passphrase_;
+  Instant refresh_at_ = steady_now();
+  std::filesystem::file_time_type started_{};
+  std::optional<Instant> due_ = steady_now();
+  std::mutex mutex_;
+  Result<void> last_, refreshed_;
+};
+
+Result<node::LocalSocket> listen_for_gateway(const std::filesystem::path& path) {
+  if (node::LocalSocket::connect(path.parent_path(), path.filename(), SOCK_STREAM).ok())
+    return {Errc::exists, "another program listens on " + path.string()};
+  if (std::error_code unknown; !std::filesystem::is_directory(path.parent_path(), unknown) ||
+                               std::filesystem::is_regular_file(path, unknown))
+    return {Errc::invalid_argument, path.string() + ": name a socket in a folder that exists"};
+  // chmod() would follow a link that the owner of the folder has put there.
+  const mode_t before = ::umask(0111);
+  auto listener = node::LocalSocket::listen(path.parent_path(), path.filename(), SOCK_STREAM);
+  ::umask(before);
+  return listener;
+}
+
+Result<void> serve_gateway(const std::string& folder, const std::string& socket, int days,
+                           const Fleet::Passphrase& passphrase) {
+  // Ask for the passphrase only once, although each request opens the fleet again.
+  std::optional<std::string> known;
+  const Fleet::Passphrase once = [&]() -> Result<std::string> {
+    if (!known) {
+      DUNLIN_ASSIGN(known, passphrase());
+    }
+    return *known;
+  };
+  std::string name;
+  {
+    DUNLIN_ASSIGN(Fleet fleet, Fleet::open(folder, passphrase ? once : passphrase));
+    DUNLIN_TRY(fleet.unlock());
+    name = fleet.name();
+  }
+  sigset_t signals;
+  sigemptyset(&signals);
+  sigaddset(&signals, SIGINT);
+  sigaddset(&signals, SIGTERM);
+  pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+  DUNLIN_ASSIGN(const auto listener, listen_for_gateway(std::filesystem::path(".") / socket));
+  Issuer issuer(folder, days, once);
+  BrokerUpdates broker(folder, once);
+  // The report about a thief that has begun all its logs takes 5 MB.
+  http::Server server({.threads = 6, .body_bytes_max = 8 << 20});
+  server.route("GET", "/healthz", [&](const http::Request&) { return broker.health(); });
+  server.route("POST", "/v1/enrol", [&](const http::Request& request) {
+    return issuer.answer(request.body, utc_now(), request.header("dunlin-client"));
+  });
+  const auto administer = [&](const http::Request& request) {
+    return issuer.administer(request, utc_now());
+  };
+  server.route("GET", "/v1/join-tokens", administer);
+  server.route("DELETE", "/v1/join-tokens/*", administer);
+  for (const char* path :
+       {"/v1/join-tokens", "/v1/members/revoke", "/v1/members/replace", "/v1/members/readmit"})
+    server.route("POST", path, administer);
+  server.start(FileDescriptor(::fcntl(listener.fd(), F_DUPFD_CLOEXEC, 0)));
+  log::info("started", {{"fleet", name}, {"socket", socket}});
+  const timespec tick{0, 200'000'000};
+  while (::sigtimedwait(&signals, nullptr, &tick) < 0) broker.step(issuer.take_unpublished());
+  return {};
+}
+
+}  // namespace
+
+int serve_authority(const std::string& folder, const std::string& socket, int days,
+                    const Fleet::Passphrase& passphrase) {
+  const Result<void> served = serve_gateway(folder, socket, days, passphrase);
+  if (!served.ok()) log::error("cannot_start", {{"error", served.error().message()}});
+  return served.ok() ? 0 : 1;
+}
+
+}  // namespace dunlin::cli

@@ -1,0 +1,335 @@
+#include "gateway/enrolment/authority_link.h"
+
+#include <condition_variable>
+#include <utility>
+
+#include "common/base/sha256.h"
+#include "common/base/text.h"
+#include "common/base/wall_clock.h"
+#include "common/fleet/fleet_tables.h"
+#include "common/node/control_channel.h"
+#include "common/node/history_topic.h"
+#include "common/web/api/fleet/audit.h"
+#include "common/web/api/request_body.h"
+#include "common/web/api/status/replaced_nodes.h"
+#include "common/web/http/deferred.h"
+#include "common/web/http/json_text.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+using nlohmann::json;
+
+constexpr std::size_t kEnrolmentBytesMax = 16 * 1024;
+constexpr int kRelayThreads = 3, kQueuedEnrolmentsMax = 512;
+constexpr std::size_t kReportsEachSecond = 32;  // the broker repeats those that we drop
+
+// Describes the gateways and one device as GET /v1/nodes does, as far as a revocation needs it.
+json nodes_for_revocation(const node::NodeReport& report, const NodeId& device) {
+  json nodes = json::array();
+  for (const replication::NodeStatus& each : report.nodes) {
+    if (each.node != device && each.role != Role::gateway) continue;
+    json logs = json::array();
+    for (const replication::LogStatus& log : each.logs) {
+      if (each.node != device) break;
+      logs.push_back({{"epoch", epoch_text(log.log.epoch)},
+                      {"track", log.log.track.value},
+                      {"proven", log.proven},
+                      {"proven_hash", to_hex(log.proven_hash)}});
+      for (const auto& [last, hash] : log.before_gaps)
+        logs.back()["before_gaps"].push_back({{"proven", last}, {"proven_hash", to_hex(hash)}});
+    }
+    nodes.push_back({{"node", each.node.to_string()},
+                     {"state", each.state == replication::PeerState::up ? "up" : "down"},
+                     {"logs", std::move(logs)}});
+  }
+  return nodes;
+}
+
+http::Response with_retry_after(http::Response response) {
+  if (response.status == 429 || response.status == 503)
+    response.headers.emplace_back("Retry-After", "5");
+  return response;
+}
+
+}  // namespace
+
+AuthorityLink::AuthorityLink(Context& context, std::optional<security::Membership> membership,
+                             std::string own_url)
+    : context_(context), membership_(std::move(membership)), own_url_(std::move(own_url)) {
+  for (int n = 0; n < kRelayThreads && !context.config().issuer.empty(); ++n) {
+    threads_.emplace_back([this] {
+      while (const auto job = waiting_.pop()) {
+        job->run();
+        waiting_.done(*job);
+      }
+    });
+  }
+  if (!membership_) return;
+  threads_.emplace_back([this] { watch(); });
+  if (context.config().database.broker_url.empty()) return;
+  topic_ = node::history_topics(context.config().database.fleet) +
+           membership_->certificate.node().to_string() + "/refused";
+  context.control_channel().subscribe(topic_, [this](std::string_view, ByteView payload) {
+    const std::lock_guard lock(mutex_);
+    if (reports_.size() < kReportsEachSecond && payload.size() <= kEnrolmentBytesMax)
+      reports_.emplace_back(payload.begin(), payload.end());
+  });
+}
+
+AuthorityLink::~AuthorityLink() {
+  if (!topic_.empty()) context_.control_channel().subscribe(topic_, {});
+  stop_.request_stop();
+  waiting_.close();
+  threads_.clear();
+}
+
+Result<client::Answer> AuthorityLink::send(client::Request request) const {
+  const std::string& path = context_.config().issuer;
+  if (path.empty())
+    return Error{Errc::not_found,
+                 "this gateway does not have the fleet's authority; use the one that `dunlin "
+                 "server` has set up, or run the command where the fleet's folder is",
+                 "no_authority"};
+  request.stop = context_.stopping();
+  client::Answer answer;
+  if (client::socket_transport(path, "")(request, answer, [] { return true; }).ok()) return answer;
+  return Error{Errc::not_connected, "the fleet's authority does not answer", "issuer_not_reached"};
+}
+
+AuthorityLink::Answer AuthorityLink::call(const http::Request& request, json body) const {
+  body["by"] = request.user;
+  body["gateway"] = own_url_;
+  const std::string text =
+      request.method == "POST" ? body.dump(-1, ' ', false, json::error_handler_t::replace) : "";
+  DUNLIN_ASSIGN(const client::Answer answer, send({request.method, request.path, text}));
+  json parsed = json::parse(answer.body, nullptr, false);
+  if (answer.status == 200 && parsed.is_object()) return parsed;
+  return http::error_in(answer.status, answer.body)
+      .value_or(Error{Errc::io, "another program than the authority answers on its socket"});
+}
+
+// ---- devices ----
+
+http::Response AuthorityLink::enrol(const http::Request& request) {
+  if (request.body.size() > kEnrolmentBytesMax)
+    return http::problem({Errc::too_large, "the request is too large"});
+  if (queued_ >= kQueuedEnrolmentsMax)
+    return with_retry_after(
+        http::problem(503, http::kBusy, "Busy", "too many devices ask at once"));
+  const std::string sender = request.client_certificate.empty()
+                                 ? to_hex(as_bytes(request.client_address))
+                                 : to_hex(sha256(request.client_certificate));
+  const auto deferred = std::make_shared<http::Deferred>();
+  const auto job = [this, deferred, sender, body = request.body] {
+    queued_ -= 1;
+    if (deferred->cancelled().stop_requested()) return;
+    http::Response head = with_retry_after(relay(body, sender));
+    std::string text = std::exchange(head.body, {});
+    deferred->begin(std::move(head));
+    deferred->end(std::move(text));
+  };
+  queued_ += 1;
+  waiting_.push({sender, job});
+  return {.deferred = deferred};
+}
+
+http::Response AuthorityLink::relay(const std::string& body, const std::string& sender) {
+  Result<client::Answer> answer = send({"POST", "/v1/enrol", body, {{"Dunlin-Client", sender}}});
+  if (!answer.ok())
+    return http::problem(503, answer.error().reason, "No issuer", answer.error().context);
+  http::Response response{answer->status, answer->headers["content-type"], answer->body};
+  json parsed = json::parse(answer->body, nullptr, false);
+  if (!parsed.contains("device")) return response;
+  const json device = std::move(parsed["device"]);
+  parsed.erase("device");
+  response.body = parsed.dump() + "\n";
+  const Result<NodeId> node = NodeId::from_string(text_of(device, "node"));
+  if (!node.ok()) return response;
+  if (response.status != 200) {
+    refused_.add({*node, text_of(device, "name"), text_of(parsed, "code"),
+                  text_of(parsed, "detail"), text_of(device, "token"),
+                  device.value("may_readmit", false), body, utc_now()});
+  } else if (const Result<void> done = welcome(*node, device); !done.ok()) {
+    // The device asks again, so it never runs without the history that it should continue.
+    return http::problem(
+        {Errc::backpressure, "cannot record the replacement: " + done.error().context});
+  }
+  show_refusals();
+  return response;
+}
+
+Result<void> AuthorityLink::welcome(const NodeId& node, const json& device) {
+  refused_.remove(node);
+  const std::string name = text_of(device, "name"), user = text_of(device, "by");
+  if (device.value("joined", false))
+    api::record_change(context_, {"member", "joined", name, "", node.to_string(), user});
+  const std::string old = text_of(device, "replaces");
+  if (old.empty()) return {};
+  const query::Replacements replaced = api::replacements_of(context_.log_path());
+  if (replaced.present(old) != old) return {};
+  DUNLIN_ASSIGN(const NodeId old_node, NodeId::from_string(old));
+  return fleet::PlanWriter{*context_.tables(), user, utc_now()}.replace_board(
+      old_node, node, replaced.name_of(old, name));
+}
+
+// ---- administrators ----
+
+AuthorityLink::Answer AuthorityLink::list_tokens(const http::Request& request) {
+  return call(request);
+}
+
+AuthorityLink::Answer AuthorityLink::add_token(const http::Request& request) {
+  const std::vector<std::string>& cells = context_.config().database.cells;
+  api::Body body(request);
+  const auto name = body.get<std::string>("name", "");
+  auto cell = body.get<std::string>("cell", "");
+  if (cell.empty()) cell = cells.empty() ? "default" : cells.front();
+  const double uses = body.number("uses", 1, 1'000'000);
+  body.require(uses == std::floor(uses), "uses must be a whole number");
+  const auto expires = body.get<std::string>("expires", "24h");
+  DUNLIN_TRY(body.check());
+  const auto count = static_cast<std::int64_t>(uses);
+  DUNLIN_ASSIGN(
+      json made,
+      call(request, {{"name", name}, {"cell", cell}, {"uses", count}, {"expires", expires}}));
+  const std::string whom = !name.empty() ? name
+                           : count == 0  ? "any number of devices"
+                                         : count_of(count, "device");
+  api::record_change(context_,
+                     {"join_token", "added", text_of(made, "id"), whom, "", request.user});
+  return made;
+}
+
+AuthorityLink::Answer AuthorityLink::remove_token(const http::Request& request) {
+  const std::string id = request.path.substr(request.path.rfind('/') + 1);
+  DUNLIN_TRY(call({.method = "DELETE", .path = "/v1/join-tokens/" + client::escaped(id)}));
+  api::record_change(context_, {"join_token", "removed", id, "", "", request.user});
+  return json();
+}
+
+Result<void> AuthorityLink::remove_tokens_of(const std::string& person) {
+  DUNLIN_ASSIGN(json list, call({.method = "GET", .path = "/v1/join-tokens"}));
+  for (const json& each : list["tokens"]) {
+    if (text_of(each, "by") == person) DUNLIN_TRY(remove_token({.path = text_of(each, "id")}));
+  }
+  return {};
+}
+
+AuthorityLink::Answer AuthorityLink::revoke(const http::Request& request) {
+  const bool replaces = request.path == "/v1/members/replace";
+  api::Body body(request);
+  const auto given = body.get<std::string>("node");
+  const bool invalidates = !replaces && body.get<bool>("invalidate_all", false);
+  DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(given));
+  const std::string id = node.to_string();
+  if (replaces && membership_ && !membership_->certificate.member()->may_manage())
+    return {Errc::untrusted, "only a gateway with the right to manage devices can replace one"};
+  if (replaces && api::replacements_of(context_.log_path()).present(id) != id)
+    return {Errc::exists, "the device was replaced already; replace its successor"};
+  DUNLIN_ASSIGN(json done,
+                call(request, {{"node", id},
+                               {"invalidate_all", invalidates},
+                               {"nodes", nodes_for_revocation(context_.node().report(), node)}}));
+  const std::string name = text_of(done, "name");
+  api::record_change(context_, {"revocation", "revoked", name, "", id, request.user});
+  if (replaces) api::record_change(context_, {"member", "replaced", name, "", id, request.user});
+  return done;
+}
+
+AuthorityLink::Answer AuthorityLink::readmit(const http::Request& request) {
+  api::Body body(request);
+  const auto id = body.get<std::string>("node");
+  DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(id));
+  // An authority from an older backup has forgotten the later revocations.
+  if (context_.node().revoked(node))
+    return {Errc::revoked, id + " was revoked, and needs a new key"};
+  std::string evidence;
+  for (const RefusedDevice& each : refused_.all()) {
+    if (each.node != node) continue;
+    if (!each.may_readmit)
+      return {Errc::untrusted, "a gateway cannot let this device in. " + each.explanation()};
+    evidence = each.evidence;
+  }
+  DUNLIN_ASSIGN(const json done, call(request, {{"node", id}, {"evidence", evidence}}));
+  refused_.remove(node);
+  show_refusals();
+  api::record_change(context_, {"member", "readmitted", text_of(done, "name"), "", node.to_string(),
+                                request.user});
+  return json();
+}
+
+// ---- the status ----
+
+AuthorityLink::Answer AuthorityLink::list_refusals(const http::Request&) {
+  json list = json::array();
+  for (const RefusedDevice& each : refused_.all()) {
+    list.push_back({{"node", each.node.to_string()},
+                    {"name", each.name},
+                    {"reason", each.reason},
+                    {"detail", each.explanation()},
+                    {"time", utc_second_text(each.time)},
+                    {"may_readmit", each.may_readmit}});
+  }
+  return json{{"refusals", std::move(list)}};
+}
+
+void AuthorityLink::show_refusals() {
+  const std::lock_guard lock(mutex_);
+  context_.problems().set("refused devices", refused_.problems());
+}
+
+// The report has the reason, a line break, and the certificate (cli/broker/mosquitto_plugin.cc).
+void AuthorityLink::note_broker_refusal(const std::string& report) {
+  const std::string_view der = std::string_view(report).substr(report.find('\n') + 1);
+  const auto shown = security::Certificate::from_der(as_bytes(der));
+  if (!shown.ok() || !verify(*shown, membership_->authority, std::nullopt).ok()) return;
+  const security::Member& member = *shown->member();
+  if (!member.is_agent() && member.role != "gateway") return;
+  const bool revoked = context_.node().revoked(shown->node());
+  refused_.add(
+      {.node = shown->node(),
+       .name = member.name,
+       .reason = revoked                           ? "revoked"
+                 : report.starts_with("expired\n") ? "expired"
+                                                   : "unknown",
+       .may_readmit = !revoked && member.role == "agent" && !context_.config().issuer.empty(),
+       .evidence = json{{"certificate", shown->to_pem()}}.dump(),
+       .time = utc_now()});
+}
+
+void AuthorityLink::watch() {
+  constexpr int kFailuresTolerated = 5;  // the authority may start after the gateway
+  std::condition_variable_any never;
+  Instant review_at{};
+  for (int failures = 0;;) {
+    std::unique_lock lock(mutex_);
+    never.wait_for(lock, stop_.get_token(), std::chrono::seconds(1), [] { return false; });
+    if (stop_.stop_requested()) return;
+    const std::vector<std::string> reports = std::exchange(reports_, {});
+    lock.unlock();
+    for (const std::string& each : reports) note_broker_refusal(each);
+    if (steady_now() >= review_at && !refused_.all().empty()) {
+      const node::NodeReport report = context_.node().gaps_report();
+      refused_.review(
+          report, [&](const NodeId& id) { return context_.node().revoked(id); }, utc_now());
+      review_at = steady_now() + node::routine_pause(report.nodes.size());
+    }
+    show_refusals();
+    if (context_.config().issuer.empty()) continue;
+    const Answer health = call({.method = "GET", .path = "/healthz"});
+    failures = health.ok() ? 0 : failures + 1;
+    if (health.ok()) context_.problems().clear("authority");
+    if (failures <= kFailuresTolerated) continue;
+    context_.problems().set(
+        "authority", Problem{Problem::Severity::warning, "authority_failing",
+                             "Joining, renewing or revoking does not work, because " +
+                                 health.error().context + ".",
+                             "Check that the authority and the broker run, and read their logs."});
+  }
+}
+
+}  // namespace dunlin::gateway

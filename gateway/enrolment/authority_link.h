@@ -1,0 +1,63 @@
+#pragma once
+
+#include <atomic>
+#include <nlohmann/json.hpp>
+#include <thread>
+
+#include "common/security/bundle.h"
+#include "common/web/client/node_client.h"
+#include "common/web/http/waiting.h"
+#include "gateway/enrolment/refusals.h"
+#include "gateway/feature.h"
+
+namespace dunlin::gateway {
+
+// The gateway's side of joining, revoking and readmitting (docs/reference/http.md, "Enrolment").
+// It passes requests to the authority's socket, and lists the devices that the authority or the
+// broker refuses. Without `[authority]` it only lists those of the broker. Thread-safe.
+class AuthorityLink {
+ public:
+  // `membership` is empty in a fleet without certificates. `own_url` goes into join tokens if the
+  // authority knows no gateway's address.
+  AuthorityLink(Context& context, std::optional<security::Membership> membership,
+                std::string own_url);
+  ~AuthorityLink();
+
+  // Answers later, from a thread of its own, so that anonymous clients hold no thread of the
+  // server.
+  http::Response enrol(const http::Request& request);
+  // Removes the valid join tokens that a person has made.
+  Result<void> remove_tokens_of(const std::string& person);
+
+  // These handlers return the body of the answer, or null for 204.
+  using Answer = Result<nlohmann::json>;
+  Answer list_tokens(const http::Request& request);
+  Answer add_token(const http::Request& request);
+  Answer remove_token(const http::Request& request);
+  Answer revoke(const http::Request& request);  // also replaces
+  Answer readmit(const http::Request& request);
+  Answer list_refusals(const http::Request& request);
+
+ private:
+  Result<client::Answer> send(client::Request request) const;
+  Answer call(const http::Request& request, nlohmann::json body = {}) const;
+  http::Response relay(const std::string& body, const std::string& sender);
+  Result<void> welcome(const NodeId& node, const nlohmann::json& device);
+  void note_broker_refusal(const std::string& report);
+  void watch();
+  void show_refusals();
+
+  Context& context_;
+  const std::optional<security::Membership> membership_;
+  const std::string own_url_;
+  std::string topic_;  // on which the broker reports refusals
+  RefusedDevices refused_;
+  std::mutex mutex_;  // guards `reports_`, and orders the changes of the status
+  std::vector<std::string> reports_;
+  http::Waiting waiting_;
+  std::atomic<int> queued_ = 0;
+  std::stop_source stop_;
+  std::vector<std::jthread> threads_;
+};
+
+}  // namespace dunlin::gateway
