@@ -3,6 +3,7 @@
 
 #include <filesystem>
 
+#include "common/storage/sqlite.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"
 
@@ -21,7 +22,7 @@ bool say_noise(const Member& agent, int first, int count) {
   return agent.say(lines);
 }
 
-TEST(Truncation, MakesAGatewayWarnOfWhatARestoredCardSendsAgain) {
+TEST(Truncation, LetsARestoredCardRepeatNothingOrWarn) {
   using testing::HasSubstr;
   constexpr std::chrono::minutes kLong(2);
   DUNLIN_FLEET(fleet);
@@ -29,7 +30,6 @@ TEST(Truncation, MakesAGatewayWarnOfWhatARestoredCardSendsAgain) {
   Member& agent = fleet.add_agent("north");
   fleet.broker().kill();
   DUNLIN_ASSERT_OK(fleet.start());
-  // The restored agent cannot tell this restart from an earlier restore.
   ASSERT_TRUE(say_noise(agent, 0, 50));
   ASSERT_TRUE(eventually([&] { return agent.readings() == 50; }));
   ASSERT_EQ(agent.stop(), 0);
@@ -49,6 +49,21 @@ TEST(Truncation, MakesAGatewayWarnOfWhatARestoredCardSendsAgain) {
   };
   ASSERT_TRUE(eventually(is_truncated, kLong)) << gateway.log();
   ASSERT_EQ(agent.stop(), 0);
+  std::filesystem::copy_file(card, agent.database(),
+                             std::filesystem::copy_options::overwrite_existing);
+  DUNLIN_ASSERT_OK(agent.start());
+  const auto is_exact = [&] {
+    return agent.log().find("this database has 0 other entries") != std::string::npos;
+  };
+  ASSERT_TRUE(eventually(is_exact, kLong)) << agent.log();
+  ASSERT_TRUE(say_noise(agent, 5000, 1));
+  ASSERT_TRUE(eventually([&] { return gateway.readings() == 5001; }, kLong));
+
+  // Without its lineage, the card cannot tell what the gateway has.
+  ASSERT_EQ(agent.stop(), 0);
+  DUNLIN_ASSERT_OK(storage::Connection::open(card, SQLITE_OPEN_READWRITE)
+                       .value()
+                       .execute("DELETE FROM meta WHERE key = 'link'"));
   std::filesystem::rename(card, agent.database());
   DUNLIN_ASSERT_OK(agent.start());
 
@@ -90,6 +105,21 @@ TEST(HistoryCopy, FillsNewGatewaysOnlyFromOneThatManages) {
   // A restored card writes other entries with numbers that the gateway has truncated.
   ASSERT_EQ(agent.stop(), 0);
   ASSERT_EQ(first.stop(), 0);
+  std::filesystem::copy_file(card, agent.database(),
+                             std::filesystem::copy_options::overwrite_existing);
+  DUNLIN_ASSERT_OK(agent.start());
+  const auto is_exact = [&] {
+    return agent.log().find("this database has 0 other entries") != std::string::npos;
+  };
+  ASSERT_TRUE(eventually(is_exact, kLong)) << agent.log();
+  ASSERT_TRUE(say_noise(agent, 5000, 1));
+  ASSERT_TRUE(eventually([&] { return gateway.readings() == 5001; }, kLong));
+
+  // Without its lineage, the card cannot tell what the gateway has.
+  ASSERT_EQ(agent.stop(), 0);
+  DUNLIN_ASSERT_OK(storage::Connection::open(card, SQLITE_OPEN_READWRITE)
+                       .value()
+                       .execute("DELETE FROM meta WHERE key = 'link'"));
   std::filesystem::rename(card, agent.database());
   DUNLIN_ASSERT_OK(agent.start());
   ASSERT_TRUE(say_noise(agent, 5000, 100));

@@ -12,6 +12,7 @@
 #include "common/core/codec/cbor.h"
 #include "common/core/codec/columns.h"
 #include "common/core/codec/entry_codec.h"
+#include "common/core/codec/lineage.h"
 #include "common/core/codec/table_ops.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/limits.h"
@@ -335,7 +336,8 @@ Result<DecodedSegment> decode_segment(const SegmentHeader& header) {
     info.after = chain_next(info.after, entry_digest(entry, scratch));
     decoded.canonical_bytes += scratch.size();
     // Table operations are not counted as unknown, because common/tables decodes them.
-    if (!holds_tables(header.log.track)) decoded.unknown_operations += count_unknown(entry);
+    if (!holds_tables(header.log.track))
+      decoded.unknown_operations += count_unknown(entry) - (lineage_in(entry) ? 1U : 0U);
     if (scratch.size() > kEntryBytesMax || decoded.canonical_bytes > kSegmentDecodedBytesMax) {
       return {Errc::too_large,
               "entry " + std::to_string(entry.seq) + " of " + header.log.to_string()};

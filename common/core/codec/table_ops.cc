@@ -1,11 +1,17 @@
 #include "common/core/codec/table_ops.h"
 
 #include "common/core/codec/cbor.h"
+#include "common/core/codec/lineage.h"
 #include "common/core/log/limits.h"
 
 namespace dunlin {
 
 namespace {
+
+const TableOp* only_table_op(const Entry& entry) {
+  const bool alone = entry.ops.size() == 1 || (entry.ops.size() == 2 && is_lineage(entry.ops[1]));
+  return alone ? std::get_if<TableOp>(&entry.ops[0]) : nullptr;
+}
 
 Result<Seq> decode_snapshot_end(ByteView cbor) {
   CborReader r(cbor);
@@ -55,7 +61,7 @@ TableOp snapshot_end_op(Seq first) {
 }
 
 std::optional<Interval> snapshot_ended_by(const Entry& entry) {
-  const auto* op = entry.ops.size() == 1 ? std::get_if<TableOp>(&entry.ops[0]) : nullptr;
+  const TableOp* const op = only_table_op(entry);
   if (op == nullptr || op->code != kSnapshotEndCode) return std::nullopt;
   const Result<Seq> first = decode_snapshot_end(op->cbor);
   if (!first.ok() || *first == 0 || *first > entry.seq) return std::nullopt;
@@ -79,7 +85,7 @@ TableOp replaces_op(Seq first, std::span<const Replaces::Log> logs) {
 }
 
 std::optional<Replaces> replaces_in(const Entry& entry, Track track) {
-  const auto* op = entry.ops.size() == 1 ? std::get_if<TableOp>(&entry.ops[0]) : nullptr;
+  const TableOp* const op = only_table_op(entry);
   if (op == nullptr || op->code != kReplacesCode) return std::nullopt;
   Result<Replaces> replaces = decode_replaces(op->cbor, track);
   if (!replaces.ok() || replaces->snapshot.first == 0 || replaces->snapshot.first > entry.seq)

@@ -58,6 +58,7 @@ void BranchRepair::ask(const Moment& now, Seq seq) {
   fetch.wants.push_back({job_->said.log, {}});
   fetch.wants.front().wanted.insert({seq, seq});
   job_->request = fetch.request;
+  job_->wanted = seq;
   job_->asked_at = now.mono;
   job_->asked += 1;
   job_->denied = false;
@@ -72,7 +73,7 @@ void BranchRepair::read(const LogId& log, Seq seq) {
 // Records the entry hashes of a segment from the gateway's copy of our log. Returns false unless
 // the segment contains the entry that we requested and is signed with this node's key.
 bool BranchRepair::take_theirs(const SegmentHeader& header) {
-  const Seq wanted = job_->proven ? job_->at : job_->said.head;
+  const Seq wanted = job_->wanted;
   if (header.log != job_->said.log || header.first > wanted || header.last < wanted) return false;
   Result<EntryHashes> hashes = entry_hashes(header);
   if (!hashes.ok()) return false;
@@ -80,7 +81,12 @@ bool BranchRepair::take_theirs(const SegmentHeader& header) {
   if (!c_.verifier.verify(c_.signer.public_key(), statement, header.signature).ok()) return false;
   const Result<std::vector<Entry>> entries = decode_entries(header);
   if (!entries.ok() || entries->empty()) return false;
-  job_->their_clock = entries->front().hlc;
+  job_->their_clock = std::min(job_->their_clock, entries->front().hlc);
+  for (const Entry& entry : *entries) {
+    if (job_->proven && !job_->lineage && entry.seq > job_->last_in_doubt())
+      job_->lineage = lineage_in(entry);
+  }
+  if (job_->unsearched == wanted) job_->unsearched = header.first - 1;
   job_->theirs = *std::move(hashes);
   return true;
 }
@@ -95,6 +101,7 @@ void BranchRepair::on_segments(const Moment& now, const Segments& segments) {
   if (taken) {
     job_->request = 0;
     job_->asked = 0;
+    if (job_->proven && job_->wanted > job_->at) return seek_lineage(now);
     if (!job_->proven && job_->theirs.at(job_->said.head) != job_->said.hash)
       return give_up(now, "the segment that it sent has another hash");
     if (!job_->proven)
@@ -114,23 +121,48 @@ void BranchRepair::on_segments(const Moment& now, const Segments& segments) {
 void BranchRepair::denied(const Moment& now) {
   job_->request = 0;
   if (!job_->proven) return give_up(now, "it did not send the segment");
-  // The gateway has truncated its log, so we cannot compare hashes. But it once stored our last
-  // acknowledged entry, and a restored database can only have left its original at a restart.
-  const LogId& log = job_->said.log;
-  const Seq acked = c_.table.log(log).state.acked().last().value_or(0);
-  const Seq inherited = origin_.last_inherited(log, acked);
-  job_->at = std::min(job_->at, inherited < job_->differs ? inherited : acked);
   job_->asked = 0;
-  job_->first.reset();
-  if (job_->at > acked) {
-    if (!job_->own.covers(job_->at) || job_->at == job_->own.before) return read(log, job_->at);
-    // Clocks rise along a branch, so an entry is not shared if the gateway's later one is no newer.
-    const auto index = static_cast<std::size_t>(job_->at - job_->own.before - 1);
-    if (job_->own_clocks[index] >= job_->their_clock) job_->at = acked;
+  if (job_->unsearched == job_->wanted) job_->unsearched = 0;
+  seek_lineage(now);
+}
+
+// The gateway lacks the entries to compare. Looks for a lineage in its later entries.
+void BranchRepair::seek_lineage(const Moment& now) {
+  if (job_->lineage || job_->said.log.track == kControlTrack) return compare_lineages(now);
+  if (!job_->unsearched) {
+    job_->unsearched = job_->said.head;
+    const Seq periodic = job_->said.head - job_->said.head % Lineage::kEveryEntries;
+    if (periodic > job_->last_in_doubt()) return ask(now, periodic);
   }
-  if (job_->at > 0 && !job_->own.covers(job_->at)) return read(log, job_->at);
-  if (!origin_.wrote(log, job_->at + 1) || uplink_.public_beyond(log, job_->at))
+  job_->unsearched = newest_held(job_->said.missing, *job_->unsearched);
+  if (*job_->unsearched > job_->last_in_doubt()) return ask(now, *job_->unsearched);
+  compare_lineages(now);
+}
+
+// An entry stays only if the lineages prove it shared, or if they leave that open and it is acked.
+void BranchRepair::compare_lineages(const Moment& now) {
+  const LogId& log = job_->said.log;
+  const Seq last = job_->last_in_doubt();
+  Interval shared = origin_.lineage_of(log).last_shared(job_->lineage.value_or(Lineage()),
+                                                        job_->first ? job_->first->seq : last);
+  // A virtual machine that was copied with its memory continues one run on both branches.
+  if (shared.first > last || origin_.wrote(log, shared.first)) shared.first = 0;
+  if (job_->met) shared.first = std::max(shared.first, job_->at);
+  // A log without a lineage is normally too short for truncation, so its gap is a real loss.
+  shared.last = std::clamp(shared.last, shared.first, job_->lineage ? last : job_->at);
+  const Seq acked = c_.table.log(log).state.acked().last().value_or(0);
+  job_->at = std::clamp(acked, shared.first, shared.last);
+  job_->first.reset();
+  if (job_->at < shared.last &&
+      (!origin_.wrote(log, job_->at + 1) || uplink_.public_beyond(log, job_->at)))
     job_->uncompared = job_->their_clock;
+  decide(now);
+}
+
+void BranchRepair::decide(const Moment& now) {
+  const LogId& log = job_->said.log;
+  job_->decided = true;
+  if (job_->at > 0 && !job_->own.covers(job_->at)) return read(log, job_->at);
   found(now, job_->at, job_->at == 0 ? chain_start(log) : job_->own.at(job_->at));
 }
 
@@ -153,9 +185,6 @@ Result<void> BranchRepair::on_own(const Moment& now, const std::vector<StoredSeg
   if (job_->found) return origin_.move(now, segments.front(), job_->at, job_->uncompared);
   DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(segments.front().bytes));
   DUNLIN_ASSIGN(job_->own, entry_hashes(header));
-  DUNLIN_ASSIGN(const std::vector<Entry> entries, decode_entries(header));
-  job_->own_clocks.clear();
-  for (const Entry& entry : entries) job_->own_clocks.push_back(entry.hlc);
   if (job_->needs_beyond && header.needs <= *std::exchange(job_->needs_beyond, {})) {
     finish(now);
   } else if (job_->proven) {
@@ -169,20 +198,22 @@ Result<void> BranchRepair::on_own(const Moment& now, const std::vector<StoredSeg
 }
 
 void BranchRepair::compare(const Moment& now) {
+  if (job_->decided) return decide(now);
   while (job_->at > 0) {
     const bool shown = job_->theirs.covers(job_->at);
     const Seq held = newest_held(job_->said.missing, job_->at);
     if (!shown && held < job_->at) {  // skip entries that the gateway lacks
-      job_->at = held;
+      job_->gap_end = std::exchange(job_->at, held);
       job_->first.reset();
-      job_->gap = true;
       continue;
     }
     if (!job_->own.covers(job_->at)) return read(job_->said.log, job_->at);
     if (!shown) return ask(now, job_->at);
     if (meet()) break;
   }
-  if (job_->gap && !job_->first && may_close(now)) {
+  if (job_->gap_end > 0) {
+    job_->met = true;
+    if (!may_close(now)) return seek_lineage(now);
     // Postpone the repair, and send no entries of this log meanwhile. The repair restarts when the
     // gateway next reports its copy of the log.
     job_.reset();
@@ -190,7 +221,7 @@ void BranchRepair::compare(const Moment& now) {
     postponed_until_ = now.mono + kPostponedAtMost;
     return origin_.end_move();
   }
-  found(now, job_->at, job_->at == 0 ? chain_start(job_->said.log) : job_->own.at(job_->at));
+  decide(now);
 }
 
 // Returns whether to wait, at most kGapTimeout, for the gateway to receive entries that it lacks.
@@ -213,7 +244,7 @@ bool BranchRepair::meet() {
     const Hash& theirs = job_->theirs.at(job_->at);
     if (own == theirs) return true;
     job_->first = Job::Difference{job_->at, own, theirs};
-    job_->differs = job_->at;
+    job_->gap_end = 0;
   }
   return false;
 }
@@ -230,9 +261,8 @@ void BranchRepair::skip_absent(const Moment& now) {
     return origin_.roll_back(now, job_->said.log, beyond ? run->last : job_->at,
                              beyond ? run->after : job_->shared);
   }
-  if (job_->denied) job_->uncompared = job_->their_clock;
-  if (run == nullptr) return found(now, 0, chain_start(job_->said.log));
-  job_->at = run->last;
+  if (run == nullptr && job_->gap_end == 0) return found(now, 0, chain_start(job_->said.log));
+  job_->at = run == nullptr ? 0 : run->last;
   job_->first.reset();
   compare(now);
 }
@@ -376,8 +406,9 @@ void BranchRepair::on_deadline(const Moment& now) {
     drop();
     return uplink_.inquire(now);
   }
-  if (job_->asked == kAsksMax) return give_up(now, "it does not answer");
-  ask(now, job_->proven ? job_->at : job_->said.head);
+  if (job_->asked == kAsksMax)
+    return job_->unsearched ? denied(now) : give_up(now, "it does not answer");
+  ask(now, job_->wanted);
 }
 
 std::optional<Instant> BranchRepair::next_deadline() const {

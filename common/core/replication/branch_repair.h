@@ -1,8 +1,10 @@
 #pragma once
 
+#include <algorithm>
 #include <map>
 #include <optional>
 
+#include "common/core/codec/lineage.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/core/replication/context.h"
 #include "common/core/replication/origin.h"
@@ -46,12 +48,14 @@ class BranchRepair {
     // The entry to compare next with the gateway's copy. The search goes backwards, so all later
     // entries are known to differ.
     Seq at = 0;
-    EntryHashes own;              // hashes of our entries near the current search position
-    std::vector<Hlc> own_clocks;  // of the same entries
+    EntryHashes own;  // hashes of our entries near the current search position
     EntryHashes theirs;
-    Hlc their_clock{};      // of the first of these entries
-    Hlc uncompared{};       // the gateway may have the moving entries before this clock
-    Seq differs = ~Seq{0};  // this entry and all later ones are known to differ
+    Hlc their_clock{UINT64_MAX};  // of the oldest entry that the gateway has shown
+    Hlc uncompared{};             // the gateway may have the moving entries before this clock
+    // The search for the lineage of the gateway's branch goes backwards from `unsearched`.
+    std::optional<Seq> unsearched;
+    std::optional<Lineage> lineage;
+    Seq wanted = 0;  // the entry of the last Fetch; it is after `at` during that search
     struct Difference {
       Seq seq = 0;
       Hash own{};
@@ -66,9 +70,10 @@ class BranchRepair {
     Instant asked_at{};
     int asked = 0;
     bool denied = false;  // the gateway's answer lacked the requested entry
-    // True if the gateway lacks entries just before the earliest known difference, so that the log
-    // may have forked earlier.
-    bool gap = false;
+    // The last entry of a gap in the gateway's copy within which the log may have forked, or 0.
+    Seq gap_end = 0;
+    bool met = false;      // the hashes of entry `at` are equal
+    bool decided = false;  // the entries after `at` will move, but we may still need its hash
     std::optional<Token> reading;
     // The gateway's view of our logs of readings. Filled only if the forked log holds their stream
     // definitions, because the readings may then need a repair too.
@@ -76,6 +81,8 @@ class BranchRepair {
     // Set while we check a log of readings because the log with its stream definitions has forked.
     // Holds the last entry before that fork. Readings that need only earlier definitions can stay.
     std::optional<Seq> needs_beyond;
+
+    Seq last_in_doubt() const { return std::max(at, gap_end); }
   };
 
   Result<void> on_own(const Moment& now, const std::vector<StoredSegment>& segments);
@@ -83,6 +90,9 @@ class BranchRepair {
   void read(const LogId& log, Seq seq);
   bool take_theirs(const SegmentHeader& header);
   void denied(const Moment& now);
+  void seek_lineage(const Moment& now);
+  void compare_lineages(const Moment& now);
+  void decide(const Moment& now);
   void compare(const Moment& now);
   bool may_close(const Moment& now);
   bool meet();

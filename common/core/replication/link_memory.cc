@@ -8,7 +8,7 @@ namespace dunlin::replication {
 
 namespace {
 
-constexpr std::uint64_t kLinkMemoryItems = 11;  // without the optional branch points
+constexpr std::uint64_t kLinkMemoryItems = 12;
 
 auto numbers_of(auto& m) {
   return std::array{&m.time,        &m.month_end, &m.used_bytes, &m.previous_bytes,
@@ -20,7 +20,7 @@ auto numbers_of(auto& m) {
 Bytes encode_link_memory(const LinkMemory& memory) {
   Bytes out;
   CborWriter w(out);
-  w.array(kLinkMemoryItems + (memory.branch_points.empty() ? 0U : 1U));
+  w.array(kLinkMemoryItems);
   for (const std::uint64_t* number : numbers_of(memory)) w.uint(*number);
   w.boolean(memory.withholds);
   w.array(memory.summarised.size());
@@ -35,12 +35,12 @@ Bytes encode_link_memory(const LinkMemory& memory) {
     w.uint(epoch.value);
     encode_intervals(w, entries);
   }
-  if (!memory.branch_points.empty()) w.array(memory.branch_points.size());
-  for (const auto& [log, entries] : memory.branch_points) {
+  w.array(memory.lineages.size());
+  for (const auto& [log, lineage] : memory.lineages) {
     w.array(3);
     w.uint(log.first.value);
     w.uint(log.second.value);
-    encode_intervals(w, entries);
+    encode_lineage(w, lineage);
   }
   return out;
 }
@@ -66,14 +66,13 @@ Result<LinkMemory> decode_link_memory(ByteView bytes) {
     DUNLIN_ASSIGN(const std::uint64_t epoch, r.uint());
     DUNLIN_ASSIGN(memory.released[Epoch{epoch}], decode_intervals(r));
   }
-  if (items == kLinkMemoryItems) return memory;
-  DUNLIN_ASSIGN(const std::uint64_t resumed, r.array());
-  for (std::uint64_t i = 0; i < resumed; ++i) {
+  DUNLIN_ASSIGN(const std::uint64_t lineages, r.array());
+  for (std::uint64_t i = 0; i < lineages; ++i) {
     DUNLIN_TRY(r.array_of(3));
     DUNLIN_ASSIGN(const std::uint64_t epoch, r.uint());
     DUNLIN_ASSIGN(const std::uint64_t track, r.uint());
-    IntervalSet& points = memory.branch_points[{Epoch{epoch}, Track{track}}];
-    DUNLIN_ASSIGN(points, decode_intervals(r));
+    Lineage& lineage = memory.lineages[{Epoch{epoch}, Track{track}}];
+    DUNLIN_ASSIGN(lineage, decode_lineage(r));
   }
   return memory;
 }

@@ -5,7 +5,9 @@
 #include "common/base/backoff.h"
 #include "common/base/check.h"
 #include "common/base/time_span.h"
+#include "common/core/codec/checksum.h"
 #include "common/core/codec/entry_codec.h"
+#include "common/core/codec/lineage.h"
 #include "common/core/codec/table_ops.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/import_marks.h"
@@ -146,8 +148,6 @@ Result<void> Origin::start(const Moment& now, const std::vector<Define>& streams
   if (begins_epoch) {
     // Streams keep their ids, because readings of former epochs may still move or get summaries.
     for (const Define& define : defines_) cut_entry(now, control_, {define});
-    // A restored snapshot adds nothing to its former logs, so its original has all their entries.
-    if (!c_.budget.memory().branch_points.empty()) c_.budget.change().branch_points.clear();
   }
   start_write(now);
   return {};
@@ -430,10 +430,21 @@ Samples Origin::import_mark(const OwnTrack& track) const {
 }
 
 void Origin::cut_entry(const Moment& now, OwnTrack& track, std::vector<Op> ops) {
-  const Hlc hlc = c_.clock.next(now);
-  const Result<ChainLink> link = track.cut.add({track.next_seq, hlc, std::move(ops)}, track.hash);
+  Entry entry{track.next_seq, c_.clock.next(now), std::move(ops)};
+  const bool has_lineage = c_.role == Role::agent && track.log.track != kControlTrack;
+  // The lineage must outlive the entries that gateways delete. It fits into the entry's reserve.
+  if (has_lineage &&
+      (entry.seq % Lineage::kEveryEntries == 0 ||
+       track.bytes_since_lineage >= Lineage::kEveryBytes || snapshot_ended_by(entry))) {
+    entry.ops.push_back(lineage_op(lineage_of(track.log)));
+    track.bytes_since_lineage = 0;
+  }
+  const Result<ChainLink> link = track.cut.add(std::move(entry), track.hash);
   // Adding the entry cannot fail, because we overestimated its size while buffering its readings.
   DUNLIN_CHECK(link.ok());
+  if (first_written_.try_emplace(track.log, track.next_seq).second && has_lineage)
+    add_run(track.log, track.next_seq, link->after);
+  track.bytes_since_lineage += link->canonical_bytes;
   entries_cut_ += 1;
   track.next_seq += 1;
   track.hash = link->after;
@@ -507,9 +518,6 @@ void Origin::start_write(const Moment& now) {
     if (segment.info.log.track == kWithheldTrack &&
         !c_.budget.memory().summarised.contains(c_.epoch))
       c_.budget.change().summarised[c_.epoch] = 0;
-    const SegmentInfo& info = segment.info;
-    if (first_written_.try_emplace(info.log, info.first).second && !wrote(control_.log, 1))
-      add_branch_point(info.log, info.first);
   }
   write->link = c_.budget.take_memory();
   write->entries_cut = entries_cut_;
@@ -721,10 +729,10 @@ void Origin::switch_epoch(const Moment& now) {
 }
 
 // Copies the operations of an old entry into a new entry of the current log. Omits the node's key
-// and stream definitions, because the new logs already begin with those.
+// and stream definitions, because the new logs already begin with those, and the old lineage.
 void Origin::cut_again(const Moment& now, OwnTrack& track, std::vector<Op> ops) {
   std::erase_if(ops, [](const Op& op) {
-    return std::holds_alternative<Open>(op) || std::holds_alternative<Define>(op);
+    return std::holds_alternative<Open>(op) || std::holds_alternative<Define>(op) || is_lineage(op);
   });
   if (!ops.empty()) cut_entry(now, track, std::move(ops));
 }
@@ -734,32 +742,23 @@ bool Origin::wrote(const LogId& log, Seq seq) const {
   return first != first_written_.end() && first->second <= seq;
 }
 
-// The next write stores the point. Old points merge into a range, so none is forgotten.
-void Origin::add_branch_point(const LogId& log, Seq seq) {
-  constexpr std::size_t kRangesMax = 16;
-  if (c_.role != Role::agent || log.track == kControlTrack) return;
-  auto& all = c_.budget.change().branch_points;
+// The commit that stores the run's first entry also stores the run.
+void Origin::add_run(const LogId& log, Seq first, const Hash& hash) {
+  auto& all = c_.budget.change().lineages;
   std::erase_if(all, [&](const auto& each) {
     const LogRecord* const old = c_.table.find({c_.self(), each.first.first, each.first.second});
     return each.first.first != c_.epoch &&
-           (old == nullptr || old->state.head() < each.second.first().value_or(kSeqMax) ||
-            old->state.acked().contains(old->state.head()));
+           (old == nullptr || old->state.runs().empty() ||
+            (old->state.sealed() && old->state.acked().contains(old->state.head())));
   });
-  IntervalSet& points = all[{log.epoch, log.track}];
-  points.insert({seq, seq});
-  if (points.intervals().size() > kRangesMax)
-    points.insert({points.intervals()[0].first, points.intervals()[1].last});
+  // The entry's hash tells runs apart on a board that draws the same nonce after each start.
+  all[{log.epoch, log.track}].add({first, static_cast<std::uint32_t>(xxh64(hash, c_.nonce.value))});
 }
 
-Seq Origin::last_inherited(const LogId& log, Seq acked) const {
-  if (log.track == kControlTrack || wrote(log, acked + 1)) return acked;
-  const auto& all = c_.budget.memory().branch_points;
-  if (const auto points = all.find({log.epoch, log.track}); points != all.end()) {
-    for (const Interval& range : points->second.intervals()) {
-      if (range.last > acked) return std::max(acked + 1, range.first) - 1;
-    }
-  }
-  return c_.table.log(log).state.head();
+Lineage Origin::lineage_of(const LogId& log) const {
+  const auto& all = c_.budget.memory().lineages;
+  const auto found = all.find({log.epoch, log.track});
+  return found == all.end() ? Lineage() : found->second;
 }
 
 // Tells the gateways which readings may now count twice. Points replace their copies.
@@ -814,7 +813,6 @@ Result<void> Origin::move(const Moment& now, const StoredSegment& segment, Seq l
   }
   // From here on nothing fails.
   mark_repeats(now, entries, last, uncompared);
-  add_branch_point(header.log, last + 1);  // so that the rest moves after a crash
   OwnTrack& track = header.log.track == kControlTrack ? control_ : owner_of(header.log);
   for (Entry& entry : entries) {
     // Skip entries that stay in the old log. Also skip the entries that end a snapshot of the

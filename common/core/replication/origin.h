@@ -73,9 +73,8 @@ class Origin {
   // Switches to a fresh set of logs (a new epoch) with the next write. Unwritten entries move into
   // the new logs.
   void begin_epoch(const Moment& now);
-  // Returns the last entry of a log that a restored database shares with its original: the end of
-  // the run that wrote entry `acked`. Returns `acked` itself if that is the present run.
-  Seq last_inherited(const LogId& log, Seq acked) const;
+  // Returns the runs that have written an own log, as far as they are known.
+  Lineage lineage_of(const LogId& log) const;
   // Returns whether the present run has written this entry.
   bool wrote(const LogId& log, Seq seq) const;
   // Prepares to move entries out of a diverged log, and protects that log from deletions until
@@ -120,6 +119,7 @@ class Origin {
     // The overflow policy drop_alternate thins out a log by deleting every other range of entries.
     // This counts the ranges that the current pass over the log has kept.
     std::uint64_t thinned = 0;
+    std::size_t bytes_since_lineage = 0;
   };
   // A storage write in progress. Only one runs at a time, so a failure cannot leave a gap in a log.
   // Entries created meanwhile go into the next write.
@@ -152,7 +152,7 @@ class Origin {
   bool has_work() const;
   void switch_epoch(const Moment& now);
   void cut_again(const Moment& now, OwnTrack& track, std::vector<Op> ops);
-  void add_branch_point(const LogId& log, Seq seq);
+  void add_run(const LogId& log, Seq first, const Hash& hash);
   void mark_repeats(const Moment& now, const std::vector<Entry>& entries, Seq last, Hlc uncompared);
   void start_write(const Moment& now);
   Result<OwnWrite> build_write();

@@ -2,6 +2,7 @@
 
 #include <filesystem>
 
+#include "common/core/codec/table_ops.h"
 #include "tests/unit/common/core/replication/replica_fixture.h"
 
 namespace dunlin::replication {
@@ -199,21 +200,70 @@ TEST_F(BranchRepairTest, EntriesOfAnOldCopyMoveToANewEpoch) {
   EXPECT_EQ(replica_->stats().entries_moved, 0u);
 }
 
-// A failed disk read aborts the repair of a forked log without changing the log. The gateway's next
-// version vector starts the repair again.
-// The backup has three entries without an Ack. The gateway has truncated all but entry 20.
+TEST(Lineage, KeepsItsFormat) {
+  const Lineage lineage{{{1, 0xdeadbeef}, {301, 7}}};
+  const Entry entry{400, {}, {snapshot_end_op(390), lineage_op(lineage)}};
+  EXPECT_EQ(to_hex(std::get<UnknownOp>(entry.ops[1]).cbor), "820a84011adeadbeef19012c07");
+  EXPECT_EQ(lineage_in(entry), lineage);
+  EXPECT_TRUE(snapshot_ended_by(entry));
+  EXPECT_FALSE(lineage_in({400, {}, {lineage_op(Lineage{{{5, 1}, {5, 2}}})}}));
+}
+
+// The model has the run of each entry. Some branches have more runs than a lineage keeps.
+TEST(Lineage, BoundsTheLastSharedEntry) {
+  struct Branch {
+    Lineage lineage;
+    std::vector<std::uint32_t> writers;
+  };
+  Random random(1);
+  std::vector<Branch> images(1);
+  for (std::uint32_t run = 0; run < 200; ++run) {
+    Branch branch = random.below(20) == 0 ? images[random.below(images.size())] : images.back();
+    branch.lineage.add({branch.writers.size() + 1, run});
+    do {
+      branch.writers.push_back(run);
+      images.push_back(branch);
+    } while (random.below(2) == 0);
+  }
+  for (int i = 0; i < 5000; ++i) {
+    const Branch &a = images[random.below(images.size())], &b = images[random.below(images.size())];
+    const auto shared =
+        static_cast<Seq>(std::ranges::mismatch(a.writers, b.writers).in1 - a.writers.begin());
+    const Interval found =
+        a.lineage.last_shared(b.lineage, std::min(a.writers.size(), b.writers.size()));
+    ASSERT_LE(found.first, shared);
+    ASSERT_GE(found.last, shared);
+    ASSERT_TRUE(found.first == found.last ||
+                std::max(a.lineage.runs.size(), b.lineage.runs.size()) == Lineage::kRunsMax);
+  }
+}
+
+// No entry of the backup has an Ack, and the gateway has truncated its branch.
 class TruncatedBranchTest : public BranchRepairTest {
  protected:
-  void restore_card() {
-    live_first_life(3);
-    const UtcMicros saved_at = now_.utc;
-    pass(1h);
-    for (int i = 3; i < 20; ++i) store_entry();
-    now_.utc = saved_at;  // as on a board without a clock
-    go_back(2, 20);
-    std::erase_if(segments_[kSamplesTrack],
-                  [](const auto& bytes) { return parse_segment(*bytes).value().last < 20; });
+  // The gateway keeps `tail` entries. The last but one has a lineage.
+  void restore_card(Seq tail = 2) {
+    for (int i = 0; i < 2; ++i) store_entry(Lineage::kEveryBytes / 2);
+    for (int i = 0; i < 2; ++i) store_entry();
+    truncate_and_go_back(tail);
+  }
+  void truncate_and_go_back(Seq tail) {
     old_ = own();
+    const Seq head = stored(old_).head();
+    go_back(2, head);
+    std::erase_if(segments_[kSamplesTrack], [&](const auto& bytes) {
+      return parse_segment(*bytes).value().last + tail <= head;
+    });
+  }
+  void execute(const char* sql) {
+    ASSERT_TRUE(storage::Connection::open(folder_.file("log.db"), SQLITE_OPEN_READWRITE)
+                    .value()
+                    .execute(sql)
+                    .ok());
+  }
+  void copy(const std::string& from, const std::string& to) {
+    std::filesystem::copy_file(folder_.file(from), folder_.file(to),
+                               std::filesystem::copy_options::overwrite_existing);
   }
   void restart() {
     start(agent_options());
@@ -221,10 +271,7 @@ class TruncatedBranchTest : public BranchRepairTest {
   }
   void restart_as_snapshot() {
     store_.reset();
-    ASSERT_TRUE(storage::Connection::open(folder_.file("log.db"), SQLITE_OPEN_READWRITE)
-                    .value()
-                    .execute("INSERT INTO meta VALUES('restored', 7)")
-                    .ok());
+    execute("INSERT INTO meta VALUES('restored', 7)");
     fresh_epoch_ = Epoch{8};
     restart();
     ASSERT_EQ(replica_->epoch(), fresh_epoch_);
@@ -232,12 +279,12 @@ class TruncatedBranchTest : public BranchRepairTest {
   // Returns how many entries have moved.
   std::uint64_t repair() {
     link();
-    say(there_);
     for (int i = 0; i < 8; ++i) {
+      say(there_);
       be_the_gateway();
-      pass(500ms);
+      pass(2s);
     }
-    EXPECT_EQ(seals(old_.epoch)[kSamplesTrack], 20u);
+    EXPECT_EQ(seals(old_.epoch)[kSamplesTrack], there_.back().head);
     return replica_->stats().entries_moved;
   }
   bool warns() { return store_->load().value().own_streams.back().schema.name == "@repeats"; }
@@ -245,36 +292,72 @@ class TruncatedBranchTest : public BranchRepairTest {
   LogId old_;
 };
 
-TEST_F(TruncatedBranchTest, ACardMovesOnlyItsNewEntries) {
-  restore_card();
+TEST_F(TruncatedBranchTest, RandomRestoresMoveExactlyWhatTheGatewayLacks) {
+  for (std::uint64_t seed = 1; seed <= 20; ++seed) {
+    SCOPED_TRACE(seed);
+    Random random(seed);
+    forget_everything();
+    fresh_epoch_ = Epoch{7};
+    restart();
+    store_entry();
+    std::vector<int> entries{0};  // the model gives each entry a number of its own
+    std::vector<std::vector<int>> images;
+    const auto save = [&] {
+      execute("PRAGMA wal_checkpoint(TRUNCATE)");
+      copy("log.db", std::to_string(images.size()));
+      images.push_back(entries);
+    };
+    const auto choose_image = [&](const char* file) {
+      const auto image = static_cast<std::size_t>(random.below(images.size()));
+      copy(std::to_string(image), file);
+      entries = images[image];
+    };
+    int written = 0;
+    const auto live = [&](std::uint64_t steps) {
+      for (; steps > 0; --steps) {
+        const std::uint64_t choice = random.below(6);
+        if (choice < 2) {
+          store_.reset();
+          if (choice == 0) choose_image("log.db");
+          restart();
+        } else {
+          store_entry();
+          entries.push_back(++written);
+          save();
+        }
+      }
+    };
+    save();
+    live(10);
+    const std::vector<int> at_gateway = entries;
+    choose_image("backup.db");
+    restore_card(2 + random.below(3));
+    // A new gateway has the tail before it has copied the history.
+    if (seed % 4 == 0) there_.back().missing = set_of(1, at_gateway.size());
+    live(random.below(6));
+    if (random.below(2) == 0) restart_as_snapshot();
+    const auto shared =
+        static_cast<Seq>(std::ranges::mismatch(entries, at_gateway).in1 - entries.begin());
+    ASSERT_EQ(repair(), entries.size() - shared);
+    EXPECT_EQ(stored(old_).held(), set_of(1, shared));
+    EXPECT_FALSE(warns());
+  }
+}
+
+TEST_F(TruncatedBranchTest, SmallEntriesHaveALineageToo) {
+  live_first_life(3);
+  for (Seq seq = 4; seq < Lineage::kEveryEntries; ++seq) append_entry();
+  serve();
+  for (int i = 0; i < 3; ++i) store_entry();
+  truncate_and_go_back(3);
   store_entry();
-  store_entry();
-  EXPECT_EQ(repair(), 2u);
-  EXPECT_EQ(stored(old_).held(), set_of(1, 3));
+  EXPECT_EQ(repair(), 1u);
   EXPECT_FALSE(warns());
 }
 
-TEST_F(TruncatedBranchTest, ACardMovesTheEntriesOfAllItsRuns) {
-  restore_card();
-  for (int run = 0; run < 18; ++run) {
-    store_entry();
-    store_entry();
-    restart();
-  }
-  EXPECT_EQ(repair(), 36u);
-  EXPECT_EQ(stored(old_).held(), set_of(1, 3));
-}
-
-TEST_F(TruncatedBranchTest, ASnapshotMovesNothing) {
-  restore_card();
-  restart_as_snapshot();
-  store_entry();
-  EXPECT_EQ(repair(), 0u);
-}
-
-TEST_F(TruncatedBranchTest, ASnapshotOfANewerBranchMovesWithItsStreams) {
-  restore_card();
-  pass(2h);
+TEST_F(TruncatedBranchTest, WithoutALineageAllMovesWithItsStreamsAndAWarning) {
+  live_first_life(3);
+  restore_card(1);
   store_entry();
   const std::vector<Define> streams = store_->load().value().own_streams;
   restart_as_snapshot();
@@ -283,6 +366,8 @@ TEST_F(TruncatedBranchTest, ASnapshotOfANewerBranchMovesWithItsStreams) {
   EXPECT_TRUE(warns());
 }
 
+// A failed disk read aborts the repair of a forked log without changing the log. The gateway's next
+// version vector starts the repair again.
 TEST_F(BranchRepairTest, AFailedReadStopsTheRepair) {
   live_first_life(3);
   store_entry();
