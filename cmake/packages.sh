@@ -25,7 +25,7 @@ engine_packages=(
   etcd-client zstd prometheus-alertmanager
 )
 # Needed by ./check docker in addition.
-docker_packages=(docker.io docker-compose mmdebstrap arch-test iproute2 util-linux)
+docker_packages=(runc iptables slirp4netns mmdebstrap arch-test iproute2 util-linux curl jq)
 # Needed to build firmware for other processors, and to run its tests in an emulator.
 firmware_packages=(g++-aarch64-linux-gnu g++-arm-linux-gnueabihf mmdebstrap qemu-user-static)
 # Needed to make disk images and to boot them.
