@@ -2,6 +2,7 @@
 """Tests `dunlin join` and renewals, also behind tinyproxy. Arguments choose tests by name."""
 import contextlib
 import os
+import select
 import signal
 import socket
 import ssl
@@ -19,10 +20,10 @@ PASSWORD = "open-sesame"
 def stop(rig, folder):
     for file in (rig.folder / folder).glob("*.pid"):
         with contextlib.suppress(OSError):
-            pid = int(file.read_text())
+            process = os.pidfd_open(int(file.read_text()))
             file.unlink()
-            os.kill(pid, signal.SIGKILL)
-            rig.eventually(lambda: expect(not Path(f"/proc/{pid}/exe").exists(), "it still runs"))
+            signal.pidfd_send_signal(process, signal.SIGKILL)
+            select.select([process], [], [])
 
 
 def join(rig, folder, *arguments, says="first reading", code=0, prefix=()):
