@@ -302,8 +302,7 @@ TEST(NodeConfig, HttpsShowsTheMembersOwnCertificate) {
                              folder.write("cert", other.membership.certificate.to_pem()) +
                              "\"\nkey_file = \"" + folder.write("key", other.key_pem) + "\"\n";
   const std::string https = "[https]\nlisten = \"0.0.0.0:7443\"\n";
-  EXPECT_THAT(ReadConfig(others + https, Role::gateway).errors,
-              ElementsAre(HasSubstr("needs a certificate of a fleet")));
+  EXPECT_EQ(ReadConfig(others + https, Role::gateway).config.member_files.certificate, "");
   const std::string data_dir = folder.file("data");
   ASSERT_TRUE(
       security::install(make_member({"mountain", "north", "gateway", "gate"}), data_dir).ok());
