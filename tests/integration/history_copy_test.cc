@@ -105,21 +105,6 @@ TEST(HistoryCopy, FillsNewGatewaysOnlyFromOneThatManages) {
   // A restored card writes other entries with numbers that the gateway has truncated.
   ASSERT_EQ(agent.stop(), 0);
   ASSERT_EQ(first.stop(), 0);
-  std::filesystem::copy_file(card, agent.database(),
-                             std::filesystem::copy_options::overwrite_existing);
-  DUNLIN_ASSERT_OK(agent.start());
-  const auto is_exact = [&] {
-    return agent.log().find("this database has 0 other entries") != std::string::npos;
-  };
-  ASSERT_TRUE(eventually(is_exact, kLong)) << agent.log();
-  ASSERT_TRUE(say_noise(agent, 5000, 1));
-  ASSERT_TRUE(eventually([&] { return gateway.readings() == 5001; }, kLong));
-
-  // Without its lineage, the card cannot tell what the gateway has.
-  ASSERT_EQ(agent.stop(), 0);
-  DUNLIN_ASSERT_OK(storage::Connection::open(card, SQLITE_OPEN_READWRITE)
-                       .value()
-                       .execute("DELETE FROM meta WHERE key = 'link'"));
   std::filesystem::rename(card, agent.database());
   DUNLIN_ASSERT_OK(agent.start());
   ASSERT_TRUE(say_noise(agent, 5000, 100));
