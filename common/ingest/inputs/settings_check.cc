@@ -77,6 +77,7 @@ std::string error_in_sample(const std::string& toml, const std::string& key,
   Result<config::Document> sample = config::Document::parse(toml, "sample", {});
   for (const std::string& error : parser_errors(sample->root().outline(), {{key, value}})) {
     if (error.ends_with("register: unknown key")) return "[[input]] register: unknown key";
+    if (error.find(": use either ") != error.npos) return "unknown key";  // the wrong sample
     if (!error.starts_with(origin)) continue;
     for (const char* const kind : {": unknown ", ": should be ", ": names a file", "no such key"}) {
       if (error.find(kind) != error.npos) return error.substr(origin.size());
