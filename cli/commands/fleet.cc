@@ -219,7 +219,7 @@ void add_fleet_commands(CLI::App& app, Command& chosen) {
   command->add_option("--revoke", args->revoked_token, "Revoke this token, or the one with this id")
       ->option_text("TOKEN")
       ->excludes("name", "--list");
-  command = add("serve", "Admit, renew and revoke devices at a gateway's request", serve);
+  command = add("serve", "Admit and revoke devices at a gateway's request", serve);
   add_passphrase(command, args->passphrase_file);
   command
       ->add_option("--socket", args->socket,
