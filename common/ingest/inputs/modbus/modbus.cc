@@ -356,6 +356,9 @@ Result<std::unique_ptr<Input>> make_modbus_input(config::Table& table) {
     if (tagged && reg.field.name == "slave")
       each.add_error("field", "[input.slaves] already makes a tag of this name");
     refuse_slave(each);
+    // Without this check, the parser would suggest `slave`.
+    if (each.has("scale"))
+      each.add_error("scale", "should be a cleaning step of the input: clean.FIELD.scale");
     options.registers.push_back(std::move(reg));
   }
   if (options.registers.empty() || options.registers.size() > kFieldsMax) {

@@ -61,9 +61,6 @@ ModbusRegister ModbusRegister::from(config::Table& table, int slave_default, boo
   ModbusRegister out;
   out.slave = slave_key(table, slave_default, tcp);
   out.table = table_of(table.choice("table", "holding", {"coil", "discrete", "input", "holding"}));
-  // Without this check, the parser would suggest `slave`.
-  if (table.has("scale"))
-    table.add_error("scale", "should be a cleaning step of the input: clean.FIELD.scale");
   out.type = Type::bit;
   if (!is_bits(out.table)) {
     out.type = type_of(
