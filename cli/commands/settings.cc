@@ -34,6 +34,11 @@ Result<nlohmann::json> settings_in(const std::vector<std::string>& words) {
   return settings;
 }
 
+void print_settings_warnings(const nlohmann::json& answer) {
+  for (const std::string& warning : answer.value("warnings", std::vector<std::string>()))
+    std::fprintf(stderr, "Warning: %s\n", query::printable(warning).c_str());
+}
+
 Result<int> set_settings(const NodeArguments& args, SettingsArguments given) {
   std::vector<std::string> scopes{given.scope.of_options()};
   if (scopes[0].empty()) {
@@ -48,8 +53,7 @@ Result<int> set_settings(const NodeArguments& args, SettingsArguments given) {
   DUNLIN_ASSIGN(const nlohmann::json settings, settings_in(given.words));
   const nlohmann::json request{{"scopes", scopes}, {"settings", settings}, {"force", given.force}};
   DUNLIN_ASSIGN(const nlohmann::json answer, call_gateway(args, "POST", "/v1/settings", request));
-  for (const std::string& warning : answer.value("warnings", std::vector<std::string>()))
-    std::fprintf(stderr, "Warning: %s\n", query::printable(warning).c_str());
+  print_settings_warnings(answer);
   note_empty_scope(args, given.scope);
   std::puts("Saved. `dunlin diff` shows whether the devices have it.");
   return kOk;
@@ -113,6 +117,7 @@ Result<int> change_labels(const NodeArguments& args, const std::vector<std::stri
   DUNLIN_ASSIGN(const nlohmann::json answer, call_gateway(args, "POST", "/v1/labels", request));
   if (!attached && answer.value("changed", 0) == 0)
     return {Errc::not_found, "these devices have no such label; `dunlin label list` shows all"};
+  print_settings_warnings(answer);
   std::puts("Saved.");
   return kOk;
 }

@@ -648,6 +648,7 @@ paths:
               properties:
                 nodes: {$ref: "#/components/schemas/Texts"}
                 labels: {type: object, additionalProperties: {type: boolean}}
+                force: {type: boolean, description: Skips the check of the resulting settings.}
       responses: *object
   /v1/rules:
     get: {operationId: listRules, tags: [management, gateway], summary: Lists the rules and their states., responses: *rows}
@@ -945,7 +946,7 @@ paths:
     put:
       operationId: replaceBoard
       tags: [management]
-      summary: Lets a new board continue the device of this node.
+      summary: Lets a new board continue the device of this node. Needs an administrator.
       requestBody:
         required: true
         content:

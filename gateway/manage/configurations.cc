@@ -72,11 +72,17 @@ void group_devices(const FleetView& view, std::map<std::string, DeviceGroups>& b
   }
 }
 
+std::string refusal_text(const std::vector<std::string>& names, const std::string& what,
+                         const std::string& error) {
+  constexpr std::size_t kShownErrorBytesMax = 600;
+  return (names.empty() ? "every device" : foreign_text(names.front())) + " would refuse " + what +
+         ": " + query::printable(fitted_utf8(error, kShownErrorBytesMax));
+}
+
 // One device cannot veto the settings of a whole scope, because its reports may be false.
 Result<api::SettingsCheck::Warnings> check_settings(Controller& controller,
                                                     const std::vector<std::string>& scopes,
                                                     const fleet::PlanWriter::Changes& changes) {
-  constexpr std::size_t kShownErrorBytesMax = 600;
   std::map<std::string, DeviceGroups> by_scope;
   for (const std::string& scope : scopes) by_scope.try_emplace(scope);
   DUNLIN_TRY(
@@ -92,8 +98,7 @@ Result<api::SettingsCheck::Warnings> check_settings(Controller& controller,
       accepted = accepted || !error;
       if (!error) continue;
       refusing += names.size();
-      reason = (names.empty() ? "every device" : foreign_text(names.front())) +
-               " would refuse this: " + query::printable(fitted_utf8(*error, kShownErrorBytesMax));
+      reason = refusal_text(names, "this", *error);
     }
     if (!accepted) return {Errc::invalid_argument, "not saved, because " + reason};
     if (refusing > 0)
@@ -103,13 +108,60 @@ Result<api::SettingsCheck::Warnings> check_settings(Controller& controller,
   return warnings;
 }
 
+fleet::PlanWriter::Changes changes_between(const fleet::Settings& before,
+                                           const fleet::Settings& after) {
+  fleet::PlanWriter::Changes changes(after.begin(), after.end());
+  for (const auto& [key, value] : before) {
+    const auto change = changes.try_emplace(key).first;
+    if (change->second == value) changes.erase(change);
+  }
+  return changes;
+}
+
+Result<api::SettingsCheck::Warnings> check_labels(Controller& controller,
+                                                  const std::vector<fleet::Label>& changed) {
+  const auto by_node = fleet::labels_by_node(changed, {});
+  std::map<fleet::Settings, DeviceGroups> by_new_settings;
+  const auto group = [&](const FleetView& view) {
+    const UtcMicros now = utc_now();
+    for (const auto& [id, device] : view.devices) {
+      const auto own = by_node.find(id.to_string());
+      if (own == by_node.end() || (device.up && !device.managed)) continue;
+      fleet::Device labelled = device;
+      for (const auto& [name, label] : own->second) labelled.labels[name] = label;
+      const fleet::Report* const report = device.configuration();
+      const inputs::KnownDevice known{report == nullptr ? "" : report->data, device.inputs,
+                                      view.plan.desired_for(device, now).settings};
+      by_new_settings[view.plan.desired_for(labelled, now).settings][known].push_back(device.name);
+    }
+  };
+  DUNLIN_TRY(controller.read_devices(group));
+  std::size_t refusing = 0;
+  std::string reason;
+  for (const auto& [settings, groups] : by_new_settings) {
+    for (const auto& [known, names] : groups) {
+      const auto error =
+          inputs::error_of_settings(known, changes_between(known.settings, settings));
+      if (!error) continue;
+      refusing += names.size();
+      reason = refusal_text(names, "the resulting settings", *error);
+    }
+  }
+  if (refusing == 0) return api::SettingsCheck::Warnings();
+  if (refusing == by_node.size() && std::ranges::any_of(changed, &fleet::Label::attached))
+    return {Errc::invalid_argument, "not saved, because " + reason};
+  return api::SettingsCheck::Warnings{count_of(refusing, "device") +
+                                      " will take no new settings, because " + reason};
+}
+
 }  // namespace
 
 void attach_configurations(Context& context, Controller& controller) {
   context.route("GET", "/v1/configuration", Permission::read,
                 std::bind_front(answer_configuration, std::ref(controller)));
-  context.keep(std::make_unique<api::SettingsCheck>()).run =
-      std::bind_front(check_settings, std::ref(controller));
+  api::SettingsCheck& check = context.keep(std::make_unique<api::SettingsCheck>());
+  check.run_for_labels = std::bind_front(check_labels, std::ref(controller));
+  check.run = std::bind_front(check_settings, std::ref(controller));
 }
 
 }  // namespace dunlin::gateway

@@ -125,6 +125,15 @@ TEST(Settings, ALabelIsAScopeForRegistersRulesAndCommands) {
             1);
   EXPECT_THAT(desk.gateway.dunlin({"set", "--fleet", "input.host.interval=2h"}).text,
               HasSubstr("Warning: 1 device in fleet"));
+
+  ASSERT_TRUE(desk.does({"set", "--label", "empty", "input.modbus.interval=2h"}));
+  EXPECT_THAT(desk.gateway.dunlin({"label", "add", "well", "empty"}).text,
+              HasSubstr("no [[input]] is called modbus"));
+  const std::string labelled = "SELECT count(*) FROM fleet_labels WHERE label = 'empty'";
+  EXPECT_EQ(desk.gateway.sql_integer(labelled), 0);
+  EXPECT_THAT(desk.gateway.dunlin({"label", "add", "pump,well", "empty"}).text,
+              HasSubstr("Warning: 1 device will"));
+  EXPECT_EQ(desk.gateway.sql_integer(labelled), 2);
 }
 
 TEST(Settings, SetTheCleaningStepsOfAnInput) {

@@ -79,9 +79,9 @@ std::string Member::configuration() const {
   std::string text =
       "[node]\nname = \"" + options_.name + "\"\ndata_dir = \"" + options_.data_dir + "\"\n" +
       cells + options_.node_keys + broker + "[storage]\n" + options_.storage_keys +
-      "[http]\nlisten = \"127.0.0.1:0\"\nanonymous_writes = " +
-      (options_.anonymous_writes ? "true" : "false") + "\n[log]\nformat = \"json\"\n" +
-      "[[track]]\nname = \"samples\"\n" +
+      "[http]\nlisten = \"127.0.0.1:0\"\n" +
+      (options_.anonymous_writes ? "anonymous_writes = true" : "") +
+      "\n[log]\nformat = \"json\"\n" + "[[track]]\nname = \"samples\"\n" +
       (options_.track_keys.empty() ? "flush_interval = \"20ms\"\n" : options_.track_keys);
   if (!options_.gateway) {
     text += "[[input]]\ntype = \"line_protocol\"\nprecision = \"us\"\nsocket = \"" +

@@ -103,7 +103,8 @@ Result<std::string> expand(std::string_view body, const Environment& environment
   return Error{Errc::config, "${" + name + "} is not set in the environment"};
 }
 
-Result<std::string> expand_all(std::string_view text, const Environment& environment) {
+Result<std::string> expand_all(std::string_view text, const Environment& environment,
+                               std::vector<std::string>& values) {
   std::string out;
   for (;;) {
     const std::size_t at = text.find("${");
@@ -118,6 +119,7 @@ Result<std::string> expand_all(std::string_view text, const Environment& environ
     out.append(text.substr(0, at));
     DUNLIN_ASSIGN(const std::string value, expand(text.substr(at + 2, end - at - 2), environment));
     out.append(value);
+    values.push_back(value);
     text.remove_prefix(end + 1);
   }
 }
@@ -126,9 +128,8 @@ void substitute(Tree& tree, const std::string& section, const std::string& key,
                 const Environment& environment, std::vector<std::string>& errors) {
   if (tree.kind == Tree::Kind::text) {
     if (tree.from_environment) return;
-    Result<std::string> text = expand_all(tree.text, environment);
+    Result<std::string> text = expand_all(tree.text, environment, tree.variables);
     if (text.ok()) {
-      tree.substituted = tree.text != *text;
       tree.text = std::move(text).value();
     } else {
       errors.push_back(tree.place() + ": " + (section.empty() ? "" : "[" + section + "] ") + key +

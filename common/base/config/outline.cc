@@ -1,5 +1,6 @@
 // Writes and reads outlines: the configuration of a device, as it travels to a gateway.
 #include <algorithm>
+#include <cctype>
 #include <charconv>
 #include <utility>
 
@@ -14,6 +15,7 @@ constexpr std::string_view kKindLetters = "TAsirbo";  // in the order of Tree::K
 constexpr char kOverrideLetter = 'e';
 constexpr std::size_t kOutlineDepthMax = 9;
 constexpr char kHidden[] = "***";
+constexpr std::size_t kShortSecretBytes = 3;  // such a text occurs in messages by chance
 
 std::string scalar_text(const Tree& tree) {
   if (tree.kind == Tree::Kind::integer) return std::to_string(tree.integer);
@@ -31,7 +33,7 @@ std::string public_text(const std::string& key, const Tree& tree, bool is_first)
   // These keys decide which other keys exist.
   if (key == "type" || key == "id" || key == "format") return text;
   const bool is_login = names("username") || names("password") || names("secret") || names("token");
-  if (tree.substituted || (is_login && !key.ends_with("_file"))) return kHidden;
+  if (!tree.variables.empty() || (is_login && !key.ends_with("_file"))) return kHidden;
   if (key == "command" || key.starts_with("modem_"))
     return is_first && text.find_first_of(" ,") == text.npos ? text : kHidden;
   const std::size_t scheme = text.find("://");
@@ -155,6 +157,51 @@ void list_values(Tree& tree, std::vector<std::string>& path, std::vector<Documen
 std::string outline_of(const Tree& root) {
   std::string file, out;
   write_outline(root, "", 0, file, out);
+  return out;
+}
+
+std::string secrets_of(const Tree& tree, const std::string& key, bool is_first) {
+  std::string out;
+  for (const Tree::Member& member : tree.members) out += secrets_of(member.value, member.key);
+  for (const Tree& item : tree.items) out += secrets_of(item, key, &item == tree.items.data());
+  if (tree.kind != Tree::Kind::text || public_text(key, tree, is_first) == tree.text) return out;
+  const auto add = [&](std::string_view secret) {
+    if (!secret.empty()) out.append(std::to_string(secret.size())).append(":").append(secret);
+  };
+  if (tree.variables.empty() && tree.text.size() > kShortSecretBytes) add(tree.text);
+  for (std::string_view value : tree.variables) {
+    add(value);
+    // A message may have only a part of the value, such as the host of a URL.
+    while (!value.empty()) {
+      const std::string_view part = value.substr(0, value.find_first_of(":/@?&=,[] \n"));
+      add(part);
+      value.remove_prefix(std::min(part.size() + 1, value.size()));
+    }
+  }
+  return out;
+}
+
+std::string without_secrets(std::string_view message, std::string_view contents) {
+  const auto in_word = [&](std::size_t at) {
+    return at < message.size() && std::isalnum(static_cast<unsigned char>(message[at])) != 0;
+  };
+  std::vector<bool> hidden(message.size());  // secrets may overlap
+  for (std::size_t colon = 0; (colon = contents.find(':')) != contents.npos;) {
+    const auto size = number_from<std::size_t>(contents.substr(0, colon));
+    if (!size) break;
+    const std::string_view secret = contents.substr(colon + 1, *size);
+    contents.remove_prefix(colon + 1 + secret.size());
+    for (std::size_t at = 0; (at = message.find(secret, at)) != message.npos; ++at) {
+      const std::size_t end = at + secret.size();
+      if (*size <= kShortSecretBytes && ((at > 0 && in_word(at - 1)) || in_word(end))) continue;
+      for (std::size_t i = at; i < end; ++i) hidden[i] = true;
+    }
+  }
+  std::string out;
+  for (std::size_t i = 0; i < message.size(); ++i) {
+    if (!hidden[i]) out += message[i];
+    if (hidden[i] && (i == 0 || !hidden[i - 1])) out += kHidden;
+  }
   return out;
 }
 

@@ -111,7 +111,7 @@ void find_unknown(const Tree& table, const std::string& path, bool in_array,
 }  // namespace
 
 std::string Table::contents() const {
-  return tree_ == nullptr ? "" : contents_of(*tree_);
+  return tree_ == nullptr ? "" : secrets_of(*tree_) + contents_of(*tree_);
 }
 
 const std::string& Table::outline() const {

@@ -27,12 +27,12 @@ struct Tree {
   // The value is the text of an environment variable. It is converted when the program reads it.
   bool from_environment = false;
   bool remote = false;             // the value comes from Document::Source::settings
-  bool substituted = false;        // the text had a ${VAR}, so it may be a secret
   bool optional = false;           // never report this key as unknown
   bool opened = false;             // the program has read this table, so report its unknown keys
   std::vector<Member> members;     // a table's members, in file order
   std::vector<Tree> items;         // an array's items
   std::vector<std::string> known;  // keys that the program asked for
+  std::vector<std::string> variables;  // the value of each ${VAR} in the text; may be secret
 
   Tree* find(std::string_view key);
   bool is_array_of_tables() const;
@@ -80,6 +80,11 @@ std::string name_of_table(const std::string& section, Tree& table);
 
 // Writes an outline (docs/internals/management.md, "Configurations").
 std::string outline_of(const Tree& root);
+
+// Lists the possible secrets below `tree`, each as "SIZE:TEXT". Table::contents() begins with this.
+std::string secrets_of(const Tree& tree, const std::string& key = "", bool is_first = true);
+// Puts *** in place of a table's possible secrets. `contents` begins with its Table::contents().
+std::string without_secrets(std::string_view message, std::string_view contents);
 
 // Replaces ${VAR} and ${VAR:-default} in all texts that come from a file; $${ is a literal ${.
 void substitute(Tree& tree, const Environment& environment, std::vector<std::string>& errors);

@@ -1,7 +1,9 @@
+#include <algorithm>
 #include <condition_variable>
 #include <map>
 #include <mutex>
 
+#include "common/ingest/formats/field_spec.h"
 #include "common/ingest/inputs/cleaned_input.h"
 #include "common/ingest/inputs/input.h"
 #include "common/ingest/inputs/list.h"
@@ -18,6 +20,22 @@ namespace {
 using Factory = Result<std::unique_ptr<Input>> (*)(config::Table& table);
 #define DUNLIN_NAME_INPUT(name) {#name, make_##name##_input},
 const std::map<std::string, Factory> kFactories = {DUNLIN_FOR_EACH_INPUT(DUNLIN_NAME_INPUT)};
+
+// In CSV, [input.columns] and `tags` list all that a reading has.
+void check_cleaned_columns(config::Table& table, const std::string& type) {
+  const auto has = [&](const char* key) { return std::ranges::count(table.keys(), key) > 0; };
+  if (type == "mqtt" || !has("clean") || !has("columns")) return;  // a topic can add tags
+  if (type != "csv" && !(has("format") && table.text("format") == "csv")) return;
+  std::vector<Field> fields;
+  for (const auto& [column, text] : table.table("columns").text_pairs()) {
+    const Result<FieldSpec> spec = parse_field_spec(text);
+    fields.push_back(spec.ok() ? spec->field : Field{});
+  }
+  if (fields.empty()) return;
+  for (const std::string& tag : table.text_or_texts("tags"))
+    fields.push_back({tag, FieldType::tag});
+  check_cleaned_names(table, fields);
+}
 
 }  // namespace
 
@@ -38,6 +56,7 @@ Result<std::unique_ptr<Input>> make_input(config::Table& table) {
   Steps steps = Steps::from(table);
   Tags tags = fixed_tags_key(table);
   DUNLIN_ASSIGN(std::unique_ptr<Input> input, found->second(table));
+  check_cleaned_columns(table, found->first);
   return cleaned_input(std::move(input), std::move(steps), std::move(tags));
 }
 

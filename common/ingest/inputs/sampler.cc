@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "common/base/backoff.h"
+#include "common/base/config/tree.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/telemetry/rate_limit.h"
 #include "common/core/log/points.h"
@@ -128,8 +129,12 @@ class Sampler::Runner final : public InputSink {
   std::string title() const {
     return "The input " + id_ + (id_ == type_ ? "" : " (" + type_ + ")");
   }
+  // Each error passes through here, also for the log, whose warnings `diagnose` sends to gateways.
+  std::string redacted(std::string_view text) const {
+    return config::without_secrets(text, settings_);
+  }
   // Notes an error for problem().
-  void note(const std::string& what);
+  void note(const std::string& error);
   bool hangs() const { return timeout_ && !storing_ && Clock::now() - since_ > *timeout_; }
   bool fails() const {
     const bool only_errors = errors_in_a_row_ >= kErrorsInARowMax &&
@@ -305,7 +310,7 @@ void Sampler::Runner::refused(const StreamSchema& schema, const Error& error,
   const auto repeated = may_warn(schema.name, error);
   if (!repeated) return;
   log::warn("readings_refused", {{"stream", schema.name},
-                                 {"error", error.message()},
+                                 {"error", redacted(error.message())},
                                  {"readings", readings},
                                  {"repeated", *repeated}});
 }
@@ -333,9 +338,10 @@ void Sampler::Runner::report(const std::string& where, const Error& error, std::
     if (!cut_off_) (void)gate_.try_use(count);
   }
   if (const auto repeated = may_warn(source_of(where), error)) {
-    log::warn(
-        "input_malformed",
-        {{"input", id_}, {"where", where}, {"error", error.message()}, {"repeated", *repeated}});
+    log::warn("input_malformed", {{"input", id_},
+                                  {"where", redacted(where)},
+                                  {"error", redacted(error.message())},
+                                  {"repeated", *repeated}});
   }
 }
 
@@ -374,7 +380,8 @@ void Sampler::Runner::recovered() {
   present_error_.clear();
 }
 
-void Sampler::Runner::note(const std::string& what) {
+void Sampler::Runner::note(const std::string& error) {
+  const std::string what = redacted(error);
   const std::lock_guard lock(mutex_);
   if (first_error_.empty()) first_error_ = what;
   last_error_ = what;
@@ -453,14 +460,14 @@ void Sampler::Runner::run() {
     }
     if (Clock::now() - began >= kRanWell) pause = kRestart.first;
     log::warn("input_failed", {{"input", id_},
-                               {"error", result.error().message()},
+                               {"error", redacted(result.error().message())},
                                {"again_in_seconds", pause / std::chrono::seconds(1)}});
     report(type_, result.error(), 1);
     const auto set_failed = [&](bool failed) {
       const std::lock_guard lock(mutex_);
       failed_ = failed;
       if (!failed) retried_at_ = Clock::now();
-      present_error_ = result.error().context;
+      present_error_ = redacted(result.error().context);
     };
     set_failed(true);
     if (!wait_for(stop, pause)) break;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "common/base/config/nearest.h"
 #include "common/base/utf8.h"
 #include "common/core/log/limits.h"
 #include "common/ingest/formats/field_spec.h"
@@ -288,6 +289,25 @@ Steps Steps::from(config::Table& input) {
   }
   steps.read_deadband(input);
   return steps;
+}
+
+void check_cleaned_names(config::Table& input, const std::vector<Field>& fields) {
+  std::vector<std::string> names;
+  for (const Field& field : fields) {
+    if (field.name.empty() || field.name == "***") return;  // invalid, or hidden in an outline
+    names.push_back(field.name);
+  }
+  const auto check = [&](config::Table& table, const std::string& key, const std::string& name) {
+    if (std::ranges::count(names, name) == 0)
+      table.add_error(key, "the input has no such field" + config::did_you_mean(name, names));
+  };
+  config::Table clean = input.table("clean");
+  for (const std::string& name : clean.keys()) {
+    check(clean, name, name);
+    config::Table keys = clean.table(name);
+    if (const std::string other = keys.text("exponent"); !other.empty())
+      check(keys, "exponent", other);
+  }
 }
 
 bool Steps::empty() const {

@@ -74,4 +74,8 @@ class Steps {
   Deadband::Options deadband_;
 };
 
+// Records an error for each [input.clean.NAME] and `exponent` that names none of `fields`. Call it
+// if the configuration fixes all tags and fields of the input.
+void check_cleaned_names(config::Table& input, const std::vector<Field>& fields);
+
 }  // namespace dunlin::inputs

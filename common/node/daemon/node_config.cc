@@ -448,6 +448,12 @@ NodeConfig read_node_config(config::Table& root, Role role) {
   out.http_anonymous_writes = http.boolean("anonymous_writes", false);
   const bool allow_loopback = http.boolean("allow_loopback", true);
   if (http.has("allow_loopback")) out.http_allow_loopback = allow_loopback;
+  // This value once made local programs need a token, so ignoring it would open the node.
+  if (http.has("anonymous_writes") && !out.http_anonymous_writes &&
+      !out.http_allow_loopback.has_value())
+    http.add_error("anonymous_writes",
+                   "false does not make local programs need a token; write allow_loopback = false "
+                   "for that, or remove the key");
   if (out.http_anonymous_writes && !allow_loopback)
     http.add_error("anonymous_writes", "has no effect with allow_loopback = false");
   if (role == Role::agent && !http.has("listen")) {

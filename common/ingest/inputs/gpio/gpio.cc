@@ -8,6 +8,7 @@
 #include "common/base/files.h"
 #include "common/ingest/formats/field_spec.h"
 #include "common/ingest/inputs/schedule.h"
+#include "common/ingest/inputs/steps.h"
 #include "common/ingest/inputs/streams.h"
 
 namespace dunlin::inputs {
@@ -28,6 +29,8 @@ class GpioInput final : public Input {
       if (options_.rates) schema_.fields.push_back({field + "_rate", FieldType::decimal, "Hz", 3});
     }
   }
+
+  const StreamSchema& schema() const { return schema_; }
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
     for (std::size_t i = 0; i < counters_.size(); ++i) {
@@ -138,7 +141,9 @@ Result<std::unique_ptr<Input>> make_gpio_input(config::Table& table) {
     return Error{Errc::config, table.where("lines") + ": none"};
   }
   if (options.lines.size() > 64) table.add_error("lines", "has more than 64 lines");
-  return make_gpio_input(std::move(options), request_gpio_line);
+  auto input = std::make_unique<GpioInput>(std::move(options), request_gpio_line);
+  check_cleaned_names(table, input->schema().fields);
+  return std::unique_ptr<Input>(std::move(input));
 }
 
 }  // namespace dunlin::inputs

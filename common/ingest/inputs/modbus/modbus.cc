@@ -26,6 +26,7 @@
 #include "common/ingest/inputs/modbus/modbus_register.h"
 #include "common/ingest/inputs/schedule.h"
 #include "common/ingest/inputs/serial_port.h"
+#include "common/ingest/inputs/steps.h"
 #include "common/ingest/inputs/streams.h"
 
 namespace dunlin::inputs {
@@ -116,6 +117,8 @@ class ModbusInput final : public Input {
     for (std::size_t i = 0; i < fields_; ++i) schema_.fields.push_back(options_.registers[i].field);
     if (!options_.slave_names.empty()) schema_.fields.push_back({"slave", FieldType::tag});
   }
+
+  const StreamSchema& schema() const { return schema_; }
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
     slaves_.clear();
@@ -366,7 +369,9 @@ Result<std::unique_ptr<Input>> make_modbus_input(config::Table& table) {
     return Error{Errc::config, table.where("register") + ": none"};
   }
   read_slaves(table, options);
-  return std::unique_ptr<Input>(std::make_unique<ModbusInput>(std::move(options)));
+  auto input = std::make_unique<ModbusInput>(std::move(options));
+  check_cleaned_names(table, input->schema().fields);
+  return std::unique_ptr<Input>(std::move(input));
 }
 
 }  // namespace dunlin::inputs

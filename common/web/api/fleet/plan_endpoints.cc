@@ -74,6 +74,7 @@ Result<json> post_labels(const feature::Context& context, const PlanWriter& plan
   Body body(request);
   const auto nodes = body.get<std::set<std::string>>("nodes");
   const auto wanted = body.get<std::map<std::string, bool>>("labels");
+  const bool force = body.get<bool>("force", false);
   body.require(!nodes.empty(), "name a device");
   body.require(!wanted.empty() && wanted.size() <= kLabelsMax, "name 1 to 32 labels");
   for (const auto& [name, attached] : wanted)
@@ -95,8 +96,14 @@ Result<json> post_labels(const feature::Context& context, const PlanWriter& plan
         changed.push_back({id, name, attached});
     }
   }
-  if (!changed.empty()) DUNLIN_TRY(plan.put_labels(changed));
-  return json{{"changed", changed.size()}};
+  json answer{{"changed", changed.size()}};
+  if (changed.empty()) return answer;
+  if (const SettingsCheck* const check = force ? nullptr : context.find<SettingsCheck>()) {
+    DUNLIN_ASSIGN(const SettingsCheck::Warnings warnings, check->run_for_labels(changed));
+    if (!warnings.empty()) answer["warnings"] = warnings;
+  }
+  DUNLIN_TRY(plan.put_labels(changed));
+  return answer;
 }
 
 Result<json> put_rule(const PlanWriter& plan, const http::Request& request) {
@@ -252,13 +259,14 @@ http::Response plan_problem(Error error) {
 void add_plan_endpoints(std::vector<feature::Route>& routes, const feature::Context& context,
                         const std::shared_ptr<Queries>& queries) {
   SharedTables& tables = *context.tables();
-  const auto writes = [&](const char* method, const char* path, auto handle) {
+  const auto writes = [&](const char* method, const char* path, auto handle,
+                          feature::Permission needed = feature::Permission::write) {
     const auto handler = [&tables, queries, handle](const http::Request& request) {
       return queries->write([&] {
         return respond_to_write(handle(PlanWriter{tables, request.user, utc_now()}, request));
       });
     };
-    routes.push_back({method, path, feature::Permission::write, handler});
+    routes.push_back({method, path, needed, handler});
   };
   writes("POST", "/v1/settings", std::bind_front(post_settings, std::cref(context)));
   writes("POST", "/v1/labels", std::bind_front(post_labels, std::cref(context)));
@@ -272,8 +280,8 @@ void add_plan_endpoints(std::vector<feature::Route>& routes, const feature::Cont
   writes("POST", "/v1/rollouts/pause", pause_rollout);
   writes("POST", "/v1/rollouts/resume", pause_rollout);
   writes("POST", "/v1/rollouts/stop", stop_rollout);
-  writes("PUT", "/v1/replacements/*", put_replacement);
-  writes("DELETE", "/v1/replacements/*", delete_replacement);
+  writes("PUT", "/v1/replacements/*", put_replacement, feature::Permission::admin);
+  writes("DELETE", "/v1/replacements/*", delete_replacement, feature::Permission::admin);
   const auto reads = [&](const char* path, auto list) {
     const auto handler = [&tables, queries, list](const http::Request& request) {
       return queries->answer([&tables, list, id = request.parameter("id").value_or("")](

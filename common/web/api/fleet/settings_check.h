@@ -15,6 +15,9 @@ struct SettingsCheck {
   std::function<Result<Warnings>(const std::vector<std::string>& scopes,
                                  const fleet::PlanWriter::Changes& changes)>
       run;
+  // Does the same for the settings that devices get by these changes of their labels. Removals
+  // alone are never refused.
+  std::function<Result<Warnings>(const std::vector<fleet::Label>& changes)> run_for_labels;
 };
 
 }  // namespace dunlin::api

@@ -1,6 +1,6 @@
 // Shows and changes the labels of devices.
 import { send } from "../api";
-import { ask, field, notify } from "../dialog";
+import { ask, field, inform, notify } from "../dialog";
 import { h } from "../dom";
 import { Device, labelsOf, loadDevices } from "./device_data";
 import { namesOf, writeInBatches } from "./device_scopes";
@@ -28,8 +28,14 @@ export async function changeLabels(ids: string[]) {
       const labels = Object.fromEntries([
         ...boxes.filter(box => box.checked).map(box => [box.value, false]),
         ...added.value.split(/[\s,]+/).filter(Boolean).map(label => [label, true])]);
-      await writeInBatches(ids, new Set(), nodes => send("POST", "v1/labels", { nodes, labels }));
-      notify("The labels are saved.");
+      const warnings: string[] = [];
+      await writeInBatches(ids, new Set(), async nodes => {
+        const answer = await send<{ warnings?: string[] }>("POST", "v1/labels", { nodes, labels });
+        warnings.push(...answer.warnings ?? []);
+      });
+      if (!warnings.length) notify("The labels are saved.");
+      else inform("Some devices refuse their settings",
+        h("p", {}, ["The labels are saved.", ...warnings].join(" But ")));
     },
   });
 }

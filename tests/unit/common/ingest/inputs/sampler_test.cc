@@ -114,6 +114,18 @@ class SamplerTest : public ::testing::Test {
   const std::shared_ptr<Seen> good_ = std::make_shared<Seen>();
 };
 
+TEST_F(SamplerTest, HidesTheValuesOfVariablesInErrors) {
+  for (const char* const value : {"wire", "tcp://wire:502/s"}) {
+    auto document = config::Document::parse("url = '${AT}/such'", "a.toml", {{"AT", value}});
+    ConfiguredInput input{"a", "a", std::make_unique<Failing>(failing_),
+                          document->root().contents()};
+    Sampler sampler(gate_);
+    sampler.start(input, "");
+    ASSERT_TRUE(test::eventually([&] { return !sampler.states().at(0).error.empty(); }));
+    EXPECT_EQ(sampler.states().at(0).error, "no such ***");
+  }
+}
+
 TEST_F(SamplerTest, ReportsTheReadingsThatARollupMayCount) {
   struct Repeating final : Input {
     static Rows rows_at(std::initializer_list<std::int64_t> times) {

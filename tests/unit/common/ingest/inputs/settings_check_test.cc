@@ -54,7 +54,8 @@ TEST(SettingsCheck, TellsRightFromWrongHoweverLittleItKnows) {
        {KnownDevice(), KnownDevice{"", "inputs/exec,modbus"}, KnownDevice{sample_outline()}}) {
     for (const char* const right :
          {"link.disconnect=true", "input.exec.skip_rows=2", "input.modbus.baud=19200",
-          "input.board.type=thermal\ninput.board.hwmon=false", "track.samples.max_age=2d",
+          "input.modbus.clean.power.scale=2", "input.board.type=thermal\ninput.board.hwmon=false",
+          "track.samples.max_age=2d",
           "input.modbus.register.power.field=watts\ninput.modbus.register.power.type=s32"})
       EXPECT_EQ(refusal_by(device, right), "");
     for (const auto& [wrong, hint] : std::map<std::string, std::string>{
@@ -68,6 +69,13 @@ TEST(SettingsCheck, TellsRightFromWrongHoweverLittleItKnows) {
              {"input.modbus.register.power.address=70000", "0 to 65535"}})
       EXPECT_THAT(refusal_by(device, wrong), testing::HasSubstr(hint)) << wrong;
   }
+  for (const char* const wrong :
+       {"input.modbus.clean.powr.scale=2", "input.modbus.clean.power.exponent=powr"})
+    EXPECT_THAT(refusal_by({sample_outline()}, wrong), testing::HasSubstr("\"power\"?"));
+  const std::string columns = "input.exec.columns.P=power\ninput.exec.tags=id\ninput.exec.clean.";
+  EXPECT_THAT(refusal_by({sample_outline()}, columns + "P.max=1"),
+              testing::HasSubstr("no such field"));
+  EXPECT_EQ(refusal_by({sample_outline()}, columns + "id.drop=true"), "");
   EXPECT_THAT(refusal_by({"", "inputs/host"}, "input.hots.interval=1s"),
               testing::HasSubstr("\"host\"?"));
   EXPECT_THAT(refusal_by({sample_outline()}, "input.modbus.register.a.field=a"),

@@ -147,6 +147,8 @@ TEST(NodeConfig, ReadingWithoutATokenFromOtherMachinesNeedsAnExplicitSetting) {
   };
   for (const char* here : {"127.0.0.1:7380", "localhost:0", "[::1]:7380"})
     EXPECT_THAT(errors("[http]\nlisten = \"" + std::string(here) + "\"\n"), IsEmpty()) << here;
+  EXPECT_THAT(errors("[http]\nlisten = ':1'\nanonymous_writes = false\n"),
+              testing::Contains(testing::HasSubstr("write allow_loopback = false")));
   for (const char* away : {"0.0.0.0:7380", "0.0.0.0:0", "10.0.0.1:80", "[::]:7380", ":7380"}) {
     const std::string listen = "[http]\nlisten = \"" + std::string(away) + "\"\n";
     EXPECT_THAT(errors(listen), IsEmpty()) << away;
