@@ -11,7 +11,8 @@ namespace dunlin::cli {
 
 // The two logs in which the fleet's certificate authority records revoked nodes; see
 // replication/authority_relay.h. They are in a normal log.db in the fleet's folder, which only the
-// `dunlin` command writes.
+// `dunlin` command writes. A copy of the folder appends to new logs, because the original may have
+// continued the old ones.
 class AuthorityLog {
  public:
   // Creates the log and writes its first entry. Returns `exists` if the log exists already.
@@ -25,6 +26,10 @@ class AuthorityLog {
   // Ordinary agents need not know of an `ordinary` agent. Returns `malformed` when other nodes
   // could not read the entries.
   Result<void> append(UtcMicros now, const Revoke& revoke, bool ordinary, security::NodeKey& key);
+  // Stores the untrusted segments that `key` has signed and that continue our logs. If they show
+  // that a log in use has forked, repeats all revocations in new logs. Returns whether any was
+  // news.
+  Result<bool> take_back(UtcMicros now, const std::vector<Bytes>& segments, security::NodeKey& key);
   // Returns, for each revoked node, the `Revoke` that is in effect.
   Result<std::map<NodeId, Revoke>> revocations();
   // Encodes the messages for a cell, or for the backbone, which gets all entries. The broker must
@@ -32,7 +37,10 @@ class AuthorityLog {
   Result<std::vector<Bytes>> messages(bool backbone);
 
  private:
-  static Result<AuthorityLog> open_store(const std::string& path, const NodeId& authority);
+  static Result<AuthorityLog> open_store(const std::string& path, const NodeId& authority,
+                                         Epoch first);
+  // Returns the full or the short log to which this copy of the folder appends.
+  Result<LogId> log_in_use(const NodeId& authority, bool full) const;
   // Appends an entry for each operation, all or none.
   struct Operations {
     std::vector<Op> short_log, full_log;

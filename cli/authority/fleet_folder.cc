@@ -462,6 +462,12 @@ Result<std::map<NodeId, Revoke>> Fleet::revocations() {
   return written.revocations();
 }
 
+Result<bool> Fleet::take_back(const std::vector<Bytes>& segments, UtcMicros now) {
+  DUNLIN_TRY(unlock());
+  DUNLIN_ASSIGN(AuthorityLog written, log());
+  return written.take_back(now, segments, unlocked_->key());
+}
+
 Result<void> Fleet::revoke(const NodeId& node, std::vector<Revoke::End> ends, UtcMicros now) {
   DUNLIN_TRY(append(now, {node, std::move(ends)}));
   return write_rights();

@@ -23,7 +23,7 @@ Result<void> check_member(const security::Member& member);
 // The operator's folder, which defines a fleet. It contains:
 //
 //   authority.key, authority.crt   the authority's key (0600, perhaps with a passphrase)
-//   log.db                         the authority's log
+//   log.db, log.epoch              the authority's log
 //   operator.key, operator.crt     the operator's login for broker and gateways
 //   members.db                     the certificate of every member, and the join tokens
 //   broker/                        files for the broker, whose user may own them
@@ -114,6 +114,8 @@ class Fleet {
   // Ends a node's membership, and leaves it to a later revoke() which of its entries stay valid.
   Result<void> lock_out(const NodeId& node, UtcMicros now);
   Result<std::map<NodeId, Revoke>> revocations();
+  // Learns the revocations that a restore has lost; see AuthorityLog::take_back().
+  Result<bool> take_back(const std::vector<Bytes>& segments, UtcMicros now);
   // Writes the broker's files, and publishes the log of revocations to all groups of nodes (cells);
   // see cli/broker/broker.h. Releases the folder's lock before waiting for the broker.
   Result<void> publish() &&;

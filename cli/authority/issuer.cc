@@ -306,9 +306,33 @@ Result<json> revoke_device(Fleet& fleet, const NodeId& node, const json& body, U
                      done.error().context + ".");
 }
 
+// Returns a member's certificate, or else the one of ours that the device has shown to the gateway.
+Result<Certificate> listed_or_shown(Fleet& fleet, const NodeId& node, const json& body) {
+  Result<Certificate> listed = fleet.member(node);
+  if (listed.ok() || listed.error().code != Errc::not_found) return listed;
+  auto shown = Certificate::from_pem(
+      text_of(json::parse(text_of(body, "evidence"), nullptr, false), "certificate"));
+  if (!shown.ok() || shown->node() != node)
+    return {Errc::not_found, node.to_string() +
+                                 " is not a member, and has not tried to connect. To revoke it "
+                                 "anyway, run `dunlin device revoke` at the authority"};
+  DUNLIN_TRY(verify(*shown, fleet.authority(), std::nullopt));
+  return shown;
+}
+
+Result<json> take_back_log(Fleet& fleet, const json& body, UtcMicros now) {
+  std::vector<Bytes> segments;
+  for (const json& each : body.at("segments")) {
+    DUNLIN_ASSIGN(Bytes bytes, from_hex(each.get<std::string>()));
+    segments.push_back(std::move(bytes));
+  }
+  DUNLIN_ASSIGN(const bool news, fleet.take_back(segments, now));
+  return json{{"news", news}};
+}
+
 Result<json> revoke_or_replace(Fleet& fleet, bool replaces, const json& body, UtcMicros now) {
   DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(text_of(body, "node")));
-  DUNLIN_ASSIGN(const Certificate old, fleet.member(node));
+  DUNLIN_ASSIGN(const Certificate old, listed_or_shown(fleet, node, body));
   DUNLIN_TRY(check_ordinary(*old.member()));
   // Do not revoke a device whose successor could not get the name.
   DUNLIN_ASSIGN(const auto namesakes, fleet.unrevoked(fleet.members().alike(old.member()->name)));
@@ -316,6 +340,7 @@ Result<json> revoke_or_replace(Fleet& fleet, bool replaces, const json& body, Ut
     if (replaces && each.node() != node)
       return {Errc::exists, "the member " + each.node().to_string() + " has this name, too"};
   }
+  if (!fleet.member(node).ok()) DUNLIN_TRY(fleet.members().put({&old, 1}, ""));
   DUNLIN_ASSIGN(json answer, revoke_device(fleet, node, body, now));
   answer["name"] = old.member()->name;
   if (!replaces) return answer;
@@ -341,11 +366,16 @@ Result<json> readmit_device(Fleet& fleet, const json& body, UtcMicros now, int d
     former = admit_newcomer(fleet, *asked, now, days);
     if (!former.ok()) return former.error();
   } else if (!former.ok()) {
-    const auto shown =
-        Certificate::from_pem(text_of(json::parse(evidence, nullptr, false), "certificate"));
-    if (!shown.ok() || shown->node() != node) return former.error();
-    DUNLIN_TRY(verify(*shown, fleet.authority(), std::nullopt));
-    DUNLIN_TRY(check_newcomer(fleet, shown->member()->name, false, now));
+    DUNLIN_ASSIGN(const Certificate shown, listed_or_shown(fleet, node, body));
+    const std::string name = shown.member()->name;
+    DUNLIN_ASSIGN(const auto holders, fleet.unrevoked(fleet.members().alike(name)));
+    if (!holders.empty())
+      return Error{Errc::exists,
+                   "another board has the name " + name +
+                       "; if this one has replaced it, first run `dunlin device revoke " +
+                       holders[0].node().to_string() + "`",
+                   "name_taken"};
+    DUNLIN_TRY(check_newcomer(fleet, name, false, now));
     former = shown;
   }
   DUNLIN_TRY(check_ordinary(*former->member()));
@@ -364,6 +394,7 @@ Result<json> administer_fleet(Fleet& fleet, const http::Request& request, UtcMic
   try {
     const json body = json::parse(request.body);
     if (last == "join-tokens") return add_join_token(fleet, body, now);
+    if (last == "log") return take_back_log(fleet, body, now);
     if (last == "readmit") return readmit_device(fleet, body, now, days);
     return revoke_or_replace(fleet, last == "replace", body, now);
   } catch (const json::exception&) {
@@ -433,6 +464,7 @@ http::Response Issuer::administer(const http::Request& request, UtcMicros now) {
   // A request can fail after it has revoked the device.
   if (request.path.ends_with("/revoke") || request.path.ends_with("/replace")) unpublished_ = true;
   if (!done.ok()) return http::problem(done.error());
+  if (done->value("news", false)) unpublished_ = true;
   return {.body = done->dump(-1, ' ', false, json::error_handler_t::replace) + "\n"};
 }
 

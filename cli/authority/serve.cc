@@ -45,7 +45,7 @@ class BrokerUpdates {
     if (!refreshed_.ok())
       return http::problem(
           {Errc::io, "the broker's certificate cannot be renewed: " + refreshed_.error().context});
-    if (last_.ok()) return {.body = "{}\n"};
+    if (last_.ok()) return {.body = "{\"run\": \"" + run_ + "\"}\n"};
     return http::problem(
         {Errc::io, "the revocations have not reached the broker: " + last_.error().context});
   }
@@ -68,6 +68,7 @@ class BrokerUpdates {
 
   const std::string folder_;
   const Fleet::Passphrase passphrase_;
+  const std::string run_ = std::to_string(security::random_u64());  // reveals a restart
   Instant refresh_at_ = steady_now();
   std::filesystem::file_time_type started_{};
   std::optional<Instant> due_ = steady_now();
@@ -123,8 +124,8 @@ Result<void> serve_gateway(const std::string& folder, const std::string& socket,
   };
   server.route("GET", "/v1/join-tokens", administer);
   server.route("DELETE", "/v1/join-tokens/*", administer);
-  for (const char* path :
-       {"/v1/join-tokens", "/v1/members/revoke", "/v1/members/replace", "/v1/members/readmit"})
+  for (const char* path : {"/v1/join-tokens", "/v1/members/revoke", "/v1/members/replace",
+                           "/v1/members/readmit", "/v1/members/log"})
     server.route("POST", path, administer);
   server.start(FileDescriptor(::fcntl(listener.fd(), F_DUPFD_CLOEXEC, 0)));
   log::info("started", {{"fleet", name}, {"socket", socket}});

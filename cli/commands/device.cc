@@ -85,7 +85,12 @@ Result<security::Certificate> find_member(const DeviceOptions& args) {
 // Returns the gateway to ask how far it has stored the logs of the node being revoked. The readings
 // up to that point stay valid.
 Result<Target> gateway_for(const DeviceOptions& args) {
-  DUNLIN_ASSIGN(const std::vector<Target> found, find_targets(args.gateway, Role::gateway));
+  TargetOptions options = args.gateway;
+  // `dunlin server --dir` keeps its gateway beside the fleet's folder.
+  std::error_code absent;
+  if (options.context.empty() && std::filesystem::exists(args.folder + "/server", absent))
+    options.data_dir = std::filesystem::canonical(args.folder + "/../gateway", absent);
+  DUNLIN_ASSIGN(const std::vector<Target> found, find_targets(options, Role::gateway));
   Target gateway = found.front();
   gateway.credentials = args.folder;
   return gateway;
@@ -123,10 +128,26 @@ Result<void> lock_out(Fleet fleet, const NodeId& node) {
   return {};
 }
 
+// Returns the node to revoke. It has no role if the folder does not list it, as after a restore.
+Result<std::pair<NodeId, security::Member>> find_revocable(const DeviceOptions& args) {
+  const Result<security::Certificate> listed = find_member(args);
+  if (listed.ok()) return std::pair(listed->node(), *listed->member());
+  const Result<NodeId> id = NodeId::from_string(args.name);
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
+  DUNLIN_ASSIGN(const auto me, read_certificate(args.folder + "/operator.crt"));
+  if (!id.ok() || fleet.member(*id).ok() || *id == fleet.authority().node() || *id == me.node())
+    return listed.error();
+  DUNLIN_ASSIGN(const auto gone, fleet.revocations());
+  if (gone.contains(*id) && gone.at(*id).whole() && gone.at(*id).ends.empty())
+    return {Errc::invalid_argument, args.name + " is revoked"};
+  std::fputs("No listed member has this id, so check it for typing errors.\n", stderr);
+  return std::pair(*id, security::Member{});
+}
+
 Result<int> revoke(const DeviceOptions& args) {
-  DUNLIN_ASSIGN(const security::Certificate member, find_member(args));
-  const NodeId node = member.node();
-  const bool has_logs = member.member()->role != "reader";
+  DUNLIN_ASSIGN(const auto found, find_revocable(args));
+  const auto& [node, member] = found;
+  const bool has_logs = member.role != "reader";
   const bool keeps = has_logs && !args.invalidate_all;
   Result<nlohmann::json> report = nlohmann::json();
   Target gateway;
@@ -143,6 +164,11 @@ Result<int> revoke(const DeviceOptions& args) {
                                           : Result<void>(report.error());
   if (!done.ok()) {
     if (!keeps) return done.error();
+    if (member.role.empty() && report.ok() && done.error().code == Errc::not_found) {
+      DUNLIN_TRY(fleet.lock_out(node, utc_now()));
+      std::printf("revoked %s; the gateway has none of its readings\n", node.to_string().c_str());
+      return publish_revocation(std::move(fleet));
+    }
     if (done.error().code != Errc::invalid_argument && done.error().code != Errc::not_found) {
       DUNLIN_TRY(lock_out(std::move(fleet), node));
       return done.error();
@@ -158,7 +184,7 @@ Result<int> revoke(const DeviceOptions& args) {
                             : !keeps  ? "; none of its readings stay valid"
                                       : "; its readings on " + gateway.describe() + " stay valid";
   std::printf("revoked %s%s\n", node.to_string().c_str(), valid.c_str());
-  if (!keeps && (member.member()->role == "gateway" || member.member()->may_manage()))
+  if (!keeps && (member.role == "gateway" || member.may_manage()))
     std::fputs(
         "Its writes to tables are undone, too. If it defined tables or columns that others\n"
         "wrote to, run those definitions again to get their rows back.\n"
@@ -455,9 +481,10 @@ Result<int> revoke_through_gateway(const DeviceOptions& args) {
 constexpr const char* kReadmitted =
     "The device may come in again, and does so at its next attempt.";
 
-Result<int> readmit_through_gateway(const DeviceOptions& args) {
+Result<int> readmit_at(const Result<Target>& target, const DeviceOptions& args) {
+  if (!target.ok()) return target.error();
   NodeArguments gateway;
-  DUNLIN_ASSIGN(gateway.node, find_node(args.gateway, Needs::gateway));
+  gateway.node = *target;
   DUNLIN_ASSIGN(const nlohmann::json list, call_gateway(gateway, "GET", "/v1/refusals"));
   const auto is_final = [](const nlohmann::json& each) {
     return !each.value("may_readmit", false);
@@ -467,6 +494,10 @@ Result<int> readmit_through_gateway(const DeviceOptions& args) {
   DUNLIN_TRY(client->send({"POST", "/v1/members/readmit", nlohmann::json{{"node", node}}.dump()}));
   std::puts(kReadmitted);
   return kOk;
+}
+
+Result<int> readmit_through_gateway(const DeviceOptions& args) {
+  return readmit_at(find_node(args.gateway, Needs::gateway), args);
 }
 
 Result<int> readmit(const DeviceOptions& args) {
@@ -486,7 +517,7 @@ Result<int> readmit(const DeviceOptions& args) {
     }
   }
   // Only the gateway knows the refused devices that are no members.
-  return readmit_through_gateway(args);
+  return readmit_at(gateway_for(args), args);
 }
 
 // Lets a command go through a gateway if the user has no fleet's folder.

@@ -5,11 +5,14 @@
 #include <unistd.h>
 
 #include <cstdio>
+#include <nlohmann/json.hpp>
 
 #include "cli/authority/fleet_folder.h"
 #include "cli/server/server.h"
 #include "common/base/child_program.h"
+#include "common/base/data_files.h"
 #include "common/base/files.h"
+#include "common/security/private_file.h"
 #include "common/storage/backup.h"
 #include "common/storage/page_checksums.h"
 
@@ -26,7 +29,14 @@ Result<void> copy_tree(const fs::path& from, const fs::path& to) {
   struct stat info {};
   if (::lstat(from.c_str(), &info) != 0) return os_error(from);
   std::error_code error;
-  if (S_ISDIR(info.st_mode)) {
+  if (from.parent_path().filename() == "broker") {
+    // The broker's user can put a link in the place of a file at any time.
+    if (!S_ISREG(info.st_mode)) return {};
+    const FileDescriptor file(::open(from.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+    if (file.get() < 0) return os_error(from);
+    fs::copy_file("/proc/self/fd/" + std::to_string(file.get()), to,
+                  fs::copy_options::overwrite_existing, error);
+  } else if (S_ISDIR(info.st_mode)) {
     if (::mkdir(to.c_str(), 0700) != 0 && errno != EEXIST) return os_error(to);
     for (const auto& each : fs::directory_iterator(from, error))
       DUNLIN_TRY(copy_tree(each.path(), to / each.path().filename()));
@@ -71,6 +81,10 @@ Result<void> copy_authority(const fs::path& from, const fs::path& to) {
     DUNLIN_TRY(copy.unlock());
     DUNLIN_TRY(copy.members().all());
     DUNLIN_TRY(copy.revocations());
+    // A token may be revoked or used up by the time of a restore.
+    DUNLIN_ASSIGN(auto members,
+                  storage::Connection::open(unfinished + "/members.db", SQLITE_OPEN_READWRITE));
+    DUNLIN_TRY(members.execute("PRAGMA secure_delete = ON; DELETE FROM uses; DELETE FROM tokens"));
   }
   return storage::put_in_place(unfinished, to);
 }
@@ -84,19 +98,35 @@ Result<void> need_empty(const fs::path& folder) {
   return {};
 }
 
+Result<void> drop_sessions(const std::string& path) {
+  if (::access(path.c_str(), F_OK) != 0) return {};
+  DUNLIN_ASSIGN(const std::string text, read_small_file(path));
+  const auto drop = [](int, nlohmann::json::parse_event_t, nlohmann::json& value) {
+    if (value.contains("sessions") && value.contains("role")) value["sessions"].clear();
+    return true;
+  };
+  const auto accounts = nlohmann::json::parse(text, drop, false);
+  if (accounts.is_discarded()) return {};  // a damaged file admits nobody
+  return security::write_private_file(path, accounts.dump() + "\n");
+}
+
+Result<void> copy_back(const ServerPaths& paths, const std::string& folder) {
+  DUNLIN_ASSIGN(const bool sound, storage::restore_snapshot(folder + "/gateway", paths.gateway));
+  if (!sound)
+    std::puts("The backup is damaged. The gateway will repair it; then see `dunlin gaps`.");
+  DUNLIN_TRY(copy_settings(folder, paths.config));
+  return copy_authority(folder + "/authority", paths.authority);
+}
+
 Result<void> save_server(const ServerPaths& paths, const fs::path& folder) {
   DUNLIN_TRY(need_empty(folder));
-  // A snapshot follows links, so a restore could hand the authority's key to the gateway's user.
   std::error_code ignored;
-  for (const auto& each : fs::recursive_directory_iterator(paths.gateway, ignored)) {
-    if (each.is_symlink(ignored) && each.is_regular_file(ignored))
-      return {Errc::untrusted, "a backup follows no link; remove " + each.path().string()};
-  }
   fs::create_directories(folder, ignored);
   if (::chmod(folder.c_str(), 0700) != 0 && errno != EPERM) return os_error(folder);
   DUNLIN_ASSIGN(const auto lost, storage::save_snapshot(paths.gateway, folder / "gateway"));
   if (lost.places > 0)
     std::fputs("Damage has cost readings; see `dunlin gaps`. Keep your older backups.\n", stderr);
+  DUNLIN_TRY(drop_sessions(folder / "gateway" / kAccountsFile));
   DUNLIN_TRY(copy_settings(paths.config, folder));
   DUNLIN_ASSIGN(const Fleet locked, Fleet::open(paths.authority));
   return copy_authority(locked.folder(), folder / "authority");
@@ -146,14 +176,18 @@ Result<void> restore_server(const ServerPaths& paths, const std::string& folder)
   DUNLIN_TRY(need_empty(paths.gateway));
   std::error_code ignored;
   fs::create_directories(paths.config, ignored);
-  DUNLIN_ASSIGN(const bool sound, storage::restore_snapshot(folder + "/gateway", paths.gateway));
-  if (!sound)
-    std::puts("The backup is damaged. The gateway will repair it; then see `dunlin gaps`.");
-  DUNLIN_TRY(copy_settings(folder, paths.config));
-  DUNLIN_TRY(copy_authority(folder + "/authority", paths.authority));
+  if (Result<void> copied = copy_back(paths, folder); !copied.ok()) {
+    fs::remove_all(paths.authority.string() + ".unfinished", ignored);
+    for (const auto& each : fs::directory_iterator(paths.gateway, ignored)) {
+      if (each.path().filename() != "lost+found") fs::remove_all(each.path(), ignored);
+    }
+    return copied;
+  }
   std::puts(
       "Restored the server. Start it with `dunlin server`.\n"
-      "It knows of no device that joined or was revoked after the backup.");
+      "Members, accounts, passwords and access tokens are those of the backup.\n"
+      "Repeat every later revocation, removal and change of a password.\n"
+      "All join tokens and sessions have ended.");
   return {};
 }
 

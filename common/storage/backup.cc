@@ -62,10 +62,37 @@ Result<KnownLosses> verify_copy(const std::string& path, std::stop_token stop) {
   return lost;
 }
 
+// The links of another user may lead to secrets, which a restore would then give to that user.
+bool may_follow_links_in(const fs::path& folder) {
+  struct stat info {};
+  return ::stat(folder.c_str(), &info) == 0 && info.st_uid == ::geteuid();
+}
+
+Error refused_link(const fs::path& path) {
+  return {Errc::untrusted, "a backup follows no link of another user; remove " + path.string()};
+}
+
+// Returns false if a running node has deleted the file since we listed it.
+Result<bool> copy_plain_file(const fs::path& from, const fs::path& to, bool follows) {
+  const FileDescriptor file(::open(from.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+  if (file.get() < 0 && errno == ENOENT) return false;
+  if (file.get() < 0) return os_error(from);
+  // Check the open file, because its name can become a link at any time.
+  const fs::path opened = "/proc/self/fd/" + std::to_string(file.get());
+  std::error_code error;
+  if (!follows && fs::read_symlink(opened, error).parent_path() != from.parent_path())
+    return refused_link(from);
+  if (fs::copy_file(opened, to, error)) return true;
+  return {Errc::io, "cannot copy " + from.string() + ": " + error.message()};
+}
+
 // Copies a consistent snapshot of a database, even while a node writes to it.
-Result<void> copy_database(const std::string& from, const std::string& to,
+Result<void> copy_database(const std::string& from, const std::string& to, bool follows,
                            std::stop_token stop = {}) {
-  DUNLIN_ASSIGN(auto db, Connection::open(from, SQLITE_OPEN_READONLY));
+  auto opened = Connection::open(from, SQLITE_OPEN_READONLY | (follows ? 0 : SQLITE_OPEN_NOFOLLOW));
+  if (std::error_code gone; !opened.ok())
+    return !follows && fs::is_symlink(from, gone) ? refused_link(from) : opened.error();
+  Connection& db = *opened;
   if (const auto read = db.query_integer("SELECT count(*) FROM sqlite_schema"); !read.ok())
     return {read.error().code, "cannot read " + from + ": " + sqlite3_errmsg(db.raw())};
   interrupt_at(db, stop);
@@ -96,8 +123,8 @@ Result<std::vector<fs::path>> files_of_sinks(const fs::path& data_dir) {
 }
 
 Result<void> copy_node(
-    const fs::path& from, const fs::path& to,
-    const std::function<Result<void>(const fs::path&, const fs::path&)>& copy_log) {
+    fs::path from, const fs::path& to,
+    const std::function<Result<void>(const fs::path&, const fs::path&, bool)>& copy_log) {
   if (!database_exists(from / kLogFile))
     return {Errc::not_found,
             from.string() + " is neither a data directory nor a complete snapshot"};
@@ -106,6 +133,8 @@ Result<void> copy_node(
   if ((::mkdir(to.c_str(), 0700) != 0 && errno != EEXIST) || ::stat(to.c_str(), &owner) != 0)
     return cannot_make(to);
   std::error_code error;
+  const bool follows = may_follow_links_in(from);
+  if (!follows) from = fs::canonical(from, error);
   for (const fs::directory_entry& entry : fs::directory_iterator(to, error)) {
     if (entry.path().filename() != "lost+found")
       return {Errc::exists,
@@ -139,11 +168,11 @@ Result<void> copy_node(
     }
     const fs::path copy = to / (name == kLogFile ? "log.db.unfinished" : name);
     if (name.extension() == ".db") {
-      DUNLIN_TRY(name == kLogFile ? copy_log(from / name, copy) : copy_database(from / name, copy));
-    } else if (!fs::copy_file(from / name, copy, error)) {
-      // A running node may have deleted the file since we listed it.
-      if (std::error_code failed; !fs::exists(from / name, failed) && !failed) continue;
-      return {Errc::io, "cannot copy " + (from / name).string() + ": " + error.message()};
+      DUNLIN_TRY(name == kLogFile ? copy_log(from / name, copy, follows)
+                                  : copy_database(from / name, copy, follows));
+    } else {
+      DUNLIN_ASSIGN(const bool copied, copy_plain_file(from / name, copy, follows));
+      if (!copied) continue;
     }
     // Some file systems, such as FAT, have no owners and modes.
     if ((::chmod(copy.c_str(), 0600) != 0 ||
@@ -167,8 +196,9 @@ Result<void> put_in_place(const std::string& unfinished, const std::string& path
 Result<KnownLosses> save_snapshot(const fs::path& data_dir, const fs::path& folder,
                                   std::stop_token stop) {
   KnownLosses lost;
-  const auto copy_log = [&](const fs::path& from, const fs::path& to) -> Result<void> {
-    if (Result<void> copied = copy_database(from, to, stop); !copied.ok()) {
+  const auto copy_log = [&](const fs::path& from, const fs::path& to,
+                            bool follows) -> Result<void> {
+    if (Result<void> copied = copy_database(from, to, follows, stop); !copied.ok()) {
       if (copied.error().code != Errc::corrupt) return copied;
       return {Errc::corrupt, from.string() +
                                  " is damaged, so no snapshot was saved. Keep your older backups, "
@@ -188,16 +218,16 @@ Result<KnownLosses> save_snapshot(const fs::path& data_dir, const fs::path& fold
 
 Result<bool> restore_snapshot(const fs::path& folder, const fs::path& data_dir) {
   bool sound = true;
-  const auto copy_log = [&](const fs::path& from, const fs::path& to) -> Result<void> {
-    Result<void> copied = copy_database(from, to);
+  const auto copy_log = [&](const fs::path& from, const fs::path& to,
+                            bool follows) -> Result<void> {
+    Result<void> copied = copy_database(from, to, follows);
     if (copied.ok()) return end_epoch(to);
     if (copied.error().code != Errc::corrupt || database_exists(from.string() + "-wal"))
       return copied;
     sound = false;
     DUNLIN_TRY(delete_database(to));
     LogStore::suspect(data_dir / kLogFile);
-    if (std::error_code error; !fs::copy_file(from, to, error))
-      return {Errc::io, "cannot copy " + from.string() + ": " + error.message()};
+    DUNLIN_TRY(copy_plain_file(from, to, follows));
     // If this fails, the node will salvage the file, which begins a new epoch, too.
     return repair_header(to).ok() && repair_pages(to).ok() ? end_epoch(to) : Result<void>();
   };

@@ -9,6 +9,7 @@
 #include "common/fleet/fleet_tables.h"
 #include "common/node/control_channel.h"
 #include "common/node/history_topic.h"
+#include "common/storage/sqlite.h"
 #include "common/web/api/fleet/audit.h"
 #include "common/web/api/request_body.h"
 #include "common/web/api/status/replaced_nodes.h"
@@ -209,10 +210,11 @@ AuthorityLink::Answer AuthorityLink::remove_token(const http::Request& request) 
   return json();
 }
 
-Result<void> AuthorityLink::remove_tokens_of(const std::string& person) {
+Result<void> AuthorityLink::remove_tokens_of(const std::string& person, const std::string& user) {
   DUNLIN_ASSIGN(json list, call({.method = "GET", .path = "/v1/join-tokens"}));
   for (const json& each : list["tokens"]) {
-    if (text_of(each, "by") == person) DUNLIN_TRY(remove_token({.path = text_of(each, "id")}));
+    if (text_of(each, "by") == person)
+      DUNLIN_TRY(remove_token({.path = text_of(each, "id"), .user = user}));
   }
   return {};
 }
@@ -229,8 +231,13 @@ AuthorityLink::Answer AuthorityLink::revoke(const http::Request& request) {
     return {Errc::untrusted, "only a gateway with the right to manage devices can replace one"};
   if (replaces && api::replacements_of(context_.log_path()).present(id) != id)
     return {Errc::exists, "the device was replaced already; replace its successor"};
+  std::string evidence;
+  for (const RefusedDevice& each : refused_.all()) {
+    if (each.node == node) evidence = each.evidence;
+  }
   DUNLIN_ASSIGN(json done,
                 call(request, {{"node", id},
+                               {"evidence", evidence},
                                {"invalidate_all", invalidates},
                                {"nodes", nodes_for_revocation(context_.node().report(), node)}}));
   const std::string name = text_of(done, "name");
@@ -301,6 +308,35 @@ void AuthorityLink::note_broker_refusal(const std::string& report) {
        .time = utc_now()});
 }
 
+Result<void> AuthorityLink::return_log(const std::string& run) {
+  constexpr std::size_t kBatchBytes = 32 * 1024;  // the authority is locked during a batch
+  const std::string of_authority =
+      " WHERE node = x'" + membership_->authority.node().to_string() + "'";
+  std::string state = run;
+  std::vector<json> batches;
+  {
+    DUNLIN_ASSIGN(auto db, storage::Connection::open(context_.log_path(), SQLITE_OPEN_READONLY));
+    DUNLIN_ASSIGN(auto logs, db.prepare("SELECT state FROM logs" + of_authority));
+    DUNLIN_FOR_EACH_ROW(logs) {
+      state += to_hex(logs.blob(0));
+    }
+    if (state == returned_) return {};
+    DUNLIN_ASSIGN(auto rows,
+                  db.prepare("SELECT body FROM segments WHERE log IN (SELECT id FROM logs" +
+                             of_authority + ") ORDER BY log, first"));
+    std::size_t bytes = 0;
+    DUNLIN_FOR_EACH_ROW(rows) {
+      if (bytes >= batches.size() * kBatchBytes) batches.emplace_back();
+      bytes += rows.blob(0).size();
+      batches.back()["segments"].push_back(to_hex(rows.blob(0)));
+    }
+  }
+  for (const json& each : batches)
+    DUNLIN_TRY(call({.method = "POST", .path = "/v1/members/log"}, each));
+  returned_ = state;
+  return {};
+}
+
 void AuthorityLink::watch() {
   constexpr int kFailuresTolerated = 5;  // the authority may start after the gateway
   std::condition_variable_any never;
@@ -320,7 +356,9 @@ void AuthorityLink::watch() {
     }
     show_refusals();
     if (context_.config().issuer.empty()) continue;
-    const Answer health = call({.method = "GET", .path = "/healthz"});
+    const Answer alive = call({.method = "GET", .path = "/healthz"});
+    const Result<void> health =
+        alive.ok() ? return_log(text_of(*alive, "run")) : Result<void>(alive.error());
     failures = health.ok() ? 0 : failures + 1;
     if (health.ok()) context_.problems().clear("authority");
     if (failures <= kFailuresTolerated) continue;

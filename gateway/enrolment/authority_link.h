@@ -27,7 +27,7 @@ class AuthorityLink {
   // server.
   http::Response enrol(const http::Request& request);
   // Removes the valid join tokens that a person has made.
-  Result<void> remove_tokens_of(const std::string& person);
+  Result<void> remove_tokens_of(const std::string& person, const std::string& user);
 
   // These handlers return the body of the answer, or null for 204.
   using Answer = Result<nlohmann::json>;
@@ -44,13 +44,16 @@ class AuthorityLink {
   http::Response relay(const std::string& body, const std::string& sender);
   Result<void> welcome(const NodeId& node, const nlohmann::json& device);
   void note_broker_refusal(const std::string& report);
+  // Sends the authority our copy of its logs, if that or the authority's `run` has changed.
+  Result<void> return_log(const std::string& run);
   void watch();
   void show_refusals();
 
   Context& context_;
   const std::optional<security::Membership> membership_;
   const std::string own_url_;
-  std::string topic_;  // on which the broker reports refusals
+  std::string topic_;     // on which the broker reports refusals
+  std::string returned_;  // describes what return_log() has sent
   RefusedDevices refused_;
   std::mutex mutex_;  // guards `reports_`, and orders the changes of the status
   std::vector<std::string> reports_;

@@ -16,6 +16,10 @@ const std::string& share_of(const RefusedDevice& device) {
 
 std::string advice_for(const RefusedDevice& device) {
   const std::string readmit = "`dunlin device readmit " + device.node.to_string() + "`";
+  if (device.may_readmit && device.reason == "unknown")
+    return "A restored server forgets later members and revocations. If you had revoked it, run "
+           "`dunlin device revoke " +
+           device.node.to_string() + "`. Only if you still have the device, run " + readmit + ".";
   if (device.may_readmit) return "If the device is yours, let it in with " + readmit + ".";
   if (device.reason == "expired") return "Run " + readmit + " at the authority.";
   if (device.reason == "revoked")

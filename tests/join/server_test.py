@@ -165,7 +165,7 @@ class Fleet:
         self.reading_arrives(self.server)
         run(*self.browser("/v1/sign-in", OWNER))
         expect("warm" in run(*self.browser("/v1/rules")), "the rule is lost")
-        self.join(self.shop, old.token, "till", "--name", "till")
+        self.join(self.shop, self.server.token, "till", "--name", "till")
         expect(self.server.sql("SELECT 1 FROM host WHERE device = 'till'"), "no reading")
         self.gateway_and_broker_cannot_read_the_key()
 
@@ -175,6 +175,22 @@ class Fleet:
         run(*as_user(key.stat().st_uid), "ln", "-sf", self.server.dir / "authority/authority.key", key)
         refused("Permission denied", *self.server.command)
         refused("no link", *self.server.command, "backup", self.rig.folder / "poisoned")
+
+    def a_new_gateway_needs_consent(self):
+        server = Server(self.rig, "robbed", self.office).start_with()
+        expect("clients of a local proxy" in server.said, server.said)
+        run(*self.office, BIN / "dunlin", "device", "revoke", "server", "--invalidate-all",
+            "--dir", server.dir / "authority")
+        server.stop()
+        folder = server.dir / "gateway"
+        for file in "fleet.crt", "node.crt":
+            run(*as_user(7380), "ln", "-sf", server.dir / "authority/authority.key", folder / file)
+            refused(f"{folder / file}: Permission denied", *server.command)
+        run(*as_user(7380), "find", folder, "-mindepth", 1, "-delete")
+        refused("--admit-gateway", *server.command, "--admit-gateway", "0" * 32)
+        node = attempt(*server.command).stderr.partition("--admit-gateway ")[2][:32]
+        same("node", server.start_with("--admit-gateway", node).ask("/v1/status")["self"], node)
+        server.stop()
 
     def a_lone_gateway_becomes_a_server_without_root(self):
         rig, programs = self.rig, self.rig.folder / "programs/bin"
@@ -214,6 +230,6 @@ with Rig() as shared_rig:
                  fleet.failed_programs_are_reported_and_return, fleet.sighup_reloads_the_settings,
                  fleet.the_authority_extends_the_certificate_of_the_running_broker,
                  fleet.one_backup_restores_everything, fleet.links_of_the_gateway_do_not_get_the_key,
-                 fleet.a_lone_gateway_becomes_a_server_without_root]:
+                 fleet.a_new_gateway_needs_consent, fleet.a_lone_gateway_becomes_a_server_without_root]:
         step()
         print("ok:", step.__name__.replace("_", " "))

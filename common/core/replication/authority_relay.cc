@@ -23,6 +23,17 @@ constexpr std::uint64_t kAuthorityAnswerBytes = 16 * 1024;
 constexpr Duration kAuthorityAskDelay = std::chrono::milliseconds(100);
 constexpr Backoff kAuthorityBackoff{seconds(3), seconds(1800)};
 
+// A copy of the authority's folder begins further logs. The low half of the epoch tells their kind.
+LogId authority_kind(LogId log) {
+  log.epoch.value &= 0xffff'ffff;
+  return log;
+}
+
+void ask_authority_soon(Context& context, const Moment& now) {
+  context.timers.pull_forward(Timer::ask_authority,
+                              now.mono + Duration(context.random.below(kGreetingSpread)));
+}
+
 // Cuts a segment down to its last entry, which is the one that the signature covers.
 Result<SegmentRecord> last_entry_of(const Bytes& segment) {
   DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(segment));
@@ -41,7 +52,7 @@ Result<Segments> authority_message(const AuthoritySegments& logs, bool backbone)
   // The short log ends up in front, because it more often has the entry with the key.
   for (const bool full : {true, false}) {
     for (const auto& [log, segments] : logs) {
-      if ((log.epoch == kFullAuthorityEpoch) != full || segments.empty()) continue;
+      if ((authority_kind(log).epoch == kFullAuthorityEpoch) != full || segments.empty()) continue;
       std::size_t room = backbone ? kAuthorityTailBytes : full ? kFullTailBytes : kShortTailBytes;
       if (segments.front().bytes.size() > room) {
         DUNLIN_ASSIGN(const SegmentRecord last, last_entry_of(segments.front().bytes));
@@ -79,7 +90,7 @@ Result<std::set<LogId>> AuthorityRelay::take(const Moment& now, CellIndex cell,
     DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(*bytes));
     if (header.log != LogId{authority, header.log.epoch, kControlTrack})
       return {Errc::untrusted, header.log.to_string() + " is not the authority's log"};
-    if (!needs(header.log)) continue;
+    if (!needs(authority_kind(header.log))) continue;
     DUNLIN_ASSIGN(const DecodedSegment decoded, decode_segment(header));
     c_.stats.decoded_bytes += decoded.canonical_bytes;
     decoded_bytes += decoded.canonical_bytes;
@@ -114,7 +125,7 @@ Result<void> AuthorityRelay::on_retained(const Moment& now, const Received& rece
     return log.second.state.head() > 0 && !current.contains(log.first);
   });
   if (stale) publish_soon(now);
-  on_gateway_up(now);
+  if (missing()) ask_authority_soon(c_, now);
   return {};
 }
 
@@ -130,18 +141,18 @@ std::optional<Fetch::Want> AuthorityRelay::missing() const {
   for (auto it = begin; it != end; ++it) {
     IntervalSet have = it->second.state.held();
     have.insert(it->second.writing());
-    if (!needs(it->first) || have.empty()) continue;
+    if (!needs(authority_kind(it->first)) || have.empty()) continue;
     const IntervalSet gaps = have.complement({1, *have.last()});
-    if (!gaps.empty() && (!want || it->first.epoch != kFullAuthorityEpoch))
+    if (!gaps.empty() && (!want || authority_kind(it->first).epoch != kFullAuthorityEpoch))
       want = Fetch::Want{it->first, IntervalSet().complement(gaps.intervals().back())};
   }
   return want;
 }
 
 void AuthorityRelay::on_gateway_up(const Moment& now) {
-  if (missing())
-    c_.timers.pull_forward(Timer::ask_authority,
-                           now.mono + Duration(c_.random.below(kGreetingSpread)));
+  if (missing()) ask_authority_soon(c_, now);
+  // That gateway and the authority may have been restored from an older backup.
+  if (c_.members.authority() != nullptr && key() != nullptr) publish_soon(now);
 }
 
 void AuthorityRelay::ask(const Moment& now) {
@@ -267,6 +278,13 @@ bool AuthorityRelay::on_read_finished(const ReadFinished& finished) {
     c_.send_in(cell, TopicClass::authority, *c_.members.authority(), Lane::live,
                {c_.nonce, ++c_.last_counter, *std::move(message)});
   }
+  // Our broker lets no gateway replace the operator's message, even that of a restored authority.
+  Result<Segments> direct = authority_message(logs, true);
+  if (!direct.ok()) return failed(direct.error());
+  direct->request = kAuthorityRequest;
+  direct->lane = Lane::bulk;
+  for (const NodeId& gateway : c_.peers.gateways())
+    c_.send(TopicClass::inbox, gateway, Lane::bulk, Segments(*direct));
   return true;
 }
 
