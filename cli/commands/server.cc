@@ -21,6 +21,8 @@ void add_server_commands(CLI::App& app, Command& chosen) {
   server->add_option("--broker-port", args->options.broker_port,
                      "Port of the broker (default: 8883)");
   server->add_option("--https-port", args->options.https_port, "Port for HTTPS (default: 7443)");
+  server->add_option("--admit-gateway", args->options.admitted_gateway,
+                     "Id of a new key that may become the gateway of this fleet");
   server->add_option("--dir", args->dir,
                      "Keep everything in this folder, and stay in the foreground without systemd");
   CLI::App* const backup =

@@ -147,6 +147,18 @@ class FleetServer {
   }
 
  private:
+  // Calls `read` with the gateway's folder, and with only the rights of that folder's owner.
+  template <class Read>
+  std::invoke_result_t<Read, std::string> read_as_gateway(Read read) const {
+    const OwnedFolder folder(paths_.gateway);
+    auto result = read(folder.path());
+    if (result.ok()) return result;
+    Error error = result.error();
+    if (const std::size_t at = error.context.find(folder.path()); at != std::string::npos)
+      error.context.replace(at, folder.path().size(), paths_.gateway.string());
+    return error;
+  }
+
   // Refuses a gateway that belongs to another fleet, before anything changes.
   Result<void> inspect_gateway() {
     const std::string data_dir =
@@ -155,11 +167,11 @@ class FleetServer {
     DUNLIN_ASSIGN(const std::string configured, daemon::data_dir_of(config_));
     if ((fs::path(configured) / "").lexically_normal() != paths_.gateway / "")
       return {Errc::config, config_ + " needs " + data_dir + " in [node]; move the data there"};
-    DUNLIN_TRY(storage::refuse_older_data(paths_.gateway));
+    DUNLIN_TRY(read_as_gateway(storage::refuse_older_data));
     if (!paths_.systemd && daemon::ask_health(paths_.gateway).ok())
       return {Errc::exists, "stop the gateway that runs in " + paths_.gateway.string()};
     DUNLIN_ASSIGN(settings_, GatewaySettings::read(config_));
-    const auto membership = security::load_membership(paths_.gateway);
+    const auto membership = read_as_gateway(security::load_membership);
     if (!membership.ok() && membership.error().code != Errc::not_found) return membership.error();
     if (membership.ok() && *membership) {
       const auto authority = read_certificate(paths_.authority / "authority.crt");
@@ -290,6 +302,16 @@ class FleetServer {
     return fleet.write_broker_file("mosquitto.conf", text);
   }
 
+  // The gateway's user can replace the key, so only a fleet's first gateway needs no consent.
+  Result<void> check_admitted(Fleet& fleet, const std::string& id) const {
+    DUNLIN_ASSIGN(const auto former, fleet.members().gateways_and_mirrors());
+    if (former.empty() || options_.admitted_gateway == id) return {};
+    return {Errc::untrusted, "the key in " + paths_.gateway.string() +
+                                 " has no right to manage this fleet. Restore that folder. If you "
+                                 "want a new gateway and trust this machine, add --admit-gateway " +
+                                 id};
+  }
+
   Result<void> certify_gateway(Fleet& fleet) {
     DUNLIN_ASSIGN(const auto key, security::NodeKey::load_or_create(
                                       security::key_file(OwnedFolder(paths_.gateway).path())));
@@ -307,6 +329,7 @@ class FleetServer {
     if (certificate.ok()) member = *certificate->member();
     if (member.role != "gateway")
       return {Errc::untrusted, paths_.gateway.string() + " has the key of " + member.name};
+    if (!member.manages) DUNLIN_TRY(check_admitted(fleet, key->node().to_string()));
     if (!settings_.name.empty()) member.name = settings_.name;
     if (!settings_.cells.empty()) member.cell = settings_.cells;
     member.manages = true;
@@ -364,6 +387,10 @@ class FleetServer {
     for (const std::string& host : hosts)
       std::printf("  %s/%s%s\n", addresses_at(host).gateway.c_str(),
                   code.empty() ? "" : "#setup=", code.c_str());
+    if (!code.empty())
+      std::puts(
+          "\nUntil then, local programs can read all data, and so can the clients of a local "
+          "proxy.");
     std::puts("\nThe server is ready.");
     std::fflush(stdout);
     return {};

@@ -29,6 +29,7 @@ struct ServerOptions {
   std::vector<std::string> hosts;
   std::string fleet;
   std::uint16_t broker_port = 0, https_port = 0;
+  std::string admitted_gateway;  // the id of a key that may become the gateway of an existing fleet
 };
 
 // Sets up whatever is missing, starts the three programs, and prints a join token. With systemd it
