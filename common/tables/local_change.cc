@@ -268,8 +268,12 @@ Result<void> LocalChange::record_user(const std::string& user) {
       column = row.writes[0];
       value = Value(row.after[*column].bytes + " by " + user);
     }
-    std::erase(row.writes, *column);
-    row.writes.insert(std::ranges::upper_bound(row.writes, *column), *column);
+    // The timeline takes a setting without a value for a removed one, so log the value too.
+    const auto setting = row.table->name == "fleet_settings" ? row.table->column("value") : column;
+    for (const std::size_t each : {*column, setting.value_or(*column)}) {
+      std::erase(row.writes, each);
+      row.writes.insert(std::ranges::upper_bound(row.writes, each), each);
+    }
     row.after[*column] = std::move(value);
     DUNLIN_TRY(store_.write_values(*row.table, row.key, row.after, RowState{.generation = 1}));
   }

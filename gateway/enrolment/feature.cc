@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/host_port.h"
+#include "common/web/api/auth/join_token_remover.h"
 #include "gateway/enrolment/authority_link.h"
 
 namespace dunlin::gateway {
@@ -66,7 +67,8 @@ Result<void> start_enrolment(Context& context) {
   offer("POST", "/v1/members/replace", Permission::admin, &AuthorityLink::revoke);
   offer("POST", "/v1/members/readmit", Permission::admin, &AuthorityLink::readmit);
   if (config.issuer.empty()) return {};
-  context.end_join_tokens = std::bind_front(&AuthorityLink::remove_tokens_of, &link);
+  context.keep(std::make_unique<api::JoinTokenRemover>()).remove =
+      std::bind_front(&AuthorityLink::remove_tokens_of, &link);
   // A request carries a secret token, so only HTTPS serves these routes.
   const auto add = [&](const char* method, const char* path, const http::Handler& handler) {
     context.route(method, path, Permission::anybody, [handler](const http::Request& request) {

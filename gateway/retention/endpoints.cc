@@ -3,7 +3,6 @@
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/internal_stream.h"
-#include "common/web/api/fleet/deletions.h"
 #include "common/web/api/fleet/plan_endpoints.h"
 #include "common/web/api/request_body.h"
 #include "gateway/retention/usage.h"
@@ -187,8 +186,6 @@ class Endpoints {
     DUNLIN_TRY(write(true));
     DUNLIN_ASSIGN(json effects, preview(rule, before, after));
     if (dry_run) return effects;
-    if (auto* const deletions = context_.find<api::Deletions>(); deletions != nullptr && removes)
-      deletions->note("/v1/retention/" + rule.streams, request.user, utc_now());
     DUNLIN_TRY(write(false));
     return effects;
   }

@@ -6,8 +6,10 @@
 #include "common/rules/alert_state.h"
 #include "common/series/correction.h"
 #include "common/series/retention.h"
+#include "common/tables/access.h"
 #include "common/tables/change.h"
 #include "common/tables/schema.h"
+#include "common/tables/service/recent_authors.h"
 
 namespace dunlin::gateway {
 
@@ -132,8 +134,9 @@ TimelineEntry entry_of_row(const std::string& name, const WrittenRow& row) {
   return out;
 }
 
-TimelineEntry entry_of_change(const table::Table& changed, const table::Change& change,
-                              const table::Change::Part& part, const table::Change::Row& row) {
+TimelineEntry entry_of_change(const table::Table& changed, const table::Author& author,
+                              const table::Change& change, const table::Change::Part& part,
+                              const table::Change::Row& row) {
   WrittenRow written{{}, row.generation % 2 == 0, change.time};
   for (std::size_t i = 0; i < row.key.size(); ++i)
     written.cells[changed.definition.key[i].name] = row.key[i];
@@ -141,14 +144,20 @@ TimelineEntry entry_of_change(const table::Table& changed, const table::Change& 
     if (const auto column = changed.column(part.columns[cell.column]))
       written.cells[changed.sql_columns[*column].name] = cell.value;
   }
-  // A snapshot repeats a row, and only its column `time` says when it was written.
-  const UtcMicros stated = written.number("time");
-  if (change.snapshot_of && stated == 0) return {};
-  if (change.snapshot_of) written.time = stated;
+  // The stamp identifies a write, also in a snapshot. The column `time` is the writer's choice.
+  UtcMicros stamp = row.time;
+  if (change.snapshot_of) {
+    std::set<UtcMicros> stamps;
+    for (const table::Change::Cell& cell : row.cells) stamps.insert(cell.time);
+    if (!stamps.empty()) stamp = written.has("manifest") ? *stamps.begin() : *stamps.rbegin();
+    written.time = stamp % table::kGatewayStamps;
+  } else {
+    stamp = table::stamp_of(changed.definition, author.rank(), change.time, row);
+  }
   TimelineEntry entry = entry_of_row(changed.name, written);
   const Bytes key = table::encode_key(row.key);
-  entry.identity = changed.name + " " + std::string(key.begin(), key.end()) + " " + entry.action +
-                   " " + std::to_string(stated != 0 ? stated : change.time);
+  entry.identity = changed.name + " " + std::string(key.begin(), key.end()) + " " +
+                   std::to_string(row.generation) + " " + std::to_string(stamp);
   return entry;
 }
 
@@ -185,11 +194,10 @@ Result<void> ChangeRecorder::read_log(const query::FollowedLog& log, const table
       if (changed == nullptr || row.key.size() != changed->definition.key.size() ||
           !table::may_write(changed->definition, author, log.log.node, row.key).ok())
         continue;
-      TimelineEntry entry = entry_of_change(*changed, change, part, row);
-      if (entry.kind == "rule" && entry.action == "removed")
-        entry.requested_by = deletions_.user_of("/v1/rules/" + entry.subject, entry.time);
-      if (entry.kind == "retention" && entry.action == "removed")
-        entry.requested_by = deletions_.user_of("/v1/retention/" + entry.subject, entry.time);
+      TimelineEntry entry = entry_of_change(*changed, author, change, part, row);
+      if (!entry.kind.empty() && entry.requested_by.empty())
+        entry.requested_by = table::RecentAuthors::of_process().user_of(
+            [&](const auto& write) { return write.time == entry.time; });
       if (!entry.kind.empty()) store_.add(std::move(entry));
     }
   };
@@ -201,12 +209,16 @@ Result<void> ChangeRecorder::read_log(const query::FollowedLog& log, const table
     if (!segment) return {};
     cursor.taken.insert(segment->fresh);
     DUNLIN_ASSIGN(const std::vector<Entry> entries, segment->entries());
+    Result<void> saved;
     for (const Entry& entry : entries) {
       const auto bytes = entry.ops.empty() ? std::nullopt : change_in(entry.ops[0]);
       const Result<table::Change> change = table::decode_change(bytes ? bytes->cbor : ByteView());
       if (!change.ok()) continue;
       for (const table::Change::Part& part : change->parts) add(*change, part);
+      // A flood must not fill the store's buffer, which would drop the changes after it.
+      if (saved.ok()) saved = store_.save();
     }
+    DUNLIN_TRY(saved);
   }
 }
 
@@ -279,8 +291,10 @@ Result<void> ChangeRecorder::read_replacements(storage::Connection& db) {
   }
   for (const auto& [key, state] : gone) {
     const std::string old_node = key.substr(prefix.size());
-    std::string user = deletions_.user_of("/v1/replacements/" + state.text, utc_now());
-    if (user.empty()) user = deletions_.user_of("/v1/replacements/" + old_node, utc_now());
+    const UtcMicros since = utc_now() - Duration(std::chrono::seconds(10)).count();
+    const std::string user = table::RecentAuthors::of_process().user_of([&](const auto& write) {
+      return write.time >= since && write.replaced.find(old_node) != std::string::npos;
+    });
     store_.erase(key);
     store_.add({.kind = "replacement",
                 .action = "undone",

@@ -1,7 +1,6 @@
 #pragma once
 
 #include "common/tables/service/table_logs.h"
-#include "common/web/api/fleet/deletions.h"
 #include "gateway/timeline/store.h"
 
 namespace dunlin::gateway {
@@ -11,9 +10,9 @@ namespace dunlin::gateway {
 // all of them again, and the store drops those that it has. Not thread-safe.
 class ChangeRecorder {
  public:
-  // `store` and `deletions` must outlive the recorder.
-  ChangeRecorder(TimelineStore& store, api::Deletions& deletions, std::string data_dir)
-      : store_(store), deletions_(deletions), data_dir_(std::move(data_dir)) {}
+  // `store` must outlive the recorder.
+  ChangeRecorder(TimelineStore& store, std::string data_dir)
+      : store_(store), data_dir_(std::move(data_dir)) {}
 
   // Adds the entries for new changes of settings, rules, silences, commands and rollouts, and for
   // new revocations.
@@ -28,7 +27,6 @@ class ChangeRecorder {
   Result<void> read_replacements(storage::Connection& db);
 
   TimelineStore& store_;
-  api::Deletions& deletions_;
   const std::string data_dir_;
   std::optional<table::TableLogs> logs_;
   std::map<LogId, query::FollowedLog> unread_;

@@ -52,10 +52,10 @@ Result<TimelineStore::Filter> filter_of(const http::Request& request) {
 // Records who changed what and what happened, and answers GET /v1/timeline.
 class FleetTimeline {
  public:
-  FleetTimeline(Context& context, api::Deletions& deletions)
+  explicit FleetTimeline(Context& context)
       : controller_(*context.find<Controller>()),
         store_(std::filesystem::path(context.log_path()).replace_filename("timeline.db")),
-        changes_(store_, deletions, context.config().database.data_dir),
+        changes_(store_, context.config().database.data_dir),
         happenings_(store_, context) {
     // A reload runs the features again, in the same process.
     static std::atomic<bool> has_run = false;
@@ -161,9 +161,7 @@ class FleetTimeline {
 
 Feature timeline_feature(config::Table&) {
   return {.start = [](Context& context) -> Result<void> {
-            api::Deletions& deletions = context.keep(std::make_unique<api::Deletions>());
-            FleetTimeline& timeline =
-                context.keep(std::make_unique<FleetTimeline>(context, deletions));
+            FleetTimeline& timeline = context.keep(std::make_unique<FleetTimeline>(context));
             context.keep(std::make_unique<api::AuditTrail>()).add =
                 std::bind_front(&FleetTimeline::add, &timeline);
             context.on_event(std::bind_front(&FleetTimeline::on_event, &timeline));

@@ -13,7 +13,8 @@ namespace {
 constexpr std::size_t kTimelineTextBytesMax = 500;
 constexpr std::int64_t kPruneAfterEntries = 256;
 
-// `pruned` has, for each node, the time up to which each of the two classes of entries was deleted.
+// `pruned` has the time up to which the entries of each group were deleted. Its column `node` names
+// the group: the kind and the user for changes, and the node for other entries.
 constexpr char kTimelineSchema[] = R"sql(
 PRAGMA page_size = 1024; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL;
 PRAGMA wal_autocheckpoint = 128; PRAGMA journal_size_limit = 262144; PRAGMA cache_size = -512;
@@ -86,7 +87,7 @@ void TimelineStore::discard_if_damaged(const Error& error) {
 
 void TimelineStore::add(TimelineEntry entry) {
   // While the disk is full, the earliest entries stay, because they show the cause.
-  if (std::ssize(unsaved_) >= kChangesMax + kOthersMax) return;
+  if (std::ssize(unsaved_) >= kChangesMax) return;
   // A wrong clock must not pin an entry to the top.
   const UtcMicros now = utc_now();
   if (entry.time <= 0 || entry.time > now) entry.time = now;
@@ -152,7 +153,8 @@ Result<void> TimelineStore::write() {
   DUNLIN_ASSIGN(auto insert, db_->prepare(R"sql(
 INSERT OR IGNORE INTO entries SELECT NULL, ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11,
   nullif(?12, 0)
-WHERE ?12 = 0 OR ?1 > ifnull((SELECT time FROM pruned WHERE is_change = ?11 AND node = ?5), 0))sql"));
+WHERE ?12 = 0 OR ?1 > ifnull((SELECT time FROM pruned
+  WHERE is_change = ?11 AND node = iif(?11, ?2 || ' ' || ?10, ?5)), 0))sql"));
   for (const TimelineEntry& each : unsaved_) {
     const auto node = states_.find(key_of_node(each.node));
     const std::string name = node == states_.end() ? std::string() : node->second.text;
@@ -176,18 +178,27 @@ WHERE ?12 = 0 OR ?1 > ifnull((SELECT time FROM pruned WHERE is_change = ?11 AND 
   return transaction.commit();
 }
 
-// Of the entries that are no changes, the nodes with the most lose their oldest. So one node cannot
-// displace the entries of others.
+// Each group of changes has its own limit. Beyond the total limit, the largest groups lose their
+// oldest entries. So one user or node cannot displace the entries of others.
 Result<void> TimelineStore::prune(bool changes) {
-  const std::string surplus = R"sql((SELECT id, node, time FROM entries WHERE is_change = ?1
-ORDER BY row_number() OVER (PARTITION BY iif(?1, '', node) ORDER BY time DESC, id DESC), time DESC
-LIMIT -1 OFFSET ?2))sql";
+  const std::string surplus = R"sql(
+WITH grouped AS (SELECT id, time, kind, action, iif(?1, kind || ' ' || requested_by, node) AS name
+  FROM entries WHERE is_change = ?1),
+ranked AS (SELECT *, row_number() OVER (PARTITION BY name ORDER BY time DESC, id DESC) AS place
+  FROM grouped),
+surplus AS (SELECT * FROM ranked ORDER BY place, time DESC LIMIT -1
+  OFFSET (SELECT min(?2, count(*)) FROM ranked WHERE place <= ?3)) )sql";
   const std::int64_t most = changes ? kChangesMax : kOthersMax;
-  DUNLIN_TRY(
-      db_->run("REPLACE INTO pruned SELECT ?1, node, max(time) FROM " + surplus + " GROUP BY node",
-               changes, most));
-  return db_->run("DELETE FROM entries WHERE id IN (SELECT id FROM " + surplus + ")", changes,
-                  most);
+  const std::int64_t per_group = changes ? kChangesPerKindAndUserMax : kOthersMax;
+  // After a restart, a deletion is derived again without its user.
+  DUNLIN_TRY(db_->run(surplus + R"sql(
+INSERT INTO pruned SELECT ?1, name, max(time) FROM surplus GROUP BY name
+UNION ALL SELECT ?1, kind || ' ', max(time) FROM surplus
+  WHERE ?1 AND action IN ('removed', 'ended') GROUP BY kind
+ON CONFLICT(is_change, node) DO UPDATE SET time = max(time, excluded.time))sql",
+                      changes, most, per_group));
+  return db_->run(surplus + "DELETE FROM entries WHERE id IN (SELECT id FROM surplus)", changes,
+                  most, per_group);
 }
 
 Result<SqlResult> TimelineStore::list(const Filter& filter) {

@@ -29,7 +29,8 @@ struct TimelineEntry {
 // functions.
 class TimelineStore {
  public:
-  static constexpr std::int64_t kChangesMax = 10'000, kOthersMax = 30'000;
+  static constexpr std::int64_t kChangesMax = 50'000, kOthersMax = 30'000;
+  static constexpr std::int64_t kChangesPerKindAndUserMax = 2000;
 
   // The meaning of both members depends on the key.
   struct State {

@@ -102,14 +102,15 @@ scenario('a crowd folds, and an outage of the broker is one event', async (fleet
   const rest = await timeline(gateway, `kind=device&before=${first.at(-1).cursor}`);
   assert.equal(new Set([...first, ...rest].map(({ node }) => node)).size, 150);
 
-  await send(gateway, 'PUT', `v1/replacements/${broken.id}`, { new_node: spare.id, name: 'mast' });
+  gateway.dunlin('sql', `INSERT INTO fleet_replacements(old_node, new_node, name)
+    VALUES('${broken.id}', '${spare.id}', 'mast')`);
   const { id } = await send(gateway, 'POST', 'v1/rollouts',
     { scope: 'cell:valley-1', manifest: '0'.repeat(64), version: '1.2.3' });
   await send(gateway, 'POST', 'v1/rollouts/pause', { id });
   await send(gateway, 'POST', 'v1/rollouts/stop', { id });
   await recorded(gateway, 'replacement made');
-  await send(gateway, 'DELETE', `v1/replacements/${spare.id}`);
-  assert.equal((await recorded(gateway, 'replacement undone')).requested_by, 'anonymous');
+  gateway.dunlin('sql', 'DELETE FROM fleet_replacements');
+  assert.match((await recorded(gateway, 'replacement undone')).requested_by, /@/);
   await page.getByLabel('Kind').selectOption('Updates');
   await shows(page, '.timeline-text > :first-child', ['anonymous stopped a rollout',
     'anonymous paused a rollout', 'anonymous started a rollout to the cell valley-1']);

@@ -205,11 +205,48 @@ def join_tokens_end_with_their_maker(rig):
     eve.ask("/v1/join-tokens", {"uses": 0})
     server.ask("/v1/users/eve", None, "DELETE")
     same("the join tokens", server.ask("/v1/join-tokens"), before)
+    [ended] = server.records("/v1/timeline?kind=join_token&text=removed")
+    expect("@" in ended["requested_by"], ended)
+
+
+def an_operator_hides_no_change(rig):
+    gate = Node(rig, "gateway", "gate").start()
+    ada, eve = add(gate, "ada", "administrator"), add(gate, "eve", "operator")
+    for name in "Operator", "Anonymous":
+        same(name, ada.status_of("/v1/users", {"name": name, "role": "viewer", "password": PASSWORD}), 400)
+
+    def tells(kind, story):
+        rig.eventually(lambda: same(kind, [f"{each['requested_by']} {each['action']}" for each in
+                                           reversed(gate.records(f"/v1/timeline?kind={kind}"))], story))
+    insert = "INSERT INTO fleet_settings(scope, key, value, time) VALUES('cell:a', 'log.level', 'warn', 5)"
+    for sql in insert, "DELETE FROM fleet_settings", insert, "UPDATE fleet_settings SET time = 4e15":
+        eve.ask("/v1/sql", {"sql": sql})
+    ada.ask("/v1/settings", {"scopes": ["cell:a"], "settings": {"log.level": "info"}})
+    settings = ["eve set", "eve removed", "eve set", "eve set", "ada set"]
+    tells("setting", settings)
+
+    replace = "/v1/replacements/" + "a" * 32, {"new_node": "b" * 32, "name": "pond"}, "PUT"
+    undo = "/v1/sql", {"sql": "DELETE FROM [Fleet_Replacements]"}
+    for request in replace, undo, (replace[0], None, "DELETE"), ("/v1/sql", {"sql": "DELETE FROM fleet_corrections"}):
+        same(request, eve.status_of(*request), 403)
+    ada.ask(*replace)
+    tells("replacement", ["ada made"])
+    ada.ask(*undo)
+    tells("replacement", ["ada made", "ada undone"])
+
+    for flood in range(12):
+        eve.ask("/v1/sql", {"sql": "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000)"
+                            f" REPLACE INTO fleet_labels(node, label, attached) SELECT 'a', i, {flood} FROM n"})
+    gate.kill()
+    gate.start()
+    rig.eventually(ada.ask, "/v1/sql", {"sql": "DELETE FROM fleet_settings"})
+    tells("setting", settings + ["ada removed"])
+    same("accounts", len(gate.records("/v1/timeline?kind=user")), 2)
 
 
 for test in (the_first_account_closes_loopback, rights_end_with_the_account,
              https_with_a_generated_and_an_own_certificate, proxies_with_their_defaults,
-             join_tokens_end_with_their_maker):
+             join_tokens_end_with_their_maker, an_operator_hides_no_change):
     if test.__name__ in (sys.argv[1:] or [test.__name__]):
         print(test.__name__)
         with Rig() as made:

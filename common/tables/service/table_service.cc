@@ -2,8 +2,10 @@
 
 #include "common/base/request_budget.h"
 #include "common/base/telemetry/log.h"
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/query/sql/statement.h"
+#include "common/tables/service/recent_authors.h"
 
 namespace dunlin::table {
 
@@ -23,6 +25,20 @@ Value value_of(const SqlValue& value) {
   if (const auto* text = std::get_if<std::string>(&value)) return *text;
   if (const auto* blob = std::get_if<Bytes>(&value)) return Value::blob(*blob);
   return {};
+}
+
+void note_author(Tables& tables, const Sql& sql, const Written& written, UtcMicros time) {
+  if (!written.op || sql.user.empty()) return;
+  RecentAuthors::Write write{time, sql.user};
+  if (written.track != kManagementTrack) {
+    if (lower(sql.text).find("fleet_replacements") == std::string::npos) return;
+    const SqlResult changes = tables.describe(written);
+    for (const SqlValues& row : changes.rows) {
+      if (std::get<std::string>(row[0]) == "fleet_replacements")
+        write.replaced += std::get<std::string>(row[1]);
+    }
+  }
+  RecentAuthors::of_process().note(std::move(write));
 }
 
 }  // namespace
@@ -58,10 +74,13 @@ Result<TableService::Outcome> TableService::execute(const std::string& user,
   const auto sql = std::make_shared<Sql>(Sql{.text = text, .user = user});
   for (const SqlValue& value : values) sql->values.push_back(value_of(value));
   const bool defines = query::kind_of_statement(text) == query::StatementKind::defines;
-  const auto step = [sql, defines](Tables& tables) {
+  const auto step = [sql, defines, dry](Tables& tables) {
     const RequestBudget::Scope scope;
-    return defines ? tables.define(sql->text, utc_now(), sql->values)
-                   : tables.write(*sql, utc_now());
+    const UtcMicros now = utc_now();
+    Result<table::Written> written =
+        defines ? tables.define(sql->text, now, sql->values) : tables.write(*sql, now);
+    if (written.ok() && !dry) note_author(tables, *sql, *written, now);
+    return written;
   };
   Result<Outcome> outcome = submit(step, dry);
   if (!outcome.ok() && outcome.error().reason == kNeedsConsensus && agreement_)

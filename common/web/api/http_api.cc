@@ -13,7 +13,6 @@
 #include "common/tables/service/table_endpoints.h"
 #include "common/web/api/auth/access_endpoints.h"
 #include "common/web/api/endpoints.h"
-#include "common/web/api/fleet/deletions.h"
 #include "common/web/api/read/influx_query.h"
 #include "common/web/api/read/queries.h"
 #include "common/web/api/read/reading_endpoints.h"
@@ -124,7 +123,7 @@ class Serving final : public HttpApi {
   void add_routes(http::Server& server) {
     guard_.serve(server, access_routes(context_, guard_, passwords_,
                                        std::bind_front(&Serving::add_addresses, this)));
-    guard_.serve(server, noting_deletions(node_routes(context_, guard_, events_, queries_)));
+    guard_.serve(server, node_routes(context_, guard_, events_, queries_));
     guard_.serve(server, influx_routes_);
     guard_.serve(server, readings_.routes());
     guard_.serve(server, writes_.routes());
@@ -137,18 +136,6 @@ class Serving final : public HttpApi {
                                                          : table_events_.open();
                    }}});
     guard_.serve(server, context_.routes());
-  }
-
-  std::vector<feature::Route> noting_deletions(std::vector<feature::Route> routes) const {
-    Deletions* const deletions = context_.find<Deletions>();
-    for (feature::Route& route : routes) {
-      if (deletions == nullptr || route.method != "DELETE") continue;
-      route.handler = [deletions, handler = route.handler](const http::Request& request) {
-        deletions->note(request.path, request.user, utc_now());
-        return handler(request);
-      };
-    }
-    return routes;
   }
 
   http::Response scrape() {

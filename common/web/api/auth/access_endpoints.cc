@@ -9,6 +9,7 @@
 #include "common/base/wall_clock.h"
 #include "common/security/bundle.h"
 #include "common/security/certificate.h"
+#include "common/web/api/auth/join_token_remover.h"
 #include "common/web/api/fleet/audit.h"
 #include "common/web/api/request_body.h"
 #include "common/web/http/json_text.h"
@@ -187,7 +188,7 @@ class AccessEndpoints {
     if (before) {
       record("user", "removed", name, before->role, rights.user);
       context_.problems().forget_client("the account " + name);
-      DUNLIN_TRY(end_lost_rights(*before));
+      DUNLIN_TRY(end_lost_rights(*before, rights.user));
     }
     DUNLIN_TRY(saved);
     return http::Response{.status = 204};
@@ -308,7 +309,7 @@ class AccessEndpoints {
     const Result<void> saved = accounts_.set(name, role, password, rights.session);
     if (saved.ok() && role) record("user", "changed", name, *role, rights.user);
     if (saved.ok() && password) record("user", "changed", name, "password", rights.user);
-    if (before) DUNLIN_TRY(end_lost_rights(*before));
+    if (before) DUNLIN_TRY(end_lost_rights(*before, rights.user));
     DUNLIN_TRY(saved);
     http::Response response = reply(nlohmann::json::object());
     if (is_own(rights, name)) set_device_cookie(request, name, response);
@@ -316,13 +317,14 @@ class AccessEndpoints {
   }
 
   // Ends the requests and the join tokens to which a changed account no longer has the right.
-  Result<void> end_lost_rights(const Account& before) {
+  Result<void> end_lost_rights(const Account& before, const std::string& user) {
+    const JoinTokenRemover* const tokens = context_.find<JoinTokenRemover>();
     guard_.end_revoked_requests();
     const std::optional<Account> after = accounts_.find(before.name);
     if (before.role != "administrator" || (after && after->role == before.role) ||
-        !context_.end_join_tokens)
+        tokens == nullptr)
       return {};
-    const Result<void> ended = context_.end_join_tokens(before.name);
+    const Result<void> ended = tokens->remove(before.name, user);
     if (ended.ok()) return {};
     return {Errc::io, before.name +
                           " is no administrator any more, but you must delete that person's join "

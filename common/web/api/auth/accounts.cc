@@ -109,8 +109,9 @@ Result<void> Accounts::add(Account account, const std::string& password) {
   if (!is_credential_name(name))
     return {Errc::invalid_argument,
             "name the account with up to 64 letters, digits, dots, hyphens and underscores"};
-  if (name == "anonymous")
-    return {Errc::invalid_argument, "this name stands for clients without an account"};
+  if (lower(name) == "anonymous" || lower(name) == "operator")
+    return {Errc::invalid_argument,
+            "this name stands for clients without an account; choose another"};
   DUNLIN_TRY(check_role(account.role));
   DUNLIN_ASSIGN(const Password hash, hashed(password));
   account.generation = random_secret();

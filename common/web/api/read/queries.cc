@@ -1,5 +1,6 @@
 #include "common/web/api/read/queries.h"
 
+#include "common/base/text.h"
 #include "common/query/export/export.h"
 #include "common/query/inspect.h"
 #include "common/query/sql/samples_table.h"
@@ -119,6 +120,13 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
     const Rights rights = guard.rights_of(request);
     const std::string user = rights.user;
     if (auto refused = guard.check(request, rights, feature::Permission::write)) return *refused;
+    // Only administrators replace devices, and the timeline trusts the rows of corrections. SQL has
+    // no way to write to a table without spelling out its name.
+    for (const char* const name : {"fleet_replacements", "fleet_corrections"}) {
+      if (!rights.admin && lower(sql->sql).find(name) != std::string::npos)
+        return http::problem({Errc::untrusted, std::string("a write that names ") + name +
+                                                   " needs an administrator"});
+    }
     if (tables == nullptr) return no_tables();
     http::Response response = write([&] { return table::answer_write(*tables, user, *sql); });
     if (response.status != 400 || !query::may_correct(sql->sql)) return response;

@@ -46,6 +46,31 @@ TEST(TimelineStore, AFloodDisplacesNoChangeNorOtherNodeAndPagesLoseNothing) {
   EXPECT_EQ(timeline_subjects(store, "rule"), std::vector<std::string>{"frost"});
 }
 
+TEST(TimelineStore, AFloodOfChangesDisplacesOnlyItsOwnKindAndUser) {
+  const test::TempDir folder;
+  TimelineStore store(folder.file("timeline.db"));
+  const auto add = [&](UtcMicros time, const char* kind, const char* user) {
+    store.add({.time = time,
+               .kind = kind,
+               .action = "added",
+               .subject = user,
+               .requested_by = user,
+               .identity = std::to_string(time),
+               .is_change = true});
+  };
+  add(1, "rule", "eve");
+  add(2, "label", "ada");
+  for (UtcMicros time = 10; time < 10'100; ++time) add(time, "label", "eve");
+  ASSERT_TRUE(store.save().ok());
+  add(3, "label", "bob");   // arrives late from another gateway
+  add(10, "label", "eve");  // a restart derives it again
+  ASSERT_TRUE(store.save().ok());
+  std::vector<std::string> expected(TimelineStore::kChangesPerKindAndUserMax, "eve");
+  expected.insert(expected.end(), {"bob", "ada"});
+  EXPECT_TRUE(timeline_subjects(store, "label") == expected);
+  EXPECT_EQ(timeline_subjects(store, "rule"), std::vector<std::string>{"eve"});
+}
+
 TEST(TimelineStore, ReplacesADamagedFile) {
   const test::TempDir folder;
   TimelineStore store(folder.write("timeline.db", std::string(4096, 'x')));
