@@ -154,8 +154,7 @@ class FleetServer {
     auto result = read(folder.path());
     if (result.ok()) return result;
     Error error = result.error();
-    if (const std::size_t at = error.context.find(folder.path()); at != std::string::npos)
-      error.context.replace(at, folder.path().size(), paths_.gateway.string());
+    error.context = "in " + paths_.gateway.string() + ": " + error.context;
     return error;
   }
 
