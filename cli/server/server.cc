@@ -151,6 +151,9 @@ class FleetServer {
   template <class Read>
   std::invoke_result_t<Read, std::string> read_as_gateway(Read read) const {
     const OwnedFolder folder(paths_.gateway);
+    // Errors quote the path, so prefer the real one if the owner can reach it.
+    if (std::error_code closed; fs::exists(paths_.gateway, closed))
+      return read(paths_.gateway.string());
     auto result = read(folder.path());
     if (result.ok()) return result;
     Error error = result.error();
