@@ -35,6 +35,22 @@ int print_error(const Error& error) {
   return error.code == Errc::invalid_argument ? kUsage : kFailure;
 }
 
+// An unset shell variable must not select the default of an option that says what to act on.
+Result<void> refuse_empty_values(const CLI::App& command) {
+  for (const char* const name :
+       {"--admit-gateway", "--cell", "--class", "--data-dir", "--dir", "--fingerprint", "--fleet",
+        "--host", "--label", "--list", "--name", "--password-file", "--revoke", "--token-file"}) {
+    const CLI::Option* const option = command.get_option_no_throw(name);
+    if (option == nullptr || option->get_expected_min() == 0) continue;
+    for (const std::string& value : option->results()) {
+      if (value.empty()) return {Errc::invalid_argument, std::string(name) + " has an empty value"};
+    }
+  }
+  for (const CLI::App* const each : command.get_subcommands())
+    DUNLIN_TRY(refuse_empty_values(*each));
+  return {};
+}
+
 }  // namespace
 
 std::unique_ptr<CLI::App> make_parser(Command& chosen) {
@@ -94,6 +110,8 @@ int run_dunlin(std::vector<std::string> arguments) {
   } catch (const CLI::ParseError& error) {
     return print_error({Errc::invalid_argument, explain_usage(*app, arguments, error.what())});
   }
+  if (const Result<void> given = refuse_empty_values(*app); !given.ok())
+    return print_error(given.error());
   const Result<int> code = run_chosen(chosen);
   return code.ok() ? *code : print_error(code.error());
 }
