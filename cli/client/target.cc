@@ -100,7 +100,12 @@ std::string Target::describe() const {
 }
 
 Result<std::string> find_fleet_folder(const std::string& named) {
-  if (!named.empty()) return named;
+  if (!named.empty()) {
+    // The folder of `dunlin server --dir` contains the fleet's.
+    const bool of_server =
+        !may_exist(named + "/authority.crt") && may_exist(named + "/authority/authority.crt");
+    return of_server ? named + "/authority" : named;
+  }
   const std::string here = "fleet", of_service = std::string(kStateFolder) + "dunlin-authority";
   if (!may_exist(here)) return may_exist(of_service) ? of_service : here;
   DUNLIN_TRY(daemon::check_found_file(here, "--dir"));

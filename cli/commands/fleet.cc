@@ -132,6 +132,10 @@ Result<int> serve(const FleetOptions& args) {
 }
 
 Result<int> token(const FleetOptions& args) {
+  if (std::error_code closed; !std::filesystem::exists(args.folder, closed) && !closed)
+    return {Errc::not_found, "there is no fleet in the folder \"" + args.folder +
+                                 "\". Run this command on the server, with sudo or with the --dir "
+                                 "of `dunlin server`, or add the device in the console"};
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
   if (!args.revoked_token.empty()) {
     const Result<security::Token> whole = security::read_token(args.revoked_token);
