@@ -203,6 +203,7 @@ Result<json> grant(Fleet& fleet, Application& asked, UtcMicros now, int days) {
   if (!asked.token) return answer;
   DUNLIN_ASSIGN(const bool own, fleet.members().has_used(asked.token->id, asked.node));
   device["joined"] = fresh;
+  device["token"] = asked.token->id;
   device["by"] = asked.token->by;
   if (own) device["replaces"] = asked.token->replaces;
   return answer;
@@ -300,6 +301,9 @@ Result<json> revoke_device(Fleet& fleet, const NodeId& node, const json& body, U
     done = revoke_as_reported(fleet, node, body, now);
   if (done.ok()) return outcome(true, "Its readings on this gateway stay valid.");
   if (!gone.contains(node)) DUNLIN_TRY(fleet.lock_out(node, now));
+  DUNLIN_ASSIGN(const auto fetchers, fleet.unrevoked(fleet.members().gateways_and_mirrors()));
+  if (done.error().code == Errc::not_found && fetchers.size() == 1)
+    return outcome(true, "The gateway has none of its readings.");
   return outcome(false,
                  "The device is locked out, and its stored readings stay. Other gateways can "
                  "copy them only after you revoke it again, because " +

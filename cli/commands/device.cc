@@ -3,6 +3,7 @@
 
 #include <cstdio>
 #include <filesystem>
+#include <map>
 #include <memory>
 
 #include "cli/authority/device_list.h"
@@ -20,6 +21,7 @@
 #include "common/ingest/formats/format_table.h"
 #include "common/security/passphrase.h"
 #include "common/security/private_file.h"
+#include "common/web/http/json_text.h"
 
 namespace dunlin::cli {
 
@@ -128,11 +130,67 @@ Result<void> lock_out(Fleet fleet, const NodeId& node) {
   return {};
 }
 
+using Namesakes = std::map<std::string, std::string>;  // a remark for each node id
+
+Error ambiguous_name(const std::string& name, const Namesakes& boards) {
+  std::string ids;
+  for (const auto& [id, remark] : boards) ids += "\n  " + query::printable(id + " " + remark);
+  return {Errc::invalid_argument, "several devices are called " + name + "; use an id:" + ids};
+}
+
+// Returns the refused devices of this name that have a certificate, but are no listed members.
+Result<Namesakes> forgotten_members(const Result<Target>& gateway, const std::string& name) {
+  if (!gateway.ok()) return gateway.error();
+  DUNLIN_ASSIGN(const auto client, open_node(*gateway));
+  DUNLIN_ASSIGN(nlohmann::json list, client->ask("/v1/refusals"));
+  Namesakes found;
+  for (const nlohmann::json& each : list["refusals"]) {
+    if (text_of(each, "name") == name && text_of(each, "reason") == "unknown")
+      found.emplace(text_of(each, "node"), "refused");
+  }
+  return found;
+}
+
+// Returns all nodes whose certificates have the name of the arguments, even revoked ones.
+Result<std::set<NodeId>> certified_as(const DeviceOptions& args) {
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
+  DUNLIN_ASSIGN(const auto members, fleet.members().named(args.name));
+  std::set<NodeId> nodes;
+  for (const security::Certificate& each : members) {
+    if (args.cell.empty() || each.member()->cell == args.cell) nodes.insert(each.node());
+  }
+  return nodes;
+}
+
+// Refuses a name that `device replace` has passed on to another board than `node`.
+Result<void> check_no_successor(Fleet& fleet, const std::string& name, const NodeId& node,
+                                const std::set<NodeId>& named, const nlohmann::json& report) {
+  DUNLIN_ASSIGN(const auto gone, fleet.revocations());
+  Namesakes boards;
+  boards.emplace(node.to_string(), "has this name in its certificate");
+  for (const nlohmann::json& each : report.at("nodes")) {
+    const auto old = NodeId::from_string(text_of(each, "node"));
+    const auto next = NodeId::from_string(text_of(each, "replaced_by"));
+    if (old.ok() && next.ok() && named.contains(*old) && !gone.contains(*next))
+      boards.emplace(next->to_string(), "new board");
+  }
+  if (boards.size() > 1) return ambiguous_name(name, boards);
+  return {};
+}
+
 // Returns the node to revoke. It has no role if the folder does not list it, as after a restore.
 Result<std::pair<NodeId, security::Member>> find_revocable(const DeviceOptions& args) {
   const Result<security::Certificate> listed = find_member(args);
   if (listed.ok()) return std::pair(listed->node(), *listed->member());
-  const Result<NodeId> id = NodeId::from_string(args.name);
+  Result<NodeId> id = NodeId::from_string(args.name);
+  const bool typed = id.ok();
+  DUNLIN_ASSIGN(const std::set<NodeId> named, certified_as(args));
+  if (!typed && named.empty()) {
+    const Result<Namesakes> forgotten = forgotten_members(gateway_for(args), args.name);
+    if (!forgotten.ok() || forgotten->empty()) return listed.error();
+    if (forgotten->size() > 1) return ambiguous_name(args.name, *forgotten);
+    id = NodeId::from_string(forgotten->begin()->first);
+  }
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
   DUNLIN_ASSIGN(const auto me, read_certificate(args.folder + "/operator.crt"));
   if (!id.ok() || fleet.member(*id).ok() || *id == fleet.authority().node() || *id == me.node())
@@ -140,7 +198,7 @@ Result<std::pair<NodeId, security::Member>> find_revocable(const DeviceOptions& 
   DUNLIN_ASSIGN(const auto gone, fleet.revocations());
   if (gone.contains(*id) && gone.at(*id).whole() && gone.at(*id).ends.empty())
     return {Errc::invalid_argument, args.name + " is revoked"};
-  std::fputs("No listed member has this id, so check it for typing errors.\n", stderr);
+  if (typed) std::fputs("No listed member has this id, so check it for typing errors.\n", stderr);
   return std::pair(*id, security::Member{});
 }
 
@@ -151,13 +209,21 @@ Result<int> revoke(const DeviceOptions& args) {
   const bool keeps = has_logs && !args.invalidate_all;
   Result<nlohmann::json> report = nlohmann::json();
   Target gateway;
+  DUNLIN_ASSIGN(const std::set<NodeId> named, certified_as(args));
   // Ask the gateway before locking the folder, so that a slow answer blocks no other command.
   if (keeps) {
     DUNLIN_ASSIGN(gateway, gateway_for(args));
-    DUNLIN_ASSIGN(const std::set<NodeId> nodes, node_and_gateways(args, node));
+    DUNLIN_ASSIGN(std::set<NodeId> nodes, node_and_gateways(args, node));
+    nodes.insert(named.begin(), named.end());
     report = report_about(gateway, nodes);
+  } else if (member.is_agent() && !named.empty()) {
+    if (const Result<Target> asked = gateway_for(args); asked.ok())
+      report = report_about(*asked, named);
   }
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
+  // A revocation must also work while no gateway answers.
+  if (report.ok() && report->contains("nodes"))
+    DUNLIN_TRY(check_no_successor(fleet, args.name, node, named, *report));
   DUNLIN_TRY(fleet.unlock());
   const Result<void> done = !keeps        ? fleet.revoke(node, {}, utc_now())
                             : report.ok() ? revoke_as_reported(fleet, node, *report, utc_now())
@@ -448,27 +514,32 @@ Result<int> undo_replacement(const NodeArguments& args, const ReplaceArguments& 
 Result<std::string> find_listed(const nlohmann::json& list, const DeviceOptions& args,
                                 const std::function<bool(const nlohmann::json&)>& second) {
   if (NodeId::from_string(args.name).ok()) return args.name;
-  std::vector<std::string> found, others;
+  Namesakes found, others;
   for (const nlohmann::json& each : list) {
-    if (each.at("name") != args.name ||
+    // A replaced board still has the name in its certificate.
+    const bool replaced = !text_of(each, "replaced_by").empty();
+    if (text_of(each, "name") != args.name + (replaced ? " (replaced)" : "") ||
         (!args.cell.empty() && each.value("cell", args.cell) != args.cell))
       continue;
-    (second(each) ? others : found).push_back(each.at("node").get<std::string>());
+    (second(each) ? others : found)
+        .emplace(text_of(each, "node"), replaced ? "old board" : text_of(each, "state"));
   }
   if (found.empty()) found = others;
-  if (found.size() == 1) return found[0];
+  if (found.size() == 1) return found.begin()->first;
   if (found.empty()) return {Errc::not_found, "the gateway lists no such device: " + args.name};
-  std::string ids;
-  for (const std::string& id : found) ids += "\n  " + query::printable(id);
-  return {Errc::invalid_argument, "several devices are called " + args.name + "; use an id:" + ids};
+  return ambiguous_name(args.name, found);
 }
 
 Result<int> revoke_through_gateway(const DeviceOptions& args) {
   NodeArguments gateway;
   DUNLIN_ASSIGN(gateway.node, find_node(args.gateway, Needs::gateway));
   DUNLIN_ASSIGN(const nlohmann::json report, call_gateway(gateway, "GET", "/v1/nodes"));
+  nlohmann::json known = report.at("nodes");
+  DUNLIN_ASSIGN(const auto forgotten, forgotten_members(gateway.node, args.name));
+  for (const auto& [id, state] : forgotten)
+    known.push_back({{"node", id}, {"name", args.name}, {"state", state}});
   const auto is_revoked = [](const nlohmann::json& each) { return each.value("revoked", false); };
-  DUNLIN_ASSIGN(const std::string node, find_listed(report.at("nodes"), args, is_revoked));
+  DUNLIN_ASSIGN(const std::string node, find_listed(known, args, is_revoked));
   DUNLIN_ASSIGN(const nlohmann::json done,
                 call_gateway(gateway, "POST", "/v1/members/revoke",
                              {{"node", node}, {"invalidate_all", args.invalidate_all}}));
