@@ -211,9 +211,12 @@ class Checks:
 
     def clean_status(self, gateway, ignored=frozenset()):
         alarmed = {device for _, device in self.model.firing()}
+        refused = {f'The device "{node.name}" is refused. It is revoked.'
+                   for node in self.fleet.nodes if node.retired}
         for problem in gateway.ask("/v1/status")["problems"]:
             expect(problem["code"] in LASTING_NOTICES | ignored
                    or "metered: the device sends only summaries" in problem["cause"]
+                   or (problem["code"] == "device_refused" and problem["cause"] in refused)
                    or (problem["code"] == "rule_firing" and problem["name"] in alarmed),
                    f"the status of {gateway.name} has {problem}")
         gaps = gateway.ask("/v1/gaps")["gaps"]
