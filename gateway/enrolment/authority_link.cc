@@ -165,7 +165,9 @@ Result<void> AuthorityLink::welcome(const NodeId& node, const json& device) {
   refused_.remove(node);
   const std::string name = text_of(device, "name"), user = text_of(device, "by");
   if (device.value("joined", false))
-    api::record_change(context_, {"member", "joined", name, "", node.to_string(), user});
+    api::record_change(context_,
+                       {"member", "joined", name, "with the token " + text_of(device, "token"),
+                        node.to_string(), user});
   const std::string old = text_of(device, "replaces");
   if (old.empty()) return {};
   const query::Replacements replaced = api::replacements_of(context_.log_path());

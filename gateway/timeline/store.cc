@@ -1,5 +1,6 @@
 #include "gateway/timeline/store.h"
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 
 #include "common/base/telemetry/log.h"
@@ -31,6 +32,10 @@ COMMIT)sql";
 // Cuts a long text between two characters, and marks the cut.
 void cut_long_text(std::string& text) {
   if (text.size() <= kTimelineTextBytesMax) return;
+  // Padding must not push the end of a rule out of sight.
+  const auto blank = [](unsigned char a, unsigned char b) { return a <= ' ' && b <= ' '; };
+  text.erase(std::unique(text.begin(), text.end(), blank), text.end());
+  if (text.size() <= kTimelineTextBytesMax) return;
   std::size_t end = kTimelineTextBytesMax;
   while (end > 0 && (static_cast<unsigned char>(text[end]) & 0xc0) == 0x80) --end;
   text.resize(end);
@@ -46,6 +51,17 @@ std::uint64_t identity_hash(std::string_view text) {
 
 std::string json_list(const std::vector<std::string>& texts) {
   return nlohmann::json(texts).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+}
+
+// A person can push own entries out of the timeline, so the log has a copy. The detail stays out,
+// because a setting may be a secret.
+void log_change(const TimelineEntry& entry) {
+  if (!entry.is_change) return;
+  log::info("change_recorded", {{"kind", entry.kind},
+                                {"action", entry.action},
+                                {"scope", entry.scope},
+                                {"subject", entry.subject},
+                                {"by", entry.requested_by}});
 }
 
 }  // namespace
@@ -109,6 +125,7 @@ ON CONFLICT(identity) DO UPDATE SET requested_by = excluded.requested_by WHERE r
                       utc_now(), entry.kind, entry.action, entry.node, key, entry.subject,
                       entry.detail, entry.requested_by, entry.is_change,
                       identity_hash(entry.identity)));
+  log_change(entry);
   until_pruning_ -= 1;
   return {};
 }
@@ -161,7 +178,9 @@ WHERE ?12 = 0 OR ?1 > ifnull((SELECT time FROM pruned
     DUNLIN_TRY(insert.run(each.time, each.kind, each.action, each.severity, each.node, name,
                           each.scope, each.subject, each.detail, each.requested_by, each.is_change,
                           identity_hash(each.identity)));
-    until_pruning_ -= sqlite3_changes(db_->raw());
+    if (sqlite3_changes(db_->raw()) == 0) continue;
+    log_change(each);
+    until_pruning_ -= 1;
   }
   DUNLIN_ASSIGN(auto replace, db_->prepare("REPLACE INTO states VALUES(?, ?, ?)"));
   DUNLIN_ASSIGN(auto remove, db_->prepare("DELETE FROM states WHERE key = ?"));

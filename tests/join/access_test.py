@@ -224,6 +224,9 @@ def an_operator_hides_no_change(rig):
     ada.ask("/v1/settings", {"scopes": ["cell:a"], "settings": {"log.level": "info"}})
     settings = ["eve set", "eve removed", "eve set", "eve set", "ada set"]
     tells("setting", settings)
+    logged = [line for line in (rig.folder / "gate.log").read_text().splitlines()
+              if "event=change_recorded kind=setting" in line]
+    same("authors in the log", [line.split("by=")[1] for line in logged], 4 * ["eve"] + ["ada"])
 
     replace = "/v1/replacements/" + "a" * 32, {"new_node": "b" * 32, "name": "pond"}, "PUT"
     undo = "/v1/sql", {"sql": "DELETE FROM [Fleet_Replacements]"}
@@ -242,6 +245,8 @@ def an_operator_hides_no_change(rig):
     rig.eventually(ada.ask, "/v1/sql", {"sql": "DELETE FROM fleet_settings"})
     tells("setting", settings + ["ada removed"])
     same("accounts", len(gate.records("/v1/timeline?kind=user")), 2)
+    eve.ask("/v1/rules/late", {"condition": f"f.t > 1{' ' * 496}for 20h", "scope": "fleet"}, "PUT")
+    rig.eventually(lambda: expect(gate.records("/v1/timeline?kind=rule&text=20h"), "the end is cut"))
 
 
 for test in (the_first_account_closes_loopback, rights_end_with_the_account,

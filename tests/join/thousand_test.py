@@ -48,3 +48,6 @@ with Rig() as rig, ThreadPoolExecutor(33) as pool:
     expect(set(stranger.result()) <= {"token_unknown", "busy"}, "the stranger has joined")
     same("uses", [each["used"] for each in server.ask("/v1/join-tokens")["tokens"]], [DEVICES])
     same("refusals", server.ask("/v1/refusals"), {"refusals": []})
+    [token] = server.ask("/v1/join-tokens")["tokens"]
+    same("Events", server.records("/v1/timeline?kind=member")[0]["detail"],
+         f"with the token {token['id']}")
