@@ -6,7 +6,8 @@
 
 namespace dunlin::replication {
 
-// The authority has two logs (docs/reference/wire_format.md, "Revocation"). The *full log* has this
+// The authority has two logs (docs/reference/wire_format.md, "Revocation"), and each copy of its
+// folder begins another pair. The *full log* has this
 // epoch and all revocations, and only nodes that store others' logs need it. The *short log* names
 // the revoked members that were more than a device, and every node needs it.
 inline constexpr Epoch kFullAuthorityEpoch{0x66756c6c};

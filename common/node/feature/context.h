@@ -120,8 +120,6 @@ class Context {
   std::size_t agreed_writes_max = 0;  // this many writes may wait for etcd, on threads of their own
   std::function<std::string()> inputs;  // describes the own inputs, as fleet::inputs_text() does
   std::function<void(std::chrono::seconds)> set_link_free;  // only an agent has it
-  // Deletes the join tokens that a person has made. May wait for the authority.
-  std::function<Result<void>(const std::string& by)> end_join_tokens;
 
   // Says whether programs on this machine need no token. The HTTP API sets it.
   std::function<bool()> admits_loopback = [] { return true; };
