@@ -24,10 +24,10 @@ struct Contents {
   Epoch epoch;  // id of the set of logs that this node now writes
   std::vector<LogState> logs;
   std::vector<KnownNode> nodes;
-  // The stream definitions in this node's current logs. On a gateway, the latest definitions of the
-  // streams that only former epochs have follow them, with the id 0, as do a token's earlier
-  // versions. Unused definitions (unused_definitions.h) have no fields; they only keep their ids
-  // and versions taken. An agent whose current logs are empty has those of its former epochs here.
+  // The stream definitions in this node's current logs, or in an agent's former epochs if those
+  // logs are empty. A gateway adds two kinds with the id 0: the latest definitions of streams that
+  // only former epochs have, and the earlier versions of each token. Unused definitions
+  // (unused_definitions.h) have no fields; they only reserve their ids and versions.
   std::vector<Define> own_streams;
   // The records in which this node reported that some of its own entries are gone for good.
   std::vector<Lost> own_lost;

@@ -412,7 +412,7 @@ Result<void> Transfer::note_incomplete(const RecordPage::Chunk& chunk, const Hel
 }
 
 // Rollups can be split by hour, but not by entry. They have no signature of the device, so they
-// stay out of the hours in which we have readings that had one.
+// never replace an hour in which this gateway holds signed readings.
 Result<void> Transfer::merge_rollup(Job& job, RecordPage::Chunk chunk) {
   ChunkRecord& record = chunk.record;
   DUNLIN_ASSIGN(const TimeSpan erased, erased_times(job, record));
