@@ -86,6 +86,8 @@ Result<void> Reconciler::begin() {
     for (Handler* const handler : handlers_) handler->desire(*desired_);
   } else if (desired.error().code != Errc::not_found) {
     log::warn("stored_desired_state_ignored", {{"error", desired.error().message()}});
+    // A copy has the state of its original. The report makes a gateway send even an empty one.
+    if (membership) report_received();
   }
   const auto take = [this](std::string_view, ByteView payload) {
     if (payload.empty() || payload.size() > fleet::kDesiredBytesMax) return;

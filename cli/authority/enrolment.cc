@@ -93,6 +93,18 @@ void use_host_for_broker(const std::string& gateway, security::Addresses& addres
                      std::to_string(server_in(addresses.broker).port.value_or(8883));
 }
 
+AdaptAddresses keep_working_hosts(const security::Addresses& used) {
+  return [used](security::Addresses& addresses, const std::vector<std::string>& hosts) {
+    const auto is_same_machine = [&](const std::string& url) {
+      return std::ranges::count(hosts, server_in(url).host) > 0;
+    };
+    if (is_same_machine(addresses.broker) && is_same_machine(used.broker))
+      use_host_for_broker(used.broker, addresses);
+    if (addresses.gateway.empty() || is_same_machine(addresses.gateway))
+      addresses.gateway = used.gateway;
+  };
+}
+
 std::string renewal_body(const std::string& request, const Certificate& certificate) {
   return json{{"request", request}, {"certificate", certificate.to_pem()}}.dump();
 }
@@ -164,7 +176,7 @@ Result<Membership> enrol(const security::Token& token, const std::string& data_d
   // enrolment. Continue, because enrolling restores them.
   if (!there.ok() && there.error().code != Errc::not_found) return there.error();
   const bool member = there.ok() && *there && (*there)->authority.node() == token.authority;
-  const bool valid = member && (*there)->certificate.validity().until >= now;
+  const bool valid = member && !applicant.copy && (*there)->certificate.validity().until >= now;
   if (!member && there.ok() && *there)
     return {Errc::exists,
             "this node is a member of another fleet, " + (*there)->authority.common_name() +
@@ -181,7 +193,10 @@ Result<Membership> enrol(const security::Token& token, const std::string& data_d
     // The token still helps if our clock is behind, or if a restored authority has forgotten us.
     if (renewed.ok() || renewed.error().code != Errc::untrusted) return renewed;
   }
-  const std::string body = join_request(token, request, applicant.name, applicant.hosts);
+  std::string body = join_request(token, request, applicant.name, applicant.hosts);
+  if (applicant.copy && applicant.copy->original.membership.authority.node() == token.authority) {
+    DUNLIN_ASSIGN(body, with_copy_claim(body, *applicant.copy, key->node()));
+  }
   return ask_any(token, body, proxies, data_dir, *key);
 }
 
@@ -198,14 +213,7 @@ Result<Membership> renew(const std::string& data_dir, const std::string& gateway
   DUNLIN_ASSIGN(const std::string pem, security::read_private_file(security::key_file(data_dir)));
   DUNLIN_ASSIGN(const std::unique_ptr<NodeKey> key, NodeKey::from_pem(pem));
   DUNLIN_ASSIGN(const std::string request, make_request(*key, key->node().to_string()));
-  const auto adapt = [&](security::Addresses& addresses, const std::vector<std::string>& hosts) {
-    const auto is_same_machine = [&](const std::string& url) {
-      return std::ranges::count(hosts, server_in(url).host) > 0;
-    };
-    if (is_same_machine(addresses.broker) && is_same_machine(there->addresses.broker))
-      use_host_for_broker(there->addresses.broker, addresses);
-    if (addresses.gateway.empty() || is_same_machine(addresses.gateway)) addresses.gateway = asked;
-  };
+  const AdaptAddresses adapt = keep_working_hosts({there->addresses.broker, asked});
   GatewayCall call{asked, "/v1/enrol", renewal_body(request, there->certificate),
                    &there->authority};
   // TLS refuses an expired certificate without a useful error, and our clock may not show that it
@@ -217,6 +225,22 @@ Result<Membership> renew(const std::string& data_dir, const std::string& gateway
     call.member.clear();
   }
   return ask(call, proxies, data_dir, *key, adapt);
+}
+
+Result<Membership> ask_as_copy(const std::string& data_dir, const CardCopy& copy,
+                               const ProxySettings& proxies) {
+  const Membership& original = copy.original.membership;
+  if (original.addresses.gateway.empty())
+    return {Errc::invalid_argument,
+            "the fleet has no server for joining; give this copy a bundle of its own with `dunlin "
+            "device add`"};
+  DUNLIN_ASSIGN(const std::string pem, security::read_private_file(security::key_file(data_dir)));
+  DUNLIN_ASSIGN(const std::unique_ptr<NodeKey> key, NodeKey::from_pem(pem));
+  DUNLIN_ASSIGN(const std::string request, make_request(*key, key->node().to_string()));
+  const json plain{{"request", request}};
+  DUNLIN_ASSIGN(const std::string body, with_copy_claim(plain.dump(), copy, key->node()));
+  return ask({original.addresses.gateway, "/v1/enrol", body, &original.authority}, proxies,
+             data_dir, *key, keep_working_hosts(original.addresses));
 }
 
 }  // namespace dunlin::cli

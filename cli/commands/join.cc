@@ -25,6 +25,7 @@
 #include "common/node/daemon/health.h"
 #include "common/node/daemon/renewal.h"
 #include "common/node/transport/mqtt/proxy.h"
+#include "common/security/board.h"
 #include "common/security/private_file.h"
 
 namespace dunlin::cli {
@@ -68,6 +69,19 @@ Result<security::Membership> as_owner_of(const std::string& data_dir, const Memb
   return result;
 }
 
+// Returns what a copy that waits for approval tells the authority, and nothing for other nodes.
+Result<std::optional<CardCopy>> claim_of_copy(const std::string& data_dir,
+                                              const security::Board& board) {
+  if (!board.waits) return std::optional<CardCopy>();
+  DUNLIN_ASSIGN(const auto membership, security::load_membership(data_dir));
+  if (!membership) return std::optional<CardCopy>();
+  DUNLIN_ASSIGN(const auto key, security::read_private_file(security::original_key_file(data_dir)));
+  DUNLIN_ASSIGN(const auto ends, ends_on_card(data_dir, membership->certificate.node()));
+  const std::string& serial = board.own.serial;
+  return std::optional(CardCopy{
+      {*membership, key}, board.own.configured_name, serial.substr(serial.find(':') + 1), ends});
+}
+
 void print_membership(const security::Certificate& certificate) {
   std::printf("%s is a member of the fleet %s as node %s, valid until %s.\n",
               certificate.member()->name.c_str(), certificate.member()->fleet.c_str(),
@@ -89,13 +103,13 @@ class Joining {
     DUNLIN_TRY(prepare());
     DUNLIN_ASSIGN(const security::Membership membership,
                   as_owner_of(data_dir_, std::bind_front(&Joining::become_member, this)));
-    print_membership(membership.certificate);
+    if (!still_waits_) print_membership(membership.certificate);
     if (!args_.name.empty() && args_.name != membership.certificate.member()->name)
       say("--name has no effect, because the token or an earlier join has chosen the name.");
     if (membership.certificate.validity().until < utc_now())
       say("That day has passed by this machine's clock, which says " + day_of(utc_now()) + ".");
     if (config_.empty()) return kOk;
-    DUNLIN_TRY(adapt_configuration(membership));
+    if (!still_waits_) DUNLIN_TRY(adapt_configuration(membership));
     if (args_.no_start) return kOk;
     ::unsetenv("DUNLIN_TOKEN");
     if (args_.foreground) {
@@ -199,6 +213,7 @@ class Joining {
     DUNLIN_ASSIGN(config::Document document, daemon::load_document(config_));
     config::Table& root = document.root();
     if (args_.name.empty()) applicant_.name = root.table("node").text("name", applicant_.name);
+    start_.configured_name = root.table("node").text("name");
     sends_at_once_ = root.has("input") && !root.has("link");
     return {};
   }
@@ -222,20 +237,31 @@ class Joining {
       proxies.https_proxy = args_.proxy == "none" ? "" : args_.proxy;
       for (const char* const name : {"https_proxy", "HTTPS_PROXY"}) ::unsetenv(name);
     }
+    // A copy must not renew the certificate of its original.
+    const Result<security::Board> board = security::recognise_copy(data_dir, start_);
+    if (!board.ok() && board.error().code == Errc::exists)
+      return {Errc::exists, "the name or the board has changed; restart the agent, and join again"};
+    if (!board.ok()) return board.error();
+    DUNLIN_ASSIGN(applicant_.copy, claim_of_copy(data_dir, *board));
     std::optional<security::Membership> before;
     if (auto stored = security::load_membership(data_dir); stored.ok()) before = *std::move(stored);
     if (!token_ && !before) return needs_token();
-    const auto attempt = [&] { return enrol(*token_, data_dir, utc_now(), applicant_, proxies); };
+    const auto attempt = [&] {
+      if (!token_) return ask_as_copy(data_dir, *applicant_.copy, proxies);
+      return enrol(*token_, data_dir, utc_now(), applicant_, proxies);
+    };
     // A member's container must start and take readings while the server is away.
     const bool must_start =
         before && args_.foreground && (!token_ || token_->authority == before->authority.node());
     const bool settled =
-        !token_ || (must_start && before->certificate.validity().until > utc_now() &&
-                    std::ranges::count(token_->gateways, before->addresses.gateway) > 0);
+        !applicant_.copy &&
+        (!token_ || (must_start && before->certificate.validity().until > utc_now() &&
+                     std::ranges::count(token_->gateways, before->addresses.gateway) > 0));
     Result<security::Membership> after = settled ? *before : attempt();
     if (!after.ok() && must_start) {
       say(after.error().context);
       after = *before;
+      still_waits_ = applicant_.copy.has_value();
     }
     constexpr Backoff kRetries{std::chrono::seconds(1), std::chrono::seconds(10)};
     for (Duration pause{}; !after.ok() && after.error().code == Errc::not_connected;) {
@@ -391,8 +417,10 @@ class Joining {
   std::string role_ = "agent", folder_, data_dir_;
   std::string config_;  // "" with --data-dir
   Applicant applicant_;
+  security::BoardStart start_;
   bool sends_at_once_ = false;
-  bool changed_ = false;  // a running node must read its files again
+  bool changed_ = false;      // a running node must read its files again
+  bool still_waits_ = false;  // a copy starts without approval
   pid_t child_ = 0;
   off_t log_begin_ = 0;
   std::optional<std::uint64_t> first_acked_;
@@ -402,6 +430,11 @@ class Joining {
 Result<int> run_renew(const RenewOptions& args) {
   bool due = true;
   const auto step = [&](const std::string& data_dir) -> Result<security::Membership> {
+    DUNLIN_ASSIGN(auto copy, claim_of_copy(data_dir, security::read_board(data_dir)));
+    if (copy) {
+      if (!args.gateway.empty()) copy->original.membership.addresses.gateway = args.gateway;
+      return ask_as_copy(data_dir, *copy, ProxySettings::current());
+    }
     const auto there = security::load_membership(data_dir);
     due = args.now || !there.ok() || !*there ||
           daemon::is_renewal_due((*there)->certificate.validity().until, utc_now());

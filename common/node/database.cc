@@ -27,7 +27,7 @@
 #include "common/node/transport/mqtt/broker_url.h"
 #include "common/node/transport/mqtt/proxy.h"
 #include "common/query/query.h"
-#include "common/security/bundle.h"
+#include "common/security/board.h"
 #include "common/security/keys.h"
 #include "common/storage/file_version.h"
 #include "common/storage/forget.h"
@@ -52,26 +52,76 @@ constexpr std::uint64_t kUnseenBytes = 512 * 1024;
 constexpr int kAgeShare = 8;
 
 // Warns about undelivered entries that this device wrote with a previous key. A new key means a new
-// node id, so those entries remain readable locally but are no longer replicated.
-void report_former_keys(const storage::LogStore::Contents& contents, const NodeId& self,
-                        bool keeps_others) {
+// node id, so those entries remain readable locally but are no longer replicated. A copy
+// does deliver them, unless their key lacks a certificate; the result lists these cases.
+std::vector<Problem> report_former_keys(const storage::LogStore::Contents& contents,
+                                        const NodeId& self,
+                                        const replication::ReplicaOptions& replica) {
+  const bool keeps_others = replica.interest.any() || replica.interest.tables;
   std::map<NodeId, std::uint64_t> waiting;
   for (const LogState& log : contents.logs) {
     if (log.id().node == self || log.id().track == kControlTrack) continue;
     // A log that no gateway ever acknowledged may be a copy of another device's log, rather than
     // one that we wrote with an earlier key. Do not warn about it.
-    if (keeps_others && log.acked().empty()) continue;
+    if (keeps_others && log.acked().empty() && !replica.former_nodes.contains(log.id().node))
+      continue;
     IntervalSet left = log.held();
     left.erase(log.acked());
     waiting[log.id().node] += left.count();
   }
+  for (const KnownNode& each : contents.nodes) {
+    if (replica.former_nodes.contains(each.node) &&
+        (!replica.admission || !each.certificate.empty()))
+      waiting.erase(each.node);
+  }
+  std::vector<Problem> problems;
   for (const auto& [node, entries] : waiting) {
     if (entries == 0) continue;
+    if (replica.former_nodes.contains(node)) {
+      problems = {{Problem::Severity::notice, "former_key",
+                   "The device cannot send the readings that it took as node " + node.to_string() +
+                       ", which had not joined.",
+                   "If you need them, run `dunlin export` on the device."}};
+    }
     log::warn("former_key",
               {{"node", node.to_string()},
                {"entries_not_sent", entries},
                {"next", "restore the node.key of that node, or export its readings with sql"}});
   }
+  return problems;
+}
+
+// Stores the certificates of former keys, which gateways and tables need for their entries.
+Result<void> store_former_certificates(const std::string& path, const security::Board& board) {
+  if (board.formers.empty()) return {};
+  DUNLIN_ASSIGN(auto db, storage::Connection::open(path, SQLITE_OPEN_READWRITE));
+  for (const security::Board::Former& each : board.formers) {
+    if (each.certificate.empty()) continue;
+    DUNLIN_TRY(db.run("UPDATE nodes SET certificate = ?2 WHERE node = ?1 AND certificate IS NULL",
+                      ByteView(each.node.bytes), ByteView(each.certificate)));
+  }
+  return {};
+}
+
+// Reports a copy until it is approved. Without an authority, reports it while it has no name of its
+// own, and at each start in its first week.
+std::vector<Problem> report_copy(const std::string& data_dir, const security::Board& board) {
+  const security::Board::Use& original = board.original;
+  if (original.node.empty()) return {};
+  std::error_code unknown;
+  const auto copied_at = std::filesystem::last_write_time(security::key_file(data_dir), unknown);
+  const bool recent = copied_at > std::chrono::file_clock::now() - std::chrono::days(7);
+  if (!board.waits && !recent && board.own.suffix.empty()) return {};
+  log::warn("device_copied", {{"original", original.node}, {"serial", board.own.serial}});
+  const std::string cause =
+      "This device runs on a copy of the data of " + original.name + original.suffix;
+  if (!board.waits)
+    return {{Problem::Severity::notice, "device_copied", cause + ", as a new device.",
+             "If it takes the original's place, run `dunlin device replace`."}};
+  return {{Problem::Severity::critical, "device_copied",
+           cause + ". It records, but sends nothing until it is approved.",
+           "Run `dunlin renew` here and `dunlin device approve` on the server, or join with a new "
+           "token."}};
 }
 
 std::string boot_id() {
@@ -281,15 +331,23 @@ void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& f
 }
 
 // Loads the certificates from the data directory, if the node's fleet uses certificates.
-Result<void> join_fleet(const std::string& data_dir, const NodeId& self, Verifier& verifier,
+Result<void> join_fleet(const std::string& data_dir, const NodeId& self,
+                        const security::Board& board, Verifier& verifier,
                         storage::LogStore::Options& file, node::NodeOptions& node) {
   DUNLIN_ASSIGN(const std::optional<security::Membership> membership,
                 security::load_membership(data_dir));
-  if (!membership) return {};
-  if (membership->certificate.node() != self)
+  std::string& name = node.replica.origin.name;
+  if (!membership) {
+    const std::string& suffix = board.own.suffix;
+    if (!suffix.empty()) name = name.substr(0, kNameBytesMax - suffix.size()) + suffix;
+    return {};
+  }
+  if (membership->certificate.node() != self && !board.waits)
     return {Errc::untrusted, data_dir + ": the certificate belongs to another key"};
   file.authority = membership->authority.node();
   node.replica.admission = security::make_admission(membership->authority, &verifier);
+  if (board.waits) return {};
+  if (!board.formers.empty()) name = membership->certificate.member()->name;
   node.replica.certificate = membership->certificate.der();
   return {};
 }
@@ -365,6 +423,10 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   DUNLIN_TRY(make_data_dir(options.data_dir));
   const bool gateway = options.role == Role::gateway;
   auto impl = std::make_unique<Impl>();
+  security::Board board;
+  if (!gateway) {
+    DUNLIN_ASSIGN(board, security::recognise_copy(options.data_dir, {.name = options.name}));
+  }
   DUNLIN_ASSIGN(impl->lock, lock(options.data_dir + "/lock"));
   DUNLIN_ASSIGN(auto key, security::NodeKey::load_or_create(security::key_file(options.data_dir)));
   // OpenSSL is faster; agents without shared tables use Mbed TLS instead to save memory.
@@ -383,7 +445,8 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   storage::LogStore::Options file = file_options(options, impl->path);
   DUNLIN_ASSIGN(node::NodeOptions node, node_options(options));
   bound_storage(options, file, node);
-  DUNLIN_TRY(join_fleet(options.data_dir, self, *impl->verifier, file, node));
+  for (const auto& former : board.formers) node.replica.former_nodes.insert(former.node);
+  DUNLIN_TRY(join_fleet(options.data_dir, self, board, *impl->verifier, file, node));
   storage::LogStore::free_room(impl->path);
   const std::string interest = gateway ? std::string() : apply_interest(options, self, file, node);
   std::optional<storage::LogStore::Salvage> salvage;
@@ -391,10 +454,12 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
                 storage::LogStore::open(file, self, *impl->verifier, &salvage));
   options.on_progress();
   if (salvage) report_salvage(*salvage);
-  const replication::Interest& kept = node.replica.interest;
+  if (const Result<void> stored = store_former_certificates(impl->path, board); !stored.ok())
+    log::warn("former_key", {{"error", stored.error().message()}});
+  std::vector<Problem> stranded;
   if (!gateway) {
     DUNLIN_ASSIGN(const storage::Contents contents, store.load());
-    report_former_keys(contents, self, kept.any() || kept.tables);
+    stranded = report_former_keys(contents, self, node.replica);
   }
   if (!interest.empty()) {
     const Result<void> noted = storage::note_interest(impl->path, self, interest);
@@ -403,6 +468,11 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   replication::OriginOptions& origin = node.replica.origin;
   origin.boot_id = boot_id();
   DUNLIN_ASSIGN(origin.boot, store.note_boot(origin.boot_id));
+  if (board.waits) {
+    options.broker_url.clear();
+    // The request for approval needs the modem, and reports if there is no connection.
+    if (options.transport.power_on) (void)options.transport.power_on();
+  }
   DUNLIN_ASSIGN(std::unique_ptr<Transport> transport, connect(options, self, node.broker_exposed));
   std::unique_ptr<Verifier> ahead;
   if (gateway && std::thread::hardware_concurrency() > 1) ahead = security::make_openssl_verifier();
@@ -411,6 +481,8 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
                                   *impl->key, *impl->verifier, std::move(ahead)));
   impl->missing.emplace(*impl->node, impl->path, options.role);
   impl->node->problems().set("salvage", problems_of(salvage));
+  impl->node->problems().set("former_key", std::move(stranded));
+  impl->node->problems().set("copy", report_copy(options.data_dir, board));
   return std::unique_ptr<Database>(new Database(std::move(impl)));
 }
 

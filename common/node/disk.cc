@@ -595,7 +595,8 @@ void Disk::check_space(bool force) {
   for (const LogId& id : logs) {
     if (id.node != options_.node && holds_tables(id.track))
       used->tables[id.node] += store_->log_bytes(id);
-    if (id.node == options_.node && !is_kept_whole(id.track)) used->own[id] = store_->log_bytes(id);
+    const bool own = id.node == options_.node || options_.former_nodes.contains(id.node);
+    if (own && !is_kept_whole(id.track)) used->own[id] = store_->log_bytes(id);
   }
   reply_(*used);
   retire(used->bytes);

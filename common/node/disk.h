@@ -33,6 +33,7 @@ struct DiskOptions {
   std::map<Track, Duration> retain_age;
   std::uint64_t check_bytes = 512 * 1024;  // bytes written between two checks of the space
   ProblemList* problems = nullptr;         // learns of writers that exceed their share
+  std::set<NodeId> former_nodes = {};      // their readings count as the node's own
 };
 
 // Runs the I/O of one LogStore on a dedicated thread, so that no other thread blocks on fsync.

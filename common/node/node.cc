@@ -111,6 +111,7 @@ Result<std::unique_ptr<Node>> Node::start(NodeOptions options, storage::LogStore
   DUNLIN_ASSIGN(storage::Contents contents, store.load());
   options.disk.node = signer.node();
   options.disk.role = options.replica.role;
+  options.disk.former_nodes = options.replica.former_nodes;
 
   std::unique_ptr<Node> node(
       new Node(std::move(options), std::move(transport), signer, verifier, std::move(ahead)));
@@ -894,6 +895,12 @@ void Node::listen() {
 void Node::report_notice(const Moment& now, const Notice& notice) {
   const std::optional<Event> event = event_for(notice);
   if (event && on_event_) on_event_(*event);
+  if (notice.kind == Notice::Kind::fork && options_.replica.former_nodes.contains(notice.node)) {
+    problems_.set("former_branch",
+                  {Problem::Severity::warning, "former_key",
+                   "The card has unsent entries of its original that conflict with a gateway's.",
+                   "If the gateway lacks these readings, run `dunlin export` on the device."});
+  }
   const std::string_view name = notice_name(notice.kind);
   const std::string peer = notice.node.to_string();
   const auto repeated = notices_.pass(std::string(name) + peer, now.mono);

@@ -1,4 +1,5 @@
 dunlin_library(security
-  SOURCES bundle.cc certificate.cc keys.cc openssl_keys.cc passphrase.cc private_file.cc token.cc
+  SOURCES
+    board.cc bundle.cc certificate.cc keys.cc openssl_keys.cc passphrase.cc private_file.cc token.cc
   DEPS dunlin::log
   PRIVATE_DEPS dunlin_mbedx509 dunlin_mbedcrypto OpenSSL::Crypto)

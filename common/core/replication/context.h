@@ -66,8 +66,16 @@ struct Context {
   TableLogQuota table_logs = {};
   Budget budget = Budget();
   Schedule schedule = {};
+  std::set<NodeId> former_nodes = {};  // see ReplicaOptions
+  // Whether a gateway's Ack has shown the same branch of such a node's log as we have.
+  std::map<LogId, bool> same_branch = {};
+  Instant offer_open_until = {};  // a gateway may still fetch what we offered of their logs
 
   const NodeId& self() const { return signer.node(); }
+  // Returns whether this node must keep the log's entries until gateways acknowledge them.
+  bool delivers(const LogId& log) const {
+    return log.node == self() || former_nodes.contains(log.node);
+  }
   Token next_token() { return ++last_token; }
 
   // Returns the node's name: from its certificate in a fleet with an authority, else from its log.

@@ -169,7 +169,10 @@ IntervalSet Fetcher::not_asked_of_others(const Moment& now, const LogId& log,
   for (const auto& [peer, session] : sessions_) {
     if (session.reminded_at || session.news_at + kTimeout < now.mono) continue;
     const auto asked = session.asked.find(log);
-    if (asked != session.asked.end()) wanted.erase(asked->second);
+    if (asked == session.asked.end()) continue;
+    // Any agent may offer readings of others, but must not delay them by a false offer.
+    if (is_kept_whole(log.track) || peer == log.node || c_.peers.keeps_others(peer))
+      wanted.erase(asked->second);
   }
   return wanted;
 }
@@ -243,7 +246,8 @@ void Fetcher::add_controls(const Moment& now, const NodeId& peer, Fetch& fetch) 
     const bool whole = known == nullptr || !c_.members.has_certificate(control.node);
     const Seq understood = whole ? 0 : known->state.complete();
     IntervalSet wanted;
-    wanted.insert({understood + 1, std::max(header->needs, understood + 1)});
+    const Seq needs = c_.role == Role::agent && holds_tables(header->log.track) ? 1 : header->needs;
+    wanted.insert({understood + 1, std::max(needs, understood + 1)});
     wanted = not_asked_of_others(now, control, std::move(wanted));
     if (!wanted.empty()) fetch.wants.push_back({control, std::move(wanted)});
   }

@@ -4,19 +4,13 @@
 
 #include "common/base/backoff.h"
 #include "common/base/check.h"
-#include "common/base/time_span.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/codec/entry_codec.h"
-#include "common/core/codec/lineage.h"
-#include "common/core/codec/table_ops.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/import_marks.h"
 #include "common/core/log/limits.h"
-#include "common/core/log/points.h"
-#include "common/core/log/repeat_marks.h"
 #include "common/core/log/stream_quota.h"
 #include "common/core/log/summary_stream.h"
-#include "common/core/log/tags.h"
 
 namespace dunlin::replication {
 
@@ -146,6 +140,7 @@ Result<void> Origin::start(const Moment& now, const std::vector<Define>& streams
   if (begins_epoch || renamed)
     cut_entry(now, control_, {Open{c_.signer.public_key(), options_.name}});
   if (begins_epoch) {
+    for (OwnTrack& track : tracks_) track.in_run = true;
     // Streams keep their ids, because readings of former epochs may still move or get summaries.
     for (const Define& define : defines_) cut_entry(now, control_, {define});
   }
@@ -429,27 +424,36 @@ Samples Origin::import_mark(const OwnTrack& track) const {
   return mark;
 }
 
-void Origin::cut_entry(const Moment& now, OwnTrack& track, std::vector<Op> ops) {
+void Origin::cut_entry(const Moment& now, OwnTrack& track, std::vector<Op> ops,
+                       std::optional<EntryId> moved) {
   Entry entry{track.next_seq, c_.clock.next(now), std::move(ops)};
-  const bool has_lineage = c_.role == Role::agent && track.log.track != kControlTrack;
-  // The lineage must outlive the entries that gateways delete. It fits into the entry's reserve.
-  if (has_lineage &&
-      (entry.seq % Lineage::kEveryEntries == 0 ||
-       track.bytes_since_lineage >= Lineage::kEveryBytes || snapshot_ended_by(entry))) {
-    entry.ops.push_back(lineage_op(lineage_of(track.log)));
-    track.bytes_since_lineage = 0;
-  }
   const Result<ChainLink> link = track.cut.add(std::move(entry), track.hash);
   // Adding the entry cannot fail, because we overestimated its size while buffering its readings.
   DUNLIN_CHECK(link.ok());
-  if (first_written_.try_emplace(track.log, track.next_seq).second && has_lineage)
-    add_run(track.log, track.next_seq, link->after);
-  track.bytes_since_lineage += link->canonical_bytes;
   entries_cut_ += 1;
-  track.next_seq += 1;
   track.hash = link->after;
   unwritten_bytes_ += link->canonical_bytes;
   cut_bytes_ += link->canonical_bytes;
+  advance(now, track, 1, moved);
+}
+
+// Uses up sequence numbers. Writes their lineage, unless their ids follow from the last one.
+void Origin::advance(const Moment& now, OwnTrack& track, Seq entries,
+                     std::optional<EntryId> moved) {
+  const Seq first = std::exchange(track.next_seq, track.next_seq + entries);
+  first_written_.try_emplace(track.log, first);
+  if (c_.role != Role::agent || track.log.track == kControlTrack) return;
+  const bool follows = moved ? moved == track.next_moved : track.in_run;
+  track.in_run = !moved;
+  track.next_moved = moved;
+  if (moved) track.next_moved->position += entries;
+  if (follows) return;
+  // The entry's hash tells runs apart on a board that draws the same nonce after each start.
+  const Lineage lineage{track.log.track, first,
+                        moved.value_or(EntryId{xxh64(track.hash, c_.nonce.value), first})};
+  runs_[track.log] = lineage;
+  track.lineage_at = control_.next_seq;
+  cut_entry(now, control_, {lineage_op(lineage)});
 }
 
 // ---- from entries to durable segments ----
@@ -460,8 +464,9 @@ Result<Origin::OwnWrite> Origin::build_write() {
   const auto build = [&](const OwnTrack& track, Seq needs) -> Result<void> {
     if (track.cut.empty()) return {};
     const LogState& state = c_.table.log(track.log).state;
-    DUNLIN_CHECK(track.cut.entries.front().seq == state.head() + 1);
-    const Hash before = state.head() == 0 ? chain_start(track.log) : state.head_hash();
+    DUNLIN_CHECK(track.after_loss || track.cut.entries.front().seq == state.head() + 1);
+    const Hash before =
+        track.after_loss.value_or(state.head() == 0 ? chain_start(track.log) : state.head_hash());
     DUNLIN_ASSIGN(std::vector<SegmentRecord> built,
                   build_segments(track.log, before, needs, track.cut, c_.signer));
     std::move(built.begin(), built.end(), std::back_inserter(write.segments));
@@ -469,15 +474,18 @@ Result<Origin::OwnWrite> Origin::build_write() {
   };
   DUNLIN_TRY(build(control_, 0));
   // Each segment names the entry of our metadata log that a receiver must have first. Readings need
-  // the newest entry, for the stream definitions. Table changes need only entry 1, our public key.
+  // the newest entry, for the stream definitions. Table changes need only our key and their
+  // lineage.
   for (const OwnTrack& track : tracks_)
-    DUNLIN_TRY(build(track, holds_tables(track.policy.track) ? 1 : control_.next_seq - 1));
+    DUNLIN_TRY(
+        build(track, holds_tables(track.policy.track) ? track.lineage_at : control_.next_seq - 1));
   return write;
 }
 
 void Origin::take_cut(OwnTrack& track, OwnWrite& write) {
   for (const ChainLink& link : track.cut.links) write.canonical_bytes += link.canonical_bytes;
   track.cut.clear();
+  track.after_loss.reset();
   if (track.cut_ticket != 0 && (write.first_ticket == 0 || track.cut_ticket < write.first_ticket)) {
     write.first_ticket = track.cut_ticket;
   }
@@ -580,12 +588,10 @@ void Origin::emit(const OwnWrite& write) {
             write.token};
   for (const SegmentRecord& segment : write.segments) uplink_.written(segment.info);
   if (acks_due_) {
-    const auto [begin, end] = c_.table.of(c_.self());
     // Store each log's set of acknowledged entries even if it is empty, because a gateway may have
     // withdrawn its acknowledgements.
-    for (auto it = begin; it != end; ++it) {
-      const LogState& state = it->second.state;
-      if (state.head() > 0) out.acks.push_back({it->first, state.acked()});
+    for (const auto& [id, log] : c_.table.logs) {
+      if (c_.delivers(id) && log.state.head() > 0) out.acks.push_back({id, log.state.acked()});
     }
     acks_due_.reset();
   }
@@ -704,7 +710,10 @@ void Origin::switch_epoch(const Moment& now) {
     const Chain cut = std::exchange(track.cut, {});
     for (const ChainLink& link : cut.links) unwritten_bytes_ -= link.canonical_bytes;
     track.log.epoch = c_.epoch;
-    track.next_seq = 1;
+    track.next_seq = track.lineage_at = 1;
+    track.in_run = true;
+    track.next_moved.reset();
+    track.after_loss.reset();
     track.hash = chain_start(track.log);
     return cut.entries;
   };
@@ -730,133 +739,12 @@ void Origin::switch_epoch(const Moment& now) {
 
 // Copies the operations of an old entry into a new entry of the current log. Omits the node's key
 // and stream definitions, because the new logs already begin with those, and the old lineage.
-void Origin::cut_again(const Moment& now, OwnTrack& track, std::vector<Op> ops) {
+void Origin::cut_again(const Moment& now, OwnTrack& track, std::vector<Op> ops,
+                       std::optional<EntryId> moved) {
   std::erase_if(ops, [](const Op& op) {
-    return std::holds_alternative<Open>(op) || std::holds_alternative<Define>(op) || is_lineage(op);
+    return std::holds_alternative<Open>(op) || std::holds_alternative<Define>(op) || lineage_in(op);
   });
-  if (!ops.empty()) cut_entry(now, track, std::move(ops));
-}
-
-bool Origin::wrote(const LogId& log, Seq seq) const {
-  const auto first = first_written_.find(log);
-  return first != first_written_.end() && first->second <= seq;
-}
-
-// The commit that stores the run's first entry also stores the run.
-void Origin::add_run(const LogId& log, Seq first, const Hash& hash) {
-  auto& all = c_.budget.change().lineages;
-  std::erase_if(all, [&](const auto& each) {
-    const LogRecord* const old = c_.table.find({c_.self(), each.first.first, each.first.second});
-    return each.first.first != c_.epoch &&
-           (old == nullptr || old->state.runs().empty() ||
-            (old->state.sealed() && old->state.acked().contains(old->state.head())));
-  });
-  // The entry's hash tells runs apart on a board that draws the same nonce after each start.
-  all[{log.epoch, log.track}].add({first, static_cast<std::uint32_t>(xxh64(hash, c_.nonce.value))});
-}
-
-Lineage Origin::lineage_of(const LogId& log) const {
-  const auto& all = c_.budget.memory().lineages;
-  const auto found = all.find({log.epoch, log.track});
-  return found == all.end() ? Lineage() : found->second;
-}
-
-// Tells the gateways which readings may now count twice. Points replace their copies.
-void Origin::mark_repeats(const Moment& now, const std::vector<Entry>& entries, Seq last,
-                          Hlc uncompared) {
-  std::map<std::string, TimeSpan> repeated;
-  for (const Entry& entry : entries) {
-    if (entry.seq <= last || entry.hlc >= uncompared) continue;
-    for (const Op& op : entry.ops) {
-      const auto* const samples = std::get_if<Samples>(&op);
-      if (samples == nullptr) continue;
-      const auto define = std::ranges::find(defines_, samples->stream, &Define::id);
-      if (define == defines_.end() || define->schema.name.starts_with('@')) continue;
-      for (std::size_t row = 0; row < samples->rows.size(); ++row) {
-        if (!tag_value(tags_of(define->schema.fields, samples->rows, row), kDatabaseTag).empty())
-          continue;
-        const UtcMicros time = samples->rows.time(row);
-        repeated[define->schema.name].extend(samples->boot ? TimeSpan{0, kAllTimes.last}
-                                                           : TimeSpan{time, time});
-      }
-    }
-  }
-  if (repeated.empty()) return;
-  const StreamSchema schema = repeat_marks_schema();
-  OwnTrack& track = track_for(schema.name);
-  if (const auto defined = buffer(now, {schema, Rows(schema.fields.size())}, track, {});
-      !defined.ok())
-    return c_.notice(Notice::Kind::fork, c_.self(), defined.error().message());
-  for (const auto& [stream, times] : repeated) {
-    Samples mark{
-        streams_.at({schema.name, ""}).latest.id, {}, times.first, Rows(schema.fields.size())};
-    mark.rows.begin_row(times.first);
-    mark.rows.add_text(stream);
-    mark.rows.add_integer(times.last);
-    cut_entry(now, track, {std::move(mark)});
-  }
-}
-
-Result<void> Origin::move(const Moment& now, const StoredSegment& segment, Seq last,
-                          Hlc uncompared) {
-  DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(segment.bytes));
-  DUNLIN_ASSIGN(std::vector<Entry> entries, decode_entries(header));
-  Chain kept;
-  Hash end = header.before;
-  for (const Entry& entry : entries) {
-    if (entry.seq > last) break;
-    DUNLIN_ASSIGN(const ChainLink link, kept.add(entry, end));
-    end = link.after;
-  }
-  if (!kept.empty()) {
-    DUNLIN_ASSIGN(kept_, build_segments(header.log, header.before, header.needs, kept, c_.signer));
-  }
-  // From here on nothing fails.
-  mark_repeats(now, entries, last, uncompared);
-  OwnTrack& track = header.log.track == kControlTrack ? control_ : owner_of(header.log);
-  for (Entry& entry : entries) {
-    // Skip entries that stay in the old log. Also skip the entries that end a snapshot of the
-    // tables, because they refer to sequence numbers of the old log.
-    if (entry.seq <= last || snapshot_ended_by(entry) || replaces_in(entry, header.log.track))
-      continue;
-    // Withheld readings would get summaries a second time, so only their summaries stay.
-    if (header.log.track == kWithheldTrack && entry.seq <= c_.summarised(header.log)) {
-      c_.notice(Notice::Kind::reduced, c_.self(),
-                "the repair of " + header.log.to_string() + " keeps only summaries");
-      continue;
-    }
-    for (Op& op : entry.ops) {
-      const auto* change = std::get_if<UnknownOp>(&op);
-      if (change != nullptr && change->code == kChangeCode)
-        op = moved_op(header.log.epoch, *change);
-    }
-    // Do not copy records that declare entries lost or logs closed. end_logs() writes new ones
-    // after all entries have moved.
-    std::erase_if(entry.ops, [](const Op& op) {
-      return std::holds_alternative<Lost>(op) || std::holds_alternative<Seal>(op);
-    });
-    cut_again(now, track, std::move(entry.ops));
-    c_.stats.entries_moved += 1;
-  }
-  roll_back(now, header.log, header.first - 1, header.before);
-  return {};
-}
-
-bool Origin::begin_move(const LogId& log) {
-  if (move_pending_ || log.epoch == c_.epoch || !leaving_[log].empty()) return false;
-  moving_log_ = log;
-  return true;
-}
-
-void Origin::roll_back(const Moment& now, const LogId& log, Seq last, const Hash& hash) {
-  move_pending_ = true;
-  if (holds_tables(log.track) && c_.table.log(log).state.released().last().value_or(0) > last)
-    c_.notice(Notice::Kind::lost, c_.self(),
-              "deleted changes of " + log.to_string() +
-                  " cannot move to the new epoch; check the counters that this node has changed");
-  rollbacks_.push_back({log, last, hash});
-  std::erase_if(lost_[log], [&](const LostRange& range) { return range.last > last; });
-  start_write(now);
+  if (!ops.empty()) cut_entry(now, track, std::move(ops), moved);
 }
 
 // Closes old logs by recording their last entries in our metadata log. Also records again which of
@@ -871,9 +759,7 @@ void Origin::end_logs(const Moment& now, const std::vector<Vector::Item>& logs) 
     if (state.sealed() && state.sealed()->last >= item.head) continue;
     state.seal(item.head, item.hash);
     ops.emplace_back(Seal{item.log.epoch, item.log.track, item.head, item.hash});
-    const auto lost = lost_.find(item.log);
-    if (lost != lost_.end() && !lost->second.empty())
-      cut_entry(now, control_, {Lost{item.log.epoch, item.log.track, lost->second}});
+    repeat_losses(now, item.log);
   }
   if (!ops.empty()) cut_entry(now, control_, std::move(ops));
   start_write(now);

@@ -21,8 +21,6 @@ constexpr std::uint64_t kTrimShare = 32;
 // range is 1/16 of the log.
 constexpr std::uint64_t kStretches = 16;
 constexpr std::uint64_t kNearShare = 8;  // storage is nearly full when 1/8 of its limit is left
-// The maximum number of ranges in one report of lost entries.
-constexpr std::size_t kLostRangesMax = 64;
 
 bool is_near(std::uint64_t used, std::uint64_t bound) {
   return bound > 0 && used > bound - bound / kNearShare;
@@ -283,7 +281,8 @@ bool Origin::on_oldest_listed(const Moment& now, const OldestListed& listed) {
     // Skip a segment of which gateways have acknowledged only a part.
     if (!safe && !may_lose && kind == Listing::Kind::acked) continue;
     if (!safe && !may_lose) break;
-    if (!safe && withheld && old.release.interval.last > c_.summarised(log)) {
+    if (!safe && withheld && log.node == c_.self() &&
+        old.release.interval.last > c_.summarised(log)) {
       needs_summaries_ = true;
       break;
     }
@@ -331,7 +330,8 @@ void Origin::declare_lost(const Moment& now, const LogId& log,
   c_.notice(reduced ? Notice::Kind::reduced : Notice::Kind::lost, c_.self(),
             std::to_string(entries) + " entries with " + std::to_string(readings) +
                 " readings were deleted from " + log.to_string());
-  cut_entry(now, control_, {Lost{log.epoch, log.track, lost}});
+  // Only its author can declare a loss in a log. Gateways show a gap in that of a former key.
+  if (log.node == c_.self()) cut_entry(now, control_, {Lost{log.epoch, log.track, lost}});
 }
 
 }  // namespace dunlin::replication

@@ -365,7 +365,8 @@ bool Pacer::wants_link(const Moment& now) {
   }
   if (!c_.budget.affords(Use::urgent, 0)) return false;
   if (!sleeps() || !c_.link_up) return true;
-  const bool done = !send_due_ && phase_ == Phase::waiting && !uplink_.busy() && !responder_.busy();
+  const bool done = !send_due_ && phase_ == Phase::waiting && !uplink_.busy() &&
+                    !responder_.busy() && now.mono >= c_.offer_open_until;
   if (!reached(now.mono, active_at_ + (done ? kLinger : kPatience))) return true;
   if (done) retry_after_ = {};
   if (!done) retry_later(now.mono);

@@ -198,10 +198,17 @@ Result<void> Receiver::take(const Moment& now, const std::shared_ptr<const Bytes
 // Returns whether a segment must wait for its author's key, certificate or stream definitions.
 bool Receiver::lacks_control(const SegmentHeader& header) const {
   const LogId& id = header.log;
-  // Changes of tables need no stream definitions, so the key from any epoch will do.
-  if (holds_tables(id.track)) return !has_key(id.node) || !c_.members.has_certificate(id.node);
   const LogRecord* const control = c_.table.find(id.control());
-  if (header.needs > (control == nullptr ? 0 : control->state.complete())) return true;
+  const bool early = header.needs > (control == nullptr ? 0 : control->state.complete());
+  if (holds_tables(id.track)) {
+    // The key from any epoch will do. A gateway also waits for the lineage while it can get it.
+    const PeerRecord* const author = c_.peers.find(id.node);
+    if (early && c_.role == Role::gateway && author != nullptr && author->up &&
+        author->role == Role::agent && header.needs > 1)
+      return true;
+    return !has_key(id.node) || !c_.members.has_certificate(id.node);
+  }
+  if (early) return true;
   // A revocation proves a log from its end backwards, so the key arrives last.
   const bool keyless = id == id.control() && (header.first == 1 || c_.members.revoked(id.node));
   return !keyless && !has_key(id.node);
@@ -620,20 +627,38 @@ void Receiver::sign_soon(const Moment& now, const NodeId& origin, std::size_t mo
   ack_schedule_.durable(origin, more_bytes, now.mono);
 }
 
+void Receiver::acknowledge_offer(const Moment& now, const NodeId& agent, std::set<LogId> logs) {
+  if (logs.empty() || !options_.archives) return;
+  offered_[agent] = std::move(logs);
+  sign_soon(now, agent);
+}
+
 void Receiver::sign_acks(const Moment& now) {
   for (const NodeId& origin : ack_schedule_.take_due(now.mono)) {
+    const auto offered = offered_.extract(origin);
     const PeerRecord* const peer = c_.peers.find(origin);
     if (peer == nullptr || !peer->up) continue;  // an offline node asks again when it returns
-    Envelope envelope{c_.nonce, ++c_.last_counter, {}};
-    Ack ack{origin, peer->nonce, c_.vector_of(origin).logs, {}};
-    const Result<Signature> signature = c_.signer.sign(ack_statement(c_.self(), ack, envelope));
-    if (!signature.ok()) {
-      c_.notice(Notice::Kind::storage_failed, c_.self(), signature.error().message());
-      continue;
+    const auto send = [&](std::vector<Vector::Item> logs) {
+      Envelope envelope{c_.nonce, ++c_.last_counter, {}};
+      Ack ack{origin, peer->nonce, std::move(logs), {}};
+      const Result<Signature> signature = c_.signer.sign(ack_statement(c_.self(), ack, envelope));
+      if (!signature.ok())
+        return c_.notice(Notice::Kind::storage_failed, c_.self(), signature.error().message());
+      ack.signature = *signature;
+      envelope.message = std::move(ack);
+      c_.send(TopicClass::inbox, origin, Lane::live, envelope);
+    };
+    // An Ack that is overtaken does not count, and the agent repeats an offer anyway.
+    if (!offered.empty()) {
+      std::vector<Vector::Item> logs = c_.vector_of(origin, &offered.mapped()).logs;
+      for (const LogId& id : offered.mapped()) {
+        const LogRecord* const log = c_.table.find(id);
+        if (log == nullptr || log->state.head() == 0) logs.push_back({id, 0, {}, {}});
+      }
+      std::ranges::sort(logs, {}, &Vector::Item::log);
+      send(std::move(logs));
     }
-    ack.signature = *signature;
-    envelope.message = std::move(ack);
-    c_.send(TopicClass::inbox, origin, Lane::live, envelope);
+    send(c_.vector_of(origin).logs);
   }
 }
 

@@ -48,6 +48,8 @@ class Receiver {
   // Schedules a signed acknowledgement to the node `origin`. `more_bytes` is the size of its newly
   // stored segments; many bytes bring the acknowledgement forward.
   void sign_soon(const Moment& now, const NodeId& origin, std::size_t more_bytes = 0);
+  // Schedules an Ack for logs of other nodes that `agent` has offered.
+  void acknowledge_offer(const Moment& now, const NodeId& agent, std::set<LogId> logs);
   // Signs and sends the acknowledgements that are due.
   void sign_acks(const Moment& now);
 
@@ -115,6 +117,7 @@ class Receiver {
   const ReceiverOptions options_;
   Fetcher& fetcher_;
   Forwarder& forwarder_;
+  std::map<NodeId, std::set<LogId>> offered_;  // by agent, until its next Ack
   AckSchedule ack_schedule_;
   std::map<Token, Batch> writes_;  // pending storage writes
   std::size_t writing_bytes_ = 0;  // memory that the pending writes take

@@ -29,6 +29,7 @@ Replica::Replica(ReplicaOptions options, Nonce nonce, Signer& signer, Verifier& 
       time_sync_(context_),
       pacer_(context_, origin_, uplink_, responder_, options_.link) {
   context_.budget = Budget(options_.link);
+  context_.former_nodes = options_.former_nodes;
   context_.schedule.paced = options_.link.paced();
   for (const TrackPolicy& policy : options_.origin.tracks) {
     if (policy.urgent) context_.schedule.urgent.insert(policy.track);
@@ -194,6 +195,7 @@ void Replica::on_deadline(const Moment& now) {
   if (due(Timer::ack)) receiver_.sign_acks(now);
   if (due(Timer::fetch)) fetcher_.on_deadline(now);
   if (due(Timer::follow)) subscriber_.on_deadline(now);
+  if (due(Timer::offer)) offer_former_logs(now);
   if (due(Timer::forward)) forwarder_.on_deadline(now);
   if (due(Timer::digest)) anti_entropy_.on_deadline(now);
   if (due(Timer::authority)) authority_relay_.publish();
@@ -223,7 +225,9 @@ void Replica::on_retire(const Moment& now, const Retire& retire) {
   Retire foreign{{}, retire.reason};
   for (const OldSegment& old : retire.segments) {
     if (old.replaced_by && !context_.members.manages(*old.replaced_by)) continue;
-    (context_.receives(old.release.log) ? foreign.segments : own).push_back(old);
+    const LogId& log = old.release.log;
+    const bool inherited = context_.former_nodes.contains(log.node) && !is_kept_whole(log.track);
+    (context_.receives(log) && !inherited ? foreign.segments : own).push_back(old);
   }
   origin_.on_retire(now, own);
   if (!foreign.segments.empty()) receiver_.on_retire(std::move(foreign));

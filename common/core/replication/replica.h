@@ -37,6 +37,8 @@ struct ReplicaOptions {
   std::string version = {};  // the program's version, announced to peers; may be empty
   std::vector<std::string> capabilities = {};  // further features to announce to peers
   LinkOptions link = {};                       // for agents
+  // For a copy of an agent: the nodes that wrote to this database under earlier keys.
+  std::set<NodeId> former_nodes = {};
 };
 
 // The persistent state from which a replica starts.
@@ -182,6 +184,7 @@ class Replica {
   Result<void> on_follow(const Moment& now, const Received& received, const Follow& follow);
   void send_followed(const NodeId& agent, CellIndex cell, const std::vector<Followed>& follows);
   void offer(const NodeId& gateway, const std::vector<LogId>& logs);
+  void offer_former_logs(const Moment& now);
   void answer_origin(const NodeId& node);
   bool keeps_others() const {
     const Interest& interest = options_.interest;
@@ -216,6 +219,7 @@ class Replica {
   HelloRequests hello_requests_{context_};
   TokenBucket hellos_to_strangers_{100, 100};
   Bytes will_;
+  Duration offer_pause_{};
 };
 
 }  // namespace dunlin::replication

@@ -1,6 +1,7 @@
 // The part of Replica that handles peers' messages and controls access to logs.
 #include <algorithm>
 
+#include "common/base/backoff.h"
 #include "common/core/replication/replica.h"
 
 namespace dunlin::replication {
@@ -209,12 +210,15 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
     } else if (options_.role == Role::gateway && digest.roots == DigestPair{} &&
                digest.leaves.size() == 1 && digest.leaves[0].last) {
       // The agent offers logs that this gateway lacks, for example after losing its database. It
-      // also offers the withheld readings that it has released.
+      // also offers the withheld readings that it has released, and the logs of its former keys.
+      std::set<LogId> of_others;
       for (const Digest::Log& log : digest.leaves[0].logs) {
         const LogId& id = log.item.log;
-        if (is_kept_whole(id.track) || (id.track == kWithheldTrack && id.node == sender))
+        if (is_kept_whole(id.track) || id.track == kWithheldTrack || id.node != sender)
           fetcher_.on_offer(now, sender, log);
+        if (id.node != sender && of_others.size() < kFollowAnswerLogs) of_others.insert(id);
       }
+      if (peer != nullptr) receiver_.acknowledge_offer(now, sender, std::move(of_others));
       return {};
     }
     // Only agents that store other nodes' logs ask to compare logs. Record that this agent is one
@@ -414,6 +418,42 @@ void Replica::offer(const NodeId& gateway, const std::vector<LogId>& logs) {
     if (described.item.head > 0) leaf.logs.push_back(std::move(described));
   }
   if (!leaf.logs.empty())
+    context_.send(TopicClass::inbox, gateway, Lane::live, Digest{{}, {}, {leaf}});
+}
+
+// Offers the logs of former keys until gateways have acknowledged them. Their entries keep their
+// places and signatures, so they count once even if the original delivers them, too.
+void Replica::offer_former_logs(const Moment& now) {
+  constexpr Duration kFirstPause = std::chrono::seconds(2);
+  constexpr std::uint64_t kBytesOfLog = 200;  // in the offer and its Ack
+  context_.timers[Timer::offer].reset();
+  if (!context_.link_up || context_.peers.gateways().empty()) return;
+  const Backoff pauses{kFirstPause, std::chrono::minutes(context_.schedule.paced ? 16 * 60 : 5)};
+  offer_pause_ = pauses.after(offer_pause_);
+  context_.timers[Timer::offer] = now.mono + offer_pause_;
+  const std::map<LogId, bool>& same = context_.same_branch;
+  const auto differs = [&](const LogId& id) { return same.contains(id) && !same.at(id); };
+  Digest::Leaf leaf{{}, true, {}};
+  for (const auto& [id, log] : context_.table.logs) {
+    if (!context_.former_nodes.contains(id.node) || !context_.members.has_certificate(id.node))
+      continue;
+    if (differs(id) || differs(id.control()) ||
+        (id.track == kWithheldTrack && context_.budget.limited()))
+      continue;
+    Digest::Log offered = anti_entropy_.log_of(id);
+    IntervalSet unsent = log.state.held();
+    unsent.erase(log.state.acked());
+    unsent.erase({offered.item.head + 1, kSeqMax});
+    if (unsent.empty() || leaf.logs.size() == kFollowAnswerLogs) continue;
+    // The original may have been restored, so at first we only ask for the gateway's branch.
+    if (!same.contains(id)) offered = {offered.item, offered.item.head + 1};
+    leaf.logs.push_back(std::move(offered));
+  }
+  if (leaf.logs.empty() ||
+      !context_.budget.affords(Budget::Use::backlog, leaf.logs.size() * kBytesOfLog))
+    return;
+  if (offer_pause_ <= 2 * kFirstPause) context_.offer_open_until = now.mono + offer_pause_;
+  for (const NodeId& gateway : context_.peers.gateways())
     context_.send(TopicClass::inbox, gateway, Lane::live, Digest{{}, {}, {leaf}});
 }
 

@@ -337,6 +337,10 @@ void Replica::on_peer_up(const Moment& now, const NodeId& node, CellIndex cell) 
   const bool gateway = context_.peers.is_gateway(node);
   if (gateway) subscriber_.on_gateway_up(now, node);
   if (gateway) authority_relay_.on_gateway_up(now);
+  if (gateway && !context_.former_nodes.empty()) {
+    offer_pause_ = {};
+    offer_former_logs(now);
+  }
   if (!keeps_others()) return;
   fetcher_.on_peer_up(now, node);
   if (!gateway) answer_origin(node);

@@ -19,6 +19,7 @@ enum class Timer : std::uint8_t {
   ack,             // Receiver: sign the next acknowledgement
   fetch,           // Fetcher: request missing entries, or give up on a request
   follow,          // Subscriber: renew the subscription
+  offer,           // Replica: offer the unacknowledged entries of former keys
   forward,         // Forwarder: forward a segment that another gateway failed to forward
   stall,           // Forwarder: check whether this process was suspended
   digest,          // AntiEntropy: broadcast the hashes of our logs, or reply to a peer's hashes

@@ -65,7 +65,13 @@ void Uplink::start(const Moment& now) {
   for (auto it = begin; it != end; ++it) {
     ledger_.start(it->first, it->second.state.acked());
     arrived_[it->first] = it->second.state.acked();
+    if (it->first.track != kControlTrack && !c_.receives(it->first) &&
+        !has_arrived(it->first, it->second.state.head()))
+      unsurveyed_.insert(it->first);
     if (it->first.epoch == c_.epoch && it->second.state.head() > 0) confirmed_ = !options_.pushes;
+  }
+  for (const auto& [id, log] : c_.table.logs) {
+    if (c_.former_nodes.contains(id.node)) ledger_.start(id, log.state.acked());
   }
   opened_ = matched_ = confirmed_;
 }
@@ -373,7 +379,8 @@ void Uplink::push_newest(const Moment& now) {
     if (it->first.epoch != c_.epoch || head == 0 || arrived_[it->first].contains(head)) continue;
     if (!may_serve(it->first) || it->first.track == kWithheldTrack) continue;
     const bool all = it->first.track == kControlTrack;
-    show(it->first, {all ? Seq{1} : head, head}, all ? kPushMessageBytes / 2 : 0);
+    show(it->first, {all ? arrived_[it->first].prefix() + 1 : head, head},
+         all ? kPushMessageBytes / 2 : 0);
   }
 }
 
@@ -446,6 +453,7 @@ void Uplink::on_vector(const Moment& now, const NodeId& gateway, const Vector& v
   if (!options_.pushes) return;
   bool ours = vector.whole;
   bool doubtful = false;
+  Report said{{}, {}, {}, vector.whole};
   for (const Vector::Item& item : vector.logs) {
     if (item.log.node != c_.self()) continue;
     const LogRecord* log = c_.table.find(item.log);
@@ -454,13 +462,15 @@ void Uplink::on_vector(const Moment& now, const NodeId& gateway, const Vector& v
         head == 0 && item.log.epoch != c_.epoch ? BranchCheck::Branch::ours : branch_of(now, item);
     const bool control = item.log.track == kControlTrack;
     if (branch == BranchCheck::Branch::another && (vector.whole || !control)) {
-      // The log has diverged, so request a repair and stop sending the log. If it holds our stream
-      // definitions, also stop sending the readings that use them, because the repair may move
-      // those too.
-      news_.strays.push_back({gateway, item, {}});
-      if (control) news_.strays.back().data = data_of(item.log.epoch, vector);
+      said.diverged.insert(control ? said.diverged.begin() : said.diverged.end(), item);
       held_back_.insert(item.log);
-      for (const Vector::Item& data : news_.strays.back().data) held_back_.insert(data.log);
+    }
+    said.logs.push_back(item);
+    if (branch == BranchCheck::Branch::another || item.head > head || c_.receives(item.log)) {
+      said.foreign.insert(item.log);
+      const bool sealed =
+          log != nullptr && log->state.sealed() && log->state.sealed()->last >= item.head;
+      if (control && !sealed && vector.whole && !unsurveyed_.empty()) survey_due_ = true;
     }
     if (branch == BranchCheck::Branch::ours && head > 0) on_arrived(now, item);
     // A gateway that cannot use a Continuation answers with a whole Vector.
@@ -474,7 +484,12 @@ void Uplink::on_vector(const Moment& now, const NodeId& gateway, const Vector& v
                     winning_.contains(item.log));
     doubtful = doubtful || branch == BranchCheck::Branch::unknown;
   }
-  if (doubtful) doubtful_[gateway] = vector;
+  if (doubtful) {
+    doubtful_[gateway] = vector;
+  } else if (survey_due_ || !said.diverged.empty()) {
+    report_strays(gateway, std::move(said));
+  }
+  ours = ours && !survey_due_;
   if (ours) opened_ = matched_ = true;
   if (ours && !confirmed_) confirm(now);
   if (vector.whole) show_missing(now, vector);
@@ -528,10 +543,40 @@ Vector Uplink::own_vector() {
   return vector;
 }
 
+// Returns whether the item is about the log of a former key, and agrees with our copy. The original
+// may have continued the log, so a later head counts as agreement.
+bool Uplink::check_former_log(const Moment& now, const Vector::Item& item) {
+  const LogRecord* const log = c_.delivers(item.log) ? c_.table.find(item.log) : nullptr;
+  if (log == nullptr) return false;
+  const BranchCheck::Branch branch = item.head == 0 || item.head > log->state.head()
+                                         ? BranchCheck::Branch::ours
+                                         : branch_check_.of(now, item.log, item.head, item.hash);
+  if (branch == BranchCheck::Branch::unknown) return false;  // the next offer asks again
+  const bool same = branch == BranchCheck::Branch::ours;
+  const auto [known, first] = c_.same_branch.try_emplace(item.log, true);
+  if (first) c_.timers.pull_forward(Timer::offer, now.mono);
+  if (!same && std::exchange(known->second, false)) {
+    c_.notice(Notice::Kind::fork, item.log.node,
+              "a gateway has another branch of " + item.log.to_string() +
+                  ", so this copy keeps its entries");
+  }
+  return same;
+}
+
 void Uplink::on_ack(const Moment& now, const NodeId& gateway, const Ack& ack) {
+  const auto count = [&](const Vector::Item& item) {
+    LogState& state = c_.table.log(item.log).state;
+    IntervalSet acked = ledger_.heard(item.log, gateway, held_there(item, state));
+    if (acked == state.acked()) return;
+    state.acknowledge(std::move(acked));
+    news_.acks = true;
+  };
   bool stray = false;
   for (const Vector::Item& item : ack.logs) {
-    if (item.log.node != c_.self()) continue;
+    if (item.log.node != c_.self()) {
+      if (check_former_log(now, item)) count(item);
+      continue;
+    }
     const LogRecord* log = c_.table.find(item.log);
     const Seq head = log == nullptr ? 0 : log->state.head();
     const bool former = item.log.epoch != c_.epoch;
@@ -548,11 +593,7 @@ void Uplink::on_ack(const Moment& now, const NodeId& gateway, const Ack& ack) {
       news_.ended.push_back(item);
     if (head == 0) continue;
     if (asked_in_report_) on_arrived(now, item);
-    LogState& state = c_.table.log(item.log).state;
-    IntervalSet acked = ledger_.heard(item.log, gateway, held_there(item, state));
-    if (acked == state.acked()) continue;
-    state.acknowledge(std::move(acked));
-    news_.acks = true;
+    count(item);
   }
   // Only a whole Vector starts a repair, and an agent that pushes quietly gets none unless it asks.
   if (!stray || now.mono < inquiry_.at) return;
@@ -573,19 +614,21 @@ bool Uplink::forget(const NodeId& gateway) {
   return news_.acks;
 }
 
-// Returns how much a gateway's report says it has of each of our data logs in `epoch` (one
-// generation of our logs). A log that the gateway lacks is returned as empty.
-std::vector<Vector::Item> Uplink::data_of(Epoch epoch, const Vector& vector) {
-  std::vector<Vector::Item> items;
-  const auto [begin, end] = c_.table.of(c_.self());
-  for (auto it = begin; it != end; ++it) {
-    const LogId& log = it->first;
-    if (log.epoch != epoch || log.track == kControlTrack || it->second.state.head() == 0) continue;
-    const auto same = std::find_if(vector.logs.begin(), vector.logs.end(),
-                                   [&](const Vector::Item& item) { return item.log == log; });
-    items.push_back(same == vector.logs.end() ? Vector::Item{log, 0, chain_start(log), {}} : *same);
-  }
-  return items;
+void Uplink::report_strays(const NodeId& gateway, Report said) {
+  const auto shared = std::make_shared<const Report>(std::move(said));
+  for (const Vector::Item& item : shared->diverged) news_.strays.push_back({gateway, item, shared});
+  if (survey_due_)
+    news_.strays.push_back({gateway, {{c_.self(), {}, {}}, 0, {}, {}}, shared, false});
+}
+
+bool Uplink::is_held_back(const LogId& log) const {
+  return held_back_.contains(log) || held_back_.contains(log.control()) ||
+         (survey_due_ && unsurveyed_.contains(log));
+}
+
+void Uplink::surveyed(const Moment& now) {
+  unsurveyed_.clear();
+  if (std::exchange(survey_due_, false) && confirmed_) confirm(now);  // announces those logs
 }
 
 // Processes the gateways' messages that had to wait until we read one of our hashes from storage.
@@ -697,7 +740,7 @@ std::vector<Hello::Head> Uplink::own_heads() const {
       const Track track = it->first.track;
       if (track == kWithheldTrack || (present && c_.schedule.paced && track != kControlTrack))
         continue;
-      if (head > 0 && (it->first.epoch == c_.epoch) == present && !held_back_.contains(it->first))
+      if (head > 0 && (it->first.epoch == c_.epoch) == present && !is_held_back(it->first))
         heads.push_back({it->first.epoch, it->first.track, head});
     }
   }

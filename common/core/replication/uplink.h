@@ -2,6 +2,7 @@
 
 #include <deque>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 
@@ -57,13 +58,19 @@ class Uplink {
   // acknowledged.
   bool forget(const NodeId& gateway);
 
-  // A log of this node that has diverged from a gateway's copy.
+  // What a gateway's Vector says of this node's logs.
+  struct Report {
+    std::vector<Vector::Item> logs;
+    std::set<LogId> foreign;             // those with entries that this database has not written
+    std::vector<Vector::Item> diverged;  // those that need a repair, each track 0 first
+    bool whole = false;
+  };
+  // A log of this node that another database has written to.
   struct Stray {
     NodeId gateway;
     Vector::Item item;  // the gateway's state of the log
-    // The gateway's view of our logs of readings. Filled only if the forked log holds their stream
-    // definitions, because the readings may then need a repair too.
-    std::vector<Vector::Item> data;
+    std::shared_ptr<const Report> report;
+    bool diverged = true;  // otherwise it only may have copies of our entries
   };
   struct News {
     bool confirmed = false;  // we may now send our logs, because no conflict is known
@@ -84,10 +91,12 @@ class Uplink {
   void doubt() { confirmed_ = false; }
   // Returns whether this node may send one of its logs now. A diverged log is held back until it is
   // repaired.
-  bool may_serve(const LogId& log) const { return confirmed_ && !held_back_.contains(log); }
+  bool may_serve(const LogId& log) const { return confirmed_ && !is_held_back(log); }
   // Allows sending a diverged log again, because its repair has ended or was skipped.
   void settle(const LogId& log) { held_back_.erase(log); }
   void settle_all() { held_back_.clear(); }
+  // Allows sending the entries of earlier runs, which waited for a search for their duplicates.
+  void surveyed(const Moment& now);
   // Asks all gateways which of this node's entries they store. Asks again until confirm().
   void inquire(const Moment& now);
   // Tells the gateways if the disk has run low or has recovered.
@@ -179,12 +188,14 @@ class Uplink {
   IntervalSet undelivered(const LogId& withheld) const;
   void offer_released();
   void report(const Moment& now);
+  bool check_former_log(const Moment& now, const Vector::Item& item);
   BranchCheck::Branch branch_of(const Moment& now, const Vector::Item& item);
   void on_arrived(const Moment& now, const Vector::Item& item);
   void show_missing(const Moment& now, const Vector& vector);
   bool in_flight(const LogId& log) const;  // we are reading or pushing a segment of the log
   void ask_again(const Moment& now, bool known);
-  std::vector<Vector::Item> data_of(Epoch epoch, const Vector& vector);
+  void report_strays(const NodeId& gateway, Report said);
+  bool is_held_back(const LogId& log) const;
   Vector own_vector();
   void probe_soon(const Moment& now);
   void expect_arrival(const Moment& now);
@@ -202,6 +213,8 @@ class Uplink {
   News news_;
   std::set<LogId> winning_;  // forked logs in which our version wins over the gateway's
   std::set<LogId> held_back_;
+  std::set<LogId> unsurveyed_;  // logs that had unacknowledged data at the start
+  bool survey_due_ = false;     // they wait, because another database may have delivered that data
   // Gateways' reports that we can check only after reading one of our hashes from storage.
   std::map<NodeId, Vector> doubtful_;
   std::map<NodeId, Ack> doubtful_acks_;

@@ -18,6 +18,7 @@
 #include "common/node/daemon/broker_access.h"
 #include "common/node/topics.h"
 #include "common/node/transport/mqtt/broker_url.h"
+#include "common/security/board.h"
 #include "common/security/private_file.h"
 
 namespace dunlin::daemon {
@@ -64,12 +65,19 @@ std::optional<security::Membership> read_membership(config::Table& node, Role ro
     if (!text.ok()) return wrong("bundle", text.error().context);
     Result<security::Bundle> bundle = security::read_bundle(*text);
     if (!bundle.ok()) return wrong("bundle", bundle.error().context);
-    if (installed && bundle->membership.certificate.node() != membership->certificate.node())
+    const std::string& data_dir = out.database.data_dir;
+    const NodeId owner = bundle->membership.certificate.node();
+    const bool other = installed && owner != membership->certificate.node();
+    // A copy still has the bundle of its original, unless somebody gives it a new one.
+    const bool former = installed && security::read_board(data_dir).had(owner);
+    if (other && !former &&
+        (bundle->membership.authority.node() != membership->authority.node() ||
+         !security::is_unapproved_copy(data_dir, {.configured_name = out.configured_name})))
       return wrong("bundle", "belongs to another node than " + out.database.data_dir);
     const auto until = [](const security::Membership& each) {
       return each.certificate.validity().until;
     };
-    if (!installed || until(bundle->membership) > until(*membership)) {
+    if (!former && (!installed || other || until(bundle->membership) > until(*membership))) {
       membership = bundle->membership;
       out.bundle = *std::move(bundle);
       out.bundle_file = bundle_file;
@@ -130,6 +138,7 @@ void read_node(config::Table& root, Role role, NodeConfig& out) {
   config::Table node = root.table("node");
   DatabaseOptions& options = out.database;
   options.data_dir = read_data_dir(node, role);
+  out.configured_name = node.text("name");
   const std::optional<security::Membership> membership = read_membership(node, role, out);
   const security::Member* member = membership ? &*membership->certificate.member() : nullptr;
   const auto certified = [&](const char* key, const std::string& value, const std::string& by) {
@@ -159,6 +168,10 @@ void read_node(config::Table& root, Role role, NodeConfig& out) {
   // The record of a delivery keeps the other gateways silent, so it needs the right to manage.
   if (role == Role::gateway && !member->may_manage() && root.has("channel"))
     root.add_error("channel", "needs a gateway that may manage; see docs/guides/manage.md");
+  // A device that has run must go on recording. It is a copy, or its status reports the difference.
+  const bool has_run = !security::read_board(options.data_dir).own.node.empty() ||
+                       (out.bundle && security::has_board(out.bundle_file));
+  if (role == Role::agent && has_run) options.name = member->name;
   certified("name", options.name, member->name);
   certified("fleet", options.fleet, member->fleet);
   std::vector<std::string> cells = security::cells_of(cell);

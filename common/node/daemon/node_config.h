@@ -17,6 +17,7 @@ namespace dunlin::daemon {
 struct NodeConfig {
   std::string file;  // path of the main configuration file; "" if a gateway has none
   DatabaseOptions database;
+  std::string configured_name;             // `name` of [node]; "" if it is not set
   std::optional<security::Bundle> bundle;  // credentials to install in the data directory
   std::string bundle_file;                 // path of the credentials bundle
   struct Files {

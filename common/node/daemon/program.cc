@@ -30,6 +30,7 @@
 #include "common/node/node.h"
 #include "common/query/inspect.h"
 #include "common/query/sql/statement.h"
+#include "common/security/board.h"
 #include "common/storage/file_version.h"
 #include "dunlin/tables.h"
 
@@ -110,6 +111,43 @@ sigset_t block_signals() {
   return set;
 }
 
+// Installs the bundle, and gives a copy of an agent its own key.
+Result<void> prepare_identity(const NodeConfig& config) {
+  const std::string& data_dir = config.database.data_dir;
+  const bool agent = config.database.role == Role::agent;
+  const security::BoardStart start{.configured_name = config.configured_name,
+                                   .name = config.database.name,
+                                   .bundle = config.bundle ? &*config.bundle : nullptr};
+  std::error_code ignored;  // opening the database reports it
+  if (agent) std::filesystem::create_directories(data_dir, ignored);
+  if (config.bundle) {
+    if (agent) DUNLIN_TRY(security::restore_board(data_dir, config.bundle_file));
+    Result<void> installed = security::install(*config.bundle, data_dir);
+    if (agent && !installed.ok() && installed.error().code == Errc::exists) {
+      DUNLIN_TRY(security::recognise_copy(data_dir, start));
+      installed = security::install(*config.bundle, data_dir);
+    }
+    DUNLIN_TRY(installed);
+    log::info("bundle_installed", {{"data_dir", data_dir}});
+  }
+  if (agent) DUNLIN_TRY(security::recognise_copy(data_dir, start));
+  return {};
+}
+
+// Reports a configured name that the certificate overrides. The approval of a copy names it anew,
+// so the name on its card may differ.
+void check_name(const NodeConfig& config, ProblemList& problems) {
+  if (config.configured_name.empty() || config.configured_name == config.database.name) return;
+  const security::Board board = security::read_board(config.database.data_dir);
+  if (board.waits) return;
+  problems.set("name",
+               {board.formers.empty() ? Problem::Severity::warning : Problem::Severity::notice,
+                "name_ignored",
+                "The configured name " + foreign_text(config.configured_name) +
+                    " has no effect, because the certificate says " + config.database.name + ".",
+                "Correct or remove `name` on the device."});
+}
+
 // Runs the program until it finishes or a signal stops it. On SIGHUP, returns with the reloaded
 // configuration in `next`; if that configuration is invalid, keeps running instead.
 int run_once(const Program& program, const std::string& path, const Loaded& loaded,
@@ -120,11 +158,8 @@ int run_once(const Program& program, const std::string& path, const Loaded& load
   config.reload_refused = reload_refused.get_token();
   const Result<void> readable = storage::refuse_older_data(config.database.data_dir);
   if (!readable.ok()) return fail_to_start(readable.error());
-  if (config.bundle) {
-    const Result<void> installed = security::install(*config.bundle, config.database.data_dir);
-    if (!installed.ok()) return fail_to_start(installed.error());
-    log::info("bundle_installed", {{"data_dir", config.database.data_dir}});
-  }
+  if (const Result<void> ready = prepare_identity(config); !ready.ok())
+    return fail_to_start(ready.error());
   std::stop_source stop;
   const ServiceManager manager = ServiceManager::from_environment();
   std::thread waiter([&] {
@@ -184,6 +219,10 @@ int fail(const Error& error, int code = kFailure) {
   return code;
 }
 
+void print_escaped(const std::string& line) {
+  std::puts(query::printable(line).c_str());
+}
+
 // The command `check`.
 int check_start(const Program& program, const std::string& path) {
   const std::optional<Loaded> loaded = load(program, path);
@@ -214,9 +253,7 @@ class TestCommand {
     const std::optional<Loaded> loaded = load(program, path);
     if (!loaded) return kUsage;
     signal(SIGPIPE, SIG_IGN);
-    const Result<bool> works = program.test(loaded->config, options_, [](const std::string& line) {
-      std::puts(query::printable(line).c_str());
-    });
+    const Result<bool> works = program.test(loaded->config, options_, print_escaped);
     if (!works.ok()) return fail(works.error(), kUsage);
     return *works ? kOk : kFailure;
   }
@@ -319,6 +356,7 @@ void serve_until(const std::stop_token& stop, node::NodeView& node, const NodeCo
                             "former one. It would not start again.",
                             "Run `dunlin doctor` on the node, correct the errors, and reload."});
   });
+  check_name(config, problems);
   Renewal renewal(config, node);
   const std::size_t renewing = chores.size();
   chores.push_back({{}, [&] { chores[renewing].every = renewal.work(); }});
@@ -379,6 +417,12 @@ int run_program(const Program& program, int argc, char** argv) {
       "test",
       "Run the inputs once, or feed them a message, and print the readings. Stores nothing");
   TestCommand test(*test_command);
+  CLI::App* attach_command =
+      with_config("attach", "Load the kernel's drivers for sensors such as a bme280. Needs root");
+  std::string boot;
+  attach_command
+      ->add_option("--boot", boot, "Boot partition of an image; exit code 10 asks for a reboot")
+      ->check(CLI::ExistingDirectory);
   CLI::App* health_command =
       with_config("healthcheck", "Check that the running program answers and can store readings");
   CLI::App* inspect_command = with_config("inspect", "Show the logs in the database");
@@ -403,6 +447,7 @@ int run_program(const Program& program, int argc, char** argv) {
     std::puts(version.c_str());
     return kOk;
   }
+  if (attach_command->parsed()) security::publish_board_serial();
   // Docker reserves the exit code 2 of a health check.
   const int unusable = health_command->parsed() ? kFailure : kUsage;
   const Result<std::string> found = find_config(program.role, path);
@@ -411,6 +456,7 @@ int run_program(const Program& program, int argc, char** argv) {
   path = *found;
   if (check_command->parsed()) return check_start(program, path);
   if (test_command->parsed()) return test.run(program, path);
+  if (attach_command->parsed()) return program.attach({path, boot}, print_escaped);
   if (run_command->parsed() || app.get_subcommands().empty()) {
     const int code = run(program, path);
     return code == Program::kRestart ? restart(argv) : code;

@@ -3,11 +3,14 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <utility>
 
 #include "common/base/backoff.h"
 #include "common/base/wall_clock.h"
+#include "common/security/board.h"
+#include "common/security/private_file.h"
 
 namespace dunlin::daemon {
 
@@ -48,15 +51,24 @@ Renewal::Renewal(const NodeConfig& config, node::NodeView& node)
     : data_dir_(config.database.data_dir),
       has_budget_(config.database.link.budget_bytes > 0),
       node_(node),
+      waits_(std::ranges::count(node.problems().all(), "device_copied", &Problem::code) > 0 &&
+             !config.member_files.key.empty()),
       until_(renewable_until(data_dir_)),
       routine_at_(steady_now()),
       urgent_at_(routine_at_) {
   // Most devices without a clock learn the time soon, and then need not ask.
   if (utc_now() <= kEarliestPlausibleUtc) routine_at_ += std::chrono::minutes(15);
+  if (waits_) report_wait("");
 }
 
 Duration Renewal::work() {
-  if (until_ == 0) return kRenewalDay;
+  if (waits_ && !child_ && !security::read_board(data_dir_).waits) {
+    waits_ = false;
+    log::info("copy_approved");
+    ::kill(::getpid(), SIGHUP);
+    return kRenewalDay;
+  }
+  if (until_ == 0 && !waits_) return kRenewalDay;
   if (child_) {
     std::optional<std::string> failure = child_->ended();
     if (!failure) return kRenewalPoll;
@@ -65,17 +77,18 @@ Duration Renewal::work() {
     if (!failure->empty() && size > 1) failure->assign(text, text + size - 1);
     child_.reset();
     finish(*failure);
+    if (waits_) return {};
   }
   node::BrokerState broker = node_.broker();
   const std::uint64_t refusals = broker.failures[std::string(to_string(Errc::untrusted))];
   if (broker.connected) refusals_ = refusals;
   // If the authority is content with a certificate that seems expired, our clock is ahead.
   const bool confirmed = urgent_pause_.count() > 0 && logged_.empty();
-  const bool urgent = (until_ < utc_now() && !confirmed) || refusals > refusals_;
+  const bool urgent = waits_ || (until_ < utc_now() && !confirmed) || refusals > refusals_;
   if (!urgent && !is_renewal_due(until_, utc_now())) return kRenewalIdle;
   const Duration left = (urgent ? urgent_at_ : routine_at_) - steady_now();
   if (left.count() > 0) return std::min(left, kRenewalIdle);
-  if (broker.resting) return kRenewalPoll;  // the modem may be off
+  if (broker.resting && !waits_) return kRenewalPoll;  // the modem may be off
   refusals_ = refusals;
   Result<ChildProgram> started =
       ChildProgram::start({sibling_program("dunlin"), "renew", "--now", "--data-dir", data_dir_});
@@ -87,11 +100,28 @@ Duration Renewal::work() {
   return kRenewalPoll;
 }
 
+void Renewal::report_wait(const std::string& reason) {
+  const std::string cause =
+      "This device runs on a copy of the data of " + security::read_board(data_dir_).original.name +
+      ". It records, but sends nothing until it is approved." +
+      (reason.empty() ? "" : " Its last request ended with " + foreign_text(reason, 300) + ".");
+  const std::string advice =
+      "Run `dunlin device approve` on the server, or give the device a new token or bundle.";
+  if (!reason.empty()) log::warn("copy_not_approved", {{"reason", reason}});
+  node_.problems().set("copy", {Problem::Severity::critical, "device_copied", cause, advice});
+  (void)security::write_private_file(security::waiting_file(data_dir_),
+                                     cause + " " + advice + "\n");
+}
+
 void Renewal::finish(const std::string& failure) {
   const Backoff urgent{std::chrono::seconds(2),
                        has_budget_ ? kRenewalDay : std::chrono::minutes(1)};
   urgent_pause_ = urgent.after(urgent_pause_);
   urgent_at_ = steady_now() + jittered(urgent_pause_);
+  if (waits_) {
+    if (!failure.empty() && std::exchange(logged_, failure) != failure) report_wait(failure);
+    return;
+  }
   const bool soon = !failure.empty() && !has_budget_;
   routine_at_ = steady_now() + jittered(soon ? std::chrono::hours(1) : kRenewalDay);
   if (const UtcMicros until = renewable_until(data_dir_); until > until_) {

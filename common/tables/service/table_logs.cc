@@ -1,16 +1,18 @@
 #include "common/tables/service/table_logs.h"
 
 #include "common/base/data_files.h"
-#include "common/security/bundle.h"
+#include "common/security/board.h"
 
 namespace dunlin::table {
 
 namespace {
 
 std::optional<Role> role_in_fleet(const std::optional<security::Membership>& own,
-                                  const NodeId& node, ByteView stored) {
+                                  const security::Board& board, const NodeId& node,
+                                  ByteView stored) {
   // In a fleet without certificates, every node may define tables and write to them.
   if (!own) return Role::fleet_operator;
+  if (board.waits && node.to_string() == board.own.node) return Role::agent;
   const Result<security::Certificate> certificate = security::Certificate::from_der(
       node == own->certificate.node() ? ByteView(own->certificate.der()) : stored);
   if (!certificate.ok() || !certificate->member()) return std::nullopt;
@@ -29,7 +31,7 @@ Result<TableLogs> TableLogs::open(const std::string& data_dir,
   if (!role_of) {
     DUNLIN_ASSIGN(std::optional<security::Membership> own, security::load_membership(data_dir));
     logs.open_fleet = !own;
-    role_of = std::bind_front(role_in_fleet, std::move(own));
+    role_of = std::bind_front(role_in_fleet, std::move(own), security::read_board(data_dir));
   }
   logs.limits_ = limits;
   logs.role_of_ = std::move(role_of);
