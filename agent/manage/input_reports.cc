@@ -1,6 +1,7 @@
 #include "agent/manage/input_reports.h"
 
 #include <algorithm>
+#include <cstdio>
 
 #include "common/base/files.h"
 #include "common/base/telemetry/log.h"
@@ -64,6 +65,8 @@ void InputReports::follow_epoch() {
   reported_.reset();
   const Result<std::string> stored = read_small_file(device_.file(kInputsFile));
   if (stored.ok() && stored->starts_with(epoch_)) reported_ = fleet::inputs_from(*stored);
+  // An image shows this file in status.txt, so an outdated one must go.
+  if (stored.ok() && !reported_) std::remove(device_.file(kInputsFile).c_str());
 }
 
 void InputReports::check() {

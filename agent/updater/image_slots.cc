@@ -5,7 +5,6 @@
 
 #include "common/base/files.h"
 #include "common/security/bundle.h"
-#include "common/security/token.h"
 
 namespace dunlin::updater {
 
@@ -76,11 +75,7 @@ Result<NodeId> ImageSlots::authority() const {
     const auto pinned = NodeId::from_string(text->substr(kPinned.size(), 2 * sizeof(NodeId)));
     if (pinned.ok()) return pinned;
   }
-  const Result<std::string> line = first_line(boot("token"));
-  if (!line.ok())
-    return {Errc::untrusted, "the boot partition names no fleet; put the device's bundle there"};
-  DUNLIN_ASSIGN(const security::Token token, security::read_token(*line));
-  return token.authority;
+  return {Errc::untrusted, "the boot partition names no fleet; write a token into dunlin.txt"};
 }
 
 Result<update::MappedFile> ImageSlots::read(const std::string& name) const {

@@ -2,6 +2,7 @@
 
 #include <cstdio>
 
+#include "cli/commands/card.h"
 #include "cli/commands/help.h"
 #include "common/base/files.h"
 #include "common/base/version.h"
@@ -83,6 +84,10 @@ std::unique_ptr<CLI::App> make_parser(Command& chosen) {
 }
 
 int run_dunlin(std::vector<std::string> arguments) {
+  if (!arguments.empty() && arguments[0] == "__card") {
+    const Result<int> code = run_card_command({arguments.begin() + 1, arguments.end()});
+    return code.ok() ? *code : print_error(code.error());
+  }
   Command chosen;
   const std::unique_ptr<CLI::App> app = make_parser(chosen);
   if (!arguments.empty() && arguments[0] == "__complete") {

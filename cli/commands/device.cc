@@ -42,8 +42,6 @@ struct DeviceOptions {
   std::string out;
   std::string key_file;  // the key that the node has already
   std::string file;      // the certificate or bundle to renew
-  std::string wifi_network;
-  std::string wifi_passphrase_file;
   TargetOptions gateway;
   bool invalidate_all = false;
   bool manages = false;
@@ -292,10 +290,6 @@ Result<void> name_unserved_cells(Fleet& fleet, const std::vector<security::Membe
 Result<std::vector<security::Certificate>> write_bundles(
     Fleet& fleet, const DeviceOptions& args, const std::vector<security::Member>& members,
     const std::string& out) {
-  std::optional<security::Wifi> wifi;
-  if (!args.wifi_network.empty()) {
-    DUNLIN_ASSIGN(wifi, security::read_wifi(args.wifi_network, args.wifi_passphrase_file));
-  }
   if (!args.list.empty()) {
     for (const security::Member& member : members) {
       if (const Result<void> free = fleet.check_free(member, {}); !free.ok())
@@ -308,7 +302,6 @@ Result<std::vector<security::Certificate>> write_bundles(
   for (const security::Member& member : members) {
     DUNLIN_ASSIGN(security::Bundle bundle,
                   fleet.make_bundle(member, utc_now(), args.days, args.hosts, args.key_file));
-    bundle.wifi = wifi;
     const std::string path = args.list.empty() ? out : out + "/" + member.name + ".bundle";
     DUNLIN_TRY(security::write_private_file(path, write_bundle(bundle)));
     give_to_caller(path);
@@ -591,6 +584,84 @@ Result<int> readmit(const DeviceOptions& args) {
   return readmit_at(gateway_for(args), args);
 }
 
+struct ApproveArguments {
+  std::string copy, name;
+  bool is_new = false, replaces = false, dismisses = false, yes = false;
+};
+
+// Finds a waiting copy by its id, its suggested name, or the name of its original.
+Result<nlohmann::json> find_waiting_copy(const NodeArguments& args, const std::string& word) {
+  DUNLIN_ASSIGN(nlohmann::json list, call_gateway(args, "GET", "/v1/refusals"));
+  Namesakes found;
+  nlohmann::json copy;
+  for (const nlohmann::json& each : list["refusals"]) {
+    if (!each.contains("original") ||
+        (text_of(each, "node") != word && text_of(each, "name") != word &&
+         text_of(each.at("original"), "name") != word))
+      continue;
+    found.emplace(text_of(each, "node"), text_of(each, "detail"));
+    copy = each;
+  }
+  if (found.size() == 1) return copy;
+  if (!found.empty()) return ambiguous_name(word, found);
+  DUNLIN_ASSIGN(const nlohmann::json joining, call_gateway(args, "GET", "/v1/joining"));
+  if (joining.value("enrols", false))
+    return {Errc::not_found, "no such copy waits for approval: " + word + "; see `dunlin status`"};
+  return {Errc::not_found,
+          "copies ask only the gateway of `dunlin server`. In a fleet with bundles, give the copy "
+          "one with `dunlin device add`. Without certificates, it joins by itself. `dunlin device "
+          "replace` then makes it a replacement"};
+}
+
+Result<int> approve_copy(const NodeArguments& args, const ApproveArguments& given) {
+  DUNLIN_ASSIGN(const nlohmann::json copy, find_waiting_copy(args, given.copy));
+  if (!given.is_new && !given.replaces && !given.dismisses)
+    return {Errc::invalid_argument, "say what the copy is with --new, --replacement or --dismiss"};
+  const std::string name = given.name.empty() ? text_of(copy, "name") : given.name;
+  nlohmann::json body{{"node", text_of(copy, "node")},
+                      {"as", given.is_new     ? "new"
+                             : given.replaces ? "replacement"
+                                              : "dismissed"},
+                      {"confirm", given.yes}};
+  if (given.is_new) body["name"] = name;
+  DUNLIN_ASSIGN(const auto gateway, open_node(args.node));
+  auto done = gateway->send({"POST", "/v1/members/approve", body.dump()});
+  if (!done.ok() && done.error().reason == "needs_confirmation") {
+    std::fprintf(stderr, "%s\n", query::printable(done.error().context).c_str());
+    DUNLIN_ASSIGN(const bool sure, confirms("Approve the copy anyway?"));
+    if (!sure) return kFailure;
+    body["confirm"] = true;
+    done = gateway->send({"POST", "/v1/members/approve", body.dump()});
+  }
+  if (!done.ok()) return done.error();
+  const std::string outcome =
+      given.is_new     ? " joins as " + name + " at its next attempt."
+      : given.replaces ? " continues that device from its next attempt on. The old key is revoked."
+                       : " is dismissed. A join token still lets it in.";
+  std::puts(
+      query::printable("The copy of " + text_of(copy.at("original"), "name") + outcome).c_str());
+  return kOk;
+}
+
+void add_approve_command(CLI::App& device, Command& chosen) {
+  const auto given = std::make_shared<ApproveArguments>();
+  const NodeCommand approve(
+      device, chosen, "approve", "Let in a board that has a copied or moved card",
+      [given](const NodeArguments& args) { return approve_copy(args, *given); }, Needs::gateway);
+  CLI::App& app = *approve.app;
+  app.add_option("copy", given->copy, "Name or id of the copy, or name of its original")
+      ->required();
+  app.add_flag("--new", given->is_new, "Make it a device of its own");
+  app.add_option("--name", given->name, "Name of that device (default: as in `dunlin status`)")
+      ->needs("--new");
+  app.add_flag("--replacement", given->replaces,
+               "Let it continue the original, and revoke the old key")
+      ->excludes("--new");
+  app.add_flag("--dismiss", given->dismisses, "Keep it out, and stop listing it")
+      ->excludes("--new", "--replacement");
+  app.add_flag("--yes", given->yes, "Do not ask if the original is online or revoked");
+}
+
 // Lets a command go through a gateway if the user has no fleet's folder.
 void add_gateway_route(CLI::App& command, Command& chosen,
                        const std::shared_ptr<DeviceOptions>& args,
@@ -662,14 +733,6 @@ void add_device_commands(CLI::App& app, Command& chosen) {
                       "Host names and addresses of the gateway, for its HTTPS certificate");
   command->add_option("--days", args->days, "Days until its certificate expires (default: 825)")
       ->check(CLI::Range(1, 7300));
-  CLI::Option* network =
-      command->add_option("--wifi-network", args->wifi_network,
-                          "Wireless network to join (WPA2), for devices with a Dunlin image");
-  CLI::Option* passphrase =
-      command->add_option("--wifi-passphrase-file", args->wifi_passphrase_file,
-                          "File with the passphrase of that network");
-  network->needs(passphrase);
-  passphrase->needs(network);
   command->add_option("--out", args->out,
                       "File for the bundle (default: NAME.bundle), or folder for those of a list "
                       "(default: bundles)");
@@ -702,6 +765,7 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   command->add_option("name", args->name, "Name or node id of the device")->required();
   add_gateway_route(*command, chosen, args, readmit, readmit_through_gateway);
 
+  add_approve_command(*device, chosen);
   add_replace_command(*device, chosen);
 }
 

@@ -1,5 +1,5 @@
 dunlin_library(image COLD
   SOURCES boot_slot.cc build.cc command.cc disk.cc emulator.cc files.cc inspect.cc manifest.cc
-    packages.cc profile.cc stage.cc write.cc
-  DEPS dunlin::config dunlin::daemon dunlin::inputs dunlin::security dunlin::updater
+    packages.cc profile.cc stage.cc
+  DEPS dunlin::card dunlin::config dunlin::daemon dunlin::inputs dunlin::security dunlin::updater
   PRIVATE_DEPS nlohmann_json::nlohmann_json)

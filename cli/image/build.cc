@@ -10,6 +10,7 @@
 #include <set>
 
 #include "agent/updater/boot_files.h"
+#include "cli/card/card_file.h"
 #include "cli/image/boot_slot.h"
 #include "cli/image/command.h"
 #include "cli/image/disk.h"
@@ -21,7 +22,6 @@
 #include "common/base/version.h"
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
-#include "common/security/token.h"
 
 namespace dunlin::image {
 
@@ -85,21 +85,12 @@ class Build {
  private:
   std::string base(const std::string& name) const { return options_.profiles + "/base/" + name; }
 
-  // Reads the credentials that tie the image to one device, if given: a bundle with key and
-  // certificate, or an enrolment token.
+  // Reads the bundle that ties the image to one device, if given.
   Result<void> read_own() {
     if (!options_.bundle.empty()) {
       DUNLIN_ASSIGN(bundle_, security::read_private_file(options_.bundle));
       DUNLIN_ASSIGN(const security::Bundle bundle, security::read_bundle(bundle_));
       owner_ = bundle.membership.certificate.node().to_string();
-    }
-    if (!options_.token.empty()) {
-      DUNLIN_ASSIGN(token_, read_file(options_.token));
-      DUNLIN_ASSIGN(const security::Token token,
-                    security::read_token(token_.substr(0, token_.find('\n'))));
-      if (token.role != "agent")
-        return {Errc::invalid_argument, "an image needs a token for devices, not for a gateway"};
-      owner_ = token.id;
     }
     return {};
   }
@@ -170,8 +161,8 @@ class Build {
     return slot.write(boot_);
   }
 
-  // Chooses the seed of the disk's UUIDs. It includes the programs' hashes and the device's node id
-  // or token id, so that disks with different images do not clash in one machine.
+  // Chooses the seed of the disk's UUIDs. It includes the programs' hashes and the device's node
+  // id, so that disks with different images do not clash in one machine.
   Result<void> choose_seed() {
     seed_ = profile_.name + " " + release_ + " " + std::to_string(manifest_.time) + " " + owner_;
     for (const char* each : kPrograms) {
@@ -262,9 +253,8 @@ class Build {
 
   Result<void> add_settings() {
     if (!bundle_.empty()) DUNLIN_TRY(write_file(boot_.path(kBundleFile), bundle_));
-    if (!token_.empty()) DUNLIN_TRY(write_file(boot_.path(kTokenFile), token_));
-    for (const std::string& each : options_.settings)
-      DUNLIN_TRY(copy_file(each, boot_.path("conf.d/" + fs::path(each).filename().string())));
+    DUNLIN_TRY(copy_file(options_.settings.empty() ? base(card::kCardFile) : options_.settings,
+                         boot_.path(card::kCardFile)));
     return boot_.set_times(manifest_.time);
   }
 
@@ -296,7 +286,7 @@ class Build {
     DUNLIN_TRY(make_fat(parts[0], boot_.folder(), {sizes.boot, serial(), manifest_.time}));
     DUNLIN_TRY(make_data(parts[2], layout.partitions[Layout::data].size));
     const std::string disk = work_.file("disk.img");
-    DUNLIN_TRY(make_disk(disk, layout, {recipe_.mbr, seed_}));
+    DUNLIN_TRY(make_disk(disk, layout, seed_));
     DUNLIN_TRY(copy_into(disk, layout.partitions[Layout::boot], parts[0]));
     DUNLIN_TRY(copy_into(disk, layout.partitions[Layout::root_a], parts[1]));
     DUNLIN_TRY(copy_into(disk, layout.partitions[Layout::data], parts[2]));
@@ -307,8 +297,9 @@ class Build {
     DUNLIN_TRY(write_file(file, ""));
     fs::resize_file(file, size);
     const std::string uuid = uuid_of(seed_ + " data");
-    DUNLIN_TRY(run({{"mke2fs", "-q", "-F", "-t", "ext4", "-L", "data", "-m", "0", "-U", uuid, "-E",
-                     "hash_seed=" + uuid, file},
+    // The file system keeps its ratio of inodes when it grows, and has to write all of them once.
+    DUNLIN_TRY(run({{"mke2fs", "-q", "-F", "-t", "ext4", "-L", "data", "-m", "0", "-i", "65536",
+                     "-U", uuid, "-E", "hash_seed=" + uuid, file},
                     environment()}));
     return {};
   }
@@ -321,11 +312,23 @@ class Build {
   Stage root_, initrd_, boot_;
   std::optional<Modules> modules_;
   std::string release_;
-  std::string bundle_, token_;  // contents of the credential files; "" = none
-  std::string owner_;           // id of the node or token that the image is built for
+  std::string bundle_;  // content of the bundle; "" = none
+  std::string owner_;   // id of the node that the image is built for
   std::string seed_;
   Manifest manifest_;
 };
+
+// Checks the head of a dunlin.txt, and the syntax of the rest. Only the device can check more.
+Result<void> check_settings(const std::string& file) {
+  if (file.empty()) return {};
+  DUNLIN_ASSIGN(const std::string bytes, read_file(file));
+  const card::CardFile settings = card::parse_card(bytes);
+  if (!settings.mistakes.empty()) return {Errc::config, file + " as " + settings.mistakes.front()};
+  std::string toml;
+  for (const std::string& line : settings.toml) toml += line + "\n";
+  DUNLIN_TRY(config::parse_toml(toml, file));
+  return {};
+}
 
 // Inputs that find their sensors without settings.
 constexpr std::array kNeedNoSettings = {"hwmon", "iio", "thermal", "w1"};
@@ -335,8 +338,6 @@ constexpr std::array kNeedNoSettings = {"hwmon", "iio", "thermal", "w1"};
 Result<BuiltImage> build(const BuildOptions& options) {
   DUNLIN_TRY(check_name(options.out));
   DUNLIN_TRY(check_settings(options.settings));
-  if (!options.bundle.empty() && !options.token.empty())
-    return {Errc::invalid_argument, "use either --bundle or --token, not both"};
   DUNLIN_ASSIGN(Profile profile, load_profile(options.profiles, options.profile));
   DUNLIN_ASSIGN(Recipe recipe, load_recipe(options.profiles, options.profile));
   DUNLIN_ASSIGN(Packages packages, Packages::unpack({profile.architecture, recipe.components,
@@ -365,21 +366,6 @@ std::string agent_settings(const Profile& profile) {
     if (std::string_view(type) == "thermal" && has("hwmon")) text += "hwmon = false\n";
   }
   return text;
-}
-
-Result<void> check_settings(const std::vector<std::string>& files) {
-  std::set<std::string> names;
-  for (const std::string& file : files) {
-    std::string name = std::filesystem::path(file).filename().string();
-    if (name.starts_with('.') || !name.ends_with(".toml"))
-      return {Errc::invalid_argument,
-              file + ": rename this file to NAME.toml, because the agent ignores others"};
-    if (!names.insert(lower(name)).second)
-      return {Errc::invalid_argument, file + ": another settings file has the same name"};
-    DUNLIN_ASSIGN(const std::string text, read_file(file));
-    DUNLIN_TRY(config::parse_toml(text, file));
-  }
-  return {};
 }
 
 }  // namespace dunlin::image

@@ -3,6 +3,8 @@
 #include <filesystem>
 
 #include "agent/updater/boot_files.h"
+#include "cli/card/card.h"
+#include "cli/card/card_file.h"
 #include "cli/image/build.h"
 #include "cli/image/command.h"
 #include "cli/image/disk.h"
@@ -122,10 +124,11 @@ Result<Inspected> inspect_disk(const std::string& disk, const std::string& boot)
     const auto& member = certificate.member();
     inspected.owner = {member->name, member->cell, member->fleet, certificate.node().to_string()};
   }
-  inspected.token = fs::exists(boot + "/" + kTokenFile);
-  if (fs::is_directory(boot + "/conf.d"))
-    for (const auto& each : fs::directory_iterator(boot + "/conf.d"))
-      inspected.settings.push_back(each.path().filename().string());
+  const Result<std::string> settings = read_file(boot + "/" + card::kCardFile);
+  const Result<std::string> secrets = read_file(boot + "/" + card::kSecretsFile);
+  const std::string token = card::parse_card(settings.ok() ? *settings : "").token.value;
+  inspected.token = (!token.empty() && token != card::kSaved) ||
+                    (secrets.ok() && secrets->find("\ntoken ") != std::string::npos);
   return inspected;
 }
 

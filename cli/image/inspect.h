@@ -23,9 +23,8 @@ struct Inspected {
   struct Owner {
     std::string name, cell, fleet, node;
   };
-  std::optional<Owner> owner;         // the device whose credentials are on the boot partition
-  bool token = false;                 // the boot partition has an enrolment token
-  std::vector<std::string> settings;  // file names in conf.d
+  std::optional<Owner> owner;  // the device whose credentials are on the boot partition
+  bool token = false;          // the boot partition has an enrolment token
 };
 
 // Returns `malformed` when the file is not a Dunlin image. The result never contains secrets.

@@ -12,8 +12,7 @@ namespace dunlin::security {
 
 namespace {
 
-constexpr std::string_view kBroker = "broker: ", kGateway = "gateway: ",
-                           kWifiNetwork = "wifi-network: ", kWifiKey = "wifi-key: ";
+constexpr std::string_view kBroker = "broker: ", kGateway = "gateway: ";
 
 // Returns all PEM blocks of one kind, including their BEGIN and END lines.
 std::vector<std::string> blocks(std::string_view text, const std::string& kind) {
@@ -61,17 +60,6 @@ Result<void> belong_together(const Membership& membership) {
   return verify(membership.certificate, membership.authority, std::nullopt);
 }
 
-Result<std::optional<Wifi>> read_wifi(std::string_view text) {
-  Wifi wifi{header(text, kWifiNetwork), header(text, kWifiKey)};
-  if (wifi.network.empty() && wifi.key.empty()) return std::optional<Wifi>();
-  DUNLIN_ASSIGN(const Bytes network, from_hex(wifi.network));
-  DUNLIN_ASSIGN(const Bytes key, from_hex(wifi.key));
-  if (network.empty() || network.size() > 32 || key.size() != 32)
-    return {Errc::malformed,
-            "a wireless network needs a name of 1 to 32 bytes and a key of 32 bytes"};
-  return std::optional(std::move(wifi));
-}
-
 Error at(const std::string& path, const Error& error) {
   return {error.code, path + ": " + error.context};
 }
@@ -100,8 +88,6 @@ std::string write_bundle(const Bundle& bundle) {
   const Membership& membership = bundle.membership;
   return "# A member of the fleet " + membership.authority.common_name() +
          " and its private key: for that device alone.\n" + write_addresses(membership.addresses) +
-         (bundle.wifi ? line(kWifiNetwork, bundle.wifi->network) + line(kWifiKey, bundle.wifi->key)
-                      : "") +
          membership.certificate.to_pem() + membership.authority.to_pem() + bundle.key_pem;
 }
 
@@ -114,7 +100,6 @@ Result<Bundle> read_bundle(std::string_view text) {
   DUNLIN_ASSIGN(Certificate authority, Certificate::from_pem(certificates[1]));
   DUNLIN_ASSIGN(const std::unique_ptr<NodeKey> key, NodeKey::from_pem(keys[0]));
   Bundle bundle{{std::move(certificate), std::move(authority), read_addresses(text)}, keys[0]};
-  DUNLIN_ASSIGN(bundle.wifi, read_wifi(text));
   DUNLIN_TRY(belong_together(bundle.membership));
   if (key->public_key() != bundle.membership.certificate.public_key())
     return {Errc::untrusted, "the certificate belongs to another key"};

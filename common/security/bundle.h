@@ -27,18 +27,9 @@ struct Membership {
   Addresses addresses;
 };
 
-// A device's Wi-Fi credentials. A bundle stores the network's name and key, in hex, as the lines
-// `wifi-network:` and `wifi-key:`, for the program that sets up the device's network.
-struct Wifi {
-  std::string network;  // 1 to 32 bytes
-  std::string key;      // 32 bytes, derived from the passphrase (WPA2-PSK); a secret
-  bool operator==(const Wifi&) const = default;
-};
-
 struct Bundle {
   Membership membership;
   std::string key_pem;  // the member's private key; keep it secret
-  std::optional<Wifi> wifi = {};
 };
 
 std::string write_bundle(const Bundle& bundle);

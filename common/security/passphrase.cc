@@ -6,8 +6,8 @@
 #include <openssl/pkcs12.h>
 #include <openssl/x509.h>
 #include <algorithm>
-#include <fstream>
 
+#include "common/base/check.h"
 #include "common/base/owned.h"
 #include "dunlin/bytes.h"
 
@@ -44,7 +44,6 @@ int no_passphrase(char*, int, int, void*) {
 }
 
 constexpr int kWifiRounds = 4096;
-constexpr std::size_t kNetworkMax = 32, kPassphraseMin = 8, kPassphraseMax = 63, kKey = 32;
 
 }  // namespace
 
@@ -92,27 +91,13 @@ Result<std::string> unlock_key(std::string_view locked_pem, std::string_view pas
   return text_of(out);
 }
 
-Result<Wifi> make_wifi(const std::string& network, const std::string& passphrase) {
-  if (network.empty() || network.size() > kNetworkMax)
-    return {Errc::invalid_argument, "the name of a wireless network must have 1 to 32 bytes"};
-  const auto printable = [](char each) { return each >= ' ' && each <= '~'; };
-  if (passphrase.size() < kPassphraseMin || passphrase.size() > kPassphraseMax ||
-      !std::all_of(passphrase.begin(), passphrase.end(), printable))
-    return {Errc::invalid_argument,
-            "the wireless passphrase must have 8 to 63 printable ASCII characters"};
-  Bytes key(kKey);
-  if (PKCS5_PBKDF2_HMAC_SHA1(passphrase.data(), int(passphrase.size()),
-                             reinterpret_cast<const unsigned char*>(network.data()),
-                             int(network.size()), kWifiRounds, int(key.size()), key.data()) != 1)
-    return {Errc::unsupported, "OpenSSL cannot derive a key from the passphrase"};
-  return Wifi{to_hex(as_bytes(network)), to_hex(key)};
-}
-
-Result<Wifi> read_wifi(const std::string& network, const std::string& passphrase_file) {
-  std::string passphrase;
-  if (!std::getline(std::ifstream(passphrase_file), passphrase))
-    return {Errc::not_found, "cannot read a passphrase from " + passphrase_file};
-  return make_wifi(network, passphrase);
+std::string wifi_key(const std::string& network, std::string_view passphrase) {
+  Bytes key(32);
+  DUNLIN_CHECK(PKCS5_PBKDF2_HMAC_SHA1(passphrase.data(), int(passphrase.size()),
+                                      reinterpret_cast<const unsigned char*>(network.data()),
+                                      int(network.size()), kWifiRounds, int(key.size()),
+                                      key.data()) == 1);
+  return to_hex(key);
 }
 
 }  // namespace dunlin::security

@@ -17,10 +17,7 @@ bool is_locked(std::string_view pem);
 // passphrase, `malformed` when the text is not a locked key.
 Result<std::string> unlock_key(std::string_view locked_pem, std::string_view passphrase);
 
-// Returns a wireless network with its WPA2 key, which is derived from the passphrase (IEEE 802.11,
-// annex J.4). The file has the passphrase in its first line. Returns `invalid_argument` for an
-// invalid name or passphrase.
-Result<Wifi> read_wifi(const std::string& network, const std::string& passphrase_file);
-Result<Wifi> make_wifi(const std::string& network, const std::string& passphrase);
+// Returns the WPA2 key of a wireless network in hex (IEEE 802.11, annex J.4).
+std::string wifi_key(const std::string& network, std::string_view passphrase);
 
 }  // namespace dunlin::security

@@ -74,7 +74,7 @@ Result<std::unique_ptr<Device>> Device::make(const Options& options) {
   build.bundle = options.bundle;
   build.out = device->folder_.file("device.img");
   if (!options.settings.empty())
-    build.settings = {device->folder_.write("measured.toml", options.settings)};
+    build.settings = device->folder_.write("dunlin.txt", options.settings);
   DUNLIN_TRY(image::build(build));
   return device;
 }

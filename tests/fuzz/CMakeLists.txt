@@ -16,6 +16,7 @@ set(light_store ${PROJECT_SOURCE_DIR}/tests/simulation/store/memory_medium.cc)
 
 dunlin_fuzz(answer DEPS dunlin::authority)
 dunlin_fuzz(bundle DEPS dunlin::security)
+dunlin_fuzz(card DEPS dunlin::card)
 dunlin_fuzz(certificate DEPS dunlin::security OpenSSL::Crypto)
 dunlin_fuzz(change DEPS dunlin::table)
 dunlin_fuzz(columns DEPS dunlin::codec)

@@ -137,6 +137,7 @@ void write_seeds() {
         "line_protocol", "posted", "rule", "sensor", "steps", "time", "topic", "write"}) {
     write_text(target, source / "tests/fuzz/seeds" / (std::string(target) + ".txt"));
   }
+  write_text("card", source / "firmware-profiles/base/dunlin.txt");
   write_text("config", source / "agent/packaging/agent.example.toml");
   write_text("config", source / "gateway/packaging/gateway.example.toml");
   write_text("config", source / "tests/fuzz/seeds/config.txt");

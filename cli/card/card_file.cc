@@ -1,0 +1,212 @@
+#include "cli/card/card_file.h"
+
+#include <algorithm>
+
+#include "cli/authority/join_tokens.h"
+#include "common/base/config/tree.h"
+#include "common/base/text.h"
+#include "common/base/utf8.h"
+#include "common/node/transport/mqtt/proxy.h"
+#include "common/security/token.h"
+
+namespace dunlin::card {
+
+namespace {
+
+constexpr std::string_view kUtf8Mark = "\xef\xbb\xbf";
+
+void append_utf8(std::string& text, unsigned code) {
+  constexpr unsigned kLead[] = {0, 0xc0, 0xe0, 0xf0};
+  int more = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
+  text += static_cast<char>(kLead[more] | code >> (6 * more));
+  while (more-- > 0) text += static_cast<char>(0x80 | (code >> (6 * more) & 0x3f));
+}
+
+std::string from_utf16(std::string_view bytes, bool big_endian) {
+  const auto unit = [&](std::size_t at) -> unsigned {
+    if (at + 1 >= bytes.size()) return 0;
+    return static_cast<unsigned char>(bytes[at + !big_endian]) * 256U +
+           static_cast<unsigned char>(bytes[at + big_endian]);
+  };
+  std::string text;
+  for (std::size_t at = 0; at + 1 < bytes.size(); at += 2) {
+    unsigned code = unit(at);
+    if ((code & 0xfc00) == 0xd800 && (unit(at + 2) & 0xfc00) == 0xdc00) {
+      at += 2;
+      code = 0x10000 + ((code & 0x3ff) << 10) + (unit(at) & 0x3ff);
+    }
+    append_utf8(text, code >= 0xd800 && code < 0xe000 ? 0xfffd : code);
+  }
+  return text;
+}
+
+std::string to_utf8(std::string_view bytes) {
+  if (bytes.starts_with("\xff\xfe")) return from_utf16(bytes, false);
+  if (bytes.starts_with("\xfe\xff")) return from_utf16(bytes, true);
+  if (const std::size_t zero = bytes.find('\0'); zero < 2) return from_utf16(bytes, zero == 0);
+  if (bytes.starts_with(kUtf8Mark)) bytes.remove_prefix(kUtf8Mark.size());
+  if (is_utf8(bytes)) return std::string(bytes);
+  constexpr std::u16string_view kWindows1252 = u"€?‚ƒ„…†‡ˆ‰Š‹Œ?Ž??‘’“”•–—˜™š›œ?žŸ";
+  std::string text;
+  for (const char each : bytes) {
+    const unsigned code = static_cast<unsigned char>(each);
+    append_utf8(text, code >= 0x80 && code < 0xa0 ? unsigned{kWindows1252[code - 0x80]} : code);
+  }
+  return text;
+}
+
+std::string replaced(std::string text, std::string_view from, std::string_view to) {
+  for (std::size_t at = 0; (at = text.find(from, at)) != text.npos; at += to.size())
+    text.replace(at, from.size(), to);
+  return text;
+}
+
+std::string trimmed(const std::string& text) {
+  const std::size_t first = text.find_first_not_of(" \t");
+  return first == text.npos ? "" : text.substr(first, text.find_last_not_of(" \t") + 1 - first);
+}
+
+// Removes the quotes around a value. An editor may have curled either of them.
+std::string unquoted(const std::string& text) {
+  const std::string plain = straight_quotes(text);
+  if (plain.size() < 2 || plain.front() != plain.back() || (plain[0] != '"' && plain[0] != '\''))
+    return text;
+  const std::size_t left = text.front() == plain[0] ? 1 : 3;
+  const std::size_t right = text.back() == plain[0] ? 1 : 3;
+  return text.substr(left, text.size() - left - right);
+}
+
+// Returns the word of a line that is a device's join token, or "".
+std::string token_in(const std::string& line) {
+  const std::string plain = straight_quotes(line);
+  const std::size_t at = lower(plain).find("agent.");
+  if (at == plain.npos) return "";
+  std::string word = plain.substr(at, plain.find_first_of(" \t\"'`", at) - at);
+  word[0] = 'a';  // TextEdit capitalises words
+  return security::read_token(word).ok() ? word : "";
+}
+
+// Normalises a value that is not empty. Returns its mistake, or "".
+std::string check_value(const std::string& key, std::string& value) {
+  if (key == "name") {
+    const Result<void> valid = cli::check_chosen_name(value);
+    return valid.ok() ? "" : valid.error().context;
+  }
+  if (key == "wifi_network") return value.size() <= 32 ? "" : "a Wi-Fi name has at most 32 bytes";
+  if (key == "wifi_country") {
+    value = lower(value) == "uk" ? "gb" : lower(value);
+    if (value.size() != 2 || value.find_first_not_of("abcdefghijklmnopqrstuvwxyz") != value.npos)
+      return "write the country as two letters, such as DE or US";
+    for (char& letter : value) letter = static_cast<char>(letter - 'a' + 'A');
+    return "";
+  }
+  if (value == kSaved) return "";
+  if (key == "proxy")
+    return Proxy::parse(value).ok() ? "" : "write the proxy as http://[USER:PASSWORD@]HOST:PORT";
+  if (key == "token") {
+    value = token_in(value);
+    return value.empty() ? "this is no token for a device; copy all of it into one line" : "";
+  }
+  value = straight_quotes(value);
+  const bool is_key = value.size() == 64 && from_hex(lower(value)).ok();
+  return is_key || (value.size() >= 8 && value.size() < 64)
+             ? ""
+             : "a Wi-Fi password has 8 to 63 characters";
+}
+
+CardFile::Setting* setting_of(CardFile& card, const std::string& key) {
+  if (key == "token") return &card.token;
+  if (key == "name") return &card.name;
+  if (key == "wifi_network") return &card.wifi_network;
+  if (key == "wifi_password") return &card.wifi_password;
+  if (key == "wifi_country") return &card.wifi_country;
+  return key == "proxy" ? &card.proxy : nullptr;
+}
+
+// Takes the latest line as one of the head. Returns whether it has a valid secret.
+bool take_setting(CardFile& card, const std::string& key, std::string value) {
+  const std::size_t line = card.toml.size();
+  const auto wrong = [&](const std::string& text) {
+    card.mistakes.push_back(mistake_at(line, text));
+    return false;
+  };
+  CardFile::Setting* const setting = setting_of(card, key);
+  if (setting == nullptr)
+    return wrong(
+        "write KEY = VALUE with the key token, name, wifi_network, wifi_password, wifi_country or "
+        "proxy; a sensor begins with the line [[input]]");
+  if (value.empty()) return false;
+  if (const std::string mistake = check_value(key, value); !mistake.empty()) {
+    *setting = {"", line, true};
+    return wrong(mistake);
+  }
+  if (value == kSaved && setting->line != 0) return false;
+  if (!setting->value.empty() && setting->value != kSaved)
+    wrong(key + " is also in line " + std::to_string(setting->line) + "; the later line counts");
+  *setting = {value, line};
+  return value != kSaved && (key == "token" || key == "wifi_password" ||
+                             (key == "proxy" && value.find('@') != value.npos));
+}
+
+}  // namespace
+
+std::string mistake_at(std::size_t line, const std::string& text) {
+  return std::string(kCardFile) + ", line " + std::to_string(line) + ": " + text;
+}
+
+std::string straight_quotes(std::string text) {
+  for (const char* const each : {"“", "”", "„"}) text = replaced(std::move(text), each, "\"");
+  for (const char* const each : {"‘", "’", "‚"}) text = replaced(std::move(text), each, "'");
+  return text;
+}
+
+std::vector<std::string> split_lines(std::string_view text) {
+  std::vector<std::string> lines;
+  while (!text.empty()) {
+    lines.emplace_back(text.substr(0, text.find_first_of("\r\n")));
+    text.remove_prefix(lines.back().size());
+    if (text.starts_with('\r')) text.remove_prefix(1);
+    if (text.starts_with('\n')) text.remove_prefix(1);
+  }
+  return lines;
+}
+
+CardFile parse_card(std::string_view bytes) {
+  CardFile card;
+  card.redacted = bytes;
+  if (bytes.starts_with("{\\rtf")) {
+    card.mistakes.push_back(mistake_at(1, "this is rich text; save the file as plain text"));
+    return card;
+  }
+  const std::string text = replaced(replaced(to_utf8(bytes), kUtf8Mark, ""), "\u00a0", " ");
+  std::string redacted(kUtf8Mark);
+  bool in_toml = false, has_secret = false;
+  for (std::string& line : split_lines(text)) {
+    card.toml.emplace_back();
+    const std::string bare = trimmed(line);
+    const std::size_t equals = bare.find('=');
+    std::string key = equals == bare.npos ? "" : lower(trimmed(bare.substr(0, equals)));
+    const bool has_token = (key.empty() || key == "token") && !token_in(bare).empty();
+    if (has_token) key = "token";
+    const std::string value = unquoted(trimmed(bare.substr(equals == bare.npos ? 0 : equals + 1)));
+    const bool comment = bare.empty() || bare.starts_with('#');
+    // People also append these lines, below the sensors.
+    const bool of_head = has_token || (setting_of(card, key) != nullptr &&
+                                       (key.starts_with("wifi_") || value == kSaved));
+    in_toml = in_toml || bare.starts_with('[');
+    if (in_toml && !of_head) {
+      const std::string plain = straight_quotes(line);
+      card.toml.back() = plain == line || config::parse_toml(line, "").ok() ? line : plain;
+    } else if (!comment && take_setting(card, key, value)) {
+      line = key + " = " + kSaved;
+      has_secret = true;
+    }
+    redacted += line + "\r\n";
+  }
+  if (!card.wifi_password.value.empty() && card.wifi_network.line == 0)
+    card.mistakes.push_back(mistake_at(card.wifi_password.line, "wifi_network is missing"));
+  if (has_secret) card.redacted = std::move(redacted);
+  return card;
+}
+
+}  // namespace dunlin::card

@@ -1,0 +1,114 @@
+#include "cli/commands/card.h"
+
+#include <poll.h>
+#include <pwd.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include <cstdio>
+#include <filesystem>
+
+#include "agent/agent_config.h"
+#include "cli/card/card.h"
+#include "cli/card/card_status.h"
+#include "common/base/check.h"
+#include "common/base/files.h"
+#include "common/base/wall_clock.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+// Takes the rights of the agent's user for a while, because that user could mislead root by links.
+class AsAgentUser {
+ public:
+  AsAgentUser() {
+    const passwd* const user = ::getpwnam("dunlin");
+    DUNLIN_CHECK(user != nullptr && ::setegid(user->pw_gid) == 0 && ::seteuid(user->pw_uid) == 0);
+  }
+  ~AsAgentUser() { DUNLIN_CHECK(::seteuid(0) == 0 && ::setegid(0) == 0); }
+};
+
+std::vector<std::string> errors_of_image_config() {
+  const AsAgentUser user;
+  const card::Folders folders;
+  auto document = config::Document::load({folders.run + "/agent.toml", {}});
+  if (!document.ok()) return {document.error().context};
+  (void)agent::read_agent_config(document->root());
+  if (daemon::read_node_config(document->root(), Role::agent).database.data_dir != folders.data)
+    document->root().table("node").add_error("data_dir", "cannot be changed in an image");
+  return document->errors();
+}
+
+// Asks wpa_supplicant through its control socket. Returns "" if it does not answer.
+std::string wifi_scan_results(const std::string& path) {
+  const FileDescriptor socket(::socket(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+  sockaddr_un address{AF_UNIX, {}};
+  path.copy(address.sun_path, sizeof address.sun_path - 1);
+  const auto* const to = reinterpret_cast<const sockaddr*>(&address);
+  constexpr std::string_view kRequest = "SCAN_RESULTS";
+  pollfd answer{socket.get(), POLLIN, 0};
+  // Binding without a path lets the kernel choose our address.
+  if (::bind(socket.get(), to, sizeof(sa_family_t)) != 0 ||
+      ::connect(socket.get(), to, sizeof address) != 0 ||
+      ::send(socket.get(), kRequest.data(), kRequest.size(), 0) < 0 || ::poll(&answer, 1, 3000) < 1)
+    return "";
+  char text[8192];
+  const ssize_t size = ::recv(socket.get(), text, sizeof text, 0);
+  return {text, size < 0 ? 0 : static_cast<std::size_t>(size)};
+}
+
+card::Facts facts_of_device(const card::Folders& folders) {
+  const auto content = [](const std::string& path) {
+    const Result<std::string> text = read_small_file(path);
+    return text.ok() ? *text : "";
+  };
+  card::Facts facts;
+  std::error_code ignored;
+  facts.has_token = !content(folders.run + "/token").empty();
+  facts.join_error = content(folders.run + "/join-error");
+  facts.routes = content("/proc/net/route");
+  facts.wifi_config = content(folders.run + "/wpa.conf");
+  for (const auto& each : std::filesystem::directory_iterator(folders.run + "/wpa", ignored)) {
+    facts.wifi_event += content(folders.run + "/wifi." + each.path().filename().string()) + "\n";
+    facts.wifi_scan += wifi_scan_results(each.path());
+  }
+  for (const char* const name : {"/mistakes", "/problems", "/unsaved", "/unattached"})
+    facts.problems += content(folders.run + name);
+  facts.clock_set = utc_text(utc_now()) > "2000";
+
+  const AsAgentUser user;
+  if (const auto stored = security::load_membership(folders.data); stored.ok() && *stored) {
+    facts.fleet = (*stored)->certificate.member()->fleet;
+    facts.name = (*stored)->certificate.member()->name;
+    if (std::filesystem::exists(folders.data + "/original.key", ignored))
+      facts.waiting = "This card is a copy of " + facts.name +
+                      ", and waits for a decision in the console.\n" +
+                      content(folders.data + "/waiting");
+  }
+  if (const auto health = daemon::ask_health(folders.data); health.ok()) facts.health = *health;
+  facts.inputs = content(folders.data + "/inputs");
+  return facts;
+}
+
+}  // namespace
+
+Result<int> run_card_command(const std::vector<std::string>& words) {
+  const card::Folders folders;
+  const Error usage{Errc::invalid_argument, "only the scripts of an image use this command"};
+  if (words.empty() || ::geteuid() != 0 || ::access((folders.run + "/slot").c_str(), F_OK) != 0)
+    return usage;
+  if (words[0] == "status") {
+    const card::CardStatus status = card::card_status(facts_of_device(folders));
+    std::fputs(status.text.c_str(), stdout);
+    return status.settled ? 0 : 1;
+  }
+  DUNLIN_TRY(words[0] == "read"           ? card::read_card(folders, errors_of_image_config)
+             : words[0] == "forget-token" ? card::forget_token(folders)
+             : words[0] == "wipe"         ? card::wipe_free_space(words.back())
+                                          : Result<void>(usage));
+  return 0;
+}
+
+}  // namespace dunlin::cli

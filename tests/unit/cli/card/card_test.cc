@@ -1,0 +1,221 @@
+#include "cli/card/card.h"
+
+#include <gmock/gmock.h>
+
+#include <filesystem>
+
+#include "agent/agent_config.h"
+#include "cli/card/card_file.h"
+#include "cli/card/card_status.h"
+#include "cli/image/command.h"
+#include "cli/image/files.h"
+#include "tests/support/temp_dir.h"
+
+namespace dunlin::card {
+namespace {
+
+using ::testing::AllOf;
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+using ::testing::Not;
+
+const std::string kToken = "agent." + std::string(32, 'a') + "." + std::string(16, 'b') + "." +
+                           std::string(32, 'c') + "@server:7443";
+const std::string kFilledIn = "token = " + kToken +
+                              "\nname = pond\nwifi_network = IEEE\nwifi_password = password\n"
+                              "wifi_country = de\nproxy = http://me:hush@proxy:3128\n";
+constexpr char kIeeeKey[] = "psk=f42c6fc52df0ebef9ebb4b90b38a5f902e83fe1b135a70e23aed762e9710a12e";
+
+TEST(CardText, ReadsTheEncodingsOfEditors) {
+  std::string little, big;
+  for (const char16_t unit : std::u16string_view(u"\ufeffwifi_network=Café €😀\r\nname=pond")) {
+    little += {static_cast<char>(unit), static_cast<char>(unit >> 8)};
+    big += {static_cast<char>(unit >> 8), static_cast<char>(unit)};
+  }
+  for (const std::string& bytes : std::vector<std::string>{
+           little, big, little.substr(2), big.substr(2), "\ufeffwifi_network=Café €😀\rname=pond",
+           "Wifi_network = “Café €😀”\n\tName\u00a0= \"pond”  \n"}) {
+    const CardFile file = parse_card(bytes);
+    EXPECT_EQ(file.wifi_network.value, "Café €😀");
+    EXPECT_EQ(file.name.value, "pond");
+    EXPECT_EQ(file.name.line, 2U);
+    EXPECT_EQ(file.redacted, bytes);
+  }
+  EXPECT_EQ(parse_card("wifi_network = \x93 Caf\xe9 \x80\x94").wifi_network.value, " Café €");
+  EXPECT_EQ(parse_card("wifi_password = a\\b#c\"d=’").wifi_password.value, "a\\b#c\"d='");
+  EXPECT_THAT(parse_card("name = a\n[[input]]\ntype = “host\"\nname = \"Bob’s\"").toml,
+              ElementsAre("", "[[input]]", "type = \"host\"", "name = \"Bob’s\""));
+}
+
+TEST(CardText, FindsAPastedToken) {
+  for (const char* const before : {"token = sudo dunlin join ", "token =\nsudo dunlin join ", "",
+                                   "token = (saved)", "token = (saved)\n[[input]]\ntoken="}) {
+    const CardFile file = parse_card(before + kToken);
+    EXPECT_EQ(file.token.value, kToken) << before;
+    EXPECT_THAT(file.mistakes, IsEmpty());
+    EXPECT_THAT(file.redacted, Not(HasSubstr("cccc")));
+    EXPECT_EQ(parse_card(file.redacted).toml, file.toml);
+  }
+}
+
+TEST(CardText, NamesTheLineOfAMistakeButNotItsText) {
+  for (const std::string line :
+       {"hush", "wifi_pasword = hush", "wifi_password = hush", "token = hush", "name = hush hush",
+        "wifi_country = hush", "proxy = ftp://a:hush@b"}) {
+    EXPECT_THAT(parse_card("#\n" + line).mistakes,
+                ElementsAre(AllOf(HasSubstr("line 2"), Not(HasSubstr("hush")))))
+        << line;
+  }
+  EXPECT_THAT(parse_card("{\\rtf1\\ansi").mistakes, ElementsAre(HasSubstr("plain text")));
+}
+
+class CardAtBoot : public ::testing::Test {
+ protected:
+  void start() {
+    std::filesystem::create_directories(run_.file("conf.d"));
+    const std::string file = run_.write("agent.toml", "[node]\ndata_dir = 'data'\n");
+    ASSERT_TRUE(read_card(folders_, [&]() -> std::vector<std::string> {
+                  auto document = config::Document::load({file, {}});
+                  if (!document.ok()) return {document.error().context};
+                  (void)agent::read_agent_config(document->root());
+                  (void)daemon::read_node_config(document->root(), Role::agent);
+                  return document->errors();
+                }).ok());
+  }
+  void start_with(const std::string& text) {
+    boot_.write(kCardFile, text);
+    start();
+  }
+  std::string result(const std::string& name) { return image::read_file(run_.file(name)).value(); }
+  std::string on_card(const std::string& name) {
+    return image::read_file(boot_.file(name)).value();
+  }
+  void expect_filled_in() {
+    EXPECT_EQ(result("token"), kToken);
+    EXPECT_EQ(result("proxy.env"), "https_proxy=http://me:hush@proxy:3128\n");
+    EXPECT_THAT(result("wpa.conf"), AllOf(HasSubstr(kIeeeKey), HasSubstr("country=DE")));
+  }
+
+  test::TempDir boot_, run_;
+  const Folders folders_{std::filesystem::path(boot_.file("x")).parent_path(),
+                         std::filesystem::path(run_.file("x")).parent_path(), ""};
+};
+
+TEST_F(CardAtBoot, MovesTheSecretsOnce) {
+  start_with(kFilledIn);
+  expect_filled_in();
+  EXPECT_THAT(result("conf.d/card_name.toml"), HasSubstr("pond"));
+  for (const char* const secret : {"cccc", "= password", "hush"})
+    EXPECT_THAT(on_card(kCardFile), Not(HasSubstr(secret)));
+  EXPECT_THAT(on_card(kSecretsFile), Not(HasSubstr("password")));
+  EXPECT_TRUE(std::filesystem::remove(boot_.file("wipe.pending")));
+  start();
+  expect_filled_in();
+  EXPECT_EQ(result("mistakes"), "");
+  EXPECT_FALSE(std::filesystem::exists(boot_.file("wipe.pending")));
+
+  std::filesystem::remove(boot_.file(kCardFile));
+  start();
+  expect_filled_in();
+  ASSERT_TRUE(forget_token(folders_).ok());
+  EXPECT_THAT(on_card(kSecretsFile), AllOf(Not(HasSubstr("cccc")), HasSubstr("f42c")));
+}
+
+TEST_F(CardAtBoot, TakesADownloadAndResumesAfterEachStep) {
+  boot_.write(kCardFile, "wifi_network = Old\nwifi_password = forgotten\n");
+  boot_.write("dunlin (1).txt.txt", kFilledIn);
+  boot_.write("._dunlin.txt", "of macOS");
+  // A folder in the way of a file stops the work at that step.
+  for (const char* const step :
+       {"wipe.pending", "device.secrets.new", "dunlin.txt.old.new", "dunlin.txt.new"}) {
+    std::filesystem::create_directory(boot_.file(step));
+    start();
+    expect_filled_in();
+    EXPECT_THAT(result("mistakes"), HasSubstr(step));
+    std::filesystem::remove(boot_.file(step));
+  }
+  start();
+  EXPECT_FALSE(std::filesystem::exists(boot_.file("dunlin (1).txt.txt")));
+  EXPECT_THAT(on_card("dunlin.txt.old"), AllOf(HasSubstr("Old"), Not(HasSubstr("forgotten"))));
+  boot_.write("dunlin - Copy.txt", "token =");
+  start();
+  expect_filled_in();
+  EXPECT_THAT(result("mistakes"), HasSubstr("Copy.txt is ignored"));
+}
+
+TEST_F(CardAtBoot, FollowsLaterEdits) {
+  start_with(kFilledIn);
+  start_with("wifi_network = A\nwifi_password = (saved)");
+  EXPECT_THAT(result("mistakes"), HasSubstr("line 2: no password is saved"));
+  EXPECT_THAT(result("wpa.conf"), HasSubstr(kIeeeKey));
+  EXPECT_EQ(result("token") + result("proxy.env"), "");
+  start_with("wifi_network = A’s");
+  EXPECT_THAT(result("wpa.conf"), AllOf(HasSubstr("ssid=412773\n"), HasSubstr("ssid=41e2809973\n"),
+                                        HasSubstr("NONE"), Not(HasSubstr("psk"))));
+  start_with(image::read_file(DUNLIN_SOURCE_DIR "/firmware-profiles/base/dunlin.txt").value());
+  EXPECT_EQ(result("wpa.conf") + result("mistakes"), "");
+}
+
+TEST_F(CardAtBoot, LeavesOutOnlyTheTablesWithMistakes) {
+  start_with(kFilledIn +
+             "oops\n[[input]]\ntype = host\n[[input]]\ntype = 'model'\n[[input]\n"
+             "type = 'host'\n[[input]]\ntype = 'host'\ncolour = 1\n");
+  expect_filled_in();
+  EXPECT_THAT(split_lines(result("mistakes")),
+              ElementsAre(HasSubstr("line 7:"), HasSubstr("line 9:"), HasSubstr("line 12:"),
+                          HasSubstr("line 16:")));
+  EXPECT_THAT(result("conf.d/card.toml"), AllOf(HasSubstr("model"), Not(HasSubstr("host"))));
+}
+
+TEST(CardWipe, ErasesDeletedFilesAndTheRestOfClusters) {
+  for (const char* const format : {"-T 20000 -c 4", "-T 67000 -c 1 -F"}) {
+    const test::TempDir folder;
+    const auto shell = [&](const std::string& script) {
+      return image::run({{"sh", "-ec", "cd " + folder.file("") + "\n" + script}}).value();
+    };
+    shell(std::string("mformat -C -i fat -h 1 -s 100 ") + format + R"( ::
+      seq 3000 >kept; echo LAST >>kept; yes hush | head -c 9000 >gone
+      mmd -i fat ::a; mcopy -i fat kept '::a/a long name'; mcopy -i fat gone kept ::
+      mdel -i fat ::gone
+      end=$(grep -abo -m1 LAST fat | cut -d: -f1)
+      printf hush | dd of=fat bs=1 seek=$((end + 5)) conv=notrunc)");
+    ASSERT_TRUE(wipe_free_space(folder.file("fat")).ok());
+    EXPECT_EQ(shell(R"(mtype -i fat '::a/a long name' | cmp - kept; mtype -i fat ::kept | cmp - kept
+      grep -c hush fat || true)"),
+              "0\n");
+    EXPECT_EQ(wipe_free_space(folder.file("kept")).error().code, Errc::malformed);
+  }
+}
+
+TEST(CardStatusText, NamesTheFirstObstacle) {
+  Facts facts;
+  const auto after = [&](std::string& fact, const std::string& value) {
+    fact = value;
+    return card_status(facts).text;
+  };
+  EXPECT_THAT(card_status(facts).text, AllOf(HasSubstr("no token"), HasSubstr("does not run")));
+  facts.health = daemon::Health{.store_writable = true};
+  facts.has_token = true;
+  EXPECT_THAT(after(facts.routes, "Iface\tDestination\n"), HasSubstr("Check the cable"));
+  EXPECT_THAT(after(facts.wifi_config, "\nssid=41c3a9\npsk=1\n"), HasSubstr("adapter"));
+  EXPECT_THAT(after(facts.wifi_event, "\n"), HasSubstr("not found"));
+  EXPECT_THAT(after(facts.wifi_scan, "[ESS]\tA\\xc3\\xa9\n[WPA2-PSK]\tA\\"), HasSubstr("is open"));
+  EXPECT_THAT(after(facts.wifi_scan, "[WPA2-SAE-CCMP]\tA\\xc3\\xa9"), HasSubstr("only WPA3"));
+  EXPECT_THAT(after(facts.wifi_event, "reason=WRONG_KEY"), HasSubstr("password is wrong"));
+  EXPECT_THAT(after(facts.wifi_event, "CTRL-EVENT-CONNECTED"), HasSubstr("no network address"));
+  EXPECT_THAT(after(facts.routes, facts.routes + "w\t0002000A\t00000000\t\n"),
+              HasSubstr("no route"));
+  EXPECT_THAT(after(facts.routes, facts.routes + "w\t00000000\t\n"), Not(HasSubstr("no route")));
+  EXPECT_THAT(after(facts.join_error, "not valid at 2090-01-01T10:00:00Z"),
+              AllOf(HasSubstr("clock says 2090-01-01"), Not(HasSubstr("10:00"))));
+  facts.has_token = false;
+  facts.fleet = "coast";
+  facts.health->member = facts.health->hears_gateway = true;
+  EXPECT_EQ(after(facts.name, "pond"),
+            "Joined the fleet coast as pond.\nConnected to the gateway.\n");
+  EXPECT_THAT(after(facts.waiting, "A copy\x1b."), HasSubstr("Not joined.\nA copy .\n"));
+}
+
+}  // namespace
+}  // namespace dunlin::card
