@@ -1,7 +1,7 @@
 // Tests the page "Add a device" by running the commands that it shows.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
-import { click, isAccessible, scenario, shows, signIn } from './browser.mjs';
+import { click, downloaded, isAccessible, scenario, shows, signIn } from './browser.mjs';
 import { eventually } from './fleet.mjs';
 import { HOST } from './network.mjs';
 
@@ -35,6 +35,7 @@ scenario('an administrator adds, replaces and revokes a device', async (fleet, b
   const follow = (name) => page.getByRole('link', { name, exact: true }).click();
   async function arrives(folder, level) {
     await shows(page, '.arrival b', ['Waiting for pond']);
+    await click(page, 'Run a command');
     join(fleet, (await blocks(page, 1))[0], folder, level);
     await shows(page, '.arrival b', ['pond has joined']);
     await isAccessible(page);
@@ -44,14 +45,14 @@ scenario('an administrator adds, replaces and revokes a device', async (fleet, b
   await signIn(page, 'eve');
   await follow('Add a device');
   await page.getByLabel('Name').fill('a"b');
-  await click(page, 'Show the command');
+  await click(page, 'Make the token');
   await shows(page, '.error', /name/);
   await page.getByLabel('Name').fill('pond');
-  await click(page, 'Show the command');
+  await click(page, 'Make the token');
   await arrives('old', 1.5);
 
   await follow('Replace');
-  await click(page, 'Revoke it, and show the command');
+  await click(page, 'Revoke it, and make a token');
   await arrives('new', 2.5);
   await isAccessible(page);
   const operator = await browser.signedIn(server,
@@ -66,11 +67,73 @@ scenario('an administrator adds, replaces and revokes a device', async (fleet, b
   await shows(page, '.timeline-text', /eve revoked/);
 }, { alone: true });
 
-scenario('a phone revokes a join token, and readmits a device', async (fleet, browser) => {
+scenario('an administrator decides on copied cards', async (fleet, browser) => {
+  const page = await browser.signedIn(await fleet.server(), { path: '#/devices', phone: true });
+  const token = fleet.dunlin('fleet', 'token', 'pond', '--dir', 'server/authority').trim();
+  fleet.dunlin('join', token, '--data-dir', 'pond');
+  const start = board => {
+    fs.writeFileSync(`${fleet.folder}/${board}.toml`, `node.data_dir = "${fleet.folder}/${board}"`);
+    return fleet.launch(board, 'env',
+      [`DUNLIN_BOARD_SERIAL=${board}`, `${BIN}/dunlin-agent`, 'run', '--config', `${board}.toml`]);
+  };
+  const first = start('pond');
+  await shows(page, 'td[data-column=name] a', ['pond', 'server']);
+  first.kill('SIGSTOP');
+  for (const board of ['second', 'stolen', 'spare']) fleet.run('cp', '-a', 'pond', board);
+  first.kill('SIGCONT');
+  const choose = async (board, label) => {
+    start(board);
+    await shows(page, 'td[data-label=Reason]', new RegExp(`card of "pond".*${board}`));
+    await page.locator('tr', { hasText: board }).getByRole('button', { name: label }).click();
+    await isAccessible(page);
+  };
+  await choose('second', 'New device');
+  await page.getByRole('dialog').getByLabel('Name').fill('lake');
+  await click(page, 'Add the device');
+  await shows(page, 'td[data-column=name] a', /lake/);
+  await choose('stolen', 'Dismiss');
+  await click(page, 'Dismiss the copy');
+  await shows(page, 'td[data-label=Reason]', []);
+  await choose('spare', 'Replacement');
+  await click(page, 'Replace the device');
+  await shows(page, 'dialog .caution', /pond is online/);
+  await click(page, 'Approve anyway');
+  await shows(page, '#notice', /pond returns/);
+}, { alone: true });
+
+// Fills in the whole form for a card, checks the file, and returns its token.
+async function downloadsCard(fleet, page) {
+  const network = ' Café #1', password = '"mudflat\\n #=" ', sent = [];
+  page.on('request', (request) => sent.push(request.url(), request.postData()));
+  await page.getByLabel('Name on this card').fill('lake');
+  await page.getByLabel('Wi-Fi network').fill(network);
+  await page.getByLabel('Wi-Fi password').fill(password);
+  await page.getByLabel('Wi-Fi country').fill('de');
+  const sensors = await page.locator('.add-sensor [type=checkbox]').all();
+  for (const sensor of sensors) await sensor.check();
+  await page.getByRole('group', { name: 'sht4x' }).getByLabel('Address').selectOption('0x45');
+  await isAccessible(page);
+  const file = await downloaded(page, 'dunlin.txt');
+  const stored = await page.evaluate('JSON.stringify([localStorage, sessionStorage, location])');
+  assert.doesNotMatch(sent.join() + stored, /mudflat/);
+
+  assert.deepEqual(file.split('\r\n').slice(2, 6),
+    ['name = lake', `wifi_network = "${network}"`, `wifi_password = "${password}"`, 'wifi_country = de']);
+  assert.equal(file.match(/^type/gm).length, sensors.length);
+  assert.match(file, /"sht4x"\r\naddress = 0x45/);
+  fs.writeFileSync(`${fleet.folder}/card.toml`, `node.data_dir = "card"\n${file.slice(file.indexOf('[['))}`);
+  run(fleet, 'dunlin-agent check --config card.toml');
+  return /^token = (\S+)/m.exec(file)[1];
+}
+
+scenario('a phone makes a card, revokes a join token, and readmits a device', async (fleet, browser) => {
   const page = await browser.signedIn(await fleet.server(), { path: '#/add-device', phone: true });
   await page.getByLabel('Admits').selectOption('Any number of devices');
-  await click(page, 'Show the command');
+  await click(page, 'Make the token');
+  const onCard = await downloadsCard(fleet, page);
+  await click(page, 'Run a command');
   const [line] = await blocks(page, 1);
+  assert.equal(line, `sudo dunlin join ${onCard}`);
   await isAccessible(page);
   await click(page, 'More');
   await page.getByRole('link', { name: 'Access' }).click();

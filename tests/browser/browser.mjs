@@ -95,6 +95,13 @@ export const scenario = (name, work, options) => test(name, () => withFleet(work
 
 export const click = (page, name) => page.getByRole('button', { name, exact: true }).click();
 
+// Clicks the button that downloads the file `name`, and returns the file's text.
+export async function downloaded(page, name) {
+  const [file] = await Promise.all([page.waitForEvent('download'), click(page, `Download ${name}`)]);
+  assert.equal(file.suggestedFilename(), name);
+  return fs.readFileSync(await file.path(), 'utf8');
+}
+
 // Waits until the elements have exactly these texts, or until their texts match a pattern.
 export const shows = (page, selector, wanted) => eventually(async () => {
   const texts = await page.locator(selector).allTextContents();

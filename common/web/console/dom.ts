@@ -115,7 +115,12 @@ export function download(name: string, rows: (string | number | bigint | null)[]
   const quote = (text: string) => `"${text.replace(formula, "'$&").replaceAll('"', '""')}"`;
   const lines = rows.map(row =>
     row.map(cell => (typeof cell === "string" ? quote(cell) : cell)).join(",") + "\r\n");
-  const href = URL.createObjectURL(new Blob(lines, { type: "text/csv" }));
-  h("a", { href, download: `${name}.csv` }).click();
+  saveAs(`${name}.csv`, new Blob(lines, { type: "text/csv" }));
+}
+
+// Hands a file to the browser's downloads.
+export function saveAs(name: string, content: Blob) {
+  const href = URL.createObjectURL(content);
+  h("a", { href, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }

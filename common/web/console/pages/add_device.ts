@@ -1,4 +1,4 @@
-// The page "Add a device". It shows a line to copy, and waits until the device appears.
+// The page "Add a device". It offers a file for a card or a command, and waits for the device.
 import { request, send, session } from "../api";
 import { copyable, field, select } from "../dialog";
 import {
@@ -10,6 +10,7 @@ import { Page } from "../page";
 import { addToken, forAdministrators } from "./access";
 import "./add_device.css";
 import { awaitDevice, awaitSensor } from "./arrival";
+import { cardForm } from "./card_file";
 import { Joining, isLoopback, restart, saveFile, writers } from "./joining";
 import { mayAddDevices } from "./membership";
 
@@ -20,10 +21,25 @@ const say = (text: string) => h("p", {}, prose(text));
 
 interface Invitation { command: string; expires: string; complete?: boolean; note: string }
 
+// Lets the user choose how the token gets to the device. The token is the command's last word.
+function waysToJoin(command: string, name: string) {
+  const ways: [string, Child][] = [
+    ["Flash a card", cardForm(command.split(" ").pop()!, name)],
+    ["Run a command",
+      [say("The device needs the packages `dunlin` and `dunlin-agent`."), copyable(command)]]];
+  const element = h("div", { class: "add-body" });
+  const choose = (chosen: number): void => fill(element,
+    h("div", { class: "row", role: "group", "aria-label": "Way to join" },
+      ways.map(([label], index) => toggle(label, index === chosen, () => choose(index)))),
+    ways[chosen][1]);
+  choose(0);
+  return element;
+}
+
 // Returns the steps of joining. The form calls `invite` once, which makes the join token.
 function joinSteps(page: Page, title: string, body: Child, submit: HTMLElement,
   name: () => string, invite: () => Promise<Invitation>) {
-  const line = h("div", { class: "add-body" }, muted("The command appears here."));
+  const line = h("div", { class: "add-body" }, muted("Flash a card, or run one command."));
   const arrival = h("div", {}, muted("The device appears here, with its first readings."));
   const controls = h("fieldset", { class: "add-body" }, body, h("div", { class: "row" }, submit));
   async function onsubmit(event: Event) {
@@ -33,15 +49,15 @@ function joinSteps(page: Page, title: string, body: Child, submit: HTMLElement,
       const { command, expires, complete, note } = await invite();
       submit.remove();
       fill(line, complete === false && h("p", { class: "caution" }, prose(note)),
-        say("The device needs the packages `dunlin` and `dunlin-agent`."), copyable(command),
-        muted(`Keep the command secret. It works until ${withLocalTimes(expires)}.`));
+        waysToJoin(command, name()),
+        muted(`Keep the token secret. It works until ${withLocalTimes(expires)}.`));
       fill(arrival, awaitDevice(page, name()));
       line.querySelector("button")!.focus();
     });
     controls.disabled = !controls.contains(submit);
   }
   return steps(step(title, h("form", { onsubmit }, controls)),
-    step("Run one command on the device", line), step("See it arrive", arrival));
+    step("Set up the device", line), step("See it arrive", arrival));
 }
 
 function addToFleet(page: Page, joining: Joining) {
@@ -60,7 +76,7 @@ function addToFleet(page: Page, joining: Joining) {
   return joinSteps(page, "Make a join token",
     h("div", { class: "add-fields" }, field("Admits", uses), field("Name (optional)", name),
       joining.cells.length > 1 && field("Cell", cell)),
-    h("button", { class: "primary" }, "Show the command"), () => name.value.trim(),
+    h("button", { class: "primary" }, "Make the token"), () => name.value.trim(),
     () => send("POST", "v1/join-tokens", { name: name.value.trim() || undefined,
       cell: cell.value || undefined, uses: Number(uses.value), expires: "24h" }));
 }
@@ -71,7 +87,7 @@ function replaceDevice(page: Page, node: string) {
   return joinSteps(page, "Revoke the old device",
     h("p", {}, "The new device gets the name ", h("b", {}, name), ", and continues its history, " +
       "labels and settings. The old device is shut out at once. You cannot undo this."),
-    h("button", { class: "primary danger" }, "Revoke it, and show the command"), () => name,
+    h("button", { class: "primary danger" }, "Revoke it, and make a token"), () => name,
     () => send("POST", "v1/members/replace", { node }));
 }
 

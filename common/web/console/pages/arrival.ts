@@ -51,11 +51,13 @@ export function awaitDevice(page: Page, wanted = "") {
       return update(element,
         state(false, `Waiting for ${wanted || "the device"}`, "This page updates itself."),
         ownProblems("broker_not_connected"),
-        obstacles(status.problems.filter(each => each.code === "device_refused")), others);
+        obstacles(status.problems.filter(each => /^device_(refused|copied)$/.test(each.code))), others);
     }
     const name = nameOf(device.id);
+    // The machine's own figures come last, because they would crowd out its sensors.
     const { rows } = await anySql<Latest>(
-      `SELECT ${COLUMNS} FROM latest('*', '*', 'stored') WHERE node = ? LIMIT ${SHOWN_MAX + 1}`,
+      `SELECT ${COLUMNS} FROM latest('*', '*', 'stored') WHERE node = ? ` +
+      `ORDER BY stream IN ('host', 'thermal') LIMIT ${SHOWN_MAX + 1}`,
       [device.id]);
     const problems = status.problems.filter(each => each.node === device.id);
     const offline = device.condition === "offline";
