@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
+#include <unordered_map>
 
 #include "common/web/api/status/node_state.h"
 #include "common/web/api/status/problems.h"
@@ -72,6 +73,29 @@ std::vector<Problem> incomplete_revocations(const node::NodeReport& report) {
   return problems;
 }
 
+// Reports the names that several connected devices have. Many would only hide other problems.
+std::vector<Problem> shared_names(const node::NodeReport& report) {
+  constexpr std::size_t kNamesMax = 10;
+  std::unordered_map<std::string_view, const NodeStatus*> first;  // null: reported
+  std::vector<Problem> problems;
+  for (const NodeStatus& node : report.nodes) {
+    if (node.authority || node.revoked || node.name.empty() || is_away(node) || !node.is_device())
+      continue;
+    const auto [holder, fresh] = first.try_emplace(node.name, &node);
+    if (fresh || holder->second == nullptr || problems.size() == kNamesMax) continue;
+    problems.push_back(
+        {Problem::Severity::warning, "name_shared",
+         "The devices " + holder->second->node.to_string() + " and " + node.node.to_string() +
+             " are both called " + foreign_text(node.name, 64) +
+             ", so queries by name mix their readings.",
+         node.certified_class
+             ? "Give one of them another name with `dunlin device add NAME --key node.key`."
+             : "Give one of them another `name` in [node], and restart it."});
+    holder->second = nullptr;
+  }
+  return problems;
+}
+
 // Sorts the problems of the node's ProblemList by the node that has them.
 std::map<NodeId, std::vector<Problem>> listed_by_node(const node::NodeReport& report) {
   std::map<NodeId, std::vector<Problem>> by_node;
@@ -101,6 +125,7 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
     if (node.node == report.self) {
       add(own_problems(report));
       if (node.role == Role::gateway) add(incomplete_revocations(report));
+      if (node.role == Role::gateway) add(shared_names(report));
       add(features.problems);
     }
     if (!node.revoked) add(problems_of(node, offline, report));

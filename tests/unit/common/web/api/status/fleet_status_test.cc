@@ -29,7 +29,8 @@ class FleetStatusTest : public testing::Test {
   NodeStatus& add(PeerState state = PeerState::up) {
     NodeId id;
     id.bytes[0] = static_cast<std::uint8_t>(report_.nodes.size());
-    return report_.nodes.emplace_back(NodeStatus{.node = id, .name = "pump", .state = state});
+    return report_.nodes.emplace_back(NodeStatus{
+        .node = id, .name = "pump" + std::to_string(report_.nodes.size()), .state = state});
   }
   json status() const { return json::parse(FleetStatus(report_).to_json()); }
   std::vector<std::string> codes() const {
@@ -42,6 +43,16 @@ class FleetStatusTest : public testing::Test {
   test::FakeNode node_;
   node::NodeReport& report_ = node_.told;
 };
+
+TEST_F(FleetStatusTest, WarnsOnceOfConnectedDevicesThatShareAName) {
+  report_.nodes[0].name = "pond";  // a gateway without readings
+  add().name = "pond";
+  add(PeerState::down).name = "pond";
+  EXPECT_THAT(codes(), ElementsAre("offline"));
+  add(PeerState::asleep).name = "pond";
+  add(PeerState::remote).name = "pond";
+  EXPECT_THAT(codes(), ElementsAre("name_shared", "offline"));
+}
 
 TEST_F(FleetStatusTest, ListsTheMostUrgentProblemsFirst) {
   add().logs.push_back({.lost_readings = 7, .forked = true});
