@@ -3,6 +3,7 @@
 #include <string>
 #include <string_view>
 
+#include "cli/authority/card_copy.h"
 #include "common/node/transport/mqtt/proxy.h"
 #include "common/security/bundle.h"
 #include "common/security/token.h"
@@ -26,6 +27,7 @@ Result<security::Membership> read_answer(std::string_view body,
 struct Applicant {
   std::string name = {};                // a token with a name overrides it
   std::vector<std::string> hosts = {};  // the names under which a gateway serves HTTPS
+  std::optional<CardCopy> copy = {};    // set if the node runs on the copy of a member's card
 };
 
 // Enrols this device (docs/reference/http.md, POST /v1/enrol). Generates the device's key in the
@@ -48,5 +50,10 @@ Result<security::Membership> enrol(const security::Token& token, const std::stri
 // from expiry.
 Result<security::Membership> renew(const std::string& data_dir, const std::string& gateway,
                                    UtcMicros now, const ProxySettings& proxies = {});
+
+// Asks for a certificate for the new key in `data_dir`, and installs it if an administrator has
+// approved the copy. Otherwise the error says what a person has to do; ask again later.
+Result<security::Membership> ask_as_copy(const std::string& data_dir, const CardCopy& copy,
+                                         const ProxySettings& proxies = {});
 
 }  // namespace dunlin::cli

@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <optional>
 
+#include "cli/authority/card_copy.h"
 #include "cli/authority/revocation.h"
 #include "common/base/data_files.h"
 #include "common/base/host_port.h"
@@ -36,10 +37,15 @@ struct Application {
   bool renews = false;
   std::optional<JoinToken> token;  // set only if the proof is right
   std::string shown;               // the present certificate of a node that renews, as PEM
+  std::string claim, signature;    // of the copy of a card
   // identify_applicant() sets the rest.
   Bytes public_key;
   NodeId node;
   std::optional<Certificate> former;  // ours, although members.db may lack it
+  std::optional<CardCopy> copy;       // the verified claim
+  bool original_revoked = false;      // refuse_copy() sets it
+
+  const Certificate& original() const { return copy->original.membership.certificate; }
 };
 
 // Costs one lookup and one HMAC.
@@ -51,6 +57,8 @@ Result<Application> read_application(MemberStore& store, const std::string& body
   if (asked.request.empty())
     return {Errc::malformed, "the body must be {\"request\": PEM, \"token\": ID, \"proof\": HEX}"};
   asked.shown = text_of(read, "certificate");
+  asked.claim = text_of(read, "copy");
+  asked.signature = text_of(read, "signature");
   asked.renews = text_of(read, "token").empty();
   if (asked.renews) return asked;
   asked.name = text_of(read, "name");
@@ -93,6 +101,11 @@ Result<void> identify_applicant(const std::string& folder, MemberStore& store, A
   asked.node = node_id_of(request.public_key);
   DUNLIN_ASSIGN(const auto known, store.with_id(asked.node.to_string()));
   if (!known.empty()) asked.former = known[0];
+  if (!asked.claim.empty()) {
+    DUNLIN_ASSIGN(const Certificate authority, read_certificate(folder + "/authority.crt"));
+    DUNLIN_ASSIGN(asked.copy, read_copy_claim(asked.claim, asked.signature, asked.node, authority));
+    if (known.empty() && asked.renews) return {};
+  }
   if (known.empty() && asked.renews) {
     const Result<Certificate> shown = Certificate::from_pem(asked.shown);
     if (!shown.ok() || shown->node() != asked.node) return not_a_member();
@@ -131,6 +144,16 @@ Result<void> check_newcomer(Fleet& fleet, const std::string& name, bool chosen, 
                "fleet_full"};
 }
 
+bool has_room_for_ends(const Fleet& fleet) {
+  std::error_code unknown;
+  return std::filesystem::file_size(log_file_in(fleet.folder()), unknown) < kRevocationBytesMax;
+}
+
+Error no_room_for_ends() {
+  return {Errc::storage_full,
+          "the authority's log is large; run `dunlin device revoke` at the authority"};
+}
+
 Result<Certificate> admit_newcomer(Fleet& fleet, const Application& asked, UtcMicros now,
                                    int days) {
   const JoinToken& token = *asked.token;
@@ -145,6 +168,11 @@ Result<Certificate> admit_newcomer(Fleet& fleet, const Application& asked, UtcMi
   member.name = asked.name;
   // Count the use first. After a crash in between, the same node can retry, but no further one.
   DUNLIN_TRY(fleet.members().add_use(token.id, asked.node));
+  if (asked.copy && asked.original().node().to_string() == token.replaces) {
+    if (!has_room_for_ends(fleet)) return no_room_for_ends();
+    const json no_report{{"nodes", json::array()}};
+    DUNLIN_TRY(revoke_with_card(fleet, asked.original().node(), no_report, asked.copy->ends, now));
+  }
   return fleet.admit(asked.public_key, member, now, days,
                      member.role == "gateway" ? asked.hosts : std::vector<std::string>());
 }
@@ -186,8 +214,39 @@ Result<void> refresh_token(Fleet& fleet, Application& asked) {
   return {};
 }
 
+// Returns the name that a copy would get as a new device. It is never that of another member, so
+// that a copy cannot pose as one in the list. It reserves nothing.
+std::string suggested_name(Fleet& fleet, const Application& asked, UtcMicros now) {
+  const std::string &wanted = asked.copy->name, &former = asked.original().member()->name;
+  if (wanted != former && check_chosen_name(wanted).ok() &&
+      check_newcomer(fleet, wanted, true, now).ok())
+    return wanted;
+  const std::string stem = former.substr(0, 59);
+  return (check_chosen_name(stem).ok() ? stem : "copy") + "-" + asked.node.to_string().substr(0, 4);
+}
+
+// Returns the reason why a copy that nobody has approved gets no certificate.
+Result<json> refuse_copy(Fleet& fleet, Application& asked, UtcMicros now) {
+  asked.name = suggested_name(fleet, asked, now);
+  DUNLIN_TRY(check_unrevoked(fleet, asked.node));
+  for (const NodeId& each : {asked.node, asked.original().node()}) {
+    // A dismissed key that has joined since then with a token may have honest copies.
+    DUNLIN_ASSIGN(const bool dismissed, fleet.members().is_dismissed(each));
+    if (dismissed && (each == asked.node || !check_unrevoked(fleet, each).ok()))
+      return Error{Errc::untrusted,
+                   "an administrator has dismissed this copy; join it with a new token",
+                   "dismissed"};
+  }
+  asked.original_revoked = !check_unrevoked(fleet, asked.original().node()).ok();
+  return Error{Errc::untrusted,
+               "this copy waits for approval, in the console or with `dunlin device approve " +
+                   asked.node.to_string() + "`",
+               "copied"};
+}
+
 Result<json> grant(Fleet& fleet, Application& asked, UtcMicros now, int days) {
   DUNLIN_TRY(refresh_token(fleet, asked));
+  if (asked.copy && !asked.token && !asked.former) return refuse_copy(fleet, asked, now);
   DUNLIN_ASSIGN(const Certificate certificate, certify(fleet, asked, now, days));
   const bool fresh = !asked.former || asked.former->der() != certificate.der();
   if (fresh)
@@ -200,6 +259,10 @@ Result<json> grant(Fleet& fleet, Application& asked, UtcMicros now, int days) {
   DUNLIN_ASSIGN(const std::string text, fleet.answer(certificate));
   json answer = json::parse(text);
   json& device = answer["device"] = {{"node", asked.node.to_string()}, {"name", asked.name}};
+  if (asked.copy && !asked.token) {
+    DUNLIN_ASSIGN(const std::string replaced, fleet.members().replaced_by(asked.node));
+    device["replaces"] = replaced;
+  }
   if (!asked.token) return answer;
   DUNLIN_ASSIGN(const bool own, fleet.members().has_used(asked.token->id, asked.node));
   device["joined"] = fresh;
@@ -294,11 +357,8 @@ Result<json> revoke_device(Fleet& fleet, const NodeId& node, const json& body, U
     DUNLIN_TRY(fleet.revoke(node, {}, now));
     return outcome(true, "None of its readings stay valid.");
   }
-  std::error_code unknown;
-  Result<void> done{Errc::storage_full,
-                    "the authority's log is large; run `dunlin device revoke` at the authority"};
-  if (std::filesystem::file_size(log_file_in(fleet.folder()), unknown) < kRevocationBytesMax)
-    done = revoke_as_reported(fleet, node, body, now);
+  Result<void> done = no_room_for_ends();
+  if (has_room_for_ends(fleet)) done = revoke_as_reported(fleet, node, body, now);
   if (done.ok()) return outcome(true, "Its readings on this gateway stay valid.");
   if (!gone.contains(node)) DUNLIN_TRY(fleet.lock_out(node, now));
   DUNLIN_ASSIGN(const auto fetchers, fleet.unrevoked(fleet.members().gateways_and_mirrors()));
@@ -334,16 +394,21 @@ Result<json> take_back_log(Fleet& fleet, const json& body, UtcMicros now) {
   return json{{"news", news}};
 }
 
+// Prevents the revocation of a device whose successor could not get the name.
+Result<void> check_name_can_pass(Fleet& fleet, const Certificate& old) {
+  DUNLIN_ASSIGN(const auto namesakes, fleet.unrevoked(fleet.members().alike(old.member()->name)));
+  for (const Certificate& each : namesakes) {
+    if (each.node() != old.node())
+      return {Errc::exists, "the member " + each.node().to_string() + " has this name, too"};
+  }
+  return {};
+}
+
 Result<json> revoke_or_replace(Fleet& fleet, bool replaces, const json& body, UtcMicros now) {
   DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(text_of(body, "node")));
   DUNLIN_ASSIGN(const Certificate old, listed_or_shown(fleet, node, body));
   DUNLIN_TRY(check_ordinary(*old.member()));
-  // Do not revoke a device whose successor could not get the name.
-  DUNLIN_ASSIGN(const auto namesakes, fleet.unrevoked(fleet.members().alike(old.member()->name)));
-  for (const Certificate& each : namesakes) {
-    if (replaces && each.node() != node)
-      return {Errc::exists, "the member " + each.node().to_string() + " has this name, too"};
-  }
+  if (replaces) DUNLIN_TRY(check_name_can_pass(fleet, old));
   if (!fleet.member(node).ok()) DUNLIN_TRY(fleet.members().put({&old, 1}, ""));
   DUNLIN_ASSIGN(json answer, revoke_device(fleet, node, body, now));
   answer["name"] = old.member()->name;
@@ -388,6 +453,61 @@ Result<json> readmit_device(Fleet& fleet, const json& body, UtcMicros now, int d
   return json{{"name", former->member()->name}};
 }
 
+// Revokes the board that a copy replaces, and returns what the copy becomes. That board is the
+// original, or its successor if the card is a backup from before an earlier replacement.
+Result<Member> make_way_for_copy(Fleet& fleet, const Application& asked, const json& body,
+                                 UtcMicros now) {
+  DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(text_of(body, "replaces")));
+  DUNLIN_ASSIGN(const Certificate old, listed_or_shown(fleet, node, {{"evidence", asked.claim}}));
+  DUNLIN_TRY(check_ordinary(*old.member()));
+  DUNLIN_TRY(check_name_can_pass(fleet, old));
+  if (!has_room_for_ends(fleet)) return no_room_for_ends();
+  if (!fleet.member(node).ok()) DUNLIN_TRY(fleet.members().put({&old, 1}, ""));
+  std::vector<Revoke::End> on_card;
+  if (node == asked.original().node()) on_card = asked.copy->ends;
+  DUNLIN_TRY(revoke_with_card(fleet, node, body, std::move(on_card), now));
+  return *old.member();
+}
+
+// `evidence` is the body of the copy's request. The admission comes last, so after a crash the copy
+// still waits, and the administrator can decide again.
+Result<json> decide_on_copy(Fleet& fleet, const json& body, UtcMicros now, int days) {
+  DUNLIN_ASSIGN(Application asked, read_application(fleet.members(), text_of(body, "evidence")));
+  DUNLIN_TRY(identify_applicant(fleet.folder(), fleet.members(), asked));
+  if (!asked.copy || asked.former) return {Errc::exists, "this device waits for no approval"};
+  const NodeId original = asked.original().node();
+  const std::string decision = text_of(body, "as");
+  if (decision == "dismissed") {
+    // A thief can make any number of keys.
+    const bool all = !check_unrevoked(fleet, original).ok();
+    DUNLIN_TRY(fleet.members().dismiss(all ? original : asked.node));
+    return json{{"all", all}};
+  }
+  DUNLIN_TRY(check_unrevoked(fleet, asked.node));
+  DUNLIN_ASSIGN(const Certificate listed,
+                listed_or_shown(fleet, original, {{"evidence", asked.claim}}));
+  Member member = *listed.member();
+  DUNLIN_TRY(check_ordinary(member));
+  const bool replaces = decision == "replacement";
+  if (replaces) {
+    DUNLIN_ASSIGN(member, make_way_for_copy(fleet, asked, body, now));
+  } else {
+    member.name = text_of(body, "name");
+    DUNLIN_TRY(check_chosen_name(member.name));
+  }
+  const Result<void> vacant = check_newcomer(fleet, member.name, !replaces, now);
+  if (!vacant.ok() && vacant.error().code == Errc::exists)
+    return {Errc::exists, "the name " + member.name + " is taken; choose another one"};
+  DUNLIN_TRY(vacant);
+  DUNLIN_TRY(fleet.members().set_replaced(asked.node, replaces ? text_of(body, "replaces") : ""));
+  DUNLIN_TRY(fleet.admit(asked.public_key, member, now, days));
+  log::info("copy_approved", {{"node", asked.node.to_string()},
+                              {"name", member.name},
+                              {"original", original.to_string()},
+                              {"by", fitted_utf8(text_of(body, "by"), 128)}});
+  return json{{"name", member.name}};
+}
+
 Result<json> administer_fleet(Fleet& fleet, const http::Request& request, UtcMicros now, int days) {
   const std::string last = request.path.substr(request.path.rfind('/') + 1);
   if (request.method == "GET") return list_join_tokens(fleet, now);
@@ -399,6 +519,7 @@ Result<json> administer_fleet(Fleet& fleet, const http::Request& request, UtcMic
     const json body = json::parse(request.body);
     if (last == "join-tokens") return add_join_token(fleet, body, now);
     if (last == "log") return take_back_log(fleet, body, now);
+    if (last == "approve") return decide_on_copy(fleet, body, now, days);
     if (last == "readmit") return readmit_device(fleet, body, now, days);
     return revoke_or_replace(fleet, last == "replace", body, now);
   } catch (const json::exception&) {
@@ -432,6 +553,7 @@ http::Response Issuer::answer(const std::string& body, UtcMicros now, const std:
   const std::string token = asked->token ? asked->token->id : "";
   std::string account = client.substr(0, 64) + (asked->renews ? " renewal" : " " + token);
   if (asked->token && asked->token->is_valid(now)) account += asked->name.substr(0, 64);
+  if (asked->renews && !asked->claim.empty()) account += " of a copy";
   if (!failures_.allows(account, steady_now()))
     return http::problem(429, http::kBusy, http::reason_phrase(429),
                          "too many attempts have failed; try again in some seconds");
@@ -441,6 +563,8 @@ http::Response Issuer::answer(const std::string& body, UtcMicros now, const std:
     DUNLIN_ASSIGN(Fleet fleet, Fleet::open(folder_, passphrase_));
     return grant(fleet, *asked, now, days_);
   }();
+  if (asked->copy && asked->token && !asked->token->replaces.empty() && !asked->former)
+    unpublished_ = true;
   if (granted.ok()) return {.body = granted->dump() + "\n"};
   const Error& error = granted.error();
   failures_.count_failure(account, steady_now());
@@ -457,6 +581,12 @@ http::Response Issuer::answer(const std::string& body, UtcMicros now, const std:
                        {"name", asked->name},
                        {"token", token},
                        {"may_readmit", may_readmit(*asked, error)}};
+  if (error.reason == "copied") {
+    problem["device"]["original"] = {{"node", asked->original().node().to_string()},
+                                     {"name", asked->original().member()->name},
+                                     {"revoked", asked->original_revoked}};
+    problem["device"]["serial"] = asked->copy->serial;
+  }
   refusal.body = problem.dump();
   return refusal;
 }
@@ -466,7 +596,9 @@ http::Response Issuer::administer(const http::Request& request, UtcMicros now) {
   if (!fleet.ok()) return http::problem({Errc::io, fleet.error().context});
   const Result<json> done = administer_fleet(*fleet, request, now, days_);
   // A request can fail after it has revoked the device.
-  if (request.path.ends_with("/revoke") || request.path.ends_with("/replace")) unpublished_ = true;
+  if (request.path.ends_with("/revoke") || request.path.ends_with("/replace") ||
+      request.path.ends_with("/approve"))
+    unpublished_ = true;
   if (!done.ok()) return http::problem(done.error());
   if (done->value("news", false)) unpublished_ = true;
   return {.body = done->dump(-1, ' ', false, json::error_handler_t::replace) + "\n"};

@@ -30,6 +30,8 @@ Result<MemberStore> MemberStore::create(const std::string& folder) {
       " CREATE INDEX IF NOT EXISTS by_expiry ON tokens(until);"
       " CREATE TABLE IF NOT EXISTS uses(token TEXT REFERENCES tokens ON DELETE CASCADE, node TEXT,"
       " PRIMARY KEY(token, node)) WITHOUT ROWID;"
+      " CREATE TABLE IF NOT EXISTS dismissed(node TEXT UNIQUE);"
+      " CREATE TABLE IF NOT EXISTS copies(node TEXT PRIMARY KEY, replaces TEXT);"
       " CREATE INDEX IF NOT EXISTS by_spelling ON members(" +
       folded("name") +
       ");"
@@ -155,6 +157,28 @@ Result<bool> MemberStore::has_used(const std::string& id, const NodeId& node) {
   DUNLIN_ASSIGN(auto rows,
                 db_.prepare("SELECT 1 FROM uses WHERE token = ? AND node = ?", id, user));
   return rows.step();
+}
+
+Result<void> MemberStore::dismiss(const NodeId& node) {
+  DUNLIN_TRY(db_.run("REPLACE INTO dismissed VALUES(?)", node.to_string()));
+  return db_.run("DELETE FROM dismissed WHERE rowid <= last_insert_rowid() - ?", kDismissedMax);
+}
+
+Result<bool> MemberStore::is_dismissed(const NodeId& node) {
+  const std::string id = node.to_string();
+  DUNLIN_ASSIGN(auto rows, db_.prepare("SELECT 1 FROM dismissed WHERE node = ?", id));
+  return rows.step();
+}
+
+Result<void> MemberStore::set_replaced(const NodeId& copy, const std::string& replaced) {
+  return db_.run("REPLACE INTO copies VALUES(?, ?)", copy.to_string(), replaced);
+}
+
+Result<std::string> MemberStore::replaced_by(const NodeId& copy) {
+  const std::string id = copy.to_string();
+  DUNLIN_ASSIGN(auto rows, db_.prepare("SELECT replaces FROM copies WHERE node = ?", id));
+  DUNLIN_ASSIGN(const bool found, rows.step());
+  return found ? std::string(rows.text(0)) : std::string();
 }
 
 }  // namespace dunlin::cli

@@ -66,6 +66,14 @@ class MemberStore {
   Result<void> add_use(const std::string& id, const NodeId& node);
   Result<bool> has_used(const std::string& id, const NodeId& node);
 
+  // Remembers the last kDismissedMax keys whose copies an administrator does not want to see.
+  static constexpr std::int64_t kDismissedMax = 10'000;
+  Result<void> dismiss(const NodeId& node);
+  Result<bool> is_dismissed(const NodeId& node);
+  // Remembers the id of the device that an approved copy continues; "": none.
+  Result<void> set_replaced(const NodeId& copy, const std::string& replaced);
+  Result<std::string> replaced_by(const NodeId& copy);
+
  private:
   explicit MemberStore(storage::Connection db) : db_(std::move(db)) {}
   Result<Certificates> select(const std::string& condition, const std::string& value);

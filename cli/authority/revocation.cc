@@ -108,4 +108,21 @@ Result<void> revoke_as_reported(Fleet& fleet, const NodeId& node, const json& re
   return fleet.revoke(node, std::move(ends), now);
 }
 
+Result<void> revoke_with_card(Fleet& fleet, const NodeId& node, const json& report,
+                              std::vector<Revoke::End> on_card, UtcMicros now) {
+  DUNLIN_ASSIGN(const auto earlier, fleet.revocations());
+  const bool settled = earlier.contains(node) && earlier.at(node).whole();
+  DUNLIN_ASSIGN(const std::vector<Revoke::End> reported, ends_in(report, node));
+  const Revoke known{node, merge_ends(settled ? earlier.at(node).ends : reported, {})};
+  // The hash in a revocation decides a fork, so the card gets no say about stored entries.
+  std::erase_if(on_card, [&](const Revoke::End& end) {
+    const Revoke::End* const stored = known.end_of({node, end.epoch, end.track});
+    return end.last <= (stored == nullptr ? 0 : stored->last);
+  });
+  if (settled && (known.ends.empty() || on_card.empty())) return {};
+  if (!known.ends.empty() || !on_card.empty())
+    return fleet.revoke(node, merge_ends(known.ends, on_card), now);
+  return earlier.contains(node) ? Result<void>() : fleet.lock_out(node, now);
+}
+
 }  // namespace dunlin::cli

@@ -109,6 +109,8 @@ dunlin device add gate --gateway --manage --cell north --host gate.example.org
 dunlin device renew greenhouse-7.bundle
 dunlin device revoke greenhouse-7
 dunlin device readmit greenhouse-7
+dunlin device approve greenhouse-7 --replacement
+dunlin device approve greenhouse-7 --new --name greenhouse-8
 dunlin device replace greenhouse-7 spare-3
 dunlin device replace greenhouse-7 --undo
 dunlin join TOKEN
@@ -126,7 +128,6 @@ dunlin token list
 dunlin token revoke telegraf
 dunlin image build raspberrypi-arm64 --bundle pond.bundle --out pond.img.xz
 dunlin image inspect pond.img.xz
-dunlin image write pond.img.xz /dev/sdX --expand
 dunlin image run pond.img.xz
 dunlin snapshot save /backup/monday
 dunlin snapshot restore /backup/monday

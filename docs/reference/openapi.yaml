@@ -1074,7 +1074,7 @@ paths:
             schema:
               type: object
               required: [request]
-              properties: {request: {type: string}, token: {type: string}, proof: {type: string}, name: {type: string}, hosts: {type: array, items: {type: string}}, certificate: {type: string}}
+              properties: {request: {type: string}, token: {type: string}, proof: {type: string}, name: {type: string}, hosts: {type: array, items: {type: string}}, certificate: {type: string}, copy: {type: string}, signature: {type: string}}
       responses: *object
   /v1/join-tokens:
     get: {operationId: listJoinTokens, tags: [access, gateway, enrolment], summary: Lists the valid join tokens without their secrets., responses: *object}
@@ -1109,6 +1109,13 @@ paths:
       responses: *object
   /v1/members/readmit:
     post: {operationId: readmitMember, tags: [access, gateway, enrolment], summary: Lets a refused device in again., requestBody: *member, responses: {"204": {description: Done.}}}
+  /v1/members/approve:
+    post:
+      operationId: approveCopy
+      tags: [access, gateway, enrolment]
+      summary: Decides what the copy of a device's card becomes.
+      requestBody: {required: true, content: {application/json: {schema: {type: object, required: [node, as], properties: {node: {type: string}, as: {type: string, enum: [new, replacement, dismissed]}, name: {type: string}, confirm: {type: boolean}}}}}}
+      responses: {"204": {description: Done.}}
   /v1/refusals:
     get: {operationId: listRefusals, tags: [status, gateway], summary: Lists the devices that the authority or the broker has refused lately., responses: *object}
 

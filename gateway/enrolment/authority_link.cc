@@ -9,6 +9,7 @@
 #include "common/fleet/fleet_tables.h"
 #include "common/node/control_channel.h"
 #include "common/node/history_topic.h"
+#include "common/node/peer_state.h"
 #include "common/storage/sqlite.h"
 #include "common/web/api/fleet/audit.h"
 #include "common/web/api/request_body.h"
@@ -46,6 +47,18 @@ json nodes_for_revocation(const node::NodeReport& report, const NodeId& device) 
                      {"logs", std::move(logs)}});
   }
   return nodes;
+}
+
+std::optional<RefusedDevice::Original> original_in(const json& device) {
+  const json original = device.value("original", json());
+  const Result<NodeId> node = NodeId::from_string(text_of(original, "node"));
+  if (!node.ok()) return std::nullopt;
+  return RefusedDevice::Original{*node, text_of(original, "name"),
+                                 original.value("revoked", false)};
+}
+
+Error may_not_replace() {
+  return {Errc::untrusted, "only a gateway with the right to manage devices can replace one"};
 }
 
 http::Response with_retry_after(http::Response response) {
@@ -148,10 +161,13 @@ http::Response AuthorityLink::relay(const std::string& body, const std::string& 
   response.body = parsed.dump() + "\n";
   const Result<NodeId> node = NodeId::from_string(text_of(device, "node"));
   if (!node.ok()) return response;
-  if (response.status != 200) {
+  if (text_of(parsed, "code") == "dismissed") {
+    refused_.remove(*node);
+  } else if (response.status != 200) {
     refused_.add({*node, text_of(device, "name"), text_of(parsed, "code"),
                   text_of(parsed, "detail"), text_of(device, "token"),
-                  device.value("may_readmit", false), body, utc_now()});
+                  device.value("may_readmit", false), body, utc_now(), original_in(device),
+                  text_of(device, "serial")});
   } else if (const Result<void> done = welcome(*node, device); !done.ok()) {
     // The device asks again, so it never runs without the history that it should continue.
     return http::problem(
@@ -230,7 +246,7 @@ AuthorityLink::Answer AuthorityLink::revoke(const http::Request& request) {
   DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(given));
   const std::string id = node.to_string();
   if (replaces && membership_ && !membership_->certificate.member()->may_manage())
-    return {Errc::untrusted, "only a gateway with the right to manage devices can replace one"};
+    return may_not_replace();
   if (replaces && api::replacements_of(context_.log_path()).present(id) != id)
     return {Errc::exists, "the device was replaced already; replace its successor"};
   std::string evidence;
@@ -259,6 +275,7 @@ AuthorityLink::Answer AuthorityLink::readmit(const http::Request& request) {
   std::string evidence;
   for (const RefusedDevice& each : refused_.all()) {
     if (each.node != node) continue;
+    if (each.original) return {Errc::untrusted, "this is a copy; use `dunlin device approve`"};
     if (!each.may_readmit)
       return {Errc::untrusted, "a gateway cannot let this device in. " + each.explanation()};
     evidence = each.evidence;
@@ -268,6 +285,79 @@ AuthorityLink::Answer AuthorityLink::readmit(const http::Request& request) {
   show_refusals();
   api::record_change(context_, {"member", "readmitted", text_of(done, "name"), "", node.to_string(),
                                 request.user});
+  return json();
+}
+
+AuthorityLink::Answer AuthorityLink::approve(const http::Request& request) {
+  api::Body body(request);
+  const auto id = body.get<std::string>("node"), decision = body.get<std::string>("as");
+  auto name = body.get<std::string>("name", "");
+  const bool confirmed = body.get<bool>("confirm", false);
+  body.require(decision == "new" || decision == "replacement" || decision == "dismissed",
+               "\"as\" must be new, replacement or dismissed");
+  body.require(name.empty() || decision == "new", "only a new device takes a name");
+  DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(id));
+  for (const RefusedDevice& each : refused_.all()) {
+    if (each.node != node || !each.original) continue;
+    if (name.empty() && decision == "new") name = each.name;
+    Answer done = decision == "dismissed" ? dismiss_copy(request, each)
+                                          : admit_copy(request, each, name, confirmed);
+    show_refusals();
+    return done;
+  }
+  return {Errc::not_found, "no copy with this id waits for approval"};
+}
+
+AuthorityLink::Answer AuthorityLink::admit_copy(const http::Request& request,
+                                                const RefusedDevice& copy, const std::string& name,
+                                                bool confirmed) {
+  const bool replaces = name.empty();
+  if (replaces && membership_ && !membership_->certificate.member()->may_manage())
+    return may_not_replace();
+  const std::string id = copy.node.to_string(), &former = copy.original->name;
+  const std::string board =
+      api::replacements_of(context_.log_path()).present(copy.original->node.to_string());
+  DUNLIN_ASSIGN(const NodeId old, NodeId::from_string(board));
+  const node::NodeReport report = context_.node().report();
+  std::string warnings;
+  if (copy.original->revoked || context_.node().revoked(copy.original->node))
+    warnings = " The key on this card is revoked, so the card may be stolen.";
+  for (const replication::NodeStatus& each : report.nodes) {
+    if (replaces && each.node == old && !each.revoked && !node::is_away(each))
+      warnings += " The device " + former + " is online, and a replacement revokes it for good.";
+  }
+  if (!warnings.empty() && !confirmed)
+    return Error{Errc::exists, warnings.substr(1), "needs_confirmation"};
+  DUNLIN_ASSIGN(json done, call(request, {{"as", replaces ? "replacement" : "new"},
+                                          {"evidence", copy.evidence},
+                                          {"name", name},
+                                          {"replaces", board},
+                                          {"nodes", nodes_for_revocation(report, old)}}));
+  if (replaces) {
+    api::record_change(context_, {"revocation", "revoked", former, "", board, request.user});
+    done["replaces"] = board;
+    done["by"] = request.user;
+  }
+  api::record_change(
+      context_, {"member", "approved", text_of(done, "name"),
+                 (replaces ? "as the replacement of " : "as a new device, copied from ") + former,
+                 id, request.user});
+  // If this fails, relay() tries again before the copy gets its certificate.
+  DUNLIN_TRY(welcome(copy.node, done));
+  return json();
+}
+
+AuthorityLink::Answer AuthorityLink::dismiss_copy(const http::Request& request,
+                                                  const RefusedDevice& copy) {
+  DUNLIN_ASSIGN(const json done, call(request, {{"as", "dismissed"}, {"evidence", copy.evidence}}));
+  refused_.remove(copy.node);
+  for (const RefusedDevice& each : refused_.all()) {
+    if (done.value("all", false) && each.original && each.original->node == copy.original->node)
+      refused_.remove(each.node);
+  }
+  api::record_change(context_, {"member", "dismissed", copy.original->name, "",
+                                copy.original->node.to_string(), request.user});
   return json();
 }
 
@@ -282,6 +372,11 @@ AuthorityLink::Answer AuthorityLink::list_refusals(const http::Request&) {
                     {"detail", each.explanation()},
                     {"time", utc_second_text(each.time)},
                     {"may_readmit", each.may_readmit}});
+    if (!each.original) continue;
+    list.back()["serial"] = each.serial;
+    list.back()["original"] = {{"node", each.original->node.to_string()},
+                               {"name", each.original->name},
+                               {"revoked", each.original->revoked}};
   }
   return json{{"refusals", std::move(list)}};
 }

@@ -36,6 +36,7 @@ class AuthorityLink {
   Answer remove_token(const http::Request& request);
   Answer revoke(const http::Request& request);  // also replaces
   Answer readmit(const http::Request& request);
+  Answer approve(const http::Request& request);  // also dismisses
   Answer list_refusals(const http::Request& request);
 
  private:
@@ -43,6 +44,10 @@ class AuthorityLink {
   Answer call(const http::Request& request, nlohmann::json body = {}) const;
   http::Response relay(const std::string& body, const std::string& sender);
   Result<void> welcome(const NodeId& node, const nlohmann::json& device);
+  // `name` is that of a new device. Without one, the copy becomes a replacement.
+  Answer admit_copy(const http::Request& request, const RefusedDevice& copy,
+                    const std::string& name, bool confirmed);
+  Answer dismiss_copy(const http::Request& request, const RefusedDevice& copy);
   void note_broker_refusal(const std::string& report);
   // Sends the authority our copy of its logs, if that or the authority's `run` has changed.
   Result<void> return_log(const std::string& run);

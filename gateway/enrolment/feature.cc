@@ -66,6 +66,7 @@ Result<void> start_enrolment(Context& context) {
   offer("POST", "/v1/members/revoke", Permission::admin, &AuthorityLink::revoke);
   offer("POST", "/v1/members/replace", Permission::admin, &AuthorityLink::revoke);
   offer("POST", "/v1/members/readmit", Permission::admin, &AuthorityLink::readmit);
+  offer("POST", "/v1/members/approve", Permission::admin, &AuthorityLink::approve);
   if (config.issuer.empty()) return {};
   context.keep(std::make_unique<api::JoinTokenRemover>()).remove =
       std::bind_front(&AuthorityLink::remove_tokens_of, &link);

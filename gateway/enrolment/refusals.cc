@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 #include <tuple>
+#include <utility>
 
 #include "common/base/text.h"
 
@@ -10,7 +11,8 @@ namespace dunlin::gateway {
 
 namespace {
 
-const std::string& share_of(const RefusedDevice& device) {
+std::string share_of(const RefusedDevice& device) {
+  if (device.original) return device.original->node.to_string();
   return device.token.empty() ? device.reason : device.token;
 }
 
@@ -33,9 +35,36 @@ std::string advice_for(const RefusedDevice& device) {
   return "If the device is yours, join it with a new token.";
 }
 
+// Returns one problem for each original, so that the copies of a stolen card hide no others.
+std::vector<Problem> problems_of_copies(const std::vector<RefusedDevice>& list, std::size_t max) {
+  std::map<NodeId, std::size_t> copies;
+  for (const RefusedDevice& each : list) {
+    if (each.original) copies[each.original->node] += 1;
+  }
+  std::vector<Problem> out;
+  for (const RefusedDevice& each : list) {
+    const std::size_t count = each.original ? std::exchange(copies[each.original->node], 0) : 0;
+    if (count == 0 || out.size() == max) continue;
+    out.push_back(
+        {Problem::Severity::warning, "device_copied",
+         "The device " + foreign_text(each.name, 64) + " waits for approval. " +
+             each.explanation() +
+             (count > 1 ? " At least " + std::to_string(count) + " copies of that card wait." : ""),
+         "Run `dunlin device approve " + each.node.to_string() +
+             "` with --new, --replacement or --dismiss." +
+             (each.original->revoked ? "" : " If the copy is not yours, revoke the original.")});
+  }
+  return out;
+}
+
 }  // namespace
 
 std::string RefusedDevice::explanation() const {
+  if (original)
+    return std::string("It has a copy of the card of ") +
+           (original->revoked ? "the revoked device " : "") + foreign_text(original->name, 64) +
+           (serial.empty() ? "."
+                           : ", and reports the serial number " + foreign_text(serial, 64) + ".");
   if (reason == "expired") return "Its certificate has expired.";
   if (reason == "revoked") return "It is revoked.";
   if (reason == "unknown") return "It has a certificate of this fleet, but is no listed member.";
@@ -46,17 +75,18 @@ std::string RefusedDevice::explanation() const {
 }
 
 void RefusedDevices::add(RefusedDevice device) {
-  if (!device.may_readmit) device.evidence.clear();
+  if (!device.may_readmit && !device.original) device.evidence.clear();
   const std::lock_guard lock(mutex_);
   devices_.erase(device.node);
   std::map<std::string, std::size_t> sizes;
   for (const auto& [node, each] : devices_) sizes[share_of(each)] += 1;
-  const bool own_is_full = !device.token.empty() && sizes[device.token] >= kOfTokenMax;
+  const std::string own = share_of(device);
+  const bool own_is_full = own != device.reason && sizes[own] >= kOfTokenMax;
   if (own_is_full || devices_.size() >= kAllMax) {
     // The oldest entry of the own share goes, or else that of the largest share.
     devices_.erase(std::ranges::max_element(devices_, {}, [&](const auto& each) {
-      const std::string& share = share_of(each.second);
-      return std::tuple(own_is_full && share == device.token, sizes[share], -each.second.time);
+      const std::string share = share_of(each.second);
+      return std::tuple(own_is_full && share == own, sizes[share], -each.second.time);
     }));
   }
   devices_.emplace(device.node, device);
@@ -72,6 +102,7 @@ void RefusedDevices::review(const node::NodeReport& report,
   std::set<NodeId> revoked;
   for (const RefusedDevice& each : all()) {
     if (each.reason == "revoked" || is_revoked(each.node)) revoked.insert(each.node);
+    if (each.original && is_revoked(each.original->node)) revoked.insert(each.original->node);
   }
   const std::lock_guard lock(mutex_);
   for (const replication::NodeStatus& each : report.nodes) {
@@ -80,12 +111,15 @@ void RefusedDevices::review(const node::NodeReport& report,
       devices_.erase(each.node);
   }
   for (auto& [node, device] : devices_) {
+    if (device.original && revoked.contains(device.original->node)) device.original->revoked = true;
     if (!revoked.contains(node)) continue;
+    device.original.reset();
     device.reason = "revoked";
     device.may_readmit = false;
   }
   std::erase_if(devices_, [&](const auto& each) {
-    return now - each.second.time > (each.second.may_readmit ? kUtcDay : kUtcDay / 24);
+    return now - each.second.time >
+           (each.second.may_readmit || each.second.original ? kUtcDay : kUtcDay / 24);
   });
 }
 
@@ -94,14 +128,17 @@ std::vector<RefusedDevice> RefusedDevices::all() const {
   const std::lock_guard lock(mutex_);
   for (const auto& [node, device] : devices_) list.push_back(device);
   std::ranges::stable_sort(list, {}, [](const RefusedDevice& each) {
-    return std::tuple(each.reason == "revoked", !each.may_readmit, !each.token.empty(), each.name);
+    return std::tuple(each.reason == "revoked", !each.may_readmit, !each.token.empty(),
+                      each.original && each.original->revoked, each.name);
   });
   return list;
 }
 
 std::vector<Problem> RefusedDevices::problems() const {
   constexpr std::size_t kNamedMax = 10;
-  const std::vector<RefusedDevice> list = all();
+  std::vector<RefusedDevice> list = all();
+  const std::vector<Problem> copies = problems_of_copies(list, kNamedMax);
+  std::erase_if(list, [](const RefusedDevice& each) { return each.original.has_value(); });
   std::vector<Problem> out;
   for (const RefusedDevice& each : list) {
     const auto severity =
@@ -118,6 +155,7 @@ std::vector<Problem> RefusedDevices::problems() const {
          "The device " + foreign_text(each.name, 64) + " is refused. " + each.explanation(),
          advice_for(each)});
   }
+  out.insert(out.end(), copies.begin(), copies.end());
   return out;
 }
 

@@ -3,6 +3,7 @@
 #include <functional>
 #include <map>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -22,11 +23,19 @@ struct RefusedDevice {
   bool may_readmit = false;
   std::string evidence = {};  // what the authority needs to let the device in
   UtcMicros time = 0;         // of the last attempt
+  // With the reason "copied": the member from whose card the device was copied.
+  struct Original {
+    NodeId node;
+    std::string name;
+    bool revoked;
+  };
+  std::optional<Original> original = {};
+  std::string serial = {};  // of a copy's board, as the copy claims
 
   std::string explanation() const;  // a sentence
 };
 
-// The devices that were refused lately, in memory. Each token, and each reason without a token, has
+// The devices that were refused lately, in memory. Each token, original and other reason has
 // its own share of the list. So a thief displaces only its own entries. Thread-safe.
 class RefusedDevices {
  public:
@@ -35,13 +44,13 @@ class RefusedDevices {
   void add(RefusedDevice device);
   void remove(const NodeId& node);
   // Removes the devices that are back, and those that have not tried for an hour. A device that may
-  // be readmitted stays for a day. Corrects the reason of revoked devices, which the broker cannot
+  // be let in stays for a day. Corrects the reason of revoked devices, which the broker cannot
   // tell from unknown ones.
   void review(const node::NodeReport& report, const std::function<bool(const NodeId&)>& is_revoked,
               UtcMicros now);
   // Returns those that may be readmitted first, and revoked ones last.
   std::vector<RefusedDevice> all() const;
-  std::vector<Problem> problems() const;  // at most eleven
+  std::vector<Problem> problems() const;  // at most eleven, and ten about copies
 
  private:
   mutable std::mutex mutex_;

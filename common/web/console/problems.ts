@@ -15,7 +15,7 @@ function placeOf({ code, node }: Problem): [href: string, name: string] {
   if (code === "quarantine") return ["#/events", "Events"];
   if (code === "cloned" || code === "forked") return [`#/events?node=${node}`, "Events"];
   if (!isGateway()) return [device, "Device"];
-  if (code === "device_refused") return ["#/devices", "Devices"];
+  if (["device_refused", "device_copied", "name_shared"].includes(code)) return ["#/devices", "Devices"];
   if (code === "settings_refused") return [`${device}&tab=settings`, "Settings"];
   if (code.startsWith("rule_")) return ["#/alerts", "Alerts"];
   if (code.startsWith("sink_")) return ["#/sinks", "Sinks"];
@@ -49,7 +49,7 @@ const NAMES_SHOWN = 3;
 const LINES_SHOWN = 3;
 const PLURALS = new Map([
   ["offline", "devices are offline"], ["input_failing", "inputs fail"],
-  ["device_refused", "devices are refused"],
+  ["device_refused", "devices are refused"], ["device_copied", "cards were copied"],
   ["rule_firing", "alarms"], ["settings_refused", "devices have refused their settings"],
   ["update_failed", "updates have failed"], ["behind", "devices are behind"],
   ["disk_low", "disks are nearly full"], ["clock_skew", "clocks are wrong"],

@@ -127,6 +127,13 @@ void add_reported(const NodeStatus& node, const node::NodeReport& report, Proble
       out.push_back({said.warning ? warning : notice, said.code, cause, advice});
       continue;
     }
+    if (said.code == "device_copied" && !node.certified_class) {
+      out.push_back({said.warning ? warning : notice, said.code, cause,
+                     "It counts as a new device. If it replaces the original, run `dunlin device "
+                     "replace ORIGINAL " +
+                         node.node.to_string() + "`."});
+      continue;
+    }
     const bool of_input = std::ranges::count(kOfInputs, said.code) > 0;
     out.push_back({said.warning ? warning : notice, of_input ? said.code : "reported", cause,
                    (of_input ? "Check the sensor and the settings of its input. " : "") +

@@ -1,6 +1,6 @@
-// Replaces, revokes and readmits devices.
-import { request, send, session } from "../api";
-import { ask, inform, notify } from "../dialog";
+// Replaces, revokes and readmits devices, and approves copies.
+import { Refusal, request, send, session } from "../api";
+import { ask, field, inform, notify } from "../dialog";
 import { button, h, muted, prose, table, update } from "../dom";
 import { isAlone, isGateway, members, nameOf } from "../fleet";
 import { SECOND, withLocalTimes } from "../format";
@@ -9,6 +9,7 @@ import { Joining } from "./joining";
 
 interface Refused {
   node: string; name: string; reason: string; detail: string; time: string; may_readmit: boolean;
+  original?: { node: string; name: string; revoked: boolean };
 }
 
 // Returns whether this node can ask the fleet's authority to admit and revoke devices.
@@ -53,6 +54,46 @@ export function membershipActions(page: Page, id: string) {
   return actions;
 }
 
+// Returns the administrator's buttons for a board that has a copied or moved card.
+function copyActions({ node, name, original }: Refused, done: () => void) {
+  const former = original!.name;
+  async function decide(decision: object, notice: string) {
+    try {
+      await send("POST", "v1/members/approve", { node, ...decision });
+    } catch (error) {
+      if (!(error instanceof Refusal) || error.reason !== "needs_confirmation") throw error;
+      ask({ title: "Are you sure?", subject: node, action: "Approve anyway", danger: true,
+        body: h("p", { class: "caution" }, error.message),
+        submit: () => decide({ ...decision, confirm: true }, notice) });
+      return;
+    }
+    notify(notice);
+    done();
+  }
+  const asNew = () => {
+    const input = h("input", { value: name, required: true });
+    ask({ title: `Add a copy of ${former}`, subject: node, action: "Add the device",
+      body: [h("p", {}, "The copy gets a history of its own. Add it only if you know that it is yours."),
+        field("Name", input)],
+      submit: () => decide({ as: "new", name: input.value }, `${input.value} joins at its next attempt.`) });
+  };
+  const asReplacement = () => ask({
+    title: `Replace ${former}`, subject: node, action: "Replace the device", danger: true,
+    body: h("p", {}, `This board continues the name, history, labels and settings of ${former}. ` +
+      "The old key is revoked. You cannot undo this."),
+    submit: () => decide({ as: "replacement" }, `${former} returns at its next attempt.`) });
+  const dismiss = () => ask({
+    title: `Dismiss ${name}`, subject: node, action: "Dismiss the copy",
+    body: h("p", {}, "The copy leaves this list, and then needs a join token. ", original!.revoked
+      ? "So do all other copies of this card."
+      : `If a stranger has the card, also revoke ${former}, because the card has its key.`),
+    submit: () => decide({ as: "dismissed" }, `${name} is dismissed.`) });
+  const offer = (label: string, act: () => unknown) =>
+    button(label, act, { "aria-label": `${label}: ${name}` });
+  return h("div", { class: "row" },
+    offer("New device", asNew), offer("Replacement", asReplacement), offer("Dismiss", dismiss));
+}
+
 // Lists the devices that tried to get in and were refused. The section is empty without any.
 export function refusedDevices(page: Page) {
   if (!isGateway() || isAlone()) return;
@@ -69,12 +110,13 @@ export function refusedDevices(page: Page) {
   });
   const load = page.task(async () => {
     const { refusals } = await request<{ refusals: Refused[] }>("GET", "v1/refusals");
-    const acts = session.may_admin && refusals.some(each => each.may_readmit);
+    const acts = session.may_admin && refusals.some(each => each.may_readmit || each.original);
     update(section, refusals.length > 0 && [h("h2", {}, "Refused devices"),
       table("Refused devices", ["Name", "Last attempt", "Reason", ...(acts ? ["Action"] : [])],
         refusals.map(each => [[each.name, " ", muted(each.node.slice(0, 8))],
           withLocalTimes(each.time), h("div", { class: "wrap" }, each.detail || each.reason),
-          ...(acts ? [each.may_readmit && button("Readmit", () => readmit(each),
+          ...(acts ? [each.original ? copyActions(each, () => load.now()) :
+            each.may_readmit && button("Readmit", () => readmit(each),
             { "aria-label": `Readmit ${each.name}` })] : [])]))]);
   }, 2 * SECOND);
   page.on("nodes", load.soon);

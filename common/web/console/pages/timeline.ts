@@ -93,6 +93,8 @@ function sentence(entry: Entry, many?: string): Child {
     case "label removed": return [user, " took the label ", code(subject), " from ", device];
     case "member joined": return [device, " joined", entry.requested_by && [" with a token of ", user]];
     case "member replaced": return [user, " began to replace ", device];
+    case "member approved": return [user, " approved ", device];
+    case "member dismissed": return [user, " dismissed a copy of ", device];
     case "member readmitted": return [user, " let ", device, " in again"];
     case "alert fired": return ["An alert of ", rule, " fired on ", device];
     case "alert ended": return ["An alert of ", rule, " ended on ", device];

@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
+#include "cli/authority/card_copy.h"
 #include "cli/authority/fleet_folder.h"
 #include "common/security/private_file.h"
 #include "tests/support/temp_dir.h"
@@ -294,6 +295,91 @@ TEST_F(IssuerTest, RefusesRevokedMembers) {
   EXPECT_EQ(outcome(body(*key_, token)), "403 revoked");
   EXPECT_EQ(outcome(body(*key_, more)), "403 revoked");
   EXPECT_EQ(outcome({{"request", request_of(*key_)}}), "403 revoked");
+}
+
+class IssuerCopyTest : public IssuerTest {
+ protected:
+  json claim(const NodeKey& key) {
+    const json plain{{"request", request_of(key)}};
+    return json::parse(with_copy_claim(plain.dump(), card_, key.node()).value());
+  }
+  // Decides on `other_`, at a gateway that has five entries of the original.
+  int decide(const std::string& decision, const std::string& name = "") {
+    const std::string id = key_->node().to_string();
+    const json end{{"epoch", "01"}, {"track", 1}, {"proven", 5}, {"proven_hash", to_hex(Hash{})}};
+    const json device{{"node", id}, {"logs", json::array({end})}};
+    return post("/v1/members/approve", {{"as", decision},
+                                        {"name", name},
+                                        {"replaces", id},
+                                        {"evidence", claim(*other_).dump()},
+                                        {"nodes", json::array({device})}})
+        .status;
+  }
+  json listed() { return json::parse(ask(claim(*other_)).body).at("device"); }
+  std::vector<Revoke::End> ends() {
+    return Fleet::open(folder_)->revocations()->at(key_->node()).ends;
+  }
+
+  CardCopy card_{{{certificate(ask(body(*key_, invite("pond")))), {}, {}}, key_->to_pem().value()},
+                 "lake",
+                 "B",
+                 {{Epoch{1}, Track{1}, 9, Hash{9}}, {Epoch{1}, Track{1}, 3, Hash{3}}}};
+};
+
+TEST_F(IssuerCopyTest, ListsOnlyKeysThatTheOriginalHasSignedFor) {
+  json swapped = claim(*other_);
+  swapped["request"] = request_of(*NodeKey::generate().value());
+  card_.original.key_pem = other_->to_pem().value();
+  for (const json& each : {swapped, claim(*other_)}) {
+    EXPECT_EQ(outcome(each), "403 bad_signature");
+    EXPECT_FALSE(json::parse(ask(each).body).contains("device"));
+  }
+  EXPECT_NE(decide("new", "lake"), 200);
+}
+
+TEST_F(IssuerCopyTest, ACopyNeitherReservesNorTakesAName) {
+  EXPECT_EQ(listed().at("name"), "lake");
+  EXPECT_EQ(outcome(body(*NodeKey::generate().value(), invite(""), "lake")), "200");
+  EXPECT_EQ(listed().at("name"), "pond-" + other_->node().to_string().substr(0, 4));
+  EXPECT_EQ(decide("new", "Lake"), 409);
+  EXPECT_EQ(outcome(claim(*other_)), "403 copied");
+  EXPECT_EQ(decide("new", "sea"), 200);
+  EXPECT_EQ(certificate(ask(claim(*other_))).member()->name, "sea");
+  EXPECT_EQ(decide("replacement"), 409);
+  EXPECT_TRUE(Fleet::open(folder_)->revocations()->empty());
+}
+
+TEST_F(IssuerCopyTest, AReplacementKeepsTheLaterEntriesOnTheCard) {
+  ASSERT_EQ(decide("replacement"), 200);
+  EXPECT_TRUE(ends() == (std::vector<Revoke::End>{card_.ends[0], {Epoch{1}, Track{1}, 5, {}}}));
+  EXPECT_EQ(listed().at("name"), "pond");
+  EXPECT_EQ(listed().at("replaces"), key_->node().to_string());
+}
+
+TEST_F(IssuerCopyTest, AnInvalidationStays) {
+  ASSERT_TRUE(Fleet::open(folder_)->revoke(key_->node(), {}, kIssuedAt).ok());
+  EXPECT_EQ(listed().at("original").at("revoked"), true);
+  ASSERT_EQ(decide("replacement"), 200);
+  EXPECT_TRUE(ends().empty());
+}
+
+TEST_F(IssuerCopyTest, DismissingCoversAllCopiesOnceTheOriginalIsRevoked) {
+  const json next = claim(*NodeKey::generate().value());
+  ASSERT_EQ(decide("dismissed"), 200);
+  EXPECT_EQ(outcome(claim(*other_)), "403 dismissed");
+  EXPECT_EQ(outcome(next), "403 copied");
+  ASSERT_TRUE(Fleet::open(folder_)->lock_out(key_->node(), kIssuedAt).ok());
+  ASSERT_EQ(decide("dismissed"), 200);
+  EXPECT_EQ(outcome(next), "403 dismissed");
+  EXPECT_EQ(outcome(body(*other_, invite("sea"))), "200");
+}
+
+TEST_F(IssuerCopyTest, AGatewayCannotApproveTheCopyOfAMirror) {
+  const auto key = NodeKey::generate().value();
+  const security::Token token = make({{"", "north", "mirror", "mirror"}, 1, kIssuedAt + 1});
+  card_.original = {{certificate(ask(body(*key, token))), {}, {}}, key->to_pem().value()};
+  EXPECT_EQ(decide("new", "sea"), 403);
+  EXPECT_EQ(decide("replacement"), 403);
 }
 
 }  // namespace

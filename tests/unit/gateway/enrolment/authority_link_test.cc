@@ -44,6 +44,24 @@ TEST(AuthorityLink, RelaysEnrolmentsAndListsOnlyProvenRefusals) {
   EXPECT_TRUE(context.problems().all().empty());
 }
 
+TEST(RefusedDevices, TheCopiesOfOneCardHideNoOthers) {
+  RefusedDevices list;
+  const auto copy = [&](const std::string& name, int n) {
+    list.add({.node = node_id_of(as_bytes(name + std::to_string(n))),
+              .name = name,
+              .reason = "copied",
+              .original = RefusedDevice::Original{node_id_of(as_bytes(name)), name, false}});
+  };
+  copy("pond", 0);
+  for (int n = 0; n < 40; ++n) copy("barn", n);
+  EXPECT_EQ(list.all().size(), 1 + RefusedDevices::kOfTokenMax);
+  const NodeId stolen = list.all().front().original->node;
+  list.review(
+      {}, [&](const NodeId& id) { return id == stolen; }, 0);
+  ASSERT_EQ(list.problems().size(), 2u);
+  EXPECT_NE(list.problems()[1].cause.find("the revoked device \"barn\""), std::string::npos);
+}
+
 TEST(RefusedDevices, AFloodDisplacesOnlyItsOwnEntries) {
   RefusedDevices list;
   list.add({.node = {}, .name = "pond", .reason = "expired", .may_readmit = true});
