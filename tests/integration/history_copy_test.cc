@@ -59,11 +59,14 @@ TEST(Truncation, LetsARestoredCardRepeatNothingOrWarn) {
   ASSERT_TRUE(say_noise(agent, 5000, 1));
   ASSERT_TRUE(eventually([&] { return gateway.readings() == 5001; }, kLong));
 
-  // Without its lineage, the card cannot tell what the gateway has.
+  // Without the start of the gateway's track 0, the card cannot tell what the gateway has.
   ASSERT_EQ(agent.stop(), 0);
-  DUNLIN_ASSERT_OK(storage::Connection::open(card, SQLITE_OPEN_READWRITE)
-                       .value()
-                       .execute("DELETE FROM meta WHERE key = 'link'"));
+  DUNLIN_ASSERT_OK(
+      storage::Connection::open(gateway.database(), SQLITE_OPEN_READWRITE)
+          .value()
+          .execute(
+              "PRAGMA busy_timeout = 60000; DELETE FROM segments WHERE first = 1 AND log IN"
+              " (SELECT id FROM logs JOIN nodes USING(node) WHERE track = 0 AND name = 'north')"));
   std::filesystem::rename(card, agent.database());
   DUNLIN_ASSERT_OK(agent.start());
 

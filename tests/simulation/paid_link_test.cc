@@ -6,7 +6,6 @@
 #include <cstdlib>
 #include <numeric>
 
-#include "common/core/codec/lineage.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/summary_stream.h"
@@ -54,7 +53,6 @@ struct StoredAir {
   }
   void add(Track track, const Entry& entry) {
     for (const Op& op : entry.ops) {
-      if (is_lineage(op)) continue;
       const Rows& rows = std::get<Samples>(op).rows;
       for (std::size_t row = 0; row < rows.size(); ++row) {
         const auto at = [&](std::size_t field) { return rows.cell(row, field).integer; };

@@ -337,7 +337,8 @@ Result<DecodedSegment> decode_segment(const SegmentHeader& header) {
     decoded.canonical_bytes += scratch.size();
     // Table operations are not counted as unknown, because common/tables decodes them.
     if (!holds_tables(header.log.track))
-      decoded.unknown_operations += count_unknown(entry) - (lineage_in(entry) ? 1U : 0U);
+      decoded.unknown_operations +=
+          count_unknown(entry) - (entry.ops.size() == 1 && lineage_in(entry.ops[0]) ? 1U : 0U);
     if (scratch.size() > kEntryBytesMax || decoded.canonical_bytes > kSegmentDecodedBytesMax) {
       return {Errc::too_large,
               "entry " + std::to_string(entry.seq) + " of " + header.log.to_string()};

@@ -1,7 +1,6 @@
 #include "common/core/codec/table_ops.h"
 
 #include "common/core/codec/cbor.h"
-#include "common/core/codec/lineage.h"
 #include "common/core/log/limits.h"
 
 namespace dunlin {
@@ -9,8 +8,7 @@ namespace dunlin {
 namespace {
 
 const TableOp* only_table_op(const Entry& entry) {
-  const bool alone = entry.ops.size() == 1 || (entry.ops.size() == 2 && is_lineage(entry.ops[1]));
-  return alone ? std::get_if<TableOp>(&entry.ops[0]) : nullptr;
+  return entry.ops.size() == 1 ? std::get_if<TableOp>(&entry.ops[0]) : nullptr;
 }
 
 Result<Seq> decode_snapshot_end(ByteView cbor) {

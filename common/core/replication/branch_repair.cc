@@ -4,6 +4,7 @@
 
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/chain.h"
+#include "common/core/replication/survey.h"
 
 namespace dunlin::replication {
 
@@ -13,6 +14,7 @@ constexpr Duration kAnswerTimeout = std::chrono::seconds(3);
 // How long to wait for messages that the broker may have reordered.
 constexpr Duration kReordering = std::chrono::milliseconds(500);
 constexpr int kAsksMax = 4;
+constexpr std::uint64_t kSurveyBytes = 16 * 1024;  // of one read or Fetch
 constexpr Duration kIgnoredFor = std::chrono::minutes(10);
 // Keeps a gateway that comes and goes from holding up our logs all the time.
 constexpr Duration kStoppedIgnoredFor = std::chrono::seconds(30);
@@ -36,27 +38,81 @@ Seq newest_held(const IntervalSet& missing, Seq seq) {
 
 }  // namespace
 
+BranchRepair::BranchRepair(Context& context, Origin& origin, Uplink& uplink)
+    : c_(context), origin_(origin), uplink_(uplink) {}
+
+BranchRepair::~BranchRepair() = default;
+
 void BranchRepair::begin(const Moment& now, const Uplink::Stray& stray) {
   if (job_) return;
-  const auto ignored = ignored_.find({stray.gateway, stray.item.log});
-  if (ignored != ignored_.end() && now.mono < ignored->second)
-    return settle(stray.item, stray.data);
+  if (ignores(now, stray.gateway, stray.item.log)) return uplink_.settle(stray.item.log);
+  if (postponed_until_ && stray.report->foreign.empty()) return;  // this gateway lags
+  if (!stray.report->whole) {                                     // our entries may be in any log
+    if (postponed_until_) return;
+    postponed_until_ = now.mono + kGapTimeout;
+    return uplink_.inquire(now);
+  }
   postponed_until_.reset();
+  if (!survey_) survey_ = std::make_unique<Survey>(c_, origin_);
+  survey_->begin(*stray.report);
+  duplicated_.clear();
+  diverged_.clear();
+  for (const Vector::Item& item : stray.report->diverged) {
+    if (!ignores(now, stray.gateway, item.log)) diverged_.push_back(item.log);
+  }
   job_ = Job{};
   job_->gateway = stray.gateway;
   job_->said = stray.item;
-  job_->data = stray.data;
-  if (stray.item.log.epoch == c_.epoch) uplink_.doubt();
+  job_->diverged = stray.diverged;
+  if (!stray.diverged) return survey(now);
+  if (std::ranges::count(diverged_, c_.epoch, &LogId::epoch) > 0) uplink_.doubt();
   ask(now, stray.item.head);
+}
+
+// Starts the repair of a further log, with the survey of the last one.
+void BranchRepair::begin_log(const Moment& now, const NodeId& gateway, const LogId& log) {
+  job_ = Job{};
+  job_->gateway = gateway;
+  job_->said = survey_->said_of(log);
+  job_->surveyed = true;
+  if (!control_) return prove(now);
+  job_->needs_beyond = control_->at;
+  read(log, c_.table.log(log).state.head());
+}
+
+void BranchRepair::prove(const Moment& now) {
+  if (job_->said.head > 0) return ask(now, job_->said.head);
+  found(now, 0, chain_start(job_->said.log));
+}
+
+// Brings the survey its next segments, or goes on after the last.
+void BranchRepair::survey(const Moment& now) {
+  const Survey::Want* const want = survey_->next();
+  job_->surveying = want != nullptr;
+  job_->request = 0;
+  job_->asked = 0;
+  if (want != nullptr) {
+    const Interval entries = want->entries.intervals().back();
+    if (!want->own) return ask(now, entries.last);
+    job_->reading = c_.next_token();
+    return c_.outputs.push_back(Read{*job_->reading, want->log, entries, kSurveyBytes});
+  }
+  job_->surveyed = true;
+  const auto [first, end] = c_.table.of(c_.self());
+  for (auto it = first; it != end; ++it) {
+    if (survey_->has_duplicates(it->first)) duplicated_.push_back(it->first);
+  }
+  job_->diverged ? compare(now) : next(now);
 }
 
 // ---- finding the last entry that our copy and the gateway's copy share ----
 
 void BranchRepair::ask(const Moment& now, Seq seq) {
   if (!c_.link_up) return drop();
-  Fetch fetch{.request = c_.random.next() | 1, .credit = 1, .wants = {}};
-  fetch.wants.push_back({job_->said.log, {}});
-  fetch.wants.front().wanted.insert({seq, seq});
+  const Survey::Want* const want = job_->surveying ? survey_->next() : nullptr;
+  Fetch fetch{.request = c_.random.next() | 1, .credit = want ? kSurveyBytes : 1, .wants = {}};
+  fetch.wants.push_back({want ? want->log : job_->said.log, {}});
+  fetch.wants.front().wanted.insert(want ? want->entries.intervals().back() : Interval{seq, seq});
   job_->request = fetch.request;
   job_->wanted = seq;
   job_->asked_at = now.mono;
@@ -82,32 +138,30 @@ bool BranchRepair::take_theirs(const SegmentHeader& header) {
   const Result<std::vector<Entry>> entries = decode_entries(header);
   if (!entries.ok() || entries->empty()) return false;
   job_->their_clock = std::min(job_->their_clock, entries->front().hlc);
-  for (const Entry& entry : *entries) {
-    if (job_->proven && !job_->lineage && entry.seq > job_->last_in_doubt())
-      job_->lineage = lineage_in(entry);
-  }
-  if (job_->unsearched == wanted) job_->unsearched = header.first - 1;
   job_->theirs = *std::move(hashes);
   return true;
 }
 
 void BranchRepair::on_segments(const Moment& now, const Segments& segments) {
   if (!job_ || job_->request == 0 || segments.request != job_->request) return;
-  const bool taken =
-      std::any_of(segments.segments.begin(), segments.segments.end(), [&](const auto& bytes) {
-        const Result<SegmentHeader> header = parse_segment(*bytes);
-        return header.ok() && take_theirs(*header);
-      });
+  bool taken = false;
+  for (const auto& bytes : segments.segments) {
+    if (job_->surveying) {
+      taken = survey_->take(*bytes) || taken;
+    } else if (const Result<SegmentHeader> header = parse_segment(*bytes); header.ok() && !taken) {
+      taken = take_theirs(*header);
+    }
+  }
+  if (taken && job_->surveying) return survey(now);
   if (taken) {
     job_->request = 0;
     job_->asked = 0;
-    if (job_->proven && job_->wanted > job_->at) return seek_lineage(now);
     if (!job_->proven && job_->theirs.at(job_->said.head) != job_->said.hash)
       return give_up(now, "the segment that it sent has another hash");
     if (!job_->proven)
       job_->at = std::min(job_->said.head, c_.table.log(job_->said.log).state.head());
     job_->proven = true;
-    return compare(now);
+    return job_->surveyed ? compare(now) : survey(now);
   }
   // The gateway has ended its answer without the entry that we requested. Wait briefly before
   // giving up, because the broker may have reordered the gateway's messages.
@@ -120,22 +174,18 @@ void BranchRepair::on_segments(const Moment& now, const Segments& segments) {
 // Continues the repair after the gateway has failed to deliver the requested entry.
 void BranchRepair::denied(const Moment& now) {
   job_->request = 0;
+  // The broker may have dropped the segment, and delivered the end of the answer.
+  if ((job_->surveying || !job_->proven) && job_->asked < kAsksMax) return ask(now, job_->wanted);
+  if (job_->surveying) {
+    survey_->skip();
+    return survey(now);
+  }
+  if (!job_->proven && survey_->ends_with_loss(job_->said.log)) {
+    job_->proven = true;  // by the signed declaration
+    job_->at = std::min(job_->said.head, c_.table.log(job_->said.log).state.head());
+  }
   if (!job_->proven) return give_up(now, "it did not send the segment");
   job_->asked = 0;
-  if (job_->unsearched == job_->wanted) job_->unsearched = 0;
-  seek_lineage(now);
-}
-
-// The gateway lacks the entries to compare. Looks for a lineage in its later entries.
-void BranchRepair::seek_lineage(const Moment& now) {
-  if (job_->lineage || job_->said.log.track == kControlTrack) return compare_lineages(now);
-  if (!job_->unsearched) {
-    job_->unsearched = job_->said.head;
-    const Seq periodic = job_->said.head - job_->said.head % Lineage::kEveryEntries;
-    if (periodic > job_->last_in_doubt()) return ask(now, periodic);
-  }
-  job_->unsearched = newest_held(job_->said.missing, *job_->unsearched);
-  if (*job_->unsearched > job_->last_in_doubt()) return ask(now, *job_->unsearched);
   compare_lineages(now);
 }
 
@@ -143,13 +193,13 @@ void BranchRepair::seek_lineage(const Moment& now) {
 void BranchRepair::compare_lineages(const Moment& now) {
   const LogId& log = job_->said.log;
   const Seq last = job_->last_in_doubt();
-  Interval shared = origin_.lineage_of(log).last_shared(job_->lineage.value_or(Lineage()),
-                                                        job_->first ? job_->first->seq : last);
+  const std::optional<Seq> same = survey_->last_shared(log, job_->first ? job_->first->seq : last);
+  Interval shared{same.value_or(0), same.value_or(last)};
   // A virtual machine that was copied with its memory continues one run on both branches.
   if (shared.first > last || origin_.wrote(log, shared.first)) shared.first = 0;
   if (job_->met) shared.first = std::max(shared.first, job_->at);
-  // A log without a lineage is normally too short for truncation, so its gap is a real loss.
-  shared.last = std::clamp(shared.last, shared.first, job_->lineage ? last : job_->at);
+  // Without a lineage, we take a gap for a real loss.
+  shared.last = std::clamp(shared.last, shared.first, same ? last : job_->at);
   const Seq acked = c_.table.log(log).state.acked().last().value_or(0);
   job_->at = std::clamp(acked, shared.first, shared.last);
   job_->first.reset();
@@ -178,21 +228,32 @@ bool BranchRepair::on_read_finished(const Moment& now, const ReadFinished& finis
 }
 
 Result<void> BranchRepair::on_own(const Moment& now, const std::vector<StoredSegment>& segments) {
+  if (job_->surveying) {
+    bool taken = false;
+    for (const StoredSegment& segment : segments) taken = survey_->take(segment.bytes) || taken;
+    if (!taken) survey_->skip();
+    survey(now);
+    return {};
+  }
   if (segments.empty()) {
     skip_absent(now);
     return {};
   }
-  if (job_->found) return origin_.move(now, segments.front(), job_->at, job_->uncompared);
   DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(segments.front().bytes));
+  if (job_->found) {
+    // Entries that continue the gateway's copy can stay, if their part of track 0 does.
+    if (!control_ || job_->at != job_->said.head || header.needs > control_->at)
+      return origin_.move(now, segments.front(), *job_->plan);
+    finish(now);
+    return {};
+  }
   DUNLIN_ASSIGN(job_->own, entry_hashes(header));
   if (job_->needs_beyond && header.needs <= *std::exchange(job_->needs_beyond, {})) {
     finish(now);
   } else if (job_->proven) {
     compare(now);
-  } else if (job_->said.head == 0) {
-    found(now, 0, chain_start(job_->said.log));
   } else {
-    ask(now, job_->said.head);
+    prove(now);
   }
   return {};
 }
@@ -213,13 +274,8 @@ void BranchRepair::compare(const Moment& now) {
   }
   if (job_->gap_end > 0) {
     job_->met = true;
-    if (!may_close(now)) return seek_lineage(now);
-    // Postpone the repair, and send no entries of this log meanwhile. The repair restarts when the
-    // gateway next reports its copy of the log.
-    job_.reset();
-    control_.reset();
-    postponed_until_ = now.mono + kPostponedAtMost;
-    return origin_.end_move();
+    if (!may_close(now)) return compare_lineages(now);
+    return postpone(now);
   }
   decide(now);
 }
@@ -252,14 +308,14 @@ bool BranchRepair::meet() {
 // Handles a storage read that found nothing because this node has deleted the entry. The repair
 // continues at the next older entry that is still stored.
 void BranchRepair::skip_absent(const Moment& now) {
-  if (job_->needs_beyond) return finish(now);
+  if (std::exchange(job_->needs_beyond, {})) return prove(now);
   const LogState& state = c_.table.log(job_->said.log).state;
   const Seq from = job_->found ? state.head() : job_->at;
   const LogState::Run* run = state.last_run_before(from);
   if (job_->found) {
-    const bool beyond = run != nullptr && run->last > job_->at;
-    return origin_.roll_back(now, job_->said.log, beyond ? run->last : job_->at,
-                             beyond ? run->after : job_->shared);
+    const bool beyond = run != nullptr && run->last >= job_->at;
+    return origin_.move_losses(now, job_->said.log, beyond ? run->last : job_->at,
+                               beyond ? run->after : job_->shared, *job_->plan);
   }
   if (run == nullptr && job_->gap_end == 0) return found(now, 0, chain_start(job_->said.log));
   job_->at = run == nullptr ? 0 : run->last;
@@ -272,8 +328,8 @@ void BranchRepair::skip_absent(const Moment& now) {
 void BranchRepair::found(const Moment& now, Seq last, const Hash& hash) {
   const LogId& log = job_->said.log;
   const Seq head = c_.table.log(log).state.head();
-  if (!control_) {
-    c_.stats.branches += 1;
+  if (!control_) c_.stats.branches += 1;
+  if (last < job_->said.head) {
     c_.notice(Notice::Kind::fork, c_.self(),
               "gateway " + job_->gateway.to_string() + " has another branch of " + log.to_string() +
                   " from entry " + std::to_string(last + 1) + " on; this database has " +
@@ -282,19 +338,25 @@ void BranchRepair::found(const Moment& now, Seq last, const Hash& hash) {
                        ? "; the gateway cannot compare them, so some may count twice"
                        : ""));
   }
-  if (log.epoch == c_.epoch) origin_.begin_epoch(now);
+  // Entries move only into an epoch that no other copy of this database has, and that stays.
+  const auto has_present = [&](const std::vector<LogId>& logs) {
+    return std::ranges::count(logs, c_.epoch, &LogId::epoch) > 0;
+  };
+  const bool may_move = head > last || survey_->has_duplicates(log);
+  if (log.epoch == c_.epoch || has_present(diverged_) || has_present(duplicated_) ||
+      (may_move && !origin_.wrote({c_.self(), c_.epoch, kControlTrack}, 1)))
+    origin_.begin_epoch(now);
+  std::erase(diverged_, log);
   if (job_->first && ours_stays(*job_->first, last)) {
     uplink_.show_winner(log, job_->first->seq);
     ignore(now.mono + kShowAgain);
     return next(now);
   }
+  // This gateway only lags behind another one, which has our entries.
+  if (control_ && last == job_->said.head && uplink_.arrived_beyond(log, last)) return next(now);
   job_->found = true;
   job_->at = last;
   job_->shared = hash;
-  if (head > last && !job_->data.empty()) {
-    control_ = std::exchange(job_, std::nullopt);
-    return begin_data();
-  }
   tick(now);
 }
 
@@ -316,53 +378,91 @@ bool BranchRepair::ours_stays(const Job::Difference& first, Seq shared) const {
 }
 
 void BranchRepair::tick(const Moment& now) {
+  if (job_) survey_used_ = now.mono;
+  if (survey_used_ + kPostponedAtMost < now.mono) survey_.reset();
   if (!job_ || !job_->found || job_->reading) return;
   if (!origin_.begin_move(job_->said.log)) return;
+  if (!job_->plan) plan_move();
+  // Data goes first, because it needs the definitions and the lineage in track 0.
+  if (!job_->data.empty()) {
+    const LogId log = job_->data.back();
+    job_->data.pop_back();
+    control_ = std::exchange(job_, std::nullopt);
+    return begin_log(now, control_->gateway, log);
+  }
   const Seq head = c_.table.log(job_->said.log).state.head();
   if (head <= job_->at) return finish(now);
   read(job_->said.log, head);
 }
 
-// Starts repairing the next log of readings whose stream definitions are in a forked log. The
-// readings go first, because repairing the log of definitions may remove definitions that they
-// need.
-void BranchRepair::begin_data() {
-  job_ = Job{};
-  job_->gateway = control_->gateway;
-  job_->said = control_->data.back();
-  job_->needs_beyond = control_->at;
-  control_->data.pop_back();
-  read(job_->said.log, c_.table.log(job_->said.log).state.head());
+// Runs when the log's epoch has ended on the disk, so that the plan covers all its entries.
+void BranchRepair::plan_move() {
+  const LogId& log = job_->said.log;
+  job_->plan = std::make_shared<MovePlan>();
+  MovePlan& plan = *job_->plan;
+  plan.last = job_->at;
+  if (log.track != kControlTrack) {
+    plan = survey_->plan(log, job_->at);
+    plan.uncompared = job_->uncompared;
+    if (control_) plan.needs_max = control_->at;
+    if (plan.last == job_->at) return;
+    job_->at = plan.last;
+    const LogState& state = c_.table.log(log).state;
+    if (state.held().intersects({plan.last, plan.last + 1})) return;
+    // We know no hash among deleted entries, so the log ends before them.
+    const LogState::Run* const run = state.last_run_before(plan.last);
+    job_->at = plan.last = run == nullptr ? 0 : run->last;
+  } else if (c_.table.log(log).state.head() > job_->at) {
+    const auto [first, end] = c_.table.of(c_.self());
+    for (auto it = first; it != end; ++it) {
+      if (it->first != log && it->first.epoch == log.epoch && it->second.state.head() > 0 &&
+          !c_.receives(it->first))
+        job_->data.push_back(it->first);
+    }
+  }
 }
 
 void BranchRepair::finish(const Moment& now) {
   const bool sealed = c_.table.log(job_->said.log).state.sealed().has_value();
-  if (!control_ && !sealed) origin_.end_logs(now, {job_->said});
+  const bool ended = control_ ? job_->found && job_->at < job_->said.head : job_->said.head > 0;
+  if (ended && !sealed) origin_.end_logs(now, {job_->said});
   if (sealed) ignore(now.mono + kIgnoredFor);  // we closed this log before, so it needs no repair
   next(now);
 }
 
-void BranchRepair::settle(const Vector::Item& item, const std::vector<Vector::Item>& data) {
-  uplink_.settle(item.log);
-  for (const Vector::Item& each : data) uplink_.settle(each.log);
+void BranchRepair::next(const Moment& now) {
+  const NodeId gateway = job_->gateway;
+  uplink_.settle(job_->said.log);
+  origin_.end_move();
+  job_ = std::exchange(control_, std::nullopt);
+  if (job_) return tick(now);
+  if (!diverged_.empty()) return begin_log(now, gateway, LogId(diverged_.front()));
+  while (!duplicated_.empty()) {
+    const LogId log = duplicated_.back();
+    duplicated_.pop_back();
+    if (survey_->has_duplicates(log)) return begin_log(now, gateway, log);
+  }
+  uplink_.settle_all();
+  uplink_.surveyed(now);
+  uplink_.inquire(now);  // ask the gateways whether other logs have forked too
 }
 
-void BranchRepair::next(const Moment& now) {
-  settle(job_->said, job_->data);
-  origin_.end_move();
-  job_.reset();
-  if (!control_) {
-    uplink_.settle_all();
-    return uplink_.inquire(now);  // ask the gateways whether other logs have forked too
-  }
-  if (!control_->data.empty()) return begin_data();
-  job_ = std::exchange(control_, std::nullopt);
-  tick(now);
+bool BranchRepair::ignores(const Moment& now, const NodeId& gateway, const LogId& log) const {
+  const auto ignored = ignored_.find({gateway, log});
+  return ignored != ignored_.end() && now.mono < ignored->second;
 }
 
 void BranchRepair::ignore(Instant until) {
   if (ignored_.size() >= kIgnoredMax) ignored_.clear();
   ignored_[{job_->gateway, job_->said.log}] = until;
+}
+
+// Sends no entries of the log for now. The repair restarts when the gateway next reports the log.
+void BranchRepair::postpone(const Moment& now) {
+  origin_.end_move();
+  job_.reset();
+  control_.reset();
+  postponed_until_ = now.mono + kPostponedAtMost;
 }
 
 // Aborts the repair. It restarts when a gateway next reports the diverged log.
@@ -379,7 +479,9 @@ void BranchRepair::give_up(const Moment& now, std::string why) {
   c_.refuse(job.gateway, {Errc::bad_signature, "the gateway claims another branch of " +
                                                    job.said.log.to_string() + ", but " + why});
   control_.reset();
+  origin_.end_move();
   uplink_.settle_all();
+  uplink_.surveyed(now);
   if (!uplink_.confirmed()) uplink_.confirm(now);
 }
 
@@ -406,8 +508,12 @@ void BranchRepair::on_deadline(const Moment& now) {
     drop();
     return uplink_.inquire(now);
   }
-  if (job_->asked == kAsksMax)
-    return job_->unsearched ? denied(now) : give_up(now, "it does not answer");
+  if (job_->asked == kAsksMax) {
+    if (!job_->proven && !job_->surveyed) return give_up(now, "it does not answer");
+    // We know that another database exists, so a bad link must not release our entries.
+    postpone(now);
+    return uplink_.inquire(now);
+  }
   ask(now, job_->wanted);
 }
 

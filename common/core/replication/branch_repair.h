@@ -2,9 +2,9 @@
 
 #include <algorithm>
 #include <map>
+#include <memory>
 #include <optional>
 
-#include "common/core/codec/lineage.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/core/replication/context.h"
 #include "common/core/replication/origin.h"
@@ -12,10 +12,13 @@
 
 namespace dunlin::replication {
 
+class Survey;
+
 // Repairs a log of this node that has diverged from a gateway's copy, because the database was
 // restored from a backup or cloned. The steps are ("Repair of a diverged log" in replication.md):
 //
-// 1. The gateway proves its version with segments that our key signed.
+// 1. The gateway proves its version with segments that our key signed. A Survey finds out which
+//    of our entries it has, in any log.
 // 2. We search backwards for the last entry that both versions share.
 // 3. We move our later entries to a new log, one segment per commit. Even after a crash, each
 //    entry is in exactly one log.
@@ -25,8 +28,8 @@ namespace dunlin::replication {
 // our version of the first differing entry instead.
 class BranchRepair {
  public:
-  BranchRepair(Context& context, Origin& origin, Uplink& uplink)
-      : c_(context), origin_(origin), uplink_(uplink) {}
+  BranchRepair(Context& context, Origin& origin, Uplink& uplink);
+  ~BranchRepair();
 
   // Starts a repair. Ignores the log if another repair is under way; gateways will report it again.
   void begin(const Moment& now, const Uplink::Stray& stray);
@@ -52,10 +55,9 @@ class BranchRepair {
     EntryHashes theirs;
     Hlc their_clock{UINT64_MAX};  // of the oldest entry that the gateway has shown
     Hlc uncompared{};             // the gateway may have the moving entries before this clock
-    // The search for the lineage of the gateway's branch goes backwards from `unsearched`.
-    std::optional<Seq> unsearched;
-    std::optional<Lineage> lineage;
-    Seq wanted = 0;  // the entry of the last Fetch; it is after `at` during that search
+    bool diverged = true;         // otherwise the job ends with the survey
+    bool surveying = false, surveyed = false;
+    Seq wanted = 0;  // the newest entry of the last Fetch
     struct Difference {
       Seq seq = 0;
       Hash own{};
@@ -66,7 +68,8 @@ class BranchRepair {
     // True once the search has found the last entry that our copy and the gateway's copy share.
     bool found = false;
     Hash shared{};
-    std::uint64_t request = 0;  // id of the pending Fetch request; 0: none
+    std::shared_ptr<MovePlan> plan;  // set when the first entry is about to move
+    std::uint64_t request = 0;       // id of the pending Fetch request; 0: none
     Instant asked_at{};
     int asked = 0;
     bool denied = false;  // the gateway's answer lacked the requested entry
@@ -75,9 +78,7 @@ class BranchRepair {
     bool met = false;      // the hashes of entry `at` are equal
     bool decided = false;  // the entries after `at` will move, but we may still need its hash
     std::optional<Token> reading;
-    // The gateway's view of our logs of readings. Filled only if the forked log holds their stream
-    // definitions, because the readings may then need a repair too.
-    std::vector<Vector::Item> data;
+    std::vector<LogId> data;  // for a track 0: the logs of its epoch that we have yet to check
     // Set while we check a log of readings because the log with its stream definitions has forked.
     // Holds the last entry before that fork. Readings that need only earlier definitions can stay.
     std::optional<Seq> needs_beyond;
@@ -90,7 +91,9 @@ class BranchRepair {
   void read(const LogId& log, Seq seq);
   bool take_theirs(const SegmentHeader& header);
   void denied(const Moment& now);
-  void seek_lineage(const Moment& now);
+  void survey(const Moment& now);
+  void begin_log(const Moment& now, const NodeId& gateway, const LogId& log);
+  void prove(const Moment& now);
   void compare_lineages(const Moment& now);
   void decide(const Moment& now);
   void compare(const Moment& now);
@@ -99,18 +102,23 @@ class BranchRepair {
   void skip_absent(const Moment& now);
   void found(const Moment& now, Seq last, const Hash& hash);
   bool ours_stays(const Job::Difference& first, Seq shared) const;
-  void begin_data();
+  void plan_move();
+  void postpone(const Moment& now);
   void ignore(Instant until);
+  bool ignores(const Moment& now, const NodeId& gateway, const LogId& log) const;
   void drop();
   void give_up(const Moment& now, std::string why);
   void finish(const Moment& now);
   void next(const Moment& now);
-  void settle(const Vector::Item& item, const std::vector<Vector::Item>& data);
 
   Context& c_;
   Origin& origin_;
   Uplink& uplink_;
   std::optional<Job> job_;
+  std::unique_ptr<Survey> survey_;  // outlives a job for a while, because the next one may follow
+  Instant survey_used_{};
+  std::vector<LogId> diverged_;  // the further logs that the same Vector has shown to need a repair
+  std::vector<LogId> duplicated_;  // logs with entries that the gateway has in other logs
   std::optional<Instant>
       postponed_until_;  // when we abandon a repair that waits for a gap to close
   // The suspended repair of the log that holds our stream definitions. It resumes when the logs of

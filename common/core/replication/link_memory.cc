@@ -8,7 +8,7 @@ namespace dunlin::replication {
 
 namespace {
 
-constexpr std::uint64_t kLinkMemoryItems = 12;
+constexpr std::uint64_t kLinkMemoryItems = 11;
 
 auto numbers_of(auto& m) {
   return std::array{&m.time,        &m.month_end, &m.used_bytes, &m.previous_bytes,
@@ -35,13 +35,6 @@ Bytes encode_link_memory(const LinkMemory& memory) {
     w.uint(epoch.value);
     encode_intervals(w, entries);
   }
-  w.array(memory.lineages.size());
-  for (const auto& [log, lineage] : memory.lineages) {
-    w.array(3);
-    w.uint(log.first.value);
-    w.uint(log.second.value);
-    encode_lineage(w, lineage);
-  }
   return out;
 }
 
@@ -65,14 +58,6 @@ Result<LinkMemory> decode_link_memory(ByteView bytes) {
     DUNLIN_TRY(r.array_of(2));
     DUNLIN_ASSIGN(const std::uint64_t epoch, r.uint());
     DUNLIN_ASSIGN(memory.released[Epoch{epoch}], decode_intervals(r));
-  }
-  DUNLIN_ASSIGN(const std::uint64_t lineages, r.array());
-  for (std::uint64_t i = 0; i < lineages; ++i) {
-    DUNLIN_TRY(r.array_of(3));
-    DUNLIN_ASSIGN(const std::uint64_t epoch, r.uint());
-    DUNLIN_ASSIGN(const std::uint64_t track, r.uint());
-    Lineage& lineage = memory.lineages[{Epoch{epoch}, Track{track}}];
-    DUNLIN_ASSIGN(lineage, decode_lineage(r));
   }
   return memory;
 }

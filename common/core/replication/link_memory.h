@@ -4,7 +4,6 @@
 #include <map>
 
 #include "common/base/time.h"
-#include "common/core/codec/lineage.h"
 #include "common/core/log/interval_set.h"
 #include "common/core/log/log_id.h"
 #include "dunlin/bytes.h"
@@ -26,7 +25,6 @@ struct LinkMemory {
   // The last withheld entry with summaries, for each epoch in which more may need them.
   std::map<Epoch, Seq> summarised = {};
   std::map<Epoch, IntervalSet> released = {};  // withheld entries that the agent must deliver
-  std::map<std::pair<Epoch, Track>, Lineage> lineages = {};  // of own logs, except track 0
   bool operator==(const LinkMemory&) const = default;
 };
 

@@ -7,6 +7,9 @@
 
 namespace dunlin::replication {
 
+// The maximum number of ranges in one report of lost entries.
+inline constexpr std::size_t kLostRangesMax = 64;
+
 // Inserts a range of lost entries into the sorted list `lost`, merging ranges that touch or
 // overlap. If the new range contains listed ranges, its count of readings must already include
 // theirs.

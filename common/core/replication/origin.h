@@ -4,6 +4,7 @@
 #include <optional>
 #include <set>
 
+#include "common/core/codec/lineage.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/core/replication/context.h"
 #include "common/core/replication/origin_options.h"
@@ -12,6 +13,8 @@
 #include "common/core/replication/uplink.h"
 
 namespace dunlin::replication {
+
+struct MovePlan;
 
 // What this node has written since the machine booted, with regard to timestamps.
 struct BootTime {
@@ -73,18 +76,23 @@ class Origin {
   // Switches to a fresh set of logs (a new epoch) with the next write. Unwritten entries move into
   // the new logs.
   void begin_epoch(const Moment& now);
-  // Returns the runs that have written an own log, as far as they are known.
-  Lineage lineage_of(const LogId& log) const;
-  // Returns whether the present run has written this entry.
-  bool wrote(const LogId& log, Seq seq) const;
+  // Returns the newest lineage that an own log has got since the start.
+  std::optional<Lineage> run_in(const LogId& log) const;
+  // Returns the last entry of a log from before the start; kSeqMax if none has followed.
+  Seq inherited(const LogId& log) const;
+  // Returns whether this entry was written since the start.
+  bool wrote(const LogId& log, Seq seq) const { return seq > inherited(log); }
+  // Returns whether the current logs have this schema under this id.
+  bool defines(const Define& define) const;
   // Prepares to move entries out of a diverged log, and protects that log from deletions until
   // end_move(). Returns false while the log is current, or earlier changes are not yet durable.
   bool begin_move(const LogId& log);
-  // Moves the segment's entries after `last` from their diverged log to a current log. An error
-  // changes nothing. The gateways may have those whose clock is before `uncompared`.
-  Result<void> move(const Moment& now, const StoredSegment& segment, Seq last, Hlc uncompared);
-  // Truncates a log after entry `last` without moving any entries to another log.
-  void roll_back(const Moment& now, const LogId& log, Seq last, const Hash& hash);
+  // Moves the entries of a diverged log's newest segment to a current log. An error changes
+  // nothing. This and the next function may do nothing yet; begin_move() tells when to try again.
+  Result<void> move(const Moment& now, const StoredSegment& segment, const MovePlan& plan);
+  // Truncates a log whose entries after `last` are deleted, and moves their declared losses.
+  void move_losses(const Moment& now, const LogId& log, Seq last, const Hash& hash,
+                   const MovePlan& plan);
   bool moves(const LogId& log) const { return moving_log_ == log; }
   void end_move() { moving_log_.reset(); }
   // Closes old logs of this node by recording the last entry of each. Starts any pending write.
@@ -119,7 +127,10 @@ class Origin {
     // The overflow policy drop_alternate thins out a log by deleting every other range of entries.
     // This counts the ranges that the current pass over the log has kept.
     std::uint64_t thinned = 0;
-    std::size_t bytes_since_lineage = 0;
+    bool in_run = false;                // a new entry needs no lineage
+    std::optional<EntryId> next_moved;  // a moved entry with this id needs none
+    Seq lineage_at = 1;                 // the entry of track 0 with the newest lineage
+    std::optional<Hash> after_loss;     // the hash before `cut`, if moved losses precede it
   };
   // A storage write in progress. Only one runs at a time, so a failure cannot leave a gap in a log.
   // Entries created meanwhile go into the next write.
@@ -148,12 +159,18 @@ class Origin {
                            std::optional<std::uint64_t> boot);
   void cut_pending(const Moment& now, OwnTrack& track);
   Samples import_mark(const OwnTrack& track) const;
-  void cut_entry(const Moment& now, OwnTrack& track, std::vector<Op> ops);
+  void cut_entry(const Moment& now, OwnTrack& track, std::vector<Op> ops,
+                 std::optional<EntryId> moved = {});
   bool has_work() const;
   void switch_epoch(const Moment& now);
-  void cut_again(const Moment& now, OwnTrack& track, std::vector<Op> ops);
-  void add_run(const LogId& log, Seq first, const Hash& hash);
-  void mark_repeats(const Moment& now, const std::vector<Entry>& entries, Seq last, Hlc uncompared);
+  void cut_again(const Moment& now, OwnTrack& track, std::vector<Op> ops,
+                 std::optional<EntryId> moved = {});
+  void advance(const Moment& now, OwnTrack& track, Seq entries, std::optional<EntryId> moved);
+  void skip_lost(const Moment& now, OwnTrack& track, const LostRange& range, const MovePlan& plan);
+  void end_losses(const Moment& now, OwnTrack& track);
+  void mark_repeats(const Moment& now, const std::vector<Entry>& entries, const MovePlan& plan);
+  void repeat_losses(const Moment& now, const LogId& log);
+  void roll_back(const Moment& now, const LogId& log, Seq last, const Hash& hash);
   void start_write(const Moment& now);
   Result<OwnWrite> build_write();
   void take_cut(OwnTrack& track, OwnWrite& write);
@@ -223,6 +240,7 @@ class Origin {
   bool perhaps_copied_ = false;
   std::optional<Epoch> fresh_epoch_;    // id of a new set of logs, which the next write must store
   std::map<LogId, Seq> first_written_;  // by the present run
+  std::map<LogId, Lineage> runs_;       // see run_in()
   std::vector<Rollback> rollbacks_;
   // When a log is truncated within a segment, the entries that stay wait here to be stored again.
   std::vector<SegmentRecord> kept_;

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "common/core/codec/columns.h"
-#include "common/core/codec/lineage.h"
 
 namespace dunlin::replication {
 
@@ -82,7 +81,6 @@ Result<void> Summariser::add(const StoredSegment& segment) {
   for (const Entry& entry : entries) {
     if (entry.seq != run.next || entry.seq > run.entries.last) continue;
     for (const Op& op : entry.ops) {
-      if (is_lineage(op)) continue;
       const auto* samples = std::get_if<Samples>(&op);
       const Define* const define = samples ? origin_.withheld_stream(samples->stream) : nullptr;
       if (define == nullptr) return {Errc::corrupt, "unknown stream"};

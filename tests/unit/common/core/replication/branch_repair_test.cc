@@ -24,7 +24,8 @@ class BranchRepairTest : public ReplicaTest {
     serve();
   }
   // Copies the agent's entries to the fake gateway, then restores the agent from its backup.
-  void go_back(Seq control_head, Seq samples_head) {
+  void go_back(Seq samples_head) {
+    const Seq control_head = this->stored(own(kControlTrack)).head();
     for (const auto& [track, head] :
          {std::pair(kControlTrack, control_head), std::pair(kSamplesTrack, samples_head)}) {
       there_.push_back(item(own(track), head));
@@ -77,11 +78,12 @@ class BranchRepairTest : public ReplicaTest {
   bool answer_fetches() {
     const auto fetches = sent<Fetch>();
     for (const Fetch& fetch : fetches) {
-      const Seq wanted = fetch.wants.at(0).wanted.intervals().at(0).first;
+      const Fetch::Want& want = fetch.wants.at(0);
       Segments answer{.lane = Lane::bulk, .request = fetch.request, .segments = {}};
-      for (const auto& bytes : segments_[fetch.wants[0].log.track]) {
+      for (const auto& bytes : segments_[want.log.track]) {
         const SegmentHeader header = parse_segment(*bytes).value();
-        if (header.first <= wanted && wanted <= header.last) answer.segments.push_back(bytes);
+        if (header.log == want.log && want.wanted.intersects({header.first, header.last}))
+          answer.segments.push_back(bytes);
       }
       answer.done = answer.segments.empty();
       hear(TopicClass::inbox, gateway_.node(), gateway_.wrap(answer));
@@ -134,8 +136,8 @@ TEST_F(BranchRepairTest, NothingIsSentBeforeAGatewayConfirmsTheDatabase) {
   const std::vector<Hello> hellos = sent<Hello>();
   EXPECT_TRUE(hellos.at(0).heads.empty());
   EXPECT_EQ(hellos.back().heads.size(), 2u);
-  EXPECT_EQ(carried(sent<Segments>()),
-            (std::vector<std::pair<Track, Interval>>{{kSamplesTrack, {4, 4}}}));
+  EXPECT_EQ(carried(sent<Segments>()), (std::vector<std::pair<Track, Interval>>{
+                                           {kControlTrack, {3, 3}}, {kSamplesTrack, {4, 4}}}));
   store_entry();
   EXPECT_EQ(carried(sent<Segments>()),
             (std::vector<std::pair<Track, Interval>>{{kSamplesTrack, {5, 5}}}));
@@ -162,7 +164,7 @@ TEST_F(BranchRepairTest, EntriesOfAnOldCopyMoveToANewEpoch) {
   live_first_life(3);
   store_entry();
   store_entry();
-  go_back(2, 5);
+  go_back(5);
   const Epoch old = replica_->epoch();
   store_entry();
   store_entry();
@@ -179,7 +181,7 @@ TEST_F(BranchRepairTest, EntriesOfAnOldCopyMoveToANewEpoch) {
   sign(there_);
   pass(60s);  // the agent closes its old log of stream definitions after a minute
   serve();
-  EXPECT_EQ(seals(old), (std::map<Track, Seq>{{kControlTrack, 2}, {kSamplesTrack, 5}}));
+  EXPECT_EQ(seals(old), (std::map<Track, Seq>{{kControlTrack, 3}, {kSamplesTrack, 5}}));
   EXPECT_EQ(replica_->stats().entries_moved, 3u);
   EXPECT_EQ(replica_->stats().branches, 1u);
   // The agent's new entry 4 conflicts with the gateway's, so it must never be sent in the old log.
@@ -201,169 +203,239 @@ TEST_F(BranchRepairTest, EntriesOfAnOldCopyMoveToANewEpoch) {
 }
 
 TEST(Lineage, KeepsItsFormat) {
-  const Lineage lineage{{{1, 0xdeadbeef}, {301, 7}}};
-  const Entry entry{400, {}, {snapshot_end_op(390), lineage_op(lineage)}};
-  EXPECT_EQ(to_hex(std::get<UnknownOp>(entry.ops[1]).cbor), "820a84011adeadbeef19012c07");
-  EXPECT_EQ(lineage_in(entry), lineage);
-  EXPECT_TRUE(snapshot_ended_by(entry));
-  EXPECT_FALSE(lineage_in({400, {}, {lineage_op(Lineage{{{5, 1}, {5, 2}}})}}));
+  const Lineage lineage{Track{1}, 301, {0xdeadbeef, 7}};
+  EXPECT_EQ(to_hex(std::get<UnknownOp>(lineage_op(lineage)).cbor), "850a0119012d1adeadbeef07");
+  EXPECT_EQ(lineage_in(lineage_op(lineage)), lineage);
+  EXPECT_FALSE(lineage_in(lineage_op({Track{1}, 0, {1, 1}})));
 }
 
-// The model has the run of each entry. Some branches have more runs than a lineage keeps.
-TEST(Lineage, BoundsTheLastSharedEntry) {
-  struct Branch {
-    Lineage lineage;
-    std::vector<std::uint32_t> writers;
-  };
-  Random random(1);
-  std::vector<Branch> images(1);
-  for (std::uint32_t run = 0; run < 200; ++run) {
-    Branch branch = random.below(20) == 0 ? images[random.below(images.size())] : images.back();
-    branch.lineage.add({branch.writers.size() + 1, run});
-    do {
-      branch.writers.push_back(run);
-      images.push_back(branch);
-    } while (random.below(2) == 0);
-  }
-  for (int i = 0; i < 5000; ++i) {
-    const Branch &a = images[random.below(images.size())], &b = images[random.below(images.size())];
-    const auto shared =
-        static_cast<Seq>(std::ranges::mismatch(a.writers, b.writers).in1 - a.writers.begin());
-    const Interval found =
-        a.lineage.last_shared(b.lineage, std::min(a.writers.size(), b.writers.size()));
-    ASSERT_LE(found.first, shared);
-    ASSERT_GE(found.last, shared);
-    ASSERT_TRUE(found.first == found.last ||
-                std::max(a.lineage.runs.size(), b.lineage.runs.size()) == Lineage::kRunsMax);
-  }
-}
-
-// No entry of the backup has an Ack, and the gateway has truncated its branch.
-class TruncatedBranchTest : public BranchRepairTest {
+// Restores images of a card. The gateway acknowledges nothing, and keeps only the newest segment of
+// each log of data.
+class RestoredCardTest : public BranchRepairTest {
  protected:
-  // The gateway keeps `tail` entries. The last but one has a lineage.
-  void restore_card(Seq tail = 2) {
-    for (int i = 0; i < 2; ++i) store_entry(Lineage::kEveryBytes / 2);
-    for (int i = 0; i < 2; ++i) store_entry();
-    truncate_and_go_back(tail);
-  }
-  void truncate_and_go_back(Seq tail) {
-    old_ = own();
-    const Seq head = stored(old_).head();
-    go_back(2, head);
-    std::erase_if(segments_[kSamplesTrack], [&](const auto& bytes) {
-      return parse_segment(*bytes).value().last + tail <= head;
-    });
-  }
-  void execute(const char* sql) {
-    ASSERT_TRUE(storage::Connection::open(folder_.file("log.db"), SQLITE_OPEN_READWRITE)
-                    .value()
-                    .execute(sql)
-                    .ok());
-  }
-  void copy(const std::string& from, const std::string& to) {
-    std::filesystem::copy_file(folder_.file(from), folder_.file(to),
-                               std::filesystem::copy_options::overwrite_existing);
-  }
-  void restart() {
-    start(agent_options());
-    serve();
-  }
-  void restart_as_snapshot() {
-    store_.reset();
-    execute("INSERT INTO meta VALUES('restored', 7)");
-    fresh_epoch_ = Epoch{8};
-    restart();
-    ASSERT_EQ(replica_->epoch(), fresh_epoch_);
-  }
-  // Returns how many entries have moved.
-  std::uint64_t repair() {
-    link();
-    for (int i = 0; i < 8; ++i) {
-      say(there_);
-      be_the_gateway();
-      pass(2s);
-    }
-    EXPECT_EQ(seals(old_.epoch)[kSamplesTrack], there_.back().head);
-    return replica_->stats().entries_moved;
-  }
-  bool warns() { return store_->load().value().own_streams.back().schema.name == "@repeats"; }
-
-  LogId old_;
-};
-
-TEST_F(TruncatedBranchTest, RandomRestoresMoveExactlyWhatTheGatewayLacks) {
-  for (std::uint64_t seed = 1; seed <= 20; ++seed) {
-    SCOPED_TRACE(seed);
-    Random random(seed);
-    forget_everything();
-    fresh_epoch_ = Epoch{7};
+  void SetUp() override {
     restart();
     store_entry();
-    std::vector<int> entries{0};  // the model gives each entry a number of its own
-    std::vector<std::vector<int>> images;
-    const auto save = [&] {
-      execute("PRAGMA wal_checkpoint(TRUNCATE)");
-      copy("log.db", std::to_string(images.size()));
-      images.push_back(entries);
-    };
-    const auto choose_image = [&](const char* file) {
-      const auto image = static_cast<std::size_t>(random.below(images.size()));
-      copy(std::to_string(image), file);
-      entries = images[image];
-    };
-    int written = 0;
-    const auto live = [&](std::uint64_t steps) {
-      for (; steps > 0; --steps) {
-        const std::uint64_t choice = random.below(6);
-        if (choice < 2) {
-          store_.reset();
-          if (choice == 0) choose_image("log.db");
-          restart();
-        } else {
-          store_entry();
-          entries.push_back(++written);
-          save();
+  }
+  void execute(const std::string& sql) {
+    ASSERT_TRUE(storage::Connection::open(folder_.file("log.db"), SQLITE_OPEN_READWRITE)
+                    .value()
+                    .execute(sql.c_str())
+                    .ok());
+  }
+  void restart() {
+    ReplicaOptions options = agent_options();
+    options.origin.storage_bytes_max = 1'000'000;
+    start(std::move(options));
+    serve();
+  }
+  void save(const std::string& image) {
+    execute("PRAGMA wal_checkpoint(TRUNCATE)");
+    std::filesystem::copy_file(folder_.file("log.db"), folder_.file(image));
+  }
+  void restore(const std::string& image) {
+    store_.reset();
+    for (const char* file : {"log.db", "log.db-wal", "log.db-shm"})
+      std::filesystem::remove(folder_.file(file));
+    std::filesystem::copy_file(folder_.file(image), folder_.file("log.db"));
+    restart();
+  }
+  // Leaves the gateway with readings 1 and 2, and the card with 1 on another branch.
+  void diverge() {
+    save("old");
+    restart();
+    store_entry();
+    deliver();
+    restore("old");
+  }
+  void repair() {
+    link();
+    for (int i = 0; i < 2; ++i) {
+      say(there_);
+      be_the_gateway();
+      pass(1s);
+    }
+    be_the_gateway();
+  }
+  void deliver() {
+    repair();
+    const auto contents = store_->load().value();
+    for (const LogState& state : contents.logs) {
+      const LogId log = state.id();
+      const auto known = std::ranges::find(there_, log, &Vector::Item::log);
+      const Seq had = known == there_.end() ? 0 : known->head;
+      if (state.head() <= had) continue;
+      (had == 0 ? there_.emplace_back() : *known) = item(log, state.head());
+      auto& kept = segments_[log.track];
+      if (log.track != kControlTrack)
+        std::erase_if(kept,
+                      [&](const auto& bytes) { return parse_segment(*bytes).value().log == log; });
+      const auto fresh = store_->read(log, {had + 1, state.head()}, 1 << 20).value();
+      for (const StoredSegment& segment : fresh) {
+        if (log.track == kControlTrack || segment.interval.last == state.head())
+          kept.push_back(std::make_shared<const Bytes>(segment.bytes));
+        const auto entries = decode_entries(parse_segment(segment.bytes).value()).value();
+        for (const Entry& entry : entries) {
+          for (const Op& op : entry.ops) count(op);
         }
       }
-    };
-    save();
-    live(10);
-    const std::vector<int> at_gateway = entries;
-    choose_image("backup.db");
-    restore_card(2 + random.below(3));
-    // A new gateway has the tail before it has copied the history.
-    if (seed % 4 == 0) there_.back().missing = set_of(1, at_gateway.size());
-    live(random.below(6));
-    if (random.below(2) == 0) restart_as_snapshot();
-    const auto shared =
-        static_cast<Seq>(std::ranges::mismatch(entries, at_gateway).in1 - entries.begin());
-    ASSERT_EQ(repair(), entries.size() - shared);
-    EXPECT_EQ(stored(old_).held(), set_of(1, shared));
-    EXPECT_FALSE(warns());
+    }
+  }
+  void count(const Op& op) {
+    if (const auto* samples = std::get_if<Samples>(&op); samples && samples->stream == 1)
+      readings_.insert(samples->rows.cell(0, 0).integer);
+    if (const auto* define = std::get_if<Define>(&op)) warned_ |= define->schema.name == "@repeats";
+    if (change_in(op)) changes_ += 1;
+    if (const auto* lost = std::get_if<Lost>(&op)) {
+      std::uint64_t sum = 0;
+      for (const LostRange& range : lost->ranges) sum += range.readings;
+      lost_[lost->epoch] = std::max(lost_[lost->epoch], sum);
+    }
+  }
+  std::uint64_t lost_readings() const {
+    std::uint64_t sum = 0;
+    for (const auto& [epoch, readings] : lost_) sum += readings;
+    return sum;
+  }
+  void expect_each_once(std::int64_t last) {
+    std::multiset<std::int64_t> all;
+    for (std::int64_t n = 1; n <= last; ++n) all.insert(n);
+    EXPECT_EQ(readings_, all);
+    EXPECT_FALSE(warned_);
+  }
+
+  std::multiset<std::int64_t> readings_;  // at the gateway, like the following
+  std::map<Epoch, std::uint64_t> lost_;
+  int changes_ = 0;
+  bool warned_ = false;
+};
+
+TEST_F(RestoredCardTest, ManyRestartsAndAShortTailDoubleNothing) {
+  save("old");
+  for (int day = 0; day < 40; ++day) {
+    restart();
+    store_entry();
+  }
+  deliver();
+  EXPECT_LT(store_->log_bytes(own(kControlTrack)), 42u * 220);
+  restore("old");
+  store_entry();
+  deliver();
+  expect_each_once(42);
+}
+
+TEST_F(RestoredCardTest, MovedReadingsAndChangesDoNotMoveAgain) {
+  diverge();
+  store_entry();
+  ASSERT_TRUE(step(Change{own(kTablesTrack), {kChangeCode, {0x81, 0x04}}}).ok());
+  serve();
+  save("offline");
+  for (int n = 0; n < 3; ++n) {
+    store_entry();
+    deliver();
+    restore("offline");
+  }
+  expect_each_once(6);
+  EXPECT_EQ(changes_, 1);
+}
+
+// The second image has no diverged log: the gateway has never heard of its new epoch.
+TEST_F(RestoredCardTest, TwoImagesThatMovedTheSameReadingsDeliverThemOnce) {
+  diverge();
+  store_entry();
+  save("before");
+  repair();
+  store_entry();
+  save("after");
+  for (const char* image : {"before", "after", "before", "after"}) {
+    restore(image);
+    deliver();
+  }
+  expect_each_once(4);
+}
+
+TEST_F(RestoredCardTest, AnImageAfterEachCommitOfARepairDoublesNothing) {
+  diverge();
+  for (int i = 0; i < 3; ++i) store_entry();
+  link();
+  say(there_);
+  int images = 0;
+  for (int round = 0; round < 50; ++round) {
+    for (const Write& write : take<Write>()) {
+      finish(write);
+      save(std::to_string(images++));
+    }
+    for (const Read& read : take<Read>()) answer(read);
+    answer_fetches();
+    pass(5ms);
+  }
+  ASSERT_GE(images, 5);
+  for (int image = 0; image < images; ++image) {
+    restore(std::to_string((image + 2) % images));
+    store_entry();
+    deliver();
+  }
+  expect_each_once(5 + images);
+}
+
+TEST_F(RestoredCardTest, ImagesOfARunningAgentDoubleNothing) {
+  save("early");
+  store_entry();
+  save("late");
+  for (int i = 0; i < 3; ++i) store_entry();
+  deliver();
+  for (const char* image : {"early", "late"}) {
+    restore(image);
+    store_entry();
+    deliver();
+  }
+  expect_each_once(7);
+}
+
+TEST_F(RestoredCardTest, LossesReachTheGatewayOnce) {
+  diverge();
+  for (int i = 0; i < 3; ++i) store_entry();
+  StorageUsed full{1ULL << 40, 1ULL << 40, {}};
+  full.own[own()] = store_->log_bytes(own());
+  ASSERT_TRUE(step(full).ok());
+  for (const ListOldest& list : take<ListOldest>())
+    ASSERT_TRUE(step(OldestListed{list.token, store_->oldest(list.log, 1, 2)}).ok());
+  ASSERT_TRUE(step(StorageUsed{0, 1ULL << 40, {}}).ok());
+  serve();
+  ASSERT_EQ(stored(own()).lost_readings(), 1u);
+  save("full");
+  for (int n = 0; n < 2; ++n) {
+    restore("full");
+    deliver();
+    EXPECT_EQ(lost_readings(), 1u);
+    EXPECT_EQ(readings_, (std::multiset<std::int64_t>{1, 2, 4, 5}));
   }
 }
 
-TEST_F(TruncatedBranchTest, SmallEntriesHaveALineageToo) {
-  live_first_life(3);
-  for (Seq seq = 4; seq < Lineage::kEveryEntries; ++seq) append_entry();
-  serve();
-  for (int i = 0; i < 3; ++i) store_entry();
-  truncate_and_go_back(3);
+TEST_F(RestoredCardTest, ReadingsWhoseDefinitionIsDestroyedAreDeclaredLost) {
+  diverge();
   store_entry();
-  EXPECT_EQ(repair(), 1u);
-  EXPECT_FALSE(warns());
+  store_.reset();
+  execute(
+      "DELETE FROM segments WHERE log IN (SELECT id FROM logs WHERE track = 0);"
+      "DELETE FROM logs WHERE track = 0; DELETE FROM streams;"
+      "INSERT INTO meta VALUES('restored', 7)");
+  fresh_epoch_ = Epoch{8};
+  restart();
+  deliver();
+  expect_each_once(2);
+  EXPECT_EQ(lost_readings(), 1u);
 }
 
-TEST_F(TruncatedBranchTest, WithoutALineageAllMovesWithItsStreamsAndAWarning) {
-  live_first_life(3);
-  restore_card(1);
-  store_entry();
-  const std::vector<Define> streams = store_->load().value().own_streams;
-  restart_as_snapshot();
-  EXPECT_EQ(store_->load().value().own_streams, streams);
-  EXPECT_EQ(repair(), 4u);
-  EXPECT_TRUE(warns());
+TEST_F(RestoredCardTest, WarnsIfDamageHasDestroyedTheGatewaysLineage) {
+  save("old");
+  restart();
+  for (int i = 0; i < 3; ++i) store_entry();
+  deliver();
+  std::ranges::find(there_, own(kControlTrack), &Vector::Item::log)->missing = set_of(1, 1);
+  restore("old");
+  deliver();
+  EXPECT_TRUE(warned_);
 }
 
 // A failed disk read aborts the repair of a forked log without changing the log. The gateway's next
@@ -372,7 +444,7 @@ TEST_F(BranchRepairTest, AFailedReadStopsTheRepair) {
   live_first_life(3);
   store_entry();
   store_entry();
-  go_back(2, 5);
+  go_back(5);
   store_entry();
   const LogId log = own();
   link();
@@ -414,7 +486,7 @@ TEST_F(BranchRepairTest, NoEntriesAreDeletedFromALogThatMoves) {
   live_first_life(3);
   store_entry(4000);
   store_entry(4000);
-  go_back(2, 5);
+  go_back(5);
   for (int i = 0; i < 4; ++i) store_entry(4000);
   const LogId log = own();
   ReplicaOptions options = agent_options();
@@ -452,7 +524,7 @@ TEST_F(BranchRepairTest, NoEntriesAreDeletedFromALogThatMoves) {
 TEST_F(BranchRepairTest, AnOldCopyWithoutNewEntriesOnlyBeginsANewEpoch) {
   live_first_life(3);
   store_entry();
-  go_back(2, 4);
+  go_back(4);
   const Epoch old = replica_->epoch();
   const LogId log = own();
   link();
@@ -464,7 +536,7 @@ TEST_F(BranchRepairTest, AnOldCopyWithoutNewEntriesOnlyBeginsANewEpoch) {
   sign(there_);
   pass(60s);
   serve();
-  EXPECT_EQ(seals(old), (std::map<Track, Seq>{{kControlTrack, 2}, {kSamplesTrack, 4}}));
+  EXPECT_EQ(seals(old), (std::map<Track, Seq>{{kControlTrack, 3}, {kSamplesTrack, 4}}));
 }
 
 // After a crash between any two writes, each entry is in exactly one of the two logs.
@@ -474,7 +546,7 @@ TEST_F(BranchRepairTest, ACrashDuringTheRepairLosesNothing) {
     forget_everything();
     live_first_life(2);
     store_entry();
-    go_back(2, 3);
+    go_back(3);
     for (int i = 0; i < 3; ++i) store_entry();
     const Epoch old = replica_->epoch();
     link();
@@ -521,7 +593,7 @@ TEST_F(BranchRepairTest, DataMovesWithTheTrackZeroItNeeds) {
   ASSERT_TRUE(step(other).ok());
   ASSERT_TRUE(step(Flush{}).ok());
   serve();
-  go_back(3, 1);
+  go_back(1);
   const LogId log = own();
   Append mine{{"mine", {{"y", FieldType::text, "", 0}}}, Rows(1), false, next_ticket()};
   mine.rows.begin_row(now_.utc);
@@ -558,7 +630,10 @@ TEST_F(BranchRepairTest, AClaimWithoutProofIsIgnored) {
   ASSERT_EQ(fetches.size(), 1u);
   Peer stranger;
   hear_answer(stranger, {stranger.open()}, fetches[0].request, true);
-  pass(1s);
+  for (int asked = 0; asked < 4; ++asked) {
+    pass(1s);
+    answer_fetches();
+  }
   EXPECT_EQ(replica_->epoch(), epoch);
   EXPECT_EQ(refusals(), 1u);
   store_entry();
@@ -615,7 +690,7 @@ TEST_F(BranchRepairTest, ASilentGatewayDoesNotHoldUpTheAgent) {
 TEST_F(BranchRepairTest, AnotherGatewayTakesOverIfTheFirstStops) {
   live_first_life(3);
   store_entry();
-  go_back(2, 4);
+  go_back(4);
   pass(1s);
   store_entry();
   link();
@@ -648,10 +723,10 @@ TEST_F(BranchRepairTest, AcksOfAnotherBranchCauseFewInquiries) {
 TEST_F(BranchRepairTest, AnAckOfAnotherBranchLeadsToARepair) {
   live_first_life(3);
   store_entry();
-  go_back(2, 4);
+  go_back(4);
   const Epoch old = replica_->epoch();
   link();
-  say({there_[0], item(own(), 3)});
+  say({item(own(kControlTrack), 2), item(own(), 3)});
   serve();
   outputs_.clear();
   hear(TopicClass::inbox, gateway_.node(), gateway_.ack(replica_->self(), nonce_, there_));
@@ -667,7 +742,7 @@ TEST_F(BranchRepairTest, TheSmallerHashDecidesBetweenPublicBranches) {
     forget_everything();
     live_first_life(1);
     store_entry();
-    go_back(2, 2);
+    go_back(2);
     store_entry();
     const LogId log = own();
     const Hash ours = item(log, 2).hash;
@@ -708,11 +783,12 @@ TEST_F(BranchRepairTest, APushThatNoGatewayReportsCanWinOnlyUntilAReconnect) {
       forget_everything();
       live_first_life(1);
       store_entry();
-      go_back(2, 2);
+      go_back(2);
       link();
       say({item(own(kControlTrack), 2), item(own(), 1)});
       store_entry();
-    } while (there_[1].hash < item(own(), 2).hash);
+    } while (there_[1].hash < item(own(), 2).hash ||
+             there_[0].hash < item(own(kControlTrack), 3).hash);
     const LogId log = own();
     if (reconnects) {
       ASSERT_TRUE(step(LinkDown{}).ok());
@@ -834,7 +910,7 @@ TEST_F(BranchRepairTest, ASealedLogIsExaminedOnce) {
   live_first_life(3);
   store_entry();
   store_entry();
-  go_back(2, 5);
+  go_back(5);
   store_entry();
   store_entry();
   const LogId log = own();
@@ -884,7 +960,7 @@ TEST_F(BranchRepairTest, AnAckBeyondASealDoesNotCount) {
   ASSERT_TRUE(step(std::move(extra)).ok());
   ASSERT_TRUE(step(Flush{}).ok());
   serve();
-  go_back(3, 3);  // the gateway has a stream definition that the backup lacks
+  go_back(3);  // the gateway has a stream definition that the backup lacks
   const LogId log = own();
   link();
   say(there_);
@@ -910,7 +986,7 @@ TEST_F(BranchRepairTest, AnAckBeyondASealDoesNotCount) {
 TEST_F(BranchRepairTest, EntriesThatTheGatewayLacksAreNoDifference) {
   live_first_life(3);
   for (int i = 0; i < 3; ++i) store_entry();
-  go_back(2, 6);
+  go_back(6);
   there_[1].missing = set_of(4, 5);
   std::erase_if(segments_[kSamplesTrack], [](const auto& bytes) {
     const Seq first = parse_segment(*bytes).value().first;
@@ -932,7 +1008,7 @@ TEST_F(BranchRepairTest, EntriesThatTheGatewayLacksAreNoDifference) {
 TEST_F(BranchRepairTest, APostponedRepairEndsIfItsGatewayFallsSilent) {
   live_first_life(3);
   for (int i = 0; i < 3; ++i) store_entry();
-  go_back(2, 6);
+  go_back(6);
   there_[1].missing = set_of(4, 5);
   store_entry();
   store_entry();
@@ -943,8 +1019,11 @@ TEST_F(BranchRepairTest, APostponedRepairEndsIfItsGatewayFallsSilent) {
   Peer other{Role::gateway};
   greet(other, Role::gateway);
   const auto pushes = [&] {
-    hear(TopicClass::inbox, other.node(), other.vector({there_[0], item(own(), 3)}));
-    serve();
+    for (int n = 0; n < 2; ++n) {
+      hear(TopicClass::inbox, other.node(),
+           other.vector({item(own(kControlTrack), 2), item(own(), 3)}));
+      serve();
+    }
     store_entry();
     return !sent<Segments>().empty();
   };
@@ -969,7 +1048,7 @@ TEST_F(BranchRepairTest, ANewConnectionNeedsANewConfirmation) {
   hear(TopicClass::inbox, gateway_.node(), gateway_.wrap(Fetch{9, 1000, {{own(), set_of(1, 5)}}}));
   serve();
   EXPECT_TRUE(sent<Segments>().empty());
-  say({item(own(kControlTrack), 2), item(own(), 4)});
+  say({item(own(kControlTrack), 3), item(own(), 4)});
   serve();
   EXPECT_EQ(carried(sent<Segments>()),
             (std::vector<std::pair<Track, Interval>>{{kSamplesTrack, {5, 5}}}));

@@ -100,11 +100,7 @@ TEST_F(BudgetTest, TheForecastExtendsTheRecentRateWithoutTheBacklog) {
 TEST(LinkMemory, KeepsItsFormat) {
   LinkMemory memory{1, 2, 3, 4, 5, 6, 7, 8, true, {{Epoch{8}, 9}}};
   memory.released[Epoch{8}].insert({2, 5});
-  EXPECT_EQ(to_hex(encode_link_memory(memory)), "8c0102030405060708f58182080981820882020380");
-  EXPECT_EQ(decode_link_memory(encode_link_memory(memory)).value(), memory);
-  memory.lineages[{Epoch{8}, Track{1}}].add({2, 3});
-  EXPECT_EQ(to_hex(encode_link_memory(memory)),
-            "8c0102030405060708f58182080981820882020381830801820203");
+  EXPECT_EQ(to_hex(encode_link_memory(memory)), "8b0102030405060708f581820809818208820203");
   EXPECT_EQ(decode_link_memory(encode_link_memory(memory)).value(), memory);
 }
 
