@@ -23,7 +23,7 @@ jobs:
           - {debian: trixie, command: ./check}
     container:
       image: debian:${{ matrix.debian }}
-      # Tests mount file systems, make loop devices and namespaces, and boot systemd. Overlays
+      # Tests mount file systems, make namespaces, and boot systemd. Overlays
       # need a /tmp that is no overlay itself.
       options: --privileged --init --volume /dev:/dev --tmpfs /tmp:exec
     steps:

@@ -16,28 +16,20 @@ namespace dunlin::image {
 namespace {
 
 constexpr std::uint64_t kSector = 512;
-constexpr const char* kNames[] = {"boot", "root-a", "root-b", "data"};
 
 std::uint64_t aligned(std::uint64_t size) {
   return (size + Layout::kAlign - 1) / Layout::kAlign * Layout::kAlign;
 }
 
 // Returns the sfdisk script that creates the partition table.
-std::string script(const Layout& layout, const PartitionTable& table) {
-  const std::string id = uuid_of(table.seed + " disk");
-  std::string text = table.mbr ? "label: dos\nlabel-id: 0x" + id.substr(0, 8) + "\n"
-                               : "label: gpt\nlabel-id: " + id + "\nfirst-lba: 34\n";
+std::string script(const Layout& layout, const std::string& seed) {
+  std::string text = "label: dos\nlabel-id: 0x" + uuid_of(seed + " disk").substr(0, 8) + "\n";
   for (int i = 0; i < Layout::kCount; ++i) {
     const Extent& each = layout.partitions[i];
     text += "start=" + std::to_string(each.offset / kSector) +
             ", size=" + std::to_string(each.size / kSector);
-    const bool boots = i == Layout::boot;
-    if (table.mbr)
-      text += boots ? ", type=c, bootable" : ", type=83";
-    else
-      text += std::string(", type=") + (boots ? "uefi, attrs=LegacyBIOSBootable" : "linux") +
-              ", name=" + kNames[i] + ", uuid=" + uuid_of(table.seed + kNames[i]);
-    text += "\n";
+    // Desktops mount a plain FAT32 partition, but hide an EFI system partition.
+    text += i == Layout::boot ? ", type=c, bootable\n" : ", type=83\n";
   }
   return text;
 }
@@ -67,14 +59,14 @@ Layout layout_of(const Sizes& sizes) {
     layout.partitions[i] = {at, aligned(each[i])};
     at += layout.partitions[i].size;
   }
-  layout.size = at + Layout::kAlign;
+  layout.size = at;
   return layout;
 }
 
-Result<void> make_disk(const std::string& file, const Layout& layout, const PartitionTable& table) {
+Result<void> make_disk(const std::string& file, const Layout& layout, const std::string& seed) {
   DUNLIN_TRY(write_file(file, ""));
   if (::truncate(file.c_str(), static_cast<off_t>(layout.size)) != 0) return os_error(file);
-  DUNLIN_TRY(run({.argv = {"sfdisk", "--quiet", file}, .stdin_text = script(layout, table)}));
+  DUNLIN_TRY(run({.argv = {"sfdisk", "--quiet", file}, .stdin_text = script(layout, seed)}));
   return {};
 }
 

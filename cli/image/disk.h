@@ -10,14 +10,14 @@
 namespace dunlin::image {
 
 // The four partitions of every disk: boot, root-a, root-b, data. They start at 1 MiB and their
-// sizes are multiples of 1 MiB. Their positions do not depend on the kind of partition table.
+// sizes are multiples of 1 MiB.
 struct Layout {
   static constexpr std::uint64_t kAlign = 1 << 20;
   static constexpr int kCount = 4;
   enum Partition { boot, root_a, root_b, data };
 
   Extent partitions[kCount];
-  std::uint64_t size = 0;  // size of the disk, including GPT's backup table at its end
+  std::uint64_t size = 0;  // size of the disk
 };
 
 struct Sizes {
@@ -25,13 +25,8 @@ struct Sizes {
 };
 Layout layout_of(const Sizes& sizes);
 
-// Makes a disk with a partition table. Derives unique ids from `seed`, so that the result is
-// reproducible.
-struct PartitionTable {
-  bool mbr = false;
-  std::string seed;
-};
-Result<void> make_disk(const std::string& file, const Layout& layout, const PartitionTable& table);
+// Makes a disk with an MBR. Derives the disk's id from `seed`, so that the result is reproducible.
+Result<void> make_disk(const std::string& file, const Layout& layout, const std::string& seed);
 
 // Reads the layout from a disk's partition table. Returns `malformed` when the disk was not made
 // from a Dunlin image.

@@ -167,7 +167,6 @@ Result<void> read_recipe(const std::string& path, Recipe& recipe, bool of_class)
   if (of_class) {
     recipe.kernel = root.required_text("kernel");
     recipe.boot = root.choice("boot", "u-boot", {"u-boot", "uefi", "raspberrypi"});
-    recipe.mbr = root.choice("partition_table", "gpt", {"gpt", "mbr"}) == "mbr";
     config::Table qemu = root.table("qemu");
     recipe.firmware = qemu.text("firmware");
     recipe.variables = qemu.texts("variables");

@@ -58,7 +58,6 @@ Result<Profile> load_profile(const std::string& profiles, const std::string& nam
 struct Recipe {
   std::string kernel;                   // the package that contains the kernel
   std::string boot;                     // what starts the kernel: "u-boot", "uefi" or "raspberrypi"
-  bool mbr = false;                     // use an MBR, for boot ROMs that cannot read GPT
   std::vector<std::string> components;  // components of Debian's archive, such as "main"
   std::vector<std::string> packages;
   std::vector<std::string> programs;  // programs to install, along with their libraries

@@ -6,8 +6,6 @@
 #include "common/base/random.h"
 #include "common/base/wall_clock.h"
 #include "tests/firmware/firmware.h"
-#include "tests/support/as_root.h"
-#include "tests/support/loop_device.h"
 
 namespace dunlin::test {
 namespace {
@@ -90,12 +88,14 @@ TEST_F(Faults, ADataPartitionThatCanBeRepairedKeepsItsReadings) {
 }
 
 TEST_F(Faults, DeviceUsesTheWholeCard) {
-  DUNLIN_AS_ROOT("makes loop devices");
-  {
-    const LoopDevice card(machine_->disk(), std::uint64_t{1} << 30);
-    ASSERT_TRUE(card.there());
-    ASSERT_TRUE(dunlin({"image", "write", image(), card.path(), "--yes", "--expand"}));
-  }
+  DUNLIN_ASSERT_OK(image::decompress(image(), machine_->disk()));
+  std::filesystem::resize_file(machine_->disk(), std::uint64_t{2} << 30);
+  const auto table = [&] { return image::read_file(machine_->disk(), {0, 512}).value(); };
+  const std::string flashed = table();
+  // The power fails when the partition has grown, but not yet its file system.
+  DUNLIN_ASSERT_OK(machine_->start());
+  ASSERT_TRUE(eventually([&] { return table() != flashed; }, kBoot)) << explain();
+  machine_->cut_power();
   DUNLIN_ASSERT_OK(machine_->start());
   ASSERT_TRUE(goes_on(60));
   machine_->cut_power();

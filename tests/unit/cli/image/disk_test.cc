@@ -3,6 +3,9 @@
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 
+#include <filesystem>
+
+#include "cli/image/command.h"
 #include "cli/image/files.h"
 #include "tests/support/temp_dir.h"
 
@@ -19,25 +22,58 @@ TEST(Disk, PartitionsFollowEachOtherInFullMebibytes) {
   EXPECT_EQ(layout.partitions[Layout::root_a].size, 11 * kMiB);
   EXPECT_EQ(layout.partitions[Layout::root_b].offset, 76 * kMiB);
   EXPECT_EQ(layout.partitions[Layout::data].offset, 87 * kMiB);
-  EXPECT_EQ(layout.size, 91 * kMiB);
+  EXPECT_EQ(layout.size, 90 * kMiB);
 }
 
-TEST(Disk, ATableOfEitherKindReadsBack) {
+TEST(Disk, TheTableReadsBackAndHasAPartitionThatDesktopsMount) {
   const test::TempDir folder;
   const Layout layout = layout_of({4 * kMiB, 4 * kMiB, 4 * kMiB});
-  for (const bool mbr : {false, true}) {
-    const std::string file = folder.file(mbr ? "mbr.img" : "gpt.img");
-    const std::string again = file + ".again";
-    ASSERT_TRUE(make_disk(file, layout, {mbr, "seed"}).ok());
-    ASSERT_TRUE(make_disk(again, layout, {mbr, "seed"}).ok());
-    EXPECT_EQ(read_file(file).value(), read_file(again).value());
-    const Layout read = read_layout(file).value();
-    EXPECT_EQ(read.size, layout.size);
-    for (int i = 0; i < Layout::kCount; ++i) {
-      EXPECT_EQ(read.partitions[i].offset, layout.partitions[i].offset);
-      EXPECT_EQ(read.partitions[i].size, layout.partitions[i].size);
-    }
+  const std::string file = folder.file("disk.img"), again = folder.file("again.img");
+  ASSERT_TRUE(make_disk(file, layout, "seed").ok());
+  ASSERT_TRUE(make_disk(again, layout, "seed").ok());
+  EXPECT_EQ(read_file(file).value(), read_file(again).value());
+  const Layout read = read_layout(file).value();
+  EXPECT_EQ(read.size, layout.size);
+  for (int i = 0; i < Layout::kCount; ++i) {
+    EXPECT_EQ(read.partitions[i].offset, layout.partitions[i].offset);
+    EXPECT_EQ(read.partitions[i].size, layout.partitions[i].size);
   }
+  EXPECT_EQ(read_file(file, {450, 1}).value(), "\x0c");  // the type of partition 1 is FAT32
+}
+
+// Runs the initrd's function grow_data on a file of this size.
+void grow_on_card(const std::string& file, std::uint64_t size) {
+  std::filesystem::resize_file(file, size);
+  const std::string script = R"sh(
+eval "$(sed -n '/^grow_data()/,/^}/p' "$0/firmware-profiles/base/initrd/init")"
+blockdev() { echo $(($(stat -c %s "$2") / 512)); }
+grow_data "$1")sh";
+  EXPECT_TRUE(run({{"sh", "-c", script, DUNLIN_SOURCE_DIR, file}}).ok());
+}
+
+TEST(Disk, TheDataPartitionGrowsWithTheCardAndNeverShrinks) {
+  const test::TempDir folder;
+  const Layout layout = layout_of({4 * kMiB, 4 * kMiB, 4 * kMiB});
+  const std::string file = folder.file("card");
+  ASSERT_TRUE(make_disk(file, layout, "seed").ok());
+  const std::string before = read_file(file, {0, 512}).value();
+  const auto end_on = [&](std::uint64_t size) {
+    grow_on_card(file, size);
+    const Extent data = read_layout(file).value().partitions[Layout::data];
+    return data.offset + data.size;
+  };
+  EXPECT_EQ(end_on(layout.size), layout.size);
+  EXPECT_EQ(end_on(32'000 * kMiB), 30'000 * kMiB);
+  EXPECT_EQ(end_on(31'000 * kMiB), 30'000 * kMiB);
+  EXPECT_EQ(end_on(3 * kMiB * kMiB), (2 * kMiB - 1) * kMiB);
+  EXPECT_EQ(read_file(file, {0, 506}).value(), before.substr(0, 506));
+}
+
+TEST(Disk, TheDataPartitionDoesNotGrowInAForeignTable) {
+  const test::TempDir folder;
+  const std::string file = folder.write("card", std::string(512, '\0'));
+  grow_on_card(file, 100 * kMiB);
+  EXPECT_EQ(read_file(file, {0, 512}).value(), std::string(512, '\0'));
 }
 
 TEST(Disk, RefusesADiskWithoutOurPartitionTable) {

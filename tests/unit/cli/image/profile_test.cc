@@ -221,11 +221,10 @@ struct ProfileFolder : ::testing::Test {
 TEST_F(ProfileFolder, AClassExtendsTheCommonRecipe) {
   const Recipe recipe =
       load(
-          "kernel = \"linux-image-arm64\"\nboot = \"uefi\"\npartition_table = \"mbr\"\n"
+          "kernel = \"linux-image-arm64\"\nboot = \"uefi\"\n"
           "modules = [\"usbnet\"]\n[qemu]\nfirmware = \"/f\"\nvariables = [\"a=$${b}\"]\n")
           .value();
   EXPECT_EQ(recipe.boot, "uefi");
-  EXPECT_TRUE(recipe.mbr);
   EXPECT_THAT(recipe.packages, ::testing::ElementsAre("busybox-static", "linux-image-arm64"));
   EXPECT_THAT(recipe.modules, ::testing::ElementsAre("ext4", "usbnet"));
   EXPECT_THAT(recipe.variables, ::testing::ElementsAre("a=${b}"));
