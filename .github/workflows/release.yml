@@ -1,5 +1,5 @@
-# Builds the packages, archives and container images of a tag, and drafts its release. No forge has
-# run this file yet; see CONTRIBUTING.md.
+# Builds the packages, archives, disk images and container images of a tag, and drafts its release.
+# No forge has run this file yet; see CONTRIBUTING.md.
 name: Release
 
 on:
@@ -42,11 +42,18 @@ jobs:
           path: build/packages/*.deb
           if-no-files-found: error
 
-  archives:
+  cross:
     needs: version
     strategy:
       matrix:
-        architecture: [amd64, arm64, armhf]
+        arguments:
+          - armhf
+          - portable amd64
+          - portable arm64
+          - portable armhf
+          - image raspberrypi-arm64 generic-arm64
+          - image generic-armhf
+          - image x86_64-pc
     runs-on: ubuntu-24.04
     container:
       image: debian:bookworm
@@ -55,11 +62,20 @@ jobs:
       - run: apt-get update -q && apt-get install -q -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
-      - run: ./package portable ${{ matrix.architecture }}
+      - run: ./package ${{ matrix.arguments }}
+      - name: Collect the files
+        shell: bash
+        run: |
+          shopt -s nullglob
+          mkdir build/files
+          for file in build/packages/armhf/*.deb build/portable/*.tar.xz build/images/*.img.xz; do
+            name=${file##*/}
+            mv "$file" "build/files/${name/%.deb/_bookworm.deb}"
+          done
       - uses: actions/upload-artifact@v4
         with:
-          name: release-archive-${{ matrix.architecture }}
-          path: build/portable/*.tar.xz
+          name: release-cross-${{ strategy.job-index }}
+          path: build/files/*
           if-no-files-found: error
 
   images:
@@ -89,7 +105,7 @@ jobs:
           done
 
   publish:
-    needs: [packages, archives, images]
+    needs: [packages, cross, images]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
