@@ -152,13 +152,14 @@ export class Fleet {
   }
 
   // Runs `dunlin server` in a fleet that was started `alone`, and returns its gateway.
-  async server() {
+  // Devices reach it at `host`.
+  async server(host = HOST) {
     const member = new Member(this, 'gateway', 'server', await freePort());
     fs.chmodSync(this.folder, 0o755);
     fs.mkdirSync(`${this.folder}/server/gateway.d`, { recursive: true });
     fs.writeFileSync(`${this.folder}/server/gateway.d/test.toml`,
       `[http]\nlisten = "${HOST}:${await freePort()}"`);
-    this.launch('server', `${BIN}/dunlin`, ['server', '--dir', 'server', '--host', HOST,
+    this.launch('server', `${BIN}/dunlin`, ['server', '--dir', 'server', '--host', host,
       '--broker-port', `${this.port}`, '--https-port', `${member.port}`]);
     await eventually(() => assert.match(this.read('server.log'), /The server is ready/));
     return Object.assign(member,

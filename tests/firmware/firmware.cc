@@ -83,7 +83,7 @@ bool Firmware::build_image(const std::vector<std::string>& options) {
                                    "--cache",
                                    root + "/build/packages",
                                    "--settings",
-                                   folder_.write("sampling.toml", settings_)};
+                                   folder_.write("dunlin.txt", settings_)};
   args.insert(args.end(), options.begin(), options.end());
   if (!dunlin(std::move(args))) return false;
   machine_ = std::make_unique<Machine>(folder_, image());
