@@ -15,6 +15,7 @@
 #include "agent/rules/rules.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/version.h"
+#include "common/ingest/inputs/attach.h"
 #include "common/ingest/inputs/sampler.h"
 #include "common/ingest/inputs/settings_check.h"
 #include "common/ingest/inputs/trial.h"
@@ -154,6 +155,20 @@ Result<bool> test_inputs(const daemon::NodeConfig& node, const daemon::TestOptio
   return inputs::try_inputs(std::move(config.inputs), options, print);
 }
 
+// Returns the stored settings from a desk, without opening files that the configuration names.
+Result<fleet::Settings> stored_settings(const std::string& file) {
+  DUNLIN_ASSIGN(config::Document document, daemon::load_document(file));
+  if (!document.root().table("manage").boolean("enabled", true)) return fleet::Settings();
+  DUNLIN_ASSIGN(const std::string data_dir, daemon::data_dir_of(file));
+  return RemoteSettings::in_force(data_dir);
+}
+
+// The agent ignores and reports settings that it cannot read.
+int attach_sensors(const daemon::AttachOptions& options, const daemon::Program::Print& print) {
+  const Result<fleet::Settings> settings = stored_settings(options.config);
+  return inputs::attach(options, settings.ok() ? *settings : fleet::Settings(), print);
+}
+
 }  // namespace
 
 daemon::Program program() {
@@ -166,7 +181,7 @@ daemon::Program program() {
               return run(std::move(*own), *inputs, stop);
             };
           },
-          test_inputs};
+          test_inputs, attach_sensors};
 }
 
 }  // namespace dunlin::agent

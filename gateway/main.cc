@@ -6,6 +6,7 @@
 
 #include "common/base/data_files.h"
 #include "common/base/host_port.h"
+#include "common/ingest/inputs/attach.h"
 #include "common/ingest/inputs/sampler.h"
 #include "common/ingest/inputs/trial.h"
 #include "common/node/daemon/program.h"
@@ -150,8 +151,11 @@ int main(int argc, char** argv) {
   mallopt(M_MMAP_THRESHOLD, 256 * 1024);
   mallopt(M_TRIM_THRESHOLD, 256 * 1024);
   inputs::RunningInputs running;
+  const auto attach = [](const auto& options, const auto& print) {
+    return inputs::attach(options, {}, print);
+  };
   const daemon::Program program{"dunlin-gateway", Role::gateway,
                                 std::bind_front(gateway::configure, std::ref(running)),
-                                gateway::test_inputs};
+                                gateway::test_inputs, attach};
   return daemon::run_program(program, argc, argv);
 }

@@ -4,6 +4,7 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/fleet/problems.h"
+#include "common/fleet/update/files.h"
 #include "common/security/private_file.h"
 
 namespace dunlin::agent {
@@ -135,8 +136,9 @@ void RemoteSettings::return_to_good() {
 }
 
 Result<RemoteSettings::Stored> RemoteSettings::read(const std::string& path) {
-  DUNLIN_ASSIGN(const std::string bytes, read_small_file(path));
-  CborReader r(as_bytes(bytes));
+  // Root reads this file, too, so links and pipes are refused.
+  DUNLIN_ASSIGN(const Bytes bytes, update::read_part(path, {.size_max = 1 << 20}));
+  CborReader r(bytes);
   Stored stored;
   DUNLIN_TRY(r.array());  // a later version may append items
   DUNLIN_ASSIGN(stored.good, fleet::read_settings(r));

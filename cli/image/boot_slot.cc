@@ -7,6 +7,8 @@
 #include "agent/updater/boot_files.h"
 #include "cli/image/command.h"
 #include "cli/image/files.h"
+#include "common/ingest/inputs/attach.h"
+#include "common/ingest/inputs/chips.h"
 
 namespace dunlin::image {
 
@@ -64,6 +66,36 @@ Result<void> add_u_boot_settings(const std::string& tree) {
   return {};
 }
 
+// Adds the disabled nodes that `dunlin-agent attach` can enable, and makes the I2C of the header
+// bus 1, as on Raspberry Pi OS. `overlay` is a temporary file.
+Result<void> add_sensor_nodes(const std::string& tree, const std::string& overlay) {
+  const auto disabled = [](const std::string& name) {
+    return "status = \"fail\", \"" + (inputs::kTreeSwitch + name) + "\";";
+  };
+  std::string text = R"(/dts-v1/; /plugin/;
+    &{/aliases} { i2c1 = "/soc/i2c@7e804000"; };
+    &{/soc/gpio@7e200000} { pins: dunlin-spi { brcm,pins = <9 10 11>; brcm,function = <4>; }; };
+    &{/soc/spi@7e204000} {
+      pinctrl-names = "default"; pinctrl-0 = <&pins>; cs-gpios = <GPIO 8 1>, <GPIO 7 1>;)";
+  text += disabled("spi");
+  for (const std::string name : {"bme280@0", "bme280@1", "bmp280@0", "bmp280@1"}) {
+    text += name + " { compatible = \"bosch," + name.substr(0, name.find('@')) + "\"; reg = <" +
+            name.back() + ">; spi-max-frequency = <500000>;" + disabled(name) + "};";
+  }
+  text += "}; &{/} {";
+  for (const int number : inputs::OneWire::usable_pins()) {
+    const std::string pin = std::to_string(number);
+    // The flags 6 mean open drain.
+    text += "dunlin-pin" + pin + " { compatible = \"w1-gpio\"; gpios = <GPIO " + pin + " 6>;" +
+            disabled("pin" + pin) + "};";
+  }
+  DUNLIN_ASSIGN(const std::string gpio, run({{"fdtget", tree, "/soc/gpio@7e200000", "phandle"}}));
+  replace(text, "GPIO", gpio);
+  DUNLIN_TRY(run({{"dtc", "-q", "-I", "dts", "-O", "dtb", "-o", overlay, "-"}, {}, text + "};"}));
+  DUNLIN_TRY(run({{"fdtoverlay", "-i", tree, "-o", tree, overlay}}));
+  return {};
+}
+
 // The board's firmware adapts a device tree to the board, and starts U-Boot with it. The kernel
 // needs these changes, so both slots use that tree.
 Result<void> write_raspberrypi(const BootSlot& slot, Stage& stage) {
@@ -78,6 +110,7 @@ Result<void> write_raspberrypi(const BootSlot& slot, Stage& stage) {
     const std::string name = each.path().filename().string();
     DUNLIN_TRY(stage.add_file(trees + name, name));
     DUNLIN_TRY(add_u_boot_settings(stage.path(name)));
+    DUNLIN_TRY(add_sensor_nodes(stage.path(name), stage.folder() + ".dtbo"));
   }
   return write_u_boot(slot, stage, "fdt_addr");
 }

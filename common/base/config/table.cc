@@ -189,7 +189,10 @@ std::int64_t Table::integer(std::string_view key, std::int64_t fallback, std::in
   if (value == nullptr) return fallback;
   std::optional<std::int64_t> number;
   if (value->kind == Tree::Kind::integer) number = value->integer;
-  if (value->from_environment) number = number_from<std::int64_t>(value->text);
+  if (value->from_environment) {
+    const bool hex = value->text.starts_with("0x");
+    number = number_from<std::int64_t>(value->text.substr(hex ? 2 : 0), hex ? 16 : 10);
+  }
   if (number && *number >= min && *number <= max) return *number;
   const std::string range = std::to_string(min) + " to " + std::to_string(max);
   if (number) {

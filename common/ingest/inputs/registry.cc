@@ -4,6 +4,7 @@
 #include <mutex>
 
 #include "common/ingest/formats/field_spec.h"
+#include "common/ingest/inputs/chips.h"
 #include "common/ingest/inputs/cleaned_input.h"
 #include "common/ingest/inputs/input.h"
 #include "common/ingest/inputs/list.h"
@@ -19,7 +20,8 @@ namespace {
 
 using Factory = Result<std::unique_ptr<Input>> (*)(config::Table& table);
 #define DUNLIN_NAME_INPUT(name) {#name, make_##name##_input},
-const std::map<std::string, Factory> kFactories = {DUNLIN_FOR_EACH_INPUT(DUNLIN_NAME_INPUT)};
+const std::map<std::string, Factory> kFactories = {{OneWire::kType, make_ds18b20_input},
+                                                   DUNLIN_FOR_EACH_INPUT(DUNLIN_NAME_INPUT)};
 
 // In CSV, [input.columns] and `tags` list all that a reading has.
 void check_cleaned_columns(config::Table& table, const std::string& type) {
@@ -40,8 +42,9 @@ void check_cleaned_columns(config::Table& table, const std::string& type) {
 }  // namespace
 
 std::vector<std::string> input_types() {
-  std::vector<std::string> types;
+  std::vector<std::string> types = chip_types();
   for (const auto& [type, factory] : kFactories) types.push_back(type);
+  std::ranges::sort(types);
   return types;
 }
 
@@ -51,12 +54,14 @@ Result<std::unique_ptr<Input>> make_input(config::Table& table) {
     table.add_error("type", "missing");
     return Error{Errc::config, where + ": missing"};
   }
-  const auto found = kFactories.find(table.choice("type", "", input_types()));
-  if (found == kFactories.end()) return Error{Errc::config, where + ": unknown type of input"};
+  const std::string type = table.choice("type", "", input_types());
+  if (type.empty()) return Error{Errc::config, where + ": unknown type of input"};
   Steps steps = Steps::from(table);
   Tags tags = fixed_tags_key(table);
-  DUNLIN_ASSIGN(std::unique_ptr<Input> input, found->second(table));
-  check_cleaned_columns(table, found->first);
+  if (const std::optional<WiredChip> wired = WiredChip::from(type, table))
+    return cleaned_input(make_chip_input(*wired, table), std::move(steps), std::move(tags));
+  DUNLIN_ASSIGN(std::unique_ptr<Input> input, kFactories.at(type)(table));
+  check_cleaned_columns(table, type);
   return cleaned_input(std::move(input), std::move(steps), std::move(tags));
 }
 
@@ -66,6 +71,11 @@ std::vector<ConfiguredInput> read_inputs(config::Table& root) {
     const std::string type = table.required_text("type"), id = table.text("id", type);
     if (table.has("id") && (!node::is_topic_level(id) || id.find('.') != id.npos))
       table.add_error("id", "should have 1 to 64 letters, digits, '_' or '-'");
+    // The kernel does not tell which pin a thermometer is on, so two inputs would read the same
+    // ones.
+    if (type == OneWire::kType && std::ranges::count(all, type, &ConfiguredInput::type) > 0)
+      table.add_error("type",
+                      "one input reads every ds18b20; give it all pins, as in pin = [4, 17]");
     std::string contents = table.contents();
     Result<std::unique_ptr<Input>> input = make_input(table);
     if (input.ok()) all.push_back({type, id, *std::move(input), std::move(contents)});

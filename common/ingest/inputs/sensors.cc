@@ -20,7 +20,9 @@ class SensorInput final : public Input {
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
     const std::chrono::microseconds slow =
-        std::max<std::chrono::microseconds>(options_.interval, std::chrono::minutes(1));
+        options_.expected
+            ? std::min<std::chrono::microseconds>(options_.interval, std::chrono::seconds(10))
+            : std::max<std::chrono::microseconds>(options_.interval, std::chrono::minutes(1));
     bool reported = false;
     while (!stop.stop_requested()) {
       bool any = true;
@@ -33,7 +35,7 @@ class SensorInput final : public Input {
         return {};
       });
       if (any) return done;
-      if (!reported) {
+      if (!reported && !options_.expected) {
         sink.report(options_.place,
                     {Errc::not_found, "found no sensor; searching again every minute"});
       }

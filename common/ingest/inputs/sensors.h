@@ -80,6 +80,8 @@ struct SensorOptions {
   // The devices that the user has named. The input reports an error for each one it cannot find.
   SensorNames names = {};
   SensorTag tag = SensorTag::none;
+  // The scan itself reports a missing sensor, and is repeated within ten seconds.
+  bool expected = false;
 };
 
 // Returns `meaning` if the [[input]] has tags = ["sensor"].

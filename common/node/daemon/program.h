@@ -24,8 +24,15 @@ struct TestOptions {
   Duration wait = std::chrono::seconds(10);
 };
 
-// The command line that dunlin-agent and dunlin-gateway share: run, check, test, healthcheck,
-// inspect, sql and version. Exit codes: 0 ok, 1 failure, 2 wrong usage or configuration.
+// The options of the command `attach`.
+struct AttachOptions {
+  std::string config;     // the configuration file
+  std::string boot = {};  // the mounted boot partition of an image; may be empty
+};
+
+// The command line that dunlin-agent and dunlin-gateway share: run, check, test, attach,
+// healthcheck, inspect, sql and version. Exit codes: 0 ok, 1 failure, 2 wrong usage or
+// configuration.
 struct Program {
   std::string name;
   Role role = Role::agent;
@@ -39,6 +46,8 @@ struct Program {
   // Tries the inputs of a valid configuration, and returns whether they work.
   using Print = std::function<void(const std::string& line)>;
   std::function<Result<bool>(const NodeConfig&, const TestOptions&, const Print&)> test = {};
+  // Binds the kernel's drivers to the sensors, and returns the exit code.
+  std::function<int(const AttachOptions&, const Print&)> attach = {};
 };
 
 // What a program does while its node runs.

@@ -38,6 +38,8 @@ void read_hwmon(const std::string& sys,
                 Sensors& sensors) {
   for (const std::string& folder : numbered(sys + "/class/hwmon", "hwmon")) {
     const std::string chip = read_label(folder + "/name");
+    // Here a 1-Wire thermometer shows 85 degrees after a reset. The input w1 detects that.
+    if (chip == "w1_slave_temp") continue;
     const std::string chip_name = sensors.device_name(device_at(folder + "/device"), chip);
     const std::vector<std::string> names = names_in(folder);
     for (const Kind& kind : kKinds) {

@@ -4,7 +4,7 @@
 #include <memory>
 #include <string_view>
 
-#include "common/ingest/inputs/input.h"
+#include "common/ingest/inputs/sensors.h"
 
 namespace dunlin::inputs {
 
@@ -12,6 +12,13 @@ namespace dunlin::inputs {
 // without having measured; such a value counts as missing. docs/guides/inputs.md describes the
 // keys.
 Result<std::unique_ptr<Input>> make_w1_input(config::Table& table);
+
+// Returns whether an id such as "28-0000075c0a1f" belongs to a thermometer.
+bool is_thermometer(std::string_view id);
+// Reads the table `names` of an [[input]], whose keys must be such ids.
+SensorNames thermometer_names_key(config::Table& table);
+// Adds each thermometer of the folder `devices`, or reports why it has no value.
+void read_thermometers(const std::string& devices, Sensors& sensors);
 
 // Parses a w1_slave file and returns millidegrees. The file has nine bytes of the sensor's memory,
 // first with the kernel's checksum result and then with the temperature. Returns `malformed` for a

@@ -21,7 +21,8 @@ const EXAMPLES = new Map(Object.entries({
   "log.level": "debug", "track.samples.flush_interval": "30s", "track.samples.max_age": "30d",
   "track.samples.flush_readings": "1000", "storage.max_bytes": "256MiB",
 }));
-const POLLED_TYPES = ["host", "thermal", "hwmon", "iio", "w1", "exec", "modbus"];
+const POLLED_TYPES = ["host", "thermal", "hwmon", "iio", "w1", "exec", "modbus", "ads1015",
+  "ads1115", "bh1750", "bme280", "bmp280", "ds18b20", "ina219", "ina226", "sht3x", "sht4x"];
 
 // Returns the values of the plan by key and scope. The newest row for a device's name, id or former
 // boards stands under its id.

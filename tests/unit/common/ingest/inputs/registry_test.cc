@@ -3,6 +3,7 @@
 
 #include <filesystem>
 
+#include "common/ingest/inputs/chips.h"
 #include "common/ingest/inputs/input.h"
 #include "tests/support/fake_sink.h"
 
@@ -13,7 +14,8 @@ using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 
 TEST(InputRegistry, EveryFolderIsInTheList) {
-  std::vector<std::string> folders;
+  std::vector<std::string> folders = chip_types();
+  folders.push_back(OneWire::kType);
   for (const auto& entry :
        std::filesystem::directory_iterator(DUNLIN_SOURCE_DIR "/common/ingest/inputs")) {
     if (entry.is_directory()) folders.push_back(entry.path().filename());

@@ -35,6 +35,8 @@ TEST(W1Slave, RecognisesInvalidMeasurements) {
   EXPECT_EQ(code(kBadChecksum), Errc::malformed);
   EXPECT_EQ(code(kAfterReset), Errc::not_connected);
   EXPECT_EQ(code(kStarved), Errc::not_connected);
+  EXPECT_EQ(code("ff 07 4b 46 7f ff 01 10 2f : crc=2f YES\nt=127937\n"), Errc::not_connected);
+  EXPECT_EQ(code("00 00 00 00 00 00 00 00 00 : crc=00 YES\nt=0\n"), Errc::not_connected);
   for (const char* text : {"", "\n", "YES\n", " : crc= YES\nt=", " : crc=1 YES\nt=x\n", "\nt=1\n"})
     EXPECT_EQ(code(text), Errc::malformed) << text;
 }
