@@ -274,7 +274,8 @@ void BranchRepair::compare(const Moment& now) {
   }
   if (job_->gap_end > 0) {
     job_->met = true;
-    if (!may_close(now)) return compare_lineages(now);
+    if (survey_->last_shared(job_->said.log, job_->gap_end) || !may_close(now))
+      return compare_lineages(now);
     return postpone(now);
   }
   decide(now);
@@ -467,6 +468,8 @@ void BranchRepair::postpone(const Moment& now) {
 
 // Aborts the repair. It restarts when a gateway next reports the diverged log.
 void BranchRepair::drop() {
+  // A reconnect must not let a gateway that lags release a log that we know to have diverged.
+  if (!c_.link_up && (job_->proven || job_->surveyed)) return postpone({survey_used_, 0, false});
   origin_.end_move();
   job_.reset();
   control_.reset();

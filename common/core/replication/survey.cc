@@ -241,7 +241,11 @@ MovePlan Survey::plan(const LogId& log, Seq shared) const {
     }
     IntervalSet there = entries_reported(item);
     planned.accounted.insert(same_entries(there, ids, planned.ids));
-    if (item.log == log) continue;
+    // A board without a source of randomness may begin the same epoch after each restore.
+    const auto here = own_.find(log.control()), other = theirs_.find(log.control());
+    const bool begun_twice = here != own_.end() && other != theirs_.end() &&
+                             here->second.first_run != other->second.first_run;
+    if (item.log == log && !begun_twice) continue;
     // After a fork among gateways, our track 0 may describe the other branch's entries as ours.
     const LogRecord* const known = c_.table.find(item.log);
     if (known != nullptr && known->state.sealed() && !report_.foreign.contains(item.log.control()))

@@ -73,7 +73,9 @@ void Uplink::start(const Moment& now) {
   for (const auto& [id, log] : c_.table.logs) {
     if (c_.former_nodes.contains(id.node)) ledger_.start(id, log.state.acked());
   }
-  opened_ = matched_ = confirmed_;
+  opened_ = confirmed_;
+  // A new epoch says nothing about the former logs of a restored database.
+  matched_ = std::all_of(begin, end, [](const auto& log) { return log.second.state.head() == 0; });
 }
 
 // After a reconnect, we send no entries until a peer confirms that its copy of our logs matches. A
@@ -490,6 +492,21 @@ void Uplink::on_vector(const Moment& now, const NodeId& gateway, const Vector& v
     report_strays(gateway, std::move(said));
   }
   ours = ours && !survey_due_;
+  // A gateway that lags would confirm a restored database. So until the first probe after a start,
+  // its Vector waits for those of the other gateways.
+  if (ours && !opened_ && !confirmed_) {
+    const auto is_ours = [&](const Vector::Item& item) {
+      return item.log.node != c_.self() || item.log.epoch != c_.epoch ||
+             branch_of(now, item) == BranchCheck::Branch::ours;
+    };
+    const auto agrees = [&](const auto& each) {
+      return each.second.whole && std::ranges::all_of(each.second.logs, is_ours);
+    };
+    doubtful_[gateway] = vector;
+    ours = probe_after_ > kProbeFirst ||
+           std::ranges::count_if(doubtful_, agrees) >= std::ssize(c_.peers.gateways());
+    if (ours) std::erase_if(doubtful_, agrees);
+  }
   if (ours) opened_ = matched_ = true;
   if (ours && !confirmed_) confirm(now);
   if (vector.whole) show_missing(now, vector);

@@ -225,6 +225,7 @@ class RestoredCardTest : public BranchRepairTest {
   }
   void restart() {
     ReplicaOptions options = agent_options();
+    if (has_randomness_) options.seed = nonce_.value;
     options.origin.storage_bytes_max = 1'000'000;
     start(std::move(options));
     serve();
@@ -308,6 +309,7 @@ class RestoredCardTest : public BranchRepairTest {
   std::map<Epoch, std::uint64_t> lost_;
   int changes_ = 0;
   bool warned_ = false;
+  bool has_randomness_ = true;
 };
 
 TEST_F(RestoredCardTest, ManyRestartsAndAShortTailDoubleNothing) {
@@ -352,6 +354,20 @@ TEST_F(RestoredCardTest, TwoImagesThatMovedTheSameReadingsDeliverThemOnce) {
     deliver();
   }
   expect_each_once(4);
+}
+
+TEST_F(RestoredCardTest, TwoImagesThatDrawTheSameEpochDoubleNothing) {
+  has_randomness_ = false;
+  diverge();
+  store_entry();
+  save("before");
+  repair();
+  save("after");
+  for (const char* image : {"before", "after"}) {
+    restore(image);
+    deliver();
+  }
+  expect_each_once(3);
 }
 
 TEST_F(RestoredCardTest, AnImageAfterEachCommitOfARepairDoublesNothing) {
@@ -674,6 +690,19 @@ TEST_F(BranchRepairTest, AGatewayThatLagsDoesNotReleaseADivergedLog) {
   EXPECT_TRUE(sent<Segments>().empty());
 }
 
+TEST_F(BranchRepairTest, AGatewayThatLagsConfirmsOnlyIfTheOthersStaySilent) {
+  live_first_life(3);
+  link();
+  Peer slow{Role::gateway};
+  greet(slow, Role::gateway);
+  for (const bool waits : {true, false}) {
+    say({item(own(kControlTrack), 2), item(own(), 3)});
+    store_entry();
+    EXPECT_EQ(sent<Segments>().empty(), waits);
+    pass(3s);
+  }
+}
+
 TEST_F(BranchRepairTest, ASilentGatewayDoesNotHoldUpTheAgent) {
   live_first_life(3);
   link();
@@ -870,9 +899,7 @@ TEST_F(BranchRepairTest, AnUnknownTrackIsIgnored) {
   link();
   const LogId unknown{replica_->self(), replica_->epoch(), Track{7}};
   say({item(own(kControlTrack), 2), item(own(), 3), {unknown, 5, sha256(as_bytes("five")), {}}});
-  answer_fetches();
-  serve();
-  pass(5s);
+  while (answer_fetches()) pass(1s);
   serve();
   store_entry();
   EXPECT_FALSE(sent<Segments>().empty());
@@ -1007,9 +1034,12 @@ TEST_F(BranchRepairTest, EntriesThatTheGatewayLacksAreNoDifference) {
 
 TEST_F(BranchRepairTest, APostponedRepairEndsIfItsGatewayFallsSilent) {
   live_first_life(3);
-  for (int i = 0; i < 3; ++i) store_entry();
+  for (int i = 0; i < 3; ++i) {
+    start(agent_options());
+    store_entry();
+  }
   go_back(6);
-  there_[1].missing = set_of(4, 5);
+  there_[0].missing = set_of(3, 4);
   store_entry();
   store_entry();
   link();
@@ -1019,7 +1049,8 @@ TEST_F(BranchRepairTest, APostponedRepairEndsIfItsGatewayFallsSilent) {
   Peer other{Role::gateway};
   greet(other, Role::gateway);
   const auto pushes = [&] {
-    for (int n = 0; n < 2; ++n) {
+    for (int n = 0; n < 3; ++n) {
+      pass(3s);
       hear(TopicClass::inbox, other.node(),
            other.vector({item(own(kControlTrack), 2), item(own(), 3)}));
       serve();

@@ -738,6 +738,7 @@ TEST_F(OriginTest, AGatewayWithLaterEntriesAcksNothing) {
   store_entry();
   EXPECT_EQ(stored(own()).acked(), set_of(1, 1));
   // The gateway claims entries that the agent lacks, so the agent requests them as proof.
+  hear(TopicClass::inbox, gateway_.node(), gateway_.vector({item(own(), 9)}));
   EXPECT_EQ(sent<Fetch>().size(), 1u);
 }
 
