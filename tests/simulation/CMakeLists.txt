@@ -14,7 +14,7 @@ endif()
 
 # Random and written scenarios. An object library, because scenarios register themselves.
 file(GLOB scenarios CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/scenarios/*.cc)
-add_library(dunlin_scenarios OBJECT run.cc tables/random_sql.cc tables/sim_tables.cc tables/table_fleet.cc ${scenarios})
+add_library(dunlin_scenarios OBJECT archive.cc run.cc tables/random_sql.cc tables/sim_tables.cc tables/table_fleet.cc ${scenarios})
 target_link_libraries(dunlin_scenarios PUBLIC dunlin_simulation dunlin::api dunlin::shared_tables nlohmann_json::nlohmann_json)
 
 add_subdirectory(page)

@@ -89,8 +89,10 @@ void Audit::committed(const Party& by, const Write& write, std::span<const Write
   for (const Release& release : write.releases) {
     if (release.log.track != kTablesTrack) check_release(by, release);
     // A node deletes table changes once a snapshot replaces them, and never needs them again. So
-    // count the whole deleted range as committed, even entries that never arrived.
-    if (release.log.track == kTablesTrack) node.committed[release.log].insert(release.interval);
+    // count the whole deleted range as committed, even entries that never arrived. A gateway also
+    // releases the entries that it has copied from a peer's history.
+    if (release.log.track == kTablesTrack || by.gateway)
+      node.committed[release.log].insert(release.interval);
   }
   for (const Acked& acked : write.acks) check_acked(by, acked);
 }

@@ -69,9 +69,6 @@ class Ledger {
   void crashed();
   // Records the loss of the node's database, which may have lost any earlier reading.
   void reflashed();
-  // Marks readings that must survive, because they were reported as durable. For a cloned node,
-  // this includes the reports of the original.
-  void promise(const std::set<std::uint64_t>& ids);
 
   const std::map<std::uint64_t, Reading>& readings() const { return readings_; }
   // Returns the ids of the readings that were reported as durable.

@@ -38,20 +38,47 @@ SimNode::SimNode(SimNodeOptions options, std::size_t index, std::shared_ptr<Memo
       index_(index),
       bus_(std::move(bus)),
       observer_(observer),
-      key_(options_.light ? light_key(options_.key) : fixed_key(options_.key)),
       verifier_(options_.light ? make_light_verifier() : security::make_openssl_verifier()),
       random_(options_.seed),
       sensors_(random_.next(), (index + 1) * 10'000'000),
       medium_(options_.light && !options_.real_store
                   ? make_memory_medium(random_.next(), authority_key(true)->node())
                   : make_disk_medium(random_.next(), authority_key(options_.light)->node())) {
+  take_key();
+  medium_->set_faults(options_.disk.faults);
+}
+
+void SimNode::take_key() {
+  key_ = options_.light ? light_key(options_.key) : fixed_key(options_.key);
   const auto authority = authority_key(options_.light);
   const bool gateway = options_.replica.role == Role::gateway;
   options_.replica.admission = make_admission(*authority, *verifier_);
   options_.replica.certificate = fixed_certificate(
       *authority, {id(), gateway, options_.replica.origin.name, options_.replica.interest.any(),
                    options_.replica.interest.beyond_cell()});
-  medium_->set_faults(options_.disk.faults);
+}
+
+void SimNode::set_keys(std::span<const std::uint64_t> keys) {
+  DUNLIN_CHECK(!up());
+  options_.replica.former_nodes.clear();
+  std::map<NodeId, Bytes> certificates;
+  for (const std::uint64_t key : keys) {
+    options_.key = key;
+    options_.replica.origin.name = "agent-" + std::to_string(key);
+    take_key();
+    if (key == keys.back()) break;
+    options_.replica.former_nodes.insert(id());
+    certificates[id()] = options_.replica.certificate;
+  }
+  if (certificates.empty()) return;
+  // Stores the former certificates, as Database::open() does.
+  DUNLIN_CHECK(open_store().ok());
+  auto db = storage::Connection::open(store_->data_dir() + "/log.db", SQLITE_OPEN_READWRITE);
+  for (const auto& [former, certificate] : certificates) {
+    const Result<void> stored = db->run("UPDATE nodes SET certificate = ?2 WHERE node = ?1",
+                                        ByteView(former.bytes), ByteView(certificate));
+    DUNLIN_CHECK(stored.ok());
+  }
 }
 
 SimNode::~SimNode() {
@@ -137,6 +164,12 @@ void SimNode::crash(Death death) {
   std::vector<Write> under_way;
   for (Request& request : job_) {
     if (auto* write = std::get_if<Write>(&request)) under_way.push_back(std::move(*write));
+  }
+  // A pending rollback may reach the disk, so the audit must no longer expect its entries.
+  for (const Write& write : under_way) {
+    Write undone;
+    undone.rollbacks = write.rollbacks;
+    observer_.on_committed(index_, undone, {});
   }
   if (store_ && !under_way.empty()) {
     if (death == Death::power) {
@@ -450,7 +483,8 @@ void SimNode::report_space() {
   const std::uint64_t room = std::min(options_.disk.faults.bytes_max, kAmpleSpace);
   StorageUsed used{*bytes, room - std::min(room, *bytes), {}};
   for (const LogId& log : store_->logs()) {
-    if (log.node == id() && log.track != kControlTrack) used.own[log] = store_->log_bytes(log);
+    const bool own = log.node == id() || options_.replica.former_nodes.contains(log.node);
+    if (own && !is_kept_whole(log.track)) used.own[log] = store_->log_bytes(log);
   }
   step(std::move(used));
 }

@@ -83,6 +83,9 @@ class SimNode final : private TransportEvents {
   // These functions back up and restore the database of a stopped node.
   std::any backup();
   void restore(const std::any& backup);
+  // Gives a stopped agent the last of these keys, and a name after it. Its card is a copy of the
+  // cards of the other keys.
+  void set_keys(std::span<const std::uint64_t> keys);
   bool up() const { return replica_ != nullptr; }
 
   Result<void> append(std::size_t rows_max);
@@ -136,6 +139,7 @@ class SimNode final : private TransportEvents {
   void on_message(std::string_view topic, ByteView payload, bool retained) override;
 
   Result<void> take(replication::Input input);
+  void take_key();
   Result<void> open_store();
   void count_link();
   void carry_out();

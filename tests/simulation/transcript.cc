@@ -3,6 +3,8 @@
 #include <cstdio>
 #include <cstring>
 
+#include "common/core/replication/envelope.h"
+
 namespace dunlin::simulation {
 
 namespace {
@@ -51,8 +53,17 @@ struct Describe {
     return "lists the oldest of " + list.log.to_string();
   }
   std::string operator()(const Send& send) {
-    return "sends " + std::string(send.message) + " of " + std::to_string(send.payload.size()) +
-           " B" +
+    std::string heads;
+    const Result<Envelope> envelope = decode_envelope(send.payload);
+    if (const auto* vector = envelope.ok() ? std::get_if<Vector>(&envelope->message) : nullptr) {
+      if (vector->whole) heads = " whole";
+      for (const Vector::Item& item : vector->logs) {
+        heads += " " + item.log.to_string() + ":" + std::to_string(item.head);
+        for (const Interval& gap : item.missing.intervals()) heads += "!" + text(gap);
+      }
+    }
+    return "sends " + std::string(send.message) + heads + " of " +
+           std::to_string(send.payload.size()) + " B" +
            (send.topic != TopicClass::inbox ? "" : " to " + send.target.to_string().substr(0, 8));
   }
   std::string operator()(const Durable& durable) {

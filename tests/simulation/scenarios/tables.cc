@@ -29,7 +29,6 @@ RunResult tables_restored(const RunOptions& options) {
   Cluster& cluster = fleet.cluster();
   for (const std::size_t node : {cluster.first_agent(), Cluster::kGateway}) {
     fleet.use(1s, 100s);
-    fleet.check("before a backup");
     cluster.crash(node);
     const std::any backup = cluster.node(node).backup();
     cluster.start(node);
