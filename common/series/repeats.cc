@@ -13,8 +13,13 @@ Result<std::set<std::string>> note_repeats(Snapshot& context, const ScanFilter& 
   if (!catalog.has_history() || !catalog.streams().contains(kRepeatMarks)) return devices;
   const auto note = [&](const Catalog::Log& log, const Tags& tags, UtcMicros first,
                         const Totals& last) {
-    const Catalog::Shape* const shape =
-        catalog.find(log.log.node, tag_value(tags, "stream")).second;
+    const auto stream = tag_value(tags, "stream");
+    if (stream == kAllInDoubt || stream == kCountersInDoubt) devices.insert(log.name);
+    if (stream == kAllInDoubt)
+      context.read_set.warn(
+          "Readings of a restored device may count twice or be missing; see `dunlin status`:",
+          log.name);
+    const Catalog::Shape* const shape = catalog.find(log.log.node, stream).second;
     if (shape == nullptr || !raw.wanted.includes(*shape) || first > raw.time_max ||
         last.max < static_cast<double>(raw.time_min))
       return;

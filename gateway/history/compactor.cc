@@ -514,10 +514,10 @@ std::vector<Problem> Compactor::problems() const {
   for (const std::string& device : repeating_) {
     all.push_back(
         {Problem::Severity::warning, "readings_repeated",
-         device +
-             " was restored from an old backup, and has sent readings again. They may count twice.",
+         device + " was restored from an old backup, so some of its readings or additions to "
+                  "counters may count twice or be missing.",
          "The table \"stream_@repeats\" has their streams, times and epoch. Delete the copies in "
-         "that epoch, and then the rows of that table."});
+         "that epoch, check the counters, and then delete the rows of that table."});
   }
   for (const auto& [id, log] : logs_) {
     if (log.failure) all.push_back(*log.failure);

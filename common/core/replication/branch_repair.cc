@@ -4,6 +4,7 @@
 
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/chain.h"
+#include "common/core/log/repeat_marks.h"
 #include "common/core/replication/survey.h"
 
 namespace dunlin::replication {
@@ -34,6 +35,20 @@ Seq newest_held(const IntervalSet& missing, Seq seq) {
     if (gap.first <= seq && seq <= gap.last) return gap.first - 1;
   }
   return seq;
+}
+
+// Writes a mark for each doubt. Those that the log refuses stay for the next call.
+void mark_doubts(const Moment& now, Origin& origin, std::set<std::string>& doubts) {
+  const StreamSchema schema = repeat_marks_schema();
+  Rows rows(schema.fields.size());
+  for (const std::string& stream : doubts) {
+    rows.begin_row(now.utc);
+    rows.add_text(stream);
+    rows.add_integer(now.utc);
+  }
+  if (!origin.append(now, {schema, std::move(rows)}).ok()) return;
+  doubts.clear();
+  origin.flush(now);
 }
 
 }  // namespace
@@ -99,7 +114,11 @@ void BranchRepair::survey(const Moment& now) {
   }
   job_->surveyed = true;
   const auto [first, end] = c_.table.of(c_.self());
+  // A sealed log can come up again and again, and must not bring back a deleted mark.
+  const bool news = !job_->diverged || !c_.table.log(job_->said.log).state.sealed();
   for (auto it = first; it != end; ++it) {
+    if (news && survey_->has_arrived_twice(it->first))
+      survey_->doubts.insert(holds_tables(it->first.track) ? kCountersInDoubt : kAllInDoubt);
     if (survey_->has_duplicates(it->first)) duplicated_.push_back(it->first);
   }
   job_->diverged ? compare(now) : next(now);
@@ -206,6 +225,8 @@ void BranchRepair::compare_lineages(const Moment& now) {
   if (job_->at < shared.last &&
       (!origin_.wrote(log, job_->at + 1) || uplink_.public_beyond(log, job_->at)))
     job_->uncompared = job_->their_clock;
+  if (job_->at > acked && c_.table.log(log).state.held().contains(job_->at))
+    job_->own = {};  // on_own() checks the entry's clock
   decide(now);
 }
 
@@ -248,6 +269,20 @@ Result<void> BranchRepair::on_own(const Moment& now, const std::vector<StoredSeg
     return {};
   }
   DUNLIN_ASSIGN(job_->own, entry_hashes(header));
+  if (job_->decided && job_->at <= job_->theirs.before) {
+    // A machine that was restored with its memory repeats ids. But no shared entry is newer than
+    // one that follows it at the gateway.
+    DUNLIN_ASSIGN(const std::vector<Entry> entries, decode_entries(header));
+    const LogState& state = c_.table.log(header.log).state;
+    for (const Entry& entry : entries) {
+      if (entry.seq > job_->at || entry.hlc <= job_->their_clock ||
+          state.acked().contains(entry.seq))
+        continue;
+      job_->at = entry.seq - 1;
+      survey_->doubts.insert(holds_tables(header.log.track) ? kCountersInDoubt : kAllInDoubt);
+    }
+    if (job_->at < header.first && state.held().contains(job_->at)) job_->own = {};
+  }
   if (job_->needs_beyond && header.needs <= *std::exchange(job_->needs_beyond, {})) {
     finish(now);
   } else if (job_->proven) {
@@ -380,7 +415,13 @@ bool BranchRepair::ours_stays(const Job::Difference& first, Seq shared) const {
 
 void BranchRepair::tick(const Moment& now) {
   if (job_) survey_used_ = now.mono;
-  if (survey_used_ + kPostponedAtMost < now.mono) survey_.reset();
+  const bool expired = survey_used_ + kPostponedAtMost < now.mono;
+  if (survey_ && !survey_->doubts.empty() && (expired || survey_used_ == now.mono)) {
+    if (expired) survey_used_ = now.mono;
+    mark_doubts(now, origin_, survey_->doubts);
+  } else if (expired) {
+    survey_.reset();
+  }
   if (!job_ || !job_->found || job_->reading) return;
   if (!origin_.begin_move(job_->said.log)) return;
   if (!job_->plan) plan_move();
@@ -406,9 +447,11 @@ void BranchRepair::plan_move() {
     plan = survey_->plan(log, job_->at);
     plan.uncompared = job_->uncompared;
     if (control_) plan.needs_max = control_->at;
+    const LogState& state = c_.table.log(log).state;
+    if (log.track == kTablesTrack && state.released().last().value_or(0) > plan.last)
+      survey_->doubts.insert(kCountersInDoubt);  // compacted additions cannot move
     if (plan.last == job_->at) return;
     job_->at = plan.last;
-    const LogState& state = c_.table.log(log).state;
     if (state.held().intersects({plan.last, plan.last + 1})) return;
     // We know no hash among deleted entries, so the log ends before them.
     const LogState::Run* const run = state.last_run_before(plan.last);
@@ -433,6 +476,7 @@ void BranchRepair::finish(const Moment& now) {
 
 void BranchRepair::next(const Moment& now) {
   const NodeId gateway = job_->gateway;
+  survey_used_ = now.mono;
   uplink_.settle(job_->said.log);
   origin_.end_move();
   job_ = std::exchange(control_, std::nullopt);

@@ -9,6 +9,7 @@
 #include "common/core/log/chain.h"
 #include "common/core/log/import_marks.h"
 #include "common/core/log/limits.h"
+#include "common/core/log/repeat_marks.h"
 #include "common/core/log/stream_quota.h"
 #include "common/core/log/summary_stream.h"
 
@@ -248,7 +249,8 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
 // Returns whether readings go to the track of withheld readings instead of their usual one.
 bool Origin::withholds(const Append& append, const OwnTrack& home, const Define& define) {
   return c_.budget.memory().withholds && !home.policy.urgent && append.import == 0 &&
-         defines_cost_ < kOwnDefinitionsMax / 2 && withheld_stream(define.id) != nullptr;
+         append.schema.name != kRepeatMarks && defines_cost_ < kOwnDefinitionsMax / 2 &&
+         withheld_stream(define.id) != nullptr;
 }
 
 const Define* Origin::withheld_stream(std::uint64_t id) {

@@ -66,13 +66,14 @@ bool Origin::defines(const Define& define) const {
   return present != defines_.end() && present->schema == define.schema;
 }
 
-// Tells the gateways which readings may now count twice. Points replace their copies.
+// Tells the gateways which readings and additions may now count twice. Points replace their copies.
 void Origin::mark_repeats(const Moment& now, const std::vector<Entry>& entries,
                           const MovePlan& plan) {
   std::map<std::string, TimeSpan> repeated;
   for (const Entry& entry : entries) {
     if (entry.hlc >= plan.uncompared && !plan.doubtful.contains(entry.seq)) continue;
     for (const Op& op : entry.ops) {
+      if (change_in(op)) repeated[kCountersInDoubt].extend(TimeSpan{now.utc, now.utc});
       const auto* const samples = std::get_if<Samples>(&op);
       if (samples == nullptr) continue;
       const auto define = std::ranges::find(defines_, samples->stream, &Define::id);
@@ -138,7 +139,7 @@ Result<void> Origin::move(const Moment& now, const StoredSegment& segment, const
     skip_lost(now, track, undefined, plan);
     end_losses(now, track);
   }
-  mark_repeats(now, entries, plan);
+  if (header.log.track != kManagementTrack) mark_repeats(now, entries, plan);
   std::set<LogId> with_losses;
   std::set<std::uint64_t> boots;
   for (Entry& entry : entries) {

@@ -226,6 +226,16 @@ bool Survey::has_duplicates(const LogId& log) const {
   return planned.delivered.last().value_or(0) > planned.last;
 }
 
+bool Survey::has_arrived_twice(const LogId& log) const {
+  if (log.track == kControlTrack || c_.receives(log)) return false;
+  const LogState& state = c_.table.log(log).state;
+  IntervalSet arrived = state.acked();
+  if (!report_.foreign.contains(log)) arrived.insert(entries_reported(said_of(log)));
+  arrived.erase(state.lost());
+  arrived.erase(plan(log, 0).elsewhere.complement({1, kSeqMax}));
+  return !arrived.empty();
+}
+
 MovePlan Survey::plan(const LogId& log, Seq shared) const {
   MovePlan planned;
   planned.ids = own_ids(log);
@@ -252,6 +262,8 @@ MovePlan Survey::plan(const LogId& log, Seq shared) const {
       there.erase(entries_from(1, known->state.sealed()->last));
     unknown = unknown || (item.log.track == log.track && (ids.empty() || planned.ids.empty()));
     planned.delivered.insert(same_entries(there, ids, planned.ids));
+    for (const LostRange& range : their_losses(item.log)) there.erase({range.first, range.last});
+    planned.elsewhere.insert(same_entries(there, ids, planned.ids));
     // Another gateway may have what this one lacks.
     if (c_.peers.gateways().size() > 1)
       planned.doubtful.insert(same_entries(item.missing, ids, planned.ids));

@@ -22,6 +22,7 @@ struct MovePlan {
   Seq needs_max = UINT64_MAX;  // the last entry of track 0 that stays
   std::vector<IdRange> ids;    // ascending; empty if unknown
   IntervalSet delivered;       // the gateway has them or knows them lost, so they only go
+  IntervalSet elsewhere;       // the gateway has them in another log
   IntervalSet doubtful;        // they move, though the gateway may have them
   Hlc uncompared{};            // so do all entries before this clock
   IntervalSet accounted;       // their loss is no news to the gateway
@@ -66,6 +67,10 @@ class Survey {
   bool has_duplicates(const LogId& log) const;
   // Plans the repair of a log of data whose entries up to `shared` are those of the gateway's copy.
   MovePlan plan(const LogId& log, Seq shared) const;
+  // Returns whether gateways have entries of this log both in it and in another one.
+  bool has_arrived_twice(const LogId& log) const;
+
+  std::set<std::string> doubts;  // the streams of the marks that the repair has yet to write
 
  private:
   // What we have read of one copy of a log. All but `needs` is about track 0.

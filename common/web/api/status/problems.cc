@@ -87,8 +87,11 @@ void check_logs(const NodeStatus& node, const node::NodeReport& report, Problems
              ? "Raise `max_bytes` in `[storage]`."
              : "Revoke the node, or raise `table_quota` in `[storage]` on all nodes with tables."});
   if (forked)
-    out.push_back({notice, "forked", "A log of this node had two different histories.",
-                   "If nobody restored or copied its database, revoke the node."});
+    out.push_back({notice, "forked",
+                   "A log of this node had two different histories, so some of its readings or "
+                   "additions to counters may count twice or be missing.",
+                   "Check its data from around the restore. If nobody restored or copied its "
+                   "database, revoke the node."});
 }
 
 void check_running(const NodeStatus& node, const node::NodeReport& report, Problems& out) {
@@ -132,6 +135,13 @@ void add_reported(const NodeStatus& node, const node::NodeReport& report, Proble
                      "It counts as a new device. If it replaces the original, run `dunlin device "
                      "replace ORIGINAL " +
                          node.node.to_string() + "`."});
+      continue;
+    }
+    if (said.code == "former_key") {
+      out.push_back(
+          {said.warning ? warning : notice, said.code, cause,
+           "If readings from before the copy are missing, run `dunlin export` on the device and "
+           "`dunlin import` here. Check the tables that the original changed."});
       continue;
     }
     const bool of_input = std::ranges::count(kOfInputs, said.code) > 0;

@@ -454,6 +454,64 @@ TEST_F(RestoredCardTest, WarnsIfDamageHasDestroyedTheGatewaysLineage) {
   EXPECT_TRUE(warned_);
 }
 
+TEST_F(RestoredCardTest, WarnsOfChangesThatMayCountTwice) {
+  const auto change = [&] {
+    ASSERT_TRUE(step(Change{own(kTablesTrack), {kChangeCode, {0x81, 0x04}}}).ok());
+    serve();
+  };
+  change();
+  save("old");
+  restart();
+  for (int i = 0; i < 3; ++i) change();
+  deliver();
+  std::ranges::find(there_, own(kControlTrack), &Vector::Item::log)->missing = set_of(1, 1);
+  restore("old");
+  deliver();
+  EXPECT_EQ(changes_, 5);
+  EXPECT_TRUE(warned_);
+}
+
+TEST_F(RestoredCardTest, WarnsIfALaggingGatewayHasTakenMovedReadingsAgain) {
+  diverge();
+  store_entry();
+  save("offline");
+  const std::vector<Vector::Item> lagging = there_;
+  deliver();
+  const std::vector<Vector::Item> complete = std::exchange(there_, lagging);
+  restore("offline");
+  deliver();
+  ASSERT_EQ(readings_.count(3), 2u);
+  ASSERT_FALSE(warned_);
+  there_.insert(there_.end(), complete.begin() + std::ssize(lagging), complete.end());
+  deliver();
+  EXPECT_TRUE(warned_);
+}
+
+// The gateway's entries continue our run, but are older than our last ones.
+TEST_F(RestoredCardTest, AMachineRestoredWithItsMemoryDeliversAfterARestart) {
+  const Moment began = now_;
+  const auto live = [&](Duration pause, int entries) {
+    replica_.reset();
+    store_.reset();
+    for (const char* file : {"log.db", "log.db-wal", "log.db-shm"})
+      std::filesystem::remove(folder_.file(file));
+    now_ = began;
+    restart();
+    ASSERT_TRUE(step(Append{kNoise, Rows(2), false, next_ticket()}).ok());
+    serve();
+    pass(pause);
+    for (int i = 0; i < entries; ++i) store_entry();
+  };
+  live(1s, 5);
+  deliver();
+  live(1min, 2);
+  ASSERT_EQ(item(own(kControlTrack), 2), there_.front());
+  restart();
+  deliver();
+  EXPECT_EQ(readings_, (std::multiset<std::int64_t>{2, 3, 4, 5, 6, 7, 8}));
+  EXPECT_TRUE(warned_);
+}
+
 // A failed disk read aborts the repair of a forked log without changing the log. The gateway's next
 // version vector starts the repair again.
 TEST_F(BranchRepairTest, AFailedReadStopsTheRepair) {
