@@ -161,7 +161,9 @@ Result<void> Origin::move(const Moment& now, const StoredSegment& segment, const
       return std::holds_alternative<Lost>(op) || std::holds_alternative<Seal>(op) || lineage_in(op);
     });
     if (!entry.ops.empty()) c_.stats.entries_moved += 1;
-    cut_again(now, track, std::move(entry.ops), plan.id_of(entry.seq));
+    // A lineage for each withheld segment would cost the bytes that withholding saves.
+    cut_again(now, track, std::move(entry.ops),
+              header.log.track == kWithheldTrack ? std::nullopt : plan.id_of(entry.seq));
   }
   for (const std::uint64_t boot : boots) {
     if (plan.anchors.contains(boot)) cut_entry(now, control_, {plan.anchors.at(boot)});
