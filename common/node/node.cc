@@ -898,8 +898,10 @@ void Node::report_notice(const Moment& now, const Notice& notice) {
   if (notice.kind == Notice::Kind::fork && options_.replica.former_nodes.contains(notice.node)) {
     problems_.set("former_branch",
                   {Problem::Severity::warning, "former_key",
-                   "The card has unsent entries of its original that conflict with a gateway's.",
-                   "If the gateway lacks these readings, run `dunlin export` on the device."});
+                   "The card cannot deliver entries of its original, which was restored or "
+                   "revoked. It keeps the readings, but not the changes of tables.",
+                   "If the gateway lacks them, run `dunlin export` on the device and `dunlin "
+                   "import` on the gateway, and repeat the changes."});
   }
   const std::string_view name = notice_name(notice.kind);
   const std::string peer = notice.node.to_string();

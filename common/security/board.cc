@@ -49,9 +49,15 @@ bool is_placeholder(const std::string& serial) {
          has("default") || has("oem");
 }
 
+// An image publishes a MAC address for a board without a serial number. It can only prove that the
+// board is the same, because a network adapter may be replaced.
+bool is_mac_address(const std::string& serial) {
+  return serial.starts_with("mac:");
+}
+
 // Numbers of different sources prove nothing, because a source may be unreadable at times.
 bool serials_differ(const std::string& a, const std::string& b) {
-  return a != b && a.substr(0, a.find(':')) == b.substr(0, b.find(':'));
+  return a != b && !is_mac_address(a) && a.substr(0, a.find(':')) == b.substr(0, b.find(':'));
 }
 
 std::string on_one_line(std::string text) {
@@ -154,19 +160,23 @@ bool is_copied(const std::string& data_dir, const Board& board, const BoardStart
 }
 
 // Returns whether the card is in the original's board again, or a change of its name was undone.
+// A copy that may have connected cannot go back: it would take the original's later entries as its
+// own.
 bool is_back(const std::string& data_dir, const Board& board, const BoardStart& start) {
   const Board::Use& original = board.original;
-  if (original.node.empty() || has_other_name(original, start)) return false;
+  if (!board.waits || has_other_name(original, start)) return false;
   const bool back = serials_differ(board.own.serial, original.serial)
                         ? has_same_serial(original, start)
-                        : board.waits && !serials_differ(original.serial, start.serial) &&
+                        : !serials_differ(original.serial, start.serial) &&
                               start.configured_name == original.configured_name &&
                               start.configured_name != board.own.configured_name;
   return back && node_of_key_file(original_key_file(data_dir)) == original.node;
 }
 
 void note_start(const BoardStart& start, Board::Use& use) {
-  if (!start.serial.empty()) use.serial = start.serial;
+  // A key keeps its first MAC address, so that a new name still separates an unnoticed copy.
+  if (use.serial.empty() || (!start.serial.empty() && !is_mac_address(start.serial)))
+    use.serial = start.serial;
   if (start.configured_name) use.configured_name = on_one_line(*start.configured_name);
   if (!start.name || on_one_line(*start.name) == use.name) return;
   use.name = on_one_line(*start.name);
@@ -183,7 +193,25 @@ Result<void> finish_key_change(const std::string& data_dir, const Board& board) 
   return sync_folder(data_dir);
 }
 
-// Gives the directory the original's key if it is `back`, and else a new one.
+std::string left_key_file(const std::string& data_dir, const NodeId& node) {
+  return data_dir + "/left-" + node.to_string() + ".key";
+}
+
+// Returns the key with which the card has waited in this board before, or "". No other board may
+// use that key, because the card may have been copied while it waited.
+std::string key_left_here(const std::string& data_dir, const Board& board,
+                          const BoardStart& start) {
+  if (!serials_differ(board.own.serial, start.serial)) return "";
+  std::string pem;
+  for (const Board::Former& each : board.formers) {
+    const std::string text = text_or_nothing(left_key_file(data_dir, each.node));
+    std::string_view rest = text;
+    if (take_until('\n', rest) == start.serial) pem = rest;
+  }
+  return NodeKey::from_pem(pem).ok() ? pem : "";
+}
+
+// Gives the directory the original's key if it is `back`, and else one for this board.
 Result<void> change_key(const std::string& data_dir, const BoardStart& start, bool back,
                         Board& board) {
   const FileDescriptor running(::open((data_dir + "/lock").c_str(), O_RDWR | O_CLOEXEC));
@@ -192,21 +220,29 @@ Result<void> change_key(const std::string& data_dir, const BoardStart& start, bo
   DUNLIN_ASSIGN(const std::string old_pem, read_private_file(key_file(data_dir)));
   DUNLIN_ASSIGN(const NodeId old_node, NodeId::from_string(board.own.node));
   const std::optional<Certificate> certificate = stored_certificate(data_dir);
+  const std::string left = key_left_here(data_dir, board, start);
   DUNLIN_ASSIGN(const auto key,
-                back           ? NodeKey::from_pem(text_or_nothing(original_key_file(data_dir)))
-                : start.bundle ? NodeKey::from_pem(start.bundle->key_pem)
-                               : NodeKey::generate());
+                back            ? NodeKey::from_pem(text_or_nothing(original_key_file(data_dir)))
+                : start.bundle  ? NodeKey::from_pem(start.bundle->key_pem)
+                : !left.empty() ? NodeKey::from_pem(left)
+                                : NodeKey::generate());
   std::erase_if(board.formers, [&](const auto& each) { return each.node == key->node(); });
   if (board.formers.size() >= kFormersMax) {
     const auto uncertified = std::ranges::find(board.formers, Bytes(), &Board::Former::certificate);
+    if (uncertified != board.formers.end())
+      ::unlink(left_key_file(data_dir, uncertified->node).c_str());
     board.formers.erase(uncertified == board.formers.end() ? board.formers.begin() : uncertified);
   }
   board.formers.push_back({old_node, to_hex(sha256(as_bytes(old_pem))),
                            certificate && !board.waits ? certificate->der() : Bytes()});
-  if (board.waits) {
-    // The fleet will never accept the abandoned key, so build the tables without its changes.
+  if (board.waits || !left.empty()) {
+    // The changes of a key without a certificate count only while it is in use.
     for (const char* const end : {"-wal", "-shm", ""})
       ::unlink((tables_file_in(data_dir) + end).c_str());
+  }
+  if (board.waits) {
+    DUNLIN_TRY(
+        write_private_file(left_key_file(data_dir, old_node), board.own.serial + "\n" + old_pem));
   } else if (!back) {
     DUNLIN_TRY(write_private_file(original_key_file(data_dir), old_pem));
     board.original = board.own;
@@ -215,6 +251,7 @@ Result<void> change_key(const std::string& data_dir, const BoardStart& start, bo
     board.own = std::exchange(board.original, {});
   } else {
     board.own.node = key->node().to_string();
+    if (is_mac_address(start.serial)) board.own.serial = start.serial;
     board.own.suffix = "-" + to_hex(sha256(as_bytes(start.serial))).substr(0, 4);
   }
   note_start(start, board.own);
@@ -296,6 +333,11 @@ Result<Board> recognise_copy(const std::string& data_dir, const BoardStart& star
     std::erase_if(board.formers, [&](const auto& each) { return each.node == key->node(); });
   }
   if (certificate && !board.waits) {
+    if (!board.original.node.empty()) {  // the copy was admitted
+      ::unlink(left_key_file(data_dir, key->node()).c_str());
+      for (const Board::Former& each : board.formers)
+        ::unlink(left_key_file(data_dir, each.node).c_str());
+    }
     board.original = {};
     board.own.suffix.clear();
   }

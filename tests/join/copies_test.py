@@ -118,3 +118,15 @@ with Rig() as rig:
     expect_all("a copied bundle, and a new one")
     for code in "cloned", "forked":
         same(code, server.problems(code), [])
+
+    def warns(device):
+        return "cannot deliver" in str(device.problems("former_key"))
+
+    expect(not warns(server), "a copy without a conflict warns")
+    record(boot(pond, "D", offline=True), None)
+    pond.kill()
+    lake = card("lake", pond)
+    server.dunlin("device", "revoke", "pond")
+    approve(boot(lake, "E"), "--new", "--yes")
+    rig.eventually(lambda: expect(warns(lake) and warns(server), "the revocation hides a reading"))
+    expect_all("unsent entries beyond a revocation")

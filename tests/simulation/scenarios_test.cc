@@ -33,6 +33,13 @@ TEST(Clones, KeepReadingsTogetherWithTheirDefinitions) {
     EXPECT_THAT(copied->run({.seed = seed}).problems, testing::IsEmpty()) << seed;
 }
 
+// A copy returns to the original's board (47), or is made of a restored card before its repair.
+TEST(CopiedCards, CountEachAdditionOnce) {
+  const auto cards = std::ranges::find(scenarios(), "cards", &Scenario::name);
+  for (const std::uint64_t seed : {47U, 111U, 175U})
+    EXPECT_THAT(cards->run({.seed = seed}).problems, testing::IsEmpty()) << seed;
+}
+
 TEST(RandomScenarios, PassAllChecks) {
   for_seeds(10, [](std::uint64_t seed) {
     EXPECT_THAT(run_random({.seed = seed}).problems, testing::IsEmpty())

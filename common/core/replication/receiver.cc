@@ -7,6 +7,7 @@
 #include "common/core/codec/table_ops.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/limits.h"
+#include "common/core/replication/former_logs.h"
 
 namespace dunlin::replication {
 
@@ -638,16 +639,6 @@ void Receiver::sign_acks(const Moment& now) {
     const auto offered = offered_.extract(origin);
     const PeerRecord* const peer = c_.peers.find(origin);
     if (peer == nullptr || !peer->up) continue;  // an offline node asks again when it returns
-    const auto send = [&](std::vector<Vector::Item> logs) {
-      Envelope envelope{c_.nonce, ++c_.last_counter, {}};
-      Ack ack{origin, peer->nonce, std::move(logs), {}};
-      const Result<Signature> signature = c_.signer.sign(ack_statement(c_.self(), ack, envelope));
-      if (!signature.ok())
-        return c_.notice(Notice::Kind::storage_failed, c_.self(), signature.error().message());
-      ack.signature = *signature;
-      envelope.message = std::move(ack);
-      c_.send(TopicClass::inbox, origin, Lane::live, envelope);
-    };
     // An Ack that is overtaken does not count, and the agent repeats an offer anyway.
     if (!offered.empty()) {
       std::vector<Vector::Item> logs = c_.vector_of(origin, &offered.mapped()).logs;
@@ -656,9 +647,9 @@ void Receiver::sign_acks(const Moment& now) {
         if (log == nullptr || log->state.head() == 0) logs.push_back({id, 0, {}, {}});
       }
       std::ranges::sort(logs, {}, &Vector::Item::log);
-      send(std::move(logs));
+      send_ack(c_, origin, std::move(logs));
     }
-    send(c_.vector_of(origin).logs);
+    send_ack(c_, origin, c_.vector_of(origin).logs);
   }
 }
 

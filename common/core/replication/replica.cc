@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/check.h"
+#include "common/core/replication/former_logs.h"
 
 namespace dunlin::replication {
 
@@ -102,6 +103,14 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
   } else if (std::holds_alternative<SendNow>(input)) {
     pacer_.hurry(now);
   } else if (const auto* write = std::get_if<WriteFinished>(&input)) {
+    if ((write->token & kFormerRollback) != 0) {
+      if (!write->outcomes.ok())
+        context_.notice(Notice::Kind::storage_failed, self(), write->outcomes.error().message());
+      context_.outputs.push_back(TablesBehind{});
+      for (const NodeId& gateway : context_.peers.gateways())
+        subscriber_.on_gateway_up(now, gateway);
+      return {};
+    }
     DUNLIN_CHECK(presence_tracker_.on_write_finished(*write) ||
                  origin_.on_write_finished(now, *write) ||
                  receiver_.on_write_finished(now, *write));

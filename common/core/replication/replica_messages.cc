@@ -2,6 +2,8 @@
 #include <algorithm>
 
 #include "common/base/backoff.h"
+#include "common/core/log/chain.h"
+#include "common/core/replication/former_logs.h"
 #include "common/core/replication/replica.h"
 
 namespace dunlin::replication {
@@ -212,14 +214,25 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
       // The agent offers logs that this gateway lacks, for example after losing its database. It
       // also offers the withheld readings that it has released, and the logs of its former keys.
       std::set<LogId> of_others;
+      std::vector<Vector::Item> excluded;
       for (const Digest::Log& log : digest.leaves[0].logs) {
         const LogId& id = log.item.log;
         if (is_kept_whole(id.track) || id.track == kWithheldTrack || id.node != sender)
           fetcher_.on_offer(now, sender, log);
         if (id.node != sender && of_others.size() < kFollowAnswerLogs) of_others.insert(id);
+        const auto end = context_.members.end_of(id);
+        if (end && id.track != kControlTrack && log.item.head > end->last)
+          excluded.assign(1, log.item);
       }
-      if (peer != nullptr) receiver_.acknowledge_offer(now, sender, std::move(of_others));
-      return {};
+      if (!excluded.empty()) {
+        excluded[0].hash = kBeyondRevocation;
+        send_ack(context_, sender, std::move(excluded));
+      }
+      if (peer == nullptr || !options_.receiver.archives) return {};
+      receiver_.acknowledge_offer(now, sender, std::move(of_others));
+      const std::optional<Fetch> comparison = plan_comparison(context_, sender, digest.leaves[0]);
+      return comparison ? responder_.on_fetch(now, comparison_key(sender), *comparison)
+                        : Result<void>();
     }
     // Only agents that store other nodes' logs ask to compare logs. Record that this agent is one
     // of them, in case we missed its announcement.
@@ -249,7 +262,29 @@ Result<void> Replica::on_ack(const Moment& now, const NodeId& sender, const Ack&
   DUNLIN_TRY(context_.verifier.verify(peer.public_key, ack_statement(sender, ack, envelope),
                                       ack.signature));
   peer.last_ack = envelope.counter;
+  if (ack.logs.size() == 1 && ack.logs[0].hash == kBeyondRevocation) {
+    // At the first two offers, the ends that an approval has added may still be on their way.
+    const LogId& log = ack.logs[0].log;
+    if (offer_pause_ > std::chrono::seconds(4) && context_.former_nodes.contains(log.node))
+      context_.notice(Notice::Kind::fork, log.node,
+                      "a revocation excludes unsent entries of " + log.to_string());
+    return {};
+  }
+  const std::size_t compared = context_.same_branch.size();
   uplink_.on_ack(now, sender, ack);
+  if (context_.same_branch.size() > compared) {
+    offer_pause_ = {};
+    subscriber_.on_gateway_up(now, sender);  // we took no segments of those logs until now
+  }
+  // Empty the former logs of tables that are of a dead branch, and then fetch the gateway's.
+  for (auto& [id, same] : context_.same_branch) {
+    if (same || !holds_tables(id.track) || !context_.table.log(id).writing().empty()) continue;
+    same = true;
+    context_.table.log(id).state.roll_back(0, chain_start(id));
+    uplink_.rolled_back(id, 0);
+    context_.outputs.push_back(
+        Write{{.rollbacks = {{id, 0, chain_start(id)}}}, context_.next_token() | kFormerRollback});
+  }
   return {};
 }
 
@@ -272,6 +307,7 @@ Result<void> Replica::on_time_reply(const Moment& now, const NodeId& sender, con
 
 Result<void> Replica::on_fetch(const Moment& now, const NodeId& requester, const Fetch& fetch) {
   DUNLIN_TRY(context_.members.check(requester));
+  if (fetch.request == kComparison) return {Errc::malformed, "the Fetch has a reserved id"};
   if (authority_relay_.on_fetch(requester, fetch)) return {};
   Fetch allowed = fetch;
   std::erase_if(allowed.wants,
@@ -341,7 +377,11 @@ Result<void> Replica::on_segments(const Moment& now, const Received& received,
   if (options_.role == Role::agent) {
     std::erase_if(fresh.segments, [&](const auto& bytes) {
       const Result<SegmentHeader> header = parse_segment(*bytes);
-      return header.ok() && !takes(received, header->log);
+      if (!header.ok()) return false;
+      const LogId& log = header->log;
+      if (!takes(received, log) || !may_extend(context_, log)) return true;
+      if (context_.former_nodes.contains(log.node)) context_.same_branch.try_emplace(log, true);
+      return false;
     });
   }
   receiver_.on_segments(now, received.topic_node, received.cell, fresh, received.prepared, quiet);
@@ -432,22 +472,35 @@ void Replica::offer_former_logs(const Moment& now) {
   offer_pause_ = pauses.after(offer_pause_);
   context_.timers[Timer::offer] = now.mono + offer_pause_;
   const std::map<LogId, bool>& same = context_.same_branch;
-  const auto differs = [&](const LogId& id) { return same.contains(id) && !same.at(id); };
-  Digest::Leaf leaf{{}, true, {}};
+  std::set<LogId> logs;
   for (const auto& [id, log] : context_.table.logs) {
-    if (!context_.former_nodes.contains(id.node) || !context_.members.has_certificate(id.node))
-      continue;
-    if (differs(id) || differs(id.control()) ||
+    if (!context_.former_nodes.contains(id.node)) continue;
+    IntervalSet unsent = unacknowledged(log.state);
+    if (const auto end = context_.members.end_of(id)) {
+      if (id.track != kControlTrack && unsent.last().value_or(0) > end->last)
+        context_.notice(Notice::Kind::fork, id.node,
+                        "a revocation excludes unsent entries of " + id.to_string());
+      unsent.erase({end->last + 1, kSeqMax});
+    }
+    if (unsent.empty() || logs.size() + 2 > kFollowAnswerLogs ||
+        !context_.members.has_certificate(id.node) || (same.contains(id) && !same.at(id)) ||
         (id.track == kWithheldTrack && context_.budget.limited()))
       continue;
+    logs.insert(id);
+    if (context_.table.find(id.control()) != nullptr) logs.insert(id.control());  // the lineage
+  }
+  // The original may have been restored, and have moved our entries to any other log. So we only
+  // ask for the gateway's branches until all logs of a key have matched.
+  std::set<NodeId> in_doubt;
+  Digest::Leaf leaf{{}, true, {}};
+  for (const LogId& id : logs) {
     Digest::Log offered = anti_entropy_.log_of(id);
-    IntervalSet unsent = log.state.held();
-    unsent.erase(log.state.acked());
-    unsent.erase({offered.item.head + 1, kSeqMax});
-    if (unsent.empty() || leaf.logs.size() == kFollowAnswerLogs) continue;
-    // The original may have been restored, so at first we only ask for the gateway's branch.
-    if (!same.contains(id)) offered = {offered.item, offered.item.head + 1};
+    if (offered.item.head == 0) continue;
+    if (!same.contains(id) || has_conflict(context_, id.node)) in_doubt.insert(id.node);
     leaf.logs.push_back(std::move(offered));
+  }
+  for (Digest::Log& offered : leaf.logs) {
+    if (in_doubt.contains(offered.item.log.node)) offered = {offered.item, offered.item.head + 1};
   }
   if (leaf.logs.empty() ||
       !context_.budget.affords(Budget::Use::backlog, leaf.logs.size() * kBytesOfLog))

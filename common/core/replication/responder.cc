@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/core/log/limits.h"
+#include "common/core/replication/former_logs.h"
 #include "common/core/replication/repack.h"
 
 namespace dunlin::replication {
@@ -83,7 +84,7 @@ void Responder::serve(const NodeId& requester, Request& request) {
   }
   std::erase_if(request.wants, [](const Fetch::Want& want) { return want.wanted.empty(); });
   if (request.wants.empty()) {
-    send_empty(requester, request.id, true);
+    if (request.id != kComparison) send_empty(requester, request.id, true);
     request.id = 0;
     return;
   }
@@ -132,7 +133,16 @@ bool Responder::on_read_finished(const Moment& now, const ReadFinished& finished
     }
     if (request.reading != finished.token) continue;
     request.reading.reset();
-    if (finished.segments.ok()) {
+    if (request.id == kComparison) {
+      const Result<void> compared = finished.segments.ok()
+                                        ? continue_comparison(c_, comparison_key(requester),
+                                                              request.wants, *finished.segments)
+                                        : Result<void>(finished.segments.error());
+      if (!compared.ok()) {
+        c_.notice(Notice::Kind::storage_failed, c_.self(), compared.error().message());
+        request.wants.clear();
+      }
+    } else if (finished.segments.ok()) {
       answer(now, requester, request, *finished.segments);
     } else {
       c_.notice(Notice::Kind::storage_failed, requester, finished.segments.error().message());

@@ -1,6 +1,7 @@
 #include "common/core/replication/subscriber.h"
 
 #include "common/base/backoff.h"
+#include "common/core/replication/former_logs.h"
 
 namespace dunlin::replication {
 
@@ -105,6 +106,8 @@ std::vector<LogId> Subscriber::lacking_at(const NodeId& gateway) {
       continue;
     IntervalSet lacking = log.state.held();
     lacking.erase(listed_[gateway][id]);
+    // Replica::offer_former_logs() compares these first.
+    if (c_.former_nodes.contains(id.node) && !unacknowledged(log.state).empty()) continue;
     if (lacking.empty()) continue;
     // The gateway needs the author's key, which any of the author's metadata logs has.
     const auto [begin, end] = c_.table.of(id.node);

@@ -6,6 +6,7 @@
 #include "common/base/check.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/limits.h"
+#include "common/core/replication/former_logs.h"
 #include "common/core/replication/repack.h"
 
 namespace dunlin::replication {
@@ -46,6 +47,19 @@ IntervalSet held_there(const Vector::Item& item, const LogState& state) {
   if (head > 0) held.insert({1, head});
   held.erase(item.missing);
   return held;
+}
+
+// Returns whether only another database has written to this log of data, while ours has several
+// epochs. Both may then have moved the same entries.
+bool may_repeat_moves(Context& c, const LogId& log) {
+  if (log.track == kControlTrack || log.epoch == c.epoch) return false;
+  const LogRecord* const known = c.table.find(log);
+  if (known != nullptr && known->state.head() > 0 && !c.receives(log)) return false;
+  const auto [begin, end] = c.table.of(c.self());
+  return std::any_of(begin, end, [&](const auto& each) {
+    return each.first.track == kControlTrack && each.first.epoch != c.epoch &&
+           each.second.state.head() > 0 && !c.receives(each.first);
+  });
 }
 
 }  // namespace
@@ -456,6 +470,7 @@ void Uplink::on_vector(const Moment& now, const NodeId& gateway, const Vector& v
   bool ours = vector.whole;
   bool doubtful = false;
   Report said{{}, {}, {}, vector.whole};
+  const bool may_survey = vector.whole && !survey_due_ && held_back_.empty();
   for (const Vector::Item& item : vector.logs) {
     if (item.log.node != c_.self()) continue;
     const LogRecord* log = c_.table.find(item.log);
@@ -474,6 +489,10 @@ void Uplink::on_vector(const Moment& now, const NodeId& gateway, const Vector& v
           log != nullptr && log->state.sealed() && log->state.sealed()->last >= item.head;
       if (control && !sealed && vector.whole && !unsurveyed_.empty()) survey_due_ = true;
     }
+    // The gateway of our last survey may have lagged, so each new log gets one.
+    if (may_survey && arrived_.size() < 2 * kVectorLogsMax && may_repeat_moves(c_, item.log) &&
+        arrived_.try_emplace(item.log).second)
+      survey_due_ = true;
     if (branch == BranchCheck::Branch::ours && head > 0) on_arrived(now, item);
     // A gateway that cannot use a Continuation answers with a whole Vector.
     const auto progress = progress_.find(item.log);
@@ -560,22 +579,32 @@ Vector Uplink::own_vector() {
   return vector;
 }
 
-// Returns whether the item is about the log of a former key, and agrees with our copy. The original
-// may have continued the log, so a later head counts as agreement.
+// Returns whether the item is about the log of a former key, and agrees with our copy. A later head
+// proves nothing, so the gateway sends a further Ack that ends at ours.
 bool Uplink::check_former_log(const Moment& now, const Vector::Item& item) {
   const LogRecord* const log = c_.delivers(item.log) ? c_.table.find(item.log) : nullptr;
-  if (log == nullptr) return false;
-  const BranchCheck::Branch branch = item.head == 0 || item.head > log->state.head()
-                                         ? BranchCheck::Branch::ours
-                                         : branch_check_.of(now, item.log, item.head, item.hash);
-  if (branch == BranchCheck::Branch::unknown) return false;  // the next offer asks again
-  const bool same = branch == BranchCheck::Branch::ours;
+  if (log == nullptr || item.head > log->state.head()) return false;
+  bool same = item.hash != kOtherLineage;
+  if (item.hash == kSameLineage) {
+    const LogRecord* const control = c_.table.find(item.log.control());
+    same = control != nullptr && unacknowledged(control->state).empty();
+    if (!same && !has_conflict(c_, item.log.node)) return false;  // the next offer asks again
+  } else if (same && item.head > 0) {
+    const BranchCheck::Branch branch = branch_check_.of(now, item.log, item.head, item.hash);
+    if (branch == BranchCheck::Branch::unknown) return false;
+    same = branch == BranchCheck::Branch::ours;
+  }
+  // Our tables must not count changes that we will never deliver.
+  if (holds_tables(item.log.track) && has_conflict(c_, item.log.node) &&
+      !unacknowledged(log->state).empty() && item.head < log->state.head())
+    same = false;
   const auto [known, first] = c_.same_branch.try_emplace(item.log, true);
   if (first) c_.timers.pull_forward(Timer::offer, now.mono);
   if (!same && std::exchange(known->second, false)) {
+    c_.same_branch[item.log.control()] = false;
+    c_.timers.pull_forward(Timer::offer, now.mono);
     c_.notice(Notice::Kind::fork, item.log.node,
-              "a gateway has another branch of " + item.log.to_string() +
-                  ", so this copy keeps its entries");
+              "a gateway has another branch, so this copy cannot deliver " + item.log.to_string());
   }
   return same;
 }
@@ -600,7 +629,8 @@ void Uplink::on_ack(const Moment& now, const NodeId& gateway, const Ack& ack) {
     const BranchCheck::Branch branch =
         head == 0 && former ? BranchCheck::Branch::ours : branch_of(now, item);
     if (branch == BranchCheck::Branch::unknown) doubtful_acks_[gateway] = ack;
-    stray = stray || (branch == BranchCheck::Branch::another && may_serve(item.log));
+    stray = stray || (branch == BranchCheck::Branch::another && may_serve(item.log)) ||
+            (!arrived_.contains(item.log) && may_repeat_moves(c_, item.log));
     if (branch != BranchCheck::Branch::ours) continue;
     // Once the gateway has acknowledged all of a log that we no longer write, schedule closing the
     // log unless it is closed already. Closing it tells other nodes where the log ends.

@@ -103,7 +103,7 @@ class CardFleet {
   test::TempDir identities_;
   std::map<std::string, std::uint64_t> keys_;  // a repeatable key for each real, random one
   std::uint64_t folders_ = 0, additions_ = 0, stream_suffix_ = 0;
-  bool interrupts_repair_ = false;
+  bool interrupts_repair_ = false, warned_ = false;
   std::map<std::uint64_t, Recorded> recorded_;
   std::set<std::uint64_t> acknowledged_;
 };
@@ -281,6 +281,7 @@ void CardFleet::find_readings(std::size_t gateway, Arrived& arrived) {
   const auto take = [&](const LogId& log, Seq seq, const Samples& samples) {
     const std::string place = log.to_string() + " " + std::to_string(seq);
     const StreamSchema& schema = schemas[{log.node, log.epoch, samples.stream}];
+    warned_ = warned_ || schema.name == "@repeats";
     if (schema.name.starts_with('@')) return;
     for (std::size_t row = 0; row < samples.rows.size(); ++row) {
       const auto known = recorded_.find(id_of(schema, samples, row));
@@ -398,6 +399,7 @@ RunResult CardFleet::run() {
   for (std::size_t gateway = 0; gateway < cluster_.gateways(); ++gateway) {
     if (!cluster_.node(gateway).contents()->forked.empty()) about += ", forked";
   }
+  if (warned_) about += ", warned";
   return finish(cluster_, std::move(problems), about);
 }
 

@@ -70,6 +70,17 @@ TEST_F(CopiedBoard, NeedsProof) {
   EXPECT_TRUE(board_.had(first) && board_.had(second));
 }
 
+TEST_F(CopiedBoard, AMacAddressProvesOnlyTheSameBoard) {
+  const NodeId first = start("mac:1", "");
+  EXPECT_EQ(start("mac:1", "pond"), first);
+  admit();
+  EXPECT_EQ(start("mac:1", "lake"), first);
+  EXPECT_EQ(start("mac:2", "lake"), first);
+  const NodeId second = start("mac:2", "shed");
+  EXPECT_NE(second, first);
+  EXPECT_EQ(start("mac:2", "house"), second);
+}
+
 TEST_F(CopiedBoard, WaitsUntilItIsBackOrApproved) {
   admit();
   const NodeId first = start("dt:1"), second = start("dt:2");
