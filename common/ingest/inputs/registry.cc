@@ -3,6 +3,7 @@
 #include <map>
 #include <mutex>
 
+#include "common/base/text.h"
 #include "common/ingest/formats/field_spec.h"
 #include "common/ingest/inputs/chips.h"
 #include "common/ingest/inputs/cleaned_input.h"
@@ -39,6 +40,57 @@ void check_cleaned_columns(config::Table& table, const std::string& type) {
   check_cleaned_names(table, fields);
 }
 
+// Rejects an input that needs the address or the pins of an earlier one.
+class UsedWires {
+ public:
+  void add_chip(const WiredChip& chip, config::Table& table) {
+    const auto same = [&](const WiredChip& each) {
+      return each.sys == chip.sys && each.bus == chip.bus && each.address == chip.address &&
+             each.chip_select == chip.chip_select;
+    };
+    if (std::ranges::any_of(chips_, same))
+      table.add_error(chip.chip_select ? "chip_select" : "address",
+                      "another [[input]] has the same one, and each chip needs its own");
+    if (chip.chip_select && spi_pin_taken_)
+      table.add_error("chip_select",
+                      "SPI needs GPIO 7 to 11, but another [[input]] has one of them as its pin");
+    has_spi_ = has_spi_ || chip.chip_select.has_value();
+    chips_.push_back(chip);
+  }
+
+  void add_pins(config::Table& table) {
+    for (const std::string& pin : table.scalars("pin")) {
+      if (const int number = number_from<int>(pin).value_or(0); number < 7 || number > 11) continue;
+      spi_pin_taken_ = true;
+      if (has_spi_) table.add_error("pin", "another [[input]] needs GPIO 7 to 11 for SPI");
+    }
+  }
+
+ private:
+  std::vector<WiredChip> chips_;
+  bool has_spi_ = false, spi_pin_taken_ = false;
+};
+
+Result<std::unique_ptr<Input>> make_wired_input(config::Table& table, UsedWires& wires) {
+  const std::string where = table.where("type");
+  if (!table.has("type")) {
+    table.add_error("type", "missing");
+    return Error{Errc::config, where + ": missing"};
+  }
+  const std::string type = table.choice("type", "", input_types());
+  if (type.empty()) return Error{Errc::config, where + ": unknown type of input"};
+  Steps steps = Steps::from(table);
+  Tags tags = fixed_tags_key(table);
+  if (const std::optional<WiredChip> wired = WiredChip::from(type, table)) {
+    wires.add_chip(*wired, table);
+    return cleaned_input(make_chip_input(*wired, table), std::move(steps), std::move(tags));
+  }
+  if (type == OneWire::kType) wires.add_pins(table);
+  DUNLIN_ASSIGN(std::unique_ptr<Input> input, kFactories.at(type)(table));
+  check_cleaned_columns(table, type);
+  return cleaned_input(std::move(input), std::move(steps), std::move(tags));
+}
+
 }  // namespace
 
 std::vector<std::string> input_types() {
@@ -49,24 +101,13 @@ std::vector<std::string> input_types() {
 }
 
 Result<std::unique_ptr<Input>> make_input(config::Table& table) {
-  const std::string where = table.where("type");
-  if (!table.has("type")) {
-    table.add_error("type", "missing");
-    return Error{Errc::config, where + ": missing"};
-  }
-  const std::string type = table.choice("type", "", input_types());
-  if (type.empty()) return Error{Errc::config, where + ": unknown type of input"};
-  Steps steps = Steps::from(table);
-  Tags tags = fixed_tags_key(table);
-  if (const std::optional<WiredChip> wired = WiredChip::from(type, table))
-    return cleaned_input(make_chip_input(*wired, table), std::move(steps), std::move(tags));
-  DUNLIN_ASSIGN(std::unique_ptr<Input> input, kFactories.at(type)(table));
-  check_cleaned_columns(table, type);
-  return cleaned_input(std::move(input), std::move(steps), std::move(tags));
+  UsedWires wires;
+  return make_wired_input(table, wires);
 }
 
 std::vector<ConfiguredInput> read_inputs(config::Table& root) {
   std::vector<ConfiguredInput> all;
+  UsedWires wires;
   for (config::Table& table : root.tables("input")) {
     const std::string type = table.required_text("type"), id = table.text("id", type);
     if (table.has("id") && (!node::is_topic_level(id) || id.find('.') != id.npos))
@@ -77,7 +118,7 @@ std::vector<ConfiguredInput> read_inputs(config::Table& root) {
       table.add_error("type",
                       "one input reads every ds18b20; give it all pins, as in pin = [4, 17]");
     std::string contents = table.contents();
-    Result<std::unique_ptr<Input>> input = make_input(table);
+    Result<std::unique_ptr<Input>> input = make_wired_input(table, wires);
     if (input.ok()) all.push_back({type, id, *std::move(input), std::move(contents)});
     if (!input.ok()) table.add_error(input.error());
   }
