@@ -68,6 +68,14 @@ Result<void> save_secrets(const Folders& folders, const Secrets& secrets) {
   return put_on_card(folders, kSecretsFile, text);
 }
 
+std::string ignored_file_note(const std::filesystem::path& path) {
+  const Result<std::string> bytes = read_small_file(path);
+  const bool has_secrets = bytes.ok() && parse_card(*bytes).redacted != *bytes;
+  return path.filename().string() + " is ignored" +
+         (has_secrets ? ", and has secrets" : ", and may have secrets") +
+         " that anyone can read. Delete it. Settings belong in dunlin.txt, as plain text.";
+}
+
 // Returns the settings files, with the one that counts last. The device renames each file that it
 // takes to dunlin.txt, so a file with another name is newer, whatever the clocks say.
 std::vector<std::string> card_files(const Folders& folders, std::vector<std::string>& mistakes) {
@@ -82,7 +90,7 @@ std::vector<std::string> card_files(const Folders& folders, std::vector<std::str
     if (matches("dunlin?([ -])?([(])?([0-9])?([0-9])?([)])*(.txt)"))
       found.emplace(!matches(kCardFile), each.last_write_time(ignored), name);
     else if (matches("dunlin*.@(txt|rtf|doc|docx|toml)"))
-      mistakes.push_back(name + " is ignored. Settings belong in dunlin.txt, as plain text.");
+      mistakes.push_back(ignored_file_note(each.path()));
   }
   std::vector<std::string> names;
   for (const auto& each : found) names.push_back(std::get<std::string>(each));
@@ -164,6 +172,17 @@ bool begins_table(const std::string& line) {
          line.find('.') >= line.find(']');
 }
 
+// Replaces the TOML parser's words for the usual mistakes in a line.
+std::string in_plain_words(const std::string& error, const std::string& line) {
+  if (!error.starts_with("Error while parsing")) return error;
+  if (error.ends_with("existing string 'type'"))
+    return "each sensor needs its own line [[input]] above it, without a #";
+  if (error.find("redefine") != error.npos) return "this is already set above";
+  if (line.find('=') != line.npos && line.find_first_of("\"'[{") == line.npos)
+    return "write a text in quotes, as in type = \"bh1750\", and a number as in 0.1 or 0x76";
+  return error;
+}
+
 // Writes as many tables to `path` as the agent accepts.
 Result<void> write_accepted(const std::string& path, std::vector<std::string> lines,
                             const CheckConfig& check, std::vector<std::string>& mistakes) {
@@ -177,14 +196,26 @@ Result<void> write_accepted(const std::string& path, std::vector<std::string> li
     std::vector<std::string> errors = check();
     for (const std::string& each : foreign) std::erase(errors, each);
     if (errors.empty()) return {};
+    // A conflict may end when the other table is left out for its own mistake.
+    const auto conflict = [](const std::string& each) {
+      return each.find("another [[input]]") != each.npos;
+    };
+    if (!std::ranges::all_of(errors, conflict)) std::erase_if(errors, conflict);
     const std::vector<std::string> before = lines;
     for (const std::string& error : errors) {
       if (!error.starts_with(path + ":")) continue;
       const std::size_t line = std::strtoul(error.c_str() + path.size() + 1, nullptr, 10);
       if (line == 0 || line > lines.size()) continue;
-      mistakes.push_back(mistake_at(line, error.substr(error.find(' ', path.size()) + 1)));
       std::size_t at = line - 1;
-      while (at > 0 && !begins_table(before[at])) --at;
+      const std::string what =
+          in_plain_words(error.substr(error.find(' ', path.size()) + 1), before[at]);
+      // A leftover # before [[input]] must not cost the sensor above it.
+      const bool headless = what.starts_with("each sensor needs");
+      while (at > 0 && !begins_table(before[at]) &&
+             !(headless && before[at].find("[[input]]") != std::string::npos))
+        --at;
+      const bool sensor = before[at].find("[input") != std::string::npos;
+      mistakes.push_back(mistake_at(line, what + (sensor ? " (this sensor is left out)" : "")));
       do {
         lines[at++].clear();
       } while (at < lines.size() && !begins_table(before[at]));
@@ -228,7 +259,7 @@ Result<void> read_card(const Folders& folders, const CheckConfig& check) {
   DUNLIN_TRY(write_accepted(run + "conf.d/card.toml", card.toml, check, mistakes));
   std::string text;
   for (const std::string& each : mistakes) text += each + "\n";
-  return write_through(run + "mistakes", text);
+  return write_through(run + "mistakes", text, 0644);
 }
 
 Result<void> forget_token(const Folders& folders) {

@@ -134,7 +134,7 @@ bool take_setting(CardFile& card, const std::string& key, std::string value) {
   if (setting == nullptr)
     return wrong(
         "write KEY = VALUE with the key token, name, wifi_network, wifi_password, wifi_country or "
-        "proxy; a sensor begins with the line [[input]]");
+        "proxy; a sensor begins with the line [[input]], without a #");
   if (value.empty()) return false;
   if (const std::string mistake = check_value(key, value); !mistake.empty()) {
     *setting = {"", line, true};
@@ -197,6 +197,7 @@ CardFile parse_card(std::string_view bytes) {
     if (in_toml && !of_head) {
       const std::string plain = straight_quotes(line);
       card.toml.back() = plain == line || config::parse_toml(line, "").ok() ? line : plain;
+      if (bare == "[input]") card.toml.back() = "[[input]]";
     } else if (!comment && take_setting(card, key, value)) {
       line = key + " = " + kSaved;
       has_secret = true;

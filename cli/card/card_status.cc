@@ -34,10 +34,12 @@ std::string own_access_points(const Facts& facts) {
   return found;
 }
 
-std::string wifi_trouble(const Facts& facts) {
+std::string wifi_trouble(const Facts& facts, bool has_address) {
   if (facts.wifi_config.empty() || mentions(facts.wifi_event, "EVENT-CONNECTED")) return "";
   if (facts.wifi_event.empty())
-    return "The device has no working Wi-Fi adapter. Use a cable, or another adapter.";
+    return has_address
+               ? "wifi_network has no effect, because the device has no working Wi-Fi adapter."
+               : "The device has no working Wi-Fi adapter. Use a cable, or another adapter.";
   if (mentions(facts.wifi_event, "reason=WRONG_KEY"))
     return "The Wi-Fi password is wrong. Write wifi_password in dunlin.txt again.";
   const std::string seen = own_access_points(facts);
@@ -109,7 +111,7 @@ CardStatus card_status(const Facts& facts) {
   if (connected) say("Connected to the gateway.");
   if (idle) say("There is no token. Get one with \"Add a device\", and write it into dunlin.txt.");
   say(facts.waiting);
-  const std::string wifi = wifi_trouble(facts);
+  const std::string wifi = wifi_trouble(facts, has_address);
   say(wifi);
   if (!connected && !has_address) {
     if (wifi.empty())
@@ -130,11 +132,17 @@ CardStatus card_status(const Facts& facts) {
   else if (!connected)
     say("The device records meanwhile.");
   if (!facts.clock_set && !connected) say("The clock is not set. That does not prevent joining.");
-  say(facts.problems);
-  std::string failing;
+  std::string problems, failing;
   for (const fleet::InputState& input : fleet::inputs_from(facts.inputs)) {
     if (input.state == "failing") failing += "Sensor " + input.id + ": " + input.error + "\n";
   }
+  // `attach` prints "TYPE: ERROR" for a sensor that the agent may report, too.
+  for (const std::string& line : split_lines(facts.problems)) {
+    const std::size_t error = line.find(": ");
+    if (error == line.npos || !mentions(failing, line.substr(error) + "\n"))
+      problems += line + "\n";
+  }
+  say(problems);
   say(failing);
   return status;
 }

@@ -76,6 +76,7 @@ card::Facts facts_of_device(const card::Folders& folders) {
   }
   for (const char* const name : {"/mistakes", "/problems", "/unsaved", "/unattached"})
     facts.problems += content(folders.run + name);
+  const std::string wanted = content(folders.run + "/name");
   facts.clock_set = utc_text(utc_now()) > "2000";
 
   const AsAgentUser user;
@@ -86,6 +87,9 @@ card::Facts facts_of_device(const card::Folders& folders) {
       facts.waiting = "This card is a copy of " + facts.name +
                       ", and waits for a decision in the console.\n" +
                       content(folders.data + "/waiting");
+    else if (!wanted.empty() && wanted != facts.name && !facts.has_token)
+      facts.problems += "The name " + wanted +
+                        " has no effect, because a device keeps the name that it joined with.\n";
   }
   if (const auto health = daemon::ask_health(folders.data); health.ok()) facts.health = *health;
   facts.inputs = content(folders.data + "/inputs");

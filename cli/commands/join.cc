@@ -221,6 +221,9 @@ class Joining {
   // Stores the proxy for the node, because a service does not have our environment.
   Result<void> keep_proxy(const std::string& data_dir, const ProxySettings& settings) const {
     const std::string path = data_dir + "/" + ProxySettings::kFile;
+    // An image links to a file in memory, so that the login never reaches its data partition.
+    std::error_code absent;
+    if (args_.proxy.empty() && std::filesystem::is_symlink(path, absent)) return {};
     if (settings.https_proxy.empty()) {
       ::unlink(path.c_str());
       return {};

@@ -53,6 +53,9 @@ class Wifi : public Firmware {
     profiles_ = folder_.file("profiles");
     ASSERT_TRUE(build_image({}));
     std::filesystem::rename(image(), machine_->disk());
+    // Under root, the server runs its gateway as another user.
+    std::filesystem::permissions(folder_.path(), std::filesystem::perms::others_exec,
+                                 std::filesystem::perm_options::add);
     start_server("coast");
   }
   void TearDown() override { stop_server(); }
@@ -77,7 +80,7 @@ class Wifi : public Firmware {
     ASSERT_TRUE(eventually([&] { return has(text_of(log), "is ready"); })) << text_of(log);
   }
   std::string at_authority(std::vector<std::string> words) const {
-    words.insert(words.begin(), built_program("dunlin"));
+    words.insert(words.begin(), {"env", built_program("dunlin")});
     words.insert(words.end(), {"--dir", server_dir_ + "/authority"});
     return image::run({words}).value();
   }
@@ -105,7 +108,8 @@ class Wifi : public Firmware {
     if (eventually(done, 2 * kBoot)) return ::testing::AssertionSuccess();
     return ::testing::AssertionFailure() << machine_->console().substr(seen_);
   }
-  // Cuts the power, saves the file unless `text` is empty, and starts the device without a clock.
+  // Cuts the power, saves the file unless `text` is empty, and starts the device without a clock
+  // and without a serial number.
   void boot(const std::string& text, const std::string& name = "dunlin.txt") {
     if (machine_->running()) machine_->cut_power();
     if (!text.empty()) {
@@ -113,7 +117,7 @@ class Wifi : public Firmware {
                                     folder_.write("edited", text), "::" + name}}));
     }
     seen_ = machine_->console().size();
-    DUNLIN_ASSERT_OK(machine_->start({"--no-clock", "--", "-smbios", "type=2,serial=QX7K29"}));
+    DUNLIN_ASSERT_OK(machine_->start({"--no-clock"}));
   }
 
   ChildProcess server_;
@@ -123,24 +127,27 @@ class Wifi : public Firmware {
 
 TEST_F(Wifi, JoinsOnceThePasswordIsRightAndKeepsTheKey) {
   const std::string token = at_authority({"fleet", "token"});
-  const std::string head = "name = pond\r\nwifi_country = de\r\nwifi_network = Caf\xe9 Pond\r\n";
-  boot(head + "wifi_password = mistaken one\r\ntoken = sudo dunlin join " + token +
-           "[[input]]\ntype = 'nonsense'\n[[input]]\ntype = 'serial'\nport = '/dev/ttyUSB7'\n"
-           "[[input]]\ntype = 'exec'\ncommand = ['/bin/sh', '-c', 'echo early v=42']\nformat = "
-           "'line_protocol'\n",
-       "dunlin (1).txt");
+  const std::string head = "wifi_country = de\r\nwifi_network = Caf\xe9 Pond\r\n";
+  boot(
+      head +
+          "name = pond # by the shed\r\nwifi_password = mistaken one\r\ntoken = sudo dunlin join " +
+          token +
+          "[[input]]\ntype = 'nonsense'\n[[input]]\ntype = 'serial'\nport = '/dev/ttyUSB7'\n"
+          "[[input]]\ntype = 'exec'\ncommand = ['/bin/sh', '-c', 'echo early v=42']\nformat = "
+          "'line_protocol'\n",
+      "dunlin (1).txt");
   ASSERT_TRUE(says("The Wi-Fi password is wrong."));
   ASSERT_TRUE(says("dunlin.txt, line 7:"));
   ASSERT_TRUE(says("Sensor serial:"));
   EXPECT_TRUE(has(on_card("dunlin.txt").value(), "token = (saved)\r\n"));
   EXPECT_FALSE(partition_has("mistaken one"));
 
-  boot(head + "token = (saved)\r\nwifi_password = a\\b#c\"d secret");
+  boot(head + "name = pond\r\ntoken = (saved)\r\nwifi_password = a\\b#c\"d secret");
   ASSERT_TRUE(says("Connected to the gateway."));
   EXPECT_EQ(on_card("status.txt").value(),
             "Joined the fleet coast as pond.\r\nConnected to the gateway.\r\n");
   EXPECT_TRUE(eventually([&] {
-    const auto rows = image::run({{built_program("dunlin"), "sql", "--data-dir",
+    const auto rows = image::run({{"env", built_program("dunlin"), "sql", "--data-dir",
                                    server_dir_ + "/gateway", "SELECT v FROM early"}});
     return rows.ok() && has(*rows, "42");
   }));
@@ -158,15 +165,33 @@ TEST_F(Wifi, JoinsOnceThePasswordIsRightAndKeepsTheKey) {
 
 TEST_F(Wifi, StatusNamesEachObstacleToJoining) {
   const std::string expired = at_authority({"fleet", "token", "--expires", "1s"});
-  boot("wifi_network = guests\ntoken = " + expired);
+  boot("wifi_network = guests\nproxy = http://me:hush-hush@10.0.2.2:9\ntoken = " + expired);
   ASSERT_TRUE(says("The Wi-Fi network was not found."));
   boot("wifi_network = Guests\ntoken = (saved)");
   ASSERT_TRUE(says("The token has expired."));
+  EXPECT_TRUE(has(machine_->console().substr(seen_), "status: The device is starting."));
+  EXPECT_FALSE(
+      image::run({{"sh", "-c", "tr -d '\\0' <$0 | grep -qaF me:hush-hush", machine_->disk()}})
+          .ok());
   at_authority({"device", "add", "pond", "--out", bundle("pond")});
   boot("wifi_network = Guests\nname = pond\ntoken = " + at_authority({"fleet", "token"}));
   ASSERT_TRUE(says("The name is taken."));
-  boot("wifi_network = Guests\nname = lake\ntoken = (saved)");
+  boot(
+      "wifi_network = Guests\nname = lake\ntoken = (saved)\n[[input]]\ntype = "
+      "bh1750\n[[input]]\ntype = 'sht3x'");
   ASSERT_TRUE(says("Joined the fleet coast as lake."));
+  ASSERT_TRUE(says("Sensor sht3x:"));
+  EXPECT_FALSE(has(on_card("status.txt").value(), "\nsht3x:"));
+  std::string status;
+  EXPECT_TRUE(eventually(
+      [&] {
+        status = image::run({{"sh", "-c", "$0 status --data-dir $1/gateway 2>&1 || true",
+                              built_program("dunlin"), server_dir_}})
+                     .value();
+        return has(status, "dunlin.txt, line 5:");
+      },
+      kBoot))
+      << status;
 }
 
 TEST_F(Wifi, ANewTokenEndsARevocationOrChangesTheFleet) {

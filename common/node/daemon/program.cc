@@ -148,6 +148,21 @@ void check_name(const NodeConfig& config, ProblemList& problems) {
                 "Correct or remove `name` on the device."});
 }
 
+// Reports the mistakes that an image has found on its card. Those in sensors come last.
+void check_card(ProblemList& problems) {
+  const std::string path = environment_variable("DUNLIN_MISTAKES");
+  if (path.empty()) return;
+  Result<std::string> text = read_small_file(path);
+  if (!text.ok() || text->empty()) return;
+  text->pop_back();
+  const auto others = std::ranges::count(*text, '\n');
+  problems.set("card",
+               {Problem::Severity::warning, "card_mistake",
+                text->substr(text->rfind('\n') + 1) +
+                    (others == 0 ? "" : " (status.txt lists " + std::to_string(others) + " more)"),
+                "Correct the card, and start the device again."});
+}
+
 // Runs the program until it finishes or a signal stops it. On SIGHUP, returns with the reloaded
 // configuration in `next`; if that configuration is invalid, keeps running instead.
 int run_once(const Program& program, const std::string& path, const Loaded& loaded,
@@ -357,6 +372,7 @@ void serve_until(const std::stop_token& stop, node::NodeView& node, const NodeCo
                             "Run `dunlin doctor` on the node, correct the errors, and reload."});
   });
   check_name(config, problems);
+  check_card(problems);
   Renewal renewal(config, node);
   const std::size_t renewing = chores.size();
   chores.push_back({{}, [&] { chores[renewing].every = renewal.work(); }});

@@ -141,7 +141,10 @@ TEST_F(CardAtBoot, TakesADownloadAndResumesAfterEachStep) {
   boot_.write("dunlin - Copy.txt", "token =");
   start();
   expect_filled_in();
-  EXPECT_THAT(result("mistakes"), HasSubstr("Copy.txt is ignored"));
+  EXPECT_THAT(result("mistakes"), HasSubstr("Copy.txt is ignored, and may have secrets"));
+  boot_.write("dunlin - Copy.txt", kFilledIn);
+  start();
+  EXPECT_THAT(result("mistakes"), HasSubstr("Copy.txt is ignored, and has secrets"));
 }
 
 TEST_F(CardAtBoot, FollowsLaterEdits) {
@@ -166,6 +169,31 @@ TEST_F(CardAtBoot, LeavesOutOnlyTheTablesWithMistakes) {
               ElementsAre(HasSubstr("line 7:"), HasSubstr("line 9:"), HasSubstr("line 12:"),
                           HasSubstr("line 16:")));
   EXPECT_THAT(result("conf.d/card.toml"), AllOf(HasSubstr("model"), Not(HasSubstr("host"))));
+}
+
+TEST_F(CardAtBoot, ExplainsTheUsualMistakes) {
+  start_with("[input]\ntype = 'model'\n# [[input]]\ntype = 'sht3x'\n[[input]]\ntype = bh1750\n");
+  EXPECT_THAT(split_lines(result("mistakes")),
+              ElementsAre(HasSubstr("line 4: each sensor needs its own line"),
+                          HasSubstr("line 6: write a text in quotes")));
+  EXPECT_THAT(result("conf.d/card.toml"), HasSubstr("model"));
+}
+
+TEST_F(CardAtBoot, LeavesOutTheSecondSensorOnTheSameWires) {
+  const std::string i2c = "[[input]]\ntype = 'bme280'\n", other = "[[input]]\ntype = 'bmp280'\n";
+  const std::string spi = other + "chip_select = 0\n",
+                    wire = "[[input]]\ntype = 'ds18b20'\npin = 10\n";
+  for (const std::string& text :
+       {i2c + other, spi + i2c + "chip_select = 0", spi + wire, wire + spi}) {
+    start_with(text);
+    EXPECT_THAT(split_lines(result("mistakes")), ElementsAre(HasSubstr("another [[input]]")))
+        << text;
+  }
+  for (const std::string& text :
+       {i2c + spi, i2c + wire, i2c + other + "address = 0x77", i2c + "address = 77\n" + other}) {
+    start_with(text);
+    EXPECT_THAT(result("mistakes"), Not(HasSubstr("another"))) << text;
+  }
 }
 
 TEST(CardWipe, ErasesDeletedFilesAndTheRestOfClusters) {
@@ -214,6 +242,7 @@ TEST(CardStatusText, NamesTheFirstObstacle) {
   facts.health->member = facts.health->hears_gateway = true;
   EXPECT_EQ(after(facts.name, "pond"),
             "Joined the fleet coast as pond.\nConnected to the gateway.\n");
+  EXPECT_THAT(after(facts.wifi_event, ""), AllOf(HasSubstr("adapter"), Not(HasSubstr("cable"))));
   EXPECT_THAT(after(facts.waiting, "A copy\x1b."), HasSubstr("Not joined.\nA copy .\n"));
 }
 
