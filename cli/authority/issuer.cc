@@ -41,9 +41,10 @@ struct Application {
   // identify_applicant() sets the rest.
   Bytes public_key;
   NodeId node;
-  std::optional<Certificate> former;  // ours, although members.db may lack it
-  std::optional<CardCopy> copy;       // the verified claim
-  bool original_revoked = false;      // refuse_copy() sets it
+  std::optional<Certificate> former;    // ours, although members.db may lack it
+  std::optional<CardCopy> copy;         // the verified claim
+  bool original_revoked = false;        // refuse_copy() sets it, and the next
+  std::optional<Certificate> board_of;  // another device that was approved on the copy's board
 
   const Certificate& original() const { return copy->original.membership.certificate; }
 };
@@ -121,8 +122,9 @@ Result<void> identify_applicant(const std::string& folder, MemberStore& store, A
 Result<void> check_unrevoked(Fleet& fleet, const NodeId& node) {
   DUNLIN_ASSIGN(const auto gone, fleet.revocations());
   if (!gone.contains(node)) return {};
-  return {Errc::revoked,
-          node.to_string() + " was revoked; remove its data directory, and join with a new token"};
+  return {Errc::revoked, node.to_string() +
+                             " was revoked; export its unsent readings, remove its data directory, "
+                             "and join with a new token"};
 }
 
 // Settings and queries go by name. So a name that a device has `chosen` must also differ from those
@@ -173,6 +175,8 @@ Result<Certificate> admit_newcomer(Fleet& fleet, const Application& asked, UtcMi
     const json no_report{{"nodes", json::array()}};
     DUNLIN_TRY(revoke_with_card(fleet, asked.original().node(), no_report, asked.copy->ends, now));
   }
+  if (asked.copy)
+    DUNLIN_TRY(fleet.members().add_copy(asked.node, token.replaces, asked.copy->serial));
   return fleet.admit(asked.public_key, member, now, days,
                      member.role == "gateway" ? asked.hosts : std::vector<std::string>());
 }
@@ -237,6 +241,10 @@ Result<json> refuse_copy(Fleet& fleet, Application& asked, UtcMicros now) {
                    "an administrator has dismissed this copy; join it with a new token",
                    "dismissed"};
   }
+  DUNLIN_ASSIGN(const auto on_board,
+                fleet.unrevoked(fleet.members().last_copy_on_board(asked.copy->serial)));
+  if (!on_board.empty() && on_board[0].member()->name != asked.original().member()->name)
+    asked.board_of = on_board[0];
   asked.original_revoked = !check_unrevoked(fleet, asked.original().node()).ok();
   return Error{Errc::untrusted,
                "this copy waits for approval, in the console or with `dunlin device approve " +
@@ -454,7 +462,7 @@ Result<json> readmit_device(Fleet& fleet, const json& body, UtcMicros now, int d
 }
 
 // Revokes the board that a copy replaces, and returns what the copy becomes. That board is the
-// original, or its successor if the card is a backup from before an earlier replacement.
+// original, its successor, or the device on whose board the card is.
 Result<Member> make_way_for_copy(Fleet& fleet, const Application& asked, const json& body,
                                  UtcMicros now) {
   DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(text_of(body, "replaces")));
@@ -464,7 +472,14 @@ Result<Member> make_way_for_copy(Fleet& fleet, const Application& asked, const j
   if (!has_room_for_ends(fleet)) return no_room_for_ends();
   if (!fleet.member(node).ok()) DUNLIN_TRY(fleet.members().put({&old, 1}, ""));
   std::vector<Revoke::End> on_card;
-  if (node == asked.original().node()) on_card = asked.copy->ends;
+  const NodeId original = asked.original().node();
+  DUNLIN_ASSIGN(const auto gone, fleet.revocations());
+  if (node == original) {
+    on_card = asked.copy->ends;
+  } else if (gone.contains(original) && gone.at(original).whole()) {
+    // This card may have more of the original's entries than the one that replaced it first.
+    DUNLIN_TRY(revoke_with_card(fleet, original, body, asked.copy->ends, now));
+  }
   DUNLIN_TRY(revoke_with_card(fleet, node, body, std::move(on_card), now));
   return *old.member();
 }
@@ -499,7 +514,8 @@ Result<json> decide_on_copy(Fleet& fleet, const json& body, UtcMicros now, int d
   if (!vacant.ok() && vacant.error().code == Errc::exists)
     return {Errc::exists, "the name " + member.name + " is taken; choose another one"};
   DUNLIN_TRY(vacant);
-  DUNLIN_TRY(fleet.members().set_replaced(asked.node, replaces ? text_of(body, "replaces") : ""));
+  DUNLIN_TRY(fleet.members().add_copy(asked.node, replaces ? text_of(body, "replaces") : "",
+                                      asked.copy->serial));
   DUNLIN_TRY(fleet.admit(asked.public_key, member, now, days));
   log::info("copy_approved", {{"node", asked.node.to_string()},
                               {"name", member.name},
@@ -586,6 +602,9 @@ http::Response Issuer::answer(const std::string& body, UtcMicros now, const std:
                                      {"name", asked->original().member()->name},
                                      {"revoked", asked->original_revoked}};
     problem["device"]["serial"] = asked->copy->serial;
+    if (asked->board_of)
+      problem["device"]["board_of"] = {{"node", asked->board_of->node().to_string()},
+                                       {"name", asked->board_of->member()->name}};
   }
   refusal.body = problem.dump();
   return refusal;

@@ -31,7 +31,7 @@ Result<MemberStore> MemberStore::create(const std::string& folder) {
       " CREATE TABLE IF NOT EXISTS uses(token TEXT REFERENCES tokens ON DELETE CASCADE, node TEXT,"
       " PRIMARY KEY(token, node)) WITHOUT ROWID;"
       " CREATE TABLE IF NOT EXISTS dismissed(node TEXT UNIQUE);"
-      " CREATE TABLE IF NOT EXISTS copies(node TEXT PRIMARY KEY, replaces TEXT);"
+      " CREATE TABLE IF NOT EXISTS copies(node TEXT PRIMARY KEY, replaces TEXT, serial TEXT);"
       " CREATE INDEX IF NOT EXISTS by_spelling ON members(" +
       folded("name") +
       ");"
@@ -170,8 +170,9 @@ Result<bool> MemberStore::is_dismissed(const NodeId& node) {
   return rows.step();
 }
 
-Result<void> MemberStore::set_replaced(const NodeId& copy, const std::string& replaced) {
-  return db_.run("REPLACE INTO copies VALUES(?, ?)", copy.to_string(), replaced);
+Result<void> MemberStore::add_copy(const NodeId& copy, const std::string& replaced,
+                                   const std::string& serial) {
+  return db_.run("REPLACE INTO copies VALUES(?, ?, ?)", copy.to_string(), replaced, serial);
 }
 
 Result<std::string> MemberStore::replaced_by(const NodeId& copy) {

@@ -70,8 +70,17 @@ class MemberStore {
   static constexpr std::int64_t kDismissedMax = 10'000;
   Result<void> dismiss(const NodeId& node);
   Result<bool> is_dismissed(const NodeId& node);
-  // Remembers the id of the device that an approved copy continues; "": none.
-  Result<void> set_replaced(const NodeId& copy, const std::string& replaced);
+  // Remembers the id of the device that an approved copy continues, and the serial number of its
+  // board; "": none.
+  Result<void> add_copy(const NodeId& copy, const std::string& replaced, const std::string& serial);
+  Result<Certificates> copy_with_id(const std::string& node) {
+    return select("node IN (SELECT node FROM copies WHERE node = ?1)", node);
+  }
+  Result<Certificates> last_copy_on_board(const std::string& serial) {
+    return select(
+        "node = (SELECT node FROM copies WHERE serial = ?1 AND ?1 != '' ORDER BY rowid DESC)",
+        serial);
+  }
   Result<std::string> replaced_by(const NodeId& copy);
 
  private:

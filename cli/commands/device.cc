@@ -228,7 +228,10 @@ Result<int> revoke(const DeviceOptions& args) {
                                           : Result<void>(report.error());
   if (!done.ok()) {
     if (!keeps) return done.error();
-    if (member.role.empty() && report.ok() && done.error().code == Errc::not_found) {
+    // An approved copy has no log here until it collects its certificate.
+    DUNLIN_ASSIGN(const auto copy, fleet.members().copy_with_id(node.to_string()));
+    if ((member.role.empty() || !copy.empty()) && report.ok() &&
+        done.error().code == Errc::not_found) {
       DUNLIN_TRY(fleet.lock_out(node, utc_now()));
       std::printf("revoked %s; the gateway has none of its readings\n", node.to_string().c_str());
       return publish_revocation(std::move(fleet));
@@ -589,7 +592,11 @@ struct ApproveArguments {
   bool is_new = false, replaces = false, dismisses = false, yes = false;
 };
 
-// Finds a waiting copy by its id, its suggested name, or the name of its original.
+bool is_on_board_of(const nlohmann::json& copy, const std::string& name) {
+  return copy.contains("board_of") && text_of(copy.at("board_of"), "name") == name;
+}
+
+// Finds a waiting copy by its id, its suggested name, or the name of its original or its board.
 Result<nlohmann::json> find_waiting_copy(const NodeArguments& args, const std::string& word) {
   DUNLIN_ASSIGN(nlohmann::json list, call_gateway(args, "GET", "/v1/refusals"));
   Namesakes found;
@@ -597,7 +604,7 @@ Result<nlohmann::json> find_waiting_copy(const NodeArguments& args, const std::s
   for (const nlohmann::json& each : list["refusals"]) {
     if (!each.contains("original") ||
         (text_of(each, "node") != word && text_of(each, "name") != word &&
-         text_of(each.at("original"), "name") != word))
+         text_of(each.at("original"), "name") != word && !is_on_board_of(each, word)))
       continue;
     found.emplace(text_of(each, "node"), text_of(each, "detail"));
     copy = each;
@@ -624,6 +631,9 @@ Result<int> approve_copy(const NodeArguments& args, const ApproveArguments& give
                                               : "dismissed"},
                       {"confirm", given.yes}};
   if (given.is_new) body["name"] = name;
+  const nlohmann::json& replaced =
+      copy.at(is_on_board_of(copy, given.copy) ? "board_of" : "original");
+  if (given.replaces) body["replaces"] = text_of(replaced, "node");
   DUNLIN_ASSIGN(const auto gateway, open_node(args.node));
   auto done = gateway->send({"POST", "/v1/members/approve", body.dump()});
   if (!done.ok() && done.error().reason == "needs_confirmation") {
@@ -634,10 +644,11 @@ Result<int> approve_copy(const NodeArguments& args, const ApproveArguments& give
     done = gateway->send({"POST", "/v1/members/approve", body.dump()});
   }
   if (!done.ok()) return done.error();
-  const std::string outcome =
-      given.is_new     ? " joins as " + name + " at its next attempt."
-      : given.replaces ? " continues that device from its next attempt on. The old key is revoked."
-                       : " is dismissed. A join token still lets it in.";
+  const std::string outcome = given.is_new ? " joins as " + name + " at its next attempt."
+                              : given.replaces
+                                  ? " continues " + text_of(replaced, "name") +
+                                        " from its next attempt on. The old key is revoked."
+                                  : " is dismissed. A join token still lets it in.";
   std::puts(
       query::printable("The copy of " + text_of(copy.at("original"), "name") + outcome).c_str());
   return kOk;

@@ -1114,7 +1114,7 @@ paths:
       operationId: approveCopy
       tags: [access, gateway, enrolment]
       summary: Decides what the copy of a device's card becomes.
-      requestBody: {required: true, content: {application/json: {schema: {type: object, required: [node, as], properties: {node: {type: string}, as: {type: string, enum: [new, replacement, dismissed]}, name: {type: string}, confirm: {type: boolean}}}}}}
+      requestBody: {required: true, content: {application/json: {schema: {type: object, required: [node, as], properties: {node: {type: string}, as: {type: string, enum: [new, replacement, dismissed]}, name: {type: string}, replaces: {type: string}, confirm: {type: boolean}}}}}}
       responses: {"204": {description: Done.}}
   /v1/refusals:
     get: {operationId: listRefusals, tags: [status, gateway], summary: Lists the devices that the authority or the broker has refused lately., responses: *object}

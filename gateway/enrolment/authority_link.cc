@@ -49,8 +49,8 @@ json nodes_for_revocation(const node::NodeReport& report, const NodeId& device) 
   return nodes;
 }
 
-std::optional<RefusedDevice::Original> original_in(const json& device) {
-  const json original = device.value("original", json());
+std::optional<RefusedDevice::Original> original_in(const json& device, const char* key) {
+  const json original = device.value(key, json());
   const Result<NodeId> node = NodeId::from_string(text_of(original, "node"));
   if (!node.ok()) return std::nullopt;
   return RefusedDevice::Original{*node, text_of(original, "name"),
@@ -166,8 +166,9 @@ http::Response AuthorityLink::relay(const std::string& body, const std::string& 
   } else if (response.status != 200) {
     refused_.add({*node, text_of(device, "name"), text_of(parsed, "code"),
                   text_of(parsed, "detail"), text_of(device, "token"),
-                  device.value("may_readmit", false), body, utc_now(), original_in(device),
-                  text_of(device, "serial")});
+                  device.value("may_readmit", false), body, utc_now(),
+                  original_in(device, "original"), text_of(device, "serial"),
+                  original_in(device, "board_of")});
   } else if (const Result<void> done = welcome(*node, device); !done.ok()) {
     // The device asks again, so it never runs without the history that it should continue.
     return http::problem(
@@ -292,17 +293,24 @@ AuthorityLink::Answer AuthorityLink::approve(const http::Request& request) {
   api::Body body(request);
   const auto id = body.get<std::string>("node"), decision = body.get<std::string>("as");
   auto name = body.get<std::string>("name", "");
+  const auto replaces = body.get<std::string>("replaces", "");
   const bool confirmed = body.get<bool>("confirm", false);
   body.require(decision == "new" || decision == "replacement" || decision == "dismissed",
                "\"as\" must be new, replacement or dismissed");
   body.require(name.empty() || decision == "new", "only a new device takes a name");
+  body.require(replaces.empty() || decision == "replacement", "only a replacement replaces");
   DUNLIN_TRY(body.check());
   DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(id));
   for (const RefusedDevice& each : refused_.all()) {
     if (each.node != node || !each.original) continue;
     if (name.empty() && decision == "new") name = each.name;
+    const RefusedDevice::Original& replaced =
+        each.board_of && each.board_of->node.to_string() == replaces ? *each.board_of
+                                                                     : *each.original;
+    if (!replaces.empty() && replaced.node.to_string() != replaces)
+      return {Errc::invalid_argument, "a copy replaces its original, or the device of its board"};
     Answer done = decision == "dismissed" ? dismiss_copy(request, each)
-                                          : admit_copy(request, each, name, confirmed);
+                                          : admit_copy(request, each, replaced, name, confirmed);
     show_refusals();
     return done;
   }
@@ -310,19 +318,24 @@ AuthorityLink::Answer AuthorityLink::approve(const http::Request& request) {
 }
 
 AuthorityLink::Answer AuthorityLink::admit_copy(const http::Request& request,
-                                                const RefusedDevice& copy, const std::string& name,
-                                                bool confirmed) {
+                                                const RefusedDevice& copy,
+                                                const RefusedDevice::Original& replaced,
+                                                const std::string& name, bool confirmed) {
   const bool replaces = name.empty();
   if (replaces && membership_ && !membership_->certificate.member()->may_manage())
     return may_not_replace();
-  const std::string id = copy.node.to_string(), &former = copy.original->name;
+  const std::string id = copy.node.to_string(), &former = replaced.name;
   const std::string board =
-      api::replacements_of(context_.log_path()).present(copy.original->node.to_string());
+      api::replacements_of(context_.log_path()).present(replaced.node.to_string());
   DUNLIN_ASSIGN(const NodeId old, NodeId::from_string(board));
   const node::NodeReport report = context_.node().report();
   std::string warnings;
   if (copy.original->revoked || context_.node().revoked(copy.original->node))
     warnings = " The key on this card is revoked, so the card may be stolen.";
+  if (replaces && copy.board_of && copy.board_of->node != replaced.node)
+    warnings += " The card is in the board of " + copy.board_of->name + ", but this revokes " +
+                former + " for good. To continue " + copy.board_of->name +
+                ", run `dunlin device approve " + copy.board_of->name + " --replacement`.";
   for (const replication::NodeStatus& each : report.nodes) {
     if (replaces && each.node == old && !each.revoked && !node::is_away(each))
       warnings += " The device " + former + " is online, and a replacement revokes it for good.";
@@ -374,6 +387,9 @@ AuthorityLink::Answer AuthorityLink::list_refusals(const http::Request&) {
                     {"may_readmit", each.may_readmit}});
     if (!each.original) continue;
     list.back()["serial"] = each.serial;
+    if (each.board_of)
+      list.back()["board_of"] = {{"node", each.board_of->node.to_string()},
+                                 {"name", each.board_of->name}};
     list.back()["original"] = {{"node", each.original->node.to_string()},
                                {"name", each.original->name},
                                {"revoked", each.original->revoked}};

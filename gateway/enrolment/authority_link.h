@@ -44,9 +44,10 @@ class AuthorityLink {
   Answer call(const http::Request& request, nlohmann::json body = {}) const;
   http::Response relay(const std::string& body, const std::string& sender);
   Result<void> welcome(const NodeId& node, const nlohmann::json& device);
-  // `name` is that of a new device. Without one, the copy becomes a replacement.
+  // `name` is that of a new device. Without one, the copy replaces `replaced`.
   Answer admit_copy(const http::Request& request, const RefusedDevice& copy,
-                    const std::string& name, bool confirmed);
+                    const RefusedDevice::Original& replaced, const std::string& name,
+                    bool confirmed);
   Answer dismiss_copy(const http::Request& request, const RefusedDevice& copy);
   void note_broker_refusal(const std::string& report);
   // Sends the authority our copy of its logs, if that or the authority's `run` has changed.

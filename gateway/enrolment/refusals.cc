@@ -25,7 +25,8 @@ std::string advice_for(const RefusedDevice& device) {
   if (device.may_readmit) return "If the device is yours, let it in with " + readmit + ".";
   if (device.reason == "expired") return "Run " + readmit + " at the authority.";
   if (device.reason == "revoked")
-    return "Switch it off, or remove its data directory and join it with a new token.";
+    return "If its card was approved in another board, put it back there. Otherwise switch it off, "
+           "or export its unsent readings, remove its data directory and join it with a new token.";
   if (device.reason == "name_taken")
     return "Join it with another --name, or replace the old device in the console. If it is not "
            "yours, revoke the join token " +
@@ -64,7 +65,8 @@ std::string RefusedDevice::explanation() const {
     return std::string("It has a copy of the card of ") +
            (original->revoked ? "the revoked device " : "") + foreign_text(original->name, 64) +
            (serial.empty() ? "."
-                           : ", and reports the serial number " + foreign_text(serial, 64) + ".");
+                           : ", and reports the serial number " + foreign_text(serial, 64) + ".") +
+           (board_of ? " That is the board of " + foreign_text(board_of->name, 64) + "." : "");
   if (reason == "expired") return "Its certificate has expired.";
   if (reason == "revoked") return "It is revoked.";
   if (reason == "unknown") return "It has a certificate of this fleet, but is no listed member.";

@@ -30,7 +30,8 @@ struct RefusedDevice {
     bool revoked;
   };
   std::optional<Original> original = {};
-  std::string serial = {};  // of a copy's board, as the copy claims
+  std::string serial = {};                // of a copy's board, as the copy claims
+  std::optional<Original> board_of = {};  // another device that was approved with that number
 
   std::string explanation() const;  // a sentence
 };

@@ -13,8 +13,8 @@ def board(folder):
     return device
 
 
-def boot(device):
-    return device.start(DUNLIN_BOARD_SERIAL=f"board-{device.name}")
+def boot(device, serial=None):
+    return device.start(DUNLIN_BOARD_SERIAL=f"board-{serial or device.name}")
 
 
 def shut_down(device):
@@ -82,6 +82,17 @@ def a_copy_becomes_a_new_device():
     same("problems", server.problems("device_copied"), [])
     rig.eventually(lambda: expect("copied from pond" in str(server.ask("/v1/timeline")), "no event"))
     for each in pond, lake:
+        shut_down(each)
+    # The card of lake breaks, and gets the image of pond again.
+    again = boot(copy_card(pond, "again"), "lake")
+    again.write("air n=8i")
+    same("the board", waiting(again)["board_of"], {"node": lake.id, "name": "lake"})
+    expect_warning("in the board of lake", "pond", "--replacement")
+    server.dunlin("device", "approve", "lake", "--replacement")
+    expect_readings("lake", [7, 8])
+    boot(pond).write("air n=4i")
+    expect_readings("pond", [1, 2, 3, 4])
+    for each in pond, again:
         each.kill()
 
 
@@ -125,6 +136,61 @@ def the_token_of_a_replacement_keeps_them_too():
     moved.kill()
 
 
+def the_card_follows_its_older_image():
+    mill = join("mill")
+    image = copy_card(mill, "image")
+    record_offline(mill, [2])
+    for device, n, wanted in (image, 3, [1, 3]), (mill, 4, [1, 2, 3, 4]):
+        boot(device, "new-mill").write(f"air n={n}i")
+        waiting(device)
+        server.dunlin("device", "approve", device.id, "--replacement", "--yes")
+        expect_readings("mill", wanted)
+        shut_down(device)
+
+
+def a_waiting_card_returns_to_its_board():
+    silo = join("silo")
+    boot(silo, "second").write("air n=2i")
+    approved = waiting(silo)["node"]
+    shut_down(silo)
+    server.dunlin("device", "approve", approved, "--replacement")
+    for serial in "fourth", "silo":
+        expect(boot(silo, serial).id != approved, "two boards share a key")
+        shut_down(silo)
+    boot(silo, "second").write("air n=3i")
+    expect_readings("silo", [1, 2, 3])
+    same("keys", [each.name for each in silo.data.glob("left-*")], [])
+    silo.kill()
+
+
+def revoke(name):
+    rig.dunlin("device", "revoke", name, "--dir", server.dir / "authority")
+
+
+def a_revocation_cuts_off_unsent_readings():
+    dam = join("dam")
+    record_offline(dam, [2])
+    waiting(boot(dam, "weir"))
+    shut_down(dam)
+    server.dunlin("device", "approve", "dam", "--new", "--name", "weir")
+    revoke("dam")
+    for each in boot(dam, "weir"), server:
+        rig.eventually(lambda: expect("cannot deliver" in str(each.problems("former_key")), "silent"))
+    same("the card", dam.sql("SELECT n FROM soil"), [[2]])
+    dam.kill()
+
+
+def an_approval_is_revoked_before_its_use():
+    hut = boot(join("hut"), "cabin")
+    waiting(hut)
+    shut_down(hut)
+    server.dunlin("device", "approve", "hut", "--replacement")
+    revoke("hut")
+    boot(hut, "cabin")
+    rig.eventually(lambda: expect("was revoked" in str(hut.ask("/v1/status")), "it does not know"))
+    hut.kill()
+
+
 def a_dismissed_copy_stays_away():
     thief = boot(copy_card(join("well"), "thief"))
     waiting(thief)
@@ -154,6 +220,8 @@ def two_devices_share_a_name():
 with Rig() as rig:
     server = Server(rig).start()
     for step in (two_devices_share_a_name, a_dismissed_copy_stays_away, a_copy_becomes_a_new_device,
-                 a_moved_card_loses_nothing, the_token_of_a_replacement_keeps_them_too):
+                 a_moved_card_loses_nothing, the_token_of_a_replacement_keeps_them_too,
+                 the_card_follows_its_older_image, a_waiting_card_returns_to_its_board,
+                 a_revocation_cuts_off_unsent_readings, an_approval_is_revoked_before_its_use):
         print(step.__name__)
         step()
