@@ -46,7 +46,7 @@ function hello(node, nonce, counter) {
     signature = crypto.sign('sha256', join('dunlin/1 hello', cbor(items)),
       { key: node.privateKey, dsaEncoding: 'ieee-p1363' });
   } while (signature[32] >= 0x7f);
-  return [topic(node, 'hello'), cbor([4, 0, nonce, counter, [...items, signature]])];
+  return [topic(node, 'hello'), cbor([5, 0, nonce, counter, [...items, signature]])];
 }
 
 // Makes nodes known to a gateway, and adds their `id`. A node has a `name`, and may have a `cell`,
@@ -70,7 +70,7 @@ export async function introduce(gateway, nodes) {
 // Sends a segment that gateways must refuse and put into their quarantine.
 export function sendBadSegment(fleet, node) {
   const segments = [5, 0, 0, false, [join([0x83], crypto.randomBytes(200))], []];
-  return publish(fleet, [[topic(node, 'live'), cbor([4, 0, 2, 99, segments])]]);
+  return publish(fleet, [[topic(node, 'live'), cbor([5, 0, 2, 99, segments])]]);
 }
 
 // Returns `amount` nodes in cells of 200.

@@ -227,7 +227,7 @@ TEST(Hostile, RefusalsAreCountedByReason) {
   // The first refusal of each peer is logged at once.
   stranger.say("live/" + std::string(32, '7'), version);
   EXPECT_TRUE(test::eventually([&] {
-    return gateway.log().find("protocol version 9, but this program supports 4") !=
+    return gateway.log().find("protocol version 9, but this program supports 5") !=
            std::string::npos;
   })) << gateway.log();
   // Any node may join a fleet without certificates, so the gateway accepts the forger's own,

@@ -22,7 +22,7 @@ namespace dunlin::replication {
 // The messages of the protocol (docs/reference/wire_format.md), which envelope.h encodes. kCode is
 // a message's number on the wire. The MQTT topic identifies the sender.
 
-inline constexpr std::uint64_t kProtocolVersion = 4;  // major version; peers must match it
+inline constexpr std::uint64_t kProtocolVersion = 5;  // major version; peers must match it
 inline constexpr std::uint64_t kProtocolMinor = 0;    // minor version; announced, but never checked
 
 enum class NodeState : std::uint64_t { down = 0, up = 1 };

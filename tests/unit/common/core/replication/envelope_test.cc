@@ -328,7 +328,7 @@ TEST(Envelope, SignedTextsNameTheSenderInPlaceOfTheSignature) {
 }
 
 // Returns an envelope around the message that `body` writes.
-Bytes enveloped(const std::function<void(CborWriter&)>& body, std::uint64_t version = 4,
+Bytes enveloped(const std::function<void(CborWriter&)>& body, std::uint64_t version = 5,
                 std::uint64_t key = 0, std::uint64_t items = 5) {
   Bytes out;
   CborWriter w(out);
@@ -356,14 +356,14 @@ TEST(Envelope, OtherMajorVersionsAndKeysAreUnsupported) {
     w.array(0);
   };
   ASSERT_TRUE(decode_envelope(enveloped(credit)).ok());
-  EXPECT_EQ(refusal(enveloped(credit, 5)), Errc::unsupported);
-  EXPECT_EQ(refusal(enveloped(credit, 5, 0, 6)), Errc::unsupported);
-  EXPECT_EQ(refusal(enveloped(credit, 4, 1)), Errc::unsupported);
-  EXPECT_EQ(refusal(enveloped(credit, 4, 0, 6)), Errc::malformed);
+  EXPECT_EQ(refusal(enveloped(credit, 6)), Errc::unsupported);
+  EXPECT_EQ(refusal(enveloped(credit, 6, 0, 6)), Errc::unsupported);
+  EXPECT_EQ(refusal(enveloped(credit, 5, 1)), Errc::unsupported);
+  EXPECT_EQ(refusal(enveloped(credit, 5, 0, 6)), Errc::malformed);
   EXPECT_NE(decode_envelope(enveloped(credit, 1))
                 .error()
                 .message()
-                .find("the message has protocol version 1, but this program supports 4"),
+                .find("the message has protocol version 1, but this program supports 5"),
             std::string::npos);
   EXPECT_EQ(refusal(enveloped([](CborWriter& w) {
               w.array(3);

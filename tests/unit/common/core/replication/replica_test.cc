@@ -457,7 +457,7 @@ TEST_F(PresenceTest, TheErrorForAnotherMajorVersionNamesBothVersions) {
   ASSERT_EQ(told.size(), 1u);
   EXPECT_EQ(told[0].kind, Notice::Kind::refused);
   EXPECT_EQ(told[0].node, peer_.node());
-  EXPECT_NE(told[0].detail.find("the message has protocol version 1, but this program supports 4"),
+  EXPECT_NE(told[0].detail.find("the message has protocol version 1, but this program supports 5"),
             std::string::npos)
       << told[0].detail;
   EXPECT_EQ(state(peer_), std::nullopt);
