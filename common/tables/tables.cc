@@ -211,7 +211,7 @@ Result<void> Tables::note_replaced(const Author& author, std::span<const Replace
   return {};
 }
 
-// Finds the logs that a snapshot would repeat and replace.
+// Finds the logs that a snapshot would repeat and replace. Finds none if the snapshot must wait.
 Result<Tables::Compaction> Tables::plan_compaction(Track track) {
   const LogId own{self_.log.node, self_.log.epoch, track};
   DUNLIN_ASSIGN(const LogCursor own_cursor, store_->cursor(own));
@@ -226,6 +226,10 @@ Result<Tables::Compaction> Tables::plan_compaction(Track track) {
     const auto of_node = ended_.lower_bound({log.node, {}, {}});
     const bool foreign = log.node != own.node;
     if (foreign && (of_node == ended_.end() || of_node->first.node != log.node)) continue;
+    // Another copy of this database has replaced the log, and our entries of it may await a repair.
+    // Their totals would win over the true ones on every node.
+    if (!foreign && ended == ended_.end() && !cursor.taken.empty())
+      return Compaction{.track = track};
     plan.logs.insert(log);
     const bool whole = ended != ended_.end() && cursor.present().prefix() >= ended->second;
     // A revoked node may have named an end that its log never had.
@@ -248,6 +252,7 @@ Result<Written> Tables::compact(const CompactionPolicy& policy) {
     if (dropped) measure_at_[track] = 0;
     if (own.bytes + ended_bytes_[track] < std::max(policy.bytes_min, measure_at_[track])) continue;
     DUNLIN_ASSIGN(compaction_, plan_compaction(track));
+    if (compaction_.logs.empty()) continue;
     compaction_.after_drop = dropped;
     compaction_.pass = std::make_unique<SnapshotWriter>(*store_, self_, compaction_.logs);
   }
@@ -282,6 +287,7 @@ Result<std::optional<TableOp>> Tables::compact_step(const CompactionPolicy& poli
   if (!compaction_.pass->done()) return std::optional<TableOp>();
   const Compaction measured = std::exchange(compaction_, {});
   DUNLIN_ASSIGN(Compaction plan, plan_compaction(track));
+  if (plan.logs.empty()) return std::optional<TableOp>();
   const std::uint64_t logged = plan.own_bytes + plan.other_bytes;
   const std::uint64_t worth_at = policy.times * measured.bytes;
   const bool frees = measured.after_drop && logged >= measured.bytes + policy.bytes_min;
