@@ -545,6 +545,34 @@ TEST_F(PaidLink, ARestoredDeviceSummarisesWhatItWithheldInItsFormerEpoch) {
               testing::AllOf(testing::Ge(0), testing::Le(5)));
 }
 
+TEST_F(PaidLink, TwoImagesOfACardDoNotSummariseAReadingTwiceInSilence) {
+  options_.pacing.budget_bytes = 500'000;
+  start();
+  measure(1s, 3h);
+  cluster_->crash(1);
+  const std::any backup = agent().backup();
+  cluster_->start(1);
+  deliver();
+  cluster_->restore(1, backup);
+  cluster_->start(1);
+  for (int round = 0; round < 3; ++round) deliver();
+  bool marked = false;
+  const auto defines_marks = [](const Op& op) {
+    const auto* define = std::get_if<Define>(&op);
+    return define != nullptr && define->schema.name == "@repeats";
+  };
+  for (const LogId& log : gateway().store()->logs()) {
+    if (log.track != kControlTrack) continue;
+    const auto segments = gateway().store()->read(log, {1, kSeqMax}, kSeqMax).value();
+    for (const StoredSegment& segment : segments) {
+      const auto entries = decode_entries(parse_segment(segment.bytes).value()).value();
+      for (const Entry& entry : entries)
+        marked = marked || std::ranges::any_of(entry.ops, defines_marks);
+    }
+  }
+  EXPECT_TRUE(marked || StoredAir(gateway()).totals().first <= taken_.first);
+}
+
 TEST_F(PaidLink, NothingTakesItBeyondItsBudget) {
   for_seeds(6, [&](std::uint64_t seed) {
     options_.seed = seed;

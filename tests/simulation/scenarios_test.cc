@@ -34,10 +34,14 @@ TEST(Clones, KeepReadingsTogetherWithTheirDefinitions) {
 }
 
 // A copy returns to the original's board (47), or is made of a restored card before its repair.
+// A snapshot is due during a repair (8), or has replaced only changes that the gateway has (14).
 TEST(CopiedCards, CountEachAdditionOnce) {
   const auto cards = std::ranges::find(scenarios(), "cards", &Scenario::name);
-  for (const std::uint64_t seed : {47U, 111U, 175U})
-    EXPECT_THAT(cards->run({.seed = seed}).problems, testing::IsEmpty()) << seed;
+  for (const std::uint64_t seed : {8U, 14U, 47U, 111U, 175U}) {
+    const RunResult result = cards->run({.seed = seed});
+    EXPECT_THAT(result.problems, testing::IsEmpty()) << seed;
+    EXPECT_EQ(result.about.ends_with("warned"), seed == 47) << seed;  // that copy drops changes
+  }
 }
 
 TEST(RandomScenarios, PassAllChecks) {

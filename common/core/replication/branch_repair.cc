@@ -448,8 +448,14 @@ void BranchRepair::plan_move() {
     plan.uncompared = job_->uncompared;
     if (control_) plan.needs_max = control_->at;
     const LogState& state = c_.table.log(log).state;
-    if (log.track == kTablesTrack && state.released().last().value_or(0) > plan.last)
-      survey_->doubts.insert(kCountersInDoubt);  // compacted additions cannot move
+    // Compacted changes cannot move, which is a loss unless the gateway's branch has them too.
+    const Seq compacted = holds_tables(log.track) ? state.released().last().value_or(0) : 0;
+    if (compacted > plan.last && survey_->last_shared(log, compacted) != compacted) {
+      c_.notice(Notice::Kind::lost, c_.self(),
+                "deleted changes of " + log.to_string() +
+                    " cannot move to the new epoch; check the counters that this node has changed");
+      if (log.track == kTablesTrack) survey_->doubts.insert(kCountersInDoubt);
+    }
     if (plan.last == job_->at) return;
     job_->at = plan.last;
     if (state.held().intersects({plan.last, plan.last + 1})) return;

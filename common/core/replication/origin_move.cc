@@ -183,10 +183,6 @@ bool Origin::begin_move(const LogId& log) {
 
 void Origin::roll_back(const Moment& now, const LogId& log, Seq last, const Hash& hash) {
   move_pending_ = true;
-  if (holds_tables(log.track) && c_.table.log(log).state.released().last().value_or(0) > last)
-    c_.notice(Notice::Kind::lost, c_.self(),
-              "deleted changes of " + log.to_string() +
-                  " cannot move to the new epoch; check the counters that this node has changed");
   rollbacks_.push_back({log, last, hash});
   std::erase_if(lost_[log], [&](const LostRange& range) { return range.last > last; });
   start_write(now);

@@ -3,6 +3,7 @@
 
 #include "common/base/backoff.h"
 #include "common/core/log/chain.h"
+#include "common/core/log/repeat_marks.h"
 #include "common/core/replication/former_logs.h"
 #include "common/core/replication/replica.h"
 
@@ -279,6 +280,15 @@ Result<void> Replica::on_ack(const Moment& now, const NodeId& sender, const Ack&
   // Empty the former logs of tables that are of a dead branch, and then fetch the gateway's.
   for (auto& [id, same] : context_.same_branch) {
     if (same || !holds_tables(id.track) || !context_.table.log(id).writing().empty()) continue;
+    // Nothing else would tell of the dropped changes after a restart.
+    if (!unacknowledged(context_.table.log(id).state).empty()) {
+      Rows mark(repeat_marks_schema().fields.size());
+      mark.begin_row(now.utc);
+      mark.add_text(kCountersInDoubt);
+      mark.add_integer(now.utc);
+      if (!origin_.append(now, {repeat_marks_schema(), std::move(mark)}).ok()) continue;
+      origin_.flush(now);
+    }
     same = true;
     context_.table.log(id).state.roll_back(0, chain_start(id));
     uplink_.rolled_back(id, 0);
@@ -380,6 +390,9 @@ Result<void> Replica::on_segments(const Moment& now, const Received& received,
       if (!header.ok()) return false;
       const LogId& log = header->log;
       if (!takes(received, log) || !may_extend(context_, log)) return true;
+      // A snapshot by another copy of this database may have other totals for our present log.
+      if (log.node == self() && !uplink_.may_serve({self(), context_.epoch, log.track}))
+        return true;
       if (context_.former_nodes.contains(log.node)) context_.same_branch.try_emplace(log, true);
       return false;
     });

@@ -6,6 +6,7 @@
 #include "common/core/codec/entry_codec.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/limits.h"
+#include "common/core/replication/former_logs.h"
 
 namespace dunlin::replication {
 
@@ -229,6 +230,18 @@ bool Survey::has_duplicates(const LogId& log) const {
 bool Survey::has_arrived_twice(const LogId& log) const {
   if (log.track == kControlTrack || c_.receives(log)) return false;
   const LogState& state = c_.table.log(log).state;
+  // Another copy of this database may have summarised the same withheld entries. Each run gives
+  // its summaries other ids, so we cannot compare them.
+  const Seq inherited = std::min(state.head(), origin_.inherited(log));
+  if (log.track == kWithheldTrack && inherited > 0 && !report_.diverged.empty() &&
+      std::ranges::count(report_.foreign, kSummariesTrack, &LogId::track) > 0) {
+    if (c_.summarised(log) < inherited) return true;
+    const auto [first, end] = c_.table.of(c_.self());
+    for (auto it = first; it != end; ++it) {
+      if (it->first.track == kSummariesTrack && !unacknowledged(it->second.state).empty())
+        return true;
+    }
+  }
   IntervalSet arrived = state.acked();
   if (!report_.foreign.contains(log)) arrived.insert(entries_reported(said_of(log)));
   arrived.erase(state.lost());
