@@ -102,7 +102,10 @@ void Replica::on_link_up(const Moment& now) {
   pacer_.on_link_up(now);
   publish_hello(now);
   authority_relay_.on_link_up(now);
-  if (!context_.peers.gateways().empty()) uplink_.push_newest(now);
+  // A gateway's retained Hello may arrive before the broker has confirmed all subscriptions.
+  if (context_.peers.gateways().empty()) return;
+  uplink_.push_newest(now);
+  if (!context_.former_nodes.empty()) offer_former_logs(now);
 }
 
 // Marks all peers as offline. They answer the Hello of our next connection.

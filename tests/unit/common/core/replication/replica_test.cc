@@ -48,6 +48,40 @@ TEST_F(PresenceTest, PublishesAHelloOnEachConnection) {
   }
 }
 
+TEST_F(PresenceTest, ACopyOffersItsBacklogToAGatewayThatGreetsBeforeLinkUp) {
+  start(agent_options());
+  store_entry();
+  const LogId former = own();
+  ReplicaOptions options = agent_options();
+  options.former_nodes = {former.node};
+  const auto original = std::exchange(key_, security::NodeKey::generate().value());
+  start(options);
+  serve();
+  Peer gateway{Role::gateway};
+  greet(gateway, Role::gateway);
+  ASSERT_TRUE(step(LinkUp{}).ok());
+  const auto expect_offer_from = [&](Seq floor) {
+    const auto offers = sent<Digest>();
+    ASSERT_EQ(offers.size(), 1u);
+    EXPECT_EQ(offers[0].leaves.at(0).logs.at(1).item.log, former);
+    EXPECT_EQ(offers[0].leaves.at(0).logs.at(1).floor, floor);
+  };
+  const auto acknowledge_logs = [&](std::vector<Vector::Item> logs) {
+    hear(TopicClass::inbox, gateway.node(), gateway.ack(replica_->self(), nonce_, std::move(logs)));
+  };
+  expect_offer_from(2);  // only asks for the gateway's branch
+  pass(2s);              // the offer or its Ack is lost
+  expect_offer_from(2);
+  acknowledge_logs({{former.control(), 0, {}, {}}, {former, 0, {}, {}}});
+  pass(1ms);
+  expect_offer_from(1);
+  pass(2s);  // lost again
+  expect_offer_from(1);
+  acknowledge_logs({item(former.control(), stored(former.control()).head()), item(former, 1)});
+  pass(1min);
+  EXPECT_TRUE(sent<Digest>().empty());
+}
+
 TEST_F(PresenceTest, AForgedHelloIsRefused) {
   start_linked();
   Peer forger;
