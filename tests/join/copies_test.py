@@ -126,7 +126,7 @@ with Rig() as rig:
     record(boot(pond, "D", offline=True), None)
     pond.kill()
     lake = card("lake", pond)
-    server.dunlin("device", "revoke", "pond")
+    rig.dunlin("device", "revoke", "pond", "--dir", server.dir / "authority")
     approve(boot(lake, "E"), "--new", "--yes")
     rig.eventually(lambda: expect(warns(lake) and warns(server), "the revocation hides a reading"))
     expect_all("unsent entries beyond a revocation")
