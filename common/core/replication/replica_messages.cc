@@ -490,7 +490,9 @@ void Replica::offer_former_logs(const Moment& now) {
     if (!context_.former_nodes.contains(id.node)) continue;
     IntervalSet unsent = unacknowledged(log.state);
     if (const auto end = context_.members.end_of(id)) {
-      if (id.track != kControlTrack && unsent.last().value_or(0) > end->last)
+      // The ends may arrive after the name of the revoked node.
+      const bool settled = !context_.members.lacks_ends(id.node) || offer_pause_ > 8 * kFirstPause;
+      if (settled && id.track != kControlTrack && unsent.last().value_or(0) > end->last)
         context_.notice(Notice::Kind::fork, id.node,
                         "a revocation excludes unsent entries of " + id.to_string());
       unsent.erase({end->last + 1, kSeqMax});
