@@ -4,6 +4,7 @@
 
 #include "common/core/codec/log_state_codec.h"
 #include "common/node/peer_state.h"
+#include "common/series/moved_entries.h"
 #include "common/series/replacements.h"
 #include "common/storage/log_file.h"
 #include "common/storage/row_values.h"
@@ -216,8 +217,21 @@ Result<void> MissingReadingsWatch::add_lost(const NodeStatus& node, UtcMicros no
       DUNLIN_ASSIGN(std::vector<LostRange> ranges, read_lost(log.log));
       losses = {log.lost_entries, log.lost_readings, std::move(ranges)};
     }
+    query::MovedEntries moved;
     for (const LostRange& range : losses.ranges) {
       DUNLIN_ASSIGN(Gap gap, gap_of(log.log, {range.first, range.last}, now));
+      DUNLIN_TRY(moved.read(*db_, log.log, range.first));
+      // Moved entries are out of order, so only a reading from after the move bounds the loss.
+      if (moved.last() > 0 && range.first <= moved.last() + 1) {
+        static const std::string later =
+            times_of_segment("first > ?4 AND readings > 0 ORDER BY first");
+        DUNLIN_ASSIGN(storage::Statement next, select(later));
+        DUNLIN_ASSIGN(
+            const UtcMicros resumed,
+            first_integer(next.with(log.log, std::max(range.last, moved.last())), 0, now));
+        gap.after = MissingReadings::kEver;
+        gap.before = std::max(resumed, static_cast<UtcMicros>(moved.moved_at().millis()) * 1000);
+      }
       gap.kind = Gap::Kind::lost;
       gap.readings = range.readings;
       if (gap.before == MissingReadings::kOpen) gap.before = now;

@@ -9,6 +9,7 @@
 #include "common/base/problem.h"
 #include "common/base/telemetry/log.h"
 #include "common/core/codec/checksum.h"
+#include "common/core/codec/moved_lineage.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/series/datum.h"
 #include "common/series/read_set.h"
@@ -271,6 +272,70 @@ Result<CorrectionSql::Compiled*> Corrector::compiled(const Correction& correctio
   return sql.ok() ? sql : failure_of(correction, sql.error());
 }
 
+// ---- moved entries ----
+
+Result<void> MovedEntries::read(storage::Connection& db, const LogId& log, Seq seq) {
+  if (seq <= known_) return {};
+  // Entries move only between epochs. A stored entry has its Lineage stored, too.
+  DUNLIN_ASSIGN(
+      storage::Statement select,
+      db.cached("SELECT (SELECT last FROM segments WHERE log = l.id ORDER BY first DESC LIMIT 1),"
+                " EXISTS(SELECT 1 FROM logs WHERE node = ?1 AND epoch != ?2)"
+                " FROM logs l WHERE node = ?1 AND epoch = ?2 AND track = ?3"));
+  DUNLIN_ASSIGN(const bool found, select.with(log).step());
+  if (!found) return {};
+  if (select.integer(1) != 0) {
+    const int length_max = sqlite3_limit(db.raw(), SQLITE_LIMIT_LENGTH, INT32_MAX);
+    const Result<void> done = read_lineages(db, log);
+    sqlite3_limit(db.raw(), SQLITE_LIMIT_LENGTH, length_max);
+    if (!done.ok()) return done.error();
+  }
+  known_ = storage::loaded(select.integer(0));
+  return {};
+}
+
+Result<void> MovedEntries::read_lineages(storage::Connection& db, const LogId& log) {
+  constexpr std::size_t kMovedClocksMax = 4'000'000;  // bounds the memory for a hostile log
+  DUNLIN_ASSIGN(storage::Statement rows,
+                db.cached("SELECT body FROM segments WHERE log ="
+                          " (SELECT id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3)"
+                          " AND last > ?4 ORDER BY first"));
+  const LogId control = log.control();
+  rows.with(control, control_read_);
+  DUNLIN_FOR_EACH_ROW(rows) {
+    const Result<std::vector<Entry>> entries = storage::entries_of(rows.blob(0));
+    if (!entries.ok()) continue;  // damage to track 0 must not hide the readings
+    for (const Entry& entry : *entries) {
+      if (entry.seq <= control_read_) continue;
+      if (entry.seq == control_read_ + 1) control_read_ = entry.seq;
+      if (entry.ops.size() != 1) continue;
+      const std::optional<Lineage> lineage = lineage_in(entry.ops[0]);
+      if (!lineage || lineage->track != log.track) continue;
+      Seq seq = lineage->first;
+      while (!clocks_.empty() && clocks_.back().first >= seq) clocks_.pop_back();
+      const auto clocks = moved_clocks_in(entry.ops[0]);
+      if (!clocks) continue;
+      last_ = clocks->empty() ? seq : seq + clocks->size() - 1;
+      moved_at_ = entry.hlc;
+      if (clocks_.size() >= kMovedClocksMax) continue;
+      for (const Hlc clock : *clocks) clocks_.emplace_back(seq++, clock);
+    }
+  }
+  return {};
+}
+
+std::span<const MovedEntries::Clock> MovedEntries::among(Interval entries) const {
+  const auto begin = std::ranges::lower_bound(clocks_, entries.first, {}, &Clock::first);
+  return {begin, std::ranges::upper_bound(begin, clocks_.end(), entries.last, {}, &Clock::first)};
+}
+
+Result<std::span<const MovedEntries::Clock>> Corrector::moved(const Catalog::Log& log,
+                                                              Interval entries) {
+  MovedEntries& all = catalog_.correction_cache().moved[log.id];
+  DUNLIN_TRY(all.read(db_, log.log, entries.last));
+  return all.among(entries);
+}
+
 // ---- where in a log a correction ends ----
 
 // Returns the clocks of one range of history or one segment near the middle of some entries, or
@@ -364,6 +429,22 @@ Result<Seq> Corrector::last_covered(const Correction& correction, const Catalog:
   }
 }
 
+// Returns those of some entries that were first written before a correction.
+Result<IntervalSet> Corrector::covered_among(const Correction& correction, const Catalog::Log& log,
+                                             Interval entries) {
+  DUNLIN_ASSIGN(const Seq last, last_covered(correction, log, entries));
+  IntervalSet covered;
+  if (const Seq end = std::min(last, entries.last); entries.first <= end)
+    covered.insert({entries.first, end});
+  if (last >= entries.last) return covered;
+  DUNLIN_ASSIGN(const auto clocks, moved(log, entries));
+  const UtcMicros limit = clock_for(correction, log);
+  for (const auto& [seq, clock] : clocks) {
+    if (micros_of(clock) < limit) covered.insert({seq, seq});
+  }
+  return covered;
+}
+
 Result<std::pair<Seq, UtcMicros>> Corrector::newest_entry(const Catalog::Log& log) {
   const CorrectionCache::Clocks* const clocks = &catalog_.correction_cache().clocks[log.id];
   for (bool found = true; found;) {
@@ -381,8 +462,8 @@ Result<Reach> Corrector::reach_in_log(const Correction& correction, const Catalo
     const IntervalSet others = correction.entries.at(log.log).complement(entries);
     return others.empty() ? Reach::all : others.contains(entries) ? Reach::none : Reach::some;
   }
-  DUNLIN_ASSIGN(const Seq last, last_covered(correction, log, entries));
-  return last < entries.first ? Reach::none : last < entries.last ? Reach::some : Reach::all;
+  DUNLIN_ASSIGN(const IntervalSet covered, covered_among(correction, log, entries));
+  return covered.empty() ? Reach::none : covered.contains(entries) ? Reach::all : Reach::some;
 }
 
 // ---- decoded readings ----
@@ -411,9 +492,10 @@ Result<bool> Corrector::covers(const Correction& correction, const Catalog::Log&
   return reached == Reach::all;
 }
 
-// Calls `take` for each reading of a part that a step selects among the entries up to `last`.
+// Calls `take` for each reading of a part that a step selects among the `covered` entries, or all.
 Result<void> Corrector::select(const Step& step, const Catalog::Log& log,
-                               const SegmentRows::Part& part, Seq last, const TakeRow& take) {
+                               const SegmentRows::Part& part, const IntervalSet* covered,
+                               const TakeRow& take) {
   const Correction& correction = *step.correction;
   if (!correction.entries.empty() && !correction.entries.contains(log.log)) return {};
   const SegmentRows::Columns& columns = *part.columns;
@@ -450,7 +532,9 @@ Result<void> Corrector::select(const Step& step, const Catalog::Log& log,
   for (row = part.begin; row < part.end; ++row) {
     const std::optional<UtcMicros> time = part.time(row);
     if (time ? !overlaps_time(correction, *time, *time) : correction.has_time_range()) continue;
-    if (part.seq_at(row) > last || (entries && !entries->contains(part.seq_at(row)))) continue;
+    if ((covered && !covered->contains(part.seq_at(row))) ||
+        (entries && !entries->contains(part.seq_at(row))))
+      continue;
     if ((by_time && time > correction.written_before) || !has_tags()) continue;
     if (sql != nullptr) {
       if (!std::ranges::all_of(sql->ranges, in_ranges)) continue;
@@ -471,8 +555,9 @@ Result<void> Corrector::apply(const Step& step, const Catalog::Log& log,
     return apply_to_summaries(step, log, columns, entries, rows);
   const bool joins = correction.action == Action::rename_field;
   if (joins && step.fields.empty()) return {};
-  DUNLIN_ASSIGN(const Seq last, last_covered(correction, log, entries));
-  if (last < entries.first) return {};
+  DUNLIN_ASSIGN(const IntervalSet covered, covered_among(correction, log, entries));
+  if (covered.empty()) return {};
+  const IntervalSet* const only = covered.contains(entries) ? nullptr : &covered;
   std::vector<SegmentRows::Change> changes;
   const auto set = [&](int field, const Value& value) {
     const auto at = static_cast<std::size_t>(field);
@@ -495,7 +580,7 @@ Result<void> Corrector::apply(const Step& step, const Catalog::Log& log,
     }
   };
   for (const SegmentRows::Part& part : rows.parts()) {
-    if (part.columns == &columns) DUNLIN_TRY(select(step, log, part, last, take));
+    if (part.columns == &columns) DUNLIN_TRY(select(step, log, part, only, take));
   }
   if (!changes.empty()) rows.change(std::move(changes));
   return {};
@@ -539,7 +624,7 @@ Result<std::size_t> Corrector::count(const Step& step, const Catalog::Log& log,
                              field_value(*part.columns, step.fields.at(0), row) == Value();
     count += lacks_field ? 0 : 1;
   };
-  if (selects_log(correction, log)) DUNLIN_TRY(select(step, log, part, kSeqMax, take));
+  if (selects_log(correction, log)) DUNLIN_TRY(select(step, log, part, nullptr, take));
   return count;
 }
 
@@ -578,7 +663,7 @@ Result<void> Corrector::apply_to_summaries(const Step& step, const Catalog::Log&
                                            const SegmentRows::Columns& columns, Interval entries,
                                            SegmentRows& rows) {
   const Correction& correction = *step.correction;
-  DUNLIN_ASSIGN(const Seq last, last_covered(correction, log, entries));
+  DUNLIN_ASSIGN(const IntervalSet covered, covered_among(correction, log, entries));
   const std::vector<int> spoilt = spoilt_fields(step, *columns.shape);
   std::vector<SegmentRows::Change> changes;
   const auto set = [&](int field, const Value& value) {
@@ -597,7 +682,7 @@ Result<void> Corrector::apply_to_summaries(const Step& step, const Catalog::Log&
         return one;
       };
       DUNLIN_ASSIGN(const Reach reached, reach_in_period(step, log, columns.tags(row), *head,
-                                                         part.seq_at(row) <= last, cell));
+                                                         covered.contains(part.seq_at(row)), cell));
       if (reached == Reach::none) continue;
       const bool drops = reached == Reach::all && correction.action == Action::remove;
       changes.push_back({rows.index_of(columns), row, drops, {}});
@@ -620,12 +705,13 @@ Result<Reach> Corrector::correct_hour_of_summaries(const Step& step, const Chunk
   const Correction& correction = *step.correction;
   const SummaryHead head = summary_head(catalog_, chunk, hour);
   if (head.entries.first == 0) return Reach::none;
-  DUNLIN_ASSIGN(const Seq last, last_covered(correction, *chunk.log, chunk.info.entries));
+  DUNLIN_ASSIGN(const IntervalSet covered,
+                covered_among(correction, *chunk.log, chunk.info.entries));
   const auto cell = [&hour](int place) {
     return hour.second.totals(static_cast<std::size_t>(place));
   };
   DUNLIN_ASSIGN(const Reach reached, reach_in_period(step, *chunk.log, tags, head,
-                                                     chunk.info.entries.last <= last, cell));
+                                                     covered.contains(chunk.info.entries), cell));
   if (reached == Reach::all && correction.action == Action::remove) {
     hour.second = {};
   } else if (reached == Reach::all && correction.sets_tags()) {
@@ -776,9 +862,9 @@ Result<std::vector<const Catalog::Step*>> Corrector::steps_for(
     const Correction& correction = *chunk.shape->steps[i].correction;
     if (!correction.times().overlaps(times) || followed.contains(correction.id)) continue;
     DUNLIN_ASSIGN(const Reach reached, reach_in_log(correction, *chunk.log, chunk.info.entries));
-    DUNLIN_ASSIGN(const Seq last, last_covered(correction, *chunk.log, chunk.info.entries));
-    if (reached != Reach::none &&
-        (last >= chunk.info.entries.first || times.first <= correction.written_before))
+    DUNLIN_ASSIGN(const IntervalSet covered,
+                  covered_among(correction, *chunk.log, chunk.info.entries));
+    if (reached != Reach::none && (!covered.empty() || times.first <= correction.written_before))
       steps.push_back(&chunk.shape->steps[i]);
   }
   return steps;

@@ -3,6 +3,7 @@
 #include <unordered_map>
 
 #include "common/series/chunk.h"
+#include "common/series/moved_entries.h"
 #include "common/series/rollup_update.h"
 
 namespace dunlin::query {
@@ -14,6 +15,7 @@ struct CorrectionCache {
   using Clocks = std::vector<std::pair<Seq, UtcMicros>>;
   std::unordered_map<std::int64_t, Clocks> clocks;
   std::unordered_map<std::string, std::shared_ptr<const SeriesCorrections>> series;
+  std::unordered_map<std::int64_t, MovedEntries> moved;  // by log
 };
 
 struct SummaryHead;
@@ -74,6 +76,8 @@ class Corrector {
   Result<Reach> reach_in_log(const Correction& correction, const Catalog::Log& log,
                              Interval entries);
   Result<UtcMicros> clock_of(const Catalog::Log& log, Seq seq);  // see micros_of()
+  // Returns those of some entries that a repair has moved. The result is valid until the next call.
+  Result<std::span<const MovedEntries::Clock>> moved(const Catalog::Log& log, Interval entries);
 
   // ---- series ----
 
@@ -116,6 +120,8 @@ class Corrector {
   Result<CorrectionCache::Clocks> read_clocks(const Catalog::Log& log, Interval entries);
   Result<bool> probe(const Catalog::Log& log, Seq low, Seq high, UtcMicros clock);
   Result<Seq> last_covered(const Correction& correction, const Catalog::Log& log, Interval entries);
+  Result<IntervalSet> covered_among(const Correction& correction, const Catalog::Log& log,
+                                    Interval entries);
   Result<bool> selects_series(const Step& step, const Catalog::Log& log, const Tags& tags);
   Result<bool> selects_tags(const Correction& correction, const Catalog::Log& log, const Tags& tags,
                             bool if_failed = false);
@@ -124,7 +130,7 @@ class Corrector {
   Result<Reach> correct_hour(const Step& step, const Chunk& chunk, Reach in_log, Tags& tags,
                              RolledHours::value_type& hour);
   Result<void> select(const Step& step, const Catalog::Log& log, const SegmentRows::Part& part,
-                      Seq last, const TakeRow& take);
+                      const IntervalSet* covered, const TakeRow& take);
   Result<void> apply(const Step& step, const Catalog::Log& log, const SegmentRows::Columns& columns,
                      Interval entries, SegmentRows& rows);
   Result<CorrectionSql::Compiled*> compiled(const Correction& correction);

@@ -77,9 +77,27 @@ bool PointReplay::needs(TimeSpan times) const {
   return replaced_ < writes_.size() && first != writes_.end() && first->time <= times.last;
 }
 
-// The tracks of one epoch grow at the same time, so only the clocks order their entries.
+// The tracks of one epoch grow at the same time, so only the clocks order their entries. The
+// same holds for entries that a repair has moved.
 bool PointReplay::is_earlier(const Write& a, const Write& b) {
   const Catalog::Log *const x = a.source->log, *const y = b.source->log;
+  const auto clock = [this](const Write& write) {
+    const Result<UtcMicros> found = corrector_.clock_of(*write.source->log, write.seq());
+    if (!found.ok()) failure_ = found.error();
+    return found.ok() ? *found : 0;
+  };
+  const auto moved = [this](const Write& write) -> std::optional<Hlc> {
+    const auto found = corrector_.moved(*write.source->log, {write.seq(), write.seq()});
+    if (!found.ok()) failure_ = found.error();
+    if (!found.ok() || found->empty()) return std::nullopt;
+    return found->front().second;
+  };
+  if (x->log.node == y->log.node) {
+    const std::optional<Hlc> of_a = moved(a), of_b = moved(b);
+    if (of_a && of_b && *of_a != *of_b) return *of_a < *of_b;
+    if (of_a && !of_b) return micros_of(*of_a) < clock(b);
+    if (of_b && !of_a) return clock(a) <= micros_of(*of_b);
+  }
   if (x == y) {
     return std::tie(a.columns->entries[a.row], a.columns->numbers[a.row],
                     a.columns->shape->written) < std::tie(b.columns->entries[b.row],
@@ -88,11 +106,6 @@ bool PointReplay::is_earlier(const Write& a, const Write& b) {
   }
   if (x->log.epoch != y->log.epoch || x->log.node != y->log.node)
     return std::pair(x->began, x) < std::pair(y->began, y);
-  const auto clock = [this](const Write& write) {
-    const Result<UtcMicros> found = corrector_.clock_of(*write.source->log, write.seq());
-    if (!found.ok()) failure_ = found.error();
-    return found.ok() ? *found : 0;
-  };
   return std::pair(clock(a), x) < std::pair(clock(b), y);
 }
 

@@ -51,6 +51,15 @@ Result<void> thin_ranges(Job& job, const Catalog::Log& log, bool short_of_room) 
   std::set<UtcMicros> limits;
   for (const query::Correction& each : job.catalog.corrections())
     limits.insert(query::clock_for(each, log));
+  // A moved point must keep its place among the points of this log.
+  if (log.began != 0 && !ranges.empty()) {
+    for (const Catalog::Log& other : job.catalog.logs()) {
+      if (other.log.node != log.log.node) continue;
+      DUNLIN_ASSIGN(const auto moved,
+                    query::Corrector(job.db, job.catalog).moved(other, {1, kSeqMax}));
+      for (const auto& [seq, clock] : moved) limits.insert(query::micros_of(clock) + 1);
+    }
+  }
   for (std::size_t begin = 0, end = 1; begin < ranges.size(); begin = end++) {
     EntryRange joined = ranges[begin];
     for (; end < ranges.size(); ++end) {

@@ -43,12 +43,16 @@ const query::FieldColumn* databases_of(const query::SegmentRows::Columns& column
 // Returns the logical time of each unprocessed entry in 4096ths of a millisecond. Only this time
 // orders the writes of different epochs. After a clock was ahead, only the counter grows for a
 // while. ClickHouse stores the time as a double, which has room for 12 bits of that counter.
-Result<std::map<Seq, std::int64_t>> logged_times(const query::FollowedSegment& segment) {
+Result<std::map<Seq, std::int64_t>> logged_times(const query::FollowedSegment& segment,
+                                                 const query::Catalog::Log& log,
+                                                 query::Corrector corrector) {
   DUNLIN_ASSIGN(const std::vector<Entry> entries, segment.entries());
   std::map<Seq, std::int64_t> times;
   for (const Entry& entry : entries) {
-    times[entry.seq] = static_cast<std::int64_t>(entry.hlc.millis()) * 4096 +
-                       std::min<std::int64_t>(entry.hlc.counter(), 4095);
+    DUNLIN_ASSIGN(const auto moved, corrector.moved(log, {entry.seq, entry.seq}));
+    const Hlc clock = moved.empty() ? entry.hlc : moved.front().second;
+    times[entry.seq] = static_cast<std::int64_t>(clock.millis()) * 4096 +
+                       std::min<std::int64_t>(clock.counter(), 4095);
   }
   return times;
 }
@@ -196,7 +200,8 @@ std::optional<std::size_t> StoredLogs::add(const query::FollowedSegment& segment
   const auto has_points = [](const auto& part) { return databases_of(*part.columns) != nullptr; };
   std::map<Seq, std::int64_t> logged;
   if (request.values && std::ranges::any_of(rows->parts(), has_points)) {
-    Result<std::map<Seq, std::int64_t>> times = logged_times(segment);
+    Result<std::map<Seq, std::int64_t>> times =
+        logged_times(segment, *log, {follower_.db(), *catalog_});
     if (!times.ok()) {
       out.damage = times.error().context;
       return std::nullopt;

@@ -6,6 +6,7 @@
 #include "common/base/check.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/codec/entry_codec.h"
+#include "common/core/codec/moved_lineage.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/import_marks.h"
 #include "common/core/log/limits.h"
@@ -455,7 +456,7 @@ void Origin::advance(const Moment& now, OwnTrack& track, Seq entries,
                         moved.value_or(EntryId{xxh64(track.hash, c_.nonce.value), first})};
   runs_[track.log] = lineage;
   track.lineage_at = control_.next_seq;
-  cut_entry(now, control_, {lineage_op(lineage)});
+  cut_entry(now, control_, {moved ? moved_lineage_op(lineage, {}) : lineage_op(lineage)});
 }
 
 // ---- from entries to durable segments ----

@@ -3,6 +3,8 @@
 
 #include "common/base/time_span.h"
 #include "common/core/codec/cbor.h"
+#include "common/core/codec/checksum.h"
+#include "common/core/codec/moved_lineage.h"
 #include "common/core/codec/table_ops.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/limits.h"
@@ -47,6 +49,29 @@ std::uint64_t keep_streams(Entry& entry, const std::set<std::uint64_t>& streams)
     return true;
   });
   return removed;
+}
+
+// Returns the clocks at which the leading entries were first written, while one Lineage fits them.
+std::vector<Hlc> first_clocks(std::span<const Entry> entries, const MovePlan& plan) {
+  const Seq first = entries.front().seq;
+  std::optional<EntryId> id = plan.id_of(first);
+  std::vector<Hlc> clocks;
+  for (const Entry& entry : entries) {
+    if (entry.ops.empty() || entry.seq != first + clocks.size() || plan.id_of(entry.seq) != id ||
+        clocks.size() == kLineageClocksMax)
+      break;
+    clocks.push_back(entry.hlc);
+    if (id) id->position += 1;
+  }
+  const Seq end = first + clocks.size();
+  auto at = plan.moved_before.upper_bound(first);
+  if (at != plan.moved_before.begin()) --at;
+  for (; at != plan.moved_before.end() && at->first < end; ++at) {
+    const std::vector<Hlc> earlier = moved_clocks_in(at->second).value_or(std::vector<Hlc>());
+    for (Seq seq = std::max(first, at->first); seq < end && seq - at->first < earlier.size(); ++seq)
+      clocks[seq - first] = earlier[seq - at->first];
+  }
+  return clocks;
 }
 
 }  // namespace
@@ -142,7 +167,11 @@ Result<void> Origin::move(const Moment& now, const StoredSegment& segment, const
   if (header.log.track != kManagementTrack) mark_repeats(now, entries, plan);
   std::set<LogId> with_losses;
   std::set<std::uint64_t> boots;
-  for (Entry& entry : entries) {
+  const bool keeps_clocks = c_.role == Role::agent && !is_kept_whole(header.log.track) &&
+                            header.log.track != kWithheldTrack;
+  Seq described = 0;  // the last entry whose clock is in a Lineage
+  for (std::size_t i = 0; i < entries.size(); ++i) {
+    Entry& entry = entries[i];
     // Withheld readings would get summaries a second time, so only their summaries stay.
     if (header.log.track == kWithheldTrack && entry.seq <= c_.summarised(header.log)) {
       c_.notice(Notice::Kind::reduced, c_.self(),
@@ -161,6 +190,19 @@ Result<void> Origin::move(const Moment& now, const StoredSegment& segment, const
       return std::holds_alternative<Lost>(op) || std::holds_alternative<Seal>(op) || lineage_in(op);
     });
     if (!entry.ops.empty()) c_.stats.entries_moved += 1;
+    if (keeps_clocks && !entry.ops.empty()) {
+      if (entry.seq > described) {
+        const std::vector<Hlc> clocks = first_clocks(std::span(entries).subspan(i), plan);
+        described = entry.seq + clocks.size() - 1;
+        track.next_moved = plan.id_of(entry.seq).value_or(
+            EntryId{xxh64(track.hash, c_.nonce.value), track.next_seq});
+        track.lineage_at = control_.next_seq;
+        runs_[track.log] = {track.log.track, track.next_seq, *track.next_moved};
+        cut_entry(now, control_, {moved_lineage_op(runs_[track.log], clocks)});
+      }
+      cut_again(now, track, std::move(entry.ops), track.next_moved);
+      continue;
+    }
     // A lineage for each withheld segment would cost the bytes that withholding saves.
     cut_again(now, track, std::move(entry.ops),
               header.log.track == kWithheldTrack ? std::nullopt : plan.id_of(entry.seq));
@@ -199,10 +241,15 @@ void Origin::move_losses(const Moment& now, const LogId& log, Seq last, const Ha
         plan.accounted.contains({range.first, range.last}))
       continue;
     if (!track.cut.empty()) return;
+    std::uint64_t known = 0;  // the gateway has so many of the readings, or counts them as lost
     for (const auto& [end, readings] : plan.counted) {
-      if (range.first <= end && end <= range.last)
-        range.readings -= std::min(range.readings, readings);
+      if (range.first <= end && end <= range.last) known += readings;
     }
+    for (const auto& [part, readings] : plan.declared) {
+      if (range.first <= part.first && part.last < range.last && plan.accounted.contains(part))
+        known = std::max(known, readings);
+    }
+    range.readings -= std::min(range.readings, known);
     range.first = std::max(range.first, last + 1);
     skip_lost(now, track, range, plan);
   }
@@ -216,7 +263,9 @@ void Origin::skip_lost(const Moment& now, OwnTrack& track, const LostRange& rang
   add_lost(lost_[track.log], {track.next_seq, track.next_seq + (range.last - range.first),
                               track.hash, range.after, range.readings});
   track.after_loss = track.hash = range.after;
-  if (plan.ids.empty()) advance(now, track, range.last - range.first + 1, {});
+  if (plan.ids.empty())
+    advance(now, track, range.last - range.first + 1,
+            EntryId{xxh64(track.hash, c_.nonce.value), track.next_seq});
   for (const IdRange& each : plan.ids) {
     const Interval part{std::max(range.first, each.entries.first),
                         std::min(range.last, each.entries.last)};

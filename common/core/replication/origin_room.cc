@@ -315,6 +315,10 @@ void Origin::declare_lost(const Moment& now, const LogId& log,
   std::uint64_t readings = 0;
   for (const OldSegment& old : dropped) {
     const Interval interval = old.release.interval;
+    // A restored log diverges where a run begins. Its repair needs the count up to there.
+    if (entries > 0 && wrote(log, interval.last) && !wrote(log, interval.first - 1) &&
+        log.track != kWithheldTrack && lost.size() <= kLostRangesMax)
+      cut_entry(now, control_, {Lost{log.epoch, log.track, lost}});
     entries += interval.size();
     readings += old.readings;
     // Storage merges segments, so this one may span entries that we declared lost earlier.

@@ -4,6 +4,7 @@
 
 #include "common/core/codec/checksum.h"
 #include "common/core/codec/entry_codec.h"
+#include "common/core/codec/moved_lineage.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/limits.h"
 #include "common/core/replication/former_logs.h"
@@ -14,6 +15,8 @@ namespace {
 
 // Bounds the memory. The anchors of a diverged branch move with track 0 in any case.
 constexpr std::size_t kSurveyAnchorsMax = 512;
+// Without the further ranges, a moved loss may count too many readings.
+constexpr std::size_t kSurveyLossesMax = 1024;
 
 IntervalSet entries_from(Seq first, Seq last) {
   IntervalSet entries;
@@ -121,6 +124,12 @@ void Survey::note(Copy& copy, const LogId& log, const Entry& entry) const {
   for (const Op& op : entry.ops) {
     if (const std::optional<Lineage> lineage = lineage_in(op)) {
       copy.lineage.emplace_back(entry.seq, *lineage);
+      const LogRecord* const data = c_.table.find({log.node, log.epoch, lineage->track});
+      const auto clocks = moved_clocks_in(op);
+      if (wants_.back().own && data != nullptr && clocks && !clocks->empty() &&
+          unacknowledged(data->state)
+              .intersects({lineage->first, lineage->first + clocks->size() - 1}))
+        copy.moved_before[lineage->track].insert_or_assign(lineage->first, op);
     } else if (const auto* define = std::get_if<Define>(&op)) {
       if (origin_.defines(*define)) copy.streams.insert(define->id);
     } else if (const auto* anchor = std::get_if<TimeAnchor>(&op)) {
@@ -129,6 +138,12 @@ void Survey::note(Copy& copy, const LogId& log, const Entry& entry) const {
     } else if (const auto* lost = std::get_if<Lost>(&op)) {
       auto& newest = copy.lost[{log.node, lost->epoch, lost->track}];
       if (newest.first < entry.seq) newest = {entry.seq, lost->ranges};
+      if (!wants_.back().own || lost->epoch != log.epoch) continue;
+      auto& declared = copy.declared[lost->track];
+      for (const LostRange& range : lost->ranges) {
+        if (declared.size() < kSurveyLossesMax)
+          declared[{range.first, range.last}] = range.readings;
+      }
     }
   }
 }
@@ -297,7 +312,12 @@ MovePlan Survey::plan(const LogId& log, Seq shared) const {
   // A repair of track 0 removes definitions too, but the new epoch has them all.
   const LogRecord* const control = c_.table.find(log.control());
   const auto copy = own_.find(log.control());
-  if (copy != own_.end()) planned.anchors = copy->second.anchors;
+  if (copy != own_.end()) {
+    const Copy& own = copy->second;
+    planned.anchors = own.anchors;
+    if (own.declared.contains(log.track)) planned.declared = own.declared.at(log.track);
+    if (own.moved_before.contains(log.track)) planned.moved_before = own.moved_before.at(log.track);
+  }
   if (control == nullptr || copy == own_.end()) {
     planned.streams.emplace();
   } else if (!control->state.sealed() || !control->state.missing().empty()) {

@@ -28,6 +28,8 @@ struct MovePlan {
   IntervalSet accounted;       // their loss is no news to the gateway
   // The lost readings that the gateway counts, by the last entry of their range.
   std::map<Seq, std::uint64_t> counted;
+  std::map<Interval, std::uint64_t> declared;  // our lost readings, as the ranges have grown
+  std::map<Seq, Op> moved_before;              // the Lineages with clocks, by their first entry
   // The streams that the present epoch defines as the old one did. Nothing stands for all.
   std::optional<std::set<std::uint64_t>> streams;
   std::map<std::uint64_t, TimeAnchor> anchors;  // of the old epoch, by boot
@@ -78,6 +80,8 @@ class Survey {
     std::optional<Seq> needs;  // of the newest segment
     IntervalSet read;
     std::uint64_t first_run = 0;
+    std::map<Track, std::map<Interval, std::uint64_t>> declared;  // see MovePlan
+    std::map<Track, std::map<Seq, Op>> moved_before;
     std::vector<std::pair<Seq, Lineage>> lineage;                  // with the entry that has it
     std::set<std::uint64_t> streams;                               // as in MovePlan
     std::map<std::uint64_t, TimeAnchor> anchors;                   // likewise; only in our own copy

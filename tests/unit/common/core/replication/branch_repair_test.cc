@@ -2,6 +2,7 @@
 
 #include <filesystem>
 
+#include "common/core/codec/moved_lineage.h"
 #include "common/core/codec/table_ops.h"
 #include "tests/unit/common/core/replication/replica_fixture.h"
 
@@ -206,6 +207,11 @@ TEST(Lineage, KeepsItsFormat) {
   const Lineage lineage{Track{1}, 301, {0xdeadbeef, 7}};
   EXPECT_EQ(to_hex(std::get<UnknownOp>(lineage_op(lineage)).cbor), "850a0119012d1adeadbeef07");
   EXPECT_EQ(lineage_in(lineage_op(lineage)), lineage);
+  const std::vector<Hlc> clocks{Hlc::of(1000, 0), Hlc::of(1010, 0), Hlc::of(1020, 7)};
+  const Op moved = moved_lineage_op(lineage, clocks);
+  EXPECT_EQ(to_hex(std::get<UnknownOp>(moved).cbor),
+            "860a0119012d1adeadbeef07831903e83903dd820700");
+  EXPECT_EQ(moved_clocks_in(moved), clocks);
   EXPECT_FALSE(lineage_in(lineage_op({Track{1}, 0, {1, 1}})));
 }
 
