@@ -22,7 +22,7 @@ dunlin_library(inputs COLD
   SOURCES
     cleaned_input.cc database_gate.cc deadband.cc intake.cc mixed_fields.cc reading_filter.cc
     recent_messages.cc registry.cc sampler.cc schedule.cc sensors.cc serial_port.cc silent_series.cc
-    attach.cc chips.cc settings_check.cc steps.cc sysfs.cc trial.cc ${drivers}
+    attach.cc backlogs.cc chips.cc settings_check.cc steps.cc sysfs.cc trial.cc ${drivers}
   DEPS dunlin::input_streams dunlin::daemon dunlin::fleet Threads::Threads
   PRIVATE_DEPS dunlin_modbus)
 # The HTTP API uses this part without the drivers.

@@ -13,6 +13,8 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/telemetry/rate_limit.h"
 #include "common/core/log/points.h"
+#include "common/core/log/tags.h"
+#include "common/ingest/inputs/backlogs.h"
 #include "common/ingest/inputs/mixed_fields.h"
 #include "common/ingest/inputs/silent_series.h"
 #include "common/ingest/inputs/streams.h"
@@ -77,6 +79,7 @@ struct Sampler::Books {
   OnReadings on_readings;  // used only while the gate is open, and without the mutex
   SilentSeries series;
   MixedFields mixed;
+  Backlogs backlogs;
 };
 
 // An input with its thread. The thread keeps the Runner alive.
@@ -100,6 +103,9 @@ class Sampler::Runner final : public InputSink {
   const std::string& type() const { return type_; }
   const std::string& id() const { return id_; }
   const std::string& settings() const { return settings_; }
+  bool reads_file() const { return type_ == "csv" || type_ == "file"; }
+  // Returns whether the input has yet to reach the end of its file.
+  bool behind() const { return reads_file() && !caught_up_; }
   void check_for_hang();
   bool runs();
   bool down();
@@ -126,6 +132,8 @@ class Sampler::Runner final : public InputSink {
   // `readings` is the number of readings to report as refused if `append` fails.
   Result<void> store(const StreamSchema& schema, std::size_t readings,
                      const DatabaseGate::Use& append);
+  Result<void> note_backlog(Database& database, node::Node& node, const StreamSchema& schema,
+                            const Rows& rows, bool since_boot);
   std::string title() const {
     return "The input " + id_ + (id_ == type_ ? "" : " (" + type_ + ")");
   }
@@ -154,6 +162,7 @@ class Sampler::Runner final : public InputSink {
   RateLimit warnings_{std::chrono::minutes(1), kPlacesMax};
   std::stop_source stop_;
   std::thread thread_;
+  std::atomic<bool> caught_up_ = false;
   bool first_ = true;                       // no reading was stored yet
   std::atomic<std::uint64_t> refused_ = 0;  // all refused lines, rows and values
   std::set<std::string> granted_;           // the first streams; only for the input's thread
@@ -187,9 +196,25 @@ Stamp Sampler::Runner::now() {
   return {std::chrono::duration_cast<Duration>(moment.mono.time_since_epoch()).count(), true};
 }
 
+Result<void> Sampler::Runner::note_backlog(Database& database, node::Node& node,
+                                           const StreamSchema& schema, const Rows& rows,
+                                           bool since_boot) {
+  if (!behind() || rows.source().empty()) return {};
+  TimeSpan times;
+  for (std::size_t row = 0; row < rows.size(); ++row) {
+    // Points replace their copies.
+    if (tag_value(tags_of(schema.fields, rows, row), kDatabaseTag).empty())
+      times.extend({rows.time(row), rows.time(row)});
+  }
+  if (times.empty()) return {};
+  return books_->backlogs.note(database, node, schema.name,
+                               since_boot ? TimeSpan{0, kAllTimes.last} : times);
+}
+
 Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool since_boot) {
-  return store(schema, rows.size(), [&](Database& database, node::Node&) {
+  return store(schema, rows.size(), [&](Database& database, node::Node& node) -> Result<void> {
     books_->on_readings(schema, rows, since_boot);
+    DUNLIN_TRY(note_backlog(database, node, schema, rows, since_boot));
     return since_boot ? database.append_since_boot(schema, std::move(rows), stop_.get_token())
                       : database.append(schema, std::move(rows), stop_.get_token());
   });
@@ -197,8 +222,9 @@ Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool
 
 Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) {
   std::optional<Error> left_out;
-  const auto write = [&](Database& database, node::Node&) -> Result<void> {
+  const auto write = [&](Database& database, node::Node& node) -> Result<void> {
     books_->on_readings(schema, rows, false);
+    DUNLIN_TRY(note_backlog(database, node, schema, rows, false));
     const auto stored = database.append_new(schema, std::move(rows), stop_.get_token());
     if (stored.ok()) return {};
     if (stored.error().code != Errc::compacted) return stored.error();
@@ -346,6 +372,13 @@ void Sampler::Runner::report(const std::string& where, const Error& error, std::
 }
 
 void Sampler::Runner::waiting(std::optional<std::chrono::microseconds> timeout) {
+  caught_up_ = true;  // an input waits only at the end of its file
+  if (reads_file() && !stop_.stop_requested()) {
+    // This warns sooner than supervise(), which reports the errors and knows the other inputs.
+    (void)gate_.try_use([&](Database& database, node::Node& node) {
+      return books_->backlogs.check(database, node, /*reads_files=*/true, /*behind=*/true);
+    });
+  }
   const std::lock_guard lock(mutex_);
   if (told_) log::info("input_answers", {{"input", id_}, {"seconds", seconds_since(since_)}});
   told_ = false;
@@ -455,6 +488,7 @@ void Sampler::Runner::run() {
     const Result<void> result = input_->run(*this, stop);
     if (stop.stop_requested()) break;
     if (result.ok()) {
+      caught_up_ = true;
       log::info("input_ended", {{"input", id_}});
       break;
     }
@@ -554,10 +588,13 @@ void Sampler::supervise() {
     if (inputs > 0) failing.push_back(type);
   }
   std::vector<Problem> problems = books_->series.check(node::Node::now().mono);
+  bool reads_files = false, behind = false;
   {
     const std::lock_guard lock(mutex_);
     for (const auto& runner : runners_) {
       runner->check_for_hang();
+      reads_files = reads_files || runner->reads_file();
+      behind = behind || runner->behind();
       if (std::optional<Problem> problem = runner->problem())
         problems.push_back(*std::move(problem));
       runner->add_cleaning_problems(problems);
@@ -565,7 +602,14 @@ void Sampler::supervise() {
   }
   if (std::optional<Problem> problem = books_->mixed.problem())
     problems.push_back(*std::move(problem));
-  (void)gate_.try_use([&](Database&, node::Node& node) -> Result<void> {
+  (void)gate_.try_use([&](Database& database, node::Node& node) -> Result<void> {
+    const Result<void> checked = books_->backlogs.check(database, node, reads_files, behind);
+    if (!checked.ok() && checked.error().code != Errc::closed) {
+      problems.push_back({Problem::Severity::warning, "readings_repeated",
+                          "The agent cannot record which rows of files may count twice: " +
+                              checked.error().message(),
+                          "Check the disk of its data directory."});
+    }
     node.problems().set("inputs", std::move(problems));
     node.set_failing(std::move(failing));
     return {};

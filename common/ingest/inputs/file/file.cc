@@ -140,6 +140,7 @@ class Replay {
       DUNLIN_TRY(streams_.flush(sink_));
       streams_.set_repeated(false);
       caught_up_ = true;
+      sink_.waiting(std::nullopt);  // ends the backlog
       const Place place = place_of(file.get(), size);
       truncated = place == Place::truncated;
       rotated_ = truncated || (place == Place::renamed && ++last_polls > kLastPolls);

@@ -1,0 +1,40 @@
+#pragma once
+
+#include <map>
+#include <mutex>
+#include <string>
+
+#include "common/base/time_span.h"
+#include "common/node/node.h"
+#include "dunlin/database.h"
+
+namespace dunlin::inputs {
+
+// Marks the rows of files that a restored or copied card may have read again ("Repeated readings"
+// in replication.md). A backlog is what an input finds in a file before it first reaches the end.
+// Thread-safe. Does nothing on a gateway. Errors: those of the file `backlogs`, and of appending.
+class Backlogs {
+ public:
+  // Call it before storing rows of a backlog.
+  Result<void> note(Database& database, node::Node& node, const std::string& stream,
+                    TimeSpan times);
+  // Writes the marks once the epoch has changed. Call it regularly. `reads_files` says whether an
+  // input reads a file, and `behind` whether one has yet to reach the end.
+  Result<void> check(Database& database, node::Node& node, bool reads_files, bool behind);
+
+ private:
+  struct State {
+    std::uint64_t epoch = 0;    // the read positions are right for this one; 0: no file was read
+    std::uint64_t entries = 0;  // how many the epoch had before the latest backlog
+    std::map<std::string, TimeSpan> streams;  // backlogs that are neither confirmed nor marked
+  };
+  Result<void> load(const Database& database);
+  Result<void> save(State state);
+
+  std::mutex mutex_;
+  std::string file_;
+  State state_;
+  bool noted_ = false;  // since load()
+};
+
+}  // namespace dunlin::inputs
