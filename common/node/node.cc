@@ -903,6 +903,14 @@ void Node::report_notice(const Moment& now, const Notice& notice) {
                    "If the gateway lacks them, run `dunlin export` on the device and `dunlin "
                    "import` on the gateway, and repeat the changes."});
   }
+  if (notice.kind == Notice::Kind::flush_late && notice.node != replica_.self()) {
+    if (notice.detail.empty()) return problems_.clear("former_backlog");
+    problems_.set("former_backlog", {Problem::Severity::warning, "former_key",
+                                     "Entries from before the copy are unacknowledged after "
+                                     "minutes online. They may still arrive.",
+                                     "A slow or paid link catches up by itself. Otherwise read the "
+                                     "gateway's log, and restart the agent."});
+  }
   const std::string_view name = notice_name(notice.kind);
   const std::string peer = notice.node.to_string();
   const auto repeated = notices_.pass(std::string(name) + peer, now.mono);

@@ -15,6 +15,27 @@ namespace {
 // has been online for this long.
 constexpr Duration kAllLogsPushedAfter = std::chrono::seconds(10);
 
+// Returns whether a copy has data of a former key that it expects a gateway to acknowledge.
+bool has_former_backlog(const Context& c) {
+  if (c.former_nodes.empty()) return false;
+  return std::ranges::any_of(c.table.logs, [&](const auto& item) {
+    const LogId& id = item.first;
+    if (!c.former_nodes.contains(id.node) || id.track == kControlTrack ||
+        (id.track == kWithheldTrack && c.budget.limited()))
+      return false;
+    IntervalSet unsent = unacknowledged(item.second.state);
+    if (const auto end = c.members.end_of(id)) unsent.erase({end->last + 1, kSeqMax});
+    return !unsent.empty() && c.members.has_certificate(id.node) && !has_conflict(c, id.node);
+  });
+}
+
+// A flush_late about a former key begins the warning of the status. One without a detail ends it.
+void report_former_backlog(Context& c, bool late) {
+  if (c.former_nodes.empty()) return;
+  c.notice(Notice::Kind::flush_late, *c.former_nodes.begin(),
+           late ? "entries of a former key still await an acknowledgement" : "");
+}
+
 // Returns whether the protocol allows this type of message on this class of topic.
 bool belongs_on(TopicClass topic, const Message& message) {
   if (std::holds_alternative<UnknownMessage>(message)) return topic != TopicClass::authority;
@@ -272,7 +293,9 @@ Result<void> Replica::on_ack(const Moment& now, const NodeId& sender, const Ack&
     return {};
   }
   const std::size_t compared = context_.same_branch.size();
+  const bool had_backlog = has_former_backlog(context_);
   uplink_.on_ack(now, sender, ack);
+  if (had_backlog && !has_former_backlog(context_)) report_former_backlog(context_, false);
   if (context_.same_branch.size() > compared) {
     offer_pause_ = {};
     subscriber_.on_gateway_up(now, sender);  // we took no segments of those logs until now
@@ -482,6 +505,10 @@ void Replica::offer_former_logs(const Moment& now) {
   context_.timers[Timer::offer].reset();
   if (!context_.link_up || context_.peers.gateways().empty()) return;
   const Backoff pauses{kFirstPause, std::chrono::minutes(context_.schedule.paced ? 16 * 60 : 5)};
+  // The pauses double, so the first one of over a minute ends two minutes after the first offer.
+  if (const bool waits = has_former_backlog(context_);
+      !waits || offer_pause_ > std::chrono::minutes(1))
+    report_former_backlog(context_, waits);
   offer_pause_ = pauses.after(offer_pause_);
   context_.timers[Timer::offer] = now.mono + offer_pause_;
   const std::map<LogId, bool>& same = context_.same_branch;

@@ -138,10 +138,10 @@ void add_reported(const NodeStatus& node, const node::NodeReport& report, Proble
       continue;
     }
     if (said.code == "former_key") {
-      out.push_back(
-          {said.warning ? warning : notice, said.code, cause,
-           "If readings from before the copy are missing, run `dunlin export` on the device and "
-           "`dunlin import` here. Check the tables that the original changed."});
+      out.push_back({said.warning ? warning : notice, said.code, cause,
+                     "Wait for entries that may still arrive. If the device cannot send them, run "
+                     "`dunlin export` on the device and "
+                     "`dunlin import` here. Check the tables that the original changed."});
       continue;
     }
     const bool of_input = std::ranges::count(kOfInputs, said.code) > 0;

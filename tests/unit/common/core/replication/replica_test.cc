@@ -77,7 +77,21 @@ TEST_F(PresenceTest, ACopyOffersItsBacklogToAGatewayThatGreetsBeforeLinkUp) {
   expect_offer_from(1);
   pass(2s);  // lost again
   expect_offer_from(1);
+  bool late = false;
+  const auto warns = [&] {
+    for (const Notice& each : take<Notice>()) {
+      if (each.kind == Notice::Kind::flush_late) late = !each.detail.empty();
+    }
+    return late;
+  };
+  for (const Duration pause : {4s, 8s, 16s, 32s, 64s}) {
+    EXPECT_FALSE(warns());
+    pass(pause);
+    expect_offer_from(1);
+  }
+  EXPECT_TRUE(warns());
   acknowledge_logs({item(former.control(), stored(former.control()).head()), item(former, 1)});
+  EXPECT_FALSE(warns());
   pass(1min);
   EXPECT_TRUE(sent<Digest>().empty());
 }
