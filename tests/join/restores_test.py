@@ -128,9 +128,35 @@ def rows_that_are_read_again_cause_a_warning():
     rig.eventually(lambda: expect(server.problems("readings_repeated"), "the status is silent"))
 
 
+def withheld_readings_that_move_cause_a_warning():
+    device, query = joined("pump", 'link.budget = "500kB/month"'), "SELECT count(*) FROM flow"
+
+    def warns():
+        return "missed corrections" in json.dumps(server.ask("/v1/sql", {"sql": query}))
+
+    device.write("flow v=1i")
+    image = image_of(device)
+    boot(device).write("flow v=2i")
+    boot(device)
+    await_values(query, [2])
+    expect(not warns(), "a restart causes a warning")
+    server.stop()  # a restart of the device would summarise the readings before they move
+    boot(device, image)
+    for _ in range(8):
+        device.write("\n".join(f"flow v={int(os.urandom(6).hex(), 16)}i" for _ in range(500)))
+    server.start()
+    rig.eventually(lambda: expect(device.sql('SELECT * FROM "stream_@repeats"'), "no mark"))
+    boot(device)  # begins a round
+    rig.eventually(lambda: expect(warns(), "the answer does not warn"))
+    rig.eventually(lambda: expect("pump" in str(server.problems("readings_repeated")), "silent"))
+    server.sql("""DELETE FROM "stream_@repeats" WHERE stream = '@withheld'""")
+    rig.eventually(lambda: expect(not warns(), "the warning stays"))
+
+
 with Rig() as rig:
     server = Server(rig).start()
     for test in (corrections_cover_the_backlog, the_last_write_of_a_point_wins,
-                 a_loss_keeps_its_time_and_count, rows_that_are_read_again_cause_a_warning):
+                 a_loss_keeps_its_time_and_count, rows_that_are_read_again_cause_a_warning,
+                 withheld_readings_that_move_cause_a_warning):
         test()
         print("ok", test.__name__)

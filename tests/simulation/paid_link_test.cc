@@ -8,6 +8,7 @@
 
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/limits.h"
+#include "common/core/log/repeat_marks.h"
 #include "common/core/log/summary_stream.h"
 #include "tests/simulation/scenario.h"
 #include "tests/simulation/seeds.h"
@@ -36,6 +37,7 @@ struct StoredAir {
   std::map<std::int64_t, std::int64_t> raw;                      // by time
   std::map<Seq, std::map<std::int64_t, std::int64_t>> withheld;  // by entry, and then by time
   std::vector<Summary> summaries;
+  int marks = 0;  // the rows of "@repeats"
 
   explicit StoredAir(SimNode& node) {
     for (const LogId& log : node.store()->logs()) {
@@ -56,7 +58,9 @@ struct StoredAir {
       const Rows& rows = std::get<Samples>(op).rows;
       for (std::size_t row = 0; row < rows.size(); ++row) {
         const auto at = [&](std::size_t field) { return rows.cell(row, field).integer; };
-        if (track == kSummariesTrack) {
+        if (rows.fields() == repeat_marks_schema().fields.size()) {
+          marks += 1;
+        } else if (track == kSummariesTrack) {
           summaries.push_back(
               {rows.time(row), at(0), at(1), at(3), at(4), at(6), at(7), at(8), at(9)});
         } else {
@@ -540,6 +544,7 @@ TEST_F(PaidLink, ARestoredDeviceSummarisesWhatItWithheldInItsFormerEpoch) {
   deliver();
   deliver();
   EXPECT_GT(agent().replica().stats().epochs_begun, 0u);
+  EXPECT_EQ(StoredAir(gateway()).marks, 1);  // the moved readings have lost their clocks
   // The first crash may have lost the readings of five seconds.
   EXPECT_THAT(taken_.first - StoredAir(gateway()).totals().first,
               testing::AllOf(testing::Ge(0), testing::Le(5)));

@@ -424,7 +424,11 @@ void BranchRepair::tick(const Moment& now) {
   }
   if (!job_ || !job_->found || job_->reading) return;
   if (!origin_.begin_move(job_->said.log)) return;
-  if (!job_->plan) plan_move();
+  if (!job_->plan) {
+    plan_move();
+    if (job_->said.log.track == kWithheldTrack && !survey_->doubts.empty())
+      mark_doubts(now, origin_, survey_->doubts);
+  }
   // Data goes first, because it needs the definitions and the lineage in track 0.
   if (!job_->data.empty()) {
     const LogId log = job_->data.back();
@@ -456,6 +460,11 @@ void BranchRepair::plan_move() {
                     " cannot move to the new epoch; check the counters that this node has changed");
       if (log.track == kTablesTrack) survey_->doubts.insert(kCountersInDoubt);
     }
+    // Withheld readings lose their clocks. One mark covers them all, and is stored before they
+    // move.
+    if (log.track == kWithheldTrack &&
+        state.held().last().value_or(0) > std::max(plan.last, c_.summarised(log)))
+      survey_->doubts.insert("@withheld");
     if (plan.last == job_->at) return;
     job_->at = plan.last;
     if (state.held().intersects({plan.last, plan.last + 1})) return;
