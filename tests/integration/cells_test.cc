@@ -184,7 +184,8 @@ TEST(Cells, GatewayReportsLagPerCell) {
 TEST(Cells, AnAgentMovesToAnotherCell) {
   DUNLIN_OPEN_FLEET(fleet);
   Member& gateway = fleet.add_gateway({.node_keys = kBothCells});
-  Member& before = fleet.add_agent("before", {.node_keys = kSouth});
+  const std::vector<std::string> board = {"DUNLIN_BOARD_SERIAL=QX7K29"};  // the new name is no copy
+  Member& before = fleet.add_agent("before", {.node_keys = kSouth, .environment = board});
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(before.say(counted(1, 100)));
   ASSERT_TRUE(test::eventually([&] { return before.readings() == 100; }));
@@ -192,7 +193,8 @@ TEST(Cells, AnAgentMovesToAnotherCell) {
   EXPECT_EQ(before.stop(), 0);
   ASSERT_EQ(gateway.stop(), 0);
 
-  Member& after = fleet.add_agent("after", {.node_keys = kNorth, .data_dir = before.data_dir()});
+  Member& after = fleet.add_agent(
+      "after", {.node_keys = kNorth, .data_dir = before.data_dir(), .environment = board});
   DUNLIN_ASSERT_OK(after.start());
   ASSERT_EQ(after.node(), before.node());
   // Spread the readings over several segments, so that the gateway has to request some of them.
