@@ -128,6 +128,40 @@ def rows_that_are_read_again_cause_a_warning():
     rig.eventually(lambda: expect(server.problems("readings_repeated"), "the status is silent"))
 
 
+def rows_that_return_to_a_restored_file_cause_a_warning():
+    file, query = rig.folder / "weir.csv", "SELECT DISTINCT v FROM weir ORDER BY v"
+    beginning = f"time,v\n{START // 10**6},1\n"
+
+    def download():
+        with file.open("a") as rows:
+            rows.write(f"{START // 10**6 + 1},2\n")
+
+    def warns():
+        return "may count twice" in json.dumps(server.ask("/v1/sql", {"sql": query}))
+
+    def state():
+        with open(f"{device.data}/backlogs") as lines:
+            return lines.read().split()
+
+    file.write_text(beginning)
+    device = joined("weir", f'[[input]]\ntype = "csv"\nstream = "weir"\nfile = "{file}"\n'
+                            'time = "time"\nfollow = true\n')
+    await_values(query, [1])
+    rig.eventually(lambda: expect('"weir"' not in state(), "the backlog is not confirmed"))
+    image, epoch = image_of(device), state()[0]
+    download()
+    boot(device)
+    await_values(query, [1, 2])
+    device.kill()
+    file.write_text(beginning)
+    boot(device, image)
+    rig.eventually(lambda: expect(state()[0] != epoch, "the restore is not noticed"))
+    expect(not warns(), "a warning without repeated rows")
+    boot(device)
+    download()
+    rig.eventually(lambda: expect(warns(), "the answer does not warn"))
+
+
 def withheld_readings_that_move_cause_a_warning():
     device, query = joined("pump", 'link.budget = "500kB/month"'), "SELECT count(*) FROM flow"
 
@@ -157,6 +191,7 @@ with Rig() as rig:
     server = Server(rig).start()
     for test in (corrections_cover_the_backlog, the_last_write_of_a_point_wins,
                  a_loss_keeps_its_time_and_count, rows_that_are_read_again_cause_a_warning,
+                 rows_that_return_to_a_restored_file_cause_a_warning,
                  withheld_readings_that_move_cause_a_warning):
         test()
         print("ok", test.__name__)

@@ -33,7 +33,28 @@ Result<EpochProgress> epoch_progress(node::Node& node) {
   return progress;
 }
 
+Result<void> write_backlog_marks(Database& database,
+                                 const std::map<std::string, TimeSpan>& streams) {
+  const StreamSchema schema = repeat_marks_schema();
+  Rows marks(schema.fields.size());
+  for (const auto& [stream, times] : streams) {
+    marks.begin_row(times.first);
+    marks.add_text(stream);
+    marks.add_integer(times.last);
+  }
+  std::stop_source impatient;  // the caller must not wait for a stalled disk
+  impatient.request_stop();
+  DUNLIN_TRY(database.append(schema, std::move(marks), impatient.get_token()));
+  return database.flush(std::chrono::seconds(2));
+}
+
 }  // namespace
+
+// Counts back from the present, because the clock may have been set since the start.
+UtcMicros Backlogs::started() const {
+  const Moment now = node::Node::now();
+  return now.utc - std::chrono::duration_cast<Duration>(now.mono - started_).count();
+}
 
 Result<void> Backlogs::load(const Database& database) {
   const std::string path = database.path();
@@ -43,20 +64,22 @@ Result<void> Backlogs::load(const Database& database) {
   if (::access(file.c_str(), F_OK) == 0) {
     DUNLIN_ASSIGN(const std::string text, read_small_file(file));
     std::istringstream in(text);
-    if (!(in >> state.epoch >> state.entries)) state.epoch = UINT64_MAX;  // damage means doubt
+    if (!(in >> state.epoch >> state.entries >> state.restored))
+      state.epoch = UINT64_MAX;  // damage means doubt
     std::string stream;
     for (TimeSpan times; in >> std::quoted(stream) >> times.first >> times.last;)
       state.streams[stream] = times;
   }
   file_ = file;
   state_ = std::move(state);
-  noted_ = false;
+  noted_ = confirmed_ = false;
+  marked_.clear();
   return {};
 }
 
 Result<void> Backlogs::save(State state) {
   std::ostringstream out;
-  out << state.epoch << ' ' << state.entries << '\n';
+  out << state.epoch << ' ' << state.entries << ' ' << state.restored << '\n';
   for (const auto& [stream, times] : state.streams)
     out << std::quoted(stream) << ' ' << times.first << ' ' << times.last << '\n';
   DUNLIN_TRY(security::write_private_file(file_, out.str()));
@@ -65,10 +88,17 @@ Result<void> Backlogs::save(State state) {
 }
 
 Result<void> Backlogs::note(Database& database, node::Node& node, const std::string& stream,
-                            TimeSpan times) {
+                            TimeSpan times, bool behind) {
   if (node.is_gateway()) return {};
   const std::lock_guard lock(mutex_);
   DUNLIN_TRY(load(database));
+  const TimeSpan old{times.first, state_.restored};
+  if (state_.restored != 0 && times.last != kAllTimes.last && !old.empty() &&
+      !marked_[stream].contains(old)) {
+    DUNLIN_TRY(write_backlog_marks(database, {{stream, old}}));
+    marked_[stream] = old;
+  }
+  if (!behind && (confirmed_ || times.first >= started())) return {};
   const auto known = state_.streams.find(stream);
   if (noted_ && known != state_.streams.end() && known->second.contains(times)) return {};
   DUNLIN_ASSIGN(const EpochProgress progress, epoch_progress(node));
@@ -90,26 +120,17 @@ Result<void> Backlogs::check(Database& database, node::Node& node, bool reads_fi
   if (state_.streams.empty()) {
     const std::uint64_t epoch = node.tables_log().epoch.value;
     if (epoch == 0 || epoch == state_.epoch || (behind && state_.epoch != 0)) return {};
-    return save({epoch, 0, {}});
+    return save({epoch, 0, state_.epoch == 0 ? 0 : started(), {}});
   }
   DUNLIN_ASSIGN(const EpochProgress progress, epoch_progress(node));
   if (progress.epoch == state_.epoch) {
     // Gateways acknowledge no new entry of a restored card in its old epoch.
     if (progress.acked <= state_.entries) return {};
-    return save({state_.epoch, 0, {}});
+    confirmed_ = confirmed_ || noted_;
+    return save({state_.epoch, 0, state_.restored, {}});
   }
-  const StreamSchema schema = repeat_marks_schema();
-  Rows marks(schema.fields.size());
-  for (const auto& [stream, times] : state_.streams) {
-    marks.begin_row(times.first);
-    marks.add_text(stream);
-    marks.add_integer(times.last);
-  }
-  std::stop_source impatient;  // the caller must not wait for a stalled disk
-  impatient.request_stop();
-  DUNLIN_TRY(database.append(schema, std::move(marks), impatient.get_token()));
-  DUNLIN_TRY(database.flush(std::chrono::seconds(2)));
-  return save({behind ? state_.epoch : progress.epoch, 0, {}});
+  DUNLIN_TRY(write_backlog_marks(database, state_.streams));
+  return save({behind ? state_.epoch : progress.epoch, 0, started(), {}});
 }
 
 }  // namespace dunlin::inputs

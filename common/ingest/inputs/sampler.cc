@@ -199,7 +199,7 @@ Stamp Sampler::Runner::now() {
 Result<void> Sampler::Runner::note_backlog(Database& database, node::Node& node,
                                            const StreamSchema& schema, const Rows& rows,
                                            bool since_boot) {
-  if (!behind() || rows.source().empty()) return {};
+  if (rows.source().empty() || (since_boot && !behind())) return {};
   TimeSpan times;
   for (std::size_t row = 0; row < rows.size(); ++row) {
     // Points replace their copies.
@@ -208,7 +208,7 @@ Result<void> Sampler::Runner::note_backlog(Database& database, node::Node& node,
   }
   if (times.empty()) return {};
   return books_->backlogs.note(database, node, schema.name,
-                               since_boot ? TimeSpan{0, kAllTimes.last} : times);
+                               since_boot ? TimeSpan{0, kAllTimes.last} : times, behind());
 }
 
 Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool since_boot) {
