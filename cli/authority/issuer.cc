@@ -493,7 +493,7 @@ Result<json> decide_on_copy(Fleet& fleet, const json& body, UtcMicros now, int d
   const NodeId original = asked.original().node();
   const std::string decision = text_of(body, "as");
   if (decision == "dismissed") {
-    // A thief can make any number of keys.
+    // Dismiss all copies of a revoked original, because a thief can make any number of keys.
     const bool all = !check_unrevoked(fleet, original).ok();
     DUNLIN_TRY(fleet.members().dismiss(all ? original : asked.node));
     return json{{"all", all}};

@@ -172,11 +172,15 @@ bool begins_table(const std::string& line) {
          line.find('.') >= line.find(']');
 }
 
+// Returns whether a table has the key `type` twice. The TOML parser has no error codes.
+bool repeats_type(const std::string& error) {
+  return error.ends_with("existing string 'type'");
+}
+
 // Replaces the TOML parser's words for the usual mistakes in a line.
 std::string in_plain_words(const std::string& error, const std::string& line) {
   if (!error.starts_with("Error while parsing")) return error;
-  if (error.ends_with("existing string 'type'"))
-    return "each sensor needs its own line [[input]] above it, without a #";
+  if (repeats_type(error)) return "each sensor needs its own line [[input]] above it, without a #";
   if (error.find("redefine") != error.npos) return "this is already set above";
   if (line.find('=') != line.npos && line.find_first_of("\"'[{") == line.npos)
     return "write a text in quotes, as in type = \"bh1750\", and a number as in 0.1 or 0x76";
@@ -210,7 +214,7 @@ Result<void> write_accepted(const std::string& path, std::vector<std::string> li
       const std::string what =
           in_plain_words(error.substr(error.find(' ', path.size()) + 1), before[at]);
       // A leftover # before [[input]] must not cost the sensor above it.
-      const bool headless = what.starts_with("each sensor needs");
+      const bool headless = repeats_type(error);
       while (at > 0 && !begins_table(before[at]) &&
              !(headless && before[at].find("[[input]]") != std::string::npos))
         --at;
