@@ -55,6 +55,10 @@ std::string_view notice_name(Notice::Kind kind) {
       return "node_revoked";
     case Notice::Kind::flush_late:
       return "flush_late";
+    case Notice::Kind::former_backlog_late:
+      return "former_backlog_late";
+    case Notice::Kind::former_backlog_settled:
+      return "former_backlog_settled";
     case Notice::Kind::lost:
       return "entries_lost";
     case Notice::Kind::reduced:
@@ -903,8 +907,8 @@ void Node::report_notice(const Moment& now, const Notice& notice) {
                    "If the gateway lacks them, run `dunlin export` on the device and `dunlin "
                    "import` on the gateway, and repeat the changes."});
   }
-  if (notice.kind == Notice::Kind::flush_late && notice.node != replica_.self()) {
-    if (notice.detail.empty()) return problems_.clear("former_backlog");
+  if (notice.kind == Notice::Kind::former_backlog_settled) return problems_.clear("former_backlog");
+  if (notice.kind == Notice::Kind::former_backlog_late) {
     problems_.set("former_backlog", {Problem::Severity::warning, "former_key",
                                      "Entries from before the copy are unacknowledged after "
                                      "minutes online. They may still arrive.",

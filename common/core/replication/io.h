@@ -188,6 +188,8 @@ struct Notice {
     clone,
     revoked,
     flush_late,
+    former_backlog_late,     // a copy has offered entries of a former key for minutes
+    former_backlog_settled,  // no such entry waits; may come without the notice above
     lost,
     reduced,
     peer_up,

@@ -29,10 +29,10 @@ bool has_former_backlog(const Context& c) {
   });
 }
 
-// A flush_late about a former key begins the warning of the status. One without a detail ends it.
 void report_former_backlog(Context& c, bool late) {
   if (c.former_nodes.empty()) return;
-  c.notice(Notice::Kind::flush_late, *c.former_nodes.begin(),
+  c.notice(late ? Notice::Kind::former_backlog_late : Notice::Kind::former_backlog_settled,
+           *c.former_nodes.begin(),
            late ? "entries of a former key still await an acknowledgement" : "");
 }
 

@@ -80,7 +80,8 @@ TEST_F(PresenceTest, ACopyOffersItsBacklogToAGatewayThatGreetsBeforeLinkUp) {
   bool late = false;
   const auto warns = [&] {
     for (const Notice& each : take<Notice>()) {
-      if (each.kind == Notice::Kind::flush_late) late = !each.detail.empty();
+      if (each.kind == Notice::Kind::former_backlog_late) late = true;
+      if (each.kind == Notice::Kind::former_backlog_settled) late = false;
     }
     return late;
   };
