@@ -19,13 +19,6 @@ Result<std::set<std::string>> note_repeats(Snapshot& context, const ScanFilter& 
       context.read_set.warn(
           "Readings of a restored device may count twice or be missing; see `dunlin status`:",
           log.name);
-    if (stream == "@withheld") {
-      devices.insert(log.name);
-      context.read_set.warn(
-          "Withheld readings of a restored device may have missed corrections or replaced newer "
-          "points; see `dunlin status`:",
-          log.name);
-    }
     const Catalog::Shape* const shape = catalog.find(log.log.node, stream).second;
     if (shape == nullptr || !raw.wanted.includes(*shape) || first > raw.time_max ||
         last.max < static_cast<double>(raw.time_min))

@@ -162,29 +162,36 @@ def rows_that_return_to_a_restored_file_cause_a_warning():
     rig.eventually(lambda: expect(warns(), "the answer does not warn"))
 
 
-def withheld_readings_that_move_cause_a_warning():
-    device, query = joined("pump", 'link.budget = "500kB/month"'), "SELECT count(*) FROM flow"
-
-    def warns():
-        return "missed corrections" in json.dumps(server.ask("/v1/sql", {"sql": query}))
-
+def corrections_cover_withheld_readings():
+    budget = 'link.budget = "500kB/month"'
+    alarms = ('\n[[track]]\nname = "alarms"\nflush_readings = 1\nurgent = true\n'
+              '[[stream]]\nname = "door"\ntrack = "alarms"\n')
+    device, query = joined("pump", budget + alarms), "SELECT count(*) FROM flow"
     device.write("flow v=1i")
     image = image_of(device)
     boot(device).write("flow v=2i")
     boot(device)
     await_values(query, [2])
-    expect(not warns(), "a restart causes a warning")
-    server.stop()  # a restart of the device would summarise the readings before they move
+    epoch = server.sql("SELECT epoch FROM stream_flow WHERE v = 1")[0][0]
+    # The broker hides, because restarting the device would summarise the readings before they move.
+    device.kill()
+    server.stop()
+    port, server.broker_port = server.broker_port, rig.free_port()
+    server.start()
     boot(device, image)
     for _ in range(8):
         device.write("\n".join(f"flow v={int(os.urandom(6).hex(), 16)}i" for _ in range(500)))
+    server.sql("UPDATE flow SET v = 0 WHERE v > 1")
+    server.stop()
+    server.broker_port = port
     server.start()
-    rig.eventually(lambda: expect(device.sql('SELECT * FROM "stream_@repeats"'), "no mark"))
-    boot(device)  # begins a round
-    rig.eventually(lambda: expect(warns(), "the answer does not warn"))
-    rig.eventually(lambda: expect("pump" in str(server.problems("readings_repeated")), "silent"))
-    server.sql("""DELETE FROM "stream_@repeats" WHERE stream = '@withheld'""")
-    rig.eventually(lambda: expect(not warns(), "the warning stays"))
+    device.write("door v=1i")  # an alarm connects at once
+    moved = f"SELECT count(*) FROM stream_flow WHERE epoch != '{epoch}'"
+    rig.eventually(lambda: same("moved readings", device.sql(moved), [[4000]]))
+    device.config.write_text(device.config.read_text().replace(budget, ""))
+    boot(device)  # releases the raw readings
+    await_values(query + " WHERE v = 0", [4001])
+    expect("pump" not in str(server.problems("readings_repeated")), "the status warns")
 
 
 with Rig() as rig:
@@ -192,6 +199,6 @@ with Rig() as rig:
     for test in (corrections_cover_the_backlog, the_last_write_of_a_point_wins,
                  a_loss_keeps_its_time_and_count, rows_that_are_read_again_cause_a_warning,
                  rows_that_return_to_a_restored_file_cause_a_warning,
-                 withheld_readings_that_move_cause_a_warning):
+                 corrections_cover_withheld_readings):
         test()
         print("ok", test.__name__)

@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <numeric>
 
+#include "common/core/codec/moved_lineage.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/repeat_marks.h"
@@ -79,6 +80,19 @@ struct StoredAir {
     return all;
   }
 };
+
+std::vector<Op> control_ops_of(SimNode& node) {
+  std::vector<Op> ops;
+  for (const LogId& log : node.store()->logs()) {
+    if (log.track != kControlTrack) continue;
+    const auto segments = node.store()->read(log, {1, kSeqMax}, kSeqMax).value();
+    for (const StoredSegment& segment : segments) {
+      const auto entries = decode_entries(parse_segment(segment.bytes).value()).value();
+      for (const Entry& entry : entries) ops.insert(ops.end(), entry.ops.begin(), entry.ops.end());
+    }
+  }
+  return ops;
+}
 
 class PaidLink : public testing::Test {
  protected:
@@ -544,7 +558,17 @@ TEST_F(PaidLink, ARestoredDeviceSummarisesWhatItWithheldInItsFormerEpoch) {
   deliver();
   deliver();
   EXPECT_GT(agent().replica().stats().epochs_begun, 0u);
-  EXPECT_EQ(StoredAir(gateway()).marks, 1);  // the moved readings have lost their clocks
+  EXPECT_EQ(StoredAir(gateway()).marks, 0);
+  std::map<Seq, std::size_t> lineages;  // the number of clocks, by the first moved entry
+  for (const Op& op : control_ops_of(gateway())) {
+    const auto clocks = moved_clocks_in(op);
+    if (clocks && lineage_in(op).value().track == kWithheldTrack)
+      lineages[lineage_in(op).value().first] = clocks->size();
+  }
+  std::size_t moved = 0;
+  for (const auto& each : lineages) moved += each.second;
+  EXPECT_GT(moved, 0u);
+  EXPECT_LE(lineages.size(), 1 + moved / 50);
   // The first crash may have lost the readings of five seconds.
   EXPECT_THAT(taken_.first - StoredAir(gateway()).totals().first,
               testing::AllOf(testing::Ge(0), testing::Le(5)));
@@ -561,20 +585,11 @@ TEST_F(PaidLink, TwoImagesOfACardDoNotSummariseAReadingTwiceInSilence) {
   cluster_->restore(1, backup);
   cluster_->start(1);
   for (int round = 0; round < 3; ++round) deliver();
-  bool marked = false;
   const auto defines_marks = [](const Op& op) {
     const auto* define = std::get_if<Define>(&op);
     return define != nullptr && define->schema.name == "@repeats";
   };
-  for (const LogId& log : gateway().store()->logs()) {
-    if (log.track != kControlTrack) continue;
-    const auto segments = gateway().store()->read(log, {1, kSeqMax}, kSeqMax).value();
-    for (const StoredSegment& segment : segments) {
-      const auto entries = decode_entries(parse_segment(segment.bytes).value()).value();
-      for (const Entry& entry : entries)
-        marked = marked || std::ranges::any_of(entry.ops, defines_marks);
-    }
-  }
+  const bool marked = std::ranges::any_of(control_ops_of(gateway()), defines_marks);
   EXPECT_TRUE(marked || StoredAir(gateway()).totals().first <= taken_.first);
 }
 

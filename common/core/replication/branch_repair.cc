@@ -15,7 +15,8 @@ constexpr Duration kAnswerTimeout = std::chrono::seconds(3);
 // How long to wait for messages that the broker may have reordered.
 constexpr Duration kReordering = std::chrono::milliseconds(500);
 constexpr int kAsksMax = 4;
-constexpr std::uint64_t kSurveyBytes = 16 * 1024;  // of one read or Fetch
+constexpr std::uint64_t kSurveyBytes = 16 * 1024;        // of one read or Fetch
+constexpr std::uint64_t kWithheldMoveBytes = 32 * 1024;  // of one read
 constexpr Duration kIgnoredFor = std::chrono::minutes(10);
 // Keeps a gateway that comes and goes from holding up our logs all the time.
 constexpr Duration kStoppedIgnoredFor = std::chrono::seconds(30);
@@ -260,14 +261,18 @@ Result<void> BranchRepair::on_own(const Moment& now, const std::vector<StoredSeg
     skip_absent(now);
     return {};
   }
-  DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(segments.front().bytes));
   if (job_->found) {
-    // Entries that continue the gateway's copy can stay, if their part of track 0 does.
-    if (!control_ || job_->at != job_->said.head || header.needs > control_->at)
-      return origin_.move(now, segments.front(), *job_->plan);
+    std::size_t moving = 0;
+    for (; moving < segments.size(); ++moving) {
+      DUNLIN_ASSIGN(const SegmentHeader each, parse_segment(segments[moving].bytes));
+      // Entries that continue the gateway's copy can stay, if their part of track 0 does.
+      if (control_ && job_->at == job_->said.head && each.needs <= control_->at) break;
+    }
+    if (moving > 0) return origin_.move(now, std::span(segments).first(moving), *job_->plan);
     finish(now);
     return {};
   }
+  DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(segments.front().bytes));
   DUNLIN_ASSIGN(job_->own, entry_hashes(header));
   if (job_->decided && job_->at <= job_->theirs.before) {
     // A machine that was restored with its memory repeats ids. But no shared entry is newer than
@@ -424,11 +429,7 @@ void BranchRepair::tick(const Moment& now) {
   }
   if (!job_ || !job_->found || job_->reading) return;
   if (!origin_.begin_move(job_->said.log)) return;
-  if (!job_->plan) {
-    plan_move();
-    if (job_->said.log.track == kWithheldTrack && !survey_->doubts.empty())
-      mark_doubts(now, origin_, survey_->doubts);
-  }
+  if (!job_->plan) plan_move();
   // Data goes first, because it needs the definitions and the lineage in track 0.
   if (!job_->data.empty()) {
     const LogId log = job_->data.back();
@@ -438,7 +439,12 @@ void BranchRepair::tick(const Moment& now) {
   }
   const Seq head = c_.table.log(job_->said.log).state.head();
   if (head <= job_->at) return finish(now);
-  read(job_->said.log, head);
+  const LogId& log = job_->said.log;
+  if (log.track != kWithheldTrack || !c_.table.log(log).state.held().contains(head))
+    return read(log, head);
+  // Withheld segments move together, because a Lineage for each would use up the budget.
+  job_->reading = c_.next_token();
+  c_.outputs.push_back(Read{*job_->reading, log, {job_->at + 1, head}, kWithheldMoveBytes});
 }
 
 // Runs when the log's epoch has ended on the disk, so that the plan covers all its entries.
@@ -460,11 +466,6 @@ void BranchRepair::plan_move() {
                     " cannot move to the new epoch; check the counters that this node has changed");
       if (log.track == kTablesTrack) survey_->doubts.insert(kCountersInDoubt);
     }
-    // Withheld readings lose their clocks. One mark covers them all, and is stored before they
-    // move.
-    if (log.track == kWithheldTrack &&
-        state.held().last().value_or(0) > std::max(plan.last, c_.summarised(log)))
-      survey_->doubts.insert("@withheld");
     if (plan.last == job_->at) return;
     job_->at = plan.last;
     if (state.held().intersects({plan.last, plan.last + 1})) return;

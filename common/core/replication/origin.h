@@ -3,6 +3,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <span>
 
 #include "common/core/codec/lineage.h"
 #include "common/core/codec/segment_codec.h"
@@ -89,7 +90,9 @@ class Origin {
   bool begin_move(const LogId& log);
   // Moves the entries of a diverged log's newest segment to a current log. An error changes
   // nothing. This and the next function may do nothing yet; begin_move() tells when to try again.
-  Result<void> move(const Moment& now, const StoredSegment& segment, const MovePlan& plan);
+  // `segments` has that segment first. Older ones may follow, of which some then move with it.
+  Result<void> move(const Moment& now, std::span<const StoredSegment> segments,
+                    const MovePlan& plan);
   // Truncates a log whose entries after `last` are deleted, and moves their declared losses.
   void move_losses(const Moment& now, const LogId& log, Seq last, const Hash& hash,
                    const MovePlan& plan);

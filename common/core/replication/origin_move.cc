@@ -1,9 +1,11 @@
 // The part of Origin that moves entries out of a diverged log.
 #include <algorithm>
+#include <iterator>
 
 #include "common/base/time_span.h"
 #include "common/core/codec/cbor.h"
 #include "common/core/codec/checksum.h"
+#include "common/core/codec/entry_codec.h"
 #include "common/core/codec/moved_lineage.h"
 #include "common/core/codec/table_ops.h"
 #include "common/core/log/chain.h"
@@ -74,6 +76,26 @@ std::vector<Hlc> first_clocks(std::span<const Entry> entries, const MovePlan& pl
   return clocks;
 }
 
+// Decodes the newest of `segments` and some that directly precede it into `entries`, oldest first.
+// Returns the header of the oldest one used.
+Result<SegmentHeader> decode_newest_segments(std::span<const StoredSegment> segments,
+                                             std::vector<Entry>& entries) {
+  constexpr std::size_t kMovedCanonicalBytes = 64 * 1024;  // bounds the memory
+  SegmentHeader oldest;
+  std::size_t canonical = 0;
+  for (const StoredSegment& segment : segments) {
+    if (!entries.empty() &&
+        (canonical >= kMovedCanonicalBytes || segment.interval.last + 1 != oldest.first))
+      break;
+    DUNLIN_ASSIGN(oldest, parse_segment(segment.bytes));
+    DUNLIN_ASSIGN(std::vector<Entry> older, decode_entries(oldest));
+    for (const Entry& entry : older) canonical += encode_entry(entry).size();
+    entries.insert(entries.begin(), std::make_move_iterator(older.begin()),
+                   std::make_move_iterator(older.end()));
+  }
+  return oldest;
+}
+
 }  // namespace
 
 std::optional<Lineage> Origin::run_in(const LogId& log) const {
@@ -128,9 +150,10 @@ void Origin::mark_repeats(const Moment& now, const std::vector<Entry>& entries,
   }
 }
 
-Result<void> Origin::move(const Moment& now, const StoredSegment& segment, const MovePlan& plan) {
-  DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(segment.bytes));
-  DUNLIN_ASSIGN(std::vector<Entry> entries, decode_entries(header));
+Result<void> Origin::move(const Moment& now, std::span<const StoredSegment> segments,
+                          const MovePlan& plan) {
+  std::vector<Entry> entries;
+  DUNLIN_ASSIGN(const SegmentHeader header, decode_newest_segments(segments, entries));
   Chain kept;
   Hash end = header.before;
   for (const Entry& entry : entries) {
@@ -167,8 +190,7 @@ Result<void> Origin::move(const Moment& now, const StoredSegment& segment, const
   if (header.log.track != kManagementTrack) mark_repeats(now, entries, plan);
   std::set<LogId> with_losses;
   std::set<std::uint64_t> boots;
-  const bool keeps_clocks = c_.role == Role::agent && !is_kept_whole(header.log.track) &&
-                            header.log.track != kWithheldTrack;
+  const bool keeps_clocks = c_.role == Role::agent && !is_kept_whole(header.log.track);
   Seq described = 0;  // the last entry whose clock is in a Lineage
   for (std::size_t i = 0; i < entries.size(); ++i) {
     Entry& entry = entries[i];
@@ -194,8 +216,9 @@ Result<void> Origin::move(const Moment& now, const StoredSegment& segment, const
       if (entry.seq > described) {
         const std::vector<Hlc> clocks = first_clocks(std::span(entries).subspan(i), plan);
         described = entry.seq + clocks.size() - 1;
-        track.next_moved = plan.id_of(entry.seq).value_or(
-            EntryId{xxh64(track.hash, c_.nonce.value), track.next_seq});
+        const EntryId fresh{xxh64(track.hash, c_.nonce.value), track.next_seq};
+        track.next_moved =
+            header.log.track == kWithheldTrack ? fresh : plan.id_of(entry.seq).value_or(fresh);
         track.lineage_at = control_.next_seq;
         runs_[track.log] = {track.log.track, track.next_seq, *track.next_moved};
         cut_entry(now, control_, {moved_lineage_op(runs_[track.log], clocks)});
@@ -203,9 +226,7 @@ Result<void> Origin::move(const Moment& now, const StoredSegment& segment, const
       cut_again(now, track, std::move(entry.ops), track.next_moved);
       continue;
     }
-    // A lineage for each withheld segment would cost the bytes that withholding saves.
-    cut_again(now, track, std::move(entry.ops),
-              header.log.track == kWithheldTrack ? std::nullopt : plan.id_of(entry.seq));
+    cut_again(now, track, std::move(entry.ops), plan.id_of(entry.seq));
   }
   for (const std::uint64_t boot : boots) {
     if (plan.anchors.contains(boot)) cut_entry(now, control_, {plan.anchors.at(boot)});
