@@ -196,7 +196,8 @@ TEST_F(Wifi, StatusNamesEachObstacleToJoining) {
 
 TEST_F(Wifi, ANewTokenEndsARevocationOrChangesTheFleet) {
   const auto join = [&] {
-    const std::string token = at_authority({"fleet", "token"});
+    // Only a token for that name lets a device take the name of a revoked one.
+    const std::string token = at_authority({"fleet", "token", "pond"});
     boot("wifi_network = Guests\nname = pond\ntoken = " + token);
     return "releases-from: " + token.substr(token.find('.') + 1, 32) + "\n";
   };
