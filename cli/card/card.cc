@@ -172,9 +172,9 @@ bool begins_table(const std::string& line) {
          line.find('.') >= line.find(']');
 }
 
-// Returns whether a table has the key `type` twice. The TOML parser has no error codes.
+// Returns whether a table has the key `type` or `preset` twice. The TOML parser has no error codes.
 bool repeats_type(const std::string& error) {
-  return error.ends_with("existing string 'type'");
+  return error.ends_with("existing string 'type'") || error.ends_with("existing string 'preset'");
 }
 
 // Replaces the TOML parser's words for the usual mistakes in a line.

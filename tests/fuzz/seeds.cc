@@ -134,7 +134,7 @@ void write_seeds() {
   write_fleet();
   for (const char* target :
        {"csv", "definition", "engine_answer", "etcd", "http", "import", "influxql", "json",
-        "line_protocol", "posted", "rule", "sensor", "steps", "time", "topic", "write"}) {
+        "line_protocol", "posted", "preset", "rule", "sensor", "steps", "time", "topic", "write"}) {
     write_text(target, source / "tests/fuzz/seeds" / (std::string(target) + ".txt"));
   }
   write_text("card", source / "firmware-profiles/base/dunlin.txt");

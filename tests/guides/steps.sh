@@ -52,7 +52,7 @@ subscribed() { inside mosquitto_pub -t "$1" -m '{"value": 1}' "${@:3}" && has_re
 
 # hears_room ROOM [OPTION...]: publishes for a Zigbee sensor, and looks for its tag.
 hears_room() {
-  inside mosquitto_pub -t "zigbee2mqtt/$1" -m '{"battery": 1}' "${@:2}" && inside dunlin sql "SELECT * FROM climate" | grep -F "$1"
+  inside mosquitto_pub -t "zigbee2mqtt/$1" -m '{"battery": 1}' "${@:2}" && inside dunlin sql "SELECT * FROM zigbee2mqtt" | grep -F "$1"
 }
 
 # agent_has TABLE TEXT
@@ -197,7 +197,7 @@ every_input_key_is_documented() {
     [[ -n $shown ]] || fail "the input $type has no example"
     others=()
     for key in $keys; do
-      [[ $key != fixed_tags ]] || continue # every type has it
+      [[ $key != fixed_tags && $key != preset ]] || continue # every type has them
       [[ $'\n'$shown$'\n' == *$'\n'$key$'\n'* && $explained =~ \`(\[+input\.)?${key}[]\`] ]] || others+=("$key")
     done
     save "$(printf '[[input]]\ntype = "%s"\n' "$type" && printf '%s = 0\n' "${others[@]}")" probe.toml

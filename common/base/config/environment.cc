@@ -203,6 +203,7 @@ std::string join_key(const std::vector<std::string>& parts) {
 std::string name_of_table(const std::string& section, Tree& table) {
   if (!table.text.empty()) return table.text;
   const Tree* own = table.find(name_key_of(section));
+  if (own == nullptr) own = table.find("preset");
   if (own == nullptr) own = table.find("type");
   if (own == nullptr) return "";
   return section == "register" ? own->text.substr(0, own->text.find(':')) : own->text;
@@ -223,7 +224,8 @@ void apply_settings(Tree& root, const std::map<std::string, std::string>& settin
       const auto sends_there = [&](const auto& each) {
         return each.first.starts_with("stream.") && each.second == path[1];
       };
-      bool may_add = path[0] == "stream" || settings.contains("input." + path[1] + ".type");
+      bool may_add = path[0] == "stream" || settings.contains("input." + path[1] + ".type") ||
+                     settings.contains("input." + path[1] + ".preset");
       if (path[0] == "track")
         may_add = path[1] == "samples" || std::ranges::any_of(settings, sends_there);
       Result<Tree*> table = named_table(root, path[0], path[1], may_add);

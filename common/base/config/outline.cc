@@ -31,7 +31,7 @@ std::string public_text(const std::string& key, const Tree& tree, bool is_first)
   if (tree.kind != Tree::Kind::text) return text;
   const auto names = [&](const char* word) { return key.find(word) != key.npos; };
   // These keys decide which other keys exist.
-  if (key == "type" || key == "id" || key == "format") return text;
+  if (key == "type" || key == "preset" || key == "id" || key == "format") return text;
   const bool is_login = names("username") || names("password") || names("secret") || names("token");
   if (!tree.variables.empty() || (is_login && !key.ends_with("_file"))) return kHidden;
   if (key == "command" || key.starts_with("modem_"))

@@ -108,7 +108,37 @@ void find_unknown(const Tree& table, const std::string& path, bool in_array,
   }
 }
 
+void mark_as_default(Tree& tree) {
+  tree.is_default = true;
+  for (Tree::Member& member : tree.members) mark_as_default(member.value);
+}
+
+void merge_defaults(Tree& onto, Tree& defaults) {
+  for (auto& [key, member] : defaults.members) {
+    Tree* const own = onto.find(key);
+    if (own == nullptr) {
+      onto.members.push_back({key, std::move(member)});
+    } else if (own->kind == Tree::Kind::table && member.kind == Tree::Kind::table) {
+      merge_defaults(*own, member);
+    } else if (own->is_array_of_tables() && member.is_array_of_tables()) {
+      std::ranges::move(member.items, std::back_inserter(own->items));
+    }
+  }
+}
+
 }  // namespace
+
+void Table::add_defaults(std::string_view toml, const std::string& origin) {
+  Result<Tree> defaults = parse_toml(toml, origin);
+  if (!defaults.ok()) return state_->errors.push_back(defaults.error().context);
+  mark_as_default(*defaults);
+  if (tree_ != nullptr) merge_defaults(*tree_, *defaults);
+}
+
+bool Table::is_default(std::string_view key) const {
+  const Tree* const member = tree_ == nullptr ? nullptr : tree_->find(key);
+  return member != nullptr && member->is_default;
+}
 
 std::string Table::contents() const {
   return tree_ == nullptr ? "" : secrets_of(*tree_) + contents_of(*tree_);

@@ -61,6 +61,13 @@ class Table {
   std::vector<std::pair<std::string, std::string>> text_pairs();
   std::vector<std::string> keys() const;  // in file order
 
+  // Adds the keys of `toml`, which must be valid, where the table lacks them. Arrays of tables get
+  // the defaults after their own items. Errors name `origin` as the file. Call it before opening
+  // nested tables.
+  void add_defaults(std::string_view toml, const std::string& origin);
+  // Returns whether only add_defaults() has set this key.
+  bool is_default(std::string_view key) const;
+
   // Returns all keys and values as one text, to tell whether two tables say the same. The text may
   // contain secrets.
   std::string contents() const;

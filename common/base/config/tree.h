@@ -27,6 +27,7 @@ struct Tree {
   // The value is the text of an environment variable. It is converted when the program reads it.
   bool from_environment = false;
   bool remote = false;             // the value comes from Document::Source::settings
+  bool is_default = false;         // the value comes from Table::add_defaults()
   bool optional = false;           // never report this key as unknown
   bool opened = false;             // the program has read this table, so report its unknown keys
   std::vector<Member> members;     // a table's members, in file order
@@ -64,11 +65,12 @@ void merge(Tree& onto, Tree&& later);
 void apply_overrides(Tree& root, const Environment& environment, std::vector<std::string>& errors);
 
 // Sets a.b for every setting "a.b". In [[input]], the second part of a key selects the table by its
-// `id`, or else by its `type`. In [[track]] and [[stream]], it selects the table by its `name`.
+// `id`, `preset` or `type`. In [[track]] and [[stream]], it selects the table by its `name`.
 // An [[input.register]] goes by the name of its field, and a setting of `field` adds one.
 // A part in double quotes may contain dots, as in TOML.
 // Adds such a table if none matches. To catch typos, a new [[input]] needs a setting for its
-// `type`, and a new [[track]] other than "samples" needs a setting that sends a stream there.
+// `type` or `preset`, and a new [[track]] other than "samples" needs a setting that sends a stream
+// there.
 void apply_settings(Tree& root, const std::map<std::string, std::string>& settings,
                     std::vector<std::string>& errors);
 

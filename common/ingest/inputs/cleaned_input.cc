@@ -74,6 +74,7 @@ class CleaningSink final : public InputSink {
   void report(const std::string& where, const Error& error, std::uint64_t times) override {
     sink_.report(where, error, times);
   }
+  void discarded(const Discard& discard) override { sink_.discarded(discard); }
   void forget_news() override { deadband_.forget(); }
   void recovered() override { sink_.recovered(); }
   void waiting(std::optional<std::chrono::microseconds> timeout) override {

@@ -120,7 +120,7 @@ std::vector<std::string> input_types();
 // An [[input]] that has not started yet.
 struct ConfiguredInput {
   std::string type;
-  std::string id;  // the input's name in settings and commands; defaults to its type
+  std::string id;  // the input's name in settings and commands; defaults to its preset or type
   std::unique_ptr<Input> input;
   std::string contents = {};  // all keys and values; equal for inputs that do the same
 };

@@ -10,6 +10,7 @@
 #include "common/base/stop_event.h"
 #include "common/base/wall_clock.h"
 #include "common/ingest/formats/text.h"
+#include "common/ingest/inputs/field_map.h"
 #include "common/ingest/inputs/schedule.h"
 
 namespace dunlin::inputs {
@@ -51,7 +52,8 @@ std::string format_key(config::Table& table) {
 
 InputFormat InputFormat::from(config::Table& table, const std::string& name,
                               const std::string& stream_default, DataFormat::Source source) {
-  const DataFormat data = DataFormat::from(table, name, source);
+  const DataFormat data = FieldMap::applied(std::make_shared<const FieldMap>(FieldMap::from(table)),
+                                            DataFormat::from(table, name, source), {});
   return {data, data.names_streams ? stream_default : stream_key(table, stream_default)};
 }
 
@@ -80,6 +82,7 @@ Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& 
   if (const std::optional<Error> dropped = parser_->take_dropped()) sink_.report(where(), *dropped);
   if (!readings.ok()) {
     sink_.report(where(), readings.error());
+    parsed_ = readings.error();
     return {};
   }
   for (Reading& reading : *readings) {

@@ -9,6 +9,7 @@
 #include "common/ingest/inputs/cleaned_input.h"
 #include "common/ingest/inputs/input.h"
 #include "common/ingest/inputs/list.h"
+#include "common/ingest/inputs/presets.h"
 #include "common/node/topics.h"
 
 namespace dunlin::inputs {
@@ -27,7 +28,8 @@ const std::map<std::string, Factory> kFactories = {{OneWire::kType, make_ds18b20
 // In CSV, [input.columns] and `tags` list all that a reading has.
 void check_cleaned_columns(config::Table& table, const std::string& type) {
   const auto has = [&](const char* key) { return std::ranges::count(table.keys(), key) > 0; };
-  if (type == "mqtt" || !has("clean") || !has("columns")) return;  // a topic can add tags
+  if (type == "mqtt" || has("map")) return;  // a topic or a rule can add names
+  if (!has("clean") || !has("columns")) return;
   if (type != "csv" && !(has("format") && table.text("format") == "csv")) return;
   std::vector<Field> fields;
   for (const auto& [column, text] : table.table("columns").text_pairs()) {
@@ -102,14 +104,27 @@ std::vector<std::string> input_types() {
 
 Result<std::unique_ptr<Input>> make_input(config::Table& table) {
   UsedWires wires;
+  apply_preset(table);
   return make_wired_input(table, wires);
 }
 
 std::vector<ConfiguredInput> read_inputs(config::Table& root) {
   std::vector<ConfiguredInput> all;
   UsedWires wires;
+  int presets_left = 32;  // each takes memory, and a gateway reads what devices report
   for (config::Table& table : root.tables("input")) {
-    const std::string type = table.required_text("type"), id = table.text("id", type);
+    if (table.has("preset") && --presets_left < 0) {
+      table.add_error("preset", "at most 32 inputs may have one");
+      continue;
+    }
+    std::string contents = table.contents();
+    const std::string preset = apply_preset(table);
+    if (table.has("preset") && !table.has("type")) {
+      for (const std::string& key : table.keys()) (void)table.has(key);  // one error is enough
+      continue;
+    }
+    const std::string type = table.required_text("type");
+    const std::string id = table.text("id", preset.empty() ? type : preset);
     if (table.has("id") && (!node::is_topic_level(id) || id.find('.') != id.npos))
       table.add_error("id", "should have 1 to 64 letters, digits, '_' or '-'");
     // The kernel does not tell which pin a thermometer is on, so two inputs would read the same
@@ -117,7 +132,6 @@ std::vector<ConfiguredInput> read_inputs(config::Table& root) {
     if (type == OneWire::kType && std::ranges::count(all, type, &ConfiguredInput::type) > 0)
       table.add_error("type",
                       "one input reads every ds18b20; give it all pins, as in pin = [4, 17]");
-    std::string contents = table.contents();
     Result<std::unique_ptr<Input>> input = make_wired_input(table, wires);
     if (input.ok()) all.push_back({type, id, *std::move(input), std::move(contents)});
     if (!input.ok()) table.add_error(input.error());

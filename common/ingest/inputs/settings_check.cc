@@ -56,6 +56,8 @@ Result<std::vector<std::string>> possible_types(const std::string& id, const Kno
   std::string type = id;
   if (const auto set = settings.find("input." + id + ".type"); set != settings.end()) {
     type = set->second;
+  } else if (settings.contains("input." + id + ".preset")) {
+    return input_types();
   } else if (const auto announced = fleet::inputs_announced(device.inputs)) {
     std::vector<std::string> ids;
     for (const fleet::InputState& each : *announced) {

@@ -7,9 +7,11 @@
 
 #include "common/base/config/nearest.h"
 #include "common/base/utf8.h"
+#include "common/core/log/field_metadata.h"
 #include "common/core/log/limits.h"
 #include "common/ingest/formats/field_spec.h"
 #include "common/ingest/formats/text.h"
+#include "common/ingest/inputs/field_map.h"
 #include "common/ingest/inputs/silent_series.h"
 
 namespace dunlin::inputs {
@@ -113,6 +115,10 @@ class Steps::Cleaning {
     if (steps_.type) convert();
     if (!steps_.unit.empty() && !value_.is_tag()) value_.field.unit = steps_.unit;
     if (!steps_.rename.empty()) value_.field.name = steps_.rename;
+    if (value_.is_tag()) return;
+    if (!steps_.label.empty()) value_.field.label = steps_.label;
+    if (steps_.kind != FieldKind::unknown) value_.field.kind = steps_.kind;
+    if (!steps_.states.empty()) value_.field.states = steps_.states;
   }
 
  private:
@@ -190,7 +196,7 @@ class Steps::Cleaning {
     const std::string text = type <= FieldType::decimal ? boolean_as_number() : spelling_of(value_);
     value_.field.type = type;
     value_.field.decimals = steps_.type->decimals;
-    if (value_.is_tag()) value_.field.unit.clear();
+    if (value_.is_tag()) value_.field = {value_.field.name, FieldType::tag};
     if (const Result<void> read = read_value(text, value_); !read.ok())
       reading_.complain(read.error());
   }
@@ -225,6 +231,22 @@ void Steps::read_numbers(config::Table& keys, ValueSteps& steps) {
     keys.add_error(keys.has("max") ? "max" : "min", "`min` must not be greater than `max`");
 }
 
+void Steps::read_description(config::Table& keys, ValueSteps& steps) {
+  steps.label = keys.text("label");
+  if (keys.has("label") && (steps.label.empty() || !is_label_text(steps.label)))
+    keys.add_error("label", "should have 1 to 64 printable bytes");
+  steps.kind = field_kind_key(keys);
+  for (const auto& [value, name] : keys.table("states").text_pairs())
+    steps.states.push_back({value, name});
+  if (const Result<void> valid = check_metadata({.states = steps.states}); !valid.ok())
+    keys.add_error("states", valid.error().context);
+  if (!steps.states.empty() && steps.kind == FieldKind::unknown) steps.kind = FieldKind::state;
+  if (!steps.type || steps.type->type != FieldType::tag) return;
+  for (const char* const key : {"label", "kind", "states"}) {
+    if (keys.has(key) && !keys.is_default(key)) keys.add_error(key, "has no effect on a tag");
+  }
+}
+
 Steps::ValueSteps Steps::read_field(config::Table& keys, const ValueSteps& common) {
   ValueSteps steps = common;
   read_numbers(keys, steps);
@@ -250,6 +272,7 @@ Steps::ValueSteps Steps::read_field(config::Table& keys, const ValueSteps& commo
       steps.min = steps.max = std::nullopt;
     }
   }
+  read_description(keys, steps);
   steps.drop = keys.boolean("drop", false);
   return steps;
 }
@@ -277,6 +300,7 @@ Steps Steps::from(config::Table& input) {
   for (const std::string& name : clean.keys()) {
     config::Table keys = clean.table(name);
     steps.fields_[name] = read_field(keys, steps.common_);
+    steps.fields_[name].from_preset = clean.is_default(name);
     if (steps.fields_[name].exponent == name && !name.empty())
       keys.add_error("exponent", "should name another field");
     if (!keys.has("deadband")) continue;
@@ -325,7 +349,9 @@ std::vector<std::string> Steps::names() const {
     if (!*condition) continue;
     for (std::string& name : (*condition)->filter.names()) all.push_back(std::move(name));
   }
-  for (const auto& [name, steps] : fields_) all.push_back(name);
+  for (const auto& [name, steps] : fields_) {
+    if (!steps.from_preset) all.push_back(name);
+  }
   std::ranges::sort(all);
   all.erase(std::unique(all.begin(), all.end()), all.end());
   return all;

@@ -19,7 +19,8 @@ namespace dunlin::inputs {
 //   2. `drop` removes a tag or field, and `missing` lists values that mean "no value".
 //   3. A number becomes value * scale * 10^exponent + offset. Decimal numbers stay exact.
 //   4. A number outside of `min` and `max` becomes missing.
-//   5. `type`, `unit` and `rename` say how the value is stored.
+//   5. `type`, `unit` and `rename` say how the value is stored. `label`, `kind` and `states`
+//      describe it.
 //   6. `deadband` drops a reading that has changed too little. This step needs the state of a
 //      running input, so apply() leaves it to a Deadband.
 //
@@ -36,7 +37,7 @@ class Steps {
   const Deadband::Options& deadband() const { return deadband_; }
   // Returns whether `streams` lists this stream by its full name.
   bool names_stream(const std::string& stream) const;
-  // Returns the tags and fields that the steps mention.
+  // Returns the tags and fields that the steps mention, except those of a preset.
   std::vector<std::string> names() const;
 
  private:
@@ -52,7 +53,10 @@ class Steps {
     // Only [input.clean.NAME] has the members below.
     bool needs_number = false;
     bool drop = false;
-    std::string exponent, rename, unit;
+    std::string exponent, rename, unit, label;
+    FieldKind kind = FieldKind::unknown;
+    std::vector<StateName> states;
+    bool from_preset = false;  // no reading need have the field
     std::optional<Field> type;
 
     bool calculates() const { return scale || offset || !exponent.empty(); }
@@ -63,6 +67,7 @@ class Steps {
   static std::optional<Condition> condition_key(config::Table& input, const char* key);
   static void read_numbers(config::Table& keys, ValueSteps& steps);
   static ValueSteps read_field(config::Table& keys, const ValueSteps& common);
+  static void read_description(config::Table& keys, ValueSteps& steps);
   void read_deadband(config::Table& input);
   // Returns why the reading is dropped, or "".
   std::string refusal(const Reading& reading) const;

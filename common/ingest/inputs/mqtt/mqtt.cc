@@ -15,8 +15,11 @@
 #include "common/ingest/formats/field_spec.h"
 #include "common/ingest/formats/number.h"
 #include "common/ingest/formats/text.h"
+#include "common/ingest/inputs/field_map.h"
 #include "common/ingest/inputs/intake.h"
+#include "common/ingest/inputs/mqtt/announcements.h"
 #include "common/ingest/inputs/mqtt/last_payloads.h"
+#include "common/ingest/inputs/name_pattern.h"
 #include "common/ingest/inputs/recent_messages.h"
 #include "common/ingest/inputs/schedule.h"
 #include "common/node/daemon/broker_access.h"
@@ -34,17 +37,33 @@ constexpr std::chrono::days kSessionExpiry{7};
 // After a start, the broker first repeats its unacknowledged messages; mosquitto has at most 20.
 constexpr int kInFlightMax = 100;
 constexpr int kRecentFileVersion = 1;
+// A broker may deliver a reading before the retained announcement that gives its unit.
+constexpr std::chrono::seconds kAnnouncementWait{3};
+constexpr std::size_t kHeldMessagesMax = 1000, kHeldBytesMax = 1 << 20;
 
 struct Message {
   std::string topic, payload;
   Stamp stamp;
   bool retained = false;
+  std::chrono::steady_clock::time_point held_until =
+      std::chrono::steady_clock::now() + kAnnouncementWait;
 };
+
+std::vector<std::string_view> levels_of(std::string_view topic) {
+  std::vector<std::string_view> levels;
+  for (std::size_t slash = topic.find('/'); slash != topic.npos; slash = topic.find('/')) {
+    levels.push_back(topic.substr(0, slash));
+    topic.remove_prefix(slash + 1);
+  }
+  levels.push_back(topic);
+  return levels;
+}
 
 // Passes messages from the transport's thread to the driver's. Drops new messages when full.
 class Mailbox final : public TransportEvents {
  public:
-  Mailbox(InputSink& sink, bool retained) : sink_(sink), retained_(retained) {}
+  using Wanted = std::function<bool(std::string_view topic, bool retained)>;
+  Mailbox(InputSink& sink, Wanted wanted) : sink_(sink), wanted_(std::move(wanted)) {}
 
   void on_connected() override {
     const std::lock_guard lock(mutex_);
@@ -58,7 +77,7 @@ class Mailbox final : public TransportEvents {
     filled_.notify_one();
   }
   void on_message(std::string_view topic, ByteView payload, bool retained) override {
-    if (retained && !retained_) return;
+    if (!wanted_(topic, retained)) return;
     const Stamp stamp = sink_.now();
     const std::lock_guard lock(mutex_);
     if (messages_.size() >= kQueueMessagesMax || bytes_ + payload.size() > kQueueBytesMax) {
@@ -77,11 +96,13 @@ class Mailbox final : public TransportEvents {
     // True if the client has connected since the previous take(), and has not failed afterwards.
     bool connected = false;
   };
-  // Blocks until a message is queued or dropped, the connection changes, or `stop` is requested.
-  Content take(const std::stop_token& stop) {
+  // Blocks until a message is queued or dropped, the connection changes, `stop` is requested, or
+  // the deadline passes.
+  Content take(const std::stop_token& stop,
+               std::optional<std::chrono::steady_clock::time_point> deadline = {}) {
     std::unique_lock lock(mutex_);
-    filled_.wait(lock, stop,
-                 [&] { return !messages_.empty() || lost_ > 0 || problem_ || connected_; });
+    const auto filled = [&] { return !messages_.empty() || lost_ > 0 || problem_ || connected_; };
+    deadline ? filled_.wait_until(lock, stop, *deadline, filled) : filled_.wait(lock, stop, filled);
     bytes_ = 0;
     return {std::exchange(messages_, {}), std::exchange(lost_, 0),
             std::exchange(problem_, std::nullopt), std::exchange(connected_, false)};
@@ -89,7 +110,7 @@ class Mailbox final : public TransportEvents {
 
  private:
   InputSink& sink_;
-  const bool retained_;
+  const Wanted wanted_;
   std::mutex mutex_;
   std::condition_variable_any filled_;
   std::deque<Message> messages_;
@@ -139,6 +160,9 @@ class MqttInput final : public Input {
     DataFormat format;
     bool retained = false;
     std::string stream_text = {};
+    std::vector<std::string> ignored_topics = {};
+    std::shared_ptr<const FieldMap> map = {};
+    Announcements announcements = {};
   };
   explicit MqttInput(Options options) : options_(std::move(options)) {}
 
@@ -163,6 +187,14 @@ class MqttInput final : public Input {
         home.folder + "/retained-" + std::to_string(short_hash(link.url + link.client_id));
     if (remembers) last_payloads_.take_from(file);
     std::vector<Transport::Subscription> subscriptions;
+    for (const std::string& filter : options_.announcements.filters()) {
+      // A broker may send a message once for each subscription that matches it.
+      const auto covers = [&](const TopicPattern& each) {
+        return !filter.ends_with('#') && !each.filter().starts_with('$') &&
+               daemon::subscription_matches(each.filter(), filter);
+      };
+      if (std::ranges::none_of(options_.topics, covers)) subscriptions.push_back({filter, 0});
+    }
     for (const TopicPattern& topic : options_.topics) {
       std::string filter = topic.filter();
       // A member of a shared subscription would take messages away from the agent.
@@ -176,12 +208,15 @@ class MqttInput final : public Input {
     in_flight_ = restore_recent() ? 0 : kInFlightMax;
     save_recent(false, sink);
     flushed_ = false;
-    Mailbox mailbox(sink, options_.retained);
+    Mailbox mailbox(sink, [this](std::string_view topic, bool retained) {
+      return options_.announcements.arrive_on(topic) ||
+             ((options_.retained || !retained) && !is_ignored(topic));
+    });
     DUNLIN_TRY(transport->start(mailbox, std::move(subscriptions), Will{}));
     Result<void> state = drain(mailbox, sink, stop);
     transport->stop(true);
     // The broker does not send again what it has delivered, so store the rest of the queue, too.
-    if (state.ok()) state = store(mailbox.take(stop), sink);
+    if (state.ok()) state = store(mailbox.take(stop), true, sink);
     if (state.ok()) save_recent(true, sink);
     // position() waits until the readings are on the disk.
     if (state.ok() && remembers && sink.position(file).ok()) {
@@ -196,7 +231,15 @@ class MqttInput final : public Input {
     const bool plain = options_.topics.size() == 1 && first.find_first_of("+#$") == first.npos;
     const std::string& topic = sample.topic.empty() && plain ? first : sample.topic;
     if (topic.empty()) return {Errc::invalid_argument, "name the message's topic with --topic"};
+    const bool announces = options_.announcements.arrive_on(topic);
+    if (announces) learn({topic, sample.message, sink.now()}, sink);
     const TopicPattern* const pattern = pattern_of(topic);
+    if (announces || (pattern != nullptr && is_ignored(topic))) {
+      sink.discarded({Discard::Reason::filtered,
+                      "topic " + excerpt(topic) + ": the message, because " +
+                          (announces ? "it is an announcement" : "of `ignore_topics`")});
+      return {};
+    }
     if (pattern == nullptr)
       return {Errc::invalid_argument, "`topics` does not match " + excerpt(topic)};
     const Result<void> taken = take({topic, sample.message, sink.now()}, *pattern, sink);
@@ -227,6 +270,43 @@ class MqttInput final : public Input {
     if (!saved.ok()) sink.report(recent_file_, saved.error());
   }
 
+  bool is_ignored(std::string_view topic) const {
+    return std::ranges::any_of(options_.ignored_topics, [&](const std::string& pattern) {
+      return match_wildcards(pattern, topic).has_value();
+    });
+  }
+
+  void learn(const Message& message, InputSink& sink) {
+    const Result<void> learnt = options_.announcements.learn(
+        levels_of(message.topic), message.payload,
+        [&](const std::string& topic) { return pattern_of(topic) != nullptr; });
+    if (!learnt.ok()) sink.report("topic " + excerpt(message.topic), learnt.error());
+  }
+
+  // Reads the announcements among `arrived`. Returns the other messages, including earlier ones,
+  // that need not wait for an announcement any longer. Each topic keeps its order.
+  std::deque<Message> release(std::deque<Message> arrived, bool all, InputSink& sink) {
+    for (Message& message : arrived) {
+      if (options_.announcements.arrive_on(message.topic)) {
+        learn(message, sink);
+      } else {
+        held_.push_back(std::move(message));
+      }
+    }
+    const auto now = std::chrono::steady_clock::now();
+    std::deque<Message> ready, waiting;
+    for (std::size_t bytes = 0; !held_.empty(); held_.pop_back()) {
+      Message& message = held_.back();
+      const bool waits = !all && now < message.held_until && bytes < kHeldBytesMax &&
+                         waiting.size() < kHeldMessagesMax &&
+                         options_.announcements.awaited_for(message.topic);
+      if (waits) bytes += message.topic.size() + message.payload.size();
+      (waits ? waiting : ready).push_front(std::move(message));
+    }
+    held_ = std::move(waiting);
+    return ready;
+  }
+
   const TopicPattern* pattern_of(const std::string& topic) const {
     const auto found = std::ranges::find_if(options_.topics, [&](const TopicPattern& each) {
       return daemon::subscription_matches(each.filter(), topic);
@@ -247,26 +327,27 @@ class MqttInput final : public Input {
     // Set while the input is not connected to its broker, so that the agent reports it as failing.
     std::optional<SensorWait> unconnected;
     while (!stop.stop_requested()) {
-      const Mailbox::Content content = mailbox.take(stop);
+      Mailbox::Content content =
+          held_.empty() ? mailbox.take(stop) : mailbox.take(stop, held_.front().held_until);
       if (content.problem) sink.report(options_.transport.url, *content.problem);
       if (content.problem && !unconnected) unconnected.emplace(sink, std::chrono::seconds(1));
       if (content.connected) {
         unconnected.reset();
         sink.recovered();
       }
-      DUNLIN_TRY(store(content, sink));
+      DUNLIN_TRY(store(std::move(content), false, sink));
     }
     return {};
   }
 
-  Result<void> store(const Mailbox::Content& content, InputSink& sink) {
+  Result<void> store(Mailbox::Content content, bool stopping, InputSink& sink) {
     if (content.lost > 0) {
       sink.report(options_.transport.url,
                   {Errc::backpressure,
                    count_of(content.lost, "message was", "messages were") +
                        " lost, because messages arrived faster than the log can store them"});
     }
-    for (const Message& message : content.messages) {
+    for (const Message& message : release(std::move(content.messages), stopping, sink)) {
       // A session keeps the subscriptions of earlier configurations.
       const TopicPattern* const pattern = pattern_of(message.topic);
       if (pattern == nullptr) continue;
@@ -305,7 +386,24 @@ class MqttInput final : public Input {
       return {Errc::malformed, "the topic is not UTF-8"};
     DUNLIN_ASSIGN(const std::string stream,
                   options_.stream.name(message.topic, parts.rest.empty() ? "mqtt" : parts.rest));
-    Intake intake({options_.format, stream}, "topic " + excerpt(message.topic), streams_, sink);
+    const FieldMap::Envelope envelope{
+        .topic = parts.rest,
+        .sensor = std::string(tag_value(parts.tags, "sensor")),
+        .announced =
+            [&](const std::string& field) {
+              return options_.announcements.about(message.topic, field);
+            },
+        .on_nothing_left =
+            [&] {
+              sink.discarded({Discard::Reason::filtered,
+                              stream + ": the message, because `map` leaves no value"});
+            }};
+    if (!options_.map->empty() && message.payload == "{}") {
+      envelope.on_nothing_left();
+      return {};
+    }
+    Intake intake({FieldMap::applied(options_.map, options_.format, envelope), stream},
+                  "topic " + excerpt(message.topic), streams_, sink);
     intake.drop_unless([&](const Reading& timed) -> Result<bool> {
       using enum RecentMessages::Kind;
       const auto kind =
@@ -323,6 +421,7 @@ class MqttInput final : public Input {
 
   Options options_;
   SelfDefiningStreams streams_;
+  std::deque<Message> held_;  // wait for an announcement; the oldest is first
   LastPayloads last_payloads_;
   RecentMessages recent_;
   std::string recent_file_;
@@ -331,16 +430,6 @@ class MqttInput final : public Input {
   int in_flight_ = 0;  // so many further messages may have reached an earlier run
   bool repeated_ = false, flushed_ = false;
 };
-
-std::vector<std::string_view> levels_of(std::string_view topic) {
-  std::vector<std::string_view> levels;
-  for (std::size_t slash = topic.find('/'); slash != topic.npos; slash = topic.find('/')) {
-    levels.push_back(topic.substr(0, slash));
-    topic.remove_prefix(slash + 1);
-  }
-  levels.push_back(topic);
-  return levels;
-}
 
 std::vector<TopicPattern> topics_key(config::Table& table) {
   std::vector<TopicPattern> patterns;
@@ -363,12 +452,15 @@ Result<TopicPattern> TopicPattern::from(std::string_view text) {
   TopicPattern out;
   for (const std::string_view level : levels_of(text)) {
     const bool named = level.starts_with('{') && level.ends_with('}');
-    const std::string tag(named ? level.substr(1, level.size() - 2) : "");
+    const bool takes_rest = named && level.ends_with("#}");
+    const std::string tag(named ? level.substr(1, level.size() - (takes_rest ? 3 : 2)) : "");
     if (named && (!check_field_name(tag).ok() || std::ranges::count(out.tags_, tag) > 0))
       return invalid("needs a different name in each pair of braces");
     if (tag.find_first_of("{}") != tag.npos || (!named && level.find_first_of("{}") != level.npos))
       return invalid("has braces within a level; a tag takes a whole level, as in home/{room}");
-    out.filter_ += (out.tags_.empty() ? "" : "/") + std::string(named ? "+" : level);
+    out.filter_ += (out.tags_.empty() ? "" : "/") + std::string(takes_rest ? "#"
+                                                                : named    ? "+"
+                                                                           : level);
     out.tags_.push_back(tag);
   }
   if (!daemon::is_subscription(out.filter_)) return invalid("is not a topic filter");
@@ -384,6 +476,10 @@ TopicPattern::Parts TopicPattern::split(std::string_view topic) const {
   for (const std::string_view level : levels_of(topic)) {
     if (at >= tags_.size() || tags_[at].empty()) {
       parts.rest += (kept++ == 0 ? "" : "/") + std::string(level);
+    } else if (at + 1 == tags_.size() && filter_.ends_with('#')) {
+      const auto rest = topic.substr(static_cast<std::size_t>(level.data() - topic.data()));
+      if (!rest.empty()) parts.tags.emplace_back(tags_[at], rest);
+      break;
     } else if (!level.empty()) {
       parts.tags.emplace_back(tags_[at], level);
     }
@@ -452,6 +548,9 @@ Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
       .stream = {},
       .format = DataFormat::from(table, format_key(table), DataFormat::Source::messages),
       .retained = table.boolean("retained", false)};
+  options.ignored_topics = table.texts("ignore_topics");
+  options.map = std::make_shared<const FieldMap>(FieldMap::from(table));
+  options.announcements = Announcements::from(table, options.map->announced_members());
   options.transport.url = table.required_text("url");
   options.transport.client_id = table.text("client_id");
   options.stream_text = options.format.names_streams ? "{topic}" : table.text("stream", "{topic}");
@@ -466,8 +565,8 @@ Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
     table.add_error("stream", stream.error().context);
   }
   if (options.transport.url.empty() || options.topics.empty() || !stream.ok()) {
-    return Error{Errc::config,
-                 table.where("type") + ": the mqtt input needs a valid url, topics and stream"};
+    return Error{Errc::config, table.where(table.is_default("type") ? "url" : "type") +
+                                   ": the mqtt input needs a valid url, topics and stream"};
   }
   return std::unique_ptr<Input>(std::make_unique<MqttInput>(std::move(options)));
 }

@@ -17,7 +17,7 @@ namespace dunlin::inputs {
 Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table);
 
 // A topic filter whose levels may be tags, such as "zigbee2mqtt/{room}". Such a level matches like
-// "+".
+// "+". A last level such as "{room#}" matches like "#", and its tag has all remaining levels.
 class TopicPattern {
  public:
   // Returns `invalid_argument` for an invalid filter or name of a tag.

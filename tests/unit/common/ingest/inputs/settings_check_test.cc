@@ -35,6 +35,19 @@ std::string refusal_by(const KnownDevice& device, const std::string& lines) {
   return error_of_settings(device, {settings.begin(), settings.end()}).value_or("");
 }
 
+TEST(SettingsCheck, APresetAddsAndNamesAnInput) {
+  KnownDevice device;
+  const std::string added = "input.plugs.preset=shelly\ninput.plugs.url=mqtt://a\n";
+  EXPECT_EQ(refusal_by(device, added), "");
+  device.outline =
+      config::Document::parse("[[input]]\npreset = 'tasmota'\nurl = 'mqtt://a'", "a", {})
+          ->root()
+          .outline();
+  EXPECT_EQ(refusal_by(device, added), "");
+  EXPECT_EQ(refusal_by(device, "input.tasmota.clean.power.label=Load\n"), "");
+  EXPECT_THAT(refusal_by(device, "input.a.preset=shely\n"), testing::HasSubstr("did you mean"));
+}
+
 TEST(SettingsCheck, AnOutlineHasNoSecretsAndLeadsToNoFile) {
   EXPECT_THAT(sample_outline(), testing::Not(testing::HasSubstr("hunter2")));
   auto document = config::Document::from_outline(sample_outline(), {});

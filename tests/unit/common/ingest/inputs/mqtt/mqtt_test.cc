@@ -92,6 +92,29 @@ TEST_F(MqttInputTest, SensorsGiveReadingsAtOnce) {
                   "zigbee2mqtt/plain 1700000000000000 value=7.25"));
 }
 
+TEST_F(MqttInputTest, AReadingWaitsForALargeAnnouncement) {
+  std::string devices = "[";
+  for (int i = 0; i < 100; ++i) {
+    devices += R"({"exposes":[{"property":"voltage","unit":"mV"}],"friendly_name":"s)" +
+               std::to_string(i) + R"(","description":")" + std::string(10'000, 'x') + "\"},";
+  }
+  devices.back() = ']';
+  test::InputRun run(sink_, test::make_input("preset = 'zigbee2mqtt'\nurl = 'testbus://x'").input);
+  connected();
+  EXPECT_THAT(bus_.filters, ElementsAre("zigbee2mqtt/#"));
+  bus_.publish("zigbee2mqtt/s1", R"({"voltage":1})", true);
+  bus_.publish("zigbee2mqtt/s99", R"({"voltage":2995})");
+  bus_.publish("zigbee2mqtt/stranger", R"({"voltage":230})");
+  bus_.publish("zigbee2mqtt/bridge/definitions", devices);
+  bus_.publish("zigbee2mqtt/bridge/devices", devices, true);
+  ASSERT_TRUE(test::eventually([&] { return sink_.rows() > 0; }));
+  EXPECT_TRUE(run.stop().ok());
+  EXPECT_THAT(sink_.lines(),
+              ElementsAre("zigbee2mqtt 1700000000000000 sensor='s99' battery_voltage=2.995",
+                          "zigbee2mqtt 1700000000000000 sensor='stranger' voltage_raw=230"));
+  EXPECT_THAT(sink_.reports(), IsEmpty());
+}
+
 TEST_F(MqttInputTest, NamesStreamsAndFieldsAsConfigured) {
   const test::TempDir dir;
   const std::string secret = dir.write("secret", "hunter2\n");
