@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { click, isAccessible, scenario, shows, signIn } from './browser.mjs';
 import { eventually } from './fleet.mjs';
+import { post } from './network.mjs';
 
 const TITLES = '.dashboard h2 a';
 const addPanel = (gateway, id, kind, query) => gateway.sql(`INSERT INTO fleet_dashboards
@@ -49,6 +50,16 @@ scenario('every gateway shows the pinned panels in the chosen order', async (fle
   await page.getByLabel('Name', { exact: true }).fill('Works');
   await click(page, 'Save');
   await shows(other, '.tabs a', ['Works']);
+
+  // Each device keeps its own unit.
+  for (const [{ port }, warmth, value] of [[near, 'Cel', 20], [far, '°F', 68]]) {
+    await post(port, '/v1/readings', { stream: 'air', columns: ['time', 'warmth'], time_unit: 'ms',
+      units: { warmth }, rows: [[Date.now(), value]] });
+  }
+  await eventually(async () => (await far.sql('SELECT count(*) FROM air'))[0][0] === 2);
+  for (const kind of ['chart', 'value']) await addPanel(far, kind, kind, 'stream=air&field=warmth');
+  await other.reload();
+  await shows(other, '.chart-axes button, .dashboard b', ['°C', '°F', '20 °C', '68 °F', '20 °C']);
 });
 
 scenario('a panel never writes with the rights of its viewer', async (fleet, browser) => {

@@ -86,11 +86,11 @@ scenario('typing finds fields, cursors agree, and Back undoes a zoom', async (fl
         .flat()]);
   const page = await browser.open(`${gateway.url}#/explore?span=${HOUR}&end=${START + HOUR}`);
   await choose(page, 'Find a field', 'machine217', /speed machine217/);
-  await shows(page, '.legend li', ['gateway 217']);
+  await shows(page, '.legend li', ['machine217 217']);
   await choose(page, 'Find a field', 'lev', /level water/);
   await page.getByRole('button', { name: 'Remove the chart' }).last().click();
-  await choose(page, 'Find a field', 'hall warm', /warmth, room=hall/);
-  await shows(page, '.legend li', ['room=hall 60', 'gateway 120']);
+  await choose(page, 'Find a field', 'hall warm', /warmth, hall/);
+  await shows(page, '.legend li', ['hall 60', 'water 120']);
 
   await page.locator('.plot').first().focus();
   for (let n = 0; n < 5; n++) await page.keyboard.press('ArrowLeft');
@@ -112,7 +112,7 @@ scenario('typing finds fields, cursors agree, and Back undoes a zoom', async (fl
 
   await page.mouse.move(0, 0);
   await choose(page, 'Filter by tag or device', 'att', /room=attic/);
-  await shows(page, '.legend li', ['room=attic 100', 'room=hall 60', 'gateway 120']);
+  await shows(page, '.legend li', ['attic 100', 'hall 60', 'water 120']);
   await page.getByLabel('Group by').selectOption('all');
   await shows(page, '.legend li', ['All series 80', 'All series 120']);
   await page.getByLabel('Aggregate').selectOption('max');
@@ -122,7 +122,7 @@ scenario('typing finds fields, cursors agree, and Back undoes a zoom', async (fl
 
   await page.goto(`${gateway.url}#/explore?stream=climate&field=warmth&field=x,y&with=shed`);
   await shows(page, '.legend li',
-    ['climate: room=attic 100', 'climate: room=hall 60', 'shed 7', 'climate: room=hall 1']);
+    ['attic 100', 'hall 60', 'shed 7', 'hall 1']);
   await shows(page, '.error', []);
 }, ALONE);
 
@@ -158,16 +158,16 @@ scenario('counters get bars, states lanes, and many series a band', async (fleet
   await shows(page, '.chart-meaning', /^Each point is the mean/);
 
   await page.goto(`${explore}stream=door&span=${DAY}&end=${START + DAY}`);
-  await describes(page, /name=back: on for 1 day. name=front: off for 21 hours, on for 3 hours/);
+  await describes(page, /back: on for 1 day. front: off for 21 hours, on for 3 hours/);
   await page.getByRole('img', { name: 'front: away for 19 hours, eco for 5 hours' }).waitFor();
   assert(await drawnInMiddle(page));
 
   await page.goto(`${explore}stream=freezer&span=${100 * MINUTE}&end=${START + 100 * MINUTE}`);
   await shows(page, '.legend li',
-    ['Median 5', '10–90 % 1 to 9', 'All 300 -40 to 10', 'unit=f17 6', 'unit=f99 -40']);
+    ['Median 5', '10–90 % 1 to 9', 'All 300 -40 to 10', 'f17 6', 'f99 -40']);
   await isAccessible(page);
-  await page.getByRole('link', { name: 'unit=f17' }).click();
-  await describes(page, /cold. unit=f17: from 6 to 90/);
+  await page.getByRole('link', { name: 'f17' }).click();
+  await describes(page, /cold. f17: from 6 to 90/);
 }, ALONE);
 
 scenario('the node names the aggregates, and a stray 0 gets a note', async (fleet, browser) => {
@@ -186,7 +186,7 @@ scenario('the node names the aggregates, and a stray 0 gets a note', async (flee
   const wind = `${gateway.url}#/explore?stream=wind&span=${DAY}&period=1h`;
   await page.goto(`${wind}&aggregate=percentile(0)`);
   await shows(page, '.legend b', ['30']);
-  for (const [label, value] of [['Mean direction', /^10$/], ['Standard deviation', /^226/],
+  for (const [label, value] of [['Mean direction', /^N 10°$/], ['Standard deviation', /^226/],
     ['95th percentile', /^3\d\d/]]) {
     await page.getByLabel('Aggregate').selectOption({ label });
     await shows(page, '.chart-meaning', new RegExp(label, 'i'));
@@ -243,7 +243,7 @@ scenario('mouse, finger and keyboard delete only a spike', async (fleet, browser
   await click(phone, 'Rename');
   await phone.getByLabel('New name').fill('lobby');
   await phone.getByRole('dialog').getByRole('button', { name: 'Rename' }).click();
-  await shows(phone, '.legend li', ['room=lobby 20']);
+  await shows(phone, '.legend li', ['lobby 20']);
   await click(phone, 'Pin');
   assert.equal(await phone.getByLabel('Title').inputValue(), 'warmth, lobby');
   await phone.keyboard.press('Escape');

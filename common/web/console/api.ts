@@ -2,7 +2,13 @@
 
 export type Value = string | number | bigint | null;
 export interface Rows<Row = Value[]> { columns: string[]; rows: Row[]; truncated: boolean }
-export interface Field { stream: string; name: string; type: string; unit: string }
+export type Kind = "" | "measurement" | "counter" | "direction" | "state";
+export type States = Record<string, string>;  // the name of each value
+export interface Field {
+  stream: string; name: string; type: string; unit: string;
+  kind?: Kind; label?: string; states?: States; position?: number;
+  disputed?: boolean;  // writers describe it differently; see fieldByNode()
+}
 // With `readOnly`, the node refuses a statement that writes.
 interface Options { limit?: number; signal?: AbortSignal; readOnly?: boolean }
 
@@ -102,17 +108,30 @@ export async function sql<Row = Value[]>(text: string, ...params: Value[]) {
 
 export const quoted = (name: string) => `"${name.replaceAll('"', '""')}"`;
 
+// The result has no prototype, because a device may report the state "constructor".
+export const parseStates = (json?: string | null): States | undefined =>
+  (json ? Object.assign(Object.create(null), JSON.parse(json)) : undefined);
+
 // Returns the tags and fields of each stream, for the whole fleet or for one node.
 export async function streams(node = "") {
   const found = new Map<string, Field[]>();
-  const { rows, truncated } = await request<Rows<string[]>>("GET", `v1/fields?node=${node}`);
-  for (const [stream, name, type, unit] of rows) {
-    const fields = found.get(stream) ?? [];
+  const answer = await request<Rows<string[]>>("GET", `v1/fields?node=${node}`);
+  const { columns, rows, truncated } = answer;
+  for (const row of rows) {
+    const [stream, name, type, unit] = row, fields = found.get(stream) ?? [];
+    const [kind, label, states] = row.slice(columns.indexOf("kind")) as [Kind, string, string];
     const known = fields.find(field => field.name === name && isTag(field) === (type === "tag"));
-    if (!known) fields.push({ stream, name, type, unit });
+    if (known) {
+      known.disputed ||= JSON.stringify([known.unit, known.kind, known.label, known.states]) !==
+        JSON.stringify([unit, kind, label, parseStates(states)]);
+      known.kind ||= kind;
+      known.label ||= label;
+      known.states ??= parseStates(states);
+    }
+    if (!known) fields.push({ stream, name, type, unit, kind, label, states: parseStates(states) });
     else if (!isNumeric(known)) Object.assign(known, { type, unit });
     // If devices report different units for a field, show no unit.
-    else if (known.unit !== unit) known.unit = "";
+    else if (known.unit !== unit && type !== "text") known.unit = "";
     // A field is a switch only if no device reports numbers in it.
     if (known?.type === "bool" && type !== "text") known.type = type;
     found.set(stream, fields);

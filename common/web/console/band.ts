@@ -1,6 +1,6 @@
 // Draws many series as a band around their median, and their outliers as lines.
-import { Drawing, Line, linesDrawing, nearest, scaleOf } from "./drawing";
-import { count, measured, number } from "./format";
+import { Drawing, Line, linesDrawing, nearest, scaleOf, stepOf } from "./drawing";
+import { count, measuredAll, number } from "./format";
 import { Point, Range, runsOf } from "./series";
 
 const OUTLIERS_MAX = 5, STEPS_MAX = 500;
@@ -85,9 +85,9 @@ export function bandDrawing(all: Line[], range: Range,
   const summary = `The band covers ${number(all.length)} series. ` + (outliers.length
     ? `Lines show ${which}${count(outliers.length, "outlier")}.`
     : "None is an outlier, so lines show the highest and the lowest.");
-  const text = (value: number) => measured(+value.toPrecision(4), unit);
+  const scale = scaleOf(slices);
   return {
-    ...lines, summary, scale: scaleOf(slices),
+    ...lines, summary, scale,
     description: slices.length ? `${summary} ${lines.description}` : "",
     paint({ context, x, y, colour }) {
       for (const run of runsOf(slices) as Slice[][]) {
@@ -111,12 +111,13 @@ export function bandDrawing(all: Line[], range: Range,
     },
     legend(time) {
       const slice = nearest(slices, range, time);
-      const between = (low: "low" | "min", high: "high" | "max") =>
-        (slice ? `${text(slice[low])} to ${text(slice[high])}` : "–");
+      const [min, low, median, high, max] = measuredAll(
+        slice ? [slice.min, slice.low, slice.mean, slice.high, slice.max] : [], unit, stepOf(scale));
+      const between = (from: string, to: string) => (slice ? `${from} to ${to}` : "–");
       return [
-        { name: "Median", swatch: "band-median", value: slice ? text(slice.mean) : "–" },
-        { name: "10–90 %", swatch: "band-most", value: between("low", "high") },
-        { name: `All ${number(all.length)}`, swatch: "band-all", value: between("min", "max") },
+        { name: "Median", swatch: "band-median", value: median ?? "–" },
+        { name: "10–90 %", swatch: "band-most", value: between(low, high) },
+        { name: `All ${number(all.length)}`, swatch: "band-all", value: between(min, max) },
         ...lines.legend(time)];
     },
   };

@@ -3,12 +3,11 @@ import Dygraph from "dygraphs";
 import { Field } from "./api";
 import { bandDrawing } from "./band";
 import { fill, h, muted, update } from "./dom";
-import { Drawing, LINES_MAX, Line, linesDrawing } from "./drawing";
+import { COLOURS, Drawing, LINES_MAX, Line, linesDrawing } from "./drawing";
 import { moment, symbol } from "./format";
 import { Range, runsOf } from "./series";
 import "./chart.css";
 
-export { LINES_MAX };
 export type { Line };
 
 // The legend of dygraphs needs inline styles, which our content security policy forbids.
@@ -49,8 +48,9 @@ function rowsOf(lines: Line[]) {
 
 // Fills the band of one line, with one polygon between two gaps. The plotter of dygraphs makes one
 // for each point, which takes longer than all other drawing.
-function fillBand({ drawingContext: context, points, plotArea, color }: {
+function fillBand({ drawingContext: context, points, plotArea, color, seriesCount }: {
   drawingContext: CanvasRenderingContext2D; plotArea: { y: number; h: number }; color: string;
+  seriesCount: number;
   points: { canvasx: number; yval: number | null; y_top: number; y_bottom: number }[];
 }) {
   const runs: (typeof points)[] = [[]];
@@ -60,7 +60,7 @@ function fillBand({ drawingContext: context, points, plotArea, color }: {
   }
   const y = (share: number) => plotArea.y + plotArea.h * share;
   context.fillStyle = color;
-  context.globalAlpha = 0.2;
+  context.globalAlpha = seriesCount > 6 ? 0.12 : 0.2;
   for (const run of runs) {
     context.beginPath();
     for (const point of run) context.lineTo(point.canvasx, y(point.y_top));
@@ -95,6 +95,7 @@ export class Chart {
   private graph?: Dygraph;
   private drawing?: Drawing;
   private legendKey = "";
+  private stressed?: string;  // the name of the line that stands out
   private changesFrom = Infinity;
   private box?: Box;
   private onBox?: (box: Box) => void;
@@ -102,7 +103,7 @@ export class Chart {
 
   // With `onZoom`, the user can select a range by dragging, or with Ctrl and the wheel.
   // `continued` marks the further steps of one turn of the wheel.
-  constructor(private field: Omit<Field, "stream">,
+  constructor(public field: Omit<Field, "stream">,
     private readonly onZoom?: (range: Range, continued: boolean) => void) {
     const area = h("div", { class: "area" },
       this.plot, this.unsettled, this.selection, this.hairline, this.when);
@@ -144,9 +145,9 @@ export class Chart {
   }
 
   show(drawing: Drawing) {
-    const { range, lanes, scale, description } = drawing;
+    const { range, lanes, scale, ticks, description } = drawing;
     const lines = drawing.lines.length ? drawing.lines : [{ name: "", points: [] }];
-    if (lanes !== this.drawing?.lanes) {
+    if (lanes !== this.drawing?.lanes || !ticks !== !this.drawing?.ticks) {
       this.element.classList.toggle("lanes", Boolean(lanes));
       this.plot.style.setProperty("--lanes", `${(lanes ?? 0) * LANE_PIXELS + AXIS_PIXELS}px`);
       this.graph?.destroy();
@@ -162,24 +163,31 @@ export class Chart {
       context: event.drawingContext, colour,
       x: time => event.dygraph.toDomXCoord(time), y: value => event.dygraph.toDomYCoord(value),
     });
+    const stressed = lines.findIndex(line => line.name === this.stressed);
+    // The labels of a narrow scale far from zero have many digits.
+    const digits = Math.log10(Math.max(1, ...scale.map(Math.abs)) / (scale[1] - scale[0]));
     const options = {
       labels: ["time", ...lines.map((_, index) => String(index))],
-      colors: lines.map((_, index) => colour(`--line-${index}`)),
+      colors: lines.map((_, index) =>
+        colour(`--line-${index % COLOURS}`) + (stressed < 0 || index === stressed ? "" : "30")),
+      series: Object.fromEntries(lines.map((_, index) =>
+        [index, { strokePattern: index < COLOURS ? null : [6, 3] }])),
       gridLineColor: colour("--border"), axisLineColor: colour("--border"),
-      drawPoints: lines.every(line => line.points.length <= 90),
+      drawPoints: lines.length <= COLOURS && lines.every(line => line.points.length <= 90),
       dateWindow: [...range], valueRange: [...scale],
       plotter: [paint, fillBand, Dygraph.Plotters.linePlotter],
+      axes: {
+        x: { drawGrid: false, pixelsPerLabel: 62, axisLabelWidth: 84 },
+        y: { axisLabelWidth: Math.max(48, 30 + 8 * Math.ceil(Math.min(8, digits))),
+          pixelsPerLabel: 30, drawGrid: !lanes, axisLabelFormatter: lanes ? () => "" : axisLabel,
+          ...(ticks && { ticker: () => ticks.map(([v, label]) => ({ v, label })) }) },
+      },
     };
     if (this.graph) this.graph.updateOptions({ ...options, file });
     this.graph ??= new Dygraph(this.plot, file, {
       ...options, customBars: true, connectSeparatedPoints: true, drawGapEdgePoints: true,
       strokeWidth: 1.6, pointSize: 1.8, gridLineWidth: 1, yRangePad: lanes ? 0 : 12,
       axisLabelFontSize: 12, interactionModel: {},
-      axes: {
-        x: { drawGrid: false, pixelsPerLabel: 62, axisLabelWidth: 84 },
-        y: lanes ? { drawGrid: false, axisLabelWidth: 48, axisLabelFormatter: () => "" }
-          : { axisLabelWidth: 48, pixelsPerLabel: 30, axisLabelFormatter: axisLabel },
-      },
     });
     this.element.classList.toggle("blank", !description);
     this.plot.setAttribute("aria-label", `Chart of ${this.field.name}. ${description}`);
@@ -218,12 +226,23 @@ export class Chart {
     const key = JSON.stringify(entries.map(({ name, swatch, href }) => [name, swatch, href]));
     if (key !== this.legendKey) {
       fill(this.legend, entries.map(({ name, swatch, href }) =>
-        h("li", {}, h("i", { class: `swatch ${swatch}` }),
+        h("li", {
+          onmouseenter: () => this.stress(name), onmouseleave: () => this.stress(),
+          onfocusin: () => this.stress(name), onfocusout: () => this.stress(),
+        }, h("i", { class: `swatch ${swatch}` }),
           href ? h("a", { href, title: "Show only this series" }, name) : name, " ", h("b"))));
     }
     this.legendKey = key;
+    this.legend.classList.toggle("columns", this.drawing!.lines.length > 6);
     this.legend.querySelectorAll("b")
       .forEach((place, index) => update(place, entries[index].value));
+  }
+
+  // Fades all lines but one, or none without a name.
+  private stress(name?: string) {
+    this.stressed = name;
+    requestAnimationFrame(() =>
+      this.graph && this.drawing!.lines.length > 1 && this.show(this.drawing!));
   }
 
   private placeOverlays() {

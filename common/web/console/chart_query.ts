@@ -24,26 +24,34 @@ export function aggregates() {
   return listed;
 }
 
-// A field of a stream. The same field of the `others` shares its chart.
-export interface Subject { stream: string; field: string; others: string[] }
+export interface Member { stream: string; field: string }  // the field "" is that of the subject
+// A field of a stream. The `others` share its chart. If their series differ in unit or kind, the
+// chart shows those of one `axis`.
+export interface Subject extends Member { others: Member[]; axis?: string }
+export const membersOf = (subject: Subject): Member[] => [subject, ...subject.others]
+  .map(({ stream, field }) => ({ stream, field: field || subject.field }));
 // What all charts of Explore share. Selection in series.ts describes the first four members.
 export interface Options {
   nodes: string[]; where: Condition[]; group: string[]; byDevice: boolean;
   aggregate: string; period: string;
 }
 
-// Each `field` and `with` belongs to the `stream` before it. Missing names are "".
+// Each `field`, `with` and `axis` belongs to the `stream` before it. `with` names a further stream,
+// and `with_field` its field, if that has another name. Missing names are "".
 export function subjectsOf(params: URLSearchParams): Subject[] {
-  const groups = [{ stream: "", fields: [] as string[], others: [] as string[] }];
+  const groups: (Omit<Subject, "field"> & { fields: string[] })[] =
+    [{ stream: "", fields: [], others: [] }];
   for (const [name, value] of params) {
-    const last = groups[groups.length - 1];
+    const last = groups[groups.length - 1], other = last.others[last.others.length - 1];
     if (name === "field") last.fields.push(value);
-    else if (name === "with") last.others.push(value);
+    else if (name === "with") last.others.push({ stream: value, field: "" });
+    else if (name === "with_field" && other) other.field = value;
+    else if (name === "axis") last.axis = value;
     else if (name === "stream" && !last.stream) last.stream = value;
     else if (name === "stream") groups.push({ stream: value, fields: [], others: [] });
   }
-  return groups.flatMap(({ stream, fields, others }) =>
-    (fields.length ? fields : [""]).map(field => ({ stream, field, others })));
+  return groups.flatMap(({ stream, fields, others, axis }) =>
+    (fields.length ? fields : [""]).map(field => ({ stream, field, others, axis })));
 }
 
 export function optionsOf(params: URLSearchParams): Options {
@@ -59,8 +67,9 @@ export function optionsOf(params: URLSearchParams): Options {
 
 export function paramsOf(subjects: Subject[], options: Options): string[][] {
   const { nodes, where, group, byDevice, aggregate, period } = options;
-  const head = ({ stream, others }: Subject) =>
-    [["stream", stream], ...others.map(name => ["with", name])];
+  const head = ({ stream, others, axis = "" }: Subject) => [["stream", stream], ["axis", axis],
+    ...others.flatMap(other => [["with", other.stream], ["with_field", other.field]]),
+  ].filter(([, value]) => value);
   const continues = (index: number) =>
     index > 0 &&
       JSON.stringify(head(subjects[index])) === JSON.stringify(head(subjects[index - 1]));
@@ -75,17 +84,25 @@ export function paramsOf(subjects: Subject[], options: Options): string[][] {
 
 // An empty list of changed tables means that events were lost.
 export const mayBeCorrected = (tables: string[]) =>
-  !tables.length || tables.includes("fleet_corrections");
+  !tables.length || tables.includes("fleet_corrections") || tables.includes("fleet_metadata");
 
 export type Catalog = Awaited<ReturnType<typeof streams>>;
-let cached: { at: number; answer: Promise<Catalog> } | undefined;
-listen("tables", tables => mayBeCorrected(tables) && (cached = undefined));
+// `cost` is how long the answer took. `former` stands in while a slow one is on its way.
+interface Cached { at: number; cost: number; answer: Promise<Catalog>; former?: Promise<Catalog> }
+const cache = new Map<string, Cached>();
+listen("tables", tables => mayBeCorrected(tables) && cache.clear());
 
-// Returns the fields of all streams. Callers share an answer of up to `age` milliseconds.
-export function catalog(age = 60_000) {
-  if (!cached || performance.now() - cached.at > age) {
-    cached = { at: performance.now(), answer: streams() };
-    cached.answer.catch(() => (cached = undefined));
+// Returns the fields of all streams, or of those of one node. Callers share an answer of up to
+// `age` milliseconds, and a slow one for longer. The age 0 always asks the node.
+export function catalog(age?: number, node = "") {
+  const at = performance.now(), old = cache.get(node);
+  if (!old || age === 0 || at - old.at > Math.max(age ?? 60_000, 10 * old.cost)) {
+    const entry: Cached = { at, cost: Infinity, answer: streams(node),
+      former: old && old.cost > 500 ? old.former ?? old.answer : undefined };
+    cache.set(node, entry);
+    entry.answer.then(() => Object.assign(entry, { cost: performance.now() - at, former: undefined }),
+      () => cache.delete(node));
   }
-  return cached.answer;
+  const { answer, former } = cache.get(node)!;
+  return (age === undefined && former) || answer;
 }

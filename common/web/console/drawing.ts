@@ -1,8 +1,11 @@
-// What a chart shows: lines, or bars. band.ts and timeline.ts have further drawings.
-import { measured } from "./format";
+// What a chart shows: lines, dots or bars. band.ts and timeline.ts have further drawings.
+import { measured, measuredAll } from "./format";
+import { compass } from "./metadata";
 import { Point, Range, runsOf } from "./series";
 
-export const LINES_MAX = 8;  // chart.css has this many colours
+// chart.css has this many colours. Further lines repeat them with dashes.
+export const COLOURS = 12, LINES_MAX = 2 * COLOURS;
+const swatchOf = (index: number) => `line-${index % COLOURS}${index < COLOURS ? "" : " dashed"}`;
 export interface Line { name: string; points: Point[]; href?: string }
 
 // `x` and `y` turn a time and a value into pixels. `colour` looks up a variable of CSS.
@@ -20,6 +23,7 @@ export interface Drawing {
   scale: Range;  // of the vertical axis
   lines: Line[];  // dygraphs draws these, above what `paint` draws
   lanes?: number;  // a timeline has this many lanes in place of a vertical axis
+  ticks?: [value: number, label: string][];  // replace the numbers of the vertical axis
   paint?: (canvas: Canvas) => void;
   legend: (time?: number) => Entry[];  // without a time, it has the last values
   when?: (time: number) => string;  // names the time under the cursor
@@ -47,11 +51,14 @@ export function scaleOf(points: Point[]): Range {
 }
 
 // Rounds a mean to the sensor's resolution.
-export function valueText(point: Point | undefined, unit: string) {
-  if (!point) return "–";
+function meanOf(point?: Point) {
+  if (!point) return NaN;
   const decimals = decimalsOf(point);
-  return measured(decimals < 30 ? +point.mean.toFixed(decimals) : point.mean, unit);
+  return decimals < 30 ? +point.mean.toFixed(decimals) : point.mean;
 }
+
+// Returns a change that is plain to see on an axis, so the legend must show it too.
+export const stepOf = ([low, high]: Range) => (high - low) / 10;
 
 // Returns the point nearest to a time unless it is far away, or without a time the last point.
 export function nearest<Item extends { time: number }>(points: Item[], range: Range,
@@ -73,20 +80,44 @@ function extremes({ name, points }: Line, unit: string) {
   return `${name}: from ${measured(low, unit)} to ${measured(high, unit)}`;
 }
 
+const entriesOf = (lines: Line[], values: string[]) => lines.map(({ name, href }, index): Entry =>
+  ({ name, href, swatch: swatchOf(index), value: values[index] }));
+
 // Draws up to LINES_MAX lines. A band around each line shows its minimum and maximum.
 export function linesDrawing(lines: Line[], range: Range, unit: string): Drawing {
   const describe = (line: Line) =>
     `${extremes(line, unit)}, gaps: ${Math.max(0, runsOf(line.points).length - 1)}.`;
+  const scale = scaleOf(lines.flatMap(line => line.points));
   return {
-    range, lines, scale: scaleOf(lines.flatMap(line => line.points)),
-    legend: time => lines.map(({ name, points, href }, index) => (
-      { name, href, swatch: `line-${index}`,
-        value: valueText(nearest(points, range, time), unit) })),
+    range, lines, scale,
+    legend: time => entriesOf(lines, measuredAll(
+      lines.map(({ points }) => meanOf(nearest(points, range, time))), unit, stepOf(scale))),
     description: lines.some(line => line.points.length) ? lines.map(describe).join(" ") : "",
   };
 }
 
-// Draws up to LINES_MAX series as bars side by side. `around` returns the period of a time.
+// Draws up to COLOURS series of directions as dots. A line from 359° to 1° would cross the south.
+export function directionsDrawing(lines: Line[], range: Range): Drawing {
+  const text = (point?: Point) =>
+    (point ? `${compass(point.mean)} ${Math.round(point.mean) % 360}°` : "–");
+  return {
+    range, lines: [], scale: [0, 360],
+    ticks: [0, 90, 180, 270, 360].map(degrees => [degrees, compass(degrees)]),
+    paint: ({ context, x, y, colour }) => lines.forEach(({ points }, index) => {
+      context.fillStyle = colour(`--line-${index}`);
+      for (const { time, mean } of points) {
+        context.beginPath();
+        context.arc(x(time), y(mean), 2.2, 0, 2 * Math.PI);
+        context.fill();
+      }
+    }),
+    legend: time => entriesOf(lines, lines.map(({ points }) => text(nearest(points, range, time)))),
+    description: lines.map(({ name, points }) =>
+      `${name}: last ${text(nearest(points, range))}, dots: ${points.length}.`).join(" "),
+  };
+}
+
+// Draws up to COLOURS series as bars side by side. `around` returns the period of a time.
 export function barsDrawing(
   lines: Line[], [from, to]: Range, unit: string, around: (time: number) => Range,
 ): Drawing {
@@ -94,13 +125,12 @@ export function barsDrawing(
   const low = all.reduce((least, point) => Math.min(least, point.mean), 0);
   const high = all.reduce((most, point) => Math.max(most, point.mean), 0);
   const total = (points: Point[]) => points.reduce((sum, point) => sum + point.mean, 0);
-  const text = (points: Point[], time?: number) => {
-    if (time === undefined) return `${measured(total(points), unit)} in all`;
-    const [start] = around(time), point = points.find(each => each.time === start);
-    return point ? measured(point.mean, unit) : "–";
-  };
-  const describe = (line: Line) =>
-    `${extremes(line, unit)}, bars: ${line.points.length}, ${text(line.points)}.`;
+  const totals = measuredAll(lines.map(line => total(line.points)), unit)
+    .map(text => `${text} in all`);
+  const textsAt = (start: number) => measuredAll(
+    lines.map(({ points }) => points.find(each => each.time === start)?.mean ?? NaN), unit);
+  const describe = (line: Line, index: number) =>
+    `${extremes(line, unit)}, bars: ${line.points.length}, ${totals[index]}.`;
   return {
     range: [around(from)[0], around(to - 1)[1]], lines: [], scale: [low, high > low ? high : 1],
     paint: ({ context, x, y, colour }) => lines.forEach(({ points }, index) => {
@@ -111,8 +141,7 @@ export function barsDrawing(
           Math.max(1, width), y(mean) - y(0) || -1);
       }
     }),
-    legend: time => lines.map(({ name, points, href }, index) =>
-      ({ name, href, swatch: `line-${index}`, value: text(points, time) })),
+    legend: time => entriesOf(lines, time === undefined ? totals : textsAt(around(time)[0])),
     description: all.length ? lines.map(describe).join(" ") : "",
   };
 }

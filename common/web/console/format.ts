@@ -30,6 +30,32 @@ export function measured(value: number, unit: string) {
   return symbol(unit) === "B" ? bytes(value) : `${number(value)} ${symbol(unit)}`.trim();
 }
 
+const exact = new Intl.NumberFormat("en", { maximumSignificantDigits: 15 });
+
+// Noise of floating-point numbers is no difference: a float stores 21.4 as 21.399999618.
+const differ = (a: number, b: number) => Math.abs(a - b) > Math.abs(a) * 1e-13 &&
+  Math.fround(a) !== b && Math.fround(b) !== a;
+
+// Formats values that people compare, such as 0.123, 21.44 and 1,013.3. A value gets more decimals
+// if it would look like a different one, or if a change by `step` would not show. NaN becomes "–".
+export function measuredAll(values: number[], unit: string, step = 0) {
+  const power = (value: number) => Math.floor(Math.log10(Math.abs(value)));
+  const sorted = [...new Set(values)].filter(isFinite).sort((a, b) => a - b);
+  const texts = new Map(sorted.map((value, index) => {
+    const size = power(value || 1);
+    if (size < -9 || size > 14) return [value, measured(value, unit)];
+    const near = sorted.slice(Math.max(0, index - 2), index + 3).filter(each => differ(each, value));
+    if (symbol(unit) === "B" && near.every(each => bytes(each) !== bytes(value))) {
+      return [value, bytes(value)];
+    }
+    let decimals = Math.max(size < 2 ? 2 : 1, 2 - size, step && Math.min(-power(step), 9 - size));
+    const round = (each: number) => +each.toFixed(decimals) || 0;
+    while (near.some(each => round(each) === round(value))) decimals++;
+    return [value, `${exact.format(round(value))} ${symbol(unit)}`.trim()];
+  }));
+  return values.map(value => texts.get(value) ?? "–");
+}
+
 export function duration(length: number) {
   for (const [size, name] of [[DAY, "day"], [HOUR, "hour"], [MINUTE, "minute"],
     [SECOND, "second"]] as const) {

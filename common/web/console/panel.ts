@@ -1,32 +1,42 @@
 // A live chart of one field, which loads its own data. Explore and dashboards consist of panels.
-import { Field, isTag, session } from "./api";
+import { Field, session } from "./api";
 import { bandDrawing } from "./band";
 import { Chart } from "./chart";
 import {
-  Aggregates, Options, Subject, aggregates, catalog, mayBeCorrected, optionsOf, paramsOf,
+  Aggregates, Options, Subject, aggregates, mayBeCorrected, membersOf, optionsOf, paramsOf,
   subjectsOf,
 } from "./chart_query";
+import {
+  Described, Filter, axisOf, disputeWarning, fieldByNode, fieldsOf, isState, narrowed, survey,
+  withNames,
+} from "./chart_sources";
 import { PERIODS, mayCount, onlyRises, periodAround, periodFor, periodText } from "./counter";
-import { Child, button, fill, h, muted, update } from "./dom";
-import { Drawing, LINES_MAX, Line, barsDrawing, linesDrawing } from "./drawing";
+import { Child, button, fill, h, muted, toggle, update } from "./dom";
+import {
+  COLOURS, Drawing, LINES_MAX, Line, barsDrawing, directionsDrawing, linesDrawing,
+} from "./drawing";
 import { askToFetch } from "./fetch";
 import { isGateway, nameOf } from "./fleet";
 import { HOUR, SECOND, duration, number, symbol } from "./format";
+import { describe, fieldLabel } from "./metadata";
 import { Page } from "./page";
 import { TimeWindow } from "./pages/time_window";
-import { Range, Series, Source, bucketFor, countSeries } from "./series";
-import { Condition, inOrder, namingKeys, tagsText } from "./tags";
-import { LANES_MAX, timelineDrawing } from "./timeline";
+import { Range, Series, bucketFor, countSeries } from "./series";
+import { Condition, inOrder } from "./tags";
+import { timelineDrawing } from "./timeline";
 
 export interface PanelOptions {
   title?: Child;  // replaces the name of the field
   buttons?: Child;  // stand at the end of the caption
   coarse?: boolean;  // a point for every third pixel, so that many charts draw quickly
   onDraw?: () => void;
+  onAxis?: (axis: string) => void;  // without it, the panel changes its axis itself
 }
 // `filter` selects only this line among those of its stream.
-export interface SourceLine extends Line, Source {
-  stream: string; filter: Pick<Options, "nodes" | "where">;
+export interface SourceLine extends Line, Described { stream: string; filter: Filter }
+// A field that has series on the chart's axis. `sample` is that field as one of these has it.
+interface Part {
+  field: Field; own: (node: string) => Field; sample: Field; filter: Filter; series: Series;
 }
 // What the points are. The aggregate "" is the mean with its band, and "durations" a timeline.
 // `bucket` is their length in milliseconds, unless `period` names a local period.
@@ -34,6 +44,10 @@ interface Shown { aggregate: string; period: string; bucket: number }
 
 // The values of these aggregates add up over time. All others get lines.
 const AS_BARS = ["increase", "integral", "sum", "count"];
+const BY_KIND: Record<string, string> =
+  { measurement: "mean", counter: "increase", direction: "circular_mean" };
+// No band can summarise states or directions, so their charts show only the first series.
+const SERIES_SHOWN = new Map([["durations", LINES_MAX], ["circular_mean", COLOURS]]);
 const POINTS_MAX = 300_000;  // of all series of a chart together
 
 // Earlier panels leave what they have learned here, which saves requests. `lineCounts` has the
@@ -42,7 +56,7 @@ const POINTS_MAX = 300_000;  // of all series of a chart together
 const lineCounts = new Map<string, number>(), counters = new Map<string, number>();
 
 function unitOf(unit: string, aggregate: string) {
-  if (aggregate === "count") return "";
+  if (aggregate === "count" || aggregate === "circular_mean") return "";
   if (/^duration\b/.test(aggregate)) return "s";
   if (aggregate === "rate") return `${symbol(unit)}/s`;
   if (aggregate !== "integral") return unit;
@@ -64,11 +78,15 @@ export class Panel {
   readonly chart: Chart;
   readonly subject: Subject;
   readonly options: Options;
-  field?: Field;
+  field?: Field;  // has the unit and the kind of all lines
+  axes: string[] = [];  // of all series; the chart shows one at a time
   lines: SourceLine[] = [];
   shown?: Shown;  // undefined until the first answer
   private readonly life = new Page("", new URLSearchParams());
-  private readonly series = new Map<string, Series>();
+  private readonly caches: [points: Series, survey: Series][];  // for each member of the subject
+  private parts: Part[] = [];
+  private unknown: Field[] = [];
+  private readonly axisButtons = h("div", { class: "row chart-axes" });
   private readonly note = h("p", { class: "chart-note" });
   private readonly meaning = h("p", { class: "chart-meaning" });
   private readonly loading = this.life.task(() => this.load());
@@ -84,12 +102,12 @@ export class Panel {
     private readonly extras: PanelOptions = {}) {
     [this.subject] = subjectsOf(params);
     this.options = optionsOf(params);
-    const { stream, others } = this.subject;
-    for (const name of [stream, ...others]) this.series.set(name, new Series());
+    this.caches = membersOf(this.subject).map(() => [new Series(), new Series()]);
     this.chart = new Chart({ name: this.subject.field, type: "", unit: "" },
       ([from, to], continued) => window.show(to - from, to, continued));
     this.element = this.chart.element;
     this.element.setAttribute("aria-busy", "true");
+    this.element.firstElementChild!.after(this.axisButtons);
     this.element.append(this.life.errors, this.note, this.meaning);
     if (extras.title) fill(this.chart.heading, extras.title);
     fill(this.chart.buttons, extras.buttons);
@@ -112,12 +130,12 @@ export class Panel {
 
   // Loads all points again.
   reload() {
-    this.series.forEach(each => each.outdate({ "*": 0 }, []));
+    this.caches.flat().forEach(each => each.outdate({ "*": 0 }, []));
     this.loading.now();
   }
 
   private follow() {
-    const { life, window, loading } = this, all = [...this.series.values()];
+    const { life, window, loading } = this, all = this.caches.flat();
     // A long range changes little with each reading, so it waits for the timer below.
     const refresh = () => (window.span <= HOUR ? loading.soon() : (this.stale = true));
     const recheck = () => {
@@ -133,7 +151,7 @@ export class Panel {
       all.filter(each => each.outdate(event, this.options.nodes)).length && refresh());
     life.on("tables", tables => mayBeCorrected(tables) && this.reload());
     life.on("nodes", recheck);  // a device that leaves or returns changes what the chart shades
-    life.every(10 * SECOND, () => all.some(each => each.note) && recheck());
+    life.every(10 * SECOND, () => this.parts.some(part => part.series.note) && recheck());
     // Keep a chart that ends at the current time moving, even while no readings arrive.
     life.every(SECOND, () => {
       const due = Date.now() - this.drawnAt > Math.max(SECOND, window.span / 1000);
@@ -141,20 +159,50 @@ export class Panel {
     });
   }
 
+  get joins() {
+    return this.options.group.length > 0 || this.options.byDevice;
+  }
+
+  // Chooses the axis, by default the most common one, and finds the fields that have series on it.
+  private async plan() {
+    const { subject, options, caches } = this, fields = await fieldsOf(subject);
+    const surveys = await Promise.all(fields.map((field, index) =>
+      (field.type ? survey(field, options, this.window.range, caches[index][1]) : [])));
+    const all = surveys.flat().map(each => axisOf(each.field));
+    const amount = (axis: string) => all.filter(each => each === axis).length;
+    const axes = [...new Set(all)].sort(inOrder);
+    const axis = axes.find(each => each === subject.axis) ??
+      [...axes].sort((a, b) => amount(b) - amount(a))[0];
+    const owns = await Promise.all(fields.map((field, index) =>
+      fieldByNode(field, surveys[index].map(each => each.node))));
+    const parts = fields.flatMap((field, index): Part[] => {
+      const sample = surveys[index].find(each => axisOf(each.field) === axis)?.field;
+      if (!sample) return [];
+      const filter = narrowed(options, surveys[index], axis);
+      if (!filter && this.joins) {
+        this.lines = [];
+        throw new Error(`These series cannot be joined: ${axes.join(", ")}. Filter them first.`);
+      }
+      return [{ field, own: owns[index], sample, filter: filter ?? options,
+        series: caches[index][0] }];
+    });
+    const field = parts[0]?.sample ?? fields[0];
+    if (this.field && axisOf(this.field) !== axisOf(field)) this.lines = [];
+    Object.assign(this, { axes, parts, field, unknown: fields.filter(each => !each.type) });
+    return field;
+  }
+
   private async load() {
     this.stale = false;
-    const { stream, field: name } = this.subject;
-    const find = async (age?: number) =>
-      (await catalog(age)).get(stream)?.find(field => field.name === name && !isTag(field));
-    [this.aggregates] = await Promise.all([aggregates(), catalog()]);
-    const field = this.field = await find() ?? await find(SECOND) ??
-      { stream, name, type: "", unit: "" };
     const { aggregate: chosen, period } = this.raw
       ? { aggregate: "mean", period: "" } : this.options;
     try {
-      const isState = field.type === "text" ? chosen !== "count" : field.type === "bool" && !chosen;
-      if (isState) await this.request("durations", "");
-      else if (chosen) await this.request(chosen === "mean" ? "" : chosen, period);
+      const [field, known] = await Promise.all([this.plan(), aggregates()]);
+      this.aggregates = known;
+      const asStates = field.type === "text" ? chosen !== "count" : isState(field) && !chosen;
+      const aggregate = chosen || BY_KIND[field.kind ?? ""];
+      if (asStates) await this.request("durations", "");
+      else if (aggregate) await this.request(aggregate === "mean" ? "" : aggregate, period);
       else await this.requestFitting(field, period);
     } finally {
       this.element.removeAttribute("aria-busy");
@@ -163,11 +211,10 @@ export class Panel {
     }
   }
 
-  // Loads the increase of a counter, and the mean of any other field.
+  // Loads a field of unknown kind: the increase if it looks like a counter, else the mean.
   private async requestFitting(field: Field, period: string) {
-    const key = JSON.stringify(this.subject), { span } = this.window;
-    const joins = this.options.group.length > 0 || this.options.byDevice;
-    if (span > (counters.get(key) ?? 0) && !(joins && counters.has(key))) {
+    const key = JSON.stringify([this.subject, field.unit]), { span } = this.window;
+    if (span > (counters.get(key) ?? 0) && !(this.joins && counters.has(key))) {
       await this.request("", period);
       const rises = mayCount(field) && onlyRises(this.lines.map(line => line.points));
       if (rises === false) counters.delete(key);
@@ -179,7 +226,7 @@ export class Panel {
   // Loads the points, mostly with one request. Only the answer tells how many series there are. If
   // it has far more than we expected, we count them and ask again for longer buckets.
   private async request(aggregate: string, chosenPeriod: string) {
-    const { span, range } = this.window, { options } = this, all = [...this.series];
+    const { span, range } = this.window, { options, parts } = this;
     const key = JSON.stringify([this.subject, options]);
     let lines = lineCounts.get(key) ?? 1;
     const asBars = AS_BARS.includes(aggregate), asStates = aggregate === "durations";
@@ -192,18 +239,18 @@ export class Panel {
       const [start, end] = periodAround(range[0], period);
       return end - start;
     };
-    const { nodes, where } = options, byDevice = options.byDevice && !asStates;
+    const byDevice = options.byDevice && !asStates;
     const group = asStates ? [] : byDevice && !options.group.length ? [""] : options.group;
-    const selection = (stream: string) =>
-      ({ stream, fields: [this.subject.field], nodes, where, group, byDevice });
+    const selection = ({ field: { stream, name }, filter: { nodes, where } }: Part) =>
+      ({ stream, fields: [name], nodes, where, group, byDevice });
     let bucket = fitting();
-    const loadAll = async (bytesMax?: number) => (await Promise.all(all.map(([stream, series]) =>
-      series.load(selection(stream), range, bucket, { aggregate, period, bytesMax }))))
+    const loadAll = async (bytesMax?: number) => (await Promise.all(parts.map(part =>
+      part.series.load(selection(part), range, bucket, { aggregate, period, bytesMax }))))
         .every(Boolean);
     const whole = await loadAll(Math.max(2e6, 400 * lines * span / bucket));
-    const counts = whole ? all.map(([, series]) => series.sources.length)
-      : await Promise.all(all.map(([stream]) => countSeries(selection(stream), range)));
-    lines = counts.reduce((sum, each) => sum + each) || 1;
+    const counts = whole ? parts.map(part => part.series.sources.length)
+      : await Promise.all(parts.map(part => countSeries(selection(part), range)));
+    lines = counts.reduce((sum, each) => sum + each, 0) || 1;
     if (lines * span / fitting() > POINTS_MAX) {
       this.lines = [];
       throw new Error(`${number(lines)} series are too many for this chart. Filter or group them.`);
@@ -214,43 +261,50 @@ export class Panel {
       await loadAll();
     }
     this.shown = { aggregate, period, bucket };
-    this.lines = this.linesOf(period ? -Infinity : range[0] - bucket, range[1]);
+    // A period that begins at the end of the range lies outside of it.
+    this.lines = this.linesOf(period ? -Infinity : range[0] - bucket,
+      period || asBars ? range[1] - 1 : range[1], group.length > 0);
   }
 
-  private linesOf(after: number, until: number): SourceLine[] {
-    const { subject, options } = this;
-    const all = [...this.series].flatMap(([stream, series]) => series.sources.map(source => ({
-      stream, node: source.node, tags: source.tags,
-      points: series.points(subject.field, source)
-        .filter(({ time }) => time > after && time <= until),
-    }))).filter(line => line.points.length);
-    const tagKeys = [...new Set(all.flatMap(line => Object.keys(line.tags)))];
-    const keys = (all.length > 1 ? namingKeys(all.map(line => line.tags)) : tagKeys)
-      .filter(key => key !== "_db" || all.some(line => line.tags._db !== all[0].tags._db));
-    const devices = new Set(all.map(line => line.node)).size, compares = this.series.size > 1;
-    return all.map(line => {
-      const label = tagsText(line.tags, keys);
-      const device = line.node && (devices > 1 || (!compares && !label)) && nameOf(line.node);
-      const name = [device, compares && line.stream, label].filter(Boolean).join(": ") ||
-        (all.length > 1 ? "(none)" : "All series");
-      const where = [...options.where.filter(([key]) => !tagKeys.includes(key)),
-        ...tagKeys.map((key): Condition => [key, line.tags[key] ?? ""])];
-      const filter = { where, nodes: line.node ? [line.node] : options.nodes };
-      const params =
-        paramsOf([{ ...subject, stream: line.stream, others: [] }], { ...options, ...filter });
+  private linesOf(after: number, until: number, joined: boolean): SourceLine[] {
+    const axis = axisOf(this.field!);
+    const all = this.parts.flatMap(({ field, own, sample, filter: { nodes, where }, series }) => {
+      const { stream, name } = field;
+      const keys = [...new Set(series.sources.flatMap(source => Object.keys(source.tags)))];
+      return series.sources.map(({ node, tags }) => ({
+        stream, node, tags,
+        field: joined ? { ...sample, label: field.label } : describe(stream, node, tags, own(node)),
+        filter: { nodes: node ? [node] : nodes, where: [
+          ...where.filter(([key]) => !keys.includes(key)),
+          ...keys.map((key): Condition => [key, tags[key] ?? ""])] },
+        points: series.points(name, { node, tags })
+          .filter(({ time }) => time > after && time <= until),
+      }));
+    }).filter(line => line.points.length && axisOf(line.field) === axis);
+    return withNames(all).map(line => {
+      const params = paramsOf([{ stream: line.stream, field: line.field.name, others: [] }],
+        { ...this.options, ...line.filter });
       const href = `#/explore?${new URLSearchParams([...params, ...this.window.params])}`;
-      return { ...line, name, filter, href: all.length > 1 ? href : undefined };
-    }).sort((a, b) => inOrder(a.name, b.name));
+      return { ...line, href: all.length > 1 ? href : undefined };
+    });
+  }
+
+  // Returns the labels of the fields that the chart shows.
+  get title() {
+    const fields = this.lines.length || !this.field ? this.lines.map(line => line.field)
+      : [this.field];
+    const labels = [...new Set(fields.map(fieldLabel))];
+    return labels.slice(0, 2).join(", ") + (labels.length > 2 ? ", …" : "") || this.subject.field;
   }
 
   // Returns the drawing, and sentences that say what it shows.
   private drawingOf({ aggregate, period, bucket }: Shown, unit: string): [Drawing, string] {
-    const { lines } = this, { range } = this.window, { group, byDevice } = this.options;
+    const lines = this.lines.slice(0, SERIES_SHOWN.get(aggregate));
+    const { range } = this.window, { group, byDevice } = this.options;
     if (aggregate === "durations") {
-      return [timelineDrawing(lines, range, bucket, this.field!.type === "bool"),
-        "A state holds until the next reading."];
+      return [timelineDrawing(lines, range, bucket), "A state holds until the next reading."];
     }
-    const asBars = AS_BARS.includes(aggregate) && lines.length <= LINES_MAX;
+    const asBars = AS_BARS.includes(aggregate) && lines.length <= COLOURS;
     const shared = [...group.filter(Boolean), ...(byDevice ? ["device"] : [])].join(" and ");
     const about = this.aggregates.get(aggregate || "mean");
     const label = about?.title.toLowerCase() ?? aggregate;
@@ -265,36 +319,50 @@ export class Panel {
       : [Math.floor(time / bucket) * bucket, (Math.floor(time / bucket) + 1) * bucket]);
     if (asBars) return [{ ...barsDrawing(lines, range, unit, around), when }, text];
     const whole: Range = period ? [around(range[0])[0], range[1]] : range;
+    if (aggregate === "circular_mean") return [directionsDrawing(lines, whole), text];
     if (lines.length <= LINES_MAX) return [linesDrawing(lines, whole, unit), text];
     const band = bandDrawing(lines, whole, unit);
     return [band, `${text} ${band.summary}`];
   }
 
   private fetchButtons() {
-    const nodes = [...new Set([...this.series.values()].flatMap(each => each.withheld))];
+    const nodes = [...new Set(this.parts.flatMap(part => part.series.withheld))];
     if (!session.may_manage || !isGateway() || nodes.length > 3) return [];
     return nodes.flatMap(node => [" ",
       button(`Fetch raw readings${nodes.length > 1 ? ` of ${nameOf(node)}` : ""}`,
         () => askToFetch(node, this.window.range))]);
   }
 
+  private showAxis(axis: string) {
+    if (this.extras.onAxis) return this.extras.onAxis(axis);
+    this.subject.axis = axis;
+    this.loading.now();
+  }
+
   private draw() {
     clearTimeout(this.preview);
     this.preview = 0;
     if (this.life.signal.aborted || !this.shown) return;
-    const { stream, field, others } = this.subject, all = [...this.series.values()];
+    const { stream } = this.field!, all = this.parts.map(part => part.series);
     const unit = unitOf(this.field!.unit, this.shown.aggregate);
     const [drawing, meaning] = this.drawingOf(this.shown, unit);
-    const origin = others.length ? `${others.length + 1} streams` : stream;
-    update(this.chart.heading, this.extras.title ?? field, " ",
+    const streams = new Set(this.parts.map(part => part.field.stream)).size;
+    const origin = streams > 1 ? `${streams} streams` : stream;
+    const most = SERIES_SHOWN.get(this.shown.aggregate) ?? Infinity;
+    this.chart.field.name = this.title;
+    update(this.chart.heading, this.extras.title ?? this.title, " ",
       muted([symbol(unit), !this.extras.title && origin].filter(Boolean).join(" · ")));
+    update(this.axisButtons, this.axes.length > 1 && [muted("The series differ. Show"),
+      this.axes.map(axis => toggle(axis, axis === axisOf(this.field!), () => this.showAxis(axis)))]);
     this.chart.show(drawing);
     this.chart.shade(Math.min(...all.map(each => each.changesFrom)));
     update(this.note, [
-      !this.field!.type && `No stream "${stream}" with a field "${field}" is known here.`,
-      ...new Set(all.map(each => each.note)),
-      drawing.lanes && this.lines.length > LANES_MAX &&
-        `The timeline shows ${LANES_MAX} of ${number(this.lines.length)} series. ` +
+      ...this.unknown.map(each =>
+        `No stream "${each.stream}" with a field "${each.name}" is known here.`),
+      ...new Set([...all.map(each => each.note),
+        ...this.lines.map(line => disputeWarning(line.field))]),
+      this.lines.length > most &&
+        `The chart shows ${most} of ${number(this.lines.length)} series. ` +
         "Filter to see the others.",
     ].filter(Boolean).join(" "), this.fetchButtons());
     this.note.dataset.stream = stream;

@@ -1,10 +1,11 @@
 // Draws the states of switches and texts over time, with a lane for each series.
-import { Drawing, LINES_MAX, Line } from "./drawing";
+import { Field } from "./api";
+import { COLOURS, Drawing, Line } from "./drawing";
 import { duration } from "./format";
+import { stateName } from "./metadata";
 import { Point, Range } from "./series";
 import { inOrder } from "./tags";
 
-export const LANES_MAX = 16;
 interface Span { from: number; to: number; state: string }
 
 // Turns the seconds of each state in each bucket into spans of time. They are exact unless a
@@ -34,13 +35,13 @@ function spansOf(points: Point[], bucket: number, label: (state: string) => stri
   return spans;
 }
 
-// Draws the first LANES_MAX lines, whose points have `states` for buckets of this length.
-export function timelineDrawing(all: Line[], range: Range, bucket: number,
-  isSwitch: boolean): Drawing {
-  const label = (state: string) =>
-    (!isSwitch ? state || "(empty)" : state === "0" || state === "false" ? "off" : "on");
-  const lanes = all.slice(0, LANES_MAX).map(line => ({
-    ...line, spans: spansOf(line.points, bucket, label).filter(({ to }) => to > range[0]),
+// Draws lines whose points have `states` for buckets of this length.
+export function timelineDrawing(all: (Line & { field: Field })[], range: Range,
+  bucket: number): Drawing {
+  const label = (state: string, field: Field) => stateName(state, field) ?? (state || "(empty)");
+  const lanes = all.map(line => ({
+    ...line, spans: spansOf(line.points, bucket, state => label(state, line.field))
+      .filter(({ to }) => to > range[0]),
   }));
   const totals = (spans: Span[]) => {
     const sums = new Map<string, number>();
@@ -50,14 +51,18 @@ export function timelineDrawing(all: Line[], range: Range, bucket: number,
     return [...sums].sort((a, b) => b[1] - a[1]);
   };
   const states = totals(lanes.flatMap(lane => lane.spans)).map(([state]) => state);
-  const coloured = isSwitch ? ["on"] : states.slice(0, LINES_MAX).sort(inOrder);
+  // Switches are grey while they are off, if they agree on the name of that state.
+  const [off, ...further] =
+    new Set(all.map(({ field }) => field.type === "bool" && label("0", field)));
+  const grey = off && !further.length ? [off] : [];
+  const coloured = states.filter(state => state !== grey[0]).slice(0, COLOURS).sort(inOrder);
   const swatch = (state: string) =>
     (coloured.includes(state) ? `line-${coloured.indexOf(state)}` : "state-off");
   const stateAt = (spans: Span[], time?: number) => (time === undefined
     ? spans[spans.length - 1]
     : spans.find(({ from, to }) => time >= from && time < to));
   const describe = ({ name, spans }: typeof lanes[0]) => {
-    const parts = totals(spans).slice(0, LINES_MAX)
+    const parts = totals(spans).slice(0, COLOURS)
       .map(([state, length]) => `${state} for ${duration(Math.round(length))}`);
     return `${name}: ${parts.join(", ")}.`;
   };
@@ -80,9 +85,8 @@ export function timelineDrawing(all: Line[], range: Range, bucket: number,
       }
     }),
     legend: time => [
-      ...(isSwitch ? ["on", "off"] : coloured)
-        .map(name => ({ name, swatch: swatch(name), value: "" })),
-      ...(states.length > LINES_MAX ? [{ name: "others", swatch: "state-off", value: "" }] : []),
+      ...[...coloured, ...grey].map(name => ({ name, swatch: swatch(name), value: "" })),
+      ...(states.length > COLOURS ? [{ name: "others", swatch: "state-off", value: "" }] : []),
       ...lanes.map(({ name, href, spans }) =>
         ({ name, href, swatch: "state-none", value: stateAt(spans, time)?.state ?? "–" }))],
     description: states.length ? lanes.map(describe).join(" ") : "",

@@ -1,52 +1,57 @@
 // Shows one row of fleet_dashboards: a chart, latest values, or the result of a query.
-import { Value, anySql, isTag } from "../api";
-import { catalog, mayBeCorrected, optionsOf, subjectsOf } from "../chart_query";
-import { h, muted, placeholder, update } from "../dom";
-import { ago, nameOf, now } from "../fleet";
-import { HOUR, SECOND, measured, number, withLocalTimes } from "../format";
+import { Field, Value, anySql } from "../api";
+import { mayBeCorrected, optionsOf, subjectsOf } from "../chart_query";
+import { axisOf, disputeWarning, fieldByNode, fieldsOf, withNames } from "../chart_sources";
+import { button, h, muted, placeholder, update } from "../dom";
+import { ago, now } from "../fleet";
+import { HOUR, SECOND, measuredAll, number, withLocalTimes } from "../format";
+import { describe, stateName, valueText } from "../metadata";
 import { Page } from "../page";
 import { Panel } from "../panel";
-import { inOrder, meets, namingKeys, parseTags } from "../tags";
-import { Pinned } from "./pin";
+import { meets, parseTags } from "../tags";
+import { Pinned, ownWindow } from "./pin";
 import { SqlResult } from "./sql_result";
 import { TimeWindow } from "./time_window";
 
-const VALUES_SHOWN = 6;
+// Formats the numbers of each unit together, so that different ones look different.
+function textsOf(all: { value: Value; field: Field }[]) {
+  const isAmount = ({ value, field }: typeof all[0]) =>
+    typeof value === "number" && field.kind !== "direction" && !stateName(value, field);
+  const byUnit = new Map([...new Set(all.map(each => each.field.unit))].map(unit => [unit,
+    measuredAll(all.map(each => (each.field.unit === unit ? Number(each.value) : NaN)), unit)]));
+  return all.map((each, index) =>
+    (isAmount(each) ? byUnit.get(each.field.unit)![index] : valueText(each.value, each.field)));
+}
 
 function latestValues(life: Page, params: URLSearchParams, title: Node) {
-  const [{ stream, field, others }] = subjectsOf(params), { nodes, where } = optionsOf(params);
-  const list = h("ul", { class: "pinned-values" }), note = muted();
+  const [subject] = subjectsOf(params), { nodes, where } = optionsOf(params);
+  const list = h("ul", { class: "pinned-values", tabindex: 0 }), note = muted();
 
-  async function seriesOf(name: string, notes: Set<string>) {
+  async function seriesOf(field: Field, notes: Set<string>) {
     const { rows, truncated, completeness } = await anySql<[string, string, Value, number]>(
       "SELECT node, tags, value, time / 1000 FROM latest(?, '*', 'stored') WHERE field = ?" +
       (nodes.length === 1 ? " AND node = ?" : ""),
-      [name, field, ...(nodes.length === 1 ? nodes : [])],
+      [field.stream, field.name, ...(nodes.length === 1 ? nodes : [])],
       { limit: 100_000, signal: life.signal });
     if (truncated) throw new Error("The stream has too many series for a panel of values.");
     if (completeness) notes.add(withLocalTimes(completeness.note));
-    return rows.map(([node, tags, value, time]) => ({ name, node, tags: parseTags(tags), value, time }))
-      .filter(({ node, tags }) => meets(tags, where) && (!nodes.length || nodes.includes(node)));
+    const own = await fieldByNode(field, rows.map(([node]) => node));
+    return rows.map(([node, tags, value, time]) => ({ node, tags: parseTags(tags), value, time }))
+      .filter(({ node, tags }) => meets(tags, where) && (!nodes.length || nodes.includes(node)))
+      .map(each => ({ ...each, field: describe(field.stream, each.node, each.tags, own(each.node)) }));
   }
 
   const load = life.task(async () => {
-    const about = (await catalog()).get(stream)?.find(each => each.name === field && !isTag(each));
-    const notes = new Set<string>();
-    const all = (await Promise.all([stream, ...others].map(name => seriesOf(name, notes)))).flat();
-    const keys = namingKeys(all.map(each => each.tags));
-    const several = (key: "name" | "node") => all.some(each => each[key] !== all[0][key]);
-    const isSwitch = (value: Value) => about?.type === "bool" && (value === 0 || value === 1);
-    const text = (value: Value) => (isSwitch(value) ? (value ? "on" : "off")
-      : typeof value === "number" ? measured(value, about?.unit ?? "") : String(value));
-    update(list, all.map(each => ({ ...each, label: all.length === 1 ? "" : [
-      several("node") && nameOf(each.node), several("name") && each.name,
-      ...keys.map(key => each.tags[key]),
-    ].filter(Boolean).join(" · ") })).sort((a, b) => inOrder(a.label, b.label)).slice(0, VALUES_SHOWN)
-      .map(({ label, value, time }) => h("li", { class: now() - time > HOUR && "stale" },
-        label && h("span", {}, label), h("b", {}, text(value)), muted(ago(time)))));
-    update(note, !all.length && "No readings match.",
-      all.length > VALUES_SHOWN && `These are ${VALUES_SHOWN} of ${number(all.length)} series.`,
-      [...notes].map(text => ` ${text}`));
+    const notes = new Set<string>(), fields = await fieldsOf(subject);
+    const found = (await Promise.all(fields.map(field => seriesOf(field, notes)))).flat();
+    const onAxis = found.filter(each => axisOf(each.field) === subject.axis);
+    const all = withNames(onAxis.length ? onAxis : found), texts = textsOf(all);
+    for (const { field } of all) notes.add(disputeWarning(field));
+    list.style.setProperty("--across", String(Math.ceil(Math.sqrt(all.length))));
+    update(list, all.map(({ name, value, time }, index) =>
+      h("li", { class: now() - time > HOUR && "stale" }, all.length > 1 && h("span", {}, name),
+        h("b", { title: String(value) }, texts[index]), muted(ago(time)))));
+    update(note, [!all.length && "No readings match.", ...notes].filter(Boolean).join(" "));
   }, 2 * SECOND);
   life.on("readings", load.soon);
   life.on("tables", tables => mayBeCorrected(tables) && load.soon());
@@ -73,20 +78,32 @@ function queryResult(life: Page, { kind, title, query }: Pinned, link: Node) {
   return h("div", { class: "card pinned" }, h("h2", {}, link), life.errors, result.element, note);
 }
 
+// Names the range that a chart keeps. After a zoom, a button returns to that range.
+function rangeCaption(window: TimeWindow) {
+  const element = muted(window.text), kept = new URLSearchParams(window.params);
+  window.changes.addEventListener("change", () => update(element,
+    `${new URLSearchParams(window.params)}` === `${kept}` ? window.text
+      : button("Reset the zoom", () => window.read(kept))));
+  return element;
+}
+
 // Returns the panel's element, which must go into the document at once. It ends with `life`.
-export function panelOf(life: Page, pinned: Pinned, window: TimeWindow): HTMLElement {
+export function panelOf(life: Page, pinned: Pinned, shared: TimeWindow): HTMLElement {
   const { kind, title, query } = pinned;
   if (kind === "sql" || kind === "sql-chart") {
     const href = `#/sql?${new URLSearchParams({ q: query })}`;
     return queryResult(life, pinned, h("a", { href }, title || "Query"));
   }
-  const params = new URLSearchParams(query);
+  const params = new URLSearchParams(query), own = ownWindow(params), window = own ?? shared;
   for (const name of ["span", "end"]) params.delete(name);
   const link = h("a", {}, title || subjectsOf(params)[0].field || "Chart");
   const follow = () => (link.href = `#/explore?${new URLSearchParams([...params, ...window.params])}`);
   window.changes.addEventListener("change", follow, { signal: life.signal });
   follow();
   if (kind === "value") return latestValues(life, params, link);
-  if (kind === "chart") return new Panel(life, params, window, { title: link, coarse: true }).element;
+  if (kind === "chart") {
+    return new Panel(life, params, window,
+      { title: link, coarse: true, buttons: own && rangeCaption(own) }).element;
+  }
   return placeholder(title, `This version cannot show a panel of the kind \`${kind}\`.`);
 }

@@ -6,7 +6,7 @@ import { isGateway, now } from "../fleet";
 import { DAY, SECOND, count, moment } from "../format";
 import { Page } from "../page";
 import { panelOf } from "./dashboard_panels";
-import { Pinned, addressOf, allPinned, dashboardChoice, endOf, kindChoice, store } from "./pin";
+import { Pinned, addressOf, allPinned, dashboardChoice, endOf, store, viewChoice } from "./pin";
 import { TimeWindow } from "./time_window";
 import "./dashboards.css";
 
@@ -29,18 +29,18 @@ function move(panels: Pinned[], id: string, step: number) {
 }
 
 function editPanel(panel: Pinned, all: Pinned[]) {
-  const title = h("input", { value: panel.title, maxlength: 200 }), kind = kindChoice(panel.kind);
+  const title = h("input", { value: panel.title, maxlength: 200 }), view = viewChoice(panel);
   const name = dashboardChoice(namesOf(all), panel.dashboard);
   const wide = h("input", { type: "checkbox", checked: panel.wide > 0 });
   ask({
     title: "Edit the panel", action: "Save", subject: panel.id,
-    body: [field("Title", title), field("Show as", kind), name.element,
+    body: [field("Title", title), view.elements, name.element,
       h("label", { class: "row" }, wide, "Twice as wide")],
     submit: async () => {
-      const dashboard = name.input.value.trim();
+      const dashboard = name.input.value.trim(), { kind, query } = view.chosen();
       const { changed } = await sql(`UPDATE fleet_dashboards
-        SET (title, kind, wide, dashboard, position) = (?, ?, ?, ?, ?) WHERE id = ?`,
-      title.value, kind.value, Number(wide.checked), dashboard,
+        SET (title, kind, query, wide, dashboard, position) = (?, ?, ?, ?, ?, ?) WHERE id = ?`,
+      title.value, kind, query, Number(wide.checked), dashboard,
       dashboard === panel.dashboard ? panel.position : endOf(all, dashboard), panel.id);
       if (!changed && !(await allPinned()).some(each => each.id === panel.id)) {
         throw new Error("Somebody has removed this panel meanwhile.");
@@ -159,7 +159,9 @@ export function dashboards(page: Page) {
     tabs.hidden = names.length < (own.length ? 2 : 1);
     update(tabs, names.map(each =>
       h("a", { href: addressOf(each), "aria-current": each === name && "page" }, each)));
-    update(times, own.some(each => each.kind === "chart") && window.controls());
+    const follows = ({ kind, query }: Pinned) =>
+      kind === "chart" && !new URLSearchParams(query).has("span");
+    update(times, own.some(follows) && window.controls());
     update(actions, wall ? [h("time", {}, moment(now()).slice(0, -3)), button("Leave", () => setWall(false))]
       : own.length > 0 && [
         editing && button("Rename or delete", () => editDashboard(name, all)),

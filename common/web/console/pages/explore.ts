@@ -1,15 +1,15 @@
 // Explore: finds fields, and shows a panel for each. The address has the whole state of the page.
 import { isTag, sql } from "../api";
 import {
-  Aggregates, Catalog, Options, Subject, aggregates, catalog, mayBeCorrected, optionsOf, paramsOf,
-  subjectsOf,
+  Aggregates, Catalog, Options, Subject, aggregates, catalog, mayBeCorrected, membersOf, optionsOf,
+  paramsOf, subjectsOf,
 } from "../chart_query";
 import { Combobox } from "../combobox";
 import { PERIODS, mayCount } from "../counter";
 import { notify, select } from "../dialog";
-import { button, download, fill, h, heading, muted, placeholder, update } from "../dom";
+import { button, download, fill, h, heading, placeholder, update } from "../dom";
 import { isGateway, nameOf, now } from "../fleet";
-import { DAY, HOUR, SECOND, moment } from "../format";
+import { DAY, HOUR, SECOND } from "../format";
 import { Page } from "../page";
 import { Panel } from "../panel";
 import { Point } from "../series";
@@ -29,11 +29,11 @@ const without = <Item>(list: Item[], item: Item) => list.filter(each => !same(ea
 function completed(wanted: Subject[], known: Catalog) {
   const fieldsOf = (stream: string) =>
     (known.get(stream) ?? []).filter(field => !isTag(field)).map(field => field.name);
-  return wanted.flatMap(({ stream, field, others }) => {
+  return wanted.flatMap(({ stream, field, ...rest }) => {
     stream ||=
       [...known.keys()].find(name => fieldsOf(name).some(each => !field || each === field)) ?? "";
     const fields = field ? [field] : fieldsOf(stream).slice(0, CHARTS_AT_FIRST);
-    return stream ? fields.map(each => ({ stream, field: each, others })) : [];
+    return stream ? fields.map(each => ({ stream, field: each, ...rest })) : [];
   });
 }
 
@@ -44,10 +44,10 @@ function cellsOf({ mean, min, max, states }: Point, aggregate: string) {
 }
 
 function downloadCsv(panels: Panel[]) {
-  const rows = panels.flatMap(({ lines, shown, subject }) =>
-    lines.flatMap(({ name, stream, points }) => points.flatMap(point =>
+  const rows = panels.flatMap(({ lines, shown }) =>
+    lines.flatMap(({ name, stream, field, points }) => points.flatMap(point =>
       cellsOf(point, shown!.aggregate).map(cells =>
-        [new Date(point.time).toJSON(), stream, name, subject.field, point.count, ...cells]))));
+        [new Date(point.time).toJSON(), stream, name, field.name, point.count, ...cells]))));
   download(panels[0].subject.stream,
     [["time", "stream", "source", "field", "count", "aggregate", "value", "min", "max"], ...rows]);
 }
@@ -95,7 +95,7 @@ class Explorer {
     const everything = new SeriesIndex(), ofCharts = new SeriesIndex();
     const finder = new Combobox("Find a field",
       words => findFields(this.known, everything, words, (subject, tag) => this.add(subject, tag)),
-      () => Promise.all([everything.load(["*"]), catalog(0).then(known => (this.known = known))]));
+      () => Promise.all([everything.load(["*"]), catalog(1).then(known => (this.known = known))]));
     const filter = new Combobox("Filter by tag or device",
       (words, text) => findFilters(ofCharts, words, text,
         tag => this.set({ where: including(this.options.where, tag) }),
@@ -127,7 +127,7 @@ class Explorer {
   }
 
   private get streams() {
-    return [...new Set(this.subjects.flatMap(({ stream, others }) => [stream, ...others]))];
+    return [...new Set(this.subjects.flatMap(membersOf).map(member => member.stream))];
   }
 
   private tagsOf(streams: string[]) {
@@ -164,7 +164,8 @@ class Explorer {
       (nodes.length === 1 ? " AND node = ?3" : ""),
       stream, Math.round(now() + HOUR) * 1000, ...(nodes.length === 1 ? nodes : []));
     // A counter should show several days.
-    const counts = this.known.get(stream)?.some(each => each.name === field && mayCount(each));
+    const counts = this.known.get(stream)?.some(each =>
+      each.name === field && (each.kind ? each.kind === "counter" : mayCount(each)));
     if (!last || this.windowChosen) return;
     this.window.fit(Number(first) / 1000, Number(last) / 1000, counts ? 30 * DAY : DAY);
   }
@@ -205,7 +206,8 @@ class Explorer {
     const renamed = (name: string) => (name === from ? to : name);
     if (key === undefined) {
       this.subjects = this.subjects.map(each =>
-        ({ ...each, stream: renamed(each.stream), others: each.others.map(renamed) }));
+        ({ ...each, stream: renamed(each.stream),
+          others: each.others.map(other => ({ ...other, stream: renamed(other.stream) })) }));
     }
     this.options.where =
       this.options.where.map(tag => (tag[0] === key ? [key, renamed(tag[1])] : tag));
@@ -219,8 +221,9 @@ class Explorer {
   }
 
   // Returns the options for one chart. A tag that only other charts have does not apply to it.
-  private optionsFor({ stream, others }: Subject): Options {
-    const own = this.tagsOf([stream, ...others]), all = this.tagsOf(this.streams);
+  private optionsFor(subject: Subject): Options {
+    const own = this.tagsOf(membersOf(subject).map(member => member.stream));
+    const all = this.tagsOf(this.streams);
     const applies = (key: string) => own.has(key) || !all.has(key);
     const { where, group } = this.options;
     return { ...this.options, where: where.filter(([key]) => applies(key)),
@@ -236,8 +239,13 @@ class Explorer {
         this.fieldsChosen = true;
         this.changed();
       };
+      const onAxis = (axis: string) => {
+        this.subjects = this.subjects.map(each => (same(each, subject) ? { ...each, axis } : each));
+        this.changed();
+      };
       return [`${params}`, former.get(`${params}`) ??
-        chartWithActions(this.page, params, this.window, remove, renamed => this.follow(renamed))];
+        chartWithActions(this.page, params, this.window, remove, onAxis,
+          renamed => this.follow(renamed))];
     }));
     former.forEach((panel, key) => this.panels.has(key) || panel.destroy());
     if (!this.panels.size) {
@@ -253,7 +261,6 @@ class Explorer {
   private show() {
     if (this.page.signal.aborted) return;
     const { nodes, where, group, byDevice, aggregate, period } = this.options;
-    const { live, range } = this.window;
     this.tools.hidden = !this.known.size;
     this.exports.hidden = !this.subjects.length;
     update(this.aggregate, [...new Set(["", ...this.aggregates.keys(), aggregate])].map(value =>
@@ -263,8 +270,7 @@ class Explorer {
     update(this.grouping, h("option", { disabled: true, selected: true }, "Group by"),
       [...this.tagsOf(this.streams)].sort().map(key => h("option", { value: `tag.${key}` }, key)),
       h("option", { value: "device" }, "Device"), h("option", { value: "all" }, "Join all series"));
-    update(this.times, this.window.controls(),
-      !live && muted(`${moment(range[0])} to ${moment(range[1])}`));
+    update(this.times, this.window.controls());
     const chip = (text: string, change: () => Partial<Options>) =>
       button([text, h("span", { "aria-hidden": "true" }, "×")], () => this.set(change()),
         { "aria-label": `Remove ${text}` });

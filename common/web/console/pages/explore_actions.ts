@@ -1,9 +1,12 @@
 // The buttons in the caption of a chart of Explore.
 import { session } from "../api";
+import { axisOf } from "../chart_sources";
 import { button, h, icon } from "../dom";
 import { isAlone, isGateway, nameOf } from "../fleet";
+import { sensorLabel } from "../metadata";
 import { Page } from "../page";
 import { Panel } from "../panel";
+import { editField } from "../sensor_editor";
 import { Renamed, renameSensor } from "./corrections";
 import { pin } from "./pin";
 import { editRule } from "./rule_editor";
@@ -15,28 +18,42 @@ const action = (name: string, path: string, onclick: () => unknown) =>
 
 // Returns a panel with the actions that the user may take.
 export function chartWithActions(page: Page, params: URLSearchParams, window: TimeWindow,
-  onRemove: () => void, onRename: (renamed: Renamed) => void) {
+  onRemove: () => void, onAxis: (axis: string) => void, onRename: (renamed: Renamed) => void) {
   let selector: SpikeSelector | undefined;
+  const isOneSensor = (): boolean => panel.lines.length === 1 && !panel.joins;
 
   const rule = action("Make a rule", "M4 17h16l-2-3v-4a6 6 0 00-12 0v4zM10 21h4", () => {
     const { subject: { stream, field }, options: { where, nodes } } = panel;
     editRule({ stream, field, tags: where, nodes });
   });
   const pinning = action("Pin", "M8 3h8M10 3v6l-4 5h12l-4-5V3M12 14v7", () => {
-    const { subject: { field }, options: { where, nodes } } = panel;
-    const names =
-      [...where.filter(([key]) => key !== "_db").map(([, value]) => value),
+    const { lines, shown, options: { where, nodes } } = panel;
+    const label = lines.length === 1 && sensorLabel(lines[0].stream, lines[0].node, lines[0].tags);
+    const names = label ? [label]
+      : [...where.filter(([key]) => key !== "_db").map(([, value]) => value),
         ...(isAlone() ? [] : nodes.map(nameOf))];
     const query = new URLSearchParams(params);
-    // A counter must stay one, also in a range of time that does not show it.
-    if (panel.shown?.aggregate === "increase") query.set("aggregate", "increase");
-    pin({ kind: "chart", title: [field, ...names].filter(Boolean).join(", "), query: `${query}` });
+    // A guessed counter must stay one, also in a range of time that does not show it.
+    if (shown?.aggregate === "increase" && !panel.field!.kind) query.set("aggregate", "increase");
+    if (panel.axes.length > 1) query.set("axis", axisOf(panel.field!));
+    // "kWh per day" must stay that, whatever range the dashboard has.
+    if (shown?.period) {
+      for (const [name, value] of [["period", shown.period], ...window.params]) query.set(name, value);
+    }
+    const title = [panel.title, ...names].filter(Boolean).join(", ");
+    pin({ kind: "chart", title, query: `${query}` }, window);
   });
   const rename = action("Rename", "M4 20l1-5L16 4l4 4L9 19zM14 6l4 4", () => {
     const [{ stream, node, tags }] = panel.lines;
     const key = panel.options.where.map(([each]) => each).reverse()
       .find(each => each !== "_db" && tags[each]);
     renameSensor({ stream, node, tags, key }, onRename);
+  });
+  const edit = action("Edit the field", "M3 3h8l10 10-8 8L3 11zM7.5 7.5h.1", () => {
+    if (!isOneSensor()) return editField(panel.field!);
+    const [{ stream, node, tags, field }] = panel.lines;
+    editField(field, { stream, device: nameOf(node),
+      tags: Object.fromEntries(Object.entries(tags).filter(([, value]) => value)) });
   });
   const deletion = action("Delete values", "M4 7h16M9 7V4h6v3M6 7l1 13h10l1-13", () => {
     if (selector) return selector.close();
@@ -51,16 +68,17 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
     { class: "explore-remove", "aria-label": "Remove the chart", title: "Remove the chart" });
 
   function onDraw() {
-    const { lines, field, options, subject } = panel;
-    rename.hidden = lines.length !== 1 || options.group.length > 0 || options.byDevice;
+    const { lines, field, axes, subject } = panel;
+    rename.hidden = !isOneSensor();
+    edit.hidden = !isOneSensor() && (!field!.type || subject.others.length > 0 || axes.length > 1);
     deletion.hidden = !selector && (!lines.length || ["text", "bool"].includes(field!.type));
     rule.hidden = subject.others.length > 0;  // a rule watches one stream
     selector?.onDraw();
   }
 
-  rename.hidden = deletion.hidden = true;
-  const panel: Panel = new Panel(page, params, window, { onDraw, buttons: [
-    session.may_manage && [rename, deletion, rule], session.may_write && isGateway() && pinning,
-    remove] });
+  edit.hidden = rename.hidden = deletion.hidden = true;
+  const panel: Panel = new Panel(page, params, window, { onDraw, onAxis, buttons: [
+    session.may_manage && [isGateway() && edit, rename, deletion, rule],
+    session.may_write && isGateway() && pinning, remove] });
   return panel;
 }

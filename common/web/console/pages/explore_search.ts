@@ -1,36 +1,57 @@
 // Finds fields, values of tags and devices for the two text boxes of Explore.
-import { anySql, isTag } from "../api";
+import { Field, anySql, isTag } from "../api";
 import { Catalog, Subject } from "../chart_query";
+import { axisOf } from "../chart_sources";
 import { Choice, Offer } from "../combobox";
 import { byName, nameOf } from "../fleet";
 import { symbol } from "../format";
-import { Condition, inOrder, parseTags } from "../tags";
+import { describe, fieldLabel, loadMetadata, sensorLabel } from "../metadata";
+import { Condition, Tags, inOrder, parseTags } from "../tags";
 
-const MATCHES_MAX = 3000, SERIES_MAX = 20_000, COMPARED_MAX = 24;
+const MATCHES_MAX = 3000, SERIES_MAX = 20_000, COMPARED_MAX = 48;
 
-interface Tagged { stream: string; condition: Condition; fields: Set<string> }
+// The series with one value of a tag. They have a `label` if all agree on it, and `only` is the
+// series if there is just one.
+interface Tagged {
+  stream: string; condition: Condition; fields: Set<string>; label: string; only?: [string, Tags];
+}
 
 // The values of tags and the devices that some streams have.
 export class SeriesIndex {
   tags: Tagged[] = [];
   nodes: string[] = [];
+  labels = new Map<string, string>();  // of each stream whose series agree on one
   note = "";
   private key = "";
+  private loading = Promise.resolve();
+  private freshUntil = 0;
 
-  // The stream "*" stands for all.
-  async load(streams: string[]) {
-    if (this.key !== JSON.stringify(streams)) {
-      Object.assign(this, { key: JSON.stringify(streams), tags: [], nodes: [] });
-    }
+  // The stream "*" stands for all. An answer serves for ten times as long as it took.
+  load(streams: string[]) {
+    const key = JSON.stringify(streams), began = performance.now();
+    if (key !== this.key) Object.assign(this, { key, tags: [], nodes: [], freshUntil: 0 });
+    if (began < this.freshUntil) return this.loading;
+    this.freshUntil = Infinity;
+    return (this.loading = this.request(streams)
+      .finally(() => (this.freshUntil = began + 10 * (performance.now() - began))));
+  }
+
+  private async request(streams: string[]) {
+    await loadMetadata();
     const answers = await Promise.all(streams.map(stream => anySql<string[]>(
       "SELECT stream, node, tags, json_group_array(field) FROM latest(?, '*', 'stored')" +
       " GROUP BY 1, 2, 3",
       [stream], { limit: SERIES_MAX })));
     const rows = answers.flatMap(answer => answer.rows), found = new Map<string, Tagged>();
-    for (const [stream, , tags, fields] of rows) {
-      for (const condition of Object.entries(parseTags(tags))) {
-        const key = JSON.stringify([stream, condition]);
-        if (!found.has(key)) found.set(key, { stream, condition, fields: new Set() });
+    this.labels.clear();
+    for (const [stream, node, json, fields] of rows) {
+      const tags = parseTags(json), label = sensorLabel(stream, node, tags);
+      const agreed = (before = label) => (before === label ? label : "");
+      this.labels.set(stream, agreed(this.labels.get(stream)));
+      for (const condition of Object.entries(tags)) {
+        const key = JSON.stringify([stream, condition]), known = found.get(key);
+        found.set(key, { stream, condition, fields: known?.fields ?? new Set(),
+          label: agreed(known?.label), only: known ? undefined : [node, tags] });
         for (const field of JSON.parse(fields)) found.get(key)!.fields.add(field);
       }
     }
@@ -42,11 +63,14 @@ export class SeriesIndex {
   }
 }
 
+const joined = (...parts: unknown[]) => parts.filter(Boolean).join(" · ");
+const textOf = ({ label, detail }: Choice) => `${label} ${detail}`.toLowerCase();
+
 // Returns the choices in which all words occur. Whole words count most, then their beginnings.
 function matching(all: Iterable<Choice>, words: string[]) {
   const found: [Choice, number][] = [];
   for (const choice of all) {
-    const text = `${choice.label} ${choice.detail}`.toLowerCase();
+    const text = textOf(choice);
     if (!words.every(word => text.includes(word))) continue;
     const parts = text.split(/[\s,]+/).flatMap(part => [part, ...part.split(/[=/]/)]);
     found.push([choice, words.reduce((score, word) =>
@@ -56,36 +80,58 @@ function matching(all: Iterable<Choice>, words: string[]) {
   return found.sort((a, b) => b[1] - a[1]).map(([choice]) => choice);
 }
 
+// Offers one chart for the fields with the same name and axis, and one for those with the same unit.
+function comparisons(fields: Field[], show: (subject: Subject) => void): Choice[] {
+  const groups = new Map<string, Field[]>();
+  for (const field of fields) {
+    for (const name of symbol(field.unit) ? ["", field.name] : [field.name]) {
+      const key = `${name}\0${axisOf(field)}`;
+      if (!groups.get(key)?.push(field)) groups.set(key, [field]);
+    }
+  }
+  return [...groups].flatMap(([key, [first, ...rest]]) => {
+    const { stream, name: field, unit } = first, amount = rest.length + 1;
+    const byUnit = key.startsWith("\0");
+    if (amount < 2 || amount > COMPARED_MAX) return [];
+    if (byUnit && rest.every(each => each.name === field)) return [];
+    const others =
+      rest.map(each => ({ stream: each.stream, field: each.name === field ? "" : each.name }));
+    return { label: byUnit ? axisOf(first) : fieldLabel(first),
+      detail: byUnit ? `compare ${amount} fields` : joined(symbol(unit), `compare ${amount} streams`),
+      choose: () => show({ stream, field, others }) };
+  });
+}
+
 export function findFields(catalog: Catalog, index: SeriesIndex, words: string[],
   show: (subject: Subject, condition?: Condition) => void): Offer {
+  const choiceOf = (field: Field, sensor = "", condition?: Condition): Choice => ({
+    label: fieldLabel(field) + (sensor && `, ${sensor}`),
+    detail: joined(symbol(field.unit), field.stream, condition?.join("="),
+      fieldLabel(field).toLowerCase() !== field.name.toLowerCase() && field.name),
+    choose: () => show({ stream: field.stream, field: field.name, others: [] }, condition),
+  });
+  const whole = (field: Field) => choiceOf(field, index.labels.get(field.stream));
+  const wanted = words.filter(word => word !== "compare");
+  const fields = [...catalog.values()].flat().filter(field => {
+    const text = !isTag(field) && textOf(whole(field));
+    return text && wanted.every(word => text.includes(word));
+  });
   function* all(): Iterable<Choice> {
-    const having = new Map<string, string[]>();  // the streams with the same field and unit
-    for (const [stream, fields] of catalog) {
-      for (const { name: field, unit } of fields.filter(each => !isTag(each))) {
-        const key = JSON.stringify([field, unit]);
-        if (!having.has(key)) having.set(key, []);
-        having.get(key)!.push(stream);
-        yield { label: field, detail: [symbol(unit), stream].filter(Boolean).join(" · "),
-          choose: () => show({ stream, field, others: [] }) };
-      }
-    }
-    for (const [key, [stream, ...others]] of having) {
-      const [field] = JSON.parse(key);
-      if (!others.length || others.length >= COMPARED_MAX) continue;
-      yield { label: field, detail: `compare ${others.length + 1} streams`,
-        choose: () => show({ stream, field, others }) };
-    }
-    for (const { stream, condition, fields } of index.tags) {
-      const tag = condition.join("=");
-      if (!words.some(word => tag.toLowerCase().includes(word))) continue;
-      for (const field of fields) {
-        yield { label: `${field}, ${tag}`, detail: stream,
-          choose: () => show({ stream, field, others: [] }, condition) };
+    for (const field of fields) yield whole(field);
+    for (const { stream, condition, fields: names, label, only } of index.tags) {
+      const tag = `${condition.join("=")} ${label}`.toLowerCase();
+      if (!words.some(word => tag.includes(word))) continue;
+      for (const field of catalog.get(stream) ?? []) {
+        if (isTag(field) || !names.has(field.name)) continue;
+        yield choiceOf(only ? describe(stream, ...only, field) : field, label || condition[1],
+          condition);
       }
     }
   }
+  // The first comparisons follow the best match, where a long list does not hide them.
+  const single = matching(all(), words), compared = comparisons(fields, show);
   return {
-    choices: matching(all(), words),
+    choices: [single.slice(0, 1), compared.slice(0, 3), single.slice(1), compared.slice(3)].flat(),
     note: catalog.truncated ? "There are too many streams to search them all." : index.note,
   };
 }
@@ -93,10 +139,10 @@ export function findFields(catalog: Catalog, index: SeriesIndex, words: string[]
 // `typed` is the text as the user wrote it.
 export function findFilters(index: SeriesIndex, words: string[], typed: string,
   byTag: (condition: Condition) => void, byNode: (node: string) => void): Offer {
-  const tags = new Map(index.tags.map(({ condition }) => [JSON.stringify(condition), condition]));
+  const tags = new Map(index.tags.map(each => [JSON.stringify(each.condition), each]));
   const choices = matching([
-    ...[...tags.values()]
-      .map(each => ({ label: each.join("="), detail: "tag", choose: () => byTag(each) })),
+    ...[...tags.values()].map(({ condition, label }) =>
+      ({ label: condition.join("="), detail: label || "tag", choose: () => byTag(condition) })),
     ...index.nodes.map(node =>
       ({ label: nameOf(node), detail: "device", choose: () => byNode(node) })),
   ], words);

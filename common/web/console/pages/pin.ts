@@ -1,7 +1,9 @@
 // The panels of dashboards, which are the rows of the shared table fleet_dashboards.
 import { records, sql } from "../api";
+import { PERIODS } from "../counter";
 import { ask, field, notify, select } from "../dialog";
 import { h } from "../dom";
+import { PRESETS, TimeWindow } from "./time_window";
 
 // The `query` of a chart or a value has the parameters of Explore. That of the other kinds is SQL.
 export type Kind = "chart" | "value" | "sql" | "sql-chart";
@@ -28,9 +30,31 @@ export async function store(panels: Pinned[]) {
 
 export const addressOf = (name: string) => `#/dashboards?${new URLSearchParams({ name })}`;
 
-// Returns the choices of how a panel shows its query.
-export const kindChoice = (kind: Kind) => select(kind.startsWith("sql")
-  ? [["sql", "Table"], ["sql-chart", "Chart"]] : [["chart", "Chart"], ["value", "Latest value"]], kind);
+// Returns the range of time that a chart keeps, or undefined if it follows the dashboard.
+export const ownWindow = (params: URLSearchParams) =>
+  (params.has("span") ? new TimeWindow(params) : undefined);
+
+// Returns the controls for how a panel shows its query. `offered` is a further range to choose.
+export function viewChoice({ kind, query }: Pick<Pinned, "kind" | "query">, offered?: TimeWindow) {
+  const isSql = kind.startsWith("sql"), params = new URLSearchParams(isSql ? "" : query);
+  const form = select(isSql ? [["sql", "Table"], ["sql-chart", "Chart"]]
+    : [["chart", "Chart"], ["value", "Latest value"]], kind);
+  const own = ownWindow(params), keyOf = (each?: TimeWindow) => `${new URLSearchParams(each?.params)}`;
+  const presets = PRESETS.map(([, span]) => new TimeWindow(new URLSearchParams(`span=${span}`)));
+  const range = select([...new Map([undefined, ...presets, own, offered]
+    .map(each => [keyOf(each), each?.text ?? "That of the dashboard"]))], keyOf(own));
+  const period = select([["", "Fits the range"],
+    ...[...PERIODS].map(([value, name]): [string, string] => [value, `By ${name}`])],
+  params.get("period") ?? "");
+  const times = [field("Range of time", range), field("Period", period)];
+  const adapt = () => times.forEach(each => (each.hidden = form.value !== "chart"));
+  form.onchange = adapt;
+  adapt();
+  const chosen = () => ({ kind: form.value as Kind, query: isSql ? query : `${new URLSearchParams([
+    ...[...params].filter(([name]) => !["span", "end", "period"].includes(name)),
+    ...new URLSearchParams(range.value), ...(period.value ? [["period", period.value]] : [])])}` });
+  return { elements: [field("Show as", form), times], chosen };
+}
 
 // Returns a field for the name of a dashboard, which suggests those that exist.
 export function dashboardChoice(names: string[], value: string) {
@@ -44,20 +68,22 @@ export const endOf = (all: Pinned[], dashboard: string) =>
   1 + Math.max(0, ...all.filter(each => each.dashboard === dashboard).map(each => each.position));
 
 // Asks for a dashboard, and adds a panel at its end.
-export async function pin({ kind, title, query }: { kind: Kind; title: string; query: string }) {
+export async function pin({ kind, title, query }: Pick<Pinned, "kind" | "title" | "query">,
+  window?: TimeWindow) {
   // If this request fails, so does the one that stores the panel, which shows the error.
   const names = [...new Set((await allPinned().catch(() => [])).map(each => each.dashboard))];
   const last = localStorage.getItem("dashboard") ?? "";
   const name = dashboardChoice(names, names.includes(last) ? last : names[0] ?? "Home");
-  const caption = h("input", { value: title, maxlength: 200 }), form = kindChoice(kind);
+  const caption = h("input", { value: title, maxlength: 200 });
+  const view = viewChoice({ kind, query }, window);
   ask({
     title: "Pin to a dashboard", action: "Pin", subject: query,
-    body: [name.element, field("Title", caption), field("Show as", form)],
+    body: [name.element, field("Title", caption), view.elements],
     submit: async () => {
       const dashboard = name.input.value.trim();
       const id = [...crypto.getRandomValues(new Uint32Array(2))].map(each => each.toString(16)).join("");
       await store([{ id, dashboard, position: endOf(await allPinned(), dashboard),
-        kind: form.value as Kind, title: caption.value, query, wide: 0 }]);
+        ...view.chosen(), title: caption.value, wide: 0 }]);
       localStorage.setItem("dashboard", dashboard);
       notify(["Pinned to ", h("a", { href: addressOf(dashboard) }, dashboard), "."]);
     },

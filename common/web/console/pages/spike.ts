@@ -112,14 +112,14 @@ export class SpikeSelector {
 
   // Draws the box, and offers the series that have values in it.
   private show(chosen?: SourceLine) {
-    const { lines, shown, subject, chart } = this.panel;
+    const { lines, shown, subject, chart, axes } = this.panel;
     const { times: [from, to], values: [low, high] } = this.box!;
     const hit = lines.filter(({ points }) => points.some(({ time, min, max }) =>
       time + shown!.bucket > from && time < to && max >= low && min <= high));
     const own =
       (hit.length ? hit : lines).filter(line => line.name !== chosen?.name).slice(0, OFFERED_MAX);
-    // One deletion covers one stream.
-    const all = !subject.others.length && hit.length !== 1 ? [undefined] : [];
+    // One deletion covers one field, and must spare the series on other axes.
+    const all = !subject.others.length && axes.length < 2 && hit.length !== 1 ? [undefined] : [];
     this.offered = chosen ? [chosen, ...own, ...all] : [...all, ...own];
     fill(this.series,
       this.offered.map(line => h("option", {}, line?.name ?? "All series of the chart")));
@@ -130,12 +130,12 @@ export class SpikeSelector {
 
   private submit(event: Event) {
     event.preventDefault();
-    if (!this.box) return;
+    if (!this.box || !this.offered.length) return;
     const { subject, options } = this.panel, line = this.offered[this.series.selectedIndex];
     const { nodes, where } = line?.filter ?? options, [from, to] = this.box.times;
     const [low, high] = this.box.values.map(value => (isFinite(value) ? value : undefined));
-    deleteReadings({ stream: (line ?? subject).stream, field: subject.field, nodes, tags: where,
-      from, to, low, high },
+    deleteReadings({ stream: (line ?? subject).stream, field: line?.field.name ?? subject.field,
+      nodes, tags: where, from, to, low, high },
       () => this.close());
   }
 }

@@ -1,13 +1,15 @@
-import { button, h, toggle } from "../dom";
+import { button, h, muted, toggle } from "../dom";
 import { now } from "../fleet";
-import { DAY, HOUR, MINUTE, SECOND } from "../format";
+import { DAY, HOUR, MINUTE, SECOND, duration } from "../format";
 import { Range } from "../series";
+import { SPAN_MAX, isWhole, pickDates, rangeText } from "./date_picker";
 
-const PRESETS: [string, number][] = [
+export const PRESETS: [string, number][] = [
   ["1 min", MINUTE], ["10 min", 10 * MINUTE], ["Hour", HOUR], ["Day", DAY], ["Week", 7 * DAY],
   ["Month", 30 * DAY], ["Year", 365 * DAY],
 ];
 const clamp = (value: number, low: number, high: number) => Math.min(high, Math.max(low, value));
+const until = (end: number) => (end < now() ? end : undefined);
 
 // The span of time that charts show. A live window ends now, and moves with the clock.
 export class TimeWindow {
@@ -16,7 +18,7 @@ export class TimeWindow {
   readonly changes = new EventTarget();  // sends "change" to the panels that share this window
 
   // `onChange` follows each change by the user. `continued` marks further steps of one gesture.
-  constructor(params: URLSearchParams, private readonly onChange: (continued: boolean) => void) {
+  constructor(params: URLSearchParams, private readonly onChange = (_continued: boolean) => {}) {
     this.read(params);
   }
 
@@ -39,8 +41,14 @@ export class TimeWindow {
     return [["span", String(this.span)], ...(this.live ? [] : [["end", String(this.end)]])];
   }
 
+  // Returns a text such as "Last 30 days".
+  get text() {
+    if (!this.live) return rangeText(this.range);
+    return `Last ${this.span === DAY ? "24 hours" : duration(this.span).replace(/^1 /, "")}`;
+  }
+
   private set(span: number, end?: number) {
-    this.span = Math.round(clamp(span, SECOND, 30 * 365 * DAY));
+    this.span = Math.round(clamp(span, SECOND, SPAN_MAX));
     this.end = end === undefined ? end : Math.round(clamp(end, this.span, Date.UTC(2200, 0)));
     this.changes.dispatchEvent(new Event("change"));
   }
@@ -52,14 +60,28 @@ export class TimeWindow {
 
   // Chooses a window for readings that exist from `first` to `last`. It prefers `longest`.
   fit(first: number, last: number, longest = DAY) {
-    if (now() - last > DAY) return this.set(clamp(last - first, MINUTE, 7 * longest), last);
+    if (now() - last > DAY) return this.set(clamp(last - first, MINUTE, 7 * longest) + 1, last + 1);
     this.set(PRESETS.find(([, span]) => span >= Math.min(now() - first, longest))![1]);
   }
 
+  private showRange([from, to]: Range) {
+    this.show(to - from, to);
+  }
+
+  // Moves whole months or days by their number, and any other window by half of its length.
+  private move(sign: number) {
+    const { range, span } = this;
+    if (this.live || !isWhole(range, "1d")) {
+      return this.show(span, until((this.end ?? now()) + sign * span / 2));
+    }
+    const months = isWhole(range, "1mo") ? sign * Math.round(span / DAY / 30.44) : 0;
+    const days = months ? 0 : sign * Math.round(span / DAY);
+    this.showRange(range.map(time => new Date(time)).map(date =>
+      +new Date(date.getFullYear(), date.getMonth() + months, date.getDate() + days)) as Range);
+  }
+
   controls() {
-    const until = (end: number) => (end < now() ? end : undefined);
-    const move = (share: number) => () =>
-      this.show(this.span, until((this.end ?? now()) + share * this.span));
+    const pick = () => pickDates([this.range[0], this.end ?? now()], range => this.showRange(range));
     const zoom = (factor: number) => () =>
       this.show(this.span * factor, this.end && until(this.end + this.span * (factor - 1) / 2));
     const icon = (sign: string, label: string, action: () => void) =>
@@ -69,9 +91,10 @@ export class TimeWindow {
         PRESETS.map(([name, span]) =>
           toggle(name, this.live && span === this.span, () => this.show(span)))),
       h("div", { class: "joined" },
-        icon("←", "Earlier", move(-0.5)), icon("−", "Zoom out", zoom(3)),
-        icon("+", "Zoom in", zoom(1 / 3)), icon("→", "Later", move(0.5))),
+        icon("←", "Earlier", () => this.move(-1)), icon("−", "Zoom out", zoom(3)),
+        icon("+", "Zoom in", zoom(1 / 3)), icon("→", "Later", () => this.move(1))),
       toggle("Live", this.live, () => this.show(this.span, this.live ? now() : undefined)),
+      button("Dates", pick), !this.live && muted(this.text),
     ];
   }
 }
