@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/child_program.h"
+#include "common/base/config/tree.h"
 #include "common/base/files.h"
 #include "common/base/host_port.h"
 #include "common/ingest/formats/format_table.h"
@@ -64,10 +65,12 @@ RemoteServer::Handle::~Handle() {
   curl_easy_cleanup(curl);
 }
 
-RemoteServer::RemoteServer(config::Table& table, const std::string& scheme, Duration timeout)
+RemoteServer::RemoteServer(config::Table& table, const std::string& scheme, Duration timeout,
+                           const GivenSecrets& secrets)
     : username_(table.text("username")),
-      password_(secret_in(table, "password_file")),
-      token_(scheme == "http" ? secret_in(table, "token_file") : ""),
+      password_(secrets.password.empty() ? secret_in(table, "password_file") : secrets.password),
+      token_(scheme == "http" && secrets.token.empty() ? secret_in(table, "token_file")
+                                                       : secrets.token),
       ca_file_(security::find_private_file(table.path("ca_file"))),
       cert_file_(security::find_private_file(table.path("cert_file"))),
       key_file_(security::find_private_file(table.path("key_file"))),
@@ -188,6 +191,28 @@ Result<RemoteServer::Answer> RemoteServer::post(const Post& post, const std::sto
   if (received.too_large) return {Errc::too_large, "the server's answer is too long"};
   if (!status.ok()) return status.error();
   return Answer{*status, std::move(received.body), sendings > 1};
+}
+
+std::string RemoteServer::excerpt(const std::string& words) const {
+  std::string secrets;
+  const auto add = [&](std::string_view secret) {
+    if (!secret.empty()) secrets.append(std::to_string(secret.size())).append(":").append(secret);
+  };
+  add(password_);
+  add(token_);
+  for (const std::string& each : urls_) {
+    for (std::string_view rest = std::string_view(each).substr(each.find("://") + 3);
+         !rest.empty();) {
+      const std::string_view part = rest.substr(0, rest.find_first_of(":/@?&=#"));
+      add(part);
+      rest.remove_prefix(std::min(part.size() + 1, rest.size()));
+    }
+  }
+  std::string line =
+      config::without_secrets(std::string_view(words).substr(0, 64 << 10), secrets).substr(0, 300);
+  std::ranges::replace_if(
+      line, [](unsigned char c) { return c < ' '; }, ' ');
+  return query::printable(line.substr(0, line.find_last_not_of(' ') + 1));
 }
 
 Error refusal_of(const std::string& system, const RemoteServer::Answer& answer) {

@@ -14,6 +14,11 @@ namespace dunlin::gateway {
 // Reads the first line of the file that `key` names. Returns "" if the key is absent.
 std::string secret_in(config::Table& table, const char* key);
 
+// Secrets that come from a person, in place of password_file and token_file.
+struct GivenSecrets {
+  std::string password = {}, token = {};
+};
+
 // A server that the gateway reaches with libcurl, and how to sign in there. It may have several
 // URLs, such as the nodes of a cluster. One thread at a time may use it; a copy has a connection of
 // its own. Errors name the server's host and port, unless the URL comes from url_file. They never
@@ -23,7 +28,8 @@ class RemoteServer {
   // Reads the keys url or url_file, username, password_file, token_file, ca_file, cert_file,
   // key_file and plain. `scheme` is "http" or "smtp"; a URL may also have that scheme with an "s".
   // Connects to nothing.
-  RemoteServer(config::Table& table, const std::string& scheme, Duration timeout);
+  RemoteServer(config::Table& table, const std::string& scheme, Duration timeout,
+               const GivenSecrets& secrets = {});
 
   struct Post {
     std::string path = {};  // appended to the URL
@@ -42,6 +48,9 @@ class RemoteServer {
   // Runs one request, whose other options `prepare` sets on libcurl's handle. Returns the server's
   // last status code, or the errors of post().
   Result<long> request(const std::stop_token& stop, const std::function<void(void*)>& prepare);
+
+  // Returns the beginning of the server's words as one line, with *** where they repeat a secret.
+  std::string excerpt(const std::string& words) const;
 
   // Makes later requests use the next URL. A request that gets no answer does this by itself.
   void use_next_url() { current_ = (current_ + 1) % urls(); }

@@ -278,7 +278,7 @@ void add_rule_commands(CLI::App& app, Command& chosen) {
           "condition", given->condition,
           "Such as \"freezer.temperature > -15 for 10m\" or \"freezer{unit=left} missing for 10m\"")
       ->required();
-  add.app->add_option("--notify", given->channels, "Notify these [[channel]]s of the gateways")
+  add.app->add_option("--notify", given->channels, "Notify these channels of the gateways")
       ->delimiter(',')
       ->allow_extra_args(false);
   add.app->add_option("--switch", given->output,

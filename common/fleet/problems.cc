@@ -39,10 +39,12 @@ Problem signer_problem() {
           "those of its tables."};
 }
 
-std::optional<Problem> firing_problem(const std::string& rule, const rules::SeriesStates& series) {
+std::optional<Problem> firing_problem(const std::string& rule, const rules::SeriesStates& series,
+                                      const FindWords& find_words) {
   const rules::AlertState* first = nullptr;
   std::size_t count = 0;
   std::string names;
+  SeriesWords words;
   UtcMicros since = 0;
   for (const auto& [key, state] : series) {
     if (state.state != rules::State::firing) continue;
@@ -51,18 +53,18 @@ std::optional<Problem> firing_problem(const std::string& rule, const rules::Seri
     if (began != 0 && (since == 0 || began < since)) since = began;
     if (++count > kShownSeriesMax) continue;
     names += count == 1 ? " for " : ", ";
-    names += key.empty()
-                 ? "the readings without tags"
-                 : foreign_text(tags_text(rules::tags_of_series(key)), kShownDetailBytesMax);
+    words = find_words ? find_words(key, state.value)
+                       : SeriesWords{tags_text(rules::tags_of_series(key)), state.value};
+    names += words.name.empty() ? "the readings without tags"
+                                : foreign_text(words.name, kShownDetailBytesMax);
   }
   if (first == nullptr) return std::nullopt;
   if (count > kShownSeriesMax)
     names += " and " + std::to_string(count - kShownSeriesMax) + " more series";
-  if (count == 1 && series.begin()->first.empty() && first == &series.begin()->second)
-    names.clear();
+  if (count == 1 && words.name.empty()) names.clear();
   std::string cause = "The rule " + rule + " fires" + names + ": " + first->condition + ".";
   if (count == 1 && !first->value.empty())
-    cause += " The value was " + foreign_text(first->value) + ".";
+    cause += " The value was " + foreign_text(words.value, kShownDetailBytesMax) + ".";
   return Problem{Problem::Severity::critical, "rule_firing", std::move(cause),
                  "Look at what the device measures. `dunlin rule list` shows all rules.", since};
 }

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <functional>
+
 #include "common/base/problem.h"
 #include "common/fleet/rollout.h"
 #include "common/rules/alert_state.h"
@@ -12,8 +14,15 @@ namespace dunlin::fleet {
 std::optional<Problem> settings_problem(const std::string& state, const std::string& detail);
 // Returns the problem of a device whose desired state has a revoked signer.
 Problem signer_problem();
-// Returns a problem if the rule fires for any series of a device. It names the first few.
-std::optional<Problem> firing_problem(const std::string& rule, const rules::SeriesStates& series);
+// What people call a series and its value. The name is "" if the series has none.
+struct SeriesWords {
+  std::string name, value;
+};
+using FindWords = std::function<SeriesWords(const std::string& series, const std::string& value)>;
+// Returns a problem if the rule fires for any series of a device. It names the first few, without
+// `find_words` by their tags.
+std::optional<Problem> firing_problem(const std::string& rule, const rules::SeriesStates& series,
+                                      const FindWords& find_words = {});
 // Returns a warning if the rollout has stopped after failures, or a notice if it has stopped
 // without any or is paused.
 std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const RolloutStep& step);

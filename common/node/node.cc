@@ -414,6 +414,14 @@ bool Node::keeps_other_cells() {
   return ask([&](const Moment&) { return replica_.keeps_other_cells(); }).value_or(true);
 }
 
+void Node::announce(const std::string& prefix, const std::string& capability) {
+  (void)ask([&](const Moment& now) {
+    replica_.announce(now, prefix, capability);
+    carry_out(now);
+    return true;
+  });
+}
+
 // Returns one page of the status report: up to `nodes` nodes, starting after `after`.
 NodeReport Node::report_after(const Moment& now, const NodeId* after, std::size_t nodes) {
   NodeReport part{.now = now,

@@ -102,6 +102,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   NodeReport brief_report() override;
   bool revoked(const NodeId& who) override;
   bool keeps_other_cells() override;
+  void announce(const std::string& prefix, const std::string& capability) override;
   BrokerState broker() const override { return link_.state(); }
   DiskState disk_state() const override { return disk_->state(); }
   Disk& disk() { return *disk_; }

@@ -70,6 +70,8 @@ class NodeView {
   virtual DiskState disk_state() const = 0;
   // Returns the list whose problems appear in the node's status.
   virtual ProblemList& problems() = 0;
+  // See Replica::announce(). A capability has at most 128 bytes. Blocks on the event loop.
+  virtual void announce(const std::string& prefix, const std::string& capability) = 0;
 
   // Sets a callback that runs when entries from other nodes become durable on this node. `latency`
   // is the time since their author appended them. Runs on the event loop thread.

@@ -151,7 +151,7 @@ paths:
     get:
       operationId: listFields
       tags: [readings]
-      summary: Lists the tags and fields of all streams, with their types and units.
+      summary: Lists the tags and fields of all streams, with their types, units, kinds and labels.
       parameters: [{$ref: "#/components/parameters/node"}]
       responses: &rows
         "200": {$ref: "#/components/responses/Rows"}
@@ -422,6 +422,56 @@ paths:
       tags: [influxdb]
       summary: Refuses Flux, and says what to use instead.
       responses: {"400": {$ref: "#/components/responses/InfluxError"}}
+  /ready:
+    get:
+      operationId: getInfluxReady
+      tags: [influxdb]
+      summary: Says in `status` that the node has started.
+      responses: {"200": {$ref: "#/components/responses/Object"}}
+  /api/v2/orgs:
+    get:
+      operationId: listOrganisations
+      tags: [influxdb]
+      summary: Lists one organisation with the given name.
+      parameters: [{name: org, in: query, schema: {type: string}}]
+      responses: {"200": {$ref: "#/components/responses/Object"}}
+  /api/v2/buckets:
+    get:
+      operationId: listBuckets
+      tags: [influxdb]
+      summary: Lists the databases as buckets. Every `name` exists.
+      parameters:
+        - {name: name, in: query, schema: {type: string}}
+        - {name: id, in: query, schema: {type: string}}
+        - {name: offset, in: query, schema: {type: integer}}
+        - {name: limit, in: query, schema: {type: integer}}
+      responses: {"200": {$ref: "#/components/responses/Object"}}
+    post:
+      operationId: addBucket
+      tags: [influxdb]
+      summary: Adds a name to the list. Refuses another retention than the present one.
+      requestBody: &bucket
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties: {name: {type: string}, retentionRules: {type: array, items: {type: object}}}
+            example: {name: home}
+      responses: {"201": {$ref: "#/components/responses/Object"}}
+  /api/v2/buckets/{id}:
+    parameters: [{name: id, in: path, required: true, schema: {type: string}}]
+    get:
+      operationId: getBucket
+      tags: [influxdb]
+      summary: Shows a bucket with its retention.
+      responses: {"200": {$ref: "#/components/responses/Object"}}
+    patch:
+      operationId: confirmBucket
+      tags: [influxdb]
+      summary: Refuses another name or retention than the present one.
+      requestBody: *bucket
+      responses: {"200": {$ref: "#/components/responses/Object"}}
   /ping:
     get:
       operationId: ping
@@ -650,6 +700,30 @@ paths:
                 labels: {type: object, additionalProperties: {type: boolean}}
                 force: {type: boolean, description: Skips the check of the resulting settings.}
       responses: *object
+  /v1/metadata:
+    get: {operationId: listMetadata, tags: [readings], summary: Lists the metadata that people have set., responses: *rows}
+    post:
+      operationId: changeMetadata
+      tags: [management]
+      summary: Changes the metadata of a field or a sensor. Null clears a member.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [stream]
+              properties:
+                stream: {type: string}
+                device: {type: string}
+                tags: {type: object, additionalProperties: {type: string}}
+                field: {type: string}
+                label: {type: string, nullable: true}
+                unit: {type: string, nullable: true}
+                kind: {type: string, nullable: true, enum: [measurement, counter, direction, state, null]}
+                states: {type: object, nullable: true, additionalProperties: {type: string}}
+                position: {type: integer, nullable: true, minimum: 0, maximum: 10000}
+      responses: *object
   /v1/rules:
     get: {operationId: listRules, tags: [management, gateway], summary: Lists the rules and their states., responses: *rows}
   /v1/rules/{name}:
@@ -686,8 +760,47 @@ paths:
     get:
       operationId: listChannels
       tags: [management, gateway]
-      summary: Lists the names of the channels of all gateways.
+      summary: Lists the channels of all gateways.
       responses: *rows
+  /v1/channels/{name}:
+    parameters: [{name: name, in: path, required: true, schema: {type: string}, example: phone}]
+    get: {operationId: getChannel, tags: [management, gateway], summary: Gives an administrator the settings without secrets., responses: *object}
+    put:
+      operationId: putChannel
+      tags: [management, gateway]
+      summary: Adds or replaces a channel of this gateway. Absent secrets stay, unless the address changes.
+      requestBody: &channel
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                type: {type: string, enum: [webhook, mail, mqtt, ntfy, slack, discord, alertmanager]}
+                url: {type: string}
+                plain: {type: boolean}
+                username: {type: string}
+                password: {type: string}
+                token: {type: string}
+                from: {type: string}
+                to: &oneOrMore {oneOf: [{type: string}, {type: array, items: {type: string}}]}
+                topic: {type: string}
+                protocol: {type: integer}
+                timeout: {type: string}
+                group_wait: {type: string}
+                repeat: {type: string}
+                resend: {type: string}
+                time_zone: *oneOrMore
+                console_url: {type: string}
+            example: {type: ntfy, url: "http://127.0.0.1:1/freezers", time_zone: "+01:00"}
+      responses: *object
+    post:
+      operationId: testChannel
+      tags: [management, gateway]
+      summary: Tests these settings, or else the existing channel. Answers with `delivered` and `error`.
+      requestBody: *channel
+      responses: *object
+    delete: {operationId: deleteChannel, tags: [management, gateway], summary: Removes a channel., responses: *object}
   /v1/episodes:
     get:
       operationId: listEpisodes
@@ -971,7 +1084,13 @@ paths:
             schema:
               type: object
               required: [name]
-              properties: {name: {type: string}, read: {type: boolean}, write: {type: boolean}, confirm: {type: boolean}}
+              properties:
+                name: {type: string}
+                read: {type: boolean}
+                write: {type: boolean}
+                confirm: {type: boolean}
+                from: {type: array, items: {type: string}, description: The addresses of a sensor. `token` is then empty.}
+                password: {type: string, description: The password that a sensor already sends. `token` is then empty.}
             example: {name: grafana, read: true}
       responses: *object
   /v1/tokens/{name}:

@@ -1,6 +1,5 @@
-// The answers to GET /v1/alerts and GET /v1/channels (docs/internals/rules.md, "HTTP and log").
+// The answer to GET /v1/alerts (docs/internals/rules.md, "HTTP and log").
 #include <algorithm>
-#include <nlohmann/json.hpp>
 
 #include "gateway/rules/alerts.h"
 
@@ -9,17 +8,6 @@ namespace dunlin::gateway {
 namespace {
 
 constexpr std::size_t kFiringRowsMax = 10'000, kEndedAlertRowsMax = 1000;
-
-// Returns the subjects of a condition as JSON, with the stream of the series in place of "*".
-std::string subjects_json(const rules::Condition& condition, const std::string& series) {
-  std::vector<std::string> subjects = condition.subjects;
-  if (condition.any_stream) {
-    const Tags tags = rules::tags_of_series(series);
-    for (std::string& subject : subjects)
-      subject = std::string(tag_value(tags, rules::kStreamTag)) + subject.substr(1);
-  }
-  return nlohmann::json(subjects).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
-}
 
 SqlValue time_or_null(UtcMicros time) {
   return time == 0 ? SqlValue() : SqlValue(time);
@@ -95,20 +83,6 @@ Result<SqlResult> Alerts::list_series(const http::Request& request) {
   }
   for (const Found& each : found)
     out.rows.push_back(row_of({*each.rule, *each.node, *each.instance, *each.series}, *each.state));
-  return out;
-}
-
-SqlResult Alerts::list_channels(const node::NodeReport& report) {
-  const std::lock_guard lock(work_mutex_);
-  std::set<std::string> names;
-  for (const auto& [name, notifier] : notifiers_) names.insert(name);
-  for (const replication::NodeStatus& node : report.nodes) {
-    if (node.role != Role::gateway || node.revoked || node.speaks == nullptr) continue;
-    for (const std::string& capability : node.speaks->capabilities)
-      names.merge(announced_channels(capability));
-  }
-  SqlResult out{{"channel"}, {}};
-  for (const std::string& name : names) out.rows.push_back({name});
   return out;
 }
 

@@ -27,6 +27,7 @@ constexpr Duration kHearSeriesWithin = std::chrono::hours(1);
 constexpr std::size_t kEndedRowsMax = 1000, kPrunedAtOnceMax = 200;
 // Bounds the rows of that table for one channel, rule and device.
 constexpr std::size_t kAlertRowsBytesMax = 8 << 20, kAlertRowBytes = 128;
+constexpr Duration kWordingEvery = std::chrono::minutes(1);
 constexpr Duration kPruneEvery = std::chrono::minutes(1);
 
 bool has_channel(const NodeStatus& node, const std::string& channel) {
@@ -83,15 +84,34 @@ Alerts::Alerts(Database& database, node::NodeView& node, SharedTables& tables,
       tables_(tables),
       options_(config.database),
       self_(database.node_id()),
-      manager_(database, node, controller, config.database) {
+      manager_(database, node, controller, config.database),
+      wording_(database.path(), !node.broker().configured) {
   connected_at_ = steady_now();
+  set_channels(channels);
+  thread_ = std::jthread(std::bind_front(&Alerts::run, this));
+}
+
+void Alerts::set_channels(const Channels& channels) {
+  const std::lock_guard work(work_mutex_);
+  for (auto each = notifiers_.begin(); each != notifiers_.end();) {
+    const auto next = channels.find(each->first);
+    if (next != channels.end() && next->second.channel == each->second.channel().channel) {
+      ++each;
+      continue;
+    }
+    each->second.stop();
+    (void)record(steady_now());  // the next pass tries again, and reports an error
+    each = notifiers_.erase(each);
+  }
   const auto wake = [this] {
     const std::lock_guard lock(mutex_);
     delivered_ = true;
     wake_.notify_all();
   };
   for (const auto& [name, channel] : channels) notifiers_.try_emplace(name, name, channel, wake);
-  thread_ = std::jthread(std::bind_front(&Alerts::run, this));
+  const std::lock_guard lock(mutex_);
+  changed_.insert("");
+  wake_.notify_all();
 }
 
 void Alerts::on_event(const Event& event) {
@@ -156,6 +176,8 @@ Result<void> Alerts::pass(const std::set<std::string>& changed) {
   const Result<void> recorded = record(steady_now());
   DUNLIN_TRY(manager_.update(rules_changed));
   manager_.save(false);
+  metadata_changed_ = metadata_changed_ || has("fleet_metadata") || has("fleet_corrections");
+  reread_wording();
   const node::NodeReport& report = manager_.nodes();
   const Instant now = report.now.mono;
   horizon_ = horizon_of(report);
@@ -180,6 +202,46 @@ Result<void> Alerts::pass(const std::set<std::string>& changed) {
   if (!recorded.ok() || notifiers_.empty() || now < prune_at_) return recorded;
   prune_at_ = now + kPruneEvery;
   return prune();
+}
+
+void Alerts::reread_wording() {
+  if (metadata_changed_) {
+    last_wording_ = wording_.read_metadata();
+    metadata_changed_ = !last_wording_.ok();
+  }
+  const auto for_episodes = [this](const auto& visit) {
+    for (const auto& [name, rule] : manager_.rules()) {
+      for (const auto& [node, each] : rule.instances) {
+        for (const auto& [series, state] : each.series) {
+          if (state.episode.id != 0) visit(Watched{rule, node, each, series}, state);
+        }
+      }
+    }
+  };
+  std::uint64_t episodes = 0;
+  bool fires = false;
+  for_episodes([&](const Watched&, const rules::AlertState& state) {
+    episodes += static_cast<std::uint64_t>(state.episode.id);
+    fires = fires || state.state == rules::State::firing;
+  });
+  const Instant began = steady_now();
+  const bool is_old = (fires || !last_wording_.ok()) && began >= worded_at_ + kWordingEvery;
+  if (began < worded_at_ || (episodes == worded_episodes_ && !is_old)) return;
+  std::set<Wording::NodeSubject> wanted;
+  for_episodes([&](const Watched& watched, const rules::AlertState&) {
+    for (const std::string& subject : subjects_of(*watched.rule.condition, watched.series))
+      wanted.emplace(watched.node.to_string(), subject);
+  });
+  const Result<void> read = wording_.read_fields(wanted);
+  if (!read.ok() && read.error().reason == query::kCorrectionsPending) {
+    worded_at_ = steady_now() + 3 * query::CorrectionWatch::kUsualWait;  // tables are on their way
+    return;
+  }
+  if (!metadata_changed_) last_wording_ = read;
+  worded_episodes_ = episodes;
+  // The catalog of a large fleet is slow to read, so it gets a twentieth of the time.
+  const Duration took = steady_now() - began;
+  worded_at_ = began + (took < kPassEvery / 5 ? Duration() : 20 * took);
 }
 
 Result<void> Alerts::reread_notified(Instant now) {
@@ -319,12 +381,25 @@ bool Alerts::is_forgotten(const Watched& watched, const rules::Alert& notified) 
 
 Notifier::Notifications Alerts::notifications_for(const std::string& channel) const {
   Notifier::Notifications notifications;
+  const Notifier& notifier = notifiers_.at(channel);
+  std::map<std::string, rules::Condition> conditions;  // an alert may be older than its rule
   const auto add = [&](const fleet::AlertKey& key, const std::string& device,
                        const rules::Alert& alert, const rules::Alert* notified) {
-    const Subject subject{options_.fleet, key.rule, key.node, device, key.series};
-    notifications[key] = {alert, message_of(subject, alert, notified)};
+    const auto [parsed, is_new] = conditions.try_emplace(alert.condition);
+    if (is_new) {
+      const Result<rules::Condition> condition = rules::Condition::parse(alert.condition);
+      if (condition.ok()) parsed->second = *condition;
+    }
+    const Wording::Series named{parsed->second, key.node, device, key.series};
+    const Subject subject{options_.fleet,
+                          key.rule,
+                          key.node,
+                          device,
+                          key.series,
+                          wording_.sensor(named),
+                          wording_.reading(named, alert.value)};
+    notifications[key] = {alert, message_of(subject, alert, notified, notifier.channel().audience)};
   };
-  const Notifier& notifier = notifiers_.at(channel);
   const auto notifies = [&](const ManagedRule& rule) {
     return rule.condition.ok() && std::ranges::count(rule.channels, channel) > 0;
   };
@@ -395,7 +470,7 @@ std::vector<std::string> Alerts::problems_of(const ManagedRule& rule) const {
     for (const auto& [series, state] : each.series) {
       matches = matches || state.state != rules::State::waiting;
       if (state.state == rules::State::withdrawn && rule.condition->has_limits())
-        without_limit.push_back(sensor_name(each.device, series));
+        without_limit.push_back(wording_.sensor(Watched{rule, node, each, series}.named()));
     }
   }
   if (!matches)
@@ -410,9 +485,8 @@ std::vector<std::string> Alerts::problems_of(const ManagedRule& rule) const {
       problems.push_back(notifiers_.at(channel).problem(rule.name()));
     } else if (std::ranges::none_of(manager_.nodes().nodes, has_it)) {
       const bool alone = !manager_.nodes().broker.configured;
-      problems.push_back((alone ? "the configuration has no [[channel]] called "
-                                : "no gateway has a [[channel]] called ") +
-                         channel);
+      problems.push_back(
+          (alone ? "there is no channel called " : "no gateway has a channel called ") + channel);
     }
   }
   std::map<std::string, std::vector<std::string>> devices;  // by problem
@@ -433,10 +507,19 @@ void Alerts::show_problems(const Result<void>& last_pass) {
     shown.push_back({warning, "rule_problem",
                      "Dunlin cannot run the rules: " + last_pass.error().context,
                      "Check the disk of this machine."});
+  if (!last_wording_.ok())
+    shown.push_back({warning, "rule_problem",
+                     "Alerts may lack labels and units: " + last_wording_.error().context,
+                     "Check the disk of this machine."});
   if (const auto unsaved = rules::saving_problem(manager_.last_save())) shown.push_back(*unsaved);
   for (const auto& [name, rule] : manager_.rules()) {
     for (const auto& [node, each] : rule.instances) {
-      std::optional<Problem> firing = fleet::firing_problem(name, each.series);
+      const auto words = [this, &managed = rule, &id = node, &instance = each](
+                             const std::string& series, const std::string& value) {
+        const Wording::Series named = Watched{managed, id, instance, series}.named();
+        return fleet::SeriesWords{wording_.label(named), wording_.reading(named, value)};
+      };
+      std::optional<Problem> firing = fleet::firing_problem(name, each.series, words);
       if (!firing) continue;
       firing->node = node;
       shown.push_back(*std::move(firing));
@@ -466,7 +549,7 @@ SqlValues Alerts::row_of(const ManagedRule& rule) const {
       const Watched one{rule, node, each, series};
       const rules::Silence* const acknowledgement = acknowledgement_of(one, alert_state.episode);
       acknowledgements.insert(acknowledgement);
-      firing.push_back(query::printable(sensor_name(each.device, series)) +
+      firing.push_back(query::printable(wording_.sensor(one.named())) +
                        (acknowledgement != nullptr        ? " [acknowledged]"
                         : silence_of(one, now) != nullptr ? " [silenced]"
                                                           : ""));
@@ -494,6 +577,7 @@ Result<SqlResult> Alerts::list() {
   manager_.note_changed_table("");
   DUNLIN_TRY(manager_.update(true));
   manager_.save(false);
+  reread_wording();
   DUNLIN_ASSIGN(silences_, fleet::read_silences(options_.data_dir));
   SqlResult out{{"rule", "condition", "scope", "notify", "switch", "state", "devices", "firing",
                  "problems", "silences"},

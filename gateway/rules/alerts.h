@@ -4,6 +4,7 @@
 #include "gateway/feature.h"
 #include "gateway/rules/notifier.h"
 #include "gateway/rules/rule_manager.h"
+#include "gateway/rules/wording.h"
 
 namespace dunlin::gateway {
 
@@ -23,18 +24,22 @@ class Alerts {
   // Returns one row for each series that fires, or with `state=ended` for each series whose last
   // episode has ended. The newest come first. Any thread may call it.
   Result<SqlResult> list_series(const http::Request& request);
-  // Returns the names of the channels of this gateway, and of the gateways in `report`.
-  SqlResult list_channels(const node::NodeReport& report);
+  // Replaces the channels. A changed one takes over the messages that wait. Any thread may call it.
+  void set_channels(const Channels& channels);
   // Calls `read` with the state of each rule, while the evaluation waits. Any thread may call it.
   void read_rules(const std::function<void(const ManagedRule&)>& read) {
     const std::lock_guard lock(work_mutex_);
     for (const auto& [name, rule] : manager_.rules()) read(rule);
   }
+  // Only the callback of read_rules() may use the result.
+  const Wording& wording() const { return wording_; }
 
  private:
   void run(const std::stop_token& stop);
   // `changed` has the names of the tables that have changed; "" stands for all.
   Result<void> pass(const std::set<std::string>& changed);
+  // Brings `wording_` up to date. Its errors stop no alert, and show in the status.
+  void reread_wording();
   Result<void> reread_notified(Instant now);
   // Writes the deliveries of this gateway into the table.
   Result<void> record(Instant now);
@@ -50,6 +55,10 @@ class Alerts {
     const NodeId& node;
     const AlertInstance& instance;
     const std::string& series;
+
+    Wording::Series named() const {
+      return {*rule.condition, node.to_string(), instance.device, series};
+    }
   };
   // Returns the message that a channel has to get about a series. `notified` may be null.
   std::optional<rules::Alert> due_alert(const Watched& watched, const rules::AlertState& state,
@@ -77,6 +86,11 @@ class Alerts {
 
   std::mutex work_mutex_;  // guards the members up to `mutex_`
   RuleManager manager_;
+  Wording wording_;
+  bool metadata_changed_ = true;
+  std::uint64_t worded_episodes_ = 0;  // a checksum of the episodes whose fields were last read
+  Instant worded_at_{};                // the earliest time to read the fields again
+  Result<void> last_wording_;
   std::map<std::string, Notifier> notifiers_;  // by channel
   fleet::NotifiedAlerts notified_;             // the last delivered alerts, including `unrecorded_`
   fleet::NotifiedAlerts unrecorded_;           // delivered alerts that are not in the table yet

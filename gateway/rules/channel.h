@@ -2,22 +2,34 @@
 
 #include <map>
 #include <memory>
+#include <mutex>
 #include <set>
 #include <stop_token>
 #include <string>
 
 #include "common/base/config/table.h"
+#include "gateway/remote_server.h"
 #include "gateway/rules/message.h"
 
 namespace dunlin::gateway {
 
-// Delivers messages to one destination. Only one thread at a time uses a channel.
+// Delivers messages to one destination. Thread-safe; deliveries take turns.
 class Channel {
  public:
   virtual ~Channel() = default;
   // Returns once the destination has accepted the message, or after the channel's timeout. An error
-  // contains neither the URL nor a password.
+  // contains neither the URL nor a password. `reply` gets the words with which the destination has
+  // refused. Show them only to administrators, and never log them.
+  Result<void> send(const Message& message, const std::stop_token& stop,
+                    std::string* reply = nullptr);
+
+ protected:
+  std::string reply_;  // deliver() may set it
+
+ private:
   virtual Result<void> deliver(const Message& message, const std::stop_token& stop) = 0;
+
+  std::mutex turn_;
 };
 
 struct ConfiguredChannel {
@@ -26,22 +38,31 @@ struct ConfiguredChannel {
   // These are the keys of the same names. 0 turns each of them off.
   Duration group_wait{}, repeat{}, resend{};
   MessageFormat format = {};
+  Audience audience = {};
+  std::string type = {};
 };
 using Channels = std::map<std::string, ConfiguredChannel>;  // by name
 
 // Reads the [[channel]] sections, and records errors in the config::Document of `root`. Connects
 // to nothing.
 Channels read_channels(config::Table& root);
+// Reads all keys of one channel but its name.
+ConfiguredChannel read_channel(config::Table& table, const GivenSecrets& secrets = {});
 
 // A gateway announces the names of its channels as one capability, such as "channels/,mail,ops,".
+inline constexpr char kChannelsCapability[] = "channels/";
+inline constexpr std::size_t kCapabilityBytesMax = 128;
 std::string capability_of(const Channels& channels);
 bool announces(const std::string& capability, const std::string& channel);
 // Returns the names in such a capability, or none for any other capability.
 std::set<std::string> announced_channels(const std::string& capability);
 
 // Each of these functions reads the keys of one type of channel.
-std::shared_ptr<Channel> make_webhook_channel(config::Table& table, Duration timeout);
-std::shared_ptr<Channel> make_mail_channel(config::Table& table, Duration timeout);
-std::shared_ptr<Channel> make_mqtt_channel(config::Table& table, Duration timeout);
+std::shared_ptr<Channel> make_webhook_channel(config::Table& table, Duration timeout,
+                                              const GivenSecrets& secrets);
+std::shared_ptr<Channel> make_mail_channel(config::Table& table, Duration timeout,
+                                           const GivenSecrets& secrets);
+std::shared_ptr<Channel> make_mqtt_channel(config::Table& table, Duration timeout,
+                                           const GivenSecrets& secrets);
 
 }  // namespace dunlin::gateway

@@ -1,10 +1,12 @@
 // The channels that use libcurl: webhooks and mail.
 #include <algorithm>
+#include <cstdio>
 #include <ctime>
 
 #include "gateway/curl_list.h"
 #include "gateway/remote_server.h"
 #include "gateway/rules/channel.h"
+#include "gateway/rules/wording.h"
 
 namespace dunlin::gateway {
 
@@ -12,12 +14,14 @@ namespace {
 
 class WebhookChannel final : public Channel {
  public:
-  WebhookChannel(config::Table& table, Duration timeout) : destination_(table, "http", timeout) {}
+  WebhookChannel(config::Table& table, Duration timeout, const GivenSecrets& secrets)
+      : destination_(table, "http", timeout, secrets) {}
 
   Result<void> deliver(const Message& message, const std::stop_token& stop) override {
     const RemoteServer::Post post{.headers = message.headers, .body = message.body};
     DUNLIN_ASSIGN(const RemoteServer::Answer answer, destination_.post(post, stop));
     if (answer.status / 100 == 2) return {};
+    reply_ = destination_.excerpt(answer.body);
     return {Errc::io, "the server answered " + std::to_string(answer.status)};
   }
 
@@ -30,10 +34,29 @@ bool is_mail_address(const std::string& text) {
   return text.find('@', 1) < text.size() - 1 && std::ranges::none_of(text, unfit);
 }
 
+// Returns a plain text as it is, and any other as encoded words of RFC 2047.
+std::string mail_header_text(const std::string& text) {
+  const auto is_plain = [](unsigned char c) { return c >= ' ' && c <= '~'; };
+  if (std::ranges::all_of(text, is_plain) && text.find("=?") == text.npos) return text;
+  std::string words = "=?utf-8?Q?";
+  std::size_t bytes = 0;
+  for (const char c : text) {
+    // A line has at most 76 columns, and a word must not end inside a character.
+    if (++bytes > 15 && (c & 0xc0) != 0x80) {
+      words += "?=\r\n =?utf-8?Q?";
+      bytes = 1;
+    }
+    char code[4];
+    std::snprintf(code, sizeof code, "=%02X", static_cast<unsigned char>(c));
+    words += code;
+  }
+  return words + "?=";
+}
+
 class MailChannel final : public Channel {
  public:
-  MailChannel(config::Table& table, Duration timeout)
-      : destination_(table, "smtp", timeout),
+  MailChannel(config::Table& table, Duration timeout, const GivenSecrets& secrets)
+      : destination_(table, "smtp", timeout, secrets),
         from_(table.required_text("from")),
         to_(table.text_or_texts("to")) {
     if (!from_.empty() && !is_mail_address(from_))
@@ -44,7 +67,15 @@ class MailChannel final : public Channel {
 
   Result<void> deliver(const Message& message, const std::stop_token& stop) override {
     const CurlList recipients = curl_list_of(to_), headers = curl_list_of(headers_of(message));
-    const std::string body = message.text + "\r\n";
+    const std::string body =
+        message.text + "\r\n" + (message.link.empty() ? "" : "\r\n" + message.link + "\r\n");
+    std::string refusal;
+    const curl_write_callback hear = [](char* line, std::size_t, std::size_t size, void* to) {
+      std::string& heard = *static_cast<std::string*>(to);
+      if (size > 4 && (line[0] == '4' || line[0] == '5') && heard.size() < 4096)
+        heard.append(line + 4, size - 4);
+      return size;
+    };
     std::unique_ptr<curl_mime, decltype(&curl_mime_free)> mime(nullptr, curl_mime_free);
     const auto prepare = [&](CURL* curl) {
       mime.reset(curl_mime_init(curl));
@@ -52,6 +83,8 @@ class MailChannel final : public Channel {
       curl_mime_data(part, body.data(), body.size());
       curl_mime_type(part, "text/plain; charset=utf-8");
       curl_mime_encoder(part, "quoted-printable");
+      curl_easy_setopt(curl, CURLOPT_HEADERFUNCTION, hear);
+      curl_easy_setopt(curl, CURLOPT_HEADERDATA, &refusal);
       curl_easy_setopt(curl, CURLOPT_MIMEPOST, mime.get());
       curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers.get());
       curl_easy_setopt(curl, CURLOPT_MAIL_FROM, from_.c_str());
@@ -62,15 +95,14 @@ class MailChannel final : public Channel {
       const long tls = destination_.needs_tls() ? CURLUSESSL_ALL : CURLUSESSL_TRY;
       if (!destination_.local()) curl_easy_setopt(curl, CURLOPT_USE_SSL, tls);
     };
-    DUNLIN_TRY(destination_.request(stop, prepare));
-    return {};
+    const Result<long> status = destination_.request(stop, prepare);
+    if (status.ok()) return {};
+    reply_ = destination_.excerpt(refusal);
+    return status.error();
   }
 
  private:
   std::vector<std::string> headers_of(const Message& message) const {
-    std::string subject = message.title.substr(0, 200);
-    std::ranges::replace_if(
-        subject, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
     std::string to;
     for (const std::string& address : to_) to += (to.empty() ? "" : ",\r\n ") + address;
     const std::time_t now = std::time(nullptr);
@@ -80,7 +112,7 @@ class MailChannel final : public Channel {
     return {date,
             "From: " + from_,
             "To: " + to,
-            "Subject: " + subject,
+            "Subject: " + mail_header_text(cut_to(message.title, 200)),
             "Message-ID: <" + message.id + from_.substr(from_.rfind('@')) + ">",
             "Auto-Submitted: auto-generated"};
   }
@@ -92,12 +124,14 @@ class MailChannel final : public Channel {
 
 }  // namespace
 
-std::shared_ptr<Channel> make_webhook_channel(config::Table& table, Duration timeout) {
-  return std::make_shared<WebhookChannel>(table, timeout);
+std::shared_ptr<Channel> make_webhook_channel(config::Table& table, Duration timeout,
+                                              const GivenSecrets& secrets) {
+  return std::make_shared<WebhookChannel>(table, timeout, secrets);
 }
 
-std::shared_ptr<Channel> make_mail_channel(config::Table& table, Duration timeout) {
-  return std::make_shared<MailChannel>(table, timeout);
+std::shared_ptr<Channel> make_mail_channel(config::Table& table, Duration timeout,
+                                           const GivenSecrets& secrets) {
+  return std::make_shared<MailChannel>(table, timeout, secrets);
 }
 
 }  // namespace dunlin::gateway

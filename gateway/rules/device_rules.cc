@@ -156,6 +156,10 @@ void DeviceRules::observe(const query::Reading& reading, const Moment& now, bool
   sign.time -= std::max(skew_.value_or(Duration()) - correction(), Duration()).count();
   for (auto& [text, hosted] : hosted_) {
     const rules::Condition& condition = hosted.engine.condition();
+    // Imported history has series that ended long ago. They must not count as missing from now on.
+    if (condition.is_missing() && reading.imported &&
+        Duration(input.logged - input.time) > std::max(rules::kLagMax, condition.hold))
+      continue;
     if (condition.is_missing() && condition.has_selector() && !condition.any_stream &&
         condition.concerns(reading.stream) && condition.selects(reading.tags))
       hosted.engine.expect("", now.utc);

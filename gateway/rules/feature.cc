@@ -1,6 +1,7 @@
 #include "gateway/feature.h"
 
-#include "gateway/rules/alerts.h"
+#include "common/security/bundle.h"
+#include "gateway/rules/channel_endpoints.h"
 #include "gateway/rules/past_episodes.h"
 
 namespace dunlin::gateway {
@@ -9,13 +10,18 @@ Feature rules_feature(config::Table& root) {
   const Channels channels = read_channels(root);
   return {.prepare =
               [=](Setup& setup) {
-                if (!channels.empty())
-                  setup.database.capabilities.push_back(capability_of(channels));
+                const ChannelStore store(channels, setup.database.data_dir, true);
+                if (!store.channels().empty())
+                  setup.database.capabilities.push_back(capability_of(store.channels()));
               },
           .start = [=](Context& context) -> Result<void> {
-            Alerts& alerts = context.keep(
-                std::make_unique<Alerts>(context.database(), context.node(), *context.tables(),
-                                         *context.find<Controller>(), context.config(), channels));
+            DUNLIN_ASSIGN(const auto membership,
+                          security::load_membership(context.config().database.data_dir));
+            ChannelStore store(channels, context.config().database.data_dir,
+                               !membership || membership->certificate.member()->may_manage());
+            Alerts& alerts = context.keep(std::make_unique<Alerts>(
+                context.database(), context.node(), *context.tables(), *context.find<Controller>(),
+                context.config(), store.channels()));
             context.on_event(std::bind_front(&Alerts::on_event, &alerts));
             context.route("GET", "/v1/rules", Permission::read,
                           [&alerts](const http::Request&) { return respond(alerts.list()); });
@@ -23,10 +29,7 @@ Feature rules_feature(config::Table& root) {
                           [&alerts](const http::Request& request) {
                             return respond(alerts.list_series(request));
                           });
-            context.route("GET", "/v1/channels", Permission::read,
-                          [&alerts, &node = context.node()](const http::Request&) {
-                            return respond(alerts.list_channels(node.report()));
-                          });
+            serve_channels(context, alerts, std::move(store));
             PastEpisodes& past = context.keep(std::make_unique<PastEpisodes>(context));
             context.route("GET", "/v1/episodes", Permission::read,
                           std::bind_front(&PastEpisodes::answer, &past));

@@ -8,6 +8,7 @@
 #include "common/base/wall_clock.h"
 #include "common/ingest/formats/format_table.h"
 #include "common/rules/condition.h"
+#include "gateway/rules/wording.h"
 
 namespace dunlin::gateway {
 
@@ -15,14 +16,9 @@ namespace {
 
 // With these limits, the text of a group fits into a message of a chat, such as Discord's 2,000
 // characters.
-constexpr std::size_t kSensorNameBytesMax = 120, kListedMax = 8;
+constexpr std::size_t kSensorNameBytesMax = 120, kListedReadingBytesMax = 64, kListedMax = 8;
+constexpr std::size_t kGroupTextBytesMax = 1600;
 constexpr std::size_t kHeaderBytesMax = 1000;
-
-std::string cut_to(std::string text, std::size_t size) {
-  if (text.size() <= size) return text;
-  while (size > 0 && (text[size] & 0xc0) == 0x80) --size;
-  return text.substr(0, size) + "...";
-}
 
 std::string json_line(const nlohmann::json& value) {
   return value.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
@@ -50,12 +46,31 @@ std::string meaning_of(const std::string& state, bool repeat) {
   return repeat ? " It still fires." : "";
 }
 
-std::string details_of(const rules::Alert& alert, std::int64_t unnotified) {
+// Returns a text such as "2026-12-26 03:03 (UTC+1)".
+std::string local_minute(UtcMicros utc, const TimeZone& zone) {
+  utc = std::clamp<UtcMicros>(utc, 0, kLatestUtc);
+  const std::int64_t offset = zone.offset_at(utc / 1'000'000), minutes = std::abs(offset) / 60;
+  std::string text = utc_second_text(utc + offset * 1'000'000).substr(0, 16);
+  std::ranges::replace(text, 'T', ' ');
+  text += " (UTC";
+  if (minutes != 0) text += (offset < 0 ? "-" : "+") + std::to_string(minutes / 60);
+  if (minutes % 60 != 0) text += ":" + std::to_string(100 + minutes % 60).substr(1);
+  return text + ")";
+}
+
+nlohmann::json link_to_alerts(const Audience& audience, const std::string& rule) {
+  static const TextTemplate kPage =
+      TextTemplate::parse("#/alerts{{#rule}}?rule={{rule}}{{/rule}}", {"rule"}).value();
+  if (audience.console_url.empty()) return nullptr;
+  return audience.console_url + kPage.render({{"rule", rule}}, TextTemplate::Escape::url);
+}
+
+std::string details_of(const rules::Alert& alert, std::int64_t unnotified, const TimeZone& zone) {
   const rules::Episode& episode = alert.episode;
   std::string text;
-  if (episode.began != 0) text += " It began at " + utc_second_text(episode.began) + ".";
-  if (episode.ended != 0) text += " It ended at " + utc_second_text(episode.ended) + ".";
-  if (!alert.value.empty()) text += " The value is " + alert.value + ".";
+  if (episode.began != 0) text += " It began at " + local_minute(episode.began, zone) + ".";
+  if (episode.ended != 0) text += " It ended at " + local_minute(episode.ended, zone) + ".";
+  if (!alert.value.empty()) text += " The condition is " + alert.condition + ".";
   if (unnotified > 0)
     text += " Earlier episodes without a message: " + std::to_string(unnotified) + ".";
   return text;
@@ -97,22 +112,35 @@ nlohmann::json facts_of_group(const nlohmann::json& alerts, bool list, bool own_
   for (const nlohmann::json& each : alerts) {
     objects.push_back(&each);
     ids += each.value("id", "");
-    const nlohmann::json& value = each.at("value");
+    const nlohmann::json& value = each.at("reading");
     lines.push_back(own_texts ? each.value("text", "")
                               : each.value("sensor", "") +
-                                    (value.is_null() ? "" : " = " + value.get<std::string>()));
+                                    (value.is_null() ? ""
+                                                     : ": " + cut_to(value.get<std::string>(),
+                                                                     kListedReadingBytesMax)));
   }
   nlohmann::json facts = shared_facts(objects, list);
   const nlohmann::json& first = alerts.at(0);
   const std::string state = first.value("state", "");
   const std::string title =
       heading_of(state, first.value("rule", "")) + std::to_string(alerts.size()) + " sensors";
-  const std::string about = own_texts ? ""
-                                      : first.value("condition", "") + "." +
-                                            meaning_of(state, facts["repeat"] == true) + " ";
+  const std::string change = state == "ok" ? "ended" : "began";
+  const nlohmann::json* earliest = nullptr;
+  for (const nlohmann::json* each : objects) {
+    if (each->at(change).is_string() &&
+        (earliest == nullptr ||
+         each->at(change).get<std::string>() < earliest->at(change).get<std::string>()))
+      earliest = each;
+  }
+  std::string about =
+      first.value("condition", "") + "." + meaning_of(state, facts["repeat"] == true) + " ";
+  if (earliest != nullptr)
+    about += "The first " + change + " at " + earliest->value("local_time", "") + ". ";
+  if (own_texts) about.clear();
   facts["id"] = short_hash(ids) + "-" + state;
   facts["title"] = query::printable(title);
   facts["text"] = query::printable(title + ": " + about + listed(lines, "; "));
+  if (!own_texts) facts["text"] = cut_to(facts.value("text", ""), kGroupTextBytesMax);
   facts["count"] = alerts.size();
   facts["alerts"] = alerts;
   return facts;
@@ -130,18 +158,19 @@ nlohmann::json for_templates(nlohmann::json facts) {
 
 std::optional<TextTemplate> template_in(config::Table& table, const std::string& key,
                                         const std::string& text) {
-  static const std::vector<std::string> kNames{"alerts",    "began",
-                                               "condition", "count",
-                                               "device",    "ended",
-                                               "episode",   "firing",
-                                               "fleet",     "id",
-                                               "last",      "node",
-                                               "now",       "repeat",
-                                               "rule",      "sensor",
-                                               "state",     "stream",
-                                               "tags",      "text",
-                                               "title",     "unnotified_episodes",
-                                               "value"};
+  static const std::vector<std::string> kNames{"alerts",     "began",
+                                               "condition",  "count",
+                                               "device",     "ended",
+                                               "episode",    "firing",
+                                               "fleet",      "id",
+                                               "last",       "node",
+                                               "now",        "repeat",
+                                               "rule",       "sensor",
+                                               "state",      "stream",
+                                               "tags",       "text",
+                                               "title",      "unnotified_episodes",
+                                               "value",      "reading",
+                                               "local_time", "link"};
   Result<TextTemplate> parsed = TextTemplate::parse(text, kNames);
   if (parsed.ok()) return *std::move(parsed);
   table.add_error(key, parsed.error().context);
@@ -150,17 +179,8 @@ std::optional<TextTemplate> template_in(config::Table& table, const std::string&
 
 }  // namespace
 
-std::string sensor_name(const std::string& device, const std::string& series) {
-  if (series.empty()) return device;
-  Tags tags = rules::tags_of_series(series);
-  std::string name(tag_value(tags, rules::kStreamTag));
-  std::erase_if(tags, [](const auto& tag) { return tag.first == rules::kStreamTag; });
-  name += (name.empty() || tags.empty() ? "" : ": ") + tags_text(tags);
-  return device + " (" + cut_to(name, kSensorNameBytesMax) + ")";
-}
-
-Message message_of(const Subject& subject, const rules::Alert& alert,
-                   const rules::Alert* notified) {
+Message message_of(const Subject& subject, const rules::Alert& alert, const rules::Alert* notified,
+                   const Audience& audience) {
   using nlohmann::json;
   const std::int64_t unnotified =
       std::max<std::int64_t>(alert.episode.count - 1 - (notified ? notified->episode.count : 0), 0);
@@ -170,12 +190,18 @@ Message message_of(const Subject& subject, const rules::Alert& alert,
   const bool same_episode = notified != nullptr && notified->episode.id == alert.episode.id;
   const bool repeat = same_episode && notified->state == rules::State::firing &&
                       alert.state == rules::State::firing;
-  const std::string sensor = sensor_name(subject.device, subject.series);
+  const std::string sensor = subject.sensor.empty() ? subject.device : subject.sensor;
+  const std::string reading = subject.reading.empty() ? alert.value : subject.reading;
+  const bool is_old = repeat || alert.state == rules::State::withdrawn;
+  const std::string news =
+      reading.empty() ? alert.condition : reading + (is_old ? " when it fired" : "");
+  const UtcMicros changed =
+      alert.state == rules::State::ok ? alert.episode.ended : alert.episode.began;
   const std::string title = heading_of(rules::state_name(alert.state), subject.rule) + sensor;
   Message message{episode + "-" + rules::state_name(alert.state),
-                  query::printable(title + ": " + alert.condition + "." +
+                  query::printable(title + ": " + news + "." +
                                    meaning_of(rules::state_name(alert.state), repeat) +
-                                   details_of(alert, unnotified)),
+                                   details_of(alert, unnotified, audience.zone)),
                   {},
                   query::printable(title)};
   // An episode can have one state in several messages: in a repeat, after a withdrawal, or after an
@@ -185,37 +211,84 @@ Message message_of(const Subject& subject, const rules::Alert& alert,
   json tags = json::object(), stream;
   for (const auto& [key, value] : rules::tags_of_series(subject.series))
     (key == rules::kStreamTag ? stream : tags[key]) = value;
-  message.json = json_line({{"id", message.id},
-                            {"episode", episode},
-                            {"state", rules::state_name(alert.state)},
-                            {"repeat", repeat},
-                            {"count", 1},
-                            {"title", message.title},
-                            {"text", message.text},
-                            {"fleet", subject.fleet},
-                            {"rule", subject.rule},
-                            {"condition", alert.condition},
-                            {"sensor", sensor},
-                            {"device", subject.device},
-                            {"node", subject.node},
-                            {"stream", stream},
-                            {"tags", tags},
-                            {"value", alert.value.empty() ? json() : json(alert.value)},
-                            {"began", time(alert.episode.began)},
-                            {"ended", time(alert.episode.ended)},
-                            {"unnotified_episodes", unnotified}});
+  message.json =
+      json_line({{"id", message.id},
+                 {"episode", episode},
+                 {"state", rules::state_name(alert.state)},
+                 {"repeat", repeat},
+                 {"count", 1},
+                 {"title", message.title},
+                 {"text", message.text},
+                 {"fleet", subject.fleet},
+                 {"rule", subject.rule},
+                 {"condition", alert.condition},
+                 {"sensor", sensor},
+                 {"device", subject.device},
+                 {"node", subject.node},
+                 {"stream", stream},
+                 {"tags", tags},
+                 {"value", alert.value.empty() ? json() : json(alert.value)},
+                 {"reading", reading.empty() ? json() : json(reading)},
+                 {"local_time", changed == 0 ? json() : json(local_minute(changed, audience.zone))},
+                 {"link", link_to_alerts(audience, subject.rule)},
+                 {"began", time(alert.episode.began)},
+                 {"ended", time(alert.episode.ended)},
+                 {"unnotified_episodes", unnotified}});
   return message;
 }
 
-MessageFormat::MessageFormat(config::Table& table, bool webhook) {
+Message test_message(const std::string& fleet, const std::string& channel,
+                     const Audience& audience) {
+  const UtcMicros now = utc_now();
+  rules::Alert alert{rules::State::firing, "test", "gateway"};
+  alert.episode.id = alert.episode.began = now;
+  Message message = message_of({fleet, "test", "", "test"}, alert, nullptr, audience);
+  nlohmann::json facts = nlohmann::json::parse(message.json, nullptr, false);
+  facts["state"] = "test";
+  facts["id"] = message.id = facts.value("episode", "") + "-test";
+  facts["title"] = message.title = "TEST of the channel " + channel;
+  facts["text"] = message.text = message.title + ": Dunlin can reach you. The time is " +
+                                 local_minute(now, audience.zone) + ".";
+  facts["link"] = link_to_alerts(audience, "");
+  message.json = json_line(facts);
+  return message;
+}
+
+MessageFormat::MessageFormat(config::Table& table, const std::string& type) {
   if (table.has("title")) title_ = template_in(table, "title", table.required_text("title"));
   if (table.has("text")) text_ = template_in(table, "text", table.required_text("text"));
-  if (!webhook) return;
+  use_templates_of(type, table);
+  if (type != "webhook") return;
   if (table.has("body")) body_ = template_in(table, "body", table.required_text("body"));
   read_headers(table);
   if (body_ && body_escape_ == TextTemplate::Escape::json) check_json_body(table);
   if (!table.has("body") && body_escape_ != TextTemplate::Escape::json)
     table.add_error("body", "is needed, because the Content-Type is not JSON");
+}
+
+void MessageFormat::use_templates_of(const std::string& type, config::Table& table) {
+  static const std::map<std::string, std::string> kBodies{
+      {"ntfy", "{{text}}"},
+      {"slack", R"({"text": "{{text | chat}}{{#link}} {{link}}{{/link}}"})"},
+      {"discord", R"({"content": "{{text | chat}}{{#link}} {{link}}{{/link}}"})"},
+      {"alertmanager", R"([{{#alerts}}{
+        "labels": {"alertname": "{{rule}}", "device": "{{device}}", "sensor": "{{sensor}}",
+                   "episode": "{{episode}}"},
+        {{^firing}}"endsAt": "{{now}}",{{/firing}}
+        {{#link}}"generatorURL": "{{link}}",{{/link}}
+        "annotations": {"summary": "{{text}}"}
+      }{{^last}},{{/last}}{{/alerts}}])"}};
+  if (kBodies.contains(type)) body_ = template_in(table, "type", kBodies.at(type));
+  if (type != "ntfy") return;
+  content_type_ = "text/plain; charset=utf-8";
+  body_escape_ = TextTemplate::Escape::line;
+  constexpr std::pair<const char*, const char*> kHeaders[] = {
+      {"Title", "{{title}}"},
+      {"Click", "{{link}}"},
+      {"Priority", "{{#firing}}high{{/firing}}{{^firing}}default{{/firing}}"},
+      {"Tags", "{{#firing}}warning{{/firing}}{{^firing}}white_check_mark{{/firing}}"}};
+  for (const auto& [name, text] : kHeaders)
+    headers_.emplace_back(name, template_in(table, "type", text).value());
 }
 
 void MessageFormat::read_headers(config::Table& table) {
@@ -279,6 +352,7 @@ Message MessageFormat::compose(std::span<const Message> alerts) const {
   if (title_) facts["title"] = shown["title"] = title_->render(shown, kLine);
   Message message{facts.value("id", ""), facts.value("text", ""), json_line(facts),
                   facts.value("title", "")};
+  if (facts["link"].is_string()) message.link = facts.value("link", "");
   message.body = body_ ? body_->render(shown, body_escape_) : message.json;
   message.headers = {"Content-Type: " + content_type_, "Idempotency-Key: " + message.id};
   for (const auto& [name, value] : headers_)

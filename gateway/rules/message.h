@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/base/config/table.h"
+#include "common/base/time_zone.h"
 #include "common/rules/alert_state.h"
 #include "gateway/rules/text_template.h"
 
@@ -16,7 +17,8 @@ struct Message {
   std::string id;          // the same on every gateway and in every attempt
   std::string text;        // one human-readable line
   std::string json;        // all facts, including `id` and `text`
-  std::string title = {};  // such as "FIRING warm on pond (unit=a)"
+  std::string title = {};  // such as "FIRING warm on pond (Freezer)"
+  std::string link = {};   // the address of a page of the console, or ""
   // MessageFormat sets these members for a webhook.
   std::string body = {};
   std::vector<std::string> headers = {};  // such as "Content-Type: application/json"
@@ -25,25 +27,34 @@ struct Message {
 struct Subject {
   std::string fleet, rule, node, device;
   std::string series = {};  // see rules::series_key()
+  // Wording gives these texts. They default to the device and to the plain value.
+  std::string sensor = {}, reading = {};
 };
-// Names a series for people: "pond", "pond (unit=a)", or "pond (air: unit=a)" in a rule about all
-// streams. Shortens long names.
-std::string sensor_name(const std::string& device, const std::string& series);
+// Where the readers of a channel are.
+struct Audience {
+  TimeZone zone = {};
+  std::string console_url = {};  // ends with '/'; "" gives no links
+};
 // Formats an alert. `notified` is the channel's last message about this rule and series, or null.
-Message message_of(const Subject& subject, const rules::Alert& alert, const rules::Alert* notified);
+Message message_of(const Subject& subject, const rules::Alert& alert, const rules::Alert* notified,
+                   const Audience& audience = {});
+// Returns a message with the state `test`, the present time and a new id.
+Message test_message(const std::string& fleet, const std::string& channel,
+                     const Audience& audience);
 
 // Joins alerts into one message, and applies the templates of a channel. Thread-safe.
 class MessageFormat {
  public:
   MessageFormat() = default;
-  // Reads the keys `title` and `text`, and for a webhook also `body` and `headers`. Records errors
-  // in the table's document, also if a JSON body would not be valid.
-  MessageFormat(config::Table& table, bool webhook);
+  // Reads the keys `title` and `text`, and for the type `webhook` also `body` and `headers`.
+  // Records errors in the table's document, also if a JSON body would not be valid.
+  MessageFormat(config::Table& table, const std::string& type);
 
   // `alerts` come from message_of(), and have one rule and one state. There is at least one.
   Message compose(std::span<const Message> alerts) const;
 
  private:
+  void use_templates_of(const std::string& type, config::Table& table);
   void read_headers(config::Table& table);
   void check_json_body(config::Table& table) const;
 

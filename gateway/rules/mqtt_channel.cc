@@ -14,10 +14,11 @@ namespace {
 // its own topic, and a message counts as delivered when it comes back.
 class MqttChannel final : public Channel, private TransportEvents {
  public:
-  MqttChannel(config::Table& table, Duration timeout)
+  MqttChannel(config::Table& table, Duration timeout, const GivenSecrets& secrets)
       : topic_(table.text("topic", "dunlin/alerts")), timeout_(timeout) {
     TransportOptions options{.url = table.required_text("url")};
     options.plain = table.boolean("plain", false);
+    options.password = secrets.password;
     options.seed = security::random_u64();
     options.client_id = "dunlin-alerts-" + std::to_string(security::random_u64() % 1'000'000'000);
     daemon::read_broker_access(table, options);
@@ -76,8 +77,9 @@ class MqttChannel final : public Channel, private TransportEvents {
 
 }  // namespace
 
-std::shared_ptr<Channel> make_mqtt_channel(config::Table& table, Duration timeout) {
-  return std::make_shared<MqttChannel>(table, timeout);
+std::shared_ptr<Channel> make_mqtt_channel(config::Table& table, Duration timeout,
+                                           const GivenSecrets& secrets) {
+  return std::make_shared<MqttChannel>(table, timeout, secrets);
 }
 
 }  // namespace dunlin::gateway

@@ -142,25 +142,24 @@ void Notifier::offer(const Notifications& notifications, std::size_t rank, Insta
   if (outcome_.valid() || now < retry_at_) return;
   std::vector<Group> due = due_groups(notifications, rank, now);
   if (due.empty()) return;
-  std::packaged_task<Outcome(std::stop_token)> deliver(
-      [this, batch = std::move(due)](const std::stop_token& stop) {
-        Outcome outcome;
-        const Instant until = steady_now() + kBatchTime;
-        for (const Group& group : batch) {
-          std::vector<Message> alerts;
-          for (const auto& each : group) alerts.push_back(each.second.message);
-          const Result<void> delivered =
-              channel_.channel->deliver(channel_.format.compose(alerts), stop);
-          if (!delivered.ok()) {
-            for (const auto& each : group) outcome.failed.push_back(each.first);
-            outcome.error = delivered.error();
-            break;
-          }
-          outcome.delivered.insert(group.begin(), group.end());
-          if (stop.stop_requested() || steady_now() >= until) break;
-        }
-        return outcome;
-      });
+  std::packaged_task<Outcome(std::stop_token)> deliver([this, batch = std::move(due)](
+                                                           const std::stop_token& stop) {
+    Outcome outcome;
+    const Instant until = steady_now() + kBatchTime;
+    for (const Group& group : batch) {
+      std::vector<Message> alerts;
+      for (const auto& each : group) alerts.push_back(each.second.message);
+      const Result<void> delivered = channel_.channel->send(channel_.format.compose(alerts), stop);
+      if (!delivered.ok()) {
+        for (const auto& each : group) outcome.failed.push_back(each.first);
+        outcome.error = delivered.error();
+        break;
+      }
+      outcome.delivered.insert(group.begin(), group.end());
+      if (stop.stop_requested() || steady_now() >= until) break;
+    }
+    return outcome;
+  });
   outcome_ = deliver.get_future();
   thread_ = std::jthread([this, task = std::move(deliver)](const std::stop_token& stop) mutable {
     task(stop);

@@ -1,11 +1,12 @@
 #include "gateway/rules/past_episodes.h"
 
+#include "common/base/data_files.h"
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
 #include "common/ingest/formats/format_table.h"
 #include "common/rules/backtest.h"
 #include "common/web/api/read/result_stream.h"
-#include "gateway/rules/message.h"
+#include "gateway/rules/wording.h"
 
 namespace dunlin::gateway {
 
@@ -59,9 +60,10 @@ void keep_newest(SqlResult& table) {
 }
 
 Result<SqlResult> episodes_of(query::Reader& reader, const rules::Selection& selection,
-                              const rules::LimitTables& limits) {
-  SqlResult table{{"time", "sensor", "state", "value", "seconds", "began", "ended", "node", "tags"},
-                  {}};
+                              const rules::LimitTables& limits, const Wording& wording) {
+  SqlResult table{
+      {"time", "sensor", "state", "value", "seconds", "began", "ended", "node", "tags", "subjects"},
+      {}};
   const auto add = [&](const rules::SeriesId& series, const std::string& device,
                        const rules::PastEpisode& episode) {
     const std::string& key = series.key;
@@ -71,9 +73,11 @@ Result<SqlResult> episodes_of(query::Reader& reader, const rules::Selection& sel
     const UtcMicros end = episode.ended == 0 ? selection.to : episode.ended;
     const auto known = [](UtcMicros time) { return time == 0 ? SqlValue() : SqlValue(time); };
     table.rows.push_back(
-        {episode.fired, sensor_name(device, key), state, episode.value,
+        {episode.fired, wording.sensor({selection.condition, series.node, device, key}), state,
+         episode.value,
          episode.began == 0 ? SqlValue() : SqlValue((end - episode.fired) / 1'000'000),
-         known(episode.began), known(episode.ended), series.node, key.empty() ? "{}" : key});
+         known(episode.began), known(episode.ended), series.node, key.empty() ? "{}" : key,
+         subjects_json(selection.condition, key)});
     if (table.rows.size() > 2 * kEpisodeRowsMax) keep_newest(table);
   };
   const Result<bool> done = rules::backtest(reader, selection, limits, add);
@@ -142,7 +146,9 @@ Result<SqlResult> PastEpisodes::find(query::Reader& reader, const http::Request&
   if (selection.from >= selection.to) return {Errc::invalid_argument, "from must be before to"};
   for (auto [each, end] = request.query.equal_range("device"); each != end; ++each)
     selection.names.push_back(each->second);
-  return episodes_of(reader, selection, limits);
+  Wording wording(log_file_in(data_dir_), false);
+  DUNLIN_TRY(wording.read_metadata());
+  return episodes_of(reader, selection, limits, wording);
 }
 
 }  // namespace dunlin::gateway

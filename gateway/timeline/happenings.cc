@@ -37,13 +37,6 @@ std::string severity_name(Problem::Severity severity) {
   return severity == Problem::Severity::warning ? "warning" : "notice";
 }
 
-// Returns a text such as "air.t > 5 (room=hall); the value was 7".
-std::string alert_detail(const std::string& condition, const std::string& series,
-                         const std::string& value) {
-  return condition + (series.empty() ? "" : " (" + tags_text(rules::tags_of_series(series)) + ")") +
-         (value.empty() ? "" : "; the value was " + value);
-}
-
 }  // namespace
 
 Result<Duration> HappeningRecorder::look() {
@@ -180,17 +173,24 @@ void HappeningRecorder::note_alert(const ManagedRule& managed, const NodeId& nod
   const bool is_same = known != store_.states().end() &&
                        (known->second.number == number || (was_firing && is_first_look));
   const std::string identity = key + " " + std::to_string(number);
+  // Returns a text such as "air.t > 5 (Hall); Temperature 7 °C".
+  const auto detail = [&](const std::string& value) {
+    const Wording::Series named{*managed.condition, id, managed.instances.at(node).device, series};
+    const std::string label = alerts_.wording().label(named);
+    return state.condition + (label.empty() ? "" : " (" + label + ")") +
+           (value.empty() ? "" : "; " + alerts_.wording().reading(named, value));
+  };
   if (!is_same || (fires && !was_firing)) {
     const bool has_time = episode.began != 0 && managed.condition.ok();
     const UtcMicros fired = has_time ? episode.began + managed.condition->hold.count() : 0;
-    store_.add({fired, "alert", "fired", "critical", id, "", rule,
-                alert_detail(state.condition, series, fires ? state.value : ""), "", identity});
+    store_.add({fired, "alert", "fired", "critical", id, "", rule, detail(fires ? state.value : ""),
+                "", identity});
   }
   if (!fires && (!is_same || was_firing)) {
-    store_.add({episode.ended, "alert", "ended", "", id, "", rule,
-                alert_detail(state.condition, series, state.value), "", identity + " ended"});
+    store_.add({episode.ended, "alert", "ended", "", id, "", rule, detail(state.value), "",
+                identity + " ended"});
   }
-  store_.set(key, {number, fires ? alert_detail(state.condition, series, "") : ""});
+  store_.set(key, {number, fires ? detail("") : ""});
 }
 
 std::size_t HappeningRecorder::note_alerts() {

@@ -61,7 +61,7 @@ scenario('a user makes a rule, silences its alert and deletes it', async (fleet,
   assert.deepEqual(await gateway.sql('SELECT name, condition, scope, notify FROM fleet_rules'),
     [['t-high', 'deep.freezer.t >= -14', 'fleet', 'ops']]);
 
-  await shows(page, '.alert-group li a', [`deep.freezer · unit=${unit}`]);
+  await shows(page, '.alert-group li a', [unit]);
   await shows(page, '.alert-group li strong', ['-9']);
   const address = await page.locator('.alert-group li a').getAttribute('href');
   const chart = new URLSearchParams(address.split('?')[1]);
@@ -85,9 +85,9 @@ scenario('a user makes a rule, silences its alert and deletes it', async (fleet,
   assert.equal((await rowsOf(gateway, 'v1/alerts'))[0].silenced_by, null);
 
   await putRule(gateway, 'lost', { condition: 'door.open == true', notify: 'pager' });
-  await shows(page, '.alert-problem', /the configuration has no \[\[channel]] called pager/);
+  await shows(page, '.alert-problem', /there is no channel called pager/);
   await gateway.write([`deep.freezer,unit=${unit.replace(/[ ,]/g, '\\$&')} t=-21`]);
-  await shows(page, '[aria-label=Ended] li', /^deep.freezer.*t-high.*lasted 4 hours/);
+  await shows(page, '[aria-label=Ended] li', /^it's.*t-high.*lasted 4 hours/);
   assert.doesNotMatch(await page.locator('main').innerText(), /gateway|cell|broker/i);
   await click(page.locator('[aria-label=Rules] li', { hasText: 't-high' }), 'Delete');
   await confirm(page, 'Delete rule');
@@ -111,7 +111,7 @@ scenario('a list of many alerts is short, and an edit keeps the output', async (
   await click(page, 'Acknowledge all');
   await confirm(page, 'Acknowledge 1,100 alerts');
   await page.getByRole('searchbox').fill('r1199');
-  await shows(page, '.alert-group li a', ['gateway · air · room=r1199']);
+  await shows(page, '.alert-group li a', ['gateway · r1199']);
 
   await page.goto(`${gateway.url}#/alerts?rule=dry`);
   await shows(page, '.alert-group li a', ['pond · water']);

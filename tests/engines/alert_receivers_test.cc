@@ -65,10 +65,11 @@ TEST_F(AlertReceivers, NtfyGetsAGroupAndAnEnd) {
     messages.push_back(nlohmann::json::parse(line));
   ASSERT_EQ(messages.size(), 2U);
   EXPECT_EQ(messages[0]["title"], "warm is firing");
+  EXPECT_EQ(messages[0]["click"], "http://" + address_ + "/#/alerts?rule=warm");
   EXPECT_EQ(messages[0]["priority"], 4);
   EXPECT_THAT(messages[0].value("message", ""),
-              testing::HasSubstr("2 sensors: home (unit=\"}]{{ü): freezer.t > -15, at -8; "));
-  EXPECT_EQ(messages[1]["message"], "home (unit=left): freezer.t > -15, at -20");
+              testing::HasSubstr("2 sensors: \"}]{{ü: freezer.t > -15, with t -8; "));
+  EXPECT_EQ(messages[1]["message"], "left: freezer.t > -15, with t -20");
   EXPECT_EQ(messages[1]["tags"][0], "white_check_mark");
 }
 
@@ -92,7 +93,7 @@ TEST_F(AlertReceivers, AlertmanagerKeepsFiringAlertsAndEndsOthers) {
   ASSERT_TRUE(eventually([&] { return has(2); })) << gateway_.log();
   ASSERT_TRUE(gateway_.say("freezer,unit=left t=-20\n"));
   ASSERT_TRUE(eventually([&] { return has(1); })) << alerts << gateway_.log();
-  EXPECT_EQ(alerts[0]["labels"]["sensor"], "home (unit=\"}]{{ü)");
+  EXPECT_EQ(alerts[0]["labels"]["sensor"], "\"}]{{ü");
   ASSERT_EQ(gateway_.dunlin({"rule", "ack", "warm"}).code, 0);
   for (int resends = 0; resends < 2; ++resends) {
     const nlohmann::json ends = alerts[0]["endsAt"];

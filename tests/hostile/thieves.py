@@ -57,6 +57,7 @@ def become_administrator(fleet, me):
     for request in [("/v1/users", {"role": "administrator", **login}),
                     (f"/v1/users/{me.name}", {"role": "administrator"}),
                     ("/v1/setup", {"code": "", **login}), ("/v1/join-tokens", {"uses": 0}),
+                    ("/v1/channels/eve", {"type": "ntfy", "url": "https://eve.test/a"}, "PUT"),
                     ("/v1/tokens", {"name": "eve", "write": True})]:
         expect(me.client.status_of(*request) >= 400, f"{request} is not refused")
     same("the accounts", fleet.gate.ask("/v1/users"), before)
@@ -153,7 +154,7 @@ def exhaust_names(_, me):
     for stream in range(3):
         fields = ",".join(f"{noise(120)}=1" for _ in range(180))
         me.client.status_of(WRITE, f"junk{stream} {fields}")
-        all(me.client.status_of(WRITE, f"junk{stream} f{n}=1") == 204 for n in range(70))
+        all(me.client.status_of(WRITE, f"junk{stream} {fields},f{n}=1") == 204 for n in range(70))
     me.client.status_of(WRITE, "\n".join(f"junk_{n} v=1" for n in range(300)))
 
 

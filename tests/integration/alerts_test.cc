@@ -58,8 +58,8 @@ TEST_F(AlertsOfOneGateway, ANewRuleTestsStoredValuesOfAllStreamsAndOutlivesARest
   write("smoke battery=5", 900);
   const std::string low = "*.battery < 20 for 1m until > 30";
   EXPECT_THAT(gateway_.dunlin({"rule", "test", low, "-o", "csv"}).text,
-              testing::ContainsRegex("home .door: id=1.,ended,15,17[34].*"
-                                     "home .door: id=1.,firing,19,.*home .smoke.,firing,5,"));
+              testing::ContainsRegex("home .door: 1.,ended,15,17[34].*"
+                                     "home .door: 1.,firing,19,.*home .smoke.,firing,5,"));
   EXPECT_THAT(gateway_.dunlin({"rule", "test", "*.batery < 20"}).text,
               testing::HasSubstr("matches no"));
   run({"rule", "add", "low", low, "--notify", "ops"});
@@ -67,7 +67,7 @@ TEST_F(AlertsOfOneGateway, ANewRuleTestsStoredValuesOfAllStreamsAndOutlivesARest
 
   ASSERT_EQ(gateway_.stop(), 0);
   DUNLIN_ASSERT_OK(gateway_.start());
-  EXPECT_TRUE(prints({"rule", "list"}, "home (door: id=1), home (smoke)"));
+  EXPECT_TRUE(prints({"rule", "list"}, "door: 1, smoke"));
   write("door,id=1 battery=100");
   ASSERT_TRUE(hears("low ok on home/1; "));
   EXPECT_EQ(webhook_.alerts().back()["stream"], "door");
@@ -129,7 +129,7 @@ TEST_F(AlertsOfOneGateway, LimitsComeFromATable) {
               testing::HasSubstr("cannot switch"));
   run({"rule", "add", "warm", warm, "--notify", "ops"});
   ASSERT_TRUE(hears("warm firing on home/hall; "));
-  EXPECT_TRUE(prints({"rule", "list"}, "no limit for home (room=attic)"));
+  EXPECT_TRUE(prints({"rule", "list"}, "no limit for attic"));
   run({"sql", "UPDATE rooms SET high = 35 WHERE room = 'hall'"});
   ASSERT_TRUE(hears("warm ok on home/hall; "));
   run({"sql", "UPDATE rooms SET high = 20 WHERE room = 'hall'"});
@@ -159,7 +159,7 @@ TEST_F(AlertsOfOneGateway, AlertsRepeatUntilAcknowledgedAndWaitForTheEndOfASilen
   write("air,room=shed t=9");
   ASSERT_TRUE(hears("warm firing on home/hall; warm firing on home/shed; "));
   run({"rule", "ack", "warm", "--tag", "room=hall"});
-  EXPECT_TRUE(prints({"rule", "list"}, "(room=attic) [silenced], home (room=hall) [acknowledged]"));
+  EXPECT_TRUE(prints({"rule", "list"}, "attic [silenced], hall [acknowledged]"));
   const auto repeats_of = [&](const char* room) {
     return std::ranges::count_if(reminded.alerts(), [&](const nlohmann::json& alert) {
       return alert.at("repeat") == true && alert.at("tags").at("room") == room;
@@ -245,14 +245,14 @@ TEST(Alerts, ADeviceTestsItsStoredValuesAndCombinesFields) {
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(agent.say("air,room=hall t=35\nair,room=hall h=90\nair,room=shed t=35,h=10\n"));
   ASSERT_TRUE(desk.does({"rule", "add", "muggy", "*.t > 30 and *.h > 80 until *.t < 25"}));
-  ASSERT_TRUE(desk.sees({"rule", "list"}, "firing,1,pond (air: room=hall),"));
+  ASSERT_TRUE(desk.sees({"rule", "list"}, "firing,1,pond (air: hall),"));
   EXPECT_THAT(agent.dunlin({"status"}).text, testing::HasSubstr("t=35, h=90"));
   ASSERT_EQ(agent.stop(), 0);
   DUNLIN_ASSERT_OK(agent.start());
   ASSERT_TRUE(agent.say("air,room=hall t=28\nair,room=shed h=95\n"));
-  ASSERT_TRUE(desk.sees({"rule", "list"}, "pond (air: room=hall), pond (air: room=shed)"));
+  ASSERT_TRUE(desk.sees({"rule", "list"}, "pond (air: hall), pond (air: shed)"));
   ASSERT_TRUE(agent.say("air,room=hall t=20\n"));
-  EXPECT_TRUE(desk.sees({"rule", "list"}, "firing,1,pond (air: room=shed),"));
+  EXPECT_TRUE(desk.sees({"rule", "list"}, "firing,1,pond (air: shed),"));
 
   agent.kill();
   EXPECT_TRUE(desk.sees({"rule", "test", "muggy"}, "Note: ")) << "readings of pond may be late";

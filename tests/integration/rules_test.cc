@@ -107,8 +107,8 @@ TEST(Rules, WatchEachFreezerOnItsOwn) {
   ASSERT_TRUE(has_reported(agent, "waiting"));
   ASSERT_TRUE(agent.say("freezer,unit=left t=-5\nfreezer,unit=right t=-20\n"));
   DUNLIN_HEARS(webhook, "warm firing on shop/left; ");
-  EXPECT_TRUE(desk.sees({"rule", "list"}, "firing,1,shop (unit=left),"));
-  EXPECT_THAT(desk.gateway.dunlin({"status"}).text, HasSubstr("fires for \"unit=left\""));
+  EXPECT_TRUE(desk.sees({"rule", "list"}, "firing,1,shop (left),"));
+  EXPECT_THAT(desk.gateway.dunlin({"status"}).text, HasSubstr("fires for \"left\""));
 
   // The left freezer has sent nothing since the gateway started, and since the rule exists.
   ASSERT_EQ(desk.gateway.stop(), 0);
@@ -440,7 +440,7 @@ TEST(Rules, TheListSaysWhatIsWrong) {
       desk.does({"sql", "INSERT INTO fleet_rules(name, condition) VALUES('d', 'air.t >> 5')"}));
   ASSERT_TRUE(has_reported(agent, "broken"));
   ASSERT_TRUE(agent.say("air t=4\n"));
-  for (const char* problem : {"no gateway has a [[channel]] called pager",
+  for (const char* problem : {"no gateway has a channel called pager",
                               "pond: the device's configuration has no [[output]] called siren",
                               "pond: cannot switch fan: /dev/null",
                               "pond: the last reading cannot be compared", "broken,0"})

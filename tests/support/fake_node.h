@@ -20,6 +20,7 @@ class FakeNode final : public node::NodeView {
   node::BrokerState broker() const override { return {.connected = true}; }
   node::DiskState disk_state() const override { return {}; }
   ProblemList& problems() override { return listed; }
+  void announce(const std::string&, const std::string&) override {}
   void on_replicated(OnReplicated) override {}
   void on_readings(OnReadings callback) override { readings = std::move(callback); }
 

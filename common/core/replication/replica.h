@@ -107,6 +107,9 @@ class Replica {
     uplink_.say_soon(now);
     after_step(now);
   }
+  // Replaces the further capabilities that begin with `prefix` by `capability`, or by none if that
+  // is "", and tells the peers. will() keeps the capabilities of the start.
+  void announce(const Moment& now, const std::string& prefix, const std::string& capability);
   const NodeId& self() const { return context_.self(); }
   Epoch epoch() const { return context_.epoch; }
   bool revoked(const NodeId& node) const { return context_.members.revoked(node); }

@@ -20,6 +20,16 @@ std::vector<std::string> Replica::capabilities() const {
   return capabilities;
 }
 
+void Replica::announce(const Moment& now, const std::string& prefix,
+                       const std::string& capability) {
+  const std::vector<std::string> before = options_.capabilities;
+  std::erase_if(options_.capabilities, [&](const auto& each) { return each.starts_with(prefix); });
+  if (!capability.empty()) options_.capabilities.push_back(capability);
+  if (options_.capabilities == before || !context_.link_up) return;
+  publish_hello(now);
+  after_step(now);
+}
+
 // Builds and signs this node's announcement. With state `down`, it serves as the MQTT last will.
 Result<Bytes> Replica::make_hello(const Moment& now, NodeState state) {
   Hello hello;

@@ -8,6 +8,7 @@ export interface Question {
   action: string;  // the label of the main button; it should name the effect
   danger?: boolean;
   wide?: boolean;
+  secret?: boolean;  // keeps no draft
   subject?: unknown;  // what the form changes, unless its title and initial values tell that
   aside?: Child;  // a further button, such as Delete
   // Makes the change. If it throws, the dialog stays open and shows the error.
@@ -56,7 +57,8 @@ export function suspendDialogs() {
 }
 
 // Opens a modal form.
-export function ask({ title, body, action, danger, wide, subject, aside, submit }: Question) {
+export function ask(question: Question) {
+  const { title, body, action, danger, wide, secret, subject, aside, submit } = question;
   const message = h("div", { role: "alert" });
   const confirm = h("button", { class: danger ? "primary danger" : "primary" }, action);
   let busy = false;
@@ -82,10 +84,10 @@ export function ask({ title, body, action, danger, wide, subject, aside, submit 
   const dialog: HTMLDialogElement =
     h("dialog", { class: wide ? "card wide" : "card", "aria-label": title }, form);
   document.body.append(dialog);
-  const discard = keepDraft(form, [location.pathname, session.name, title, subject],
+  const discard = !secret && keepDraft(form, [location.pathname, session.name, title, subject],
     () => update(message, muted("This form shows an edit that you did not save.")));
   dialog.onclose = () => {
-    discard();
+    if (discard) discard();
     dialog.remove();
   };
   dialog.showModal();

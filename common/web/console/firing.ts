@@ -1,7 +1,10 @@
 // The series for which rules fire or have fired, from GET /v1/alerts.
 import { Field, Refusal, Rows, isTag, records, request, streams } from "./api";
-import { isGateway, now } from "./fleet";
-import { MINUTE } from "./format";
+import { isAlone, isGateway, listen, nameOf, now } from "./fleet";
+import { MINUTE, measuredAll } from "./format";
+import {
+  changesMetadata, describe, fieldLabel, loadMetadata, sensorLabel, stateName,
+} from "./metadata";
 import { Tags, parseTags } from "./tags";
 
 // One rule and one series. Times are in milliseconds.
@@ -28,7 +31,9 @@ interface Row {
 }
 
 // A subject is STREAM.FIELD or STREAM. Both names may contain dots, so we look it up.
-let subjects = new Map<string, { stream: string; field?: Field }>();
+let subjects = new Map<string, { stream: string; field?: Field }>(), learnedAt = 0;
+
+listen("tables", tables => changesMetadata(tables) && (learnedAt = 0));
 
 async function learnSubjects() {
   const found: typeof subjects = new Map();
@@ -39,18 +44,53 @@ async function learnSubjects() {
     }
   }
   subjects = found;
+  learnedAt = Date.now();
 }
 
-function alertOf(row: Row): Alert {
+type SeriesRow = Pick<Row, "node" | "subjects" | "tags">;
+
+// Loads what seriesOf() needs to know about these rows.
+export async function loadWords(rows: SeriesRow[]) {
+  const named = [...new Set(rows.map(row => row.subjects))].flatMap(json => JSON.parse(json));
+  if (named.some(each => !subjects.has(each) || Date.now() > learnedAt + MINUTE)) await learnSubjects();
+  await loadMetadata();
+}
+
+export function seriesOf({ node, ...row }: SeriesRow) {
   const named = (JSON.parse(row.subjects) as string[])
     .map(subject => subjects.get(subject) ?? { stream: subject });
   const { stream } = named[0], tags = parseTags(row.tags);
-  const time = (micros: number | null) => (micros === null ? undefined : micros / 1000);
   delete tags._stream;
+  const fields = named.flatMap(({ field }) =>
+    (field?.stream === stream ? [describe(stream, node, tags, field)] : []));
+  return { node, stream, tags, fields };
+}
+
+export const tagValues = (tags: Tags) =>
+  Object.keys(tags).filter(key => key !== "_db").sort().map(key => tags[key]).join(", ");
+
+export const sensorText = ({ node, stream, tags }: Pick<Alert, "node" | "stream" | "tags">) =>
+  (isAlone() ? "" : `${nameOf(node)} · `) +
+    (sensorLabel(stream, node, tags) || tagValues(tags) || stream);
+
+// Formats the value of an alert. Rounding never makes it look like a limit of the condition.
+export function readingText(value: string, fields: Field[], condition = "") {
+  const limits = [...condition.matchAll(/[<>=] *(-?[\d.]+)/g)].map(([, limit]) => Number(limit));
+  const worded = (text: string, field: Field) => stateName(text, field) ??
+    (field.type === "text" || !text || !isFinite(+text) ? text
+      : measuredAll([+text, ...limits], field.unit)[0]);
+  if (fields.length === 1) return worded(value, fields[0]);
+  return value.split(", ").map(part => {
+    const field = fields.find(each => part.startsWith(`${each.name}=`));
+    return field ? `${fieldLabel(field)} ${worded(part.slice(field.name.length + 1), field)}` : part;
+  }).join(", ");
+}
+
+function alertOf(row: Row): Alert {
+  const time = (micros: number | null) => (micros === null ? undefined : micros / 1000);
   return {
-    rule: row.rule, node: row.node, device: row.device, value: row.value,
-    stream, tags, ruleTags: parseTags(row.tags),
-    fields: named.flatMap(({ field }) => (field?.stream === stream ? [field] : [])),
+    ...seriesOf(row), rule: row.rule, device: row.device, value: row.value,
+    ruleTags: parseTags(row.tags),
     since: time(row.began), until: time(row.ended),
     acknowledgedBy: row.acknowledged_by ?? undefined,
     silencedBy: row.silenced_by ?? undefined, silencedUntil: time(row.silenced_until),
@@ -63,8 +103,7 @@ export async function listAlerts(state: "firing" | "ended", rule?: string) {
   const query = new URLSearchParams(rule ? { state, rule } : { state });
   const answer = await request<Rows>("GET", `v1/alerts?${query}`);
   const rows = records<Row>(answer);
-  const named = [...new Set(rows.map(row => row.subjects))].flatMap(json => JSON.parse(json));
-  if (named.some(subject => !subjects.has(subject))) await learnSubjects();
+  await loadWords(rows);
   return Object.assign(rows.map(alertOf), { truncated: answer.truncated });
 }
 

@@ -1,12 +1,15 @@
-// Shows what fires and what has fired, the silences, and the rules.
+// Shows what fires and what has fired, the silences, the rules and the channels.
 import "./alerts.css";
 import { Rows, records, request, session } from "../api";
 import { Child, badge, button, fill, h, heading, muted, placeholder, prose, update } from "../dom";
-import { Alert, chartOf, listAlerts } from "../firing";
+import { Alert, chartOf, listAlerts, readingText, sensorText } from "../firing";
 import { ago, isAlone, isGateway } from "../fleet";
-import { count, duration, measured, moment, number } from "../format";
+import { count, duration, moment, number } from "../format";
 import { Page } from "../page";
 import { tagsId, tagsText } from "../tags";
+import {
+  Channel, editChannel, listChannels, removeChannel, testChannel, typeText,
+} from "./channels";
 import { channelsIn, deleteRule, editRule, scopeText } from "./rule_editor";
 import { RulePreview } from "./rule_preview";
 import { shortLists } from "./short_list";
@@ -30,18 +33,15 @@ const urgency = (rule: Rule) =>
 const minute = (time: number) => moment(time).slice(0, -3);
 const ruleLink = (rule: string) =>
   h("a", { href: `#/alerts?${new URLSearchParams({ rule })}` }, rule);
-const sensorText = ({ device, stream, tags }: Alert) =>
-  [!isAlone() && device, stream, tagsText(tags)].filter(Boolean).join(" · ");
 const sensorLink = (alert: Alert) => h("a",
   { href: chartOf(alert), "data-key": alert.rule + alert.node + tagsId(alert.ruleTags) },
   sensorText(alert));
 const when = (time: number) => h("span", { class: "muted", title: moment(time) }, ago(time));
 const isHandled = (alert: Alert) => (alert.acknowledgedBy ?? alert.silencedBy) !== undefined;
 
-function valueText({ value, fields }: Alert) {
-  const isNumber = fields.length === 1 && fields[0].type !== "text" && isFinite(Number(value));
+function valueText({ value, fields }: Alert, condition?: string) {
   if (value === "") return fields[0]?.type === "text" ? "" : "no readings";
-  return isNumber ? measured(Number(value), fields[0].unit) : value;
+  return readingText(value, fields, condition);
 }
 
 export function alerts(page: Page) {
@@ -54,17 +54,20 @@ export function alerts(page: Page) {
     type: "search", placeholder: "Find an alert", "aria-label": "Find an alert",
     value: page.params.get("q") ?? "",
   });
-  const [firingPart, silencePart, rulePart, endedPart] =
-    ["Firing now", "Silences", "Rules", "Ended"].map(name => h("section", { "aria-label": name }));
+  const [firingPart, silencePart, rulePart, channelPart, endedPart] =
+    ["Firing now", "Silences", "Rules", "Channels", "Ended"]
+      .map(name => h("section", { "aria-label": name }));
   const pastPart = h("section"), past = new RulePreview(20);
   const short = shortLists(show);
   let rules: Rule[] | undefined, silences: Silence[] = [], tested = "", ruleProblems = "";
   let firing = Object.assign([] as Alert[], { truncated: false }), ended = firing;
+  let channels: Channel[] = [], allRules: Rule[] = [];
 
   const matches = (...texts: string[]) => search.value.toLowerCase().split(" ")
     .every(word => texts.some(text => text.toLowerCase().includes(word)));
   const found = (all: Alert[]) =>
-    (search.value ? all.filter(alert => matches(alert.rule, sensorText(alert))) : all);
+    (search.value ? all.filter(alert =>
+      matches(alert.rule, sensorText(alert), alert.stream, tagsText(alert.tags))) : all);
   const actions = (...buttons: Child[]) =>
     session.may_manage && h("div", { class: "row alert-actions" }, buttons);
   // The key lets a live update keep the focus on the same button.
@@ -76,7 +79,8 @@ export function alerts(page: Page) {
     action(`Silence${suffix}`, selection, () => silence(selection, firing)));
 
   function firingRow(alert: Alert) {
-    const { since, acknowledgedBy, silencedBy, silencedUntil } = alert, value = valueText(alert);
+    const { since, acknowledgedBy, silencedBy, silencedUntil } = alert;
+    const value = valueText(alert, rules!.find(each => each.rule === alert.rule)?.condition);
     return h("li", {},
       h("div", { class: "alert-name" }, sensorLink(alert),
         acknowledgedBy !== undefined && muted(`Acknowledged by ${acknowledgedBy}`),
@@ -136,7 +140,7 @@ export function alerts(page: Page) {
   }
 
   function ruleRow(row: Rule) {
-    const { rule: name, problems } = row, channels = channelsIn(row.notify).join(", ");
+    const { rule: name, problems } = row, notified = channelsIn(row.notify).join(", ");
     return h("li", {},
       badge(...STATES[row.state] as [string, string]),
       h("div", { class: "alert-name" },
@@ -144,7 +148,7 @@ export function alerts(page: Page) {
         muted([
           !isAlone() && `Watches ${count(row.devices, "device")}` +
             (row.scope === "fleet" ? "" : ` (${scopeText(row.scope)})`),
-          channels ? `Notifies ${channels}` : "Notifies nobody",
+          notified ? `Notifies ${notified}` : "Notifies nobody",
           row.switch && `Switches ${row.switch}`,
         ].filter(Boolean).join(" · ")),
         problems && problems.split("\n").map(problem =>
@@ -152,6 +156,23 @@ export function alerts(page: Page) {
       actions(action("Edit", name, () => editRule({ name })),
         action("Silence rule", name, () => silence(wholeRule(name), firing)),
         action("Delete", name, () => remove(name))));
+  }
+
+  function channelRow(row: Channel) {
+    const { channel: name, source, problem } = row, key = [source, name];
+    const users = allRules.filter(each => channelsIn(each.notify).includes(name)).map(each => each.rule);
+    return h("li", {},
+      h("div", { class: "alert-name" }, h("strong", {}, name),
+        muted([typeText(row.type), source === "file" && "From a configuration file",
+          source === "peer" && "On another gateway",
+          users.length ? `Used by ${count(users.length, "rule")}` : "No rule uses it yet",
+        ].filter(Boolean).join(" · ")),
+        problem && h("p", { class: "alert-problem" }, `Unused: ${problem}`)),
+      session.may_admin && h("div", { class: "row alert-actions" },
+        source === "peer" ? session.may_manage && action("Add here", key, () => editChannel(load.now, row))
+          : !problem && action("Test", key, () => testChannel(name)),
+        source === "console" && [action("Change", key, () => editChannel(load.now, row)),
+          action("Remove", key, () => removeChannel(name, users, load.now))]));
   }
 
   const endedRow = (alert: Alert) => h("li", {},
@@ -175,6 +196,8 @@ export function alerts(page: Page) {
       (!only || [only, "*"].includes(each.rule)) && matches(selectionText(each))), 5, silenceRow));
     update(rulePart, part(only ? "Rule" : "Rules",
       rules.filter(each => only || matches(each.rule, each.condition)), 20, ruleRow));
+    update(channelPart, !only &&
+      part("Channels", channels.filter(each => matches(each.channel)), 10, channelRow));
     update(endedPart, part("Ended", found(ended), 10, endedRow), found(ended).length > 0 &&
       muted(ended.truncated ? `These are the newest ${count(ended.length, "alert")}. ` : "",
         "Each sensor shows only its last alert. Open a rule to see its past month."));
@@ -186,16 +209,17 @@ export function alerts(page: Page) {
     if (wanted === tested) return;
     tested = wanted;
     fill(pastPart, rule && [h("h2", {}, "Past month"), past.root]);
-    if (rule) past.show({ rule: rule.rule });
+    if (rule) past.show(rule);
   }
 
   const load = page.task(async () => {
     // This request makes the gateway read its rules again, so it comes first.
-    const all = records<Rule>(await request<Rows>("GET", "v1/rules"));
-    [firing, ended, silences] = await Promise.all(
-      [listAlerts("firing", only), listAlerts("ended", only), storedSilences()]);
+    allRules = records<Rule>(await request<Rows>("GET", "v1/rules"));
+    [firing, ended, silences, channels] = await Promise.all(
+      [listAlerts("firing", only), listAlerts("ended", only), storedSilences(), listChannels()]);
     silences = silences.filter(each => isInForce(each, firing));
-    rules = all.filter(each => !only || each.rule === only).sort((a, b) => urgency(a) - urgency(b));
+    rules = allRules.filter(each => !only || each.rule === only)
+      .sort((a, b) => urgency(a) - urgency(b));
     show();
     if (only && !page.signal.aborted) showPast(rules[0]);
   }, 1000);
@@ -212,13 +236,15 @@ export function alerts(page: Page) {
     ruleProblems = present;
   });
   page.on("tables", names => {
-    if (names.includes("fleet_rules") || names.includes("fleet_silences")) load.now();
+    if (names.some(name => /^fleet_(rules|silences|metadata)$/.test(name))) load.now();
   });
   page.every(5000, load.soon);
   page.signal.addEventListener("abort", () => past.stop());
   page.root.classList.add("alerts");
   fill(page.root,
     heading(only ? [h("a", { href: "#/alerts" }, "Alerts"), ` / ${only}`] : "Alerts", search,
+      session.may_manage && session.may_admin && !only &&
+        button("Add channel", () => editChannel(load.now)),
       session.may_manage && button("New rule", () => editRule(), { class: "primary" })),
-    firingPart, silencePart, rulePart, pastPart, endedPart);
+    firingPart, silencePart, rulePart, channelPart, pastPart, endedPart);
 }

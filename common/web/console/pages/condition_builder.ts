@@ -2,8 +2,10 @@
 import { Field, anySql, isNumeric, isTag } from "../api";
 import { field, select } from "../dialog";
 import { button, fill, h, muted } from "../dom";
+import { isAlone, members } from "../fleet";
 import { symbol } from "../format";
-import { Condition, inOrder } from "../tags";
+import { describe, fieldLabel, sensorLabel, stateName } from "../metadata";
+import { Condition, inOrder, parseTags } from "../tags";
 
 // One comparison. `test` is a sign or "missing", and `hold` is a duration such as "10m" or "".
 export interface Comparison {
@@ -74,10 +76,12 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
   const stream = select([...names.map(name => [name, name] as Condition), [ANY, "Any stream"]]);
   const name = select([]), test = select(TESTS), hold = select(HOLDS);
   const limit = h("input", { autocomplete: "off" });
-  const limitField = field("Limit", limit), tagFields = h("div", { class: "rule-tags" });
+  const state = select([]), unit = h("span");
+  const limitField = field("Limit", limit, unit), stateField = field("State", state);
+  const tagFields = h("div", { class: "rule-tags" });
   const controls = h("fieldset", { class: "rule-builder", "aria-label": "Comparison" },
     h("div", { class: "rule-comparison" }, field("Stream", stream), field("Field", name),
-      field("Test", test), limitField, field("For", hold)),
+      field("Test", test), limitField, stateField, field("For", hold)),
     tagFields);
   const note = h("div", { class: "row rule-note" });
   let tags: [key: string, input: HTMLInputElement][] = [];
@@ -92,10 +96,12 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
     const values = h("datalist", { id: `rule-tag-${index}` });
     const suggest = async () => {
       const { rows } = await anySql<string[]>(
-        "SELECT DISTINCT tag.value FROM latest(?, '*', 'stored') l, json_each(l.tags) tag" +
+        "SELECT tag.value, iif(count(DISTINCT l.node || l.tags) = 1, l.node, ''), l.tags" +
+        " FROM latest(?, '*', 'stored') l, json_each(l.tags) tag" +
         " WHERE tag.key = ?" +
-        " ORDER BY 1", [stream.value, key], { limit: 200 });
-      fill(values, rows.map(([value]) => h("option", { value })));
+        " GROUP BY 1 ORDER BY 1", [stream.value, key], { limit: 200 });
+      fill(values, rows.map(([value, node, all]) =>
+        h("option", { value }, node && sensorLabel(stream.value, node, parseTags(all)))));
     };
     input.setAttribute("list", values.id);
     // The suggestions are optional, and the preview shows whether a value matches.
@@ -115,15 +121,34 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
     fill(tagFields, tags.map(tagField));
   }
 
+  // Shows the labels, the unit and the states that the fields have for the chosen sensors.
   function showLimit() {
-    const units = new Set(fieldsOf(catalog, stream.value)
-      .filter(each => each.name === name.value).map(each => symbol(each.unit)));
-    limit.placeholder = units.size === 1 ? [...units][0] : "";
+    const chosen = Object.fromEntries(read().tags), node = isAlone() ? [...members.keys()][0] : "";
+    const all = fieldsOf(catalog, stream.value).map(each => describe(each.stream, node, chosen, each));
+    const labels = new Map(all.map(each => [each.name, fieldLabel(each)]));
+    if (stream.value !== ANY) {
+      for (const option of name.options) option.text = labels.get(option.value) ?? option.text;
+    }
+    const fields = all.filter(each => each.name === name.value), [first] = fields;
+    const units = new Set(fields.map(each => symbol(each.unit)));
+    fill(unit, units.size === 1 && [...units][0]);
     limit.disabled = test.value === "missing";
+    const states = fields.length !== 1 ? []
+      : first.type === "bool" ? ["true", "false"] : Object.keys(first.states ?? {});
+    limitField.hidden = states.length > 0 && ["==", "!="].includes(test.value);
+    stateField.hidden = !limitField.hidden;
+    fill(state, limitField.hidden && [...new Set([...states, limit.value])].map(value =>
+      h("option", { value, selected: value === limit.value }, stateName(value, first) ?? value)));
+    return states;
   }
 
   function write(changed?: EventTarget | null) {
     if (changed === stream) showStream({ field: name.value, tags: [] });
+    if (changed === state) limit.value = state.value;
+    if ((changed === stream || changed === name) && test.value !== "missing") {
+      const hadStates = limitField.hidden, hasStates = showLimit().length > 0;
+      if (hadStates || hasStates) [test.value, limit.value] = [hasStates ? "==" : ">", ""];
+    }
     // Only a silence can be about a whole stream, and it needs a duration.
     if (!name.value && changed === test && test.value !== "missing") name.selectedIndex = 0;
     if (!name.value) test.value = "missing";

@@ -18,7 +18,7 @@ const FILTERS: [name: string, label: string, kinds: string[]][] = [
   ["devices", "Devices", ["device", "member", "label", "replacement", "revocation"]],
   ["access", "People and tokens", ["user", "token", "join_token"]],
   ["settings", "Settings", ["setting"]],
-  ["rules", "Rules and silences", ["rule", "silence"]],
+  ["rules", "Rules and silences", ["rule", "silence", "channel"]],
   ["commands", "Commands", ["command"]],
   ["updates", "Updates", ["rollout", "update"]],
   ["corrections", "Corrections", ["correction"]],

@@ -1,11 +1,13 @@
 // The dialogs that add, change and delete a rule.
 import "./rule_editor.css";
-import { Refusal, Rows, isNumeric, isTag, records, request, send, sql, streams } from "../api";
+import { isNumeric, isTag, records, request, send, session, sql, streams } from "../api";
 import { ask, field, notify, select } from "../dialog";
-import { h, muted, prose, update } from "../dom";
+import { button, h, muted, update } from "../dom";
 import { byName, isAlone, members, nameOf } from "../fleet";
 import { count } from "../format";
+import { loadMetadata } from "../metadata";
 import { Condition } from "../tags";
+import { editChannel, listChannels } from "./channels";
 import { Comparison, conditionBuilder, conditionText } from "./condition_builder";
 import { loadDevices } from "./device_data";
 import { scopesOf } from "./device_scopes";
@@ -64,14 +66,6 @@ function scopePicker(nodesIn: Map<string, string[]>, chosen: string) {
   }), chosen);
 }
 
-async function channelNames() {
-  const answer = await request<Rows<string[]>>("GET", "v1/channels").catch((error: Refusal) => {
-    if (error.status === 404) return { rows: [] };
-    throw error;
-  });
-  return answer.rows.map(([name]) => name);
-}
-
 // Returns a name such as "temperature-high" that no rule has.
 function freeName({ stream, field, test }: Comparison, rules: Map<string, Rule>) {
   const ending = test === "missing" ? "silent" : { ">": "high", "<": "low" }[test[0]];
@@ -83,17 +77,20 @@ function freeName({ stream, field, test }: Comparison, rules: Map<string, Rule>)
 }
 
 async function openEditor(given: Suggestion) {
-  const [catalog, stored, nodesIn, configured] =
-    await Promise.all([streams(), storedRules(), scopes(), channelNames()]);
+  const [catalog, stored, nodesIn, known] =
+    await Promise.all([streams(), storedRules(), scopes(), listChannels(), loadMetadata()]);
+  const configured = known.filter(each => !each.problem).map(each => each.channel);
   let rules = stored;
   const edited = given.name ? rules.get(given.name) : undefined;
   const stream = given.stream ?? [...catalog.keys()][0] ?? "*";
   const fields = (catalog.get(stream) ?? []).filter(each => !isTag(each));
   const watched = given.field ?? (fields.find(isNumeric) ?? fields[0])?.name ?? "";
-  const isText = fields.some(each => each.name === watched && !isNumeric(each));
+  const isState = fields.some(each => each.name === watched &&
+    (!isNumeric(each) || each.type === "bool" || each.kind === "state"));
   const builder = conditionBuilder(catalog, edited?.condition ?? conditionText(catalog, {
-    stream, field: watched, test: !watched ? "missing" : isText ? "==" : ">",
-    limit: String(given.threshold ?? ""), hold: watched ? "" : "10m", tags: given.tags ?? [],
+    stream, field: watched, test: !watched ? "missing" : isState ? "==" : ">",
+    limit: isState ? "" : String(given.threshold ?? ""),
+    hold: watched ? "" : "10m", tags: given.tags ?? [],
   }));
   const name = h("input", {
     value: given.name, required: true, readonly: Boolean(edited), maxlength: 64,
@@ -102,9 +99,19 @@ async function openEditor(given: Suggestion) {
   const only = given.nodes?.length === 1 && !isAlone() && `device:${given.nodes[0]}`;
   const scope = scopePicker(nodesIn, edited?.scope ?? (only || "fleet"));
   const chosen = channelsIn(edited?.notify ?? "");
-  const channels = [...new Set([...chosen, ...configured])].map(value => h("input",
-    { type: "checkbox", value,
-      checked: edited ? chosen.includes(value) : configured.length === 1 }));
+  const channelBox = (value: string, checked: boolean) =>
+    h("label", {}, h("input", { type: "checkbox", value, checked }), value);
+  const channels = h("span", {}, [...new Set([...chosen, ...configured])].map(each =>
+    channelBox(each, edited ? chosen.includes(each) : configured.length === 1)));
+  const boxes = () => [...channels.querySelectorAll("input")];
+  const noChannel = h("p", { class: "muted", hidden: configured.length > 0 },
+    "Without a channel, alerts show only here. A channel sends them to your phone, a chat or a " +
+    "mailbox.", !session.may_admin && " An administrator can add one.");
+  const addChannel = () => editChannel(added => {
+    boxes().find(box => box.value === added)?.parentElement!.remove();
+    channels.append(channelBox(added, true));
+    noChannel.hidden = true;
+  });
   const preview = new RulePreview(3), warning = h("div", { role: "status" });
   let suggested = "", tested = "", warnedOf = "";
 
@@ -139,7 +146,7 @@ async function openEditor(given: Suggestion) {
     }
     const { replaced } = await send<{ replaced: Rule | null }>("PUT", pathOf(saved), {
       ...rules.get(saved), condition: builder.text.value.trim(), scope: scope.value,
-      notify: channels.filter(box => box.checked).map(box => box.value).join(","),
+      notify: boxes().filter(box => box.checked).map(box => box.value).join(","),
     });
     notify(["The rule ", h("a", { href: `#/alerts?rule=${saved}` }, saved), " is saved."],
       () => (replaced ? send("PUT", pathOf(saved), replaced) : request("DELETE", pathOf(saved))));
@@ -153,9 +160,7 @@ async function openEditor(given: Suggestion) {
       h("div", { class: "rule-pair" }, field("Name", name),
         !isAlone() && field("Applies to", scope)),
       h("fieldset", { class: "rule-channels" }, h("legend", {}, "Notify"),
-        channels.map(box => h("label", {}, box, box.value)),
-        !channels.length && muted(prose("The configuration has no `[[channel]]`, so alerts show " +
-          "only here. A channel sends them to your phone, a chat or a mailbox."))),
+        noChannel, channels, session.may_admin && button("Add channel", addChannel)),
       edited && muted(edited.switch && `This rule also switches the output ${edited.switch}. `,
         "Saving ends its acknowledgements, and a new condition withdraws its alerts."),
       warning),

@@ -1,15 +1,16 @@
 // Shows when a condition would have fired in the past month, from GET /v1/episodes.
 import { Refusal, Rows, records, request } from "../api";
 import { Child, fill, h, muted, svg } from "../dom";
-import { isAlone, nameOf, now } from "../fleet";
+import { loadWords, readingText, sensorText, seriesOf } from "../firing";
+import { nameOf, now } from "../fleet";
 import { DAY, SECOND, count, duration, moment } from "../format";
-import { parseTags, tagsText } from "../tags";
 
 interface Episode {
   time: number; state: string; value: string; seconds: number | null; node: string; tags: string;
+  subjects: string;
 }
 
-type Tested = { condition: string } | { rule: string };
+type Tested = { condition: string; rule?: string };
 
 const SPAN = 30 * DAY, SLOTS = 180;
 
@@ -30,9 +31,9 @@ function timeline(episodes: Episode[]) {
     h("div", { class: "row spread" }, muted("30 days ago"), muted("now")));
 }
 
-function line({ time, state, value, seconds, node, tags }: Episode) {
-  const sensor =
-    [!isAlone() && nameOf(node), tagsText(parseTags(tags))].filter(Boolean).join(" · ");
+function line(episode: Episode, condition: string) {
+  const { time, state, seconds } = episode, series = seriesOf(episode), sensor = sensorText(series);
+  const value = readingText(episode.value, series.fields, condition);
   const length = state === "firing" ? "still firing"
     : seconds ? `for ${duration(seconds * SECOND)}` : "for a moment";
   return h("li", {}, h("span", {}, moment(time / 1000).slice(0, -3)),
@@ -40,7 +41,9 @@ function line({ time, state, value, seconds, node, tags }: Episode) {
     muted([value, length].filter(Boolean).join(", ")));
 }
 
-function summary(rows: Episode[], truncated: boolean, listed: number, note = ""): Child {
+function summary(
+  rows: Episode[], truncated: boolean, listed: number, condition: string, note = "",
+): Child {
   const episodes = rows.filter(each => each.state !== "no limit").reverse();
   const series = new Set(episodes.map(each => each.node + each.tags)).size;
   const times = (truncated ? "at least " : "") + count(episodes.length, "time");
@@ -54,7 +57,7 @@ function summary(rows: Episode[], truncated: boolean, listed: number, note = "")
     unlimited > 0 && muted(`The table has no limit for ${count(unlimited, "sensor")}.`),
     note !== "" && muted(note),
     timeline(episodes),
-    episodes.length > 0 && h("ul", {}, episodes.slice(0, listed).map(line)),
+    episodes.length > 0 && h("ul", {}, episodes.slice(0, listed).map(each => line(each, condition))),
     more > 0 && muted(`and ${count(more, "earlier alert")}`),
   ];
 }
@@ -89,15 +92,17 @@ export class RulePreview {
 
   private async run(tested: Tested, nodes?: string[]) {
     this.test = new AbortController();
-    const { signal } = this.test, query = new URLSearchParams(tested);
+    const { signal } = this.test, { condition, rule } = tested;
+    const query = new URLSearchParams(rule ? { rule } : { condition });
     if (nodes?.length === 1) query.set("device", nameOf(nodes[0]));
     let result: Child;
     try {
       const answer = await request<Rows & { completeness?: { note: string } }>(
         "GET", `v1/episodes?${query}`, undefined, signal);
       const wanted = nodes && new Set(nodes);
-      result = summary(records<Episode>(answer).filter(each => wanted?.has(each.node) ?? true),
-        answer.truncated, this.listed, answer.completeness?.note);
+      const rows = records<Episode>(answer).filter(each => wanted?.has(each.node) ?? true);
+      await loadWords(rows);
+      result = summary(rows, answer.truncated, this.listed, condition, answer.completeness?.note);
     } catch (error) {
       const { status, message } = error as Refusal;
       result = h("p", { role: "status", class: status === 400 ? "error" : "rule-warning" },

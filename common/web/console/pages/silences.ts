@@ -2,7 +2,7 @@
 import { records, send, sql } from "../api";
 import { ask, field, notify, select } from "../dialog";
 import { h } from "../dom";
-import { Alert } from "../firing";
+import { Alert, tagValues } from "../firing";
 import { members, nameOf, now } from "../fleet";
 import { count, moment } from "../format";
 import { Tags, parseTags, tagsId, tagsText } from "../tags";
@@ -31,9 +31,9 @@ export function selectionOf({ rule, node, device, ruleTags }: Alert): Selection 
   return { rule, tags: ruleTags, device: members.size === 1 ? "" : namesakes > 1 ? node : device };
 }
 
-// Returns a text such as "the rule warm on pond (unit=left)".
+// Returns a text such as "the rule warm on pond (left)".
 export function selectionText({ rule, device, tags }: Selection) {
-  const series = tagsText(tags);
+  const series = tagValues(tags);
   return (rule === "*" ? "all rules" : `the rule ${rule}`) +
     (device && ` on ${members.has(device) ? nameOf(device) : device}`) + (series && ` (${series})`);
 }

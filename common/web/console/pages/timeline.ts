@@ -15,10 +15,12 @@ const ICONS = new Map([
   ["token", KEY_ICON],
   ["join_token", KEY_ICON],
   ["label", "M4 4h8l9 9-8 8-9-9zM8 8v.1"],
+  ["metadata", "M4 4h8l9 9-8 8-9-9zM8 8v.1"],
   ["setting", "M4 7h8M16 7h4M4 17h4M12 17h8M14 4v6M10 14v6"],
   ["rule", "M4 20l1-5L16 4l4 4L9 19z"],
   ["silence", "M4 17h16l-2-3v-4a6 6 0 00-12 0v4zM4 3l16 18"],
   ["alert", "M4 17h16l-2-3v-4a6 6 0 00-12 0v4zM10 21h4"],
+  ["channel", "M3 6h18v12H3zM3 6l9 7 9-7"],
   ["command", "M5 7l5 5-5 5M13 18h6"],
   ["rollout", "M12 16V4M7 9l5-5 5 5M4 15v5h16v-5"],
   ["update", "M12 16V4M7 9l5-5 5 5M4 15v5h16v-5"],
@@ -85,6 +87,8 @@ function sentence(entry: Entry, many?: string): Child {
     case "correction made": return [user, " corrected readings"];
     case "correction undone": return [user, " undid a correction"];
     case "correction purged": return [user, " purged deleted readings"];
+    case "metadata set": return [user, " described ", code(subject), scope("on")];
+    case "metadata removed": return [user, " reset the description of ", code(subject), scope("on")];
     case "retention set": return [user, " set the retention of ", code(subject)];
     case "retention removed": return [user, " removed the rule of retention for ", code(subject)];
     case "revocation revoked":
@@ -108,6 +112,7 @@ function sentence(entry: Entry, many?: string): Child {
     case "program started": return ["Dunlin started on ", device];
     case "program reloaded": return ["Dunlin reloaded its configuration on ", device];
   }
+  if (kind === "channel") return [user, ` ${action} the channel `, h("b", {}, subject)];
   if (kind === "user") return [user, ` ${action} the account `, h("b", {}, subject)];
   if (kind.endsWith("token")) return [user, ` ${action} the ${kind.replace("_", " ")} `, code(subject)];
   if (kind !== "rollout") return [`${kind} ${action} ${subject}`];

@@ -37,7 +37,7 @@ TEST(Channel, AFailureNamesTheServerUnlessItsUrlIsASecret) {
     auto document = config::Document::parse("[[channel]]\nname = 'ops'\ntype = 'webhook'\n" + keys,
                                             "g.toml", {})
                         .value();
-    return read_channels(document.root()).at("ops").channel->deliver({}, {}).error().context;
+    return read_channels(document.root()).at("ops").channel->send({}, {}).error().context;
   };
   using testing::HasSubstr, testing::Not;
   EXPECT_THAT(failure("url = '" + url + "'"),
@@ -51,9 +51,9 @@ TEST(Channel, AMessageKeepsItsIdAndHasOneLine) {
   EXPECT_EQ(message.id, message_of({"f", "warm", "01", "renamed"}, alert, nullptr).id);
   EXPECT_NE(message.id, message_of({"f", "warm", "02", "pond"}, alert, nullptr).id);
   const Message left =
-      message_of({"f", "warm", "01", "pond", R"({"unit":"left"})"}, alert, nullptr);
+      message_of({"f", "warm", "01", "pond", R"({"unit":"left"})", "pond (left)"}, alert, nullptr);
   EXPECT_NE(left.id, message.id);
-  EXPECT_EQ(left.title, "FIRING warm on pond (unit=left)");
+  EXPECT_EQ(left.title, "FIRING warm on pond (left)");
   EXPECT_THAT(left.json, testing::HasSubstr(R"("tags":{"unit":"left"})"));
   EXPECT_EQ(message.text.find_first_of("\r\n"), std::string::npos);
 }

@@ -167,6 +167,11 @@ TEST_F(GatewayRules, DoesNotMissTheSeriesOfImportedHistory) {
   follow("air missing for 10m");
   arrives_from("hall", 1000, 0);
   point_arrives(1000, 1, 0);
+  query::Reading row{at(1).utc, "air", "", "", {{"t", 0.0}}};
+  row.logged = static_cast<std::uint64_t>(at(1000).utc / 1000) << 16;
+  row.tags = {{"room", "attic"}};
+  row.imported = true;
+  evaluator_.take(row, at(1000));
   arrives_from("hall", 1009, 0);
   EXPECT_EQ(firing(1011), "");
 }

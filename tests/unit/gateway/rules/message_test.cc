@@ -12,12 +12,12 @@ class MessageFormatTest : public testing::Test {
   // Returns the errors of the keys.
   std::string configure(const std::string& keys) {
     auto document = config::Document::parse(keys, "g.toml", {}).value();
-    format_ = MessageFormat(document.root(), true);
+    format_ = MessageFormat(document.root(), "webhook");
     return testing::PrintToString(document.errors());
   }
   void add(const std::string& unit, const std::string& value) {
     const std::string series = rules::series_key({{"shop", "a"}, {"unit", unit}});
-    alerts_.push_back(message_of({"f", "warm", "01", "pond", series},
+    alerts_.push_back(message_of({"f", "warm", "01", "pond", series, unit},
                                  {rules::State::firing, "a.t > 1", "device", {7}, value}, nullptr));
   }
   Message message() const { return format_.compose(alerts_); }
@@ -30,8 +30,7 @@ TEST_F(MessageFormatTest, AGroupNamesItsFirstSensorsAndHasAllAlerts) {
   for (int i = 0; i < 20; ++i) add(std::to_string(i), "5");
   EXPECT_THAT(
       message().text,
-      testing::AllOf(testing::StartsWith("FIRING warm on 20 sensors: a.t > 1. pond (shop=a, "
-                                         "unit=0) = 5; pond (shop=a, unit=1) = 5; "),
+      testing::AllOf(testing::StartsWith("FIRING warm on 20 sensors: a.t > 1. 0: 5; 1: 5; "),
                      testing::EndsWith(" and 12 more")));
   const auto body = nlohmann::json::parse(message().body);
   EXPECT_EQ(body["alerts"].size(), 20U);
