@@ -17,7 +17,6 @@ dunlin doctor --config agent.toml
 dunlin console
 dunlin console --browser-url https://home.example.org/dunlin
 dunlin streams
-dunlin widen air temperature 'decimal(2):Cel'
 dunlin tail air
 dunlin tail --json -n 0
 dunlin append air temperature=21.5 door=open

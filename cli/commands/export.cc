@@ -122,7 +122,7 @@ void add_export_command(CLI::App& app, Command& chosen) {
       "Print an aggregate of whole periods of this length, such as 1h, 1d, 1w, 1mo or 1y");
   command
       ->add_option("--aggregate", options->aggregate,
-                   "Print this in place of the mean: " + query::aggregate_names())
+                   "Print this, whatever the kind of a field: " + query::aggregate_names())
       ->needs(every);
   command
       ->add_option("--fill", options->fill,

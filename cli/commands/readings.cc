@@ -47,6 +47,15 @@ Result<void> add_stream_sizes(const NodeArguments& args, SqlResult& fields) {
 
 Result<int> print_streams(const NodeArguments& args) {
   DUNLIN_ASSIGN(SqlResult fields, fields_of(args.node));
+  // A terminal is narrow, so it gets the columns after the unit only if they say something.
+  const auto ends_empty = [](const SqlValues& row) {
+    return query::plain_text(row.back()).empty();
+  };
+  while (args.format == "text" && fields.columns.size() > 4 &&
+         std::ranges::all_of(fields.rows, ends_empty)) {
+    fields.columns.pop_back();
+    for (SqlValues& row : fields.rows) row.pop_back();
+  }
   const Result<void> added = add_stream_sizes(args, fields);
   if (!added.ok() && added.error().code != Errc::not_found &&
       added.error().code != Errc::not_connected)
@@ -149,34 +158,6 @@ Result<int> tail_readings(TailOptions options, const NodeArguments& args) {
   return kOk;
 }
 
-struct WidenOptions {
-  std::string field, type;
-};
-
-Result<int> widen_field(const WidenOptions& options, const NodeArguments& args) {
-  const auto present_type = [&]() -> Result<std::string> {
-    DUNLIN_ASSIGN(const SqlResult fields, fields_of(args.node));
-    for (const SqlValues& row : fields.rows) {
-      const auto text = [&](std::size_t column) { return query::plain_text(row.at(column)); };
-      if (text(0) == args.stream && text(1) == options.field)
-        return text(2) + (text(3).empty() ? "" : ":" + text(3));
-    }
-    return {Errc::not_found, "the stream " + args.stream + " has no field " + options.field};
-  };
-  DUNLIN_ASSIGN(const std::string before, present_type());
-  DUNLIN_ASSIGN(const auto agent, open_node(args.node));
-  DUNLIN_TRY(agent->ask("/v1/readings", {{"stream", args.stream},
-                                         {"columns", json::array({options.field})},
-                                         {"types", json::array({options.type})},
-                                         {"rows", json::array()}}));
-  DUNLIN_ASSIGN(const std::string after, present_type());
-  if (after == before && !after.starts_with(options.type))
-    return {Errc::invalid_argument, options.field + " stays " + before + ": " + options.type +
-                                        " would narrow the type or replace the unit"};
-  std::printf("%s is %s\n", options.field.c_str(), query::printable(after).c_str());
-  return kOk;
-}
-
 struct AppendOptions {
   std::vector<std::string> values, tags;
   std::string time;
@@ -236,24 +217,13 @@ Result<int> append_reading(const AppendOptions& options, const NodeArguments& ar
 
 void add_reading_commands(CLI::App& app, Command& chosen) {
   NodeCommand(app, chosen, "streams",
-              "List the streams with their tags, fields, types and units. A gateway adds their "
+              "List the streams with their tags, fields, units and kinds. A gateway adds their "
               "size and retention",
               print_streams)
       .with_format();
 
-  const auto widen = std::make_shared<WidenOptions>();
-  CLI::App* command =
-      NodeCommand(
-          app, chosen, "widen",
-          "Widen the type of a field of this machine's agent or gateway, or add its unit",
-          [widen](const NodeArguments& args) { return widen_field(*widen, args); }, Needs::agent)
-          .with("stream", &NodeArguments::stream, "Name of the stream")
-          .app;
-  command->add_option("field", widen->field, "Name of the field")->required();
-  command->add_option("type", widen->type, "Type and unit, such as decimal(1):Cel")->required();
-
   const auto tail = std::make_shared<TailOptions>();
-  command =
+  CLI::App* command =
       NodeCommand(app, chosen, "tail", "Print the newest readings, and then each one as it arrives",
                   [tail](const NodeArguments& args) { return tail_readings(*tail, args); })
           .with_text("stream", "Name of the stream (default: all streams)")

@@ -8,7 +8,8 @@ namespace dunlin {
 
 namespace {
 constexpr std::string_view kTypeNames[] = {"double", "int64", "decimal", "bool", "text", "tag"};
-}
+constexpr std::string_view kFieldKindNames[] = {"", "measurement", "counter", "direction", "state"};
+}  // namespace
 
 std::string_view to_string(FieldType type) {
   return kTypeNames[static_cast<std::size_t>(type)];
@@ -20,6 +21,18 @@ Result<FieldType> field_type_from(std::string_view name) {
   }
   return {Errc::invalid_argument, "unknown field type \"" + std::string(name) +
                                       "\" (double, int64, decimal, bool, text, tag)"};
+}
+
+std::string_view to_string(FieldKind kind) {
+  return kFieldKindNames[static_cast<std::size_t>(kind)];
+}
+
+Result<FieldKind> field_kind_from(std::string_view name) {
+  for (std::size_t i = 0; i < std::size(kFieldKindNames); ++i) {
+    if (kFieldKindNames[i] == name) return static_cast<FieldKind>(i);
+  }
+  return {Errc::invalid_argument,
+          "unknown kind \"" + std::string(name) + "\" (measurement, counter, direction, state)"};
 }
 
 void Rows::add_integer(std::int64_t value) {

@@ -55,6 +55,12 @@ inline constexpr FleetTable kFleetTables[] = {
      .definition = "CREATE TABLE fleet_labels(node TEXT, label TEXT, attached INTEGER,"
                    " requested_by TEXT, time INTEGER, PRIMARY KEY(node, label)) WRITERS operator",
      .replaces_rows = true},
+    {.name = "fleet_metadata",
+     .definition = "CREATE TABLE fleet_metadata(stream TEXT, device TEXT, tags TEXT, field TEXT,"
+                   " label TEXT, unit TEXT, kind TEXT, states TEXT, position INTEGER,"
+                   " requested_by TEXT, time INTEGER, PRIMARY KEY(stream, device, tags, field))"
+                   " WRITERS operator",
+     .replaces_rows = true},
     {"fleet_dashboards",
      "CREATE TABLE fleet_dashboards(id TEXT PRIMARY KEY, dashboard TEXT, position INTEGER,"
      " kind TEXT, title TEXT, query TEXT, wide INTEGER, requested_by TEXT, time INTEGER)"

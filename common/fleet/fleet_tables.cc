@@ -259,6 +259,36 @@ Result<void> PlanWriter::put_labels(const std::vector<Label>& labels) const {
   return {};
 }
 
+Result<void> PlanWriter::put_metadata(const query::Metadata& present,
+                                      const query::Metadata::Key& key,
+                                      const query::Metadata::Row& row) const {
+  // A renamed row may still have this key in the table. Save it under its present key first.
+  std::vector<query::Metadata::Rows::value_type> writes;
+  writes.emplace_back(key, row);
+  for (std::size_t i = 0; i < writes.size(); ++i) {
+    for (const auto& other : present.rows()) {
+      if (other.second.stored == writes[i].first && other.first != writes[i].first &&
+          other.first != key)
+        writes.push_back(other);
+    }
+  }
+  constexpr char kDeleteRow[] =
+      "DELETE FROM fleet_metadata WHERE stream = ? AND device = ? AND tags = ? AND field = ?";
+  // The row has the present names, so its time must follow all renames.
+  constexpr char kReplaceRow[] =
+      "REPLACE INTO fleet_metadata(stream, device, tags, field, label, unit, kind, states,"
+      " position, time) SELECT ?, ?, ?, ?, ?, ?, ?, ?, ?, max(?, ifnull(max(time), 0) + 1)"
+      " FROM fleet_corrections";
+  for (auto each = writes.rbegin(); each != writes.rend(); ++each) {
+    const bool deletes = each->second.empty() && !each->second.hides;
+    SqlValues values = query::Metadata::cells_of(each->first, each->second);
+    values.emplace_back(now);
+    if (deletes) values.resize(4);
+    DUNLIN_TRY(tables.write_as(user, deletes ? kDeleteRow : kReplaceRow, values));
+  }
+  return {};
+}
+
 Result<std::optional<Plan::ScopedRule>> PlanWriter::put_rule(const Plan::ScopedRule& rule) const {
   DUNLIN_ASSIGN(const auto before, find_rule(tables, rule.rule.name));
   DUNLIN_TRY(tables.write_as(

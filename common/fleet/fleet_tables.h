@@ -5,10 +5,11 @@
 #include "common/fleet/plan.h"
 #include "common/rules/alert_state.h"
 #include "common/rules/silence.h"
+#include "common/series/metadata.h"
 #include "dunlin/tables.h"
 
 // Reads and writes the tables of fleet_schema.h. No other code has SQL for them, except that
-// queries read fleet_replacements (query::Replacements).
+// queries read fleet_replacements (query::Replacements) and fleet_metadata (query::Metadata).
 
 namespace dunlin::fleet {
 
@@ -56,6 +57,10 @@ struct PlanWriter {
   Result<void> set(const std::vector<std::string>& scopes, const Changes& settings) const;
   // Attaches and removes labels. Ignores their times.
   Result<void> put_labels(const std::vector<Label>& labels) const;
+  // Replaces a row of `present`, or deletes it if `row` is empty. After a rename, this may take
+  // several transactions.
+  Result<void> put_metadata(const query::Metadata& present, const query::Metadata::Key& key,
+                            const query::Metadata::Row& row) const;
   // Returns the rule that had this name before, if any.
   Result<std::optional<Plan::ScopedRule>> put_rule(const Plan::ScopedRule& rule) const;
   // Returns the removed rule, or `not_found`.

@@ -26,7 +26,19 @@ std::string aggregate_names() {
   return text;
 }
 
+Aggregate auto_aggregate() {
+  static const AggregateType type{
+      .name = "auto", .title = "", .input = AggregateType::Input::by_kind};
+  return {&type};
+}
+
+Aggregate aggregate_for(FieldKind kind) {
+  constexpr const char* kByKind[] = {"mean", "mean", "increase", "circular_mean", "last"};
+  return *parse_aggregate(kByKind[static_cast<std::size_t>(kind)]);
+}
+
 Result<Aggregate> parse_aggregate(std::string_view text) {
+  if (text == "auto") return auto_aggregate();
   const std::size_t open = text.ends_with(')') ? text.find('(') : text.npos;
   for (const AggregateType& type : aggregate_types()) {
     if (type.name != text.substr(0, open) || type.argument.empty() != (open == text.npos)) continue;

@@ -42,6 +42,7 @@ struct AggregateType {
     weighted,  // Accumulator::hold(), which may get the weighted mean of an hour
     states,    // Accumulator::hold() of each value
     counter,   // Accumulator::rise()
+    by_kind,   // only auto_aggregate()
   };
   // What a previous or linear fill shows in a bucket without readings.
   enum class Filled { null, value, zero };
@@ -75,13 +76,18 @@ struct Aggregate {
   std::string argument = {};
 
   std::unique_ptr<Accumulator> accumulator() const { return type->make(argument); }
+  bool is_auto() const { return type->input == AggregateType::Input::by_kind; }
   // Returns whether it lets each value hold until the next one.
   bool holds() const {
     return type->input == AggregateType::Input::weighted ||
            type->input == AggregateType::Input::states;
   }
 };
-// Parses a name such as "increase", "median", "percentile(95)" or "duration(open)".
+// Returns the aggregate `auto`, which AggregateScan replaces with the one for a field's kind. It is
+// not among aggregate_types().
+Aggregate auto_aggregate();
+Aggregate aggregate_for(FieldKind kind);
+// Parses a name such as "increase", "auto", "median", "percentile(95)" or "duration(open)".
 Result<Aggregate> parse_aggregate(std::string_view text);
 
 }  // namespace dunlin::query

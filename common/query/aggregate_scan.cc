@@ -41,15 +41,88 @@ std::optional<SeriesCursor::Hints::Buckets> archive_buckets(BucketLayout& layout
 
 AggregateScan::AggregateScan(Snapshot& context, SeriesRequest request, ChosenFields fields)
     : context_(context),
-      request_(with_labels(std::move(request))),
       fields_(std::move(fields)),
+      request_(with_labels(with_choices(std::move(request)))),
       layout_(request_, fields_.columns.size()),
       shared_(layout_, context.read_set) {
   if (request_.stored) fields_.show_all_as_stored();
 }
 
+// ---- kinds ----
+
+// Appends each aggregate that `auto` may stand for.
+SeriesRequest AggregateScan::with_choices(SeriesRequest request) {
+  for (const Aggregate& each : request.aggregates) {
+    named_inputs_ |= bit_of(each.type->input);
+    has_plain_mean_ =
+        has_plain_mean_ || each.type->name == "mean" || each.type->name == "time_mean";
+  }
+  if (!has_plain_mean_ && !request.has_auto()) return request;
+  std::set<FieldKind> possible = kinds_.emplace(context_, fields_).possible(request);
+  if (request.has_auto() ? *possible.rbegin() == FieldKind::measurement
+                         : !possible.contains(FieldKind::direction))
+    kinds_.reset();
+  if (!request.has_auto()) return request;
+  if (possible.size() > 1 && request.group_by) possible.insert(FieldKind::measurement);
+  for (const FieldKind kind : possible) {
+    choices_[kind] = request.aggregates.size();
+    request.aggregates.push_back(aggregate_for(kind));
+  }
+  return request;
+}
+
+// A device that only an archive knows has declared nothing, and takes the first possible kind.
+const Aggregate& AggregateScan::aggregate_of(FieldKind kind) const {
+  const auto found = choices_.find(kind);
+  return request_.aggregates[(found != choices_.end() ? found : choices_.begin())->second];
+}
+
+const Aggregate& AggregateScan::chosen(std::size_t cell) const {
+  return aggregate_of(current_->choices.empty() ? FieldKind::measurement
+                                                : current_->choices[cell % layout_.fields].kind);
+}
+
+void AggregateScan::find_kinds(const Series& series, Member& found) {
+  found.kinds = kinds_->of(*series.log, series.tags);
+  for (std::size_t i = 0; i < layout_.fields; ++i) {
+    const FieldKind kind = found.kinds[i];
+    const std::string& name = fields_.column(i).name;
+    if (has_plain_mean_ && kind == FieldKind::direction)
+      warn_of_plain_mean(context_.read_set, name);
+    if (choices_.empty()) continue;
+    if (i == found.group->choices.size()) found.group->choices.push_back({kind});
+    if (request_.names_choice && kind != FieldKind::measurement)
+      context_.read_set.warn("In place of the mean, the kinds of the fields have chosen",
+                             aggregate_of(kind).type->name + "(" + name + ")");
+  }
+}
+
+// Gives each field of a group the kind of the series that have values in it.
+void AggregateScan::choose_kinds(const Batch& batch, Member& of_series) {
+  const auto choose = [&](std::size_t field) {
+    const FieldKind kind = std::exchange(of_series.kinds[field], FieldKind::unknown);
+    if (kind == FieldKind::unknown) return;
+    GroupBuckets::Choice& choice = of_series.group->choices[field];
+    const bool differs = choice.has_values && choice.kind != kind;
+    choice = {differs ? FieldKind::measurement : kind, true};
+    if (differs)
+      context_.read_set.warn("A group joins series of different kinds, so it shows the mean of",
+                             fields_.column(field).name);
+  };
+  for (const Rollup& rollup : batch.rollups) choose(rollup.field);
+  for (std::size_t i = 0; i < layout_.fields; ++i) {
+    for (std::size_t row = 0; row < batch.size() && of_series.kinds[i] != FieldKind::unknown;
+         ++row) {
+      if (batch.fields[i].has(row)) choose(i);
+    }
+  }
+}
+
+// ---- passes ----
+
 Result<void> AggregateScan::start() {
-  for (const Aggregate& aggregate : request_.aggregates) {
+  const std::size_t named = request_.aggregates.size() - choices_.size();
+  for (const Aggregate& aggregate : std::span(request_.aggregates).first(named)) {
     if (request_.fill == SeriesRequest::Fill::linear && !aggregate.type->linear)
       return {Errc::invalid_argument, aggregate.type->name + " takes no linear fill"};
   }
@@ -90,6 +163,7 @@ AggregateScan::Member& AggregateScan::member(std::uint32_t series) {
     group->after.resize(layout_.fills ? layout_.fields : 0);
   }
   found.group = group;
+  if (kinds_) find_kinds(of, found);
   return found;
 }
 
@@ -183,9 +257,15 @@ Result<void> AggregateScan::add_ordered(const Batch& batch) {
     if (states_ > kSeriesLinesMax / 2)
       return {Errc::too_large, "the result has too many series; select some, or fewer fields"};
     states.reserve(layout_.fields);
-    for (std::size_t i = 0; i < layout_.fields; ++i)
-      states.emplace_back(shared_, *of_series.group, i, fields_.column(i).name);
+    for (std::size_t i = 0; i < layout_.fields; ++i) {
+      Inputs inputs = layout_.inputs;
+      if (choices_.size() > 1)
+        inputs = static_cast<Inputs>(named_inputs_ |
+                                     bit_of(aggregate_of(of_series.kinds[i]).type->input));
+      states.emplace_back(shared_, *of_series.group, i, fields_.column(i).name, inputs);
+    }
   }
+  if (choices_.size() > 1 && request_.group_by) choose_kinds(batch, of_series);
   batch.in_order(
       [&](std::size_t begin, std::size_t end) {
         for (WindowState& state : states) state.add(batch, begin, end);
@@ -241,7 +321,8 @@ Result<const GroupBuckets*> AggregateScan::next() {
 }
 
 Value AggregateScan::value(std::size_t aggregate, std::size_t cell) const {
-  const Aggregate& asked = request_.aggregates[aggregate];
+  const Aggregate& named = request_.aggregates[aggregate];
+  const Aggregate& asked = named.is_auto() ? chosen(cell) : named;
   const AggregateType& type = *asked.type;
   if (type.input == Input::first) return current_->first[cell].value;
   if (type.input == Input::last) return current_->last[cell].value;
@@ -251,6 +332,7 @@ Value AggregateScan::value(std::size_t aggregate, std::size_t cell) const {
   Value found = type.input == Input::totals ? type.of_totals(current_->totals[cell])
                                             : current_->slots[cell * slots.size() + slot].result;
   if (found.index() != 0 || !layout_.fills) return found;
+  if (!type.linear && request_.fill == SeriesRequest::Fill::linear) return {};
   const std::optional<double> filled = Datum::of(current_->last[cell].value).as_number();
   if (filled && type.filled == AggregateType::Filled::value && !current_->last[cell].exists())
     return *filled;

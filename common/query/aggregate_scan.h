@@ -1,5 +1,6 @@
 #pragma once
 
+#include "common/query/field_kinds.h"
 #include "common/query/window_state.h"
 #include "common/series/cursor.h"
 
@@ -26,14 +27,21 @@ class AggregateScan {
   void limit_cells(std::size_t cells_max) { layout_.cells_max = cells_max; }
   // Returns one of the request's `aggregates`, by its index, for a cell of the current group.
   Value value(std::size_t aggregate, std::size_t cell) const;
+  // Returns the aggregate that `auto` stands for in a cell of the current group.
+  const Aggregate& chosen(std::size_t cell) const;
 
  private:
   // What the scan has for one series of the cursor.
   struct Member {
     GroupBuckets* group = nullptr;
     std::vector<WindowState> states = {};  // by field
+    std::vector<FieldKind> kinds = {};     // by field; `unknown` once the group knows of its values
   };
 
+  SeriesRequest with_choices(SeriesRequest request);
+  const Aggregate& aggregate_of(FieldKind kind) const;
+  void find_kinds(const Series& series, Member& found);
+  void choose_kinds(const Batch& batch, Member& of_series);
   Result<void> start();
   void open_totals();
   void open_ordered();
@@ -47,8 +55,13 @@ class AggregateScan {
   Value value_between(const Point& before, const Point& after, UtcMicros time) const;
 
   Snapshot& context_;
-  const SeriesRequest request_;
   ChosenFields fields_;
+  // with_choices() sets the members before `request_`.
+  std::optional<FieldKinds> kinds_;           // empty unless kinds matter
+  std::map<FieldKind, std::size_t> choices_;  // the last of the `aggregates`, which serve `auto`
+  Inputs named_inputs_ = 0;                   // those of the other aggregates
+  bool has_plain_mean_ = false;
+  const SeriesRequest request_;
   BucketLayout layout_;
   WindowState::Shared shared_;
 

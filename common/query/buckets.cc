@@ -7,7 +7,7 @@ BucketLayout::BucketLayout(const SeriesRequest& asked, std::size_t field_count)
       fields(field_count),
       fills(asked.bucket > 0 && asked.fill >= SeriesRequest::Fill::previous) {
   for (const Aggregate& aggregate : request.aggregates) {
-    inputs |= bit_of(aggregate.type->input);
+    if (!aggregate.is_auto()) inputs |= bit_of(aggregate.type->input);
     if (aggregate.type->make != nullptr) accumulated.push_back(&aggregate);
   }
   if (inputs == 0) inputs = bit_of(Input::totals);

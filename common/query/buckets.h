@@ -36,6 +36,12 @@ struct GroupBuckets {
   std::vector<Slot> slots = {};              // one for each aggregate with an accumulator
   // For each field, the nearest values outside the range. Only a fill needs them.
   std::vector<Point> before = {}, after = {};
+  // For each field, the kind that chooses the aggregate `auto`. Empty if all are measurements.
+  struct Choice {
+    FieldKind kind;
+    bool has_values = false;  // a series of that kind has had a value
+  };
+  std::vector<Choice> choices = {};
 };
 
 // Says what the cells of a request hold, and keeps their memory within limits.

@@ -9,6 +9,7 @@
 #include "common/core/log/points.h"
 #include "common/query/sql/samples_table.h"
 #include "common/series/corrector.h"
+#include "common/series/metadata.h"
 #include "common/series/segment_scan.h"
 #include "common/storage/row_values.h"
 
@@ -106,6 +107,18 @@ Result<bool> StreamsLeft::has_indexed(const Catalog::Stream& stream) {
   return false;
 }
 
+Result<Table> inspect_metadata(Reader& reader) {
+  Table out{{"stream", "device", "tags", "field", "label", "unit", "kind", "states", "position"},
+            {}};
+  DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&](Snapshot& context) -> Result<void> {
+    for (const auto& [key, row] : context.metadata->rows()) {
+      if (!row.empty()) out.rows.push_back(Metadata::cells_of(key, row));
+    }
+    return {};
+  }));
+  return out;
+}
+
 Result<Table> inspect_streams(const std::string& path) {
   DUNLIN_ASSIGN(Reader reader, Reader::open(path));
   return inspect_streams(reader, "");
@@ -126,14 +139,25 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
           " GROUP BY definition ORDER BY name, min(node), version DESC",
           only, {.rows_max = 1'000'000, .bytes_max = 64 << 20}));
   std::set<std::vector<Value>> listed, of_tokens;
-  Table out{{"stream", "field", "type", "unit"}, {}, latest.truncated};
-  const auto add_fields = [&](const Catalog::Shape& shape) {
+  Table out{{"stream", "field", "type", "unit", "kind", "label", "states"}, {}, latest.truncated};
+  std::map<const Catalog::Stream*, std::set<std::string>> of_wide;  // the listed names
+  const auto add_fields = [&](const Catalog::Shape& shape, const Metadata& metadata,
+                              bool only_new) {
     for (std::size_t i = 0; i < shape.fields.size(); ++i) {
-      const Field& field = shape.fields[i];
+      if (shape.stream->columns.size() > kNarrowFieldsMax &&
+          !of_wide[shape.stream].insert(shape.fields[i].name).second && only_new)
+        continue;
+      const Field field = metadata.describe(shape.stream->name, "", {}, shape.fields[i]);
       if (field.name == kNanosField || !shape.shows(i)) continue;
       std::string type(to_string(field.type));
       if (field.type == FieldType::decimal) type += "(" + std::to_string(field.decimals) + ")";
-      std::vector<Value> line{shape.stream->name, field.name, std::move(type), field.unit};
+      std::vector<Value> line{shape.stream->name,
+                              field.name,
+                              std::move(type),
+                              field.unit,
+                              std::string(to_string(field.kind)),
+                              field.label,
+                              field.states.empty() ? std::string() : states_json(field.states)};
       if (listed.insert(line).second) out.rows.push_back(std::move(line));
     }
   };
@@ -156,7 +180,17 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
           context.catalog->definition(author, Epoch{number(1)}, number(2));
       if (shape == nullptr || is_internal_stream(shape->stream->name)) continue;
       DUNLIN_ASSIGN(const bool is_left, has_deletions(*shape) ? left.has(*shape->stream) : true);
-      if (is_left) add_fields(*shape);
+      if (is_left) add_fields(*shape, *context.metadata, false);
+    }
+    // The latest version of a sparse stream has only some of its fields.
+    for (const auto& each : of_wide) {
+      const auto all = context.catalog->definitions_of(*each.first);
+      for (auto at = all.rbegin(); at != all.rend(); ++at) {
+        const Catalog::Log& log = context.catalog->logs()[at->first];
+        const Catalog::Shape& shape = *log.definitions->at(at->second);
+        if (shape.has_points() && (node.empty() || node == log.node))
+          add_fields(shape, *context.metadata, true);
+      }
     }
     return {};
   }));

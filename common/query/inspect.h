@@ -15,11 +15,15 @@ namespace dunlin::query {
 // or `corrupt` if a log's stored state cannot be decoded.
 Result<Table> inspect(const std::string& path);
 
-// Lists the fields that nodes currently declare, in the columns stream, field, type and unit.
-// Leaves out streams whose readings are all deleted. Errors as for inspect().
+// Lists the fields that nodes currently declare, in the columns stream, field, type, unit, kind,
+// label and states. The metadata of whole streams applies. Leaves out streams whose readings are
+// all deleted. Errors as for inspect().
 Result<Table> inspect_streams(const std::string& path);
 // Does the same with an open database. A non-empty `node`, an id in hex, selects one node.
 Result<Table> inspect_streams(Reader& reader, const std::string& node);
+
+// Lists the rows of Metadata, in the first nine columns of the table fleet_metadata.
+Result<Table> inspect_metadata(Reader& reader);
 
 // Returns whether a correction deletes readings of a schema, so that none may be left.
 bool has_deletions(const Catalog::Shape& shape);

@@ -6,6 +6,7 @@
 #include <array>
 #include <filesystem>
 #include <map>
+#include <mutex>
 #include <nlohmann/json.hpp>
 #include <utility>
 
@@ -14,6 +15,7 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/summary_stream.h"
+#include "common/query/field_kinds.h"
 #include "common/query/sql/case_check.h"
 #include "common/query/sql/latest_table.h"
 #include "common/query/sql/samples_table.h"
@@ -22,6 +24,7 @@
 #include "common/query/sql/statement.h"
 #include "common/query/sql/time_check.h"
 #include "common/series/scan_cache.h"
+#include "common/series/shared_for_file.h"
 #include "common/series/time_functions.h"
 #include "common/storage/log_file.h"
 #include "common/storage/sandbox.h"
@@ -35,6 +38,9 @@ namespace {
 // temporary file. A scan without SQL sorts nothing, and reads most pages only once.
 constexpr int kSqlCacheKibibytes = 8000, kScanCacheKibibytes = 512;
 constexpr std::size_t kStatementBytesMax = 16 * 1024;
+// SQLite needs quadratic time to learn tables. Of more than these, it gets only the needed ones.
+constexpr std::size_t kManyTables = 500;
+
 // Limits SQLite's heap for the whole process, where no RequestBudget counts it, as in the library.
 // The budgets of a daemon come on top, so its requests cannot take this memory from its writes.
 constexpr std::int64_t kMemoryMax = 256 * 1024 * 1024;
@@ -155,6 +161,28 @@ std::vector<ReadColumn> read_columns_of(sqlite3* db, const Catalog& catalog,
   return columns;
 }
 
+// Warns of avg() over a column that may be a direction.
+void check_averages(Snapshot& context, const SqlOutline& outline,
+                    std::span<const ReadColumn> columns) {
+  std::set<std::string> averaged;
+  for (std::size_t at = 0; at < outline.words.size(); ++at) {
+    const std::size_t name = outline.is(at + 3, ".") ? at + 4 : at + 2;
+    if (outline.is(at, "avg") && outline.is(at + 1, "(") && outline.is(name + 1, ")"))
+      averaged.insert(lower(outline.words[name].text));
+  }
+  for (const ReadColumn& column : columns) {
+    if (column.holds != ReadColumn::Holds::number_field || !averaged.contains(lower(column.name)))
+      continue;
+    const Catalog::Stream& table = context.catalog->tables().at(
+        column.table.starts_with("stream_") ? column.table : "stream_" + column.table);
+    const auto found = std::ranges::find(table.columns, column.name, &Catalog::Column::name);
+    const ChosenFields field{
+        &table, {static_cast<std::size_t>(found - table.columns.begin())}, true};
+    if (FieldKinds(context, field).possible({}).contains(FieldKind::direction))
+      warn_of_plain_mean(context.read_set, column.name);
+  }
+}
+
 // Returns whether a statement may read readings or the names of streams. No correction touches the
 // reports, so devices can be managed without them.
 bool needs_corrections(const SqlOutline& outline, const Catalog& catalog) {
@@ -230,6 +258,7 @@ struct Reader::Impl {
   std::string path, tables_path;
   ino_t tables_file = 0;  // inode of the attached tables.db
   Replacements replacements;
+  Metadata metadata;
   std::shared_ptr<const Corrections> corrections = std::make_shared<Corrections>();
   std::optional<CorrectionWatch> watch;
   Result<void> corrections_known;    // an error keeps the present statement from the readings
@@ -246,6 +275,15 @@ struct Reader::Impl {
   // version of the schema and a hash of node names.
   using Counts = std::array<std::int64_t, 6>;
   Counts counts{-1};
+  // The readers of a file share its whole catalog, which is large if there are many streams.
+  struct Newest {
+    std::mutex mutex;
+    Counts counts{-1};
+    Replacements replacements;
+    std::unique_ptr<const Catalog> catalog;
+  };
+  std::shared_ptr<Newest> newest;
+  std::set<std::string> registered;  // the tables of the catalog that SQLite knows
   storage::Statement select_data_version, select_counts, select_names, select_tables_version;
   // Caches statements that read only replicated tables, keyed by their SQL. Such statements do not
   // need the catalog of streams.
@@ -273,6 +311,9 @@ struct Reader::Impl {
   Result<void> await_corrections(Duration wait);
   Result<Counts> count();
   Result<bool> catalog_is_current();
+  Result<std::unique_ptr<const Catalog>> load_catalog(const Counts& now,
+                                                      const std::string* only_for);
+  Result<void> register_named(const std::string& sql, std::span<const Value> parameters);
   Result<void> reload_catalog(const std::string* only_for);
   Result<void> begin_current(int kibibytes, const std::string* sql = nullptr);
   Result<void> begin_for(const std::string& sql);
@@ -309,6 +350,7 @@ Result<void> Reader::Impl::configure(storage::Connection file) {
   }
   DUNLIN_ASSIGN(db, Sandbox::enter(std::move(file), std::move(rules)));
   context.db = &db;
+  context.metadata = &metadata;
   context.expired = [this] { return expired(); };
   DUNLIN_TRY(register_samples(context));
   DUNLIN_TRY(register_series(context));
@@ -433,6 +475,10 @@ Result<storage::Statement> Reader::Impl::prepare_checked(const std::string& sql,
   access.reads = &reads;
   Result<storage::Statement> statement = prepare_one(db, sql);
   access.reads = nullptr;
+  if (!hides_tables(sql)) {
+    context.read_columns.emplace();
+    for (const auto& read : reads) context.read_columns->insert(read[2]);
+  }
   if (!weak_names.empty() && sql.size() <= kStatementBytesMax)
     DUNLIN_TRY(check_names(outline_of(sql)));
   if (statement.ok() ? !access.beyond_tables : statement.error().reason.empty()) return statement;
@@ -447,11 +493,13 @@ Result<storage::Statement> Reader::Impl::prepare_checked(const std::string& sql,
            table == "nodes";
   };
   DUNLIN_TRY(check_case(outline, *catalog, is_ordinary));
+  check_averages(context, outline, columns);
   if (statement.ok()) DUNLIN_TRY(check_times(outline, columns, parameters, &context.read_set));
   return statement;
 }
 
 // Makes the next transaction reload the catalog if a device was replaced since the last query.
+// Also reads the metadata.
 Result<void> Reader::Impl::read_replacements() {
   if (tables_file == 0) return {};
   if (!select_tables_version.prepared()) {
@@ -462,7 +510,10 @@ Result<void> Reader::Impl::read_replacements() {
   select_tables_version.reset();
   if (version == tables_version) return {};
   DUNLIN_ASSIGN(Replacements fresh, Replacements::read(db, "tables"));
-  tables_version = version;
+  if (Result<Metadata> described = Metadata::read(db, "tables"); described.ok()) {
+    metadata = *std::move(described);
+    tables_version = version;
+  }
   if (fresh == replacements) return {};
   replacements = std::move(fresh);
   data_version = -1;
@@ -507,14 +558,57 @@ Result<bool> Reader::Impl::catalog_is_current() {
   return true;
 }
 
+Result<std::unique_ptr<const Catalog>> Reader::Impl::load_catalog(const Counts& now,
+                                                                  const std::string* only_for) {
+  const RequestBudget::Scope of_the_node(nullptr);  // the quotas of definitions bound it
+  constexpr std::int64_t kFewDefinitions = 500;
+  if (originals || now[0] <= kFewDefinitions)
+    return Catalog::load(db, replacements, originals ? nullptr : corrections, only_for);
+  const std::lock_guard lock(newest->mutex);
+  if (newest->catalog != nullptr && newest->counts == now && newest->replacements == replacements &&
+      newest->catalog->corrections() == *corrections)
+    return newest->catalog->share();
+  DUNLIN_ASSIGN(std::unique_ptr<const Catalog> fresh,
+                Catalog::load(db, replacements, corrections, only_for));
+  if (!fresh->is_partial()) {
+    newest->counts = now;
+    newest->replacements = replacements;
+    newest->catalog = fresh->share();
+  }
+  return {std::move(fresh)};
+}
+
+// Gives SQLite the tables of a large catalog that a statement may need.
+Result<void> Reader::Impl::register_named(const std::string& sql,
+                                          std::span<const Value> parameters) {
+  if (registered.size() == catalog->tables().size() || sql.size() > kStatementBytesMax) return {};
+  std::set<std::string> words;
+  for (const auto& word : outline_of(sql).words) words.insert(lower(word.text));
+  for (const Value& each : parameters) {  // for pragma_table_info(?)
+    if (const auto* const text = std::get_if<std::string>(&each)) words.insert(lower(*text));
+  }
+  for (const std::string& word : words) {
+    for (const std::string& name : {word, "stream_" + word}) {
+      if (catalog->tables().contains(name) && registered.insert(name).second)
+        DUNLIN_TRY(register_table(context, name, true));
+    }
+  }
+  return {};
+}
+
 Result<void> Reader::Impl::reload_catalog(const std::string* only_for) {
   DUNLIN_TRY(db.execute("BEGIN"));
   const auto reload = [&]() -> Result<void> {
     DUNLIN_ASSIGN(const auto now, count());
-    DUNLIN_ASSIGN(std::unique_ptr<const Catalog> fresh,
-                  Catalog::load(db, replacements, originals ? nullptr : corrections, only_for));
-    const auto former = std::exchange(catalog, std::move(fresh));
-    DUNLIN_TRY(use_catalog(context, *catalog));
+    DUNLIN_ASSIGN(std::unique_ptr<const Catalog> fresh, load_catalog(now, only_for));
+    for (const std::string& name : registered) DUNLIN_TRY(register_table(context, name, false));
+    registered.clear();
+    catalog = std::move(fresh);
+    context.catalog = catalog.get();
+    if (catalog->is_partial() || catalog->tables().size() <= kManyTables) {
+      for (const auto& table : catalog->tables())
+        DUNLIN_TRY(register_table(context, *registered.insert(table.first).first, true));
+    }
     counts = now;
     catalog_sql = only_for != nullptr ? *only_for : "";
     return {};
@@ -674,6 +768,7 @@ Result<Reader> Reader::open(const std::string& path, const std::string& tables) 
   auto impl = std::make_unique<Impl>();
   DUNLIN_ASSIGN(storage::Connection file, storage::open_log_file(path));
   impl->path = path;
+  impl->newest = shared_for_file<Impl::Newest>(path);
   impl->watch.emplace(path, tables);
   impl->tables_path =
       tables.empty() ? std::filesystem::path(path).replace_filename(kTablesFile).string() : tables;
@@ -697,9 +792,12 @@ Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value>
   (void)read_replacements();
   corrections_known = await_corrections({});
   DUNLIN_TRY(begin_for(sql));
+  const Result<void> named = register_named(sql, parameters);
   access.trusted = false;
-  Result<Table> table = run(prefer_streams(sql), parameters, limits, take);
+  Result<Table> table = named.ok() ? run(prefer_streams(sql), parameters, limits, take)
+                                   : Result<Table>(named.error());
   access.trusted = true;
+  context.read_columns.reset();
   end();
   if (!table.ok() && table.error().reason == kCorrectionsPending) {
     DUNLIN_TRY(await_corrections(std::min<Duration>(limits.time_max, CorrectionWatch::kUsualWait)));

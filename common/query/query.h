@@ -32,7 +32,7 @@ struct Snapshot;
 struct ReadSet;
 
 // The columns of Reader::series(). From `values` on, there is one for each aggregate of the
-// request.
+// request. With `auto`, a last column names the aggregate that it stands for.
 struct SeriesColumn {
   enum : std::size_t { time, node, name, field, tags, values };
 };

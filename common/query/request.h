@@ -25,6 +25,7 @@ struct SeriesRequest : Selector {
   std::int64_t offset = 0;  // moves all buckets by this many microseconds; less than `bucket`
 
   std::vector<Aggregate> aggregates = {};
+  bool names_choice = false;  // a note says where `auto` is not the mean
   Fill fill = Fill::none;
   std::int64_t hold = 0;  // a value holds for at most this many microseconds; 0: no limit
 
@@ -32,6 +33,13 @@ struct SeriesRequest : Selector {
   // different devices stay apart. If not set, all series stay apart.
   std::optional<std::vector<std::string>> group_by = {};
   bool by_device = false;
+
+  // Lets the kinds of the fields choose, unless the user has named an aggregate.
+  void default_to_auto() {
+    names_choice = aggregates.empty();
+    if (names_choice) aggregates = {auto_aggregate()};
+  }
+  bool has_auto() const { return std::ranges::any_of(aggregates, &Aggregate::is_auto); }
 
   TimeSpan bucket_at(UtcMicros time) const;     // needs `bucket`
   std::int64_t start_of(UtcMicros time) const;  // returns the start of the time's bucket

@@ -55,7 +55,7 @@ void WindowState::for_each_share(UtcMicros from, UtcMicros to, Visit visit) {
 }
 
 void WindowState::mark_unknown(TimeSpan times, int inputs) {
-  if ((inputs & layout_.inputs) == 0) return;
+  if ((inputs & inputs_) == 0) return;
   for_each_share(times.first, times.last + 1, [&](std::size_t cell, UtcMicros, UtcMicros) {
     group_.cells[cell] = {true, static_cast<Inputs>(group_.cells[cell].unknown | inputs)};
     shared_.read_set.expired = true;
@@ -69,13 +69,13 @@ void WindowState::add(const Batch& batch, std::size_t begin, std::size_t end) {
   const auto sample = [&](std::size_t row) {
     return Sample{batch.times[row], batch.from[row], column[row]};
   };
-  if (layout_.holds() || layout_.needs(Input::counter)) {
+  if (layout_.holds() || needs(Input::counter)) {
     for (std::size_t row = begin; row < end; ++row) {
       if (column.has(row)) move_to(sample(row));
     }
     keep_text();
   }
-  if (!layout_.ends && !layout_.needs(Input::numbers)) return;
+  if (!ends_ && !needs(Input::numbers)) return;
   while (begin < end) {
     const std::size_t first = begin++;
     if (!column.has(first)) continue;
@@ -87,7 +87,7 @@ void WindowState::add(const Batch& batch, std::size_t begin, std::size_t end) {
     add_end(sample(first));
     add_end(sample(last));
     shared_.numbers.clear();
-    for (std::size_t row = first; row <= last && layout_.needs(Input::numbers); ++row) {
+    for (std::size_t row = first; row <= last && needs(Input::numbers); ++row) {
       if (const auto number = column[row].as_number()) shared_.numbers.push_back(*number);
     }
     add_numbers(batch.times[first], shared_.numbers);
@@ -96,7 +96,7 @@ void WindowState::add(const Batch& batch, std::size_t begin, std::size_t end) {
 
 void WindowState::add(const Rollup& rollup) {
   const Sample first{rollup.times.first, rollup.from, rollup.first};
-  if (rollup.expired && layout_.needs(Input::totals) && !layout_.counts_expired())
+  if (rollup.expired && needs(Input::totals) && !layout_.counts_expired())
     mark_unknown(rollup.times, bit_of(Input::totals));
   add_end(first);
   if (rollup.single) {
@@ -111,7 +111,7 @@ void WindowState::add(const Rollup& rollup) {
                (whole && add_moments(rollup) ? bit_of(Input::states) : kEachValueInputs) |
                    (!whole || rollup.pause > shared_.hold ? kHeldInputs : 0) |
                    (!whole || rollup.resets < 0 ? bit_of(Input::counter) : 0));
-  if (!whole && layout_.ends) add_unknown_ends(rollup);
+  if (!whole && ends_) add_unknown_ends(rollup);
   add_end({rollup.times.last, rollup.from, rollup.last});
 }
 
@@ -140,14 +140,14 @@ std::size_t WindowState::numbers_cell_at(UtcMicros time) {
 }
 
 void WindowState::add_numbers(UtcMicros time, std::span<const double> numbers) {
-  if (!layout_.needs(Input::numbers) || numbers.empty() || !shared_.range.contains(time)) return;
+  if (!needs(Input::numbers) || numbers.empty() || !shared_.range.contains(time)) return;
   layout_.feed(group_, numbers_cell_at(time), bit_of(Input::numbers),
                [&](Accumulator& each) { each.add(numbers); });
 }
 
 // Returns whether all aggregates of numbers can use a rollup, which lies in one bucket.
 bool WindowState::add_moments(const Rollup& rollup) {
-  if (!layout_.needs(Input::numbers) || !rollup.expired) return false;
+  if (!needs(Input::numbers) || !rollup.expired) return false;
   bool merged = true;
   layout_.feed(group_, numbers_cell_at(rollup.times.first), bit_of(Input::numbers),
                [&](Accumulator& each) { merged = each.merge(rollup.moments()) && merged; });
@@ -156,7 +156,7 @@ bool WindowState::add_moments(const Rollup& rollup) {
 
 // Keeps a value if it is the first or the last of its bucket, or a neighbour of the range.
 inline void WindowState::add_end(const Sample& sample) {
-  if (!layout_.ends) return;
+  if (!ends_) return;
   const auto keep = [&sample](Point& point, bool latest) {
     if (!point.exists() || (sample.from.order(sample.time) < point.order()) != latest)
       point = {sample.time, sample.from, sample.value.value()};
@@ -193,7 +193,7 @@ void WindowState::move_to(const Sample& sample) {
   if (is_behind(sample)) return add_overlapping(sample, sample, sample.value.is_number());
   hold_until(sample.time);
   last_ = sample;
-  if (!layout_.needs(Input::counter)) return;
+  if (!needs(Input::counter)) return;
   if (const auto number = sample.value.as_number())
     count({sample.time, number, sample.value.decimals});
 }
@@ -222,7 +222,7 @@ void WindowState::add_sequence(const Rollup& rollup, bool whole) {
       each.hold(Datum::of_real(rollup.first.number() + rollup.area / micros), micros);
     });
   }
-  if (!layout_.needs(Input::counter)) return;
+  if (!needs(Input::counter)) return;
   const auto counted = [&rollup](const Sample& end) {
     return CounterValue{end.time, rollup.resets < 0 ? std::nullopt : end.value.as_number(),
                         end.value.decimals};

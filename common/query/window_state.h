@@ -21,9 +21,16 @@ class WindowState {
     const std::int64_t hold;
     std::vector<double> numbers = {};  // room to work in
   };
-  // All arguments must outlive the state.
-  WindowState(Shared& shared, GroupBuckets& group, std::size_t field, const std::string& name)
-      : shared_(shared), layout_(shared.layout), group_(group), field_(field), name_(name) {}
+  // All arguments must outlive the state. `inputs` are those of the layout that the field needs.
+  WindowState(Shared& shared, GroupBuckets& group, std::size_t field, const std::string& name,
+              Inputs inputs)
+      : shared_(shared),
+        layout_(shared.layout),
+        group_(group),
+        field_(field),
+        name_(name),
+        inputs_(inputs),
+        ends_(layout_.fills || needs(Input::first) || needs(Input::last)) {}
 
   void add(const Batch& batch, std::size_t begin, std::size_t end);
   void add(const Rollup& rollup);
@@ -50,6 +57,7 @@ class WindowState {
     std::size_t cell = 0;
   };
 
+  bool needs(Input input) const { return (inputs_ & bit_of(input)) != 0; }
   std::size_t cell_at(UtcMicros time);
   template <typename Visit>
   void for_each_share(UtcMicros from, UtcMicros to, Visit visit);
@@ -78,6 +86,8 @@ class WindowState {
   GroupBuckets& group_;
   const std::size_t field_;
   const std::string& name_;
+  const Inputs inputs_;
+  const bool ends_;  // see BucketLayout::ends
 
   Place place_;
   std::optional<std::size_t> numbers_cell_;

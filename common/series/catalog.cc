@@ -18,6 +18,7 @@
 #include "common/core/log/stream_quota.h"
 #include "common/core/log/summary_stream.h"
 #include "common/series/corrector.h"
+#include "common/series/metadata.h"
 #include "common/storage/history.h"
 #include "common/storage/row_values.h"
 #include "common/storage/unused_definitions.h"
@@ -183,6 +184,7 @@ class ColumnLayout {
         if (column.type != type) column.type = "NUMERIC";
       }
     }
+    out.columns.shrink_to_fit();
     if (!table) set_traits(purged);
   }
 
@@ -350,6 +352,8 @@ void add_step(const Correction& correction, Catalog::Shape& shape) {
     field.name = to < 0 ? correction.new_name : "";
     if (to >= 0) {
       step.fields = {from, to};
+      Field& joined = fields[static_cast<std::size_t>(to)];
+      if (joined.kind == FieldKind::unknown) joined.kind = field.kind;
       for (auto& [place, unit] : shape.joined_units) place = place == from ? to : place;
       if (!field.unit.empty()) shape.joined_units.emplace_back(to, field.unit);
     }
@@ -363,8 +367,12 @@ void add_step(const Correction& correction, Catalog::Shape& shape) {
 
 }  // namespace
 
-Catalog::Catalog() = default;
+Catalog::Catalog(std::shared_ptr<const Data> data) : data_(std::move(data)) {}
 Catalog::~Catalog() = default;
+
+std::unique_ptr<const Catalog> Catalog::share() const {
+  return std::unique_ptr<const Catalog>(new Catalog(data_));
+}
 
 CorrectionCache& Catalog::correction_cache() const {
   if (!correction_cache_) correction_cache_ = std::make_unique<CorrectionCache>();
@@ -412,23 +420,23 @@ const Catalog::Log* Catalog::find(const LogId& log) const {
   const auto key = [](const LogId& id) {
     return std::tuple(id.node, storage::stored(id.epoch.value), storage::stored(id.track.value));
   };
-  const auto found =
-      std::ranges::lower_bound(logs_, key(log), {}, [&](const Log& each) { return key(each.log); });
-  return found != logs_.end() && found->log == log ? &*found : nullptr;
+  const auto found = std::ranges::lower_bound(data_->logs, key(log), {},
+                                              [&](const Log& each) { return key(each.log); });
+  return found != data_->logs.end() && found->log == log ? &*found : nullptr;
 }
 
 std::pair<const Catalog::Log*, const Catalog::Shape*> Catalog::find(
     const NodeId& node, std::string_view written) const {
-  const auto stream = by_written_name_.find(written);
-  if (stream == by_written_name_.end()) return {};
-  const auto own =
-      std::ranges::lower_bound(logs_, node, {}, [](const Log& each) { return each.log.node; });
-  const auto first = static_cast<std::size_t>(own - logs_.begin());
+  const auto stream = data_->by_written_name.find(written);
+  if (stream == data_->by_written_name.end()) return {};
+  const auto own = std::ranges::lower_bound(data_->logs, node, {},
+                                            [](const Log& each) { return each.log.node; });
+  const auto first = static_cast<std::size_t>(own - data_->logs.begin());
   const auto& ranges = stream->second->logs;
   const auto end_of = [](const auto& each) { return each.second; };
   for (auto at = std::ranges::upper_bound(ranges, first, {}, end_of); at != ranges.end(); ++at) {
     for (std::size_t i = std::max(first, at->first); i < at->second; ++i) {
-      const Log& log = logs_[i];
+      const Log& log = data_->logs[i];
       if (log.log.node != node) return {};
       for (const std::uint32_t place : log.definitions->places_in(stream->second->table)) {
         const Shape* const shape = log.definitions->shape_at(place);
@@ -445,7 +453,7 @@ std::vector<std::pair<std::size_t, std::uint64_t>> Catalog::definitions_of(
   const bool is_table = stream.table == nullptr;
   for (const auto& [first, end] : stream.logs) {
     for (std::size_t i = first; i < end; ++i) {
-      const Definitions& all = *logs_[i].definitions;
+      const Definitions& all = *data_->logs[i].definitions;
       for (const std::uint32_t place : all.places_in(is_table ? &stream : stream.table)) {
         if (is_table || all.shape_at(place)->stream == &stream)
           found.emplace_back(i, all.id_at(place));
@@ -471,8 +479,8 @@ std::span<const std::uint32_t> Catalog::Definitions::places_in(const Stream* tab
 
 std::span<const Catalog::Log> Catalog::logs_of(const NodeId& author) const {
   const auto node_of = [](const Log& each) { return each.log.node; };
-  return {std::ranges::lower_bound(logs_, author, {}, node_of),
-          std::ranges::upper_bound(logs_, author, {}, node_of)};
+  return {std::ranges::lower_bound(data_->logs, author, {}, node_of),
+          std::ranges::upper_bound(data_->logs, author, {}, node_of)};
 }
 
 void Catalog::Placement::add(std::size_t column, std::size_t field) {
@@ -482,7 +490,7 @@ void Catalog::Placement::add(std::size_t column, std::size_t field) {
 
 class Catalog::Builder {
  public:
-  explicit Builder(Catalog& catalog) : catalog_(catalog) {}
+  explicit Builder(Data& catalog) : catalog_(catalog) {}
 
   // Makes read_streams() skip the streams that `sql` does not mention, if that saves much time.
   Result<void> narrow(storage::Connection& db, const std::string& sql) {
@@ -495,10 +503,10 @@ class Catalog::Builder {
                    " sum(256 + 17 * length(definition)) AS cost FROM streams GROUP BY node)",
                    kManyDefinitions, static_cast<std::int64_t>(kOriginDefinitionsMax)));
     DUNLIN_TRY(select.step());
-    catalog_.partial_ = select.integer(0) != 0;
+    catalog_.partial = select.integer(0) != 0;
     mentions_ = lower(sql);
     if (std::string plain = mentions_; std::erase(plain, '^') > 0) mentions_ += " " + plain;
-    for (const Correction& correction : *catalog_.corrections_) {
+    for (const Correction& correction : *catalog_.corrections) {
       if (correction.action != Correction::Action::rename_stream) continue;
       for (const std::string& former : correction.streams) mentions_ += " " + lower(former);
     }
@@ -508,12 +516,12 @@ class Catalog::Builder {
   // Needs the revocations and the logs.
   Result<void> read_streams(storage::Connection& db) {
     DUNLIN_TRY(read_by_node(db,
-                            "SELECT node, epoch, id, definition, name FROM streams WHERE node > ?1"
-                            " ORDER BY node, epoch, id",
+                            "SELECT node, epoch, id, definition, name, version FROM streams"
+                            " WHERE node > ?1 ORDER BY node, epoch, id",
                             std::bind_front(&Builder::read_definition, this, std::ref(db))));
     finish_epoch();
     name_tables();
-    for (auto& each : catalog_.definitions_) {
+    for (auto& each : catalog_.definitions) {
       Definitions& all = each.second;
       all.by_table_.resize(all.size());
       std::iota(all.by_table_.begin(), all.by_table_.end(), 0U);
@@ -521,9 +529,9 @@ class Catalog::Builder {
                                [&all](std::uint32_t place) { return all.shape_at(place)->table; });
     }
     for (const auto& [name, layout] : stream_layouts_)
-      layout.build(false, purged_, catalog_.streams_.at(name), catalog_.over_quota_);
+      layout.build(false, purged_, catalog_.streams.at(name), catalog_.over_quota);
     for (const auto& [name, layout] : table_layouts_)
-      layout.build(true, purged_, catalog_.tables_.at(name), catalog_.over_quota_);
+      layout.build(true, purged_, catalog_.tables.at(name), catalog_.over_quota);
     return {};
   }
 
@@ -531,11 +539,11 @@ class Catalog::Builder {
     std::map<NodeId, std::size_t> counts;
     const auto take = [&](const storage::Statement& select, const NodeId& node) -> Result<bool> {
       if (++counts[node] > kBootsMax) {
-        catalog_.over_quota_.insert(node);
+        catalog_.over_quota.insert(node);
         return false;
       }
       const auto boot = static_cast<std::uint64_t>(select.integer(2));
-      catalog_.boots_[{node, read_epoch(select, 1)}].try_emplace(boot, select.integer(3));
+      catalog_.boots[{node, read_epoch(select, 1)}].try_emplace(boot, select.integer(3));
       return true;
     };
     return read_by_node(db,
@@ -575,35 +583,35 @@ class Catalog::Builder {
         counting_.insert({log.log.node, log.log.epoch});
       if (log.last < kSeqMax || log.node != log.log.node.to_string())
         stamps[log.node] += xxh64(as_bytes(log.log.to_string()), log.last);
-      catalog_.logs_.push_back(std::move(log));
+      catalog_.logs.push_back(std::move(log));
     }
-    for (Log& log : catalog_.logs_) log.stamp = stamps.contains(log.node) ? stamps[log.node] : 0;
+    for (Log& log : catalog_.logs) log.stamp = stamps.contains(log.node) ? stamps[log.node] : 0;
     return {};
   }
 
   // Gives the logs their definitions and boots, and removes the logs that have no definitions yet.
   void link_logs() {
-    for (Log& log : catalog_.logs_) {
+    for (Log& log : catalog_.logs) {
       const Origin origin{log.log.node, log.log.epoch};
       log.over_quota = cut_off_.contains(origin.node);
       log.purged = with_purged_.contains(origin);
       if (!log.over_quota && !log.purged && !revoked_.contains(origin.node) &&
-          !catalog_.definitions_.contains(origin))
+          !catalog_.definitions.contains(origin))
         continue;
-      log.definitions = &catalog_.definitions_[origin];
+      log.definitions = &catalog_.definitions[origin];
       static const Boots kNoBoots;
-      const auto boots = catalog_.boots_.find(origin);
-      log.boots = boots != catalog_.boots_.end() ? &boots->second : &kNoBoots;
+      const auto boots = catalog_.boots.find(origin);
+      log.boots = boots != catalog_.boots.end() ? &boots->second : &kNoBoots;
       log.corrected = std::ranges::any_of(
           *log.definitions, [](const auto& each) { return !each.second->steps.empty(); });
     }
-    std::erase_if(catalog_.logs_, [](const Log& log) { return log.definitions == nullptr; });
+    std::erase_if(catalog_.logs, [](const Log& log) { return log.definitions == nullptr; });
     std::unordered_map<const Stream*, Stream*> writable;
-    for (auto* const all : {&catalog_.streams_, &catalog_.tables_}) {
+    for (auto* const all : {&catalog_.streams, &catalog_.tables}) {
       for (auto& [name, stream] : *all) writable[&stream] = &stream;
     }
-    for (std::size_t i = 0; i < catalog_.logs_.size(); ++i) {
-      for (const auto& [id, shape] : *catalog_.logs_[i].definitions) {
+    for (std::size_t i = 0; i < catalog_.logs.size(); ++i) {
+      for (const auto& [id, shape] : *catalog_.logs[i].definitions) {
         for (const Stream* const stream : {shape->stream, shape->table}) {
           auto& ranges = writable[stream]->logs;
           if (ranges.empty() || ranges.back().second < i) ranges.emplace_back(i, i);
@@ -613,10 +621,25 @@ class Catalog::Builder {
     }
   }
 
+  // Fills Stream::kind_sources. A board inherits the kinds of the boards that it has replaced.
+  void rank_kind_sources(const Replacements& replaced) {
+    std::vector<std::tuple<bool, bool, std::int64_t, std::uint32_t, std::string>> ranked;
+    for (const auto& [source, rank] : kind_ranks_) {
+      const std::string node = source.first.to_string(), present = replaced.present(node);
+      ranked.emplace_back(rank.first, node == present, rank.second, source.second, present);
+    }
+    std::sort(ranked.rbegin(), ranked.rend());
+    for (const auto& [own, in_service, version, place, node] : ranked) {
+      const Shape& shape = catalog_.shapes[place];
+      if (!purged_.contains(&shape))
+        catalog_.streams.at(shape.stream->name).kind_sources[node].push_back(&shape);
+    }
+  }
+
   // Finds out when the epochs began, for the devices that have points in several logs.
   Result<void> order_logs(storage::Connection& db) {
     std::map<std::string_view, std::vector<Log*>> by_node;
-    for (Log& log : catalog_.logs_) {
+    for (Log& log : catalog_.logs) {
       const auto has_points = [](const auto& each) { return each.second->has_points(); };
       if (!holds_tables(log.log.track) && std::ranges::any_of(*log.definitions, has_points))
         by_node[log.node].push_back(&log);
@@ -682,7 +705,7 @@ class Catalog::Builder {
     DUNLIN_ASSIGN(account_.unused, storage::unused_definitions(db, node));
     if (account_.unused.empty()) return {};
     DUNLIN_ASSIGN(account_.purged, storage::purged_definitions(db, node));
-    if (catalog_.partial_) return {};  // all definitions fit
+    if (catalog_.partial) return {};  // all definitions fit
     DUNLIN_ASSIGN(
         storage::Statement select,
         db.prepare("SELECT node, epoch, id, definition FROM streams WHERE node = ?1", node.bytes));
@@ -703,7 +726,7 @@ class Catalog::Builder {
   // Adds a row of the table `streams`. Returns false if the node has used up its quota.
   Result<bool> read_definition(storage::Connection& db, const storage::Statement& select,
                                const NodeId& node) {
-    if (catalog_.partial_ && select.text(4) != kRepeatMarks &&
+    if (catalog_.partial && select.text(4) != kRepeatMarks &&
         mentions_.find(lower(summarised_stream(select.text(4)))) == mentions_.npos)
       return true;
     const Origin origin{node, read_epoch(select, 1)};
@@ -718,7 +741,7 @@ class Catalog::Builder {
     Usage& usage = unused ? account_.with_unused : account_.used;
     std::string key = schema_key(select);
     auto known = shapes_.find(key);
-    Shape* shape = known != shapes_.end() ? &catalog_.shapes_[known->second] : nullptr;
+    Shape* shape = known != shapes_.end() ? &catalog_.shapes[known->second] : nullptr;
     StreamSchema schema;
     if (account_.shapes.contains(shape)) {
       usage.repeats += 1;
@@ -728,12 +751,12 @@ class Catalog::Builder {
     }
     if (!usage.fits()) {
       cut_off_.insert(node);
-      if (!unused) catalog_.over_quota_.insert(node);
+      if (!unused) catalog_.over_quota.insert(node);
       return unused;
     }
     if (shape == nullptr) {
-      known = shapes_.emplace(std::move(key), static_cast<std::uint32_t>(catalog_.shapes_.size()))
-                  .first;
+      known =
+          shapes_.emplace(std::move(key), static_cast<std::uint32_t>(catalog_.shapes.size())).first;
       shape = add_shape(schema);
     }
     if (!unused) purged_.erase(shape);
@@ -745,6 +768,11 @@ class Catalog::Builder {
       stream_layouts_[shape->stream->name].add(node, *shape);
       declarations_.emplace_back(node, shape);
     }
+    if (shape->suggests_kinds) {
+      const bool own = split_define(select.blob(3)).token.empty();
+      auto& rank = kind_ranks_[{node, known->second}];
+      rank = std::max(rank, std::pair(own, select.integer(5)));
+    }
     if (origin != epoch_) finish_epoch();
     epoch_ = origin;
     of_epoch_.emplace_back(id, known->second);
@@ -755,8 +783,8 @@ class Catalog::Builder {
     if (of_epoch_.empty()) return;
     std::ranges::sort(of_epoch_);  // SQLite takes ids for signed numbers
     const bool dense = of_epoch_.front().first == 1 && of_epoch_.back().first == of_epoch_.size();
-    Definitions& out = catalog_.definitions_[epoch_];
-    out.all_ = &catalog_.shapes_;
+    Definitions& out = catalog_.definitions[epoch_];
+    out.all_ = &catalog_.shapes;
     out.shapes_.reserve(of_epoch_.size());
     for (const auto& [id, shape] : of_epoch_) {
       if (!dense) out.ids_.push_back(id);
@@ -769,7 +797,7 @@ class Catalog::Builder {
   void name_tables() {
     std::set<std::string_view> live;
     std::set<std::string> taken;
-    for (const Shape& shape : catalog_.shapes_) {
+    for (const Shape& shape : catalog_.shapes) {
       if (purged_.empty() || purged_.contains(&shape)) continue;
       const std::string_view own = summarised_stream(shape.stream->name);
       if (live.insert(own).second) taken.insert(lower(own));
@@ -778,12 +806,12 @@ class Catalog::Builder {
       return !live.contains(own) && taken.contains(lower(own));
     };
     NameSpellings spellings;
-    for (const auto& [name, stream] : catalog_.streams_) {
+    for (const auto& [name, stream] : catalog_.streams) {
       if (gives_way(summarised_stream(name))) continue;
       spellings.add(summarised_stream(name));
       if (name.starts_with('@')) spellings.add(lower(name));  // our own names are always taken
     }
-    for (Shape& shape : catalog_.shapes_) {
+    for (Shape& shape : catalog_.shapes) {
       const std::string& name = shape.stream->name;
       const std::string_view own = summarised_stream(name);
       const std::string distinct =
@@ -791,8 +819,8 @@ class Catalog::Builder {
           (gives_way(own) ? mark_capitals(own) + "^purged" : spellings.distinct(own));
       const std::string key = lower(sql_name_of("stream_" + distinct));
       const Stream table{key, {}, shape.stream->dropped, {}, name};
-      shape.table = &catalog_.tables_.try_emplace(key, table).first->second;
-      catalog_.streams_.at(name).table = shape.table;
+      shape.table = &catalog_.tables.try_emplace(key, table).first->second;
+      catalog_.streams.at(name).table = shape.table;
     }
     for (const auto& [node, shape] : declarations_)
       table_layouts_[shape->table->name].add(node, *shape);
@@ -806,14 +834,14 @@ class Catalog::Builder {
   }
 
   Shape* add_shape(const StreamSchema& schema) {
-    Shape& shape = catalog_.shapes_.emplace_back();
+    Shape& shape = catalog_.shapes.emplace_back();
     shape.written = schema.name;
     shape.fields = schema.fields;
     shape.summary = summary_places(schema);
     std::string name(shape.summary ? summarised_stream(schema.name) : schema.name);
     bool dropped = false, retagged = false;
     std::vector<const Correction*> in_force;
-    for (const Correction& correction : *catalog_.corrections_) {
+    for (const Correction& correction : *catalog_.corrections) {
       if ((correction.undone && correction.set.empty()) ||
           !std::ranges::binary_search(correction.streams, name))
         continue;
@@ -833,14 +861,18 @@ class Catalog::Builder {
       }
     }
     if (shape.summary) name = summary_stream_of(name);
-    Stream& stream = catalog_.streams_[name];
-    const bool has_new_name = catalog_.by_written_name_.emplace(shape.written, &stream).second;
+    Stream& stream = catalog_.streams[name];
+    const bool has_new_name = catalog_.by_written_name.emplace(shape.written, &stream).second;
     std::ranges::set_union(std::exchange(stream.corrections, {}), in_force,
                            std::back_inserter(stream.corrections));
     stream.joins = stream.joins || retagged || (has_new_name && !stream.name.empty());
     stream.name = stream.declared = name;
     stream.dropped = stream.dropped || dropped;
     shape.stream = &stream;
+    shape.suggests_kinds =
+        !name.starts_with('@') && std::ranges::any_of(shape.fields, [](const Field& field) {
+          return field.kind != FieldKind::unknown || names_a_direction(field.name);
+        });
     for (int i = 0; const Field& field : schema.fields) {
       if (field.name == kDatabaseTag && field.type == FieldType::tag) shape.database_tag = i;
       if (field.name == kNanosField && field.type == FieldType::int64) shape.nanos_field = i;
@@ -852,12 +884,14 @@ class Catalog::Builder {
     return &shape;
   }
 
-  Catalog& catalog_;
+  Data& catalog_;
   // Lets nodes that declare identical streams share one schema object, by schema_key().
   std::unordered_map<std::string, std::uint32_t> shapes_;
   Origin epoch_{};                                                 // the one that is being read
   std::vector<std::pair<std::uint64_t, std::uint32_t>> of_epoch_;  // its ids and schemas
   std::set<Origin> with_purged_;
+  // For a node and a schema: whether the node itself has declared it, and its highest version.
+  std::map<std::pair<NodeId, std::uint32_t>, std::pair<bool, std::int64_t>> kind_ranks_;
   std::map<std::string, ColumnLayout> stream_layouts_, table_layouts_;
   std::vector<std::pair<NodeId, Shape*>> declarations_;
   std::string mentions_;  // the SQL of a partial catalog, in lower case
@@ -874,8 +908,8 @@ Result<std::unique_ptr<const Catalog>> Catalog::load(storage::Connection& db,
                                                      const Replacements& replaced,
                                                      std::shared_ptr<const Corrections> corrections,
                                                      const std::string* only_for) {
-  std::unique_ptr<Catalog> catalog(new Catalog);
-  catalog->corrections_ = corrections ? std::move(corrections) : std::make_shared<Corrections>();
+  const auto catalog = std::make_shared<Data>();
+  catalog->corrections = corrections ? std::move(corrections) : std::make_shared<Corrections>();
   Builder builder(*catalog);
   DUNLIN_TRY(builder.read_revocations(db));
   DUNLIN_TRY(builder.read_names(db));
@@ -884,14 +918,16 @@ Result<std::unique_ptr<const Catalog>> Catalog::load(storage::Connection& db,
   DUNLIN_TRY(builder.read_streams(db));
   DUNLIN_TRY(builder.read_anchors(db));
   builder.link_logs();
+  builder.rank_kind_sources(replaced);
   DUNLIN_TRY(builder.order_logs(db));
-  DUNLIN_ASSIGN(catalog->has_history_, storage::has_history(db));
-  return std::unique_ptr<const Catalog>(std::move(catalog));
+  DUNLIN_ASSIGN(catalog->has_history, storage::has_history(db));
+  return std::unique_ptr<const Catalog>(new Catalog(catalog));
 }
 
 const Catalog::Shape* Catalog::definition(const NodeId& node, Epoch epoch, std::uint64_t id) const {
-  const auto found = definitions_.find({node, epoch});
-  return found != definitions_.end() && found->second.contains(id) ? found->second.at(id) : nullptr;
+  const auto found = data_->definitions.find({node, epoch});
+  return found != data_->definitions.end() && found->second.contains(id) ? found->second.at(id)
+                                                                         : nullptr;
 }
 
 }  // namespace dunlin::query

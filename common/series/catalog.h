@@ -38,6 +38,8 @@ class Catalog {
     bool marked = false;       // `name` has marked capitals
   };
 
+  struct Shape;
+
   // The readings of all nodes under one name. Either a stream, whose columns are its fields, or a
   // table `stream_<name>`. SQL ignores case, so tables and columns whose names would differ only in
   // case get the names of mark_capitals().
@@ -53,6 +55,9 @@ class Catalog {
     std::vector<const Correction*> corrections = {};  // those in force, in their order
     bool joins = false;  // they may give different written series the same names
     const Stream* table = nullptr;
+    // For each device (Log::node), the schemas that may give its fields a kind. The first one that
+    // does so counts. Newer versions come first, and those of tokens last.
+    std::map<std::string, std::vector<const Shape*>> kind_sources = {};
   };
   // Puts ^ before each capital, as in "^Temp". A name in lower case stays as it is.
   static std::string mark_capitals(std::string_view name);
@@ -111,6 +116,7 @@ class Catalog {
       bool numeric_by_others = false;  // a node with this schema has never declared it as a number
     };
     std::vector<Traits> traits = {};
+    bool suggests_kinds = false;  // a field has a kind, or the name of a direction
     // Set in a schema of summaries. It gets the corrections of the summarised stream.
     std::optional<SummaryPlaces> summary = {};
 
@@ -206,7 +212,7 @@ class Catalog {
 
   // The most columns of a stream or table. Beyond it, the nodes with the most fields lose columns.
   // Their fields then appear only in the table `samples`.
-  static constexpr std::size_t kColumnsMax = 1000;
+  static constexpr std::size_t kColumnsMax = 1900;  // SQLite allows 2,000
 
   static constexpr std::size_t kBootsMax = 100'000;  // of one node; further boots have no time
 
@@ -220,14 +226,16 @@ class Catalog {
   static Result<std::unique_ptr<const Catalog>> load(
       storage::Connection& db, const Replacements& replaced = {},
       std::shared_ptr<const Corrections> corrections = {}, const std::string* only_for = nullptr);
+  // Returns a catalog for another thread. Both share all their memory but the correction_cache().
+  std::unique_ptr<const Catalog> share() const;
   ~Catalog();
   Catalog(const Catalog&) = delete;
   Catalog& operator=(const Catalog&) = delete;
 
   // Returns the streams, keyed by name.
-  const std::map<std::string, Stream>& streams() const { return streams_; }
+  const std::map<std::string, Stream>& streams() const { return data_->streams; }
   // Returns the logs of readings whose stream definitions are known, sorted by their LogId.
-  const std::vector<Log>& logs() const { return logs_; }
+  const std::vector<Log>& logs() const { return data_->logs; }
   std::span<const Log> logs_of(const NodeId& author) const;
   // Returns one of these logs, or null. O(log n).
   const Log* find(const LogId& log) const;
@@ -237,15 +245,15 @@ class Catalog {
   // and the definition's id.
   std::vector<std::pair<std::size_t, std::uint64_t>> definitions_of(const Stream& stream) const;
   // Returns the tables `stream_<name>`, keyed by their names, which are in lower case.
-  const std::map<std::string, Stream>& tables() const { return tables_; }
+  const std::map<std::string, Stream>& tables() const { return data_->tables; }
   // Returns the nodes of which definitions, boot times or columns are left out for lack of room.
-  const std::set<NodeId>& over_quota() const { return over_quota_; }
+  const std::set<NodeId>& over_quota() const { return data_->over_quota; }
   // Returns whether the database has the tables of history (storage/history.h).
-  bool has_history() const { return has_history_; }
-  bool is_partial() const { return partial_; }
+  bool has_history() const { return data_->has_history; }
+  bool is_partial() const { return data_->partial; }
   // Returns the schema of a row of the table `streams`, or null if the catalog leaves it out.
   const Shape* definition(const NodeId& node, Epoch epoch, std::uint64_t id) const;
-  const Corrections& corrections() const { return *corrections_; }  // also the undone ones
+  const Corrections& corrections() const { return *data_->corrections; }  // also the undone ones
   // Only Corrector may use this, and only on one thread.
   CorrectionCache& correction_cache() const;
 
@@ -256,17 +264,20 @@ class Catalog {
     auto operator<=>(const Origin&) const = default;
   };
   class Builder;
-  Catalog();
+  struct Data {
+    std::map<std::string, Stream> streams, tables;
+    std::set<NodeId> over_quota;
+    bool has_history = false, partial = false;
+    std::deque<Shape> shapes;
+    std::map<std::string_view, const Stream*> by_written_name;
+    std::map<Origin, Definitions> definitions;
+    std::map<Origin, Boots> boots;
+    std::vector<Log> logs;
+    std::shared_ptr<const Corrections> corrections;
+  };
+  explicit Catalog(std::shared_ptr<const Data> data);
 
-  std::map<std::string, Stream> streams_, tables_;
-  std::set<NodeId> over_quota_;
-  bool has_history_ = false, partial_ = false;
-  std::deque<Shape> shapes_;
-  std::map<std::string_view, const Stream*> by_written_name_;
-  std::map<Origin, Definitions> definitions_;
-  std::map<Origin, Boots> boots_;
-  std::vector<Log> logs_;
-  std::shared_ptr<const Corrections> corrections_;
+  std::shared_ptr<const Data> data_;
   mutable std::unique_ptr<CorrectionCache> correction_cache_;
 };
 

@@ -9,6 +9,7 @@
 
 namespace dunlin::query {
 
+class Metadata;
 class ScanCache;
 
 // A read transaction with its catalog and its limits. All scans of a query share it, on one thread.
@@ -25,6 +26,9 @@ struct Snapshot {
   const Archives* archives = nullptr;
   std::map<std::string, Catalog::Log> archived_devices = {};  // names those that the catalog lacks
   std::shared_ptr<ScanCache> cache = {};  // null on an agent, and outside of a transaction
+  const Metadata* metadata = nullptr;     // null stands for no rows
+  // The names of all columns that the running SQL reads, if they are known.
+  std::optional<std::set<std::string>> read_columns = {};
 
   Result<void> check_time() const {
     if (!expired()) return {};

@@ -60,6 +60,19 @@ void describe_silence(const WrittenRow& row, TimelineEntry& out) {
   out.detail += prefixed(out.detail.empty() ? "" : ": ", row.text("reason"));
 }
 
+void describe_metadata(const WrittenRow& row, TimelineEntry& out) {
+  out.kind = "metadata";
+  out.subject = row.text("stream") + prefixed(".", row.text("field"));
+  if (const Result<Tags> tags = tags_from_json(row.text("tags")); tags.ok())
+    out.subject += "{" + tags_text(*tags) + "}";
+  out.scope = prefixed("device:", row.text("device"));
+  for (const char* const column : {"label", "unit", "kind", "states", "position"}) {
+    if (row.deleted || row.text(column).empty()) continue;
+    out.detail += (out.detail.empty() ? "" : "; ") + std::string(column) + " " + row.text(column);
+  }
+  out.action = out.detail.empty() ? "removed" : "set";
+}
+
 void describe_rollout(const WrittenRow& row, TimelineEntry& out) {
   out.kind = "rollout";
   out.subject = row.text("id");
@@ -123,6 +136,8 @@ TimelineEntry entry_of_row(const std::string& name, const WrittenRow& row) {
     out.subject = row.text("streams");
     out.detail = row.deleted ? prefixed("in ", row.text("db"))
                              : keep.describe() + prefixed(" in ", row.text("db"));
+  } else if (name == "fleet_metadata") {
+    describe_metadata(row, out);
   } else if (name == "fleet_silences") {
     describe_silence(row, out);
   } else if (name == "fleet_rollouts") {

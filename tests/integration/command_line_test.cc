@@ -398,16 +398,6 @@ TEST_F(CommandLine, StatusReportsAnInputWhileItCannotReachItsBroker) {
   EXPECT_TRUE(prints("dunlin status --config agent.toml", "nothing needs attention"));
 }
 
-TEST_F(CommandLine, WidensTheTypeOfAFieldWhileTheAgentRuns) {
-  sh("dunlin append air t=1 n=2");
-  EXPECT_EQ(sh("dunlin widen air t 'decimal(2):Cel'"), "t is decimal(2):Cel\n");
-  EXPECT_EQ(sh("dunlin widen air t 'decimal(2):Cel'"), "t is decimal(2):Cel\n");
-  EXPECT_THAT(sh("dunlin widen air t int64"), HasSubstr("would narrow"));
-  EXPECT_THAT(sh("dunlin widen air t float"), HasSubstr("float"));
-  EXPECT_THAT(sh("dunlin widen air w int64"), HasSubstr("has no field w"));
-  EXPECT_EQ(sh("dunlin widen air n double"), "n is double\n");
-}
-
 TEST_F(CommandLine, ExplainsCommonErrorsInSql) {
   sh("dunlin append air t=1");
   const auto sql = [&](const std::string& text) {

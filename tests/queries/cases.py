@@ -100,6 +100,10 @@ class Correct(Statement):
         raise ValueError("a correction has no rows")
 
 
+class Describe(Correct):
+    """Sets metadata, which only the gateway has."""
+
+
 class Sql(Statement):
     pass
 
@@ -164,6 +168,7 @@ class Case:
         self.streams = {reading.stream.lower() for reading in readings}
         times = [reading.time for reading in readings] or [0]
         self.start, self.end = min(times), max(times) + 1
+        self.described = any(isinstance(step, Describe) for step in self.steps)
         self.kinds = {}
         for reading in readings:
             for field, word in reading.fields.items():
@@ -178,7 +183,7 @@ def is_question(step):
 
 
 VERBS = {"load": Load, "correct": Correct, "query": Query, "sql": Sql, "influxql": InfluxQl,
-         "rule": Rule}
+         "rule": Rule, "describe": Describe}
 
 
 def parse(name, text):

@@ -222,7 +222,9 @@ class Fleet:
 
     def correct(self, step):
         made = self.corrections.setdefault(step.case, [])
-        if step.text == "undo":
+        if step.text.startswith("{"):
+            self.gateway.http("/v1/metadata", json.loads(step.text))
+        elif step.text == "undo":
             self.gateway.http("/v1/corrections/undo", {"id": made.pop()})
         else:
             made.append(self.gateway.http("/v1/sql", {"sql": step.text})["correction"]["id"])

@@ -13,6 +13,7 @@ ROOMS = ("hall", "shed", "")
 QUESTIONS = ([(name, "level") for name in (*model.OF_VALUES, "time_mean", "integral", "duration")]
              + [(name, "total") for name in ("increase",) * 5 + ("rate", "rate", "mean", "last")]
              + [(name, "state") for name in ("count", "last", "duration(open)")])
+KINDS = {"total": ("counter", "increase"), "state": ("state", "last")}
 
 
 class Generator:
@@ -140,7 +141,7 @@ class Generator:
     def row(self, at, label, value):
         self.lines.append("  " + " ".join(filter(None, [at and iso(at), label, json.dumps(value)])))
 
-    def ask_aggregate(self, name, field):
+    def ask_aggregate(self, name, field, auto=False):
         is_counter = name in ("increase", "rate")
         holds = not is_counter and name not in model.OF_VALUES
         every = self.pick(None, None, "20m", "1h", "1h", "6h", "1d", self.pick("1w", "1mo"))
@@ -171,7 +172,7 @@ class Generator:
             fill = self.pick(None, "null", "linear" if is_counter else "previous",
                              "previous" if field == "state" else "linear")
         hold = self.pick(None, "10m", "2h") if holds or fill in ("previous", "linear") else None
-        self.query(name, field, selector, {
+        self.query("auto" if auto else name, field, selector, {
             "every": every, "zone": zone, "fill": fill, "hold": hold, "by": by,
             **({"from": iso(start), "to": iso(end)} if bounded else {})})
         for label, group in groups.items():
@@ -180,6 +181,8 @@ class Generator:
                                         duration(hold) if hold else math.inf)
                 if value is not None or fill:
                     self.row(every and edge[0], label, value)
+        if auto:  # an export also has the counter
+            self.lines += ["  warning? skipped", "  warning? jumped back"]
         if is_counter:
             self.lines.append("  warning? jumped back")
         if any(map(inside, skipped)):
@@ -229,9 +232,14 @@ class Generator:
 def generate(seed):
     generator = Generator(seed)
     generator.write()
+    generator.lines += [
+        "describe " + json.dumps({"stream": generator.stream, "field": field, "kind": kind})
+        for field, (kind, _) in KINDS.items()]
     for name, field in QUESTIONS:
         generator.ask_aggregate(name, field)
     generator.ask_values(generator.pick("level", "total", "state"))
+    for field in ("level", *KINDS):
+        generator.ask_aggregate(KINDS[field][1] if field in KINDS else "mean", field, auto=True)
     generator.ask_rule()
     return "\n".join(generator.lines)
 

@@ -269,6 +269,9 @@ def rule_requests(rule, fleet, state):
 
 def requests(step, fleet, node, state):
     found = []
+    if step.case.described and node is not fleet.gateway and (
+            isinstance(step, Sql) or step.text.startswith("auto ")):
+        return []
     if isinstance(step, Query):
         routes = QueryRoutes(step, fleet, node)
         found = routes.aggregate() if step.is_aggregate else getattr(routes, step.function)()

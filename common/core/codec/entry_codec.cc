@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/core/codec/wrapping.h"
+#include "common/core/log/field_metadata.h"
 #include "common/core/log/limits.h"
 
 namespace dunlin {
@@ -37,11 +38,20 @@ struct OpEncoder {
     w.text(op.schema.name);
     w.array(op.schema.fields.size());
     for (const Field& field : op.schema.fields) {
-      w.array(4);
+      w.array(has_metadata(field) ? 7 : 4);
       w.text(field.name);
       w.uint(static_cast<std::uint64_t>(field.type));
       w.text(field.unit);
       w.uint(field.decimals);
+      if (!has_metadata(field)) continue;
+      w.uint(static_cast<std::uint64_t>(field.kind));
+      w.text(field.label);
+      w.array(field.states.size());
+      for (const StateName& state : field.states) {
+        w.array(2);
+        w.text(state.value);
+        w.text(state.name);
+      }
     }
     if (!op.token.empty() || !op.adopted.empty()) w.text(op.token);
     if (!op.adopted.empty()) w.bytes(op.adopted);
@@ -124,6 +134,23 @@ Result<Op> decode_seal(CborReader& r) {
   return Op(std::move(op));
 }
 
+Result<void> decode_field_metadata(CborReader& r, Field& field) {
+  DUNLIN_ASSIGN(const std::uint64_t kind, r.uint());
+  DUNLIN_ASSIGN(field.label, read_name(r, "label"));
+  DUNLIN_ASSIGN(const std::uint64_t states, r.array());
+  if (kind > static_cast<std::uint64_t>(FieldKind::state) || states > kFieldStatesMax)
+    return r.error(Errc::malformed, "field kind or number of states");
+  field.kind = static_cast<FieldKind>(kind);
+  field.states.resize(static_cast<std::size_t>(states));
+  for (StateName& state : field.states) {
+    DUNLIN_TRY(r.array_of(2));
+    DUNLIN_ASSIGN(state.value, read_name(r, "state"));
+    DUNLIN_ASSIGN(state.name, read_name(r, "state name"));
+  }
+  if (has_metadata(field) && check_metadata(field).ok()) return {};
+  return r.error(Errc::malformed, "field metadata");
+}
+
 Result<Op> decode_define(CborReader& r) {
   Define op;
   DUNLIN_ASSIGN(op.id, r.uint());
@@ -133,7 +160,8 @@ Result<Op> decode_define(CborReader& r) {
   if (fields == 0 || fields > kFieldsMax) return r.error(Errc::malformed, "1 to 256 fields");
   for (std::uint64_t i = 0; i < fields; ++i) {
     Field field;
-    DUNLIN_TRY(r.array_of(4));
+    DUNLIN_ASSIGN(const std::uint64_t items, r.array());
+    if (items != 4 && items != 7) return r.error(Errc::malformed, "a field has 4 or 7 items");
     DUNLIN_ASSIGN(field.name, read_name(r, "field name"));
     DUNLIN_ASSIGN(const std::uint64_t type, r.uint());
     if (type > static_cast<std::uint64_t>(FieldType::tag))
@@ -143,6 +171,7 @@ Result<Op> decode_define(CborReader& r) {
     DUNLIN_ASSIGN(const std::uint64_t decimals, r.uint());
     if (decimals > 18) return r.error(Errc::malformed, "more than 18 decimals");
     field.decimals = static_cast<std::uint8_t>(decimals);
+    if (items == 7) DUNLIN_TRY(decode_field_metadata(r, field));
     op.schema.fields.push_back(std::move(field));
   }
   return Op(std::move(op));

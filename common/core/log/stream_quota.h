@@ -2,6 +2,7 @@
 
 #include <cstddef>
 
+#include "common/core/log/points.h"
 #include "dunlin/stream.h"
 
 // Every node that stores a log keeps the log's stream definitions in memory, in all their versions.
@@ -29,14 +30,17 @@ inline constexpr std::size_t kOriginDefinitionsMax = 12 << 20;
 inline constexpr std::size_t kRepeatedDefinitionsMax = 2'000'000;
 
 inline std::size_t definition_cost(const Field& field) {
-  return 96 + field.name.size() + field.unit.size();
+  std::size_t cost = 96 + field.name.size() + field.unit.size() + field.label.size();
+  for (const StateName& state : field.states) cost += 64 + state.value.size() + state.name.size();
+  return cost;
 }
 
-// Returns about how many bytes of memory one version of a stream takes.
+// Returns about how many bytes of memory one version of a stream takes. Clients of InfluxDB may
+// make a measurement for each sensor, so the first 4 KiB of a definition of points count a quarter.
 inline std::size_t definition_cost(const StreamSchema& schema) {
   std::size_t cost = 256 + schema.name.size();
   for (const Field& field : schema.fields) cost += definition_cost(field);
-  return cost;
+  return defines_points(schema) ? cost - std::min<std::size_t>(cost, 4096) / 4 * 3 : cost;
 }
 
 }  // namespace dunlin

@@ -7,6 +7,7 @@
 #include "common/base/utf8.h"
 #include "common/core/codec/cbor.h"
 #include "common/core/codec/entry_codec.h"
+#include "common/core/log/field_metadata.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/points.h"
 #include "common/core/log/stream_quota.h"
@@ -110,6 +111,7 @@ Result<void> check_schema(const StreamSchema& incoming) {
   if (incoming.fields.empty())
     return {Errc::invalid_argument, "stream " + incoming.name + " has no fields"};
   for (std::size_t i = 0; i < incoming.fields.size(); ++i) {
+    DUNLIN_TRY(check_metadata(incoming.fields[i]));
     for (std::size_t j = 0; j < i; ++j) {
       if (incoming.fields[i].name == incoming.fields[j].name) {
         return {Errc::invalid_argument,
@@ -134,6 +136,19 @@ Result<void> check_limits(const StreamSchema& next) {
   return {};
 }
 
+// Drops the labels and states for which an entry has no room, so that they never cost a reading.
+void shed_labels(StreamSchema& schema) {
+  std::size_t bytes = 1024;  // an upper bound of the definition's size
+  for (const Field& field : schema.fields) bytes += 12 + field.name.size() + field.unit.size();
+  for (Field& field : schema.fields) {
+    bytes += field.label.size();
+    for (const StateName& state : field.states) bytes += 5 + state.value.size() + state.name.size();
+    if (bytes <= kEntryOpsBytesMax) continue;
+    field.label.clear();
+    field.states.clear();
+  }
+}
+
 std::set<std::string_view> field_names_of(const StreamSchema& schema) {
   std::set<std::string_view> names;
   for (const Field& field : schema.fields) names.insert(field.name);
@@ -146,7 +161,7 @@ bool is_adopted(const Define& define, std::size_t place) {
 
 void add_adopted(Define& define, const Field& field) {
   define.adopted.push_back(static_cast<std::uint8_t>(define.schema.fields.size()));
-  define.schema.fields.push_back(field);
+  define.schema.fields.push_back(without_metadata(field));
 }
 
 // Keeps the adopted fields that are still `offered` and leave room. The incoming ones become own.
@@ -203,13 +218,14 @@ Result<StreamMapping> map_stream(const StreamSchema& incoming, const Rows& rows,
       continue;
     }
     if (same->type == FieldType::tag) *same = field;
-    if (!field.unit.empty()) same->unit = field.unit;
+    merge_metadata(*same, field);
     widen(*same, field.type, field.decimals);
     for (std::size_t row = 0; row < rows.size(); ++row) {
       widen(*same, rows.cell(row, i), field.decimals);
     }
   }
   DUNLIN_TRY(check_limits(next));
+  shed_labels(next);
   mapping.defines = !known || next != latest.schema;
   if (mapping.defines) {
     mapping.latest.id = next_id;
@@ -276,15 +292,29 @@ Result<StreamMapping> map_shared_stream(const StreamSchema& incoming, const Rows
 }
 
 void reuse_definition(StreamMapping& mapping, const std::vector<Define>& earlier) {
+  constexpr int kCopiesMax = 3;
   Define& next = mapping.latest;
+  const Define *same = nullptr, *newest = nullptr;
+  int copies = 0;
   for (const Define& define : earlier) {
     if (define.schema.name != next.schema.name || define.token != next.token) continue;
     next.version = std::max(next.version, define.version + 1);
+    if (newest == nullptr || define.version > newest->version) newest = &define;
     if (define.schema != next.schema) continue;
-    next = define;
-    mapping.defines = false;
-    return;
+    same = &define;
+    copies += 1;
   }
+  if (same == nullptr) return;
+  // Queries believe the highest version, so a return to earlier metadata needs a new one.
+  const auto agree = [](const Field& a, const Field& b) {
+    return a.kind == b.kind && a.label == b.label && a.states == b.states;
+  };
+  const auto rest = std::ranges::mismatch(same->schema.fields, newest->schema.fields, agree);
+  if (copies < kCopiesMax && rest.in1 != same->schema.fields.end() &&
+      rest.in2 != newest->schema.fields.end())
+    return;
+  next = *same;
+  mapping.defines = false;
 }
 
 bool holds(const StreamMapping& mapping, const Rows& rows) {

@@ -31,11 +31,35 @@ enum class FieldType : std::uint8_t {
 std::string_view to_string(FieldType type);
 Result<FieldType> field_type_from(std::string_view name);
 
+// What the values of a field are. The kind chooses the default aggregate and the chart.
+enum class FieldKind : std::uint8_t {
+  unknown = 0,      // nobody has said; queries treat it as a measurement
+  measurement = 1,  // such as a temperature: the mean
+  counter = 2,      // a total that only rises until a reset: the increase
+  direction = 3,    // degrees of a circle: the circular mean
+  state = 4         // one of a few values: the last one
+};
+
+// Returns the kind's name as above, or "" for `unknown`.
+std::string_view to_string(FieldKind kind);
+Result<FieldKind> field_kind_from(std::string_view name);
+
+// What people call one value of a state, such as {"true", "Closed"} or {"2", "Heating"}.
+struct StateName {
+  std::string value, name;
+
+  bool operator==(const StateName&) const = default;
+};
+
+// An append that leaves the unit, kind, label or states empty keeps what the stream has.
 struct Field {
   std::string name;
   FieldType type = FieldType::float64;
   std::string unit;           // free text, "" when unknown; prefer UCUM codes ("Cel", "%", "V")
   std::uint8_t decimals = 0;  // digits after the point, for `decimal` only; at most 18
+  FieldKind kind = FieldKind::unknown;
+  std::string label = {};              // what people call the field; at most 64 bytes of UTF-8
+  std::vector<StateName> states = {};  // at most 16, with texts of at most 32 bytes
 
   bool operator==(const Field&) const = default;
 };

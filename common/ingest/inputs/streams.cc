@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/wall_clock.h"
+#include "common/core/log/field_metadata.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/points.h"
 #include "common/core/log/stream_quota.h"
@@ -110,6 +111,18 @@ Result<void> SelfDefiningStreams::place(const Stream& stream, Reading& reading, 
       .value_or(Error{Errc::malformed, "the reading has no field"});
 }
 
+// Returns whether the stream's batch may lack room for the new fields of a reading.
+bool SelfDefiningStreams::overflows(const Stream& stream, const Reading& reading) {
+  std::size_t fields = stream.schema.fields.size();
+  for (const NamedValue& value : reading.values) {
+    const auto known = stream.index.find(value.field.name);
+    const bool has = known != stream.index.end() &&
+                     (stream.schema.fields[known->second].type == FieldType::tag) == value.is_tag();
+    fields += has ? 0 : 1;
+  }
+  return fields > kFieldsMax && !stream.index.empty();
+}
+
 // Returns whether a field of the reading is a tag of the stream, but not of the reading.
 bool SelfDefiningStreams::has_tag_as_field(const Stream& stream, const Reading& reading) {
   return std::ranges::any_of(reading.values, [&](const NamedValue& value) {
@@ -136,6 +149,7 @@ Field SelfDefiningStreams::renamed_beside_tags(const Stream& stream, const Readi
       return (renamed || other.is_tag()) && other.field.name == field.name;
     });
   };
+  if (taken() && is_point(reading)) field.name += kFieldSuffix;
   for (int n = 1; taken(); ++n) field.name = wanted + "_" + std::to_string(n);
   return field;
 }
@@ -154,20 +168,57 @@ Result<std::size_t> SelfDefiningStreams::place(const Stream& stream, const Field
   if (twin != added.end()) return at;
   DUNLIN_TRY(check_field_name(field.name));
   if (at >= kFieldsMax)
-    return {Errc::too_large, "the stream already has 256 fields, so " + field.name + " is dropped"};
-  added.push_back(field);
+    return {Errc::too_large,
+            "there are already 256 tags and fields, so " + field.name + " is dropped"};
+  added.push_back(check_metadata(field).ok() ? field : without_metadata(field));
   return at;
 }
 
 // Counts a new version of a stream against the input's quota.
 Result<void> SelfDefiningStreams::charge(const Stream& stream, const Changes& changes) {
-  std::size_t cost = definition_cost(stream.schema);
-  for (const Field& field : changes.added) cost += definition_cost(field);
+  StreamSchema next = stream.schema;
+  next.fields.insert(next.fields.end(), changes.added.begin(), changes.added.end());
+  // The log does not repeat all fields of wide points, and bounds their definitions itself.
+  if (stream.sparse && defines_points(next)) return {};
+  const bool wide = stream.schema.fields.size() > kNarrowFieldsMax && defines_points(stream.schema);
+  const std::size_t cost = definition_cost(next) - (wide ? definition_cost(stream.schema) : 0);
   if (defined_ + cost > kInputDefinitionsMax)
     return {Errc::too_large,
             "the input has used up its quota of streams and fields, so a reading of " +
                 excerpt(stream.schema.name) + " is dropped"};
   defined_ += cost;
+  return {};
+}
+
+// Fills in what the stream's fields lack. Needs the field indexes that place() computed.
+Result<void> SelfDefiningStreams::learn_metadata(Stream& stream, Reading& reading,
+                                                 InputSink& sink) {
+  bool charged = false;
+  for (std::size_t i = 0; i < positions_.size(); ++i) {
+    const Field& said = reading.values[i].field;
+    if ((said.unit.empty() && !has_metadata(said)) || positions_[i] == kNowhere) continue;
+    Field& known = stream.schema.fields[positions_[i]];
+    if (said.kind != known.kind && said.kind != FieldKind::unknown &&
+        known.kind != FieldKind::unknown)
+      reading.complain({Errc::malformed, "sensors disagree on the kind of " + excerpt(known.name) +
+                                             ", which stays a " +
+                                             std::string(to_string(known.kind))});
+    const bool adds =
+        (known.unit.empty() && !said.unit.empty() && is_label_text(said.unit, kNameBytesMax)) ||
+        (known.kind == FieldKind::unknown && said.kind != known.kind) ||
+        (known.label.empty() && !said.label.empty()) ||
+        (known.states.empty() && !said.states.empty());
+    if (!adds) continue;
+    if (const Result<void> valid = check_metadata(said); !valid.ok()) {
+      reading.complain(valid.error());
+      continue;
+    }
+    if (!std::exchange(charged, true) && !charge(stream, {}).ok()) return {};
+    DUNLIN_TRY(flush(stream, sink));
+    const Field before = known;
+    merge_metadata(known, said);
+    merge_metadata(known, before);
+  }
   return {};
 }
 
@@ -264,9 +315,12 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
   Result<void> placed;
   bool joins = false;  // new fields join the version of the waiting rows
   if (!fits_in_order(stream, reading)) {
-    if (is_point(reading) && has_tag_as_field(stream, reading)) {
+    const bool crowded = is_point(reading) && overflows(stream, reading);
+    if (crowded || (is_point(reading) && has_tag_as_field(stream, reading))) {
       DUNLIN_TRY(flush(stream, sink));
-      stream = {.schema = {reading.stream, {}}, .queued = stream.queued};
+      stream = {.schema = {reading.stream, {}},
+                .queued = stream.queued,
+                .sparse = stream.sparse || crowded};
     }
     placed = place(stream, reading, changes);
     joins = is_point(reading) && source_.empty() && changes.tagged.empty() && !stream.rows.empty();
@@ -297,6 +351,7 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
     stream.rows = widened(stream.rows, stream.schema.fields.size());
   }
 
+  DUNLIN_TRY(learn_metadata(stream, reading, sink));
   append_row(stream, reading, reading.time_us.value_or(stamp.time_us));
   if (reading.reached) stream.rows.reached(source_, *reading.reached);
   if (!stream.queued) pending_.push_back(&stream);
@@ -314,6 +369,14 @@ Result<void> SelfDefiningStreams::flush(Stream& stream, InputSink& sink) {
   if (result.ok() || result.error().code == Errc::closed || !source_.empty()) return result;
   sink.report(stream.schema.name, result.error());
   return {};
+}
+
+Result<void> SelfDefiningStreams::make_room(InputSink& sink) {
+  if (defined_ < kInputDefinitionsMax / 4) return {};
+  const Result<void> flushed = flush(sink);
+  streams_.clear();
+  defined_ = 0;
+  return flushed;
 }
 
 Result<void> SelfDefiningStreams::flush(InputSink& sink) {

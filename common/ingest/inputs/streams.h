@@ -18,8 +18,11 @@ inline constexpr char kTooManyStreams[] = "too_many_streams";
 // stream until flush(). New fields are added at the end, omitted fields get a missing value, and a
 // field may change its type. The same holds for tags, in any order. For one thread.
 //
+// The first reading that gives a field a unit, kind, label or states sets them for this run. So
+// sensors that disagree do not fill the log with definitions.
+//
 // A tag keeps its name. Once a stream has had the tag `x`, a field `x` is stored as `x_1`. In a
-// point (log/points.h) that happens only beside such a tag, so that it does not depend on batches.
+// point (log/points.h) it is `x::field`, and only beside such a tag, whatever the batch has.
 //
 // If the source's clock is evidently not set, a reading gets the current time instead. Its field
 // `device_time` keeps the source's time, in microseconds since 1970. This applies to times more
@@ -55,6 +58,9 @@ class SelfDefiningStreams {
   // Passes all batches to the sink. Logs and drops any batch that the sink refuses. The only error
   // it returns is `closed`.
   Result<void> flush(InputSink& sink);
+  // Flushes and forgets all streams if they take much of the quota. Only the log's quota then
+  // bounds a caller.
+  Result<void> make_room(InputSink& sink);
 
  private:
   struct Stream {
@@ -64,6 +70,7 @@ class SelfDefiningStreams {
     std::size_t text_bytes = 0;
     bool since_boot = false;
     bool queued = false;  // whether this stream is in the list of streams to flush
+    bool sparse = false;  // it has had more fields than one batch can have
   };
 
   // What a reading changes in the schema of its stream.
@@ -80,9 +87,11 @@ class SelfDefiningStreams {
   bool fits_in_order(const Stream& stream, const Reading& reading);
   Result<void> place(const Stream& stream, Reading& reading, Changes& changes);
   static Result<std::size_t> place(const Stream& stream, const Field& field, Changes& changes);
+  static bool overflows(const Stream& stream, const Reading& reading);
   static bool has_tag_as_field(const Stream& stream, const Reading& reading);
   static Field renamed_beside_tags(const Stream& stream, const Reading& reading, Field field);
   Result<void> charge(const Stream& stream, const Changes& changes);
+  Result<void> learn_metadata(Stream& stream, Reading& reading, InputSink& sink);
   void append_row(Stream& stream, const Reading& reading, std::int64_t time_us);
   Result<void> flush(Stream& stream, InputSink& sink);
 

@@ -125,7 +125,7 @@ Result<void> ExportPage::parse(const json& asked) try {
   }
   if (every.empty()) return {};
   DUNLIN_TRY(read_arguments(every, options, request));
-  if (request.aggregates.empty()) request.aggregates = {*parse_aggregate("mean")};
+  request.default_to_auto();
   return {};
 } catch (const json::exception& error) {
   return {Errc::invalid_argument, std::string("cannot read the request: ") + error.what()};
@@ -193,7 +193,7 @@ Result<void> ExportPage::select_devices(Snapshot& snapshot) {
       if (shape.shows(i++) &&
           std::ranges::count(fields.stream->columns, field.name, &Catalog::Column::name) == 0)
         return {Errc::unsupported, "the stream " + request.stream +
-                                       " has more than 1,000 fields; read those of the device " +
+                                       " has more than 1,900 fields; read those of the device " +
                                        log.name + " from the table `samples` with `dunlin sql`"};
     }
   }

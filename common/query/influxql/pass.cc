@@ -2,25 +2,11 @@
 
 #include <algorithm>
 
-#include "common/core/log/points.h"
+#include "common/query/field_kinds.h"
 
 namespace dunlin::influxql {
 
 namespace {
-
-// A label has the values of the tags of GROUP BY, each followed by a zero byte. The bytes 0 and 1
-// within a value become two bytes, so that labels sort like their values.
-std::string label_of(const std::vector<std::string>& keys, const SeriesTags& tags) {
-  std::string label;
-  for (const std::string& key : keys) {
-    for (const char c : key == kDatabaseTag ? "" : tags.value(key)) {
-      if (c == 0 || c == 1) label += '\1';
-      label += c == 0 || c == 1 ? static_cast<char>(c + 1) : c;
-    }
-    label += '\0';
-  }
-  return label;
-}
 
 // Returns the time of a result that covers the whole range.
 std::int64_t start_of(TimeRange range) {
@@ -37,8 +23,7 @@ void park(Track& track) {
 
 // Returns whether first() or last() takes another reading of the same series and time. Plain
 // readings may share both, and then count in the order of writing, as in SQL.
-bool is_outranked(std::span<const Pass::Reading> all, const Pass::Reading& reading,
-                  const Call& call) {
+bool is_outranked(std::span<const InputRow> all, const InputRow& reading, const Call& call) {
   if (call.reduce != Reduce::first && call.reduce != Reduce::last) return false;
   const std::size_t step = call.reduce == Reduce::last ? 1 : ~std::size_t{0};
   for (auto i = static_cast<std::size_t>(&reading - all.data()) + step;
@@ -53,12 +38,20 @@ bool has_fields(const Selection& selection) {
   if (!selection.plan.where.rest) return false;
   Expr condition = *selection.plan.where.rest;
   Slots slots;
-  selection.measurement.bind(condition, slots);
+  selection.measurement->bind(condition, slots);
   return !slots.fields.columns.empty();
 }
 
 // Returns whether a call needs nothing but the values of its field.
 bool is_plain(const Selection& selection, const Call& call) {
+  // Rollups and the index cannot join the two columns of a field beside a tag.
+  if (selection.measurement != nullptr &&
+      selection.measurement->column_beside_tag(call.input.text)) {
+    Expr input{.kind = Expr::Kind::name, .cast = Cast::field, .text = call.input.text};
+    Slots slots;
+    selection.bind(input, slots);
+    if (slots.fields.columns.size() > 1) return false;
+  }
   return !selection.plan.reads_beside && call.input.cast <= Cast::tag && !has_fields(selection);
 }
 
@@ -73,21 +66,31 @@ bool takes_rollups(const Selection& selection, const Track* track) {
 
 std::size_t Track::bytes() const {
   std::size_t total = samples.capacity() * sizeof(Sample) + (reducer ? reducer->bytes() : 0);
-  total += parked_bytes;
+  constexpr std::size_t kReducerBytes = 160;
+  total += parked_bytes + parked.size() * kReducerBytes;
   for (const Transform& transform : transforms) total += transform.bytes();
   return total;
 }
 
-Tags Selection::tags_of(std::string_view label) const {
-  Tags tags;
-  std::size_t at = 0;
-  for (const std::string& key : plan.group_by) {
-    std::string& value = tags.emplace_back(key, "").second;
-    for (; label[at] != 0; ++at)
-      value += label[at] == 1 ? static_cast<char>(label[++at] - 1) : label[at];
-    at += 1;
+void Selection::bind(Expr& expr, Slots& slots) const {
+  if (measurement != nullptr) return measurement->bind(expr, slots);
+  for (Expr& arg : expr.args) bind(arg, slots);
+  if (expr.kind != Expr::Kind::name) return;
+  const auto input = std::ranges::find(plan.inputs, expr.text, &SubqueryKey::name);
+  if (input == plan.inputs.end() || input->type == Type::null) {
+    expr = {};
+    return;
   }
-  return tags;
+  auto& columns = slots.fields.columns;
+  const auto column = static_cast<std::size_t>(input - plan.inputs.begin());
+  expr.kind = Expr::Kind::field;
+  expr.slot = static_cast<std::size_t>(std::ranges::find(columns, column) - columns.begin());
+  if (expr.slot == columns.size()) columns.push_back(column);
+}
+
+Type Selection::type_of_column(std::size_t column) const {
+  return measurement == nullptr ? plan.inputs[column].type
+                                : *measurement->types_of(column).rbegin();
 }
 
 Result<void> Selection::check_limits() const {
@@ -104,13 +107,13 @@ Pass::Mode Pass::mode_for(const Selection& selection, const Track& track) {
   using enum Reduce;
   const Plan& plan = selection.plan;
   const Reduce reduce = track.call.reduce;
-  if (reduce == none)
-    return selection.statement.descending ? Mode::newest_first : Mode::oldest_first;
+  if (reduce == none) return plan.statement.descending ? Mode::newest_first : Mode::oldest_first;
+  if (selection.measurement == nullptr) return Mode::oldest_first;
   const bool plain = is_plain(selection, track.call);
   if (reduce == last && plan.interval == 0) {
     // The index has the newest values without their nanoseconds, and booleans as integers.
-    const std::set<Type> types = selection.measurement.types_of(track.column);
-    const bool indexed = plain && !selection.measurement.has_nanos() &&
+    const std::set<Type> types = selection.measurement->types_of(track.column);
+    const bool indexed = plain && !selection.measurement->has_nanos() &&
                          !(types.contains(Type::boolean) && types.contains(Type::integer)) &&
                          track.range.max >= selection.session.request.now - kRecent;
     return indexed ? Mode::latest : Mode::newest_first;
@@ -122,11 +125,10 @@ Pass::Mode Pass::mode_for(const Selection& selection, const Track& track) {
 }
 
 Pass::Pass(Selection& selection, Mode mode, TimeRange range)
-    : selection_(selection),
-      mode_(mode),
-      range_(range),
-      slots_{{&selection.measurement.stream(), {}}},
-      condition_(selection.plan.where.rest) {
+    : selection_(selection), mode_(mode), range_(range), slots_{{nullptr, {}}} {
+  if (selection.measurement == nullptr) return;
+  slots_.fields.stream = &selection.measurement->stream();
+  condition_ = selection.plan.where.rest;
   if (condition_) bind(*condition_);
 }
 
@@ -148,7 +150,7 @@ bool Pass::allows_any_order() const {
   const auto is_small = [this](const Track* track) {
     using enum Reduce;
     const Reduce reduce = track->call.reduce;
-    if (reduce == first || reduce == last) return selection_.measurement.has_points();
+    if (reduce == first || reduce == last) return selection_.measurement->has_points();
     return (reduce >= count && reduce <= stddev) || (reduce >= first && reduce != percentile);
   };
   if (tracks_.empty() || !std::ranges::all_of(tracks_, is_small)) return false;
@@ -166,23 +168,37 @@ bool Pass::can_end_early() const {
                              [ending](const Track* track) { return track->call.reduce == ending; });
 }
 
-void Pass::start() {
+Result<void> Pass::start() {
   const Plan& plan = selection_.plan;
-  query::SeriesRequest request = selection_.measurement.request(
-      range_, condition_ ? &*condition_ : nullptr, slots_,
-      [&plan](const auto&, const SeriesTags& tags) { return label_of(plan.group_by, tags); });
-  request.reversed = selection_.statement.reverses_series();
   for (Track* const track : tracks_) {
     if (track->call.reduce != Reduce::none && mode_ != Mode::totals)
       track->reducer = make_reducer(*track);
   }
+  if (selection_.measurement == nullptr) {
+    Scope scope = selection_.scope;
+    scope.range = range_;
+    return subqueries_.emplace(plan, selection_.session)
+        .open(std::move(scope), slots_.fields.columns);
+  }
+  query::SeriesRequest request = selection_.measurement->request(
+      range_, condition_ ? &*condition_ : nullptr, slots_,
+      [this](const auto&, const SeriesTags& tags) { return selection_.scope.label_of(tags); });
+  request.reversed = selection_.scope.reversed;
   query::Snapshot& context = selection_.session.context;
+  for (const Track* const track : tracks_) {
+    if (track->call.reduce != Reduce::mean || track->type == Type::null ||
+        track->column >= slots_.fields.stream->columns.size())
+      continue;
+    const query::ChosenFields field{slots_.fields.stream, {track->column}};
+    if (query::FieldKinds(context, field).possible(request).contains(FieldKind::direction))
+      query::warn_of_plain_mean(context.read_set, field.column(0).name);
+  }
   if (mode_ == Mode::totals) {
     request.bucket = plan.buckets.bucket;
     request.offset = plan.buckets.offset;
     request.zone = plan.buckets.zone;
     scan_.emplace(context, std::move(request), slots_.fields);
-    return;
+    return {};
   }
   using enum query::SeriesCursor::Order;
   const auto order = mode_ == Mode::latest         ? latest
@@ -192,10 +208,15 @@ void Pass::start() {
       std::ranges::any_of(tracks_, std::bind_front(takes_rollups, std::cref(selection_)));
   cursor_.emplace(context, std::move(request), slots_.fields,
                   query::SeriesCursor::Hints{.order = order, .expired = expired});
+  return {};
 }
 
 Result<void> Pass::next_group() {
-  if (!scan_ && !cursor_) start();
+  if (!scan_ && !cursor_ && !subqueries_) DUNLIN_TRY(start());
+  if (subqueries_) {
+    label_ = subqueries_->next_group();
+    return {};
+  }
   if (scan_) {
     DUNLIN_ASSIGN(totals_, scan_->next());
     label_ = totals_ == nullptr ? nullptr : &totals_->label;
@@ -229,7 +250,7 @@ void Pass::add_latest() {
       if (points.empty() || points[track->call.input.slot].value == query::Value()) continue;
       const query::Point& point = points[track->call.input.slot];
       const Sample sample{nanos_of(point.time),
-                          selection_.measurement.datum_of(point.value, track->column)};
+                          selection_.measurement->datum_of(point.value, track->column)};
       reducer_for(*track, sample).add(sample);
     }
   }
@@ -275,8 +296,8 @@ void Pass::enter_bucket(Track& track, const Sample& sample) const {
 }
 
 inline Reducer& Pass::reducer_for(Track& track, const Sample& sample) const {
-  if (!track.bucket || sample.time >= track.bucket->end ||
-      (sample.time < track.bucket->start && selection_.plan.interval > 0))
+  if (!track.bucket || (selection_.plan.interval > 0 &&
+                        (sample.time >= track.bucket->end || sample.time < track.bucket->start)))
     enter_bucket(track, sample);
   return *track.reducer;
 }
@@ -339,13 +360,16 @@ Result<void> Pass::select_readings(const query::Batch& batch) {
   fields_.resize(batch.size() * width);
   for (std::size_t row = 0; row < batch.size(); ++row) {
     const query::Provenance& from = batch.from[row];
-    const std::int64_t time = batch.times[row] * 1000 + from.nanos;
+    // The start of the very first microsecond does not fit a signed number.
+    const auto time =
+        static_cast<std::int64_t>(static_cast<std::uint64_t>(batch.times[row]) * 1000 +
+                                  static_cast<std::uint64_t>(from.nanos));
     if (with_tags && (row == 0 || from.series != batch.from[row - 1].series)) {
       const auto [known, fresh] = series_.try_emplace(from.series);
       if (fresh) {
         const query::Series& series = cursor_->series(from.series);
         DUNLIN_TRY(known->second.tags.read({series.log->node, series.log->name, series.tags},
-                                           selection_.measurement));
+                                           *selection_.measurement));
         known->second.tags.select(slots_.tags, known->second.values);
       }
       tags = known->second.values.data();
@@ -359,16 +383,16 @@ Result<void> Pass::select_readings(const query::Batch& batch) {
   return {};
 }
 
-Result<void> Pass::add_readings(Track& track) {
+Result<void> Pass::add_readings(Track& track, std::span<const InputRow> readings) {
   const bool with_beside = selection_.plan.reads_beside || !track.call.among.empty();
   const bool takes_text = track.call.takes(Type::text);
   const bool takes_booleans = track.call.takes(Type::boolean);
   const std::size_t known = track.samples.size();
-  for (const Reading& reading : readings_) {
+  for (const InputRow& reading : readings) {
     Sample sample{reading.time,
                   evaluate(track.call.input, {selection_.session.expired, reading.fields})};
     if (sample.value.is_null() || (sample.value.kind == Type::text && !takes_text)) continue;
-    if (is_outranked(readings_, reading, track.call)) continue;
+    if (is_outranked(readings, reading, track.call)) continue;
     // The hourly summaries also count a boolean among numbers as 0 or 1.
     if (sample.value.kind == Type::boolean && !takes_booleans) sample.value.kind = Type::integer;
     if (!track.reducer) {
@@ -410,9 +434,38 @@ Result<bool> Pass::read_more() {
   DUNLIN_TRY(select_readings(*batch));
   for (Track* const track : tracks_) {
     add_rollups(*track, batch->rollups);
-    DUNLIN_TRY(add_readings(*track));
+    DUNLIN_TRY(add_readings(*track, readings_));
   }
   return true;
+}
+
+Result<void> Pass::read_subqueries(const SubqueryScan::Take& take) {
+  using Order = SubqueryScan::Order;
+  const auto needs_order = [](const Track* track) {
+    const Reduce reduce = track->call.reduce;
+    return reduce == Reduce::none || reduce == Reduce::integral || reduce == Reduce::distinct;
+  };
+  Order order = mode_ == Mode::newest_first ? Order::newest_first : Order::oldest_first;
+  if (!subqueries_->arrives_in(order) && !tracks_.empty() &&
+      std::ranges::none_of(tracks_, needs_order))
+    order = Order::any;
+  for (Track* const track : tracks_) track->any_order = order == Order::any;
+  const auto feed = [&](std::span<const InputRow> rows) -> Result<bool> {
+    for (Track* const track : tracks_) DUNLIN_TRY(add_readings(*track, rows));
+    return take(rows);
+  };
+  DUNLIN_TRY(subqueries_->read_group(order, feed));
+  for (Track* const track : tracks_) finish_track(*track);
+  return {};
+}
+
+Result<void> Pass::read_group(const SubqueryScan::Take& take) {
+  if (subqueries_) return read_subqueries(take);
+  while (true) {
+    DUNLIN_ASSIGN(const bool has_more, read_more());
+    DUNLIN_ASSIGN(const bool wants_more, take(readings_));
+    if (!has_more || !wants_more) return {};
+  }
 }
 
 }  // namespace dunlin::influxql

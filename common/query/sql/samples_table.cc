@@ -63,6 +63,8 @@ struct ReadingsTable : sqlite3_vtab {
   std::vector<bool> keys_in(std::uint64_t used) const {
     std::vector<bool> flags(kOfStream + keys.size());
     for (std::size_t column = 0; column < keys.size(); ++column) {
+      if (column >= 63 && context->read_columns && !context->read_columns->contains(names[column]))
+        continue;
       if ((used >> std::min<std::size_t>(column, 63) & 1) != 0)
         flags[static_cast<std::size_t>(keys[column])] = true;
     }
@@ -159,7 +161,7 @@ int declare(sqlite3* db, ReadingsTable table, sqlite3_vtab** out) {
   const int length_max = sqlite3_limit(db, SQLITE_LIMIT_LENGTH, INT32_MAX);
   const int code = sqlite3_declare_vtab(db, (std::exchange(table.declaration, {}) + ")").c_str());
   sqlite3_limit(db, SQLITE_LIMIT_LENGTH, length_max);
-  table.names = {};
+  if (table.names.size() <= 63) table.names = {};
   if (code == SQLITE_OK) *out = new ReadingsTable(std::move(table));
   return code;
 }
@@ -495,7 +497,7 @@ Result<SeriesRequest> request_of(const ReadingsTable& table, const Question& que
   if (const Result<void> set = whole ? Result<void>() : request.set_buckets(bucket); !set.ok())
     return {Errc::invalid_argument, set.error().context + "; or use 'latest' or 'all'"};
   DUNLIN_TRY(read_arguments(whole ? "" : bucket, question.options, request));
-  if (request.aggregates.empty()) request.aggregates.push_back(*parse_aggregate("mean"));
+  request.default_to_auto();
   DUNLIN_TRY(resolve_tags(request, table.columns()));
   request.where = question.filter.tags;
   if (!request.group_by) return request;
@@ -943,20 +945,13 @@ Result<void> register_samples(Snapshot& context) {
   return {};
 }
 
-Result<void> use_catalog(Snapshot& context, const Catalog& catalog) {
+Result<void> register_table(Snapshot& context, const std::string& name, bool present) {
   static const sqlite3_module streams = module_of(connect_stream);
+  const sqlite3_module* const module = present ? &streams : nullptr;
   sqlite3* db = context.db->raw();
-  const auto register_all = [&](const Catalog& of, const sqlite3_module* module) {
-    return std::ranges::all_of(of.tables(), [&](const auto& table) {
-      const char* const plain = table.first.c_str() + kTablePrefix.size();
-      return sqlite3_create_module(db, table.first.c_str(), module, &context) == SQLITE_OK &&
-             (!has_plain_table(plain) ||
-              sqlite3_create_module(db, plain, module, &context) == SQLITE_OK);
-    });
-  };
-  if (context.catalog != nullptr) register_all(*context.catalog, nullptr);
-  context.catalog = &catalog;
-  if (!register_all(catalog, &streams))
+  const char* const plain = name.c_str() + kTablePrefix.size();
+  if (sqlite3_create_module(db, name.c_str(), module, &context) != SQLITE_OK ||
+      (has_plain_table(plain) && sqlite3_create_module(db, plain, module, &context) != SQLITE_OK))
     return storage::sqlite_error(db, "cannot register the table of a stream");
   return {};
 }

@@ -90,6 +90,8 @@ Result<std::vector<SeriesLine>> series_lines(Snapshot& context, SeriesRequest re
         if (!group->cells[cell + i].has_row) continue;
         std::vector<Value> values(request.aggregates.size());
         for (std::size_t n = 0; n < values.size(); ++n) values[n] = scan.value(n, cell + i);
+        if (computed == 0 && request.has_auto())
+          values.emplace_back(scan.chosen(cell + i).type->name);
         lines.push_back({request.bucket > 0 ? start : group->first_time, group->log, tags,
                          fields.column(i).name, std::move(values), computed});
       }
@@ -167,13 +169,14 @@ struct SeriesFunction {
                                          sqlite3_value** values) {
     DUNLIN_ASSIGN(std::optional<SeriesRequest> query, query_of(plan, values));
     if (!query) return std::vector<Line>();
+    query->default_to_auto();
     const std::vector<Aggregate> named = std::exchange(query->aggregates, {});
-    if (!named.empty() && used >> kSeriesValue == 0) {
+    if (!query->names_choice && used >> kSeriesValue == 0) {
       return {Errc::invalid_argument,
               "series() shows the aggregate of its arguments in the column value; select it"};
     }
     std::map<int, Aggregate> columns = aggregate_columns();
-    columns.emplace(kSeriesValue, named.empty() ? *parse_aggregate("mean") : named[0]);
+    columns.emplace(kSeriesValue, named[0]);
     std::uint64_t computed = 0;
     for (const auto& [column, aggregate] : columns) {
       if ((used >> column & 1) == 0) continue;
@@ -196,6 +199,7 @@ Result<Table> series_table(Snapshot& context, const SeriesRequest& request, std:
   Table table{{"time", "node", "name", "field", "tags"}, {}};
   for (const Aggregate& aggregate : request.aggregates)
     table.columns.push_back(aggregate.type->name);
+  if (request.has_auto()) table.columns.emplace_back("aggregate");
   for (const SeriesLine& line : lines) {
     std::vector<Value>& row = table.rows.emplace_back();
     row.reserve(table.columns.size());

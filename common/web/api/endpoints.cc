@@ -313,6 +313,7 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
   get("/v1/completeness/snapshot", std::bind_front(&Queries::completeness_snapshot, queries));
   get("/v1/aggregates", list_aggregates);
   get("/v1/fields", std::bind_front(&Queries::fields, queries));
+  get("/v1/metadata", std::bind_front(&Queries::metadata, queries));
   routes.push_back(
       {"POST", "/v1/quarantine", Permission::write, [queries, &log_path](const Request& request) {
          return queries->write([&] {

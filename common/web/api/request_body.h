@@ -22,6 +22,7 @@ class Body {
   void require(bool holds, const std::string& otherwise) {
     if (!holds && error_.empty()) error_ = otherwise;
   }
+  bool has(const std::string& name) const { return unread_.contains(name); }
   // Takes a member out of the body. Returns null if it is absent.
   json take(const std::string& name) {
     if (!unread_.contains(name)) return {};

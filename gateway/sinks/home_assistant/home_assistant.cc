@@ -164,7 +164,7 @@ nlohmann::ordered_json home_value(const query::Value& value, FieldType type) {
 }
 
 void describe_number(const Field& field, nlohmann::ordered_json& config) {
-  config["state_class"] = "measurement";
+  config["state_class"] = field.kind == FieldKind::counter ? "total_increasing" : "measurement";
   // Line protocol declares six decimals, whatever the sensor resolves.
   if (field.type == FieldType::decimal && field.decimals < 6)
     config["suggested_display_precision"] = field.decimals;

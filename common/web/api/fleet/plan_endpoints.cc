@@ -5,6 +5,7 @@
 #include <set>
 
 #include "common/base/wall_clock.h"
+#include "common/core/log/field_metadata.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/fleet/link_commands.h"
 #include "common/rules/condition.h"
@@ -104,6 +105,66 @@ Result<json> post_labels(const feature::Context& context, const PlanWriter& plan
   }
   DUNLIN_TRY(plan.put_labels(changed));
   return answer;
+}
+
+// Changes the members of `row` that the body has. Null clears a member.
+void change_metadata(Body& body, query::Metadata::Row& row) {
+  const auto change = [&body](const char* name, auto& member, auto parse, const char* advice) {
+    if (!body.has(name)) return;
+    const json value = body.take(name);
+    member = parse(value);
+    body.require(member.has_value() || value.is_null(), advice);
+  };
+  const auto line = [](const json& value) -> std::optional<std::string> {
+    if (!value.is_string() || !is_label_text(value.get<std::string>())) return std::nullopt;
+    return value.get<std::string>();
+  };
+  const auto kind = [&line](const json& value) -> std::optional<FieldKind> {
+    const Result<FieldKind> named = field_kind_from(line(value).value_or(""));
+    if (!named.ok() || *named == FieldKind::unknown) return std::nullopt;
+    return *named;
+  };
+  const auto states = [](const json& value) {
+    const bool flat = std::all_of(value.begin(), value.end(), std::mem_fn(&json::is_string));
+    return query::states_from_json(flat ? value.dump() : "");
+  };
+  const auto position = [](const json& value) -> std::optional<std::int64_t> {
+    if (!value.is_number_unsigned() || value.get<std::uint64_t>() > 10'000) return std::nullopt;
+    return value.get<std::int64_t>();
+  };
+  change("label", row.label, line, "a label is one line of at most 64 bytes");
+  change("unit", row.unit, line, "a unit is one line of at most 64 bytes");
+  change("kind", row.kind, kind, "kind is measurement, counter, direction or state");
+  change("states", row.states, states, "states maps at most 16 values to names of 1 to 32 bytes");
+  change("position", row.position, position, "position is a whole number from 0 to 10000");
+}
+
+Result<json> post_metadata(const feature::Context& context, const PlanWriter& plan,
+                           const http::Request& request) {
+  using TagMap = std::map<std::string, std::string>;
+  Body body(request);
+  query::Metadata::Key key{body.get<std::string>("stream"), body.get<std::string>("field", ""),
+                           body.get<std::string>("device", "")};
+  for (const auto& [name, value] : body.get<TagMap>("tags", TagMap())) {
+    body.require(!name.empty() && !value.empty(), "a tag needs a name and a value");
+    key.tags.emplace_back(name, value);
+  }
+  body.require(!key.stream.empty(), "name a stream");
+  body.require((key.stream + key.field + key.device + tags_json(key.tags)).size() <= 2000,
+               "the names and tags have more than 2000 bytes");
+  body.require(!key.field.empty() || !(body.has("unit") || body.has("kind") || body.has("states")),
+               "only a field has a unit, a kind or states");
+  static std::mutex mutex;  // two requests may change different members of one row
+  const std::lock_guard lock(mutex);
+  DUNLIN_ASSIGN(const query::Metadata present, query::Metadata::beside(context.log_path()));
+  const bool exists = present.rows().contains(key);
+  query::Metadata::Row row = exists ? present.rows().at(key) : query::Metadata::Row();
+  change_metadata(body, row);
+  body.require(exists || present.rows().size() < query::Metadata::kRowsMax,
+               "fleet_metadata is full");
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(plan.put_metadata(present, key, row));
+  return json::object();
 }
 
 Result<json> put_rule(const PlanWriter& plan, const http::Request& request) {
@@ -270,6 +331,7 @@ void add_plan_endpoints(std::vector<feature::Route>& routes, const feature::Cont
   };
   writes("POST", "/v1/settings", std::bind_front(post_settings, std::cref(context)));
   writes("POST", "/v1/labels", std::bind_front(post_labels, std::cref(context)));
+  writes("POST", "/v1/metadata", std::bind_front(post_metadata, std::cref(context)));
   writes("PUT", "/v1/rules/*", put_rule);
   writes("DELETE", "/v1/rules/*", delete_rule);
   writes("POST", "/v1/acknowledgements", post_silence);

@@ -183,6 +183,10 @@ http::Response Queries::fields(const http::Request& request) {
                 QueryPool::Kind::chart);
 }
 
+http::Response Queries::metadata(const http::Request&) {
+  return answer(query::inspect_metadata, QueryPool::Kind::chart);
+}
+
 http::Response Queries::series(const http::Request& request) {
   return stream(
       request, QueryPool::Kind::chart,

@@ -34,6 +34,7 @@ class Queries {
   http::Response series(const http::Request& request);
   http::Response export_page(const http::Request& request);
   http::Response fields(const http::Request& request);
+  http::Response metadata(const http::Request& request);
   http::Response completeness(const http::Request& request);
   http::Response completeness_snapshot(const http::Request& request);
   // Makes answers say how complete they are. Call it before the first request.

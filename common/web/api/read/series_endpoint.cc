@@ -87,6 +87,7 @@ Result<std::vector<std::size_t>> ask_for(const std::vector<std::string>& values,
     DUNLIN_ASSIGN(question.aggregates.emplace_back(), query::parse_aggregate(name));
   }
   columns.push_back(Of::tags);
+  if (question.has_auto()) columns.push_back(Of::values + values.size());
   return columns;
 }
 
@@ -220,6 +221,7 @@ Result<void> send_series(const http::Request& request, query::Reader& reader,
   DUNLIN_ASSIGN(const std::vector<std::size_t> columns, ask_for(names, question));
   names.insert(names.begin(), {"time", "node", "name", "field"});
   names.emplace_back("tags");
+  if (question.has_auto()) names.emplace_back("aggregate");
   out.rows().begin(names);
   return SeriesAnswer(reader, columns, out, rows_in_memory).send(question);
 }

@@ -170,6 +170,16 @@ class WithheldReadings : public storage::fleet::FleetTest {
   std::optional<Reader> reader_;
 };
 
+TEST_F(WithheldReadings, ADirectionNeverShowsTheMeanOfItsSummaries) {
+  const Interval batch = withhold_two_minutes();
+  origin_.define(3, 2, {"air", {{"t", FieldType::decimal, "", 1, FieldKind::direction}}});
+  const std::string sql = "SELECT printf('%.1f', t) FROM air('1m') WHERE t NOTNULL";
+  EXPECT_EQ(ask(sql), Lines());
+  EXPECT_FALSE(said().lacking.empty());
+  fetch(batch);
+  EXPECT_EQ(ask(sql), (Lines{"2.0", "15.0"}));
+}
+
 class RandomBatches : public WithheldReadings, public testing::WithParamInterface<std::uint64_t> {};
 
 TEST_P(RandomBatches, CountEachReadingOnceHoweverMuchIsFetched) {

@@ -18,6 +18,35 @@ TEST(StreamMapping, AFieldBecomesATagAndBackInItsPlace) {
             (Define{3, 3, kRoomAsField}));
 }
 
+TEST(StreamMapping, TheNewestKindCountsButSourcesThatDisagreeSettle) {
+  std::vector<Define> log;
+  Define latest{};
+  const auto write = [&](FieldKind kind) {
+    const StreamSchema schema{"meter", {{"v", FieldType::float64, "", 0, kind}}};
+    StreamMapping mapping = map_stream(schema, Rows(1), latest, log.size() + 1).value();
+    if (mapping.defines) reuse_definition(mapping, log);
+    latest = mapping.latest;
+    if (mapping.defines) log.push_back(latest);
+    return log.back().schema.fields[0].kind;
+  };
+  EXPECT_EQ(write(FieldKind::counter), FieldKind::counter);
+  EXPECT_EQ(write(FieldKind::unknown), FieldKind::counter);
+  EXPECT_EQ(write(FieldKind::state), FieldKind::state);
+  EXPECT_EQ(write(FieldKind::counter), FieldKind::counter);
+  for (int i = 0; i < 100; ++i) write(i % 2 == 0 ? FieldKind::state : FieldKind::counter);
+  EXPECT_EQ(log.size(), 6U);
+}
+
+TEST(StreamMapping, NamesOfStatesNeverCostAReading) {
+  Field field;
+  for (int i = 0; i < 16; ++i) field.states.push_back({std::to_string(i), std::string(32, 'x')});
+  StreamSchema schema{"doors", {}};
+  for (int i = 0; i < 200; ++i) schema.fields.emplace_back(field).name = std::to_string(i);
+  const Define first = map_stream(schema, Rows(200), {}, 1).value().latest;
+  EXPECT_EQ(first.schema.fields[0].states, field.states);
+  EXPECT_FALSE(map_stream(schema, Rows(200), first, 2).value().defines);
+}
+
 TEST(StreamMapping, SourcesThatDisagreeOnATagReuseTheirDefinitions) {
   const std::vector<Define> earlier = {{1, 1, kRoomAsField}, {2, 2, kRoomAsTag}};
   StreamMapping back = map_stream(kRoomAsField, Rows(2), earlier[1], 3).value();

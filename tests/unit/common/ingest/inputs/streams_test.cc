@@ -44,6 +44,19 @@ TEST_F(SelfDefiningStreamsTest, WritesOneOrderedBatchPerStream) {
   EXPECT_THAT(sink_.batches(), SizeIs(2));
 }
 
+TEST_F(SelfDefiningStreamsTest, TheFirstValidLabelStays) {
+  for (const char* label : {"\xff", "", "Energy", "Other", ""}) {
+    Reading labelled = reading("a x=1");
+    labelled.values[0].field.label = label;
+    ASSERT_TRUE(add(labelled, {42, false}).ok());
+    EXPECT_EQ(complaint_.has_value(), label[0] == '\xff');
+  }
+  ASSERT_TRUE(streams_.flush(sink_).ok());
+  ASSERT_THAT(sink_.batches(), SizeIs(2));
+  EXPECT_EQ(sink_.batches()[0].schema.fields[0].label, "");
+  EXPECT_EQ(sink_.batches()[1].schema.fields[0].label, "Energy");
+}
+
 TEST_F(SelfDefiningStreamsTest, FieldsKeepTheirPlace) {
   ASSERT_TRUE(add("a x=1,y=2 1").ok());
   ASSERT_TRUE(add("a y=3 2").ok());

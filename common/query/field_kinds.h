@@ -1,0 +1,33 @@
+#pragma once
+
+#include "common/series/metadata.h"
+#include "common/series/series_set.h"
+
+namespace dunlin::query {
+
+// Tells the kinds of some fields of one stream, and `measurement` for an unknown one. What a device
+// declares holds only for its own series. It must not outlive the snapshot's transaction.
+class FieldKinds {
+ public:
+  FieldKinds(const Snapshot& context, const ChosenFields& fields);
+
+  // Returns the kind of each field in one series. `tags` is JSON.
+  std::vector<FieldKind> of(const Catalog::Log& log, const std::string& tags);
+  // Returns all kinds that the fields may have in the selected series, and at least one.
+  std::set<FieldKind> possible(const Selector& selector);
+
+ private:
+  const std::vector<Field>& declared_by(const std::string& node);
+  FieldKind kind_in(const std::string& device, const Tags& tags, const Field& declared) const;
+
+  const Catalog& catalog_;
+  const Metadata& metadata_;
+  const Catalog::Stream* stream_ = nullptr;
+  std::vector<std::string> names_;
+  std::map<std::vector<const Catalog::Shape*>, std::vector<Field>> declared_;
+};
+
+// Warns that an answer has the arithmetic mean of a direction.
+void warn_of_plain_mean(ReadSet& read_set, const std::string& field);
+
+}  // namespace dunlin::query

@@ -1,0 +1,229 @@
+#include "common/series/metadata.h"
+
+#include <filesystem>
+#include <nlohmann/json.hpp>
+#include <tuple>
+
+#include "common/base/data_files.h"
+#include "common/base/text.h"
+#include "common/core/log/field_metadata.h"
+#include "common/core/log/limits.h"
+
+namespace dunlin::query {
+
+namespace {
+
+// Parses a JSON object whose members are texts that are not empty. Sorts them by their keys.
+std::optional<Tags> text_members_of(std::string_view text) {
+  constexpr std::size_t kJsonBytesMax = 8192;
+  if (text.size() > kJsonBytesMax) return std::nullopt;
+  const nlohmann::json object = nlohmann::json::parse(text, nullptr, false);
+  if (!object.is_object()) return std::nullopt;
+  Tags members;
+  for (auto at = object.begin(); at != object.end(); ++at) {
+    if (!at->is_string() || members.emplace_back(at.key(), at->get<std::string>()).second.empty())
+      return std::nullopt;
+  }
+  return members;
+}
+
+// Reads label, unit, kind, states and position. Returns false if one of them is not valid.
+bool read_metadata_cells(const storage::Statement& select, Metadata::Row& row) {
+  const auto type = [&](int column) { return sqlite3_column_type(select.raw(), column); };
+  const auto has = [&](int column) { return type(column) != SQLITE_NULL; };
+  if (has(4) && is_label_text(select.text(4))) row.label = select.text(4);
+  if (has(5) && is_label_text(select.text(5), kNameBytesMax)) row.unit = select.text(5);
+  if (const auto kind = field_kind_from(select.text(6)); kind.ok() && *kind != FieldKind::unknown)
+    row.kind = *kind;
+  if (has(7)) row.states = states_from_json(select.text(7));
+  if (type(8) == SQLITE_INTEGER && select.integer(8) >= 0) row.position = select.integer(8);
+  return (row.label || !has(4)) && (row.unit || !has(5)) && (row.kind || !has(6)) &&
+         (row.states || !has(7)) && (row.position || !has(8));
+}
+
+// Gives a key the names that a rename leaves. Returns false if some of its series may keep theirs.
+bool rename_metadata_key(const Correction& rename, Metadata::Key& key) {
+  std::map<std::string, std::string> tags(key.tags.begin(), key.tags.end());
+  bool whole = true;
+  if (rename.action == Correction::Action::rename_stream) {
+    key.stream = rename.new_name;
+  } else if (rename.action == Correction::Action::rename_field) {
+    if (key.field == rename.old_name) key.field = rename.new_name;
+    if (const auto tag = tags.extract(rename.old_name)) tags.emplace(rename.new_name, tag.mapped());
+  } else if (rename.action == Correction::Action::rename_tag) {
+    whole = rename.nodes.empty() && rename.condition.empty() && !rename.has_time_range();
+    for (const auto& [name, values] : rename.tags) {
+      if (tags.contains(name) && std::ranges::count(values, tags[name]) == 0) return true;
+      whole = whole && tags.contains(name);
+      if (values.size() == 1) tags.emplace(name, values[0]);
+    }
+    bool concerned = false;
+    for (const Correction::Assignment& each : rename.set) {
+      const Correction::Column* const column = rename.column(each.column);
+      if (column == nullptr) continue;
+      concerned = concerned || !tag_value(key.tags, column->declared).empty();
+      tags[column->declared] = each.value;
+    }
+    std::erase_if(tags, [](const auto& tag) { return tag.second.empty(); });
+    if (!concerned || tags.size() < key.tags.size()) return true;  // fewer tags would match others
+  }
+  key.tags.assign(tags.begin(), tags.end());
+  return whole;
+}
+
+}  // namespace
+
+bool Metadata::Key::operator<(const Key& other) const {
+  return std::tie(stream, field, device, tags) <
+         std::tie(other.stream, other.field, other.device, other.tags);
+}
+
+Result<Metadata> Metadata::read(storage::Connection& db, const std::string& schema) {
+  Metadata out;
+  DUNLIN_ASSIGN(const std::int64_t exists,
+                db.query_integer("SELECT count(*) FROM " + schema +
+                                 ".sqlite_schema WHERE name = 'fleet_metadata'"));
+  if (exists == 0) return out;
+  // A row without a time follows no rename, because SQL may have written it just now.
+  DUNLIN_ASSIGN(
+      storage::Statement select,
+      db.prepare("SELECT stream, field, device, tags, label, unit, kind, states, position,"
+                 " iif(typeof(time) = 'integer', time, 1 << 62) FROM " +
+                 schema + ".fleet_metadata ORDER BY 10, 1, 2, 3, 4"));
+  Corrections corrections;
+  std::size_t followed = 0, count = 0;
+  DUNLIN_FOR_EACH_ROW(select) {
+    if (++count == 1) {
+      DUNLIN_ASSIGN(corrections, read_corrections(db, schema));
+    }
+    while (followed < corrections.size() && corrections[followed].time < select.integer(9))
+      out.follow(corrections[followed++]);
+    const std::optional<Tags> tags =
+        select.text(3).empty() ? Tags() : text_members_of(select.text(3));
+    if (!tags || select.text(3) != (tags->empty() ? "" : tags_json(*tags)) || count > kRowsMax) {
+      out.invalid_ += 1;
+      continue;
+    }
+    const Key key{std::string(select.text(0)), std::string(select.text(1)),
+                  std::string(select.text(2)), *tags};
+    Row row{.stored = key, .hides = out.rows_.contains(key)};
+    if (!read_metadata_cells(select, row)) out.invalid_ += 1;
+    out.rows_[key] = std::move(row);
+  }
+  while (followed < corrections.size()) out.follow(corrections[followed++]);
+  for (const auto& [key, row] : out.rows_) {
+    std::vector<std::string> names;
+    for (const auto& tag : key.tags) names.push_back(tag.first);
+    out.tag_keys_[{key.stream, key.field}].insert(std::move(names));
+  }
+  return out;
+}
+
+Result<Metadata> Metadata::beside(const std::string& log_path) {
+  const std::string path = std::filesystem::path(log_path).replace_filename(kTablesFile);
+  if (!storage::database_exists(path)) return Metadata();
+  DUNLIN_ASSIGN(storage::Connection db, storage::Connection::open(path, SQLITE_OPEN_READONLY));
+  return read(db, "main");
+}
+
+SqlValues Metadata::cells_of(const Key& key, const Row& row) {
+  const auto cell = [](const auto& member) { return member ? Value(*member) : Value(); };
+  return {key.stream,
+          key.device,
+          key.tags.empty() ? std::string() : tags_json(key.tags),
+          key.field,
+          cell(row.label),
+          cell(row.unit),
+          row.kind ? Value(std::string(to_string(*row.kind))) : Value(),
+          row.states ? Value(states_json(*row.states)) : Value(),
+          cell(row.position)};
+}
+
+// Where a rename joins two rows, the one that had the name before wins.
+void Metadata::follow(const Correction& rename) {
+  if (rename.undone || !rename.is_standing()) return;
+  std::vector<std::pair<Key, Row>> moved;
+  for (const std::string& stream : rename.streams) {
+    for (auto at = rows_.lower_bound(Key{stream});
+         at != rows_.end() && at->first.stream == stream;) {
+      Key key = at->first;
+      const bool whole = rename_metadata_key(rename, key);
+      const bool moves = key != at->first && rows_.size() < 2 * kRowsMax;
+      if (moves) moved.emplace_back(std::move(key), at->second);
+      at = moves && whole ? rows_.erase(at) : std::next(at);
+    }
+  }
+  for (auto& [key, row] : moved) {
+    Row& present = rows_[key];
+    if (present.empty()) present = std::move(row);
+    present.hides = true;
+  }
+}
+
+std::vector<const Metadata::Rows::value_type*> Metadata::rows_of(const std::string& stream,
+                                                                 const std::string& field) const {
+  std::vector<const Rows::value_type*> found;
+  for (auto at = rows_.lower_bound(Key{stream, field});
+       at != rows_.end() && at->first.stream == stream && at->first.field == field; ++at)
+    found.push_back(&*at);
+  return found;
+}
+
+Field Metadata::describe(const std::string& stream, const std::string& device, const Tags& tags,
+                         const Field& declared) const {
+  std::multimap<std::size_t, const Row*> matching;  // the most specific one comes last
+  if (const auto known = tag_keys_.find({stream, declared.name}); known != tag_keys_.end()) {
+    for (const std::vector<std::string>& names : known->second) {
+      Key key{stream, declared.name};
+      for (const std::string& name : names) key.tags.emplace_back(name, tag_value(tags, name));
+      for (const bool own : {false, true}) {
+        if (own) key.device = device;
+        if (const auto found = rows_.find(key); found != rows_.end())
+          matching.emplace(2 * names.size() + (key.device.empty() ? 0U : 1U), &found->second);
+      }
+    }
+  }
+  Field field = declared;
+  for (const auto& [rank, row] : matching) {
+    if (row->label) field.label = *row->label;
+    if (row->unit) field.unit = *row->unit;
+    if (row->kind) field.kind = *row->kind;
+    if (row->states) field.states = *row->states;
+  }
+  constexpr std::string_view kDegreeUnits[] = {"deg", "°", "degree", "degrees"};
+  if (field.kind == FieldKind::unknown &&
+      std::ranges::count(kDegreeUnits, std::string_view(field.unit)) > 0 &&
+      !stream.starts_with('@') && names_a_direction(field.name))
+    field.kind = FieldKind::direction;
+  return field;
+}
+
+std::string Metadata::sensor_label(const std::string& stream, const std::string& device,
+                                   const Tags& tags) const {
+  return describe(stream, device, tags, Field()).label;
+}
+
+bool names_a_direction(std::string_view field) {
+  const std::string name = lower(field) + "_";
+  const auto has = [&name](const char* part) { return name.find(part) != name.npos; };
+  if (has("temp") || has("nadir") || has("dev") || has("std"))
+    return false;  // such as bearing_temp
+  return has("dir_") || has("direction") || has("bearing") || has("heading") || has("azimuth");
+}
+
+std::string states_json(const std::vector<StateName>& states) {
+  Tags members;
+  for (const StateName& state : states) members.emplace_back(state.value, state.name);
+  return tags_json(members);
+}
+
+std::optional<std::vector<StateName>> states_from_json(std::string_view text) {
+  const std::optional<Tags> members = text_members_of(text);
+  if (!members) return std::nullopt;
+  Field field;
+  for (const auto& [value, name] : *members) field.states.push_back({value, name});
+  if (!check_metadata(field).ok()) return std::nullopt;
+  return field.states;
+}
+
+}  // namespace dunlin::query

@@ -1,0 +1,64 @@
+// The labels, units and kinds that people set, with a real gateway.
+#include <gmock/gmock.h>
+
+#include "tests/integration/desk.h"
+#include "tests/support/lone_gateway.h"
+
+namespace dunlin {
+namespace {
+
+TEST(FieldMetadata, FollowsRenamesAndSurvivesJunk) {
+  using testing::HasSubstr;
+  const test::TempDir folder;
+  test::Member gateway(folder, test::lone_gateway(folder));
+  DUNLIN_ASSERT_OK(gateway.start());
+  const auto post = [&](const std::string& path, const std::string& body) {
+    return test::http_post(gateway.http_port(), path, body).value().status;
+  };
+  const auto describe = [&](const std::string& members) {
+    return post("/v1/metadata", "{" + members + "}");
+  };
+  const auto sql = [&](const std::string& text) {
+    return post("/v1/sql", R"({"sql":")" + text + "\"}");
+  };
+  const auto listed = [&] { return gateway.get("/v1/metadata").body; };
+  const auto comes = [&](const char* path, const char* part) {
+    return test::eventually([&] { return gateway.get(path).body.find(part) != std::string::npos; });
+  };
+  ASSERT_EQ(post("/write?db=home", "plug,id=a e=1,p=5 1000\nplug,id=a e=4,p=7 2000"), 204);
+  ASSERT_EQ(describe(R"("stream":"plug","field":"e","kind":"counter")"), 200);
+  ASSERT_EQ(describe(R"("stream":"plug","field":"e","unit":"kWh")"), 200);
+  ASSERT_EQ(describe(R"("stream":"plug","tags":{"id":"a"},"label":"Freezer")"), 200);
+  for (const char* wrong : {R"("kind":"gauge")", R"("label":"a\nb")", R"("states":{"1":2})",
+                            R"("position":-1)", R"("lable":"x")"})
+    EXPECT_EQ(describe(R"("stream":"plug","field":"e",)" + std::string(wrong)), 400) << wrong;
+  EXPECT_THAT(gateway.dunlin({"streams"}).text, testing::ContainsRegex("kWh +counter"));
+  EXPECT_THAT(gateway.get("/v1/series?stream=plug&values=auto").body,
+              testing::ContainsRegex(R"("e",3.*"increase".*"p",6.*"mean")"));
+  EXPECT_TRUE(comes("/v1/timeline?kind=metadata", "unit kWh; kind counter"));
+
+  // Another field takes the name that the first row still has in the table.
+  ASSERT_EQ(sql("ALTER TABLE plug RENAME COLUMN e TO energy"), 200);
+  ASSERT_EQ(sql("ALTER TABLE plug RENAME COLUMN p TO e"), 200);
+  ASSERT_EQ(describe(R"("stream":"plug","field":"e","unit":"W")"), 200);
+  ASSERT_EQ(post("/v1/corrections", R"({"action":"rename_tag","streams":["plug"],)"
+                                    R"("tags":{"id":["a"]},"set":{"id":"'b'"}})"),
+            200);
+  ASSERT_EQ(sql("ALTER TABLE plug RENAME TO socket"), 200);
+  EXPECT_THAT(listed(), HasSubstr(R"(["socket","","","energy",null,"kWh","counter",)"));
+  EXPECT_THAT(listed(), HasSubstr(R"(["socket","","","e",null,"W",null,)"));
+  EXPECT_THAT(listed(), HasSubstr(R"(["socket","","{\"id\":\"b\"}","","Freezer",)"));
+  ASSERT_EQ(describe(R"("stream":"socket","tags":{"id":"b"},"label":null)"), 200);
+  const std::string before = listed();
+  EXPECT_THAT(before, testing::Not(HasSubstr("Freezer")));
+
+  ASSERT_EQ(sql("INSERT INTO fleet_metadata(stream, device, tags, field, kind, states, position)"
+                " VALUES ('socket', '', '[', 'e', 'state', NULL, 1),"
+                " ('socket', 'x', '', 'e', 'junk', '[[', -1)"),
+            200);
+  EXPECT_EQ(listed(), before);
+  EXPECT_TRUE(comes("/v1/status", "invalid cells in 2 rows"));
+}
+
+}  // namespace
+}  // namespace dunlin
