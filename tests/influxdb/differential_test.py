@@ -376,6 +376,14 @@ class Query:
         # In SHOW MEASUREMENTS, InfluxDB asks about the tags of the measurement and not of a series.
         having = self.one(" WHERE room = 'hall'", " WHERE room =~ /ch|sh/ OR line = 'a'")
         key = self.one('= "room"', "IN (room, floor, absent)", "=~ /o/", "!= room", "!~ /^r/")
+        if self.chance(0.25):
+            what = self.one("SERIES", "MEASUREMENT", "TAG KEY", "FIELD KEY", "TAG VALUES")
+            if what == "TAG VALUES":  # InfluxDB finds nothing if a condition has an unknown tag.
+                where = self.one("", " WHERE room = 'hall'")
+            return (f"SHOW {what}{self.one('', ' EXACT')} CARDINALITY{on}{source}"
+                    f"{f' WITH KEY {key}' * (what == 'TAG VALUES')}{where}"
+                    f"{self.one('', '', ' GROUP BY room', ' GROUP BY *')}{limit}")
+        where = self.one(*[where] * 9, " WHERE room = true")
         return self.one(
             f"SHOW MEASUREMENTS{on}{self.one('', ' WITH MEASUREMENT =~ /(?i)K|^a/', ' WITH MEASUREMENT = air')}"
             f"{self.one('', having)}{limit}",
@@ -384,6 +392,79 @@ class Query:
             f"SHOW FIELD KEYS{on}{source}{limit}",
             f"SHOW SERIES{on}{source}{where}",
             "SHOW DATABASES")
+
+
+class Nested(Query):
+    """A random query of subqueries. Each of them has the columns x and y."""
+
+    def select(self):
+        self.kind, self.ordered = "nested", False
+        self.descending = self.chance(0.15)
+        self.seconds = self.one(300, 1800, 3600, 21600, 86400)
+        self.range = self.times(self.seconds * SECOND, needs_start=True)
+        self.tz, self.east = self.one(*[("", 0)] * 3, (" tz('Asia/Kolkata')", 19800),
+                                      (" tz('America/Chicago')", -18000))
+        text = self.level(self.one(1, 1, 1, 2, 3), set(), 0, outermost=True)[0]
+        return text, text
+
+    def level(self, depth, outer_tags, outer_seconds, outermost=False, early=False):
+        """Returns a statement, its tags, and whether the rows of each series have different times.
+
+        `early`: an enclosing subquery asks for buckets before the range.
+        """
+        own_tags = {tag for tag in self.m.tags if self.chance(0.4)}
+        tags = own_tags | outer_tags
+        if outermost:
+            self.final_tags = tags
+        kind = self.one("raw", "aggregates", "aggregates", "transforms", "selector")
+        own_seconds = self.seconds * self.one(0, 1, 1, 1 if outer_seconds else 3) * (kind != "raw")
+        seconds = own_seconds or outer_seconds
+        if outermost and not seconds:
+            # Without an interval, InfluxDB stops at a subquery's bucket that begins before the range.
+            start = self.pick.choice(self.m.times) // SECOND
+            start -= (start + self.east) % (3 * self.seconds)
+            self.range = [f"time >= {start}s", f"time < {start + self.pick.randrange(20 * self.seconds)}s"]
+        conditions = self.range[:] if outermost or self.chance(0.4) else []
+        if depth == 0:
+            source, number, apart = self.source(), self.number, not self.m.on_grid
+            conditions += [self.condition(True)] * self.chance(0.3)
+        else:
+            earlier = early or kind == "transforms" and not outermost
+            inner = [self.level(depth - 1, tags, seconds, early=earlier) for _ in range(self.one(1, 1, 1, 2))]
+            source, number = ", ".join(f"({each[0]})" for each in inner), lambda: self.one("x", "y")
+            apart = len(inner) == 1 and inner[0][1:] == (tags, True)
+            conditions += [self.one("x > 1.2345", "y < 300.0123", self.tag_condition())] * self.chance(0.25)
+
+        def aggregate():
+            names = ["count", "mean", "sum", "spread", "median", "min", "max"] + ["first", "last"] * apart
+            return f"{self.pick.choice(names)}({number()})"
+
+        if kind == "transforms" and not (seconds or apart) or kind == "selector" and depth > 0:
+            kind = "aggregates"
+        # InfluxDB mixes up the series of a subquery that the outermost statement joins. They then
+        # need a single function, and no fill() or LIMIT.
+        joined = tags != self.final_tags
+        if joined and not seconds and kind != "raw":
+            self.kind = "top"  # InfluxDB does not sort the rows of their selectors.
+        make = {"raw": number, "aggregates": aggregate,
+                "selector": lambda: self.one("min(u)", "max(u)", "percentile(u, 60)"),
+                "transforms": lambda: self.transform(aggregate() if seconds else number())}[kind]
+        x = make()
+        y = number() if kind == "selector" else x if joined and kind != "raw" else make()
+        columns = f"{x} AS x, {self.one('%s', '%s', '%s * 2', 'abs(%s / 4.0)') % y} AS y"
+        if outermost and kind != "transforms" and self.chance(0.25):
+            columns = "*" if kind == "raw" else self.one("mean(*)", "count(*)", "sum(/x/)")
+        groups = [f"time({own_seconds}s)"] * (own_seconds > 0) + sorted(own_tags)
+        text = f"SELECT {columns} FROM {source}"
+        text += f" WHERE {' AND '.join(conditions)}" if conditions else ""
+        text += f" GROUP BY {', '.join(groups)}" if groups else ""
+        if kind == "aggregates" and seconds and not joined and not early:
+            text += self.one("", "", " fill(none)", " fill(0)", " fill(previous)", " fill(linear)")
+        text += " fill(7)" * (kind == "raw" and columns != "*" and self.chance(0.1))
+        text += " ORDER BY time DESC" * (self.descending and (outermost or self.chance(0.5)))
+        if kind == "raw" and apart and not joined:
+            text += self.one("", "", " LIMIT 5", " LIMIT 3 OFFSET 1")
+        return text + self.tz, tags, apart or kind != "raw"
 
 
 def same(ours, theirs):
@@ -486,7 +567,7 @@ class Differential(unittest.TestCase):
 
     def compare(self, count):
         for _ in range(count):
-            query = Query(self.pick, self.measurements)
+            query = (Nested if self.pick.random() < 0.2 else Query)(self.pick, self.measurements)
             ours = comparable(self.ours.query(query.ours), query, False)
             theirs = comparable(self.theirs.query(query.theirs), query, True)
             self.with_rows += theirs not in ("error", [])
@@ -505,6 +586,35 @@ class Differential(unittest.TestCase):
                              ({"q": " "}, "")]:
             form = {"db": "one", **form}
             self.assertEqual(self.ours.text(form, accept), self.theirs.text(form, accept), form)
+
+    def compare_rare_statements(self):
+        for server in self.ours, self.theirs:
+            server.write("two", [f"ends v=1 {2**63 - 2}", f"ends v=2 {2 - 2**63}"])
+        rooms = "(SELECT mean(u) FROM air GROUP BY room, floor)"
+        for text in ["SELECT v FROM two..ends",
+                     "SELECT last(v) FROM two..ends",
+                     "SELECT count(v) FROM two..ends",
+                     "SELECT f, s, i FROM air fill(previous)",
+                     f"SELECT count(room), count(distinct(floor)) FROM {rooms}",
+                     f"SELECT max(mean), room FROM {rooms} GROUP BY floor",
+                     f"SELECT top(mean, room, 1) FROM {rooms}",
+                     f"SELECT * FROM {rooms} GROUP BY *",
+                     "SELECT * FROM (SELECT * FROM air) WHERE s = 'on' AND b = true",
+                     "SELECT count(*) FROM (SELECT * FROM /./)",
+                     "SELECT sum(top) FROM (SELECT top(u, 3) FROM air)",
+                     "SELECT count(*) FROM (SELECT distinct(s) FROM air)",
+                     "SELECT integral(u, 1h) FROM (SELECT u FROM air GROUP BY room)",
+                     "SELECT sum(u) FROM (SELECT u FROM air), (SELECT u FROM two..air), grid GROUP BY room",
+                     "SELECT u FROM (SELECT u FROM air LIMIT 2), \"°C\" WHERE entity_id != 'x'",
+                     "SELECT mean(s) FROM (SELECT s FROM air)",
+                     "SELECT absent FROM (SELECT u FROM air)",
+                     "SELECT u FROM (SELECT u FROM air ORDER BY time DESC)"]:
+            form = {"db": "one", "q": text}
+            ours, theirs = self.ours.query(form), self.theirs.query(form)
+            if not same(ours, theirs):
+                self.differences.append((form, ours, theirs))
+        for server in self.ours, self.theirs:
+            server.query({"db": "two", "q": "DROP MEASUREMENT ends"})
 
     def compare_deletions(self):
         """Deletes the same points from both, and writes some of them again."""
@@ -549,6 +659,7 @@ class Differential(unittest.TestCase):
         self.write(0.1)  # These few points stay in the head, and some replace packed ones.
         self.compare(QUERIES - QUERIES // 6 - QUERIES // 3)
         self.compare_formats()
+        self.compare_rare_statements()
         self.compare_deletions()
         self.differences.sort(key=lambda each: len(each[0]["q"]))
         for form, ours, theirs in self.differences[:int(os.environ.get("DUNLIN_SHOWN", 10))]:

@@ -59,7 +59,8 @@ Datum calculate_integers(Op op, std::int64_t left, std::int64_t right) {
 Datum compared_value(const Expr& expr, const Row& row) {
   const Datum value = evaluate(expr, row);
   const bool is_tag =
-      expr.kind == Expr::Kind::tag || (expr.kind == Expr::Kind::field && !expr.args.empty());
+      expr.kind == Expr::Kind::tag ||
+      (expr.kind == Expr::Kind::field && !expr.args.empty() && expr.contains(Expr::Kind::tag));
   return value.is_null() && is_tag ? Datum::of_text("") : value;
 }
 
@@ -115,6 +116,11 @@ Type type_of(Cast cast) {
          : cast == Cast::text    ? Type::text
          : cast == Cast::boolean ? Type::boolean
                                  : Type::null;
+}
+
+bool gives_real(const Expr& expr) {
+  if (expr.kind == Expr::Kind::math) return !kMathFunctions[expr.slot].keeps_integers;
+  return expr.kind == Expr::Kind::operation && expr.op == Op::divide;
 }
 
 Datum converted(const Datum& value, Type type) {

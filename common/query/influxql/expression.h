@@ -28,6 +28,8 @@ bool is_less(const Datum& a, const Datum& b);
 // Converts between integers and reals. Other values become null unless they have the type.
 Datum converted(const Datum& value, Type type);
 Type type_of(Cast cast);  // `null` unless the cast names a type
+// Returns whether an operation or a function of numbers gives a real even for integers.
+bool gives_real(const Expr& expr);
 
 // Turns a call of a function of numbers, such as abs(), into the kind `math`. Returns false for a
 // call of another function, and an error for a wrong number of arguments.

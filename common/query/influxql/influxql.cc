@@ -55,7 +55,8 @@ bool run(std::span<const Statement> statements, const Request& request, query::S
     const Result<void> done = failed ? invalid("not executed") : run_statement(statement, session);
     failed = !done.ok();
     const bool warns = !failed && request.warning && statement.kind == Statement::Kind::select;
-    out.end_statement(failed ? done.error().context : "", warns ? request.warning() : "");
+    out.end_statement(failed ? done.error().context : "",
+                      warns ? request.warning() : std::exchange(session.show_warning, {}));
   }
   return failed;
 }

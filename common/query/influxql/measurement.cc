@@ -245,7 +245,27 @@ void Measurement::bind(Expr& expr, Slots& slots, bool only_tags) const {
   if (expr.kind == Expr::Kind::name) bind_name(expr, slots, only_tags, false);
 }
 
+std::optional<std::size_t> Measurement::column_beside_tag(const std::string& field) const {
+  const std::optional<std::size_t> column = column_named(field + std::string(kFieldSuffix));
+  return column && stream_->columns[*column].is_field ? column : std::nullopt;
+}
+
+// A field that points have with and without a tag of its name has two columns. The second one
+// becomes the fallback in Expr::args.
 void Measurement::bind_name(Expr& expr, Slots& slots, bool only_tags, bool beside_string) const {
+  const bool means_tag = only_tags || expr.cast == Cast::tag ||
+                         (expr.cast == Cast::none && names_device(expr.text) && is_shared());
+  if (means_tag || !column_beside_tag(expr.text))
+    return bind_column(expr, slots, only_tags, beside_string);
+  Expr fallback = expr;
+  expr.text += kFieldSuffix;
+  bind_column(expr, slots, false, beside_string);
+  expr.text = fallback.text;
+  bind_column(fallback, slots, false, beside_string);
+  expr.args.assign(1, fallback);
+}
+
+void Measurement::bind_column(Expr& expr, Slots& slots, bool only_tags, bool beside_string) const {
   const std::optional<std::size_t> column = column_named(expr.text);
   bool is_field = column && stream_->columns[*column].is_field && !only_tags &&
                   expr.cast != Cast::tag && expr.text != kNanosField;
@@ -308,14 +328,14 @@ void Measurement::narrow(const Expr& condition, const Slots& slots,
 
 query::SeriesRequest Measurement::request(TimeRange range, const Expr* condition,
                                           const Slots& slots, Label label) const {
-  // Leave out the first and the last microsecond, so that every reading has a time in nanoseconds.
-  range.min = std::max(range.min, nanos_of(micros_of(TimeRange::kOpenMin) + 1));
-  range.max = std::min(range.max, nanos_of(micros_of(TimeRange::kOpenMax)) - 1);
   query::SeriesRequest request{
       {.time_min = micros_of(range.min), .time_max = micros_of(range.max)}};
   request.nanos_min = (range.min % 1000 + 1000) % 1000;
   request.nanos_max = (range.max % 1000 + 1000) % 1000;
   if (!has_nanos() && std::exchange(request.nanos_min, 0) > 0) request.time_min += 1;
+  // No point lies beyond an open end, so the scan need not decode the nanoseconds for it.
+  if (range.min == TimeRange::kOpenMin) request.nanos_min = 0;
+  if (range.max == TimeRange::kOpenMax) request.nanos_max = 999;
   if (condition != nullptr) narrow(*condition, slots, request);
   request.label =
       [this, condition, &slots, label = std::move(label), tags = SeriesTags(),
@@ -497,7 +517,8 @@ Result<std::map<std::string, Type>> Measurement::field_keys() const {
     const std::size_t column = slots.fields.columns[i];
     if (!all[i].exists()) continue;
     const Datum value = datum_of(all[i].value, column);  // rollups lack only the values of texts
-    keys.emplace(stream_->columns[column].name, value.is_null() ? Type::text : value.kind);
+    keys.emplace(written_field_name(stream_->columns[column].name),
+                 value.is_null() ? Type::text : value.kind);
   }
   return keys;
 }

@@ -64,6 +64,9 @@ class Measurement {
   // name counts as a missing tag. With `only_tags`, so does the name of a field.
   void bind(Expr& expr, Slots& slots, bool only_tags = false) const;
 
+  // Returns the column of a field in those points that also have a tag of its name.
+  std::optional<std::size_t> column_beside_tag(const std::string& field) const;
+
   // Returns the label of a series that a request selects, or nothing to leave it out.
   using Label =
       std::function<std::optional<std::string>(const query::SeriesName&, const SeriesTags&)>;
@@ -93,6 +96,7 @@ class Measurement {
   };
   const Declared& declared() const;
   void bind_name(Expr& expr, Slots& slots, bool only_tags, bool beside_string) const;
+  void bind_column(Expr& expr, Slots& slots, bool only_tags, bool beside_string) const;
   std::optional<std::size_t> column_named(std::string_view name) const;
   Result<void> for_each_series_left(const Where& where, const Take& take) const;
   bool is_in_database(std::string_view database) const;

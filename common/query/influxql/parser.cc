@@ -10,7 +10,7 @@ namespace dunlin::influxql {
 
 namespace {
 
-constexpr int kDepthMax = 64;
+constexpr int kDepthMax = 64, kSubqueryDepthMax = 16;
 constexpr std::size_t kTermsMax = 20'000, kStatementsMax = 500, kPatternsMax = 200;
 constexpr std::size_t kParameterBytesMax = 1 << 20;  // of all uses together
 
@@ -59,11 +59,7 @@ constexpr std::pair<std::string_view, const char*> kInstead[] = {
     {"stats", kNoInsight},
     {"diagnostics", kNoInsight},
     {"shard", kNoInsight},
-    {"shards", kNoInsight},
-    {"measurement", kNoInsight},
-    {"key", kNoInsight},
-    {"cardinality", kNoInsight},
-    {"exact", kNoInsight}};
+    {"shards", kNoInsight}};
 
 int height_of(const Expr& expr) {
   int height = 0;
@@ -256,7 +252,8 @@ class Parser {
     return condition(out);
   }
 
-  Result<void> select(Statement& out) {
+  Result<void> select(Statement& out, int depth = 0) {
+    if (depth > kSubqueryDepthMax) return fail("the subqueries are nested too deeply");
     do {
       DUNLIN_ASSIGN(Expr expr, expression(0));
       out.columns.push_back({std::move(expr)});
@@ -265,14 +262,9 @@ class Parser {
     } while (take(","));
     if (word() == "into") return {Errc::unsupported, kNoContinuousQueries};
     DUNLIN_TRY(expect("from"));
-    DUNLIN_TRY(sources(out));
+    DUNLIN_TRY(sources(out, depth));
     DUNLIN_TRY(condition(out));
-    if (take("group")) {
-      DUNLIN_TRY(expect("by"));
-      do {
-        DUNLIN_ASSIGN(out.dimensions.emplace_back(), expression(0));
-      } while (take(","));
-    }
+    DUNLIN_TRY(dimensions(out));
     if (take("fill")) DUNLIN_TRY(fill(out));
     if (take("order")) {
       DUNLIN_TRY(expect("by"));
@@ -281,6 +273,7 @@ class Parser {
       } else if (word() != "asc" && word() != "desc") {
         return fail("only ORDER BY time is supported; SQL at POST /v1/sql sorts by anything");
       }
+      out.has_order = true;
       out.descending = !take("asc") && take("desc");
     }
     DUNLIN_TRY(limits(out));
@@ -300,19 +293,27 @@ class Parser {
       DUNLIN_TRY(expect("policies"));
     } else if (take("measurements")) {
       out.kind = show_measurements;
+    } else if (take("measurement")) {
+      out.kind = show_measurements;
+      DUNLIN_TRY(cardinality(out));
     } else if (take("series")) {
       out.kind = show_series;
-    } else if (take("field")) {
-      out.kind = show_field_keys;
-      if (!take("keys")) return lacking().value_or(expected("KEYS"));
-    } else if (take("tag")) {
-      out.kind = take("values") ? show_tag_values : show_tag_keys;
-      if (out.kind == show_tag_keys && !take("keys"))
-        return lacking().value_or(expected("KEYS, VALUES"));
+    } else if (word() == "field" || word() == "tag") {
+      out.kind = word() == "tag" ? show_tag_keys : show_field_keys;
+      lexer_.advance();
+      if (out.kind == show_tag_keys && take("values")) {
+        out.kind = show_tag_values;
+      } else if (take("key")) {
+        DUNLIN_TRY(cardinality(out));
+      } else if (!take("keys")) {
+        return expected(out.kind == show_tag_keys ? "KEY, KEYS, VALUES" : "KEY, KEYS");
+      }
     } else {
       return lacking().value_or(expected("DATABASES, FIELD, MEASUREMENTS, RETENTION, SERIES, TAG"));
     }
-    if (const std::optional<Error> error = lacking()) return *error;
+    if ((out.kind == show_series || out.kind == show_tag_values) &&
+        (word() == "exact" || word() == "cardinality"))
+      DUNLIN_TRY(cardinality(out));
     if (take("on")) {
       DUNLIN_ASSIGN(out.database, name());
     }
@@ -322,21 +323,39 @@ class Parser {
       if (!take("=~")) DUNLIN_TRY(expect("="));
       DUNLIN_TRY(source(out.sources.emplace_back()));
     }
-    if (out.kind != show_measurements && take("from")) DUNLIN_TRY(sources(out));
+    if ((out.counts || out.kind != show_measurements) && take("from")) DUNLIN_TRY(sources(out));
     if (out.kind == show_tag_values) DUNLIN_TRY(keys(out));
-    if (out.kind != show_field_keys) DUNLIN_TRY(condition(out));
+    if (out.counts || out.kind != show_field_keys) DUNLIN_TRY(condition(out));
+    if (out.counts) DUNLIN_TRY(dimensions(out));
     return limits(out);
   }
 
   // ---- clauses ----
 
-  Result<void> sources(Statement& out) {
+  Result<void> cardinality(Statement& out) {
+    out.counts = true;
+    out.exact = take("exact");
+    return expect("cardinality");
+  }
+
+  Result<void> dimensions(Statement& out) {
+    if (!take("group")) return {};
+    DUNLIN_TRY(expect("by"));
     do {
-      if (word() == "(") {
-        return {Errc::unsupported,
-                "Dunlin has no subqueries in InfluxQL; SQL at POST /v1/sql has them"};
+      DUNLIN_ASSIGN(out.dimensions.emplace_back(), expression(0));
+    } while (take(","));
+    return {};
+  }
+
+  Result<void> sources(Statement& out, int depth = 0) {
+    do {
+      if (out.kind == Statement::Kind::select && take("(")) {
+        DUNLIN_TRY(expect("select"));
+        DUNLIN_TRY(select(out.subqueries.emplace_back(), depth + 1));
+        DUNLIN_TRY(expect(")"));
+      } else {
+        DUNLIN_TRY(source(out.sources.emplace_back()));
       }
-      DUNLIN_TRY(source(out.sources.emplace_back()));
     } while (take(","));
     return {};
   }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "common/query/influxql/subquery.h"
 #include "common/query/influxql/transforms.h"
 
 namespace dunlin::influxql {
@@ -28,21 +29,22 @@ struct Track {
 
 // What the passes of one SELECT over one measurement have in common.
 struct Selection {
-  const Statement& statement;
   const Plan& plan;
-  const Measurement& measurement;
   Session& session;
-  std::deque<Track> tracks = {};  // one for each call of the plan
+  Scope scope;                               // with the statement's own range and tags
+  const Measurement* measurement = nullptr;  // null if the plan reads subqueries
+  std::deque<Track> tracks = {};             // one for each call of the plan
   SampleStore store = {};
 
-  // Returns the tags of GROUP BY that a label stands for.
-  Tags tags_of(std::string_view label) const;
+  // Works like Measurement::bind(). For subqueries, the columns are those of Plan::inputs.
+  void bind(Expr& expr, Slots& slots) const;
+  Type type_of_column(std::size_t column) const;
   // Returns `too_large` if the tracks hold too much, and `timeout`.
   Result<void> check_limits() const;
 };
 
-// One scan of a measurement, which feeds some tracks group by group. It is the translation of a
-// statement into a query::SeriesRequest.
+// One scan of a measurement or of subqueries, which feeds some tracks group by group. It translates
+// a statement into a query::SeriesRequest or a SubqueryScan.
 class Pass {
  public:
   // What the scan delivers: totals from hourly summaries where it can, the newest values from the
@@ -50,28 +52,20 @@ class Pass {
   enum class Mode { totals, latest, oldest_first, newest_first };
   static Mode mode_for(const Selection& selection, const Track& track);
 
-  // A reading that fulfils the condition. It is valid until the next call of read_more().
-  struct Reading {
-    std::int64_t time;
-    const Datum *fields, *tags;  // by slot
-    std::uint32_t series;
-  };
-
   Pass(Selection& selection, Mode mode, TimeRange range);
   Pass(const Pass&) = delete;
   Pass& operator=(const Pass&) = delete;
 
   // Call these two functions before the first next_group().
   void add(Track& track);
-  void bind(Expr& expr) { selection_.measurement.bind(expr, slots_); }
+  void bind(Expr& expr) { selection_.bind(expr, slots_); }
   const Slots& slots() const { return slots_; }
 
   // Moves to the first or the next group. label() is then null at the end.
   Result<void> next_group();
   const std::string* label() const { return label_; }
-  // Feeds the next part of the group to the tracks. Returns false if the group is complete.
-  Result<bool> read_more();
-  const std::vector<Reading>& readings() const { return readings_; }  // of that part
+  // Feeds the group to the tracks in parts, and passes each part on to `take` afterwards.
+  Result<void> read_group(const SubqueryScan::Take& take);
 
  private:
   struct KnownSeries {
@@ -79,14 +73,16 @@ class Pass {
     std::vector<Datum> values;
   };
 
-  void start();
+  Result<void> start();
+  Result<bool> read_more();  // returns false if the group is complete
+  Result<void> read_subqueries(const SubqueryScan::Take& take);
   std::unique_ptr<Reducer> make_reducer(const Track& track) const;
   bool allows_any_order() const;
   bool can_end_early() const;
   void add_totals(Track& track) const;
   void add_latest();
   Result<void> select_readings(const query::Batch& batch);
-  Result<void> add_readings(Track& track);
+  Result<void> add_readings(Track& track, std::span<const InputRow> readings);
   void add_rollups(Track& track, std::span<const query::Rollup> rollups);
   bool is_whole(const query::Rollup& rollup) const;
   void add_rollup(Track& track, const query::Rollup& rollup);
@@ -105,10 +101,11 @@ class Pass {
   std::optional<query::AggregateScan> scan_;  // in the mode `totals`
   const query::GroupBuckets* totals_ = nullptr;
   std::optional<query::SeriesCursor> cursor_;  // in the others
+  std::optional<SubqueryScan> subqueries_;     // in place of both
   const std::string* label_ = nullptr;
 
   std::unordered_map<std::uint32_t, KnownSeries> series_;  // by id
-  std::vector<Reading> readings_;
+  std::vector<InputRow> readings_;
   std::vector<Datum> fields_, beside_;
 };
 

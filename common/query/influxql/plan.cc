@@ -81,14 +81,55 @@ Result<void> count_arguments(const Expr& call, std::size_t least, std::size_t mo
                  std::to_string(call.args.size()));
 }
 
+// Returns the type of a column of a plan, and whether it shows a tag.
+SubqueryKey key_of(const Expr& expr, const Plan& plan) {
+  if (expr.kind == Expr::Kind::track) {
+    const Call& call = plan.calls[expr.slot];
+    return {.type = call.result_type(key_of(call.input, plan).type)};
+  }
+  SubqueryKey key{.type = expr.value.kind};
+  if (expr.kind != Expr::Kind::name) {
+    for (const Expr& arg : expr.args) key.type = std::max(key.type, key_of(arg, plan).type);
+    if (gives_real(expr)) key.type = Type::real;
+    return key;
+  }
+  if (expr.cast > Cast::tag) return {.type = type_of(expr.cast)};
+  const auto input = std::ranges::find(plan.inputs, expr.text, &SubqueryKey::name);
+  if (input != plan.inputs.end()) return *input;
+  bool is_tag = false;
+  for (const Measurement& measurement : plan.measurements) {
+    Expr bound = expr;
+    Slots slots;
+    measurement.bind(bound, slots);
+    is_tag = is_tag || (bound.kind == Expr::Kind::tag && !bound.text.empty());
+    if (bound.kind == Expr::Kind::field)
+      key.type = std::max(key.type, *measurement.types_of(slots.fields.columns[0]).rbegin());
+  }
+  if (is_tag && key.type == Type::null) return {.type = Type::text, .is_tag = true};
+  return key;
+}
+
+bool is_interval(const Expr& dimension) {
+  return dimension.kind == Expr::Kind::call && dimension.text == "time";
+}
+
 class Planner {
  public:
-  Planner(const Statement& statement, std::span<const Measurement> measurements, Session& session)
-      : statement_(statement), measurements_(measurements), session_(session) {}
+  // `outer` is null unless the statement is a subquery.
+  Planner(Statement statement, const Planner* outer, Session& session)
+      : outer_(outer), session_(session) {
+    statement_ = std::move(statement);
+  }
 
   Result<Plan> make() {
     DUNLIN_ASSIGN(plan_.where, split_condition(statement_, session_.request.now));
-    DUNLIN_TRY(find_keys());
+    range_ = plan_.where.range;
+    for (const Expr& dimension : statement_.dimensions) {
+      if (is_interval(dimension)) DUNLIN_TRY(read_interval(dimension));
+    }
+    if (outer_ != nullptr) DUNLIN_TRY(inherit());
+    if (plan_.interval > 0) set_buckets();
+    DUNLIN_TRY(statement_.subqueries.empty() ? find_measurements() : plan_subqueries());
     for (const Expr& dimension : statement_.dimensions) DUNLIN_TRY(add_dimension(dimension));
     plan_.group_by.assign(group_by_.begin(), group_by_.end());
     plan_.names = {"time"};
@@ -107,17 +148,110 @@ class Planner {
     }
     plan_.reads_beside = plan_.reads_beside && !plan_.calls.empty();
     if (!plan_.columns.empty()) DUNLIN_TRY(check_combination());
+    if (outer_ != nullptr && !plan_.calls.empty()) finish_aggregating_subquery();
+    if (!plan_.subqueries.empty()) finish_outer_statement();
     return std::move(plan_);
   }
 
  private:
+  // ---- subqueries ----
+
+  Result<void> inherit() {
+    if (statement_.has_order && statement_.descending != outer_->statement_.descending)
+      return invalid("subqueries must be ordered in the same direction as the query itself");
+    statement_.descending = outer_->statement_.descending;
+    range_ = range_.within(outer_->range_);
+    if (has_own_interval_) return {};
+    plan_.interval = outer_->plan_.interval;
+    offset_ = outer_->offset_;
+    return {};
+  }
+
+  Result<void> plan_subqueries() {
+    std::vector<Statement> all = std::exchange(statement_.subqueries, {});
+    if (!statement_.sources.empty()) {  // SELECT * FROM sources GROUP BY *
+      Statement& implicit = all.emplace_back();
+      implicit.sources = statement_.sources;
+      implicit.dimensions.push_back({.kind = Expr::Kind::wildcard});
+      implicit.columns.push_back({implicit.dimensions[0]});
+    }
+    for (Statement& each : all) {
+      DUNLIN_ASSIGN(Plan inner, Planner(std::move(each), this, session_).make());
+      for (std::size_t i = 0; i < inner.columns.size(); ++i) {
+        DUNLIN_TRY(session_.check_time());
+        add_input(inner.names[i + 1], key_of(inner.columns[i], inner));
+      }
+      tags_.insert(inner.group_by.begin(), inner.group_by.end());
+      plan_.series_names.insert(inner.series_names.begin(), inner.series_names.end());
+      plan_.subqueries.push_back(std::move(inner));
+      if (std::max(plan_.inputs.size(), tags_.size()) > kColumnsMax)
+        return {Errc::too_large, "the subqueries have over 2000 columns or tags"};
+    }
+    plan_.subqueries.back().is_implicit = !statement_.sources.empty();
+    for (const SubqueryKey& key : plan_.inputs) {
+      if (!key.is_tag) fields_[key.name] = key.type;
+      if (key.is_tag) tag_columns_.push_back(key.name);
+    }
+    for (const std::string& name : tags_) add_input(name, {.type = Type::text, .is_tag = true});
+    return {};
+  }
+
+  // Of several keys with one name, the widest field wins, and then a tag.
+  void add_input(const std::string& name, SubqueryKey key) {
+    const auto rank = [](const SubqueryKey& each) {
+      return std::pair(each.is_tag ? Type::null : each.type, each.is_tag);
+    };
+    key.name = name;
+    const auto known = std::ranges::find(plan_.inputs, name, &SubqueryKey::name);
+    if (known == plan_.inputs.end()) return plan_.inputs.push_back(std::move(key));
+    if (rank(*known) < rank(key)) *known = std::move(key);
+  }
+
+  void finish_aggregating_subquery() {
+    if (statement_.fill == Fill::null) statement_.fill = Fill::none;
+    if (statement_.zone || plan_.buckets.bucket <= query::kHourMicros ||
+        plan_.calls[0].reduce == Reduce::none)
+      return;
+    for (const Planner* each = outer_; each != nullptr; each = each->outer_) {
+      if (!each->statement_.zone) continue;
+      session_.context.read_set.warn(
+          "A subquery does not inherit tz(), so its buckets follow UTC. Add tz() to the subquery "
+          "of",
+          plan_.names[1]);
+    }
+  }
+
+  void finish_outer_statement() {
+    // The subqueries also group by the tags of top() and bottom().
+    for (const Call& call : plan_.calls) {
+      for (const Expr& name : call.among)
+        add_input(name.text, {.type = Type::text, .is_tag = true});
+    }
+    if (plan_.where.rest) warn_of_unknown_names(*plan_.where.rest);
+  }
+
+  void warn_of_unknown_names(const Expr& expr) const {
+    for (const Expr& arg : expr.args) warn_of_unknown_names(arg);
+    if (expr.kind != Expr::Kind::name ||
+        std::ranges::count(plan_.inputs, expr.text, &SubqueryKey::name) > 0)
+      return;
+    for (const Planner* each = this; each != nullptr; each = each->outer_) {
+      if (std::ranges::count(each->statement_.dimensions, expr.text, &Expr::text) > 0) return;
+    }
+    session_.context.read_set.warn(
+        "WHERE sees only what a subquery selects or groups by, so it finds no value for",
+        expr.text);
+  }
+
   // ---- wildcards ----
 
-  Result<void> find_keys() {
+  Result<void> find_measurements() {
+    DUNLIN_ASSIGN(plan_.measurements, Measurement::find(statement_, session_));
     const bool of_fields = std::ranges::any_of(statement_.columns, has_wild, &Column::expr);
     const bool of_tags = std::ranges::any_of(statement_.columns, is_wild, &Column::expr) ||
                          std::ranges::any_of(statement_.dimensions, is_wild);
-    for (const Measurement& measurement : measurements_) {
+    for (const Measurement& measurement : plan_.measurements) {
+      plan_.series_names.insert(measurement.name());
       if (of_fields) {
         DUNLIN_ASSIGN(const auto fields, measurement.field_keys());
         for (const auto& [name, type] : fields) fields_[name] = std::max(fields_[name], type);
@@ -156,7 +290,8 @@ class Planner {
     }
     if (!has_wild(column.expr)) return add_column(column);
     if (!is_wild(column.expr)) return expand_call(column);
-    std::set<std::pair<std::string, Cast>> keys;
+    std::multiset<std::pair<std::string, Cast>> keys;
+    for (const std::string& name : tag_columns_) keys.emplace(name, Cast::tag);
     for (const auto& [name, type] : fields_) keys.emplace(name, Cast::field);
     for (const std::string& name : tags_) {
       if (!groups_by_wild_ && !group_by_.contains(name)) keys.emplace(name, Cast::tag);
@@ -181,7 +316,7 @@ class Planner {
     if (const Reduce* const reduce = function_named(kReducers, call->text)) inner.reduce = *reduce;
     if (const Step* const step = function_named(kSteps, call->text)) inner.steps = {*step};
     for (const auto& [name, type] : fields_) {
-      if (!inner.takes(type) || !fits(wild, name, Cast::field)) continue;
+      if (type == Type::null || !inner.takes(type) || !fits(wild, name, Cast::field)) continue;
       *input = {.kind = Expr::Kind::name, .cast = Cast::field, .text = name};
       DUNLIN_TRY(
           add_column({copy, (column.alias.empty() ? copy.text : column.alias) + "_" + name}));
@@ -219,42 +354,43 @@ class Planner {
       for (const std::string& name : tags_) {
         if (fits(dimension, name, Cast::tag)) group_by_.insert(name);
       }
-    } else if (dimension.kind == Expr::Kind::call && dimension.text == "time") {
-      return set_interval(dimension);
-    } else {
+    } else if (!is_interval(dimension)) {
       return invalid("only time and tag dimensions allowed");
     }
     if (group_by_.size() > kColumnsMax) return {Errc::too_large, "GROUP BY has over 2000 tags"};
     return {};
   }
 
-  Result<void> set_interval(const Expr& call) {
+  Result<void> read_interval(const Expr& call) {
     DUNLIN_TRY(count_arguments(call, 1, 2));
     if (plan_.interval != 0) return invalid("multiple time dimensions not allowed");
     if (call.args[0].kind != Expr::Kind::duration || call.args[0].value.integer < 0)
       return invalid("time dimension must have duration argument");
     plan_.interval = call.args[0].value.integer;
     if (plan_.interval == 0) return {};
-    DUNLIN_ASSIGN(
-        const std::int64_t offset,
-        call.args.size() > 1 ? time_of(call.args[1], statement_, session_.request.now) : 0);
-    if (plan_.interval % 1000 != 0 || offset % 1000 != 0)
+    has_own_interval_ = true;
+    DUNLIN_ASSIGN(offset_, call.args.size() > 1
+                               ? time_of(call.args[1], statement_, session_.request.now)
+                               : 0);
+    if (plan_.interval % 1000 != 0 || offset_ % 1000 != 0)
       return invalid("the interval and the offset of time() must be whole microseconds");
-    TimeRange& range = plan_.where.range;
-    if (range.max == TimeRange::kOpenMax) range.max = session_.request.now;
+    return {};
+  }
+
+  void set_buckets() {
+    if (range_.max == TimeRange::kOpenMax) range_.max = session_.request.now;
     query::SeriesRequest& buckets = plan_.buckets;
     buckets.bucket = plan_.interval / 1000;
-    buckets.offset = offset % plan_.interval / 1000;
-    if (!statement_.zone) return {};
+    buckets.offset = offset_ % plan_.interval / 1000;
+    if (!statement_.zone) return;
     if (buckets.bucket > query::kHourMicros) {
       buckets.zone = statement_.zone;
-      return {};
+      return;
     }
     // Short buckets keep their length when the clocks change.
-    const std::int64_t time = range.min == TimeRange::kOpenMin ? range.max : range.min;
+    const std::int64_t time = range_.min == TimeRange::kOpenMin ? range_.max : range_.min;
     const std::int64_t east = statement_.zone->offset_at(time / kNanosPerSecond) * 1'000'000;
     buckets.offset = (buckets.offset - east) % buckets.bucket;
-    return {};
   }
 
   // ---- calls ----
@@ -311,11 +447,14 @@ class Planner {
         return invalid(expr.text + " aggregate requires a GROUP BY interval");
       DUNLIN_TRY(read_call(expr.args[0], out));
     } else {
-      if (plan_.interval > 0)
+      if (has_own_interval_)
         return invalid("aggregate function required inside the call to " + expr.text);
       DUNLIN_ASSIGN(out.input, name_in(expr, 0));
     }
     out.steps.push_back(step);
+    const std::int64_t window = step.kind == Step::Kind::moving_average ? step.amount : 1;
+    plan_.extra_buckets =
+        std::max<std::int64_t>({plan_.extra_buckets, window, std::ssize(out.steps)});
     return {};
   }
 
@@ -374,7 +513,7 @@ class Planner {
 
   Result<void> check_combination() const {
     const std::vector<Call>& calls = plan_.calls;
-    if (calls.empty() && plan_.interval > 0)
+    if (calls.empty() && has_own_interval_)
       return invalid("GROUP BY requires at least one aggregate function");
     if (calls.empty() && (statement_.fill == Fill::none || statement_.fill == Fill::linear))
       return invalid("fill(none) and fill(linear) must be used with a function");
@@ -391,10 +530,14 @@ class Planner {
     return {};
   }
 
-  const Statement& statement_;
-  const std::span<const Measurement> measurements_;
+  const Planner* const outer_;
   Session& session_;
   Plan plan_;
+  Statement& statement_ = plan_.statement;
+  TimeRange range_;  // within those of the outer statements
+  bool has_own_interval_ = false;
+  std::int64_t offset_ = 0;               // of the buckets
+  std::vector<std::string> tag_columns_;  // the tags that subqueries select
   std::map<std::string, Type> fields_;
   std::set<std::string> tags_, group_by_;
   bool groups_by_wild_ = false;
@@ -414,13 +557,30 @@ bool Call::takes(Type type) const {
          (type == Type::boolean && (reduce == min || reduce == max));
 }
 
+Type Call::reduced_type(Type of_input) const {
+  using enum Reduce;
+  if (reduce == count || reduce == count_distinct) return Type::integer;
+  if (reduce == mean || reduce == stddev || reduce == median || reduce == integral)
+    return Type::real;
+  return of_input;
+}
+
+Type Call::result_type(Type of_input) const {
+  Type type = reduced_type(of_input);
+  for (const Step& step : steps) {
+    if (step.kind == Step::Kind::elapsed) type = Type::integer;
+    if (step.kind == Step::Kind::derivative || step.kind == Step::Kind::moving_average)
+      type = Type::real;
+  }
+  return type;
+}
+
 bool Plan::keeps_times() const {
   return calls.size() == 1 && calls[0].selects() && interval == 0;
 }
 
-Result<Plan> make_plan(const Statement& statement, std::span<const Measurement> measurements,
-                       Session& session) {
-  return Planner(statement, measurements, session).make();
+Result<Plan> make_plan(const Statement& statement, Session& session) {
+  return Planner(statement, nullptr, session).make();
 }
 
 }  // namespace dunlin::influxql

@@ -7,57 +7,62 @@ namespace dunlin::influxql {
 
 namespace {
 
-// Returns the type of a track's values before its steps.
-Type reduced_type(const Track& track) {
-  using enum Reduce;
-  const Reduce reduce = track.call.reduce;
-  if (reduce == count || reduce == count_distinct) return Type::integer;
-  if (reduce == mean || reduce == stddev || reduce == median || reduce == integral)
-    return Type::real;
-  return track.type;
-}
-
-Type result_type(const Track& track) {
-  Type type = reduced_type(track);
-  for (const Step& step : track.call.steps) {
-    if (step.kind == Step::Kind::elapsed) type = Type::integer;
-    if (step.kind == Step::Kind::derivative || step.kind == Step::Kind::moving_average)
-      type = Type::real;
-  }
-  return type;
+bool limits_series(const Statement& statement) {
+  return statement.series_limit > 0 || statement.series_offset > 0 ||
+         std::ranges::any_of(statement.subqueries, limits_series);
 }
 
 // Answers a SELECT for one measurement, group by group.
-class Selector {
+class Selector final : public ResultCursor {
  public:
-  Selector(const Statement& statement, const Plan& plan, const Measurement& measurement,
-           Session& session)
-      : selection_{statement, plan, measurement, session},
-        statement_(statement),
+  Selector(const Plan& plan, Scope outer, Session& session)
+      : selection_{plan, session, std::move(outer)},
+        statement_(plan.statement),
         plan_(plan),
         session_(session),
         columns_(plan.columns),
         row_(plan.columns.size()) {}
 
-  Result<void> run() {
+  Result<void> start() {
+    DUNLIN_TRY(session_.check_time());
+    TimeRange& range = selection_.scope.range;
+    range = range.within(plan_.where.range);
+    if (plan_.interval > 0 && range.max == TimeRange::kOpenMax) range.max = session_.request.now;
+    for (const std::string& key : plan_.group_by) selection_.scope.add_key(key);
+    if (range.min > range.max) return {};
+    if (!scope().bounds) selection_.scope.bounds = range_with(plan_.extra_buckets);
+    if (plan_.subqueries.empty()) {
+      selection_.measurement =
+          &*std::ranges::lower_bound(plan_.measurements, scope().name, {}, &Measurement::name);
+    }
     DUNLIN_TRY(plan_.calls.empty() ? prepare_readings() : prepare_tracks());
     for (const Expr& column : columns_) DUNLIN_TRY(check_types(column));
     for (auto& [key, pass] : passes_) DUNLIN_TRY(pass.next_group());
-    while (statement_.series_limit == 0 ||
-           series_ - statement_.series_offset < statement_.series_limit) {
-      const std::string* next = nullptr;
-      for (const auto& [key, pass] : passes_) {
-        const std::string* const label = pass.label();
-        if (label != nullptr &&
-            (next == nullptr || (*label < *next) != statement_.reverses_series()))
-          next = label;
-      }
-      if (next == nullptr) break;
-      const std::string label = *next;
-      DUNLIN_TRY(answer_group(label));
-      for (auto& [key, pass] : passes_) {
-        if (pass.label() != nullptr && *pass.label() == label) DUNLIN_TRY(pass.next_group());
-      }
+    return {};
+  }
+
+  const Scope& scope() const override { return selection_.scope; }
+
+  const std::string* label() const override {
+    if (statement_.series_limit > 0 &&
+        series_ - statement_.series_offset >= statement_.series_limit)
+      return nullptr;
+    const std::string* next = nullptr;
+    for (const auto& [key, pass] : passes_) {
+      const std::string* const each = pass.label();
+      if (each != nullptr && (next == nullptr || (*each < *next) != scope().reversed)) next = each;
+    }
+    return next;
+  }
+
+  Result<void> read_series(const Take& take) override {
+    const std::string* const next = label();
+    if (next == nullptr) return {};
+    const std::string group = *next;
+    take_ = &take;
+    DUNLIN_TRY(answer_group(group));
+    for (auto& [key, pass] : passes_) {
+      if (pass.label() != nullptr && *pass.label() == group) DUNLIN_TRY(pass.next_group());
     }
     return {};
   }
@@ -70,9 +75,8 @@ class Selector {
   }
 
   Result<void> prepare_readings() {
-    Pass& pass =
-        pass_for(statement_.descending ? Pass::Mode::newest_first : Pass::Mode::oldest_first,
-                 plan_.where.range);
+    Pass& pass = pass_for(
+        statement_.descending ? Pass::Mode::newest_first : Pass::Mode::oldest_first, scope().range);
     for (Expr& column : columns_) {
       pass.bind(column);
       find_shown(column);
@@ -94,7 +98,7 @@ class Selector {
       Track& track = selection_.tracks.emplace_back(Track{call});
       Expr input = call.input;
       Slots slots;
-      selection_.measurement.bind(input, slots);
+      selection_.bind(input, slots);
       if (input.kind != Expr::Kind::field) continue;
       track.column = slots.fields.columns[0];
       track.type = type_of_field(input, slots);
@@ -116,27 +120,31 @@ class Selector {
 
   Type type_of_field(const Expr& field, const Slots& slots) const {
     if (field.cast > Cast::tag) return type_of(field.cast);
-    return *selection_.measurement.types_of(slots.fields.columns[field.slot]).rbegin();
+    return selection_.type_of_column(slots.fields.columns[field.slot]);
+  }
+
+  // Returns the range with some more buckets before it, in the order of the statement.
+  TimeRange range_with(std::int64_t buckets) const {
+    TimeRange range = scope().range;
+    std::int64_t& end = statement_.descending ? range.max : range.min;
+    std::int64_t moved = statement_.descending ? plan_.interval : -plan_.interval;
+    if (__builtin_mul_overflow(moved, buckets, &moved) || __builtin_add_overflow(end, moved, &end))
+      end = statement_.descending ? TimeRange::kOpenMax : TimeRange::kOpenMin;
+    return range;
   }
 
   // A function of consecutive buckets also reads the bucket before the range.
   TimeRange range_for(const Call& call) const {
-    TimeRange range = plan_.where.range;
-    std::int64_t& end = statement_.descending ? range.max : range.min;
-    const std::int64_t step = statement_.descending ? plan_.interval : -plan_.interval;
-    for (const Step& each : call.steps) {
-      std::int64_t moved = 0;
-      if (each.kind != Step::Kind::cumulative_sum && !__builtin_add_overflow(end, step, &moved))
-        end = moved;
-    }
-    return range;
+    const auto sums = std::ranges::count(call.steps, Step::Kind::cumulative_sum, &Step::kind);
+    return range_with(std::ssize(call.steps) - sums).within(*scope().bounds);
   }
 
   // Returns the type of a column, or an error if it calculates with what is no number.
   Result<Type> check_types(const Expr& expr) const {
     if (expr.kind == Expr::Kind::text) return Type::text;
     if (expr.kind == Expr::Kind::field) return type_of_field(expr, *slots_);
-    if (expr.kind == Expr::Kind::track) return result_type(selection_.tracks[expr.slot]);
+    if (expr.kind == Expr::Kind::track)
+      return plan_.calls[expr.slot].result_type(selection_.tracks[expr.slot].type);
     const bool of_bits = expr.kind == Expr::Kind::operation && expr.op >= Op::bit_and;
     Type widest = expr.value.kind;
     for (const Expr& arg : expr.args) {
@@ -160,9 +168,8 @@ class Selector {
 
   // ---- answering ----
 
-  Result<void> answer_group(const std::string& label) {
+  Result<void> answer_group(const std::string& group) {
     DUNLIN_TRY(session_.check_time());
-    label_ = &label;
     rows_ = 0;
     group_done_ = false;
     selection_.store.clear();
@@ -171,15 +178,24 @@ class Selector {
       track.transforms = std::vector<Transform>(track.call.steps.begin(), track.call.steps.end());
     }
     values_.assign(selection_.tracks.size(), {});
+    if (plan_.calls.empty() && statement_.fill != Fill::null) {
+      fillers_.clear();
+      for (const std::size_t column : slots_->fields.columns)
+        fillers_.push_back(number_for(selection_.type_of_column(column)));
+      filler_texts_.resize(fillers_.size());
+    }
     // Rows that belong to single readings go out while the scan runs.
-    const bool streams = std::ranges::all_of(
-        plan_.calls, [](const Call& call) { return call.reduce == Reduce::none; });
+    const bool streams =
+        passes_.size() == 1 && std::ranges::all_of(plan_.calls, [](const Call& call) {
+          return call.reduce == Reduce::none;
+        });
+    const auto write_part = [&](std::span<const InputRow> rows) -> Result<bool> {
+      if (streams) DUNLIN_TRY(plan_.calls.empty() ? write_readings(rows) : write_tracks());
+      return !group_done_;
+    };
     for (auto& [key, pass] : passes_) {
-      if (pass.label() == nullptr || *pass.label() != label) continue;
-      for (bool more = true; more && !group_done_;) {
-        DUNLIN_ASSIGN(more, pass.read_more());
-        if (streams) DUNLIN_TRY(plan_.calls.empty() ? write_readings(pass) : write_tracks());
-      }
+      if (pass.label() != nullptr && *pass.label() == group)
+        DUNLIN_TRY(pass.read_group(write_part));
     }
     if (streams) return {};
     for (Track& track : selection_.tracks) DUNLIN_TRY(complete(track));
@@ -198,21 +214,46 @@ class Selector {
     if (fills) {
       const bool counts = reduce == Reduce::count || reduce == Reduce::count_distinct;
       fill_samples(track.samples, statement_.fill,
-                   counts && statement_.fill == Fill::null ? Datum::of_integer(0)
-                                                           : number_for(reduced_type(track)));
+                   counts && statement_.fill == Fill::null
+                       ? Datum::of_integer(0)
+                       : number_for(track.call.reduced_type(track.type)));
     }
     for (Transform& transform : track.transforms) transform.apply(track.samples);
     return selection_.check_limits();
   }
 
-  Result<void> write_readings(const Pass& pass) {
-    for (const Pass::Reading& reading : pass.readings()) {
+  // Applies fill() to the missing fields of a plain row.
+  const Datum* filled(const Datum* fields) {
+    if (fillers_.empty()) return fields;
+    values_.assign(fields, fields + fillers_.size());
+    // A filler must not hide the value in the second column of a field.
+    for (const Expr* const field : shown_) {
+      if (values_[field->slot].is_null() && !field->args.empty() &&
+          field->args[0].kind == Expr::Kind::field)
+        values_[field->slot] = fields[field->args[0].slot];
+    }
+    for (std::size_t i = 0; i < values_.size(); ++i) {
+      if (values_[i].is_null()) {
+        values_[i] = fillers_[i];
+      } else if (statement_.fill == Fill::previous) {
+        fillers_[i] = values_[i].kind == Type::text
+                          ? Datum::of_text(filler_texts_[i].assign(values_[i].text()))
+                          : values_[i];
+      }
+    }
+    return values_.data();
+  }
+
+  Result<void> write_readings(std::span<const InputRow> readings) {
+    for (const InputRow& reading : readings) {
       if (group_done_) break;
       const auto has_value = [&](const Expr* field) {
         return !reading.fields[field->slot].is_null();
       };
-      if (std::ranges::any_of(shown_, has_value))
-        DUNLIN_TRY(write_row(reading.time, {session_.expired, reading.fields, reading.tags}));
+      // A row of a subquery counts even if it has no value to show.
+      if (selection_.measurement == nullptr || std::ranges::any_of(shown_, has_value))
+        DUNLIN_TRY(
+            write_row(reading.time, {session_.expired, filled(reading.fields), reading.tags}));
     }
     return session_.check_time();
   }
@@ -237,7 +278,7 @@ class Selector {
         if (!value.is_null()) {
           values_[i] = value;
         } else if (statement_.fill != Fill::previous) {
-          values_[i] = number_for(result_type(tracks[i]));
+          values_[i] = number_for(tracks[i].call.result_type(tracks[i].type));
         }
       }
       DUNLIN_TRY(write_row(first->time, row_beside(first->beside)));
@@ -259,14 +300,13 @@ class Selector {
     if (rows_ == 0) {
       group_done_ = ++series_ <= statement_.series_offset;
       if (group_done_) return {};
-      session_.out.begin_series(selection_.measurement.name(), selection_.tags_of(*label_),
-                                plan_.names);
     }
     if (++rows_ % 256 == 0) DUNLIN_TRY(session_.check_time());
     if (rows_ <= statement_.offset) return {};
-    group_done_ = rows_ - statement_.offset == statement_.limit;
     for (std::size_t i = 0; i < columns_.size(); ++i) row_[i] = evaluate(columns_[i], row);
-    return session_.out.add_row(time, row_);
+    DUNLIN_ASSIGN(const bool wants_more, (*take_)(time, row_));
+    group_done_ = !wants_more || rows_ - statement_.offset == statement_.limit;
+    return {};
   }
 
   Selection selection_;
@@ -278,23 +318,41 @@ class Selector {
   std::vector<const Expr*> shown_;  // the fields in the columns; a row needs one of them
   std::map<std::tuple<Pass::Mode, std::int64_t, std::int64_t>, Pass> passes_;
 
-  const std::string* label_ = nullptr;
+  const Take* take_ = nullptr;
   std::int64_t series_ = 0, rows_ = 0;  // how many there were, including the skipped ones
   bool group_done_ = false;
   std::vector<std::size_t> next_;  // the next sample of each track
   std::vector<Datum> values_, beside_, row_;
+  std::vector<Datum> fillers_;  // by slot; empty unless plain rows have a fill()
+  std::vector<std::string> filler_texts_;
 };
 
 }  // namespace
 
+Result<std::unique_ptr<ResultCursor>> ResultCursor::open(const Plan& plan, Scope outer,
+                                                         Session& session) {
+  auto selector = std::make_unique<Selector>(plan, std::move(outer), session);
+  DUNLIN_TRY(selector->start());
+  return std::unique_ptr<ResultCursor>(std::move(selector));
+}
+
 Result<void> run_select(const Statement& statement, Session& session) {
-  DUNLIN_ASSIGN(std::vector<Measurement> all, Measurement::find(statement, session));
-  DUNLIN_ASSIGN(const Plan plan, make_plan(statement, all, session));
-  if (plan.where.range.min > plan.where.range.max) return {};
-  if (statement.reverses_series()) std::ranges::reverse(all);
-  for (const Measurement& measurement : all) {
-    DUNLIN_TRY(session.check_time());
-    DUNLIN_TRY(Selector(statement, plan, measurement, session).run());
+  DUNLIN_ASSIGN(const Plan plan, make_plan(statement, session));
+  Scope scope{.reversed = statement.descending && !limits_series(statement)};
+  std::vector<std::string> names(plan.series_names.begin(), plan.series_names.end());
+  if (scope.reversed) std::ranges::reverse(names);
+  const auto write = [&session](std::int64_t time, std::span<const Datum> row) -> Result<bool> {
+    DUNLIN_TRY(session.out.add_row(time, row));
+    return true;
+  };
+  for (const std::string& name : names) {
+    scope.name = name;
+    session.subquery_runs = 0;
+    DUNLIN_ASSIGN(const auto cursor, ResultCursor::open(plan, scope, session));
+    while (const std::string* const label = cursor->label()) {
+      session.out.begin_series(name, cursor->scope().tags_of(*label), plan.names);
+      DUNLIN_TRY(cursor->read_series(write));
+    }
   }
   return {};
 }

@@ -152,30 +152,38 @@ std::string escaped(std::string_view text, std::string_view special) {
   return out;
 }
 
+// Returns the sorted tags that SHOW gives a series.
+Tags visible_tags(const SeriesTags& tags, bool with_device) {
+  Tags visible;
+  for (const SeriesTags::Pair& pair : tags.pairs()) {
+    const bool hidden = &pair == &tags.pairs().back() && !with_device;
+    if (!hidden && pair.first != kDatabaseTag) visible.emplace_back(pair);
+  }
+  std::ranges::sort(visible);
+  return visible;
+}
+
+std::string series_key(const Measurement& measurement, const Tags& tags) {
+  std::string text = escaped(measurement.name(), ", ");
+  for (const auto& [key, value] : tags)
+    text += "," + escaped(key, ",= ") + "=" + escaped(value, ",= ");
+  return text;
+}
+
 Result<void> show_series(const Measurement& measurement, const Where& where, Listing& list) {
   DUNLIN_ASSIGN(const bool with_device, measurement.shows_device());
   SortedRows found;
   DUNLIN_TRY(measurement.for_each_series(where, [&](const auto&, const SeriesTags& tags) {
-    Tags row;
-    for (const SeriesTags::Pair& pair : tags.pairs()) {
-      const bool hidden = &pair == &tags.pairs().back() && !with_device;
-      if (!hidden && pair.first != kDatabaseTag) row.emplace_back(pair);
-    }
-    std::ranges::sort(row);
-    return found.add(std::move(row));
+    return found.add(visible_tags(tags, with_device));
   }));
   DUNLIN_ASSIGN(const std::set<Tags>* const rows, found.rows());
-  for (const Tags& tags : *rows) {
-    std::string text = escaped(measurement.name(), ", ");
-    for (const auto& [key, value] : tags)
-      text += "," + escaped(key, ",= ") + "=" + escaped(value, ",= ");
-    DUNLIN_TRY(list.add({text}));
-  }
+  for (const Tags& tags : *rows) DUNLIN_TRY(list.add({series_key(measurement, tags)}));
   return {};
 }
 
-Result<void> show_tag_values(const Statement& statement, Session& session,
-                             const Measurement& measurement, const Where& where) {
+// Returns the tags that WITH KEY selects.
+Result<std::vector<std::string>> selected_keys(const Statement& statement, Session& session,
+                                               const Measurement& measurement) {
   const auto is_wanted = [&](std::string_view key) {
     const bool named = statement.key_pattern != nullptr
                            ? statement.key_pattern->matches(key, session.expired)
@@ -191,6 +199,12 @@ Result<void> show_tag_values(const Statement& statement, Session& session,
     DUNLIN_ASSIGN(const bool with_device, by_name ? true : measurement.shows_device());
     if (with_device) keys.push_back(measurement.device_key());
   }
+  return keys;
+}
+
+Result<void> show_tag_values(const Statement& statement, Session& session,
+                             const Measurement& measurement, const Where& where) {
+  DUNLIN_ASSIGN(const auto keys, selected_keys(statement, session, measurement));
   if (keys.empty()) return {};
   SortedRows found;
   DUNLIN_TRY(measurement.for_each_series(where, [&](const auto&, const SeriesTags& tags) {
@@ -220,14 +234,142 @@ Result<void> show_keys(const Statement& statement, Session& session, const Measu
   return {};
 }
 
+// Answers SHOW ... CARDINALITY. Even the counts that InfluxDB estimates are exact.
+class Cardinality {
+ public:
+  Cardinality(const Statement& statement, Session& session)
+      : statement_(statement), session_(session) {}
+
+  Result<void> show(const std::vector<Measurement>& all, const Where& where) {
+    if (!where.range.is_open()) return invalid("a CARDINALITY cannot have a condition on the time");
+    std::vector<const Measurement*> pointers;
+    for (const Measurement& each : all) {
+      DUNLIN_TRY(prepare(each));
+      pointers.push_back(&each);
+    }
+    if (is_total()) groups_.emplace();
+    if (where.rest) {
+      for (const Measurement& each : all) {
+        DUNLIN_TRY(each.for_each_series(
+            where,
+            [&](const query::SeriesName&, const SeriesTags& tags) { return add(each, tags); }));
+      }
+    } else {
+      DUNLIN_TRY(Measurement::for_all_series(pointers, std::bind_front(&Cardinality::add, this)));
+    }
+    if (bytes_ > kHeldBytesMax)
+      return {Errc::too_large,
+              "there is too much to count; select fewer series with FROM or WHERE"};
+    if (statement_.offset > 0) return {};  // each series of the answer has one row
+    const std::string columns[] = {is_total() ? "cardinality estimation" : "count"};
+    for (const auto& [group, items] : groups_) {
+      if (items.empty() && !is_total()) continue;
+      const Datum row[] = {Datum::of_integer(std::ssize(items))};
+      session_.out.begin_series(group.first, group.second, columns);
+      DUNLIN_TRY(session_.out.add_row(std::nullopt, row));
+    }
+    return {};
+  }
+
+ private:
+  using Kind = Statement::Kind;
+  struct Known {
+    bool with_device = false;
+    std::vector<std::string> keys;  // the fields, or the tags of WITH KEY
+  };
+
+  // Returns whether the answer is one number for the whole database.
+  bool is_total() const {
+    return (statement_.kind == Kind::show_series || statement_.kind == Kind::show_measurements) &&
+           !statement_.exact && statement_.sources.empty() && !statement_.condition &&
+           statement_.dimensions.empty() && statement_.limit == 0 && statement_.offset == 0;
+  }
+
+  Result<void> prepare(const Measurement& measurement) {
+    DUNLIN_TRY(session_.check_time());
+    Known& known = known_[&measurement];
+    DUNLIN_ASSIGN(known.with_device, measurement.shows_device());
+    if (statement_.kind == Kind::show_tag_values) {
+      DUNLIN_ASSIGN(known.keys, selected_keys(statement_, session_, measurement));
+    } else if (statement_.kind == Kind::show_field_keys) {
+      DUNLIN_ASSIGN(const auto fields, measurement.field_keys());
+      for (const auto& [name, type] : fields) known.keys.push_back(name);
+    }
+    for (const Expr& dimension : statement_.dimensions) {
+      if (dimension.kind == Expr::Kind::name) {
+        group_by_.insert(dimension.text);
+        continue;
+      }
+      if (dimension.kind != Expr::Kind::wildcard && dimension.pattern == nullptr)
+        return invalid("a CARDINALITY can be grouped only by tags");
+      DUNLIN_ASSIGN(const auto keys, measurement.tag_keys());
+      for (const std::string& key : keys) {
+        if (dimension.pattern == nullptr || dimension.pattern->matches(key, session_.expired))
+          group_by_.insert(key);
+      }
+    }
+    return {};
+  }
+
+  // Counts a series. Returns false if there is no more room.
+  bool add(const Measurement& measurement, const SeriesTags& tags) {
+    if (bytes_ > kHeldBytesMax) return false;
+    const Kind kind = statement_.kind;
+    std::pair<std::string, Tags> group;
+    if (kind != Kind::show_measurements && !is_total()) group.first = measurement.name();
+    for (const std::string& key : group_by_)
+      group.second.emplace_back(key, key == kDatabaseTag ? "" : tags.value(key));
+    if (!groups_.contains(group)) {
+      for (const auto& [key, value] : group.second) bytes_ += 128 + key.size() + value.size();
+    }
+    std::set<std::string>& items = groups_[group];
+    const auto count = [&](std::string_view item) {
+      if (!item.empty() && items.emplace(item).second) bytes_ += 64 + item.size();
+    };
+    const Known& known = known_[&measurement];
+    if (kind == Kind::show_measurements) count(measurement.name());
+    if (kind == Kind::show_series)
+      count(series_key(measurement, visible_tags(tags, known.with_device)));
+    if (kind == Kind::show_tag_keys) {
+      for (const auto& [key, value] : visible_tags(tags, known.with_device)) count(key);
+    }
+    for (const std::string& key : known.keys)
+      count(kind == Kind::show_tag_values ? tags.value(key) : std::string_view(key));
+    return true;
+  }
+
+  const Statement& statement_;
+  Session& session_;
+  std::set<std::string> group_by_;
+  std::map<const Measurement*, Known> known_;
+  std::map<std::pair<std::string, Tags>, std::set<std::string>> groups_;  // by name and tags
+  std::size_t bytes_ = 0;
+};
+
+// In InfluxDB's lists, a comparison with a number or a boolean holds for every series.
+void ignore_comparisons_with_literals(Expr& condition, Session& session) {
+  if (condition.kind != Expr::Kind::operation) return;
+  if (condition.op >= Op::all) {
+    for (Expr& arg : condition.args) ignore_comparisons_with_literals(arg, session);
+  } else if (std::ranges::count(condition.args, Expr::Kind::literal, &Expr::kind) == 1 &&
+             condition.contains(Expr::Kind::name)) {
+    condition = {.value = Datum::of_boolean(true)};
+    session.show_warning =
+        "SHOW ignores a comparison with a number or a boolean. To compare a tag, put the value in "
+        "single quotes.";
+  }
+}
+
 }  // namespace
 
 Result<void> run_show(const Statement& statement, Session& session) {
   using Kind = Statement::Kind;
   if (statement.kind == Kind::show_databases) return show_databases(statement, session);
   if (statement.kind == Kind::show_policies) return show_policies(statement, session);
-  DUNLIN_ASSIGN(const Where where, split_condition(statement, session.request.now));
+  DUNLIN_ASSIGN(Where where, split_condition(statement, session.request.now));
   DUNLIN_ASSIGN(const std::vector<Measurement> all, Measurement::find(statement, session));
+  if (statement.counts) return Cardinality(statement, session).show(all, where);
+  if (where.rest) ignore_comparisons_with_literals(*where.rest, session);
   if (statement.kind == Kind::show_measurements || statement.kind == Kind::show_series) {
     const bool of_series = statement.kind == Kind::show_series;
     Listing list(statement, session.out, of_series ? "" : "measurements",

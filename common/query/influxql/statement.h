@@ -106,14 +106,17 @@ struct Statement {
   Kind kind = Kind::select;
   std::string database = {};  // after ON or DATABASE
   std::vector<Column> columns = {};
-  std::vector<Source> sources = {};  // after FROM or WITH MEASUREMENT; empty in SHOW: all
+  std::vector<Source> sources = {};        // after FROM or WITH MEASUREMENT; empty in SHOW: all
+  std::vector<Statement> subqueries = {};  // after FROM
   std::optional<Expr> condition = {};
   std::vector<Expr> dimensions = {};  // after GROUP BY
   Fill fill = Fill::null;
   Datum fill_value = {};
-  bool descending = false;
+  bool has_order = false, descending = false;
   std::int64_t limit = 0, offset = 0, series_limit = 0, series_offset = 0;  // 0: none
   std::optional<TimeZone> zone = {};
+
+  bool counts = false, exact = false;  // SHOW ... [EXACT] CARDINALITY
 
   // WITH KEY selects the keys that are listed or match the pattern, or else all the others.
   std::vector<std::string> keys = {};
@@ -127,8 +130,6 @@ struct Statement {
 
   bool changes() const { return kind >= Kind::create_policy; }
   bool deletes() const { return kind >= Kind::remove; }
-  // Returns whether the series come in the opposite order of their names and tags.
-  bool reverses_series() const { return descending && series_limit == 0 && series_offset == 0; }
 };
 
 // Returns the error for a statement that makes no sense.

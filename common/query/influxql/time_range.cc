@@ -78,8 +78,7 @@ Result<Where> split(const Expr& expr, const Statement& statement, std::int64_t n
     const bool same = part.range.min == where.range.min && part.range.max == where.range.max;
     if (expr.op == Op::any && !part.range.is_open() && !where.range.is_open() && !same)
       return invalid("OR cannot join ranges of time; send one statement for each range");
-    where.range = {std::max(where.range.min, part.range.min),
-                   std::min(where.range.max, part.range.max)};
+    where.range = where.range.within(part.range);
     if (part.rest) list.args.push_back(*std::move(part.rest));
   }
   if (list.args.size() == 1) where.rest = std::move(list.args[0]);

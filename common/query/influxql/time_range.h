@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <limits>
 
 #include "common/query/influxql/statement.h"
@@ -13,6 +14,9 @@ struct TimeRange {
   std::int64_t min = kOpenMin, max = kOpenMax;
 
   bool is_open() const { return min == kOpenMin && max == kOpenMax; }
+  TimeRange within(TimeRange other) const {
+    return {std::max(min, other.min), std::min(max, other.max)};
+  }
 };
 
 // A WHERE clause, split into its conditions on the time and the rest.

@@ -58,6 +58,7 @@ class InfluxQl : public storage::fleet::FleetTest {
     const Request request{database, "", (kStart + 30 * kDay) * 1000, own_->node(), &created_};
     const auto answer = [&](query::Snapshot& context) -> Result<void> {
       run(*statements, request, context, out);
+      warnings_ = context.read_set.warnings();
       return {};
     };
     EXPECT_TRUE(reader.scan(time_max, answer).ok());
@@ -72,6 +73,7 @@ class InfluxQl : public storage::fleet::FleetTest {
 
   std::optional<storage::fleet::Origin> own_, other_;
   std::uint64_t definitions_ = 0, decoded_ = 0;
+  std::vector<std::string> warnings_;
   CreatedDatabases created_;
 };
 
@@ -176,10 +178,61 @@ TEST(InfluxQlWriter, WritesExtremeValuesAsValidJson) {
                               "\n");
 }
 
+TEST_F(InfluxQl, ASubqueryFillsAndLimitsEachOfItsSeries) {
+  write(*own_, "air", {{"room", "a"}}, "t", {1, 2}, kSecond, 2 * kSecond);
+  write(*own_, "air", {{"room", "b"}}, "t", {10, 20});
+  EXPECT_EQ(rows("SELECT sum(last) FROM (SELECT last(t) FROM air GROUP BY room fill(previous)) "
+                 "WHERE time >= 1s AND time < 4s GROUP BY time(1s)"),
+            "air,,1,11\nair,,2,21\nair,,3,22\n");
+  EXPECT_EQ(rows("SELECT * FROM (SELECT t FROM air GROUP BY room LIMIT 1) ORDER BY time DESC"),
+            "air,,3,a,2\nair,,2,b,20\n");
+  EXPECT_EQ(
+      rows("SELECT sum(t) FROM (SELECT t FROM air GROUP BY room SLIMIT 1) ORDER BY time DESC"),
+      "air,,0,3\n");
+  EXPECT_EQ(rows("SELECT sum(t) FROM (SELECT t FROM air GROUP BY room) SLIMIT 1"), "air,,0,33\n");
+}
+
+TEST_F(InfluxQl, WarnsOfWhatSubqueriesDoNotShare) {
+  write(*own_, "air", {{"room", "a"}}, "t", {1});
+  ask("SELECT t FROM (SELECT t FROM (SELECT t FROM air) WHERE room = 'a')");
+  EXPECT_THAT(warnings_, testing::ElementsAre(HasSubstr("no value for")));
+  ask("SELECT t FROM (SELECT t FROM (SELECT t FROM air) WHERE room = 'a') GROUP BY room");
+  EXPECT_THAT(warnings_, testing::IsEmpty());
+  ask("SELECT sum FROM (SELECT sum(t) FROM air GROUP BY time(1d)) tz('Europe/Berlin')");
+  EXPECT_THAT(warnings_, testing::ElementsAre(HasSubstr("does not inherit tz()")));
+}
+
+TEST_F(InfluxQl, BoundsTheRowsAndTheRunsOfSubqueries) {
+  for (const char* room : {"a", "b", "c", "d"}) write(*own_, "air", {{"room", room}}, "t", {1});
+  const std::string many =
+      " FROM (SELECT max(t) FROM air WHERE time >= 0 AND time < 350000s GROUP BY time(1s), room "
+      "fill(1))";
+  EXPECT_EQ(rows("SELECT sum(max)" + many), "air,,0,1400000\n");
+  EXPECT_THAT(ask("SELECT integral(max)" + many), HasSubstr("more than 40 MB"));
+  std::string nested = "air";
+  for (int i = 0; i < 16; ++i) nested = "(SELECT difference(t) + sum(t) AS t FROM " + nested + ")";
+  EXPECT_THAT(ask("SELECT t FROM " + nested + " ORDER BY time DESC"),
+              HasSubstr("over 200 subqueries"));
+}
+
 TEST_F(InfluxQl, AnErrorStopsTheLaterStatements) {
   write(*own_, "air", {}, "t", {1});
   EXPECT_THAT(ask("SELECT 1 FROM air; SELECT t FROM air"),
               HasSubstr("one variable\n\nerror\nnot executed"));
+}
+
+TEST_F(InfluxQl, TheNameOfATagAndAFieldMeansTheField) {
+  write(*own_, "valve", {{"_db", "home"}, {"stage", "low"}}, "stage::field", {3});
+  EXPECT_EQ(rows("SELECT sum(stage) FROM valve GROUP BY stage"), "valve,stage=low,0,3\n");
+  write(*own_, "valve", {{"_db", "home"}}, "stage", {4}, 2 * kSecond);
+  for (int packed = 0; packed < 2; ++packed) {
+    EXPECT_EQ(rows("SELECT sum(stage), last(stage) FROM valve"), "valve,,0,7,4\n");
+    EXPECT_EQ(ask("SELECT * FROM valve"),
+              "name,tags,time,stage,stage_1\nvalve,,1,3,low\nvalve,,2,4,\n");
+    EXPECT_EQ(rows("SELECT stage FROM valve WHERE stage::tag = 'low'"), "valve,,1,3\n");
+    EXPECT_EQ(rows("SHOW FIELD KEYS"), "valve,,stage,integer\n");
+    ASSERT_TRUE(test::compact_all(*store_).ok());
+  }
 }
 
 }  // namespace

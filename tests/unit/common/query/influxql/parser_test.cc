@@ -67,8 +67,7 @@ TEST(InfluxQlParser, SaysWhatToUseInsteadOfWhatDunlinLacks) {
            {"GRANT ALL TO a", "dunlin token add"},
            {"SHOW CONTINUOUS QUERIES", "hourly summaries"},
            {"SELECT mean(a) INTO n FROM m", "hourly summaries"},
-           {"SELECT a FROM (SELECT a FROM m)", "/v1/sql"},
-           {"SHOW SERIES CARDINALITY", "/v1/sql"},
+           {"SHOW STATS", "/v1/sql"},
            {"CREATE SUBSCRIPTION s ON d.p DESTINATIONS ALL 'udp://h:1'", "[[sink]]"},
            {"from(bucket: \"b\") |> range(start: -1h)", "no Flux"}}) {
     EXPECT_THAT(parse_error(query), HasSubstr(instead)) << query;
@@ -78,7 +77,7 @@ TEST(InfluxQlParser, SaysWhatToUseInsteadOfWhatDunlinLacks) {
 
 TEST(InfluxQlParser, BoundsHostileQueries) {
   for (const std::string start :
-       {"(", "- ", "+", "f(", "distinct ", "a + ", "a = 1 AND (b = 1 OR "})
+       {"(", "- ", "+", "f(", "distinct ", "a + ", "a = 1 AND (b = 1 OR ", "a FROM (SELECT "})
     EXPECT_THAT(parse_error("SELECT " + times_repeated(start, 100'000)), HasSubstr("too deeply"));
   EXPECT_THAT(parse_error("SELECT " + times_repeated("a, ", 100'000)), HasSubstr("20000 terms"));
   EXPECT_THAT(parse_error(times_repeated("SHOW SERIES;", 501)), HasSubstr("500 statements"));
