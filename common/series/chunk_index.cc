@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "common/core/log/points.h"
 #include "common/series/scan_cache.h"
 #include "common/storage/row_values.h"
 
@@ -265,9 +266,10 @@ Result<bool> ChunkIndex::next_chunks(const StoredSeries& series, storage::Histor
     const storage::ChunkInfo& info = chunk->info;
     if (series.untimed && filter_.timed && info.boot && !chunk->log->boots->contains(*info.boot))
       continue;
-    // Only together with a correction can a further point bring back a shadowed one.
+    // Only with a correction, or in a sparse stream, can a point bring back a shadowed one.
+    const bool wide = chunk->shape->stream->columns.size() > kNarrowFieldsMax;
     const bool may_change =
-        info.stamp != 0 || (info.state != State::shadowed && !filter_.as_written);
+        info.stamp != 0 || ((info.state != State::shadowed || wide) && !filter_.as_written);
     if (chunk->resolved && chunk->has_readings() && chunk->shape->has_points() && may_change) {
       DUNLIN_ASSIGN(const bool overlaps, resolver_->overlaps_head(series, info.times));
       chunk->resolved = !overlaps;

@@ -1,7 +1,5 @@
 #include "common/series/follower.h"
 
-#include <sys/stat.h>
-
 #include <algorithm>
 #include <atomic>
 #include <mutex>
@@ -11,6 +9,7 @@
 #include "common/core/codec/log_state_codec.h"
 #include "common/series/catalog.h"
 #include "common/series/rebuilt_entries.h"
+#include "common/series/shared_for_file.h"
 #include "common/storage/log_file.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"
@@ -38,18 +37,6 @@ Result<std::vector<Entry>> FollowedSegment::entries() const {
 // The newest plain catalog of a file. It takes a kilobyte for each device. Thread-safe.
 class Follower::SharedCatalog {
  public:
-  static std::shared_ptr<SharedCatalog> of(const std::string& path) {
-    static std::mutex mutex;
-    static std::map<std::pair<dev_t, ino_t>, std::weak_ptr<SharedCatalog>> all;
-    auto fresh = std::make_shared<SharedCatalog>();
-    struct stat file {};
-    if (::stat(path.c_str(), &file) != 0) return fresh;
-    const std::lock_guard lock(mutex);
-    std::erase_if(all, [](const auto& each) { return each.second.expired(); });
-    auto known = all.try_emplace({file.st_dev, file.st_ino}, fresh).first->second.lock();
-    return known != nullptr ? known : fresh;
-  }
-
   std::uint64_t loads_begun() const { return loads_; }
 
   Result<std::shared_ptr<const Catalog>> newer_than(std::uint64_t loads, storage::Connection& db) {
@@ -75,7 +62,7 @@ Result<Follower> Follower::open(const std::string& path, Logs wanted,
   DUNLIN_TRY(db.execute("PRAGMA cache_size = -512"));
   Follower follower(std::move(db), wanted);
   follower.rebuilt_bytes_max_ = rebuilt_bytes_max;
-  follower.shared_ = SharedCatalog::of(path);
+  follower.shared_ = shared_for_file<SharedCatalog>(path);
   follower.outdated_loads_ = follower.shared_->loads_begun();
   DUNLIN_ASSIGN(follower.select_segment_,
                 follower.db_.prepare("SELECT first, last, readings, body FROM segments"

@@ -60,14 +60,23 @@ Result<void> LatestValues::read_index(Series& series, Series::Indexed& indexed) 
   Result<std::vector<Newest>> stored = decode_newest(indexed.newest);
   if (!stored.ok()) return {};  // damaged
   UtcMicros from = ScanFilter::kHighest;
+  const Catalog::Shape* placed = nullptr;
+  std::vector<std::pair<std::size_t, int>> places;  // the chosen fields that `placed` has
   for (auto& [log_id, definition, field, point] : *stored) {
     const ChunkIndex::Log* const selected = set_.index().find(log_id);
     if (selected == nullptr) return {};
     const Catalog::Log& log = *(point.from.log = selected->log);
     const auto found = log.definitions->find(definition);
-    for (std::size_t i = 0; i < set_.width() && found != log.definitions->end(); ++i) {
-      const Catalog::Shape& shape = *found->second;
-      if (set_.field_in(shape, i) != static_cast<int>(field)) continue;
+    if (found == log.definitions->end()) continue;
+    const Catalog::Shape& shape = *found->second;
+    if (std::exchange(placed, &shape) != &shape) {
+      places.clear();
+      for (std::size_t i = 0; i < set_.width(); ++i) {
+        if (const int place = set_.field_in(shape, i); place >= 0) places.emplace_back(i, place);
+      }
+    }
+    for (const auto& [i, place] : places) {
+      if (place != static_cast<int>(field)) continue;
       if (point.time > set_.selector().time_max) return {};
       if (point.time < set_.selector().time_min) continue;
       Datum value = Datum::of(point.value);

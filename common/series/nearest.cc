@@ -5,22 +5,44 @@ namespace dunlin::query {
 NearestValues::NearestValues(SeriesSet& set, TimeSpan times, bool newest, std::size_t count)
     : set_(set), times_(times), newest_(newest), count_(count), batch_(set.new_batch()) {}
 
-std::span<const NearValue> NearestValues::of(const Series& series) const {
-  return series.id < values_.size() ? std::span(values_[series.id]) : std::span<const NearValue>();
+const NearestValues::Found& NearestValues::found_of(const Series& series) const {
+  static const Found kNothing{};
+  return series.id < values_.size() ? values_[series.id] : kNothing;
+}
+
+// Returns where the values of a field begin.
+std::optional<std::size_t> NearestValues::place_of(const Found& found, std::size_t field) const {
+  if (found.fields.empty() && !found.values.empty()) return field * count_;
+  const auto at = std::lower_bound(found.fields.begin(), found.fields.end(), field);
+  if (at == found.fields.end() || *at != field) return std::nullopt;
+  return static_cast<std::size_t>(at - found.fields.begin()) * count_;
+}
+
+std::span<const NearValue> NearestValues::of(const Series& series) {
+  if (!found_of(series).fields.empty()) {
+    Found& found = values_[series.id];
+    std::vector<NearValue> all(set_.width() * count_);
+    for (std::size_t i = 0; i < found.values.size(); ++i)
+      all[found.fields[i / count_] * count_ + i % count_] = std::move(found.values[i]);
+    held_ += all.size() - found.values.size();
+    found = {{}, std::move(all)};
+  }
+  return found_of(series).values;
 }
 
 void NearestValues::forget(const Series& series) {
-  if (series.id < values_.size()) held_ -= std::exchange(values_[series.id], {}).size();
+  if (series.id < values_.size()) held_ -= std::exchange(values_[series.id], {}).values.size();
 }
 
 bool NearestValues::may_improve(const Series& series, TimeSpan times, const Catalog::Shape* shape,
                                 std::uint64_t fields) const {
-  const std::span<const NearValue> known = of(series);
+  const Found& known = found_of(series);
   for (std::size_t i = 0; i < set_.width(); ++i) {
     const int field = shape != nullptr ? set_.field_in(*shape, i) : 0;
     if (field < 0 || (fields >> field % 64 & 1) == 0) continue;
-    if (known.empty()) return true;
-    const NearValue& farthest = known[(i + 1) * count_ - 1];
+    const std::optional<std::size_t> place = place_of(known, i);
+    if (!place) return true;
+    const NearValue& farthest = known.values[*place + count_ - 1];
     if (!farthest.exists() ||
         (newest_ ? farthest.time <= times.last : farthest.time >= times.first))
       return true;
@@ -29,15 +51,22 @@ bool NearestValues::may_improve(const Series& series, TimeSpan times, const Cata
 }
 
 Result<void> NearestValues::offer(const Series& series, std::size_t field, NearValue value) {
-  constexpr std::size_t kHeldMax = 1'000'000;
+  constexpr std::size_t kHeldMax = 1'000'000, kDenseMax = 32;
   if (series.id >= values_.size()) values_.resize(series.id + 1);
-  if (values_[series.id].empty()) {
-    held_ += set_.width() * count_;
+  Found& found = values_[series.id];
+  if (!place_of(found, field)) {
+    const bool dense = set_.width() <= kDenseMax;
+    const std::size_t added = dense ? set_.width() * count_ : count_;
+    held_ += added;
     if (held_ > kHeldMax)
       return {Errc::too_large, "the result has too many series; select some, or fewer fields"};
-    values_[series.id].resize(set_.width() * count_);
+    const auto at = std::lower_bound(found.fields.begin(), found.fields.end(), field);
+    const std::ptrdiff_t before = (at - found.fields.begin()) * static_cast<std::ptrdiff_t>(count_);
+    found.values.insert(found.values.begin() + before, added, NearValue{});
+    if (!dense) found.fields.insert(at, static_cast<std::uint32_t>(field));
   }
-  const std::span<NearValue> known = std::span(values_[series.id]).subspan(field * count_, count_);
+  const std::span<NearValue> known =
+      std::span(found.values).subspan(*place_of(found, field), count_);
   // Of two values with the same order, the one that is offered later was written later.
   const auto place = std::ranges::find_if(known, [&](const NearValue& other) {
     if (!other.exists()) return true;
@@ -128,7 +157,7 @@ Result<void> NearestValues::find_gaps() {
 
 void NearestValues::note_gaps(const Series& series) {
   TimeSpan nearest, between = times_;
-  const std::span<const NearValue> known = of(series);
+  const std::span<const NearValue> known = found_of(series).values;
   for (std::size_t i = 0; i < known.size(); i += count_) {
     if (known[i].exists()) nearest.extend({known[i].time, known[i].time});
   }
@@ -185,14 +214,15 @@ Result<void> NearestValues::search_chunks(std::span<Series* const> series) {
 }
 
 void NearestValues::add_rollups(const Series& series, std::vector<Rollup>& out) const {
-  const std::span<const NearValue> known = of(series);
+  const auto& [fields, known] = found_of(series);
   for (std::size_t n = 0; n < known.size(); ++n) {
     const std::size_t i = newest_ ? known.size() - 1 - n : n;
     const NearValue& near = known[i];
     if (!near.exists()) continue;
-    if (i % count_ == 0) set_.note_unit(*near.shape, i / count_);
+    const std::size_t field = fields.empty() ? i / count_ : fields[i / count_];
+    if (i % count_ == 0) set_.note_unit(*near.shape, field);
     const Datum value = Datum::of(near.value, near.decimals);
-    out.push_back({.field = i / count_,
+    out.push_back({.field = field,
                    .times = {near.time, near.time},
                    .from = near.from,
                    .first = value,

@@ -30,8 +30,8 @@ class NearestValues {
   Result<void> offer(const Series& series, std::size_t field, NearValue value);
 
   // Returns `count` values for each field, the nearest first, of which some may not exist. The
-  // result is empty if the series has none.
-  std::span<const NearValue> of(const Series& series) const;
+  // result is empty if the series has none. From now on, the series takes room for all fields.
+  std::span<const NearValue> of(const Series& series);
   // Returns whether readings of some times can be nearer than the known values. With `shape`, only
   // the fields of that schema count.
   bool may_improve(const Series& series, TimeSpan times, const Catalog::Shape* shape = nullptr,
@@ -41,6 +41,13 @@ class NearestValues {
   void forget(const Series& series);
 
  private:
+  // A series of a wide stream usually has few of its fields.
+  struct Found {
+    std::vector<std::uint32_t> fields;  // ascending; empty if `values` has all fields, or none
+    std::vector<NearValue> values;      // `count_` for each field
+  };
+  const Found& found_of(const Series& series) const;
+  std::optional<std::size_t> place_of(const Found& found, std::size_t field) const;
   void note_gaps(const Series& series);
   Result<void> offer_batch(std::int64_t chunk);
   Result<void> offer_rollups(const SeriesChunk& source);
@@ -49,7 +56,7 @@ class NearestValues {
   const TimeSpan times_;
   const bool newest_;
   const std::size_t count_;
-  std::vector<std::vector<NearValue>> values_;                       // by the id of the series
+  std::vector<Found> values_;                                        // by the id of the series
   std::map<const Series*, std::vector<ChunkIndex::FoundGap>> gaps_;  // under null: of any series
   std::size_t held_ = 0;
   Batch batch_;

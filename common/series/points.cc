@@ -145,7 +145,9 @@ bool PointReplay::matters(const Write& other, Write& own) {
   }
   own.gone = replaces_all;
   replaced_ += own.gone ? 1 : 0;
-  return later || fills;
+  // Each schema has a say in heirs_among().
+  return later || fills || other.columns->shape != own.columns->shape ||
+         other.source->log->log.node != own.source->log->log.node;
 }
 
 Result<void> PointReplay::add(const Catalog::Log& log, SegmentRows& neighbour) {
@@ -196,51 +198,113 @@ void PointReplay::refresh(bool purged) {
   }
 }
 
-// `writes` are those of one point, the latest first. A value moves to the latest write whose schema
+// Returns whether a schema has the fields of another in suitable types, and further ones.
+bool PointReplay::can_hold(const Write& wide, const Write& narrow) {
+  const Catalog::Shape &to = *wide.columns->shape, &from = *narrow.columns->shape;
+  const std::vector<int>& names = names_of(*narrow.columns);
+  const auto is_value = [](int name) { return name >= 0; };
+  if (wide.source->log->log.node != narrow.source->log->log.node || to.written != from.written ||
+      std::ranges::count_if(names_of(*wide.columns), is_value) <=
+          std::ranges::count_if(names, is_value))
+    return false;
+  for (std::size_t i = 0; i < names.size(); ++i) {
+    if (names[i] < 0) continue;
+    const int place = place_in(wide, names[i]);
+    if (place < 0) return false;
+    const FieldType has = to.fields[static_cast<std::size_t>(place)].type,
+                    needs = from.fields[i].type;
+    if (has > FieldType::decimal && has != needs) return false;
+  }
+  return true;
+}
+
+// Returns the writes of a point that may keep values. Both lists have the latest first. Only the
+// schemas decide, so that each segment and chunk comes to the same result.
+std::vector<PointReplay::Write*> PointReplay::heirs_among(std::span<Write* const> writes) {
+  constexpr std::size_t kSchemasMax = 16;
+  std::vector<Write*> latest;  // of each node and schema
+  for (Write* const write : writes) {
+    const auto is_alike = [write](const Write* other) {
+      return other->columns->shape == write->columns->shape &&
+             other->source->log->log.node == write->source->log->log.node;
+    };
+    if (std::ranges::none_of(latest, is_alike)) latest.push_back(write);
+    if (latest.size() > kSchemasMax) return {writes.begin(), writes.end()};
+  }
+  if (latest.size() == 1) return latest;
+  std::vector<Write*> heirs;
+  for (auto at = latest.begin(); at != latest.end(); ++at) {
+    const auto replaces = [&](const Write* later) {
+      return std::ranges::all_of(names_of(*(*at)->columns),
+                                 [&](int name) { return name < 0 || place_in(*later, name) >= 0; });
+    };
+    const auto holds = [&](const Write* earlier) { return can_hold(*earlier, **at); };
+    if (std::none_of(latest.begin(), at, replaces) && std::none_of(at + 1, latest.end(), holds))
+      heirs.push_back(*at);
+  }
+  return heirs;
+}
+
+// `writes` are those of one point, the latest first. A value moves to the latest heir whose schema
 // has its field.
 void PointReplay::merge_point(std::span<Write* const> writes, bool copy) {
   struct Holder {
     Write* write = nullptr;
-    std::size_t field = 0, change = 0;
+    std::size_t field = 0;
     bool filled = false;
   };
+  const std::vector<Write*> heirs = heirs_among(writes);
+  Write* const first = heirs.front();
   std::vector<Holder> holders;
-  for (Write* const write : writes) {
+  const auto offer_fields = [&](Write* write) {
     const std::vector<int>& names = names_of(*write->columns);
     holders.resize(names_.size());
-    std::vector<SegmentRows::Change>& changes = write->source->changes;
-    const std::size_t own = changes.size();
-    changes.push_back({write->source->rows->index_of(*write->columns), write->row, false, {}});
-    write->gone = write != writes.front();
-    write->heir = write->gone ? writes.front() : nullptr;
     for (std::size_t i = 0; i < names.size(); ++i) {
-      if (names[i] < 0) continue;
+      if (names[i] >= 0 && holders[static_cast<std::size_t>(names[i])].write == nullptr)
+        holders[static_cast<std::size_t>(names[i])] = {write, i};
+    }
+  };
+  std::ranges::for_each(heirs, offer_fields);
+  for (Write* const write : writes) {
+    offer_fields(write);  // a correction may have added columns to only some writes of a schema
+    Source& source = *write->source;
+    write->change = source.changes.size();
+    source.changes.push_back({source.rows->index_of(*write->columns), write->row, false, {}});
+    write->gone = write != first;
+    write->heir = write->gone ? first : nullptr;
+  }
+  const auto change_of = [](const Write* write) -> SegmentRows::Change& {
+    return write->source->changes[write->change];
+  };
+  for (Write* const write : writes) {
+    const std::vector<int>& names = names_of(*write->columns);
+    for (std::size_t i = 0; i < names.size(); ++i) {
+      if (names[i] < 0 || !write->has(i)) continue;
       Holder& holder = holders[static_cast<std::size_t>(names[i])];
-      if (holder.write == nullptr) holder = {write, i, own, write->has(i)};
-      if (holder.write == write || !write->has(i)) continue;
-      if (copy && !holder.filled) {
+      const bool wins = !std::exchange(holder.filled, true);
+      if (holder.write == write) continue;
+      if (copy && wins) {
         write->gone = false;
       } else {
-        changes[own].values.emplace_back(i, SegmentRows::Value());
+        change_of(write).values.emplace_back(i, SegmentRows::Value());
       }
-      if (std::exchange(holder.filled, true)) continue;
-      holder.write->source->changes[holder.change].values.emplace_back(
-          holder.field,
-          value_for(holder.write->columns->shape->fields[holder.field],
-                    write->columns->shape->fields[i], write->columns->value(i, write->row)));
+      if (!wins) continue;
+      change_of(holder.write)
+          .values.emplace_back(
+              holder.field,
+              value_for(holder.write->columns->shape->fields[holder.field],
+                        write->columns->shape->fields[i], write->columns->value(i, write->row)));
     }
-    changes[own].drop = write->gone;
   }
   for (const Holder& holder : holders) {
     if (!holder.filled) continue;
     holder.write->gone = false;
-    holder.write->source->changes[holder.change].drop = false;
-    const Write& last = *writes.front();
-    if (holder.write != &last &&
-        holder.write->source->log->log.node == last.source->log->log.node &&
-        holder.write->columns->shape->written == last.columns->shape->written)
-      split_ = last.columns->shape->stream;
+    if (holder.write != first &&
+        holder.write->source->log->log.node == first->source->log->log.node &&
+        holder.write->columns->shape->written == first->columns->shape->written)
+      split_ = first->columns->shape->stream;
   }
+  for (const Write* const write : writes) change_of(write).drop = write->gone;
 }
 
 // Merges the duplicates that were written before a correction, or all.

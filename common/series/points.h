@@ -9,7 +9,8 @@ namespace dunlin::query {
 // Makes points replace each other (log/points.h), and applies corrections, in the order in which
 // all that happened. Before each correction, the writes that it covers merge, so that it sees what
 // its author saw. Writes merge if they have the same device, time and present names. The latest
-// write takes the values that it lacks from the earlier ones, which disappear.
+// write takes the values that it lacks from the earlier ones, which disappear. But an earlier write
+// of the same node takes the values if its schema has the same fields and more.
 //
 // An object changes the readings of one segment or chunk, and looks at those of its neighbours.
 // All readings must be decoded with everything(). Errors are those of Corrector.
@@ -46,6 +47,7 @@ class PointReplay {
     std::size_t row;
     bool gone = false, purged = false;
     const Write* heir = nullptr;  // the write that it has merged into
+    std::size_t change = 0;       // its place in Source::changes, during a merge
 
     Seq seq() const { return static_cast<Seq>(columns->entries[row]); }
     bool has(std::size_t field) const {
@@ -60,6 +62,8 @@ class PointReplay {
   bool matters(const Write& other, Write& own);
   void refresh(bool purged);
   Result<void> merge(const Correction* before, bool copy);
+  bool can_hold(const Write& wide, const Write& narrow);
+  std::vector<Write*> heirs_among(std::span<Write* const> writes);
   void merge_point(std::span<Write* const> writes, bool copy);
 
   Corrector& corrector_;

@@ -69,8 +69,8 @@ class Compaction {
           "points",
           Problem{Problem::Severity::warning, "points_split",
                   "Some points of " + foreign_text(stream) +
-                      " show as several rows, because their writers have too many fields.",
-                  "Write all their fields again with one token. A restart ends this warning."});
+                      " show as several rows, because separate writes have brought their fields.",
+                  "Write all their fields again in one line. A restart ends this warning."});
     };
     DUNLIN_ASSIGN(compactor_, history::Compactor::open(context_.log_path(), std::move(options)));
     return {};

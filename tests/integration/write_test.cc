@@ -168,6 +168,41 @@ TEST(Write, ANearlyFullDiskRefusesClientsButKeepsTheReadingsOfInputs) {
   EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM streams WHERE name = 'cpu'"), 0);
 }
 
+TEST(Write, AThousandSparseFieldsAndManyMeasurementsReachAGateway) {
+  DUNLIN_FLEET(fleet);
+  Member& agent = fleet.add_agent("mast");
+  Member& gateway = fleet.add_gateway();
+  DUNLIN_ASSERT_OK(fleet.start());
+  std::string wide, many;
+  for (int i = 0; i < 1100; ++i) {
+    const std::string n = std::to_string(i);
+    if (i % 10 == 0) wide += "state,entity=e" + n + " value=1i";
+    wide += ",detail" + n + (i % 10 == 9 ? "=2i 10\n" : "=2i");
+    if (i < 501) many += "sensor.e" + n + " value=" + n + "i 10\n";
+  }
+  for (Member* const member : {&agent, &gateway}) {
+    ASSERT_EQ(post(*member, kSeconds, wide).status, 204);
+    ASSERT_EQ(post(*member, kSeconds, "state,entity=e900 more=3i 10").status, 204);
+    ASSERT_EQ(member->stop(), 0);
+    DUNLIN_ASSERT_OK(member->start());
+    // After a restart, the writer does not know which definitions these points have.
+    ASSERT_EQ(post(*member, kSeconds, "state,entity=e10 value=5i 10\nstate,entity=e900 value=5i 10")
+                  .status,
+              204);
+  }
+  ASSERT_TRUE(
+      eventually([&] { return gateway.sql_integer("SELECT sum(value) FROM state") == 2 * 118; }));
+  EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM state"), 2 * 110);
+  EXPECT_EQ(gateway.sql_integer("SELECT sum(value * detail900 * more) FROM state"), 2 * 30);
+  ASSERT_EQ(post(gateway, kSeconds, many).status, 204);
+  EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM latest('*')"), 2 * 1211 + 501);
+  EXPECT_EQ(
+      gateway.sql_integer("SELECT sum(value) FROM \"sensor.e7\", (SELECT 1 FROM nodes LIMIT 1)"),
+      7);
+  EXPECT_THAT(gateway.get("/v1/fields").body,
+              testing::AllOf(HasSubstr("detail500"), HasSubstr("detail1099")));
+}
+
 TEST(Write, APurgeGivesTheQuotaOfAStreamBack) {
   const test::TempDir folder;
   // With a bound, compaction does not wait for an idle processor.
@@ -176,11 +211,14 @@ TEST(Write, APurgeGivesTheQuotaOfAStreamBack) {
   const auto takes = [&](const std::string& lines) {
     return post(gateway, kSeconds, lines).status == 204;
   };
-  const auto field = [](int i) { return std::string(120, 'f') + std::to_string(i) + "=1"; };
+  const auto field = [](int i) { return std::to_string(i) + std::string(120, 'f') + "=1"; };
   std::string wide = field(0);
   for (int i = 1; i < 150; ++i) wide += "," + field(i);
   ASSERT_TRUE(takes("air t=1 1\njunk0 " + wide + "\njunk1 " + wide));
-  for (int i = 300; takes("junk" + std::to_string(i % 2) + " " + field(i / 2));) ++i;
+  std::string junk;
+  for (int i = 150; i < 470; ++i)
+    junk += "junk0,n=" + std::to_string(i) + " " + wide + "," + field(i) + "\n";
+  ASSERT_FALSE(takes(junk));
   const std::string more = "air t=1," + wide + " 2\nsoil " + wide;
   ASSERT_FALSE(takes(more));
 

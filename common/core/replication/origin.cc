@@ -46,6 +46,10 @@ Hash hash_of_schema(const StreamSchema& schema) {
   return sha256(encode_entry({0, {}, {Define{0, 0, schema}}}));
 }
 
+bool pays_for_former_epochs(const Define& define) {
+  return !define.token.empty() || defines_points(define.schema);
+}
+
 bool has_tags(const StreamSchema& schema) {
   return std::ranges::count(schema.fields, FieldType::tag, &Field::type) > 0;
 }
@@ -117,24 +121,27 @@ Result<void> Origin::start(const Moment& now, const std::vector<Define>& streams
     epoch_wanted_ = std::exchange(perhaps_copied_, false);
   for (const Define& define : streams) {
     const bool unused = define.schema.fields.empty();
-    if (!unused && !define.schema.name.starts_with(kSummaryPrefix))
+    if (!unused && !define.schema.name.starts_with(kSummaryPrefix) &&
+        !options_.imported_streams.contains(define.schema.name))
       c_.inputs.took(define.schema.name, now.mono);
     const auto [known, fresh] = streams_.try_emplace({define.schema.name, define.token});
     Define& latest = known->second.latest;
     if (fresh || define.version > latest.version) latest = define;
     // A gateway begins many epochs, so each defines a stream only with its first reading.
     if (epoch_wanted_ || latest.schema.fields.empty()) latest.id = 0;
-    if (!unused && !define.token.empty()) charge(define);
+    if (!unused && pays_for_former_epochs(define)) charge(define);
     if (epoch_wanted_ || define.id == 0) continue;
     last_stream_id_ = std::max(last_stream_id_, define.id);
     if (unused) continue;
     defines_.push_back(define);
-    if (define.token.empty()) charge(define);
+    if (!pays_for_former_epochs(define)) charge(define);
   }
   for (const auto& [name, known] : streams_) {
-    if (known.latest.id == 0 && !known.latest.schema.fields.empty() && known.latest.token.empty())
+    if (known.latest.id == 0 && !known.latest.schema.fields.empty() &&
+        !pays_for_former_epochs(known.latest))
       charge(known.latest);
   }
+  resume_sparse(streams);
   const bool renamed =
       std::exchange(c_.table.nodes[c_.self()], {c_.signer.public_key(), options_.name}).name !=
       options_.name;
@@ -150,6 +157,21 @@ Result<void> Origin::start(const Moment& now, const std::vector<Define>& streams
   return {};
 }
 
+void Origin::resume_sparse(const std::vector<Define>& streams) {
+  std::map<std::pair<std::string, std::string>, std::vector<const Define*>> by_writer;
+  for (const Define& define : streams)
+    by_writer[{define.schema.name, define.token}].push_back(&define);
+  for (auto& [key, versions] : by_writer) {
+    std::ranges::stable_sort(versions, {}, &Define::version);
+    if (versions.size() < 2 || !SparseStream::is_sparse(versions)) continue;
+    for (const Define* const stored : versions) {
+      Define define = *stored;
+      if (epoch_wanted_) define.id = 0;
+      sparse_[key].add(define);
+    }
+  }
+}
+
 // ---- from readings to entries ----
 
 Origin::OwnTrack& Origin::track_for(const std::string& stream) {
@@ -162,12 +184,16 @@ Origin::OwnTrack& Origin::track_for(const std::string& stream) {
   return tracks_.front();
 }
 
-Samples& Origin::pending_samples(OwnTrack& track, std::uint64_t stream, std::size_t fields,
+Samples& Origin::pending_samples(OwnTrack& track, const Define& define,
                                  std::optional<std::uint64_t> boot) {
-  for (auto it = track.pending.rbegin(); it != track.pending.rend(); ++it) {
-    if (it->stream == stream && it->boot == boot) return *it;
+  // The last write of a point wins, so it must not overtake one with another definition.
+  const bool joins =
+      !defines_points(define.schema) ||
+      std::exchange(track.pending_points[define.schema.name], define.id) == define.id;
+  for (auto it = track.pending.rbegin(); joins && it != track.pending.rend(); ++it) {
+    if (it->stream == define.id && it->boot == boot) return *it;
   }
-  track.pending.push_back({stream, boot, 0, Rows(fields)});
+  track.pending.push_back({define.id, boot, 0, Rows(define.schema.fields.size())});
   track.pending_bytes += kSamplesOverhead;
   unwritten_bytes_ += kSamplesOverhead;
   return track.pending.back();
@@ -183,7 +209,7 @@ Result<void> Origin::append(const Moment& now, const Append& append) {
     c_.inputs.refused(append.rows.size());
     c_.stats.readings_refused[to_string(taken.error().code)] += append.rows.size();
   }
-  if (taken.ok()) c_.inputs.took(append.schema.name, now.mono);
+  if (taken.ok() && append.import == 0) c_.inputs.took(append.schema.name, now.mono);
   return taken;
 }
 
@@ -194,19 +220,20 @@ bool Origin::admits(const std::string& stream, bool may_be_new) const {
          (may_be_new && is_within_share(own, defines_cost_));
 }
 
-Result<void> Origin::check_quota(const Define& define) {
-  const std::size_t cost = definition_cost(define.schema);
-  if (!define.token.empty() &&
-      !is_within_share(token_costs_[define.token] + cost, defines_cost_ + cost))
+Result<void> Origin::check_quota(const Append& append, std::size_t cost) {
+  const bool in_share = is_within_share(token_costs_[append.token] + cost, defines_cost_ + cost);
+  if (!append.token.empty() && !in_share)
     return Error{Errc::too_large,
-                 "the token " + define.token +
+                 "the token " + append.token +
                      " has used up its share of streams and fields, so it cannot add to " +
-                     define.schema.name,
+                     append.schema.name,
                  kDefinitionsShare};
-  if (defines_cost_ + cost <= kOwnDefinitionsMax) return {};
+  // Points without a token leave room for the streams that the configuration names.
+  if (defines_points(append.schema) ? in_share : defines_cost_ + cost <= kOwnDefinitionsMax)
+    return {};
   return {Errc::too_large,
           "this node has used up its quota of streams and fields, so it cannot add to " +
-              define.schema.name +
+              append.schema.name +
               (c_.role == Role::gateway
                    ? "; delete and purge unwanted streams, then restart the gateway"
                    : "")};
@@ -287,6 +314,8 @@ Result<void> Origin::buffer(const Moment& now, const Append& append, OwnTrack& h
                             std::optional<std::uint64_t> boot) {
   const Rows& rows = append.rows;
   const std::pair key(append.schema.name, append.token);
+  if (const auto sparse = sparse_.find(key); sparse != sparse_.end())
+    return buffer_sparse(now, append, sparse->second, home, boot);
   auto known = streams_.find(key);
   const bool inherited = known != streams_.end() && known->second.latest.id == 0;
   const auto for_other_writers = [&](const auto& visit) {
@@ -299,6 +328,16 @@ Result<void> Origin::buffer(const Moment& now, const Append& append, OwnTrack& h
   if (known == streams_.end() || known->second.incoming != append.schema ||
       !holds(known->second, rows)) {
     Define latest = known == streams_.end() ? Define{0, 1, {}, append.token} : known->second.latest;
+    if (SparseStream::outgrows(latest, append.schema)) {
+      SparseStream sparse;
+      for (const Define& each : defines_) {
+        if (each.schema.name == key.first && each.token == key.second) sparse.add(each);
+      }
+      sparse.continue_from(latest);
+      DUNLIN_TRY(buffer_sparse(now, append, sparse, home, boot));
+      sparse_.emplace(key, std::move(sparse));
+      return {};
+    }
     if (inherited) latest.id = last_stream_id_ + 1;
     std::vector<const Define*> others;
     for_other_writers([&](const StreamMapping& other) { others.push_back(&other.latest); });
@@ -307,27 +346,56 @@ Result<void> Origin::buffer(const Moment& now, const Append& append, OwnTrack& h
                         defines_cost_ < kOwnDefinitionsMax / 2;
     DUNLIN_ASSIGN(fresh, map_shared_stream(append.schema, rows, latest, last_stream_id_ + 1,
                                            std::move(others), adopts));
-    if (fresh->defines) reuse_definition(*fresh, defines_);
+    if (fresh->defines && known != streams_.end()) reuse_definition(*fresh, defines_);
   }
   DUNLIN_ASSIGN(const std::vector<std::size_t> sizes,
                 row_sizes(fresh ? *fresh : known->second, rows));
-  if (fresh && fresh->defines) DUNLIN_TRY(check_quota(fresh->latest));
+  if (fresh && fresh->defines)
+    DUNLIN_TRY(check_quota(append, definition_cost(fresh->latest.schema)));
   // All checks are done. From here on nothing fails.
   if (c_.role == Role::gateway && std::exchange(perhaps_copied_, false)) epoch_wanted_ = true;
   if (fresh) {
     if (fresh->latest.id > last_stream_id_) {
-      last_stream_id_ = fresh->latest.id;
-      defines_.push_back(fresh->latest);
-      if (fresh->defines) charge(fresh->latest);
+      add_definition(now, *fresh);
       for_other_writers([](StreamMapping& other) { other.incoming = {}; });  // they map anew
-      cut_entry(now, control_, {fresh->latest});
       // Without rows, only the definition makes a flush wait for this append.
       if (rows.empty() && control_.cut_ticket == 0) control_.cut_ticket = append.ticket;
     }
     known = streams_.insert_or_assign(key, *std::move(fresh)).first;
   }
-  const StreamMapping& mapping = known->second;
   last_ticket_ = std::max(last_ticket_, append.ticket);
+  add_rows(now, append, {known->second, rows, sizes, 0, rows.size(), 0}, home, boot);
+  return {};
+}
+
+Result<void> Origin::buffer_sparse(const Moment& now, const Append& append, SparseStream& stream,
+                                   OwnTrack& home, std::optional<std::uint64_t> boot) {
+  const auto afford = [&](std::size_t cost) { return check_quota(append, cost); };
+  DUNLIN_ASSIGN(const SparseStream::Mapped mapped,
+                stream.map(append.schema, append.rows, last_stream_id_, afford));
+  if (c_.role == Role::gateway && std::exchange(perhaps_copied_, false)) epoch_wanted_ = true;
+  for (const SparseStream::Batch& batch : mapped.batches) {
+    if (batch.mapping.latest.id > last_stream_id_) add_definition(now, batch.mapping);
+  }
+  last_ticket_ = std::max(last_ticket_, append.ticket);
+  for (std::size_t i = 0; i < mapped.places.size(); ++i) {
+    const auto [index, row] = mapped.places[i];
+    const SparseStream::Batch& batch = mapped.batches[index];
+    add_rows(now, append, {batch.mapping, batch.rows, batch.sizes, row, row + 1, i}, home, boot);
+  }
+  return {};
+}
+
+void Origin::add_definition(const Moment& now, const StreamMapping& mapping) {
+  last_stream_id_ = mapping.latest.id;
+  defines_.push_back(mapping.latest);
+  if (mapping.defines) charge(mapping.latest);
+  cut_entry(now, control_, {mapping.latest});
+}
+
+void Origin::add_rows(const Moment& now, const Append& append, const RowRun& run, OwnTrack& home,
+                      std::optional<std::uint64_t> boot) {
+  const StreamMapping& mapping = run.mapping;
   OwnTrack& track =
       withholds(append, home, mapping.latest) ? owner_of({{}, {}, kWithheldTrack}) : home;
   if (append.import != track.import ||
@@ -340,19 +408,17 @@ Result<void> Origin::buffer(const Moment& now, const Append& append, OwnTrack& h
   const std::size_t readings_max = std::min<std::size_t>(
       home.policy.flush_readings, append.import != 0 ? kEntryReadingsMax - 1 : SIZE_MAX);
   Samples* samples = nullptr;
-  for (std::size_t row = 0; row < rows.size(); ++row) {
-    const std::size_t bytes = sizes[row];
+  for (std::size_t row = run.begin; row < run.end; ++row) {
+    const std::size_t bytes = run.sizes[row];
     if (track.pending_bytes + bytes + kSamplesOverhead > kEntryOpsBytesMax) {
       cut_pending(now, track);
       samples = nullptr;
     }
-    if (samples == nullptr) {
-      samples =
-          &pending_samples(track, mapping.latest.id, mapping.latest.schema.fields.size(), boot);
-    }
+    if (samples == nullptr) samples = &pending_samples(track, mapping.latest, boot);
     if (track.pending_ticket == 0) track.pending_ticket = append.ticket;
-    add_row(mapping, rows, row, *samples);
-    if (!rows.source().empty()) track.reached[rows.source()] = rows.reached(row);
+    add_row(mapping, run.rows, row, *samples);
+    if (!append.rows.source().empty())
+      track.reached[append.rows.source()] = append.rows.reached(run.origin + row - run.begin);
     track.pending_readings += 1;
     track.pending_bytes += bytes;
     unwritten_bytes_ += bytes;
@@ -364,7 +430,6 @@ Result<void> Origin::buffer(const Moment& now, const Append& append, OwnTrack& h
   const Instant due =
       (append.since == Instant{} ? now.mono : append.since) + home.policy.flush_interval;
   if (track.pending_readings > 0) track.flush_at = std::min(due, track.flush_at.value_or(due));
-  return {};
 }
 
 Result<void> Origin::change(const Moment& now, const Change& change) {
@@ -403,6 +468,7 @@ void Origin::cut_pending(const Moment& now, OwnTrack& track) {
   std::vector<Op> ops;
   for (Samples& samples : track.pending) ops.emplace_back(std::move(samples));
   track.pending.clear();
+  track.pending_points.clear();
   unwritten_bytes_ -= track.pending_bytes;
   track.pending_readings = 0;
   track.pending_bytes = 0;

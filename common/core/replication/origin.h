@@ -9,7 +9,7 @@
 #include "common/core/codec/segment_codec.h"
 #include "common/core/replication/context.h"
 #include "common/core/replication/origin_options.h"
-#include "common/core/replication/stream_mapping.h"
+#include "common/core/replication/sparse_stream.h"
 #include "common/core/replication/summary_table.h"
 #include "common/core/replication/uplink.h"
 
@@ -116,6 +116,7 @@ class Origin {
     std::vector<Samples> pending;  // buffered readings that are in no entry yet
     std::int64_t import = 0;       // as in the Append of the buffered readings
     std::string imported_stream;   // their stream, if `import` is not 0
+    std::map<std::string, std::uint64_t> pending_points;  // the last definition of each such stream
     std::size_t pending_readings = 0;
     std::size_t pending_bytes = 0;  // upper bound of the buffered readings' encoded size
     // For each input source, such as a file, the read position after the last buffered reading.
@@ -154,11 +155,24 @@ class Origin {
   Result<void> take(const Moment& now, const Append& append);
   Result<void> buffer(const Moment& now, const Append& append, OwnTrack& home,
                       std::optional<std::uint64_t> boot);
-  Result<void> check_quota(const Define& define);
+  Result<void> buffer_sparse(const Moment& now, const Append& append, SparseStream& stream,
+                             OwnTrack& home, std::optional<std::uint64_t> boot);
+  // The rows [begin, end) of `rows`, which are those of an Append from `origin` on.
+  struct RowRun {
+    const StreamMapping& mapping;
+    const Rows& rows;
+    const std::vector<std::size_t>& sizes;
+    std::size_t begin, end, origin;
+  };
+  void add_rows(const Moment& now, const Append& append, const RowRun& run, OwnTrack& home,
+                std::optional<std::uint64_t> boot);
+  void add_definition(const Moment& now, const StreamMapping& mapping);
+  void resume_sparse(const std::vector<Define>& streams);
+  Result<void> check_quota(const Append& append, std::size_t cost);
   void charge(const Define& define);
   OwnTrack& track_for(const std::string& stream);
   bool withholds(const Append& append, const OwnTrack& home, const Define& define);
-  Samples& pending_samples(OwnTrack& track, std::uint64_t stream, std::size_t fields,
+  Samples& pending_samples(OwnTrack& track, const Define& define,
                            std::optional<std::uint64_t> boot);
   void cut_pending(const Moment& now, OwnTrack& track);
   Samples import_mark(const OwnTrack& track) const;
@@ -214,10 +228,12 @@ class Origin {
   std::optional<Changed> change_;  // a table change whose entry is not durable yet
   // A stream of a former epoch has the id 0 until the current logs define it.
   std::map<std::pair<std::string, std::string>, StreamMapping> streams_;  // by name and token
+  // These streams no longer use their mapping in `streams_`.
+  std::map<std::pair<std::string, std::string>, SparseStream> sparse_;
   std::vector<Define> defines_;   // the stream definitions in the current logs
   std::size_t defines_cost_ = 0;  // their definition_cost(), and that of the streams with the id 0
-  // The same by token. A token also pays for former epochs, so that a restart gives it no new
-  // share.
+  // The same by token. Tokens and points also pay for former epochs, so that a restart gives no
+  // new share.
   std::map<std::string, std::size_t> token_costs_;
   std::set<Hash> token_schemas_;  // a schema of several tokens counts once in `defines_cost_`
   std::uint64_t last_stream_id_ = 0;

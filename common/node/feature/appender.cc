@@ -15,11 +15,12 @@ namespace {
 
 // Estimates what readings take on the disk. A text that repeats the one before takes little.
 std::uint64_t stored_bytes_of(const Rows& rows) {
-  std::uint64_t bytes = 4 * std::uint64_t{rows.size()} * rows.fields();
+  std::uint64_t bytes = 0;
   for (std::size_t field = 0; field < rows.fields(); ++field) {
     std::string_view before;
     for (std::size_t row = 0; row < rows.size(); ++row) {
       const Cell& cell = rows.cell(row, field);
+      if (cell.kind != Cell::Kind::missing) bytes += 4;
       if (cell.kind != Cell::Kind::text || rows.text(cell) == before) continue;
       before = rows.text(cell);
       bytes += before.size();
@@ -82,7 +83,8 @@ class OwnLog final : public Appender {
     const std::unique_lock turn(append_mutex_, deadline);
     if (!turn.owns_lock())
       return Error{Errc::backpressure, "the disk is behind; try again", "busy"};
-    if (on_readings_) on_readings_(posted.schema, posted.rows, posted.since_boot);
+    if (on_readings_)
+      on_readings_(posted.schema, posted.rows, posted.since_boot, posted.import != 0);
     const Writer writer{node_.disk().options().node, posted.token};
     const Result<std::size_t> stored = store(std::move(posted));
     if (!stored.ok() && stored.error().reason == kDefinitionsShare)

@@ -82,17 +82,22 @@ Result<std::vector<ChosenFields>> requested_streams(const Catalog& catalog,
 Result<std::vector<LatestLine>> latest_lines(Snapshot& context, const SeriesRequest& request) {
   DUNLIN_ASSIGN(const std::vector<ChosenFields> streams,
                 requested_streams(*context.catalog, request));
-  std::deque<SeriesCursor> cursors;
-  for (ChosenFields fields : streams) {
-    if (request.stored) fields.show_all_as_stored();
-    cursors.emplace_back(context, request, std::move(fields),
-                         SeriesCursor::Hints{.order = SeriesCursor::Order::latest});
-  }
-  DUNLIN_TRY(SeriesCursor::read_together(cursors));
+  constexpr std::size_t kCursorsMax = 1000;  // each takes several kilobytes
   std::vector<LatestLine> lines;
-  for (const ChosenFields& fields : streams) {
-    DUNLIN_TRY(add_latest(cursors.front(), fields, lines));
-    cursors.pop_front();
+  for (std::size_t done = 0; done < streams.size(); done += kCursorsMax) {
+    const auto some =
+        std::span(streams).subspan(done, std::min(kCursorsMax, streams.size() - done));
+    std::deque<SeriesCursor> cursors;
+    for (ChosenFields fields : some) {
+      if (request.stored) fields.show_all_as_stored();
+      cursors.emplace_back(context, request, std::move(fields),
+                           SeriesCursor::Hints{.order = SeriesCursor::Order::latest});
+    }
+    DUNLIN_TRY(SeriesCursor::read_together(cursors));
+    for (const ChosenFields& fields : some) {
+      DUNLIN_TRY(add_latest(cursors.front(), fields, lines));
+      cursors.pop_front();
+    }
   }
   return lines;
 }

@@ -55,8 +55,8 @@ int fail_table(sqlite3_vtab* table, Snapshot& context, const Error& error);
 // returns its name after corrections.
 Result<void> register_samples(Snapshot& context);
 
-// Replaces the context's catalog and the tables of its streams. The former catalog must still
-// exist. No statement may be running.
-Result<void> use_catalog(Snapshot& context, const Catalog& catalog);
+// Adds or removes the SQL tables for one of Catalog::tables(). Remove them before the context's
+// catalog ends. No statement may be running.
+Result<void> register_table(Snapshot& context, const std::string& name, bool present);
 
 }  // namespace dunlin::query

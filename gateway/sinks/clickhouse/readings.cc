@@ -404,7 +404,7 @@ Result<Output::Refused> Readings::write(const Batch& batch) {
              native.rows * native.columns.size() < kCellsInBlockMax;
            ++next) {
         if (!block.add(*next))
-          refuse(*next, "a table has 1000 columns, so readings were stored without further fields");
+          refuse(*next, "a table has 1900 columns, so readings were stored without further fields");
       }
       DUNLIN_TRY(schema_.extend(table, block.columns));
       turn = (turn + 1) % kSenders;

@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/request_budget.h"
+#include "common/ingest/formats/form.h"
 #include "common/ingest/formats/json_reader.h"
 #include "common/ingest/formats/text.h"
 #include "common/web/api/write/posted_columns.h"
@@ -144,6 +145,7 @@ void PostedBody::take_line(std::uint64_t line, Result<Reading*> reading) {
     if (!scaled.ok()) return refuse(line, scaled.error().context);
     time = *scaled;
   }
+  (void)streams_.make_room(*this);  // append() keeps the errors
   add(line, **reading);
 }
 
@@ -155,6 +157,11 @@ void PostedBody::add(std::uint64_t line, Reading& reading) {
 
 Result<void> PostedBody::take_json() {
   DUNLIN_TRY(http::check_brackets(text_));
+  DUNLIN_TRY(check_not_form(text_));
+  if (text_.find('=') < text_.find_first_of("{[\""))
+    return {Errc::invalid_argument,
+            "the body is not JSON; send line protocol with Content-Type: text/plain, and a text in "
+            "quotes"};
   const auto& settings = options_.json_settings;
   const auto stream = settings.find("stream");
   if (stream == settings.end() && is_posted_columns(text_)) {

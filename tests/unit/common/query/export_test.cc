@@ -139,7 +139,7 @@ TEST_P(TaggedExport, LeavesOutNothingSilently) {
   EXPECT_THAT(warnings_, testing::HasSubstr("whose time is unknown"));
 
   between_pages_ = [this] {
-    for (std::uint64_t id = 2; id < 7; ++id) {
+    for (std::uint64_t id = 2; id < 12; ++id) {
       StreamSchema wide{"air", {}};
       for (std::uint64_t i = 0; i < 200; ++i)
         wide.fields.push_back({"f" + std::to_string(200 * id + i), FieldType::int64});
@@ -147,7 +147,7 @@ TEST_P(TaggedExport, LeavesOutNothingSilently) {
     }
   };
   EXPECT_THAT(lines({}, 500)[0], testing::HasSubstr("changed during the export"));
-  EXPECT_THAT(lines({})[0], testing::HasSubstr("more than 1,000 fields"));
+  EXPECT_THAT(lines({})[0], testing::HasSubstr("more than 1,900 fields"));
 }
 
 INSTANTIATE_TEST_SUITE_P(Tag, TaggedExport, testing::Values("room", "name"));

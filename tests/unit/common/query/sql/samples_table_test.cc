@@ -194,7 +194,7 @@ TEST_F(SamplesTableTest, NoNodeChangesWhatTheNamesOfAnotherMean) {
   store_one(good, 2, "air_2", {"t"});
   store_one(evil, 1, "AIR", {"T", "row", "X"});
   store_one(evil, 2, "air", {"T", "name_2"});
-  for (std::uint64_t part = 3; part < 8; ++part) store_one(evil, part, "air", long_names(part));
+  for (std::uint64_t part = 3; part < 11; ++part) store_one(evil, part, "air", long_names(part));
   const std::string own = " WHERE node = '" + good.node() + "'";
   EXPECT_EQ(lines("SELECT x, t, name_2, row_2 FROM stream_air" + own), Lines{"1,2,3,4"});
   EXPECT_EQ(lines("SELECT t FROM stream_air_2"), Lines{"1"});
