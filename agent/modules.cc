@@ -3,6 +3,8 @@
 #include <dlfcn.h>
 
 #include <filesystem>
+#include <mutex>
+#include <set>
 
 #include "common/base/request_budget.h"
 #include "common/base/telemetry/log_modules.h"
@@ -29,6 +31,10 @@ Result<void*> load(const std::string& module, const char* name) {
       build == nullptr || std::string_view(build[0]) != kVersion ||
       std::string_view(build[1]) != kRevision)
     return {Errc::io, path + " does not match the version of this program; restart the agent"};
+  static std::mutex mutex;
+  static std::set<void*> prepared;
+  const std::lock_guard lock(mutex);
+  if (!prepared.insert(loaded).second) return function;
   log::keep_configured(reinterpret_cast<log::ConfigureModule>(configure_log));
   reinterpret_cast<decltype(&RequestBudget::use)>(use_budgets)(RequestBudget::shared());
   return function;
@@ -41,6 +47,14 @@ Result<api::HttpApi*> load_http_api(feature::Context& context) {
   DUNLIN_ASSIGN(void* const start, load("dunlin-agent-http.so", "dunlin_start_http_api"));
   Result<api::HttpApi*> result{Errc::io, "the HTTP module did not start"};
   reinterpret_cast<Start>(start)(context, result);
+  return result;
+}
+
+Result<std::shared_ptr<void>> load_sensor_port(const http::SensorPort& port) {
+  using Start = void (*)(const http::SensorPort&, Result<std::shared_ptr<void>>&);
+  DUNLIN_ASSIGN(void* const start, load("dunlin-agent-http.so", "dunlin_open_sensor_port"));
+  Result<std::shared_ptr<void>> result{Errc::io, "the HTTP module did not start"};
+  reinterpret_cast<Start>(start)(port, result);
   return result;
 }
 

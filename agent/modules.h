@@ -3,6 +3,7 @@
 #include <memory>
 #include <string>
 
+#include "common/ingest/inputs/http/http.h"
 #include "common/node/change_log.h"
 #include "common/node/daemon/node_config.h"
 #include "common/web/api/http_api.h"
@@ -10,10 +11,12 @@
 namespace dunlin::agent {
 
 // HTTP and tables are loadable modules, which saves memory on agents that use neither. The modules
-// are in lib/dunlin beside bin/. Both functions return `io` when their module is missing.
+// are in lib/dunlin beside bin/. All functions return `io` when their module is missing.
 
 // Loads dunlin-agent-http.so and starts the HTTP endpoints.
 Result<api::HttpApi*> load_http_api(feature::Context& context);
+// Loads dunlin-agent-http.so and calls http::open_sensor_port(). Any thread may call it.
+Result<std::shared_ptr<void>> load_sensor_port(const http::SensorPort& port);
 // Loads dunlin-agent-tables.so and starts the service for the tables of `log`, which must outlive
 // it.
 Result<std::unique_ptr<SharedTables>> load_tables(node::ChangeLog& log,

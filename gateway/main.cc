@@ -7,6 +7,7 @@
 #include "common/base/data_files.h"
 #include "common/base/host_port.h"
 #include "common/ingest/inputs/attach.h"
+#include "common/ingest/inputs/http/http.h"
 #include "common/ingest/inputs/sampler.h"
 #include "common/ingest/inputs/trial.h"
 #include "common/node/daemon/program.h"
@@ -150,6 +151,7 @@ int main(int argc, char** argv) {
   // its largest response needed.
   mallopt(M_MMAP_THRESHOLD, 256 * 1024);
   mallopt(M_TRIM_THRESHOLD, 256 * 1024);
+  inputs::open_http_port = http::open_sensor_port;
   inputs::RunningInputs running;
   const auto attach = [](const auto& options, const auto& print) {
     return inputs::attach(options, {}, print);

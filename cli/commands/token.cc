@@ -4,6 +4,7 @@
 #include <cstdio>
 
 #include "cli/commands/node_command.h"
+#include "cli/commands/terminal.h"
 #include "common/node/daemon/print_sql.h"
 
 namespace dunlin::cli {
@@ -11,17 +12,28 @@ namespace dunlin::cli {
 namespace {
 
 struct TokenRights {
-  bool read = false, write = false, yes = false;
+  bool read = false, write = false, yes = false, ask_password = false;
+  std::vector<std::string> from;
+  std::string password_file;
 };
 
 Result<int> add_access_token(const NodeArguments& args, const TokenRights& rights) {
   if (!rights.read && !rights.write)
     return {Errc::invalid_argument, "say what the token may do with --read, --write or both"};
   DUNLIN_ASSIGN(const auto node, open_node(args.node));
-  DUNLIN_ASSIGN(const nlohmann::json answer,
-                add_credential(*node, "/v1/tokens",
-                               {{"name", args.key}, {"read", rights.read}, {"write", rights.write}},
-                               rights.yes));
+  nlohmann::json body{
+      {"name", args.key}, {"read", rights.read}, {"write", rights.write}, {"from", rights.from}};
+  const bool has_password = rights.ask_password || !rights.password_file.empty();
+  if (has_password) {
+    DUNLIN_ASSIGN(body["password"], read_password(rights.password_file, false));
+  }
+  DUNLIN_ASSIGN(const nlohmann::json answer, add_credential(*node, "/v1/tokens", body, rights.yes));
+  if (has_password || !rights.from.empty()) {
+    std::printf("Clients %s may now write %s.\n",
+                rights.from.empty() ? "in private networks" : "at these addresses",
+                has_password ? "with this password" : "without a password");
+    return kOk;
+  }
   daemon::print_line(answer.at("token").get<std::string>());
   if (::isatty(STDOUT_FILENO) != 0)
     std::fputs("Use it as the password or token of the client. It is not shown again.\n", stderr);
@@ -63,6 +75,15 @@ void add_token_commands(CLI::App& app, Command& chosen) {
           .app;
   add->add_flag("--read", rights->read, "Let the client read all readings, tables and the status");
   add->add_flag("--write", rights->write, "Let the client write readings");
+  add->add_option("--from", rights->from,
+                  "Admit a sensor by its address or network, in place of a random token")
+      ->option_text("ADDRESS")
+      ->delimiter(',')
+      ->allow_extra_args(false);
+  add->add_flag("--ask-password", rights->ask_password,
+                "Ask for the password that a sensor already sends, and admit that");
+  add->add_option("--password-file", rights->password_file,
+                  "Read that password from a file, or with - from standard input");
   add->add_flag("-y,--yes", rights->yes, "Go on even if that locks out local writers");
   NodeCommand(tokens, chosen, "list", "List the names and rights of the tokens", list_access_tokens)
       .with_format();

@@ -145,7 +145,7 @@ Result<bool> AnnotatedCsv::take_values(std::string& line) {
     } else if (column.role == Role::time) {
       DUNLIN_ASSIGN(time, nanos_of(cell, column.type));
     } else if (column.role == Role::field_name) {
-      field_name = query::escaped_line_key(cell);
+      field_name = query::escaped_field_key(cell);
     } else if (column.role == Role::field_value && (!cell.empty() || column.type == "string")) {
       DUNLIN_ASSIGN(field_value, field_value_of(cell, column.type));
     } else if (column.role == Role::tag && !cell.empty()) {

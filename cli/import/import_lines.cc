@@ -59,7 +59,7 @@ Result<bool> convert_json_line(std::string_view text, std::string& line) try {
     }
     DUNLIN_ASSIGN(const std::string written, line_value_of(value));
     if (!written.empty())
-      line += std::exchange(separator, ',') + query::escaped_line_key(key) + "=" + written;
+      line += std::exchange(separator, ',') + query::escaped_field_key(key) + "=" + written;
   }
   line += " " + std::to_string(time);
   return separator == ',';

@@ -113,6 +113,14 @@ scenario('an administrator gives and takes access', async (fleet, browser) => {
   await shows(owner, 'td[data-label=Rights]', []);
   assert.equal(await write(gateway, token, 'air t=2'), 401);
 
+  await click(owner, 'Admit a sensor');
+  await owner.getByLabel('Name').fill('cellar');
+  await owner.getByLabel('Addresses').fill('127.0.0.1');
+  await owner.getByLabel('Password').fill('old');
+  await click(owner, 'Admit');
+  await shows(owner, 'td[data-label=Needs]', ['password and address 127.0.0.1']);
+  assert.equal(await write(gateway, 'old', 'air t=3'), 204);
+
   // The next person at a browser does not get the form of the person before.
   await click(ada, 'Add row');
   await ada.getByLabel('key', { exact: true }).fill('private');

@@ -1,5 +1,5 @@
 // Parses an HTTP request in one piece and in chunks; the results must match. The first input byte
-// selects the chunk size and the line ending (LF or CRLF).
+// selects the chunk size, the line ending (LF or CRLF), and whether the reader is lenient.
 #include "common/web/http/request_reader.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -15,9 +15,10 @@ struct Read {
   std::string left;
 };
 
-Read read(const std::string& text, std::size_t piece) {
+Read read(const std::string& text, std::size_t piece, bool lenient) {
   constexpr std::size_t kBodyBytesMax = 1000;
   Read out;
+  if (lenient) out.reader.be_lenient();
   std::size_t at = 0;
   while (true) {
     const RequestReader::State before =
@@ -42,7 +43,8 @@ void take(ByteView input) {
     if (byte == '\n' && input[0] % 2 == 0) text += '\r';
     text += static_cast<char>(byte);
   }
-  Read whole = read(text, text.size() + 1), parts = read(text, 1 + input[0] / 2);
+  const bool lenient = input[0] % 8 >= 6;
+  Read whole = read(text, text.size() + 1, lenient), parts = read(text, 1 + input[0] / 2, lenient);
   DUNLIN_CHECK(whole.state == parts.state);
   if (whole.state != RequestReader::State::complete) return;
   const http::Request &one = whole.reader.request(), &other = parts.reader.request();

@@ -14,7 +14,8 @@ void take(ByteView input) {
       input_format("each = \"list\"\nname = \"id\"\n"),
       input_format("format = \"senml\"\n"),
       input_format("format = \"csv\"\ntime = \"column_1\"\n"),
-      input_format("root = \"a.b\"\ntags = [\"id\"]\n")};
+      input_format("root = \"a.b\"\ntags = [\"id\"]\n"),
+      input_format("format = \"form\"\n")};
   if (input.empty()) return;
   take_lines(kFormats[input[0] % std::size(kFormats)], as_text(input.subspan(1)));
 }

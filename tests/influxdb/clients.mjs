@@ -50,6 +50,27 @@ async function influxdbClient() {
   return {};
 }
 
+// Makes the calls with which openHAB and ioBroker start.
+async function influxdbClientApis() {
+  const { InfluxDB } = require("@influxdata/influxdb-client");
+  const { BucketsAPI, OrgsAPI, ReadyAPI } = require("@influxdata/influxdb-client-apis");
+  const server = new InfluxDB({ url: `http://127.0.0.1:${port}`, token: writeToken || "unused" });
+  const api = new BucketsAPI(server);
+  const [{ id: orgID, name: org }] = (await new OrgsAPI(server).getOrgs({ org: "house" })).orgs;
+  const isKnown = async () => (await api.getBuckets({ orgID })).buckets.some(({ name }) => name === database);
+  const before = await isKnown();
+  const { id: bucketID } = await api.postBuckets({ body: { orgID, name: database } });
+  const keep = (everySeconds) => api.patchBucketsID({ bucketID, body: { retentionRules: [{ everySeconds }] } });
+  await keep(0);
+  return {
+    ready: (await new ReadyAPI(server).getReady()).status,
+    org,
+    known: [before, await isKnown()],
+    shortened: await keep(3600).catch((error) => error.message),
+    seconds: (await api.getBucketsID({ bucketID })).retentionRules[0].everySeconds,
+  };
+}
+
 // A flow writes one message, waits until the node is done, and then queries.
 async function nodeRed() {
   const RED = require("node-red");
@@ -92,7 +113,12 @@ async function nodeRed() {
   return event.result;
 }
 
-const clients = { influx, "influxdb-client": influxdbClient, "node-red": nodeRed };
+const clients = {
+  influx,
+  "influxdb-client": influxdbClient,
+  "influxdb-client-apis": influxdbClientApis,
+  "node-red": nodeRed,
+};
 const result = await clients[client]().catch((error) => {
   console.error(error.stack);
   process.exit(1);

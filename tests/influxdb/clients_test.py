@@ -250,6 +250,12 @@ class Version1Clients:
         answer = reader.query('select mean(value) as value from "°C" where time > now() - 9000d')
         self.assertEqual([row["value"] for row in answer.get_points()], [21.5])
 
+    def test_unusual_names(self):
+        self.write('valve,stage=low stage=3,pipe_2\\"=5 1\nvalve stage=4 2\n')
+        self.assertEqual(self.rows('SELECT mean(stage), sum("pipe_2\\"") FROM valve'), [[0, 3.5, 5]])
+        self.assertEqual(self.rows("SELECT * FROM valve"), [[1000, 5, 3, "low"], [2000, None, 4, None]])
+        self.assertEqual(self.rows("SELECT stage FROM valve fill(9)"), [[1000, 3], [2000, 4]])
+
     def test_grafana(self):
         self.write("".join(f"°C,entity_id={name} value={value} {JUNE + second}\n" for name, second, value
                            in [("hall", 0, 20), ("hall", 10, 21), ("hall", 45, 23), ("loft", 5, 30)]))
@@ -276,6 +282,12 @@ class Version2Clients:
         self.node("influxdb-client")
         self.assertEqual(self.rows("SELECT count(volts), sum(pulses), max(total) FROM meter"),
                          [[0, 1500, 1_124_250, 1499]])
+
+    def test_start_of_iobroker_and_openhab(self):
+        self.database = "not_yet_created"
+        said = self.node("influxdb-client-apis")
+        self.assertIn("dunlin retention set", said.pop("shortened"))
+        self.assertEqual(said, {"ready": "ready", "org": "house", "known": [False, True], "seconds": 0})
 
     def test_telegraf_and_home_assistant_with_version_2(self):
         """Home Assistant tests its login with an empty write."""
@@ -350,6 +362,20 @@ class GatewayWithTokens(Version1Clients, Version2Clients, Server):
                 self.python(token).write_points(["air t=1"], protocol="line")
             self.assertEqual(refused.exception.code, status)
         self.assertEqual(self.rows("SELECT t FROM air"), [])
+
+    def test_a_sensor_keeps_its_password(self):
+        (self.folder / "password").touch(0o600)
+        (self.folder / "password").write_text("o:ld\n")
+        self.dunlin("token", "add", "cellar", "--write", "--from", "127.0.0.1",
+                    "--password-file", self.folder / "password")
+        sensor = self.python("o:ld")
+        sensor.create_database(self.database)
+        sensor.write_points(["air t=1 0"], protocol="line")
+        self.assertEqual(self.rows("SELECT t FROM air"), [[0, 1]])
+        self.assertRaises(influxdb.exceptions.InfluxDBClientError, sensor.query, "SELECT t FROM air")
+        self.assertRegex(self.dunlin("token", "list"), "cellar +write .* password and address 127.0.0.1")
+        self.dunlin("token", "revoke", "cellar")
+        self.assertRaises(influxdb.exceptions.InfluxDBClientError, sensor.write_points, ["air t=2"], protocol="line")
 
     def test_reading_needs_the_right_token(self):
         for token, status in ("", 401), (self.write_token, 403):

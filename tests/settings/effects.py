@@ -447,6 +447,49 @@ def the_kernel_gets_the_options_of_a_gpio_line(rig):
 
 
 @test
+def weather_stations_send_their_forms(rig):
+    def send(request, sender="127.0.0.1"):
+        with socket.create_connection(("127.0.0.1", port), TIMEOUT_SECONDS, (sender, 0)) as link:
+            link.sendall(request.encode())
+            return int(link.makefile().read().split()[1])
+
+    def post(body, headers=""):
+        return f"POST /in/ HTTP/1.1\r\n{headers}Content-Length: {len(body)}\r\n\r\n{body}"
+
+    for role in "gateway", "agent":
+        port = rig.free_port()
+        node = Node(rig, role, role, f"""
+            track = [{{name = "samples", flush_interval = "10ms"}}]
+            [[input]]
+            type = "http"
+            listen = "127.0.0.1:{port}"
+            path = "/in"
+            allow = "127.0.0.1"
+            format = "form" """).start()
+        first = post("PASSKEY=hunter2&dateutc=2026-03-02+08%3A00%3A00&tempf=1.0")
+        rig.eventually(send, first)
+        same("a stranger", send(post("tempf=9"), "127.0.0.2"), 403)
+        for status, request in [
+            (200, first),  # a repetition does not count twice
+            (200, "GET /in?PASSWORD=hunter2&dateutc=2026-3-2 8:0:1&tempf=2 HTTP/1.0\n\n"),
+            (200, "GET in&dateutc=now&tempf=3&note=5%&& HTTP/1.1 \r\nno header\r\n\r\n"),
+            (200, "GET http://pi/in/PASSKEY=hunter2&tempf=4 HTTP/1.1\r\n\r\n"),
+            (404, "GET /hunter2?tempf=9 HTTP/1.1\r\n\r\n"),
+            (403, "GET /in?tempf=9 HTTP/1.1\r\nAccept-Language: en\r\nAccept-Encoding: gzip\r\n\r\n"),
+            (403, post("tempf=9", "Origin: null\r\n")),
+            (403, post("tempf=9", "X-Forwarded-For: 127.0.0.1\r\n")),
+            (400, post('{"PASSKEY": "hunter2=", "tempf": 9}')),
+            (413, post("tempf=9&" * 3000)),
+        ]:
+            same(request[:80], send(request), status)
+        await_rows(node, "SELECT tempf, min(time / 1000000 - 1772438400, 2) FROM http ORDER BY 1",
+                   [[1, 0], [2, 1], [3, 2], [4, 2]])
+        same("fields", node.sql("SELECT DISTINCT field FROM samples ORDER BY 1"), [["note"], ["tempf"]])
+        await_text(rig, f"{role}.log", "`allow` lacks")
+        expect("hunter2" not in (rig.folder / f"{role}.log").read_text(), "the log has a secret")
+
+
+@test
 def a_setting_from_the_desk_changes_the_running_device(rig):
     broker = f'broker.url = "{start_broker(rig)}"\n'
     gate = Node(rig, "gateway", "gate", broker).start()

@@ -76,11 +76,15 @@ std::string zstd_frame(std::string_view text) {
 
 std::string escaped_measurement(std::string_view name) {
   // A line that begins with '#' would be a comment.
-  return (name.starts_with('#') ? "\\" : "") + escaped_name(name, ", ");
+  return (name.starts_with('#') ? "\\" : "") + escaped_name(name, ", \"");
 }
 
 std::string escaped_line_key(std::string_view name) {
   return escaped_name(name, ",= ");
+}
+
+std::string escaped_field_key(std::string_view name) {
+  return escaped_name(name, ",= \"");
 }
 
 std::string quoted_line_text(std::string_view text) {
@@ -172,7 +176,8 @@ std::string ExportFormat::line_protocol(const Reading& reading) const {
     }
     if (const auto* real = std::get_if<double>(&value); real != nullptr && !std::isfinite(*real))
       continue;
-    values += (values.empty() ? " " : ",") + escaped_line_key(name) + "=" +
+    values += (values.empty() ? " " : ",") +
+              escaped_field_key(is_point ? written_field_name(name) : name) + "=" +
               line_value(value, fields_[positions_.at(name)].type);
   }
   if (values.empty()) return "";

@@ -43,10 +43,11 @@ class ExportFormat {
   std::map<std::string, std::size_t> positions_;  // field name -> index in `fields_`
 };
 
-// These functions escape the parts of line protocol. escaped_line_key() serves the names of tags
-// and fields, and the values of tags. Only quoted_line_text() keeps line breaks.
+// These functions escape the parts of line protocol. escaped_line_key() serves the names and
+// values of tags. Only quoted_line_text() keeps line breaks.
 std::string escaped_measurement(std::string_view name);
 std::string escaped_line_key(std::string_view name);
+std::string escaped_field_key(std::string_view name);
 std::string quoted_line_text(std::string_view text);
 
 // Compresses a text with "gzip", "zstd" or "none". Several results, one after the other, are again

@@ -6,6 +6,7 @@
 #include "common/base/request_budget.h"
 #include "common/base/utf8.h"
 #include "common/core/log/limits.h"
+#include "common/ingest/formats/form.h"
 #include "common/ingest/formats/number.h"
 #include "common/ingest/formats/text.h"
 
@@ -487,6 +488,7 @@ Result<void> JsonReader::read(std::string_view json, const std::string& stream, 
     const std::string text = with_long_integers_quoted(json);
     Json document = parse(text);
     if (document.is_discarded()) {
+      DUNLIN_TRY(check_not_form(json));
       if (!is_plain(json)) return {Errc::malformed, excerpt(json) + " is not JSON"};
       document = std::string(json);
     }

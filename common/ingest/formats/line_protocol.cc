@@ -9,6 +9,7 @@
 #include "common/base/utf8.h"
 #include "common/core/log/points.h"
 #include "common/ingest/formats/field_spec.h"
+#include "common/ingest/formats/form.h"
 #include "common/ingest/formats/number.h"
 #include "common/ingest/formats/text.h"
 
@@ -24,6 +25,9 @@ constexpr auto kSpecialInNames = [] {
   return special;
 }();
 
+// The bytes that a backslash escapes. As in InfluxDB, tags keep a backslash before a quote.
+constexpr std::string_view kEscapedInTags = ",= ", kEscapedWithQuote = ",= \"";
+
 // Overwrites the values that a reading has from an earlier line, so that their strings keep their
 // memory.
 class LineScanner {
@@ -32,8 +36,9 @@ class LineScanner {
       : line_(line), decimals_(decimals), out_(out) {}
 
   Result<void> run(TimeUnit precision, std::string_view database) {
-    out_.stream = name(", ");
+    out_.stream = name(", ", kEscapedWithQuote);
     if (out_.stream.empty()) return bad_name("the measurement");
+    if (out_.stream.find('=') != std::string::npos) DUNLIN_TRY(check_not_form(line_));
     database_ = database;
     if (!database.empty()) set_tag(add(kDatabaseTag), database);
     while (take(',')) DUNLIN_TRY(tag());
@@ -69,7 +74,7 @@ class LineScanner {
 
   // Parses a name up to the first unescaped delimiter listed in `stops`. The result points into the
   // line or into buffer_. It is empty if the name is missing or not UTF-8.
-  std::string_view name(std::string_view stops) {
+  std::string_view name(std::string_view stops, std::string_view escaped) {
     const std::size_t start = at_;
     std::size_t end = start;
     while (end < line_.size() && !kSpecialInNames[static_cast<unsigned char>(line_[end])]) ++end;
@@ -82,7 +87,7 @@ class LineScanner {
     buffer_ = line_.substr(start, end - start);
     while (!stopped()) {
       const bool escape = line_[at_] == '\\' && at_ + 1 < line_.size() &&
-                          std::string_view(",= ").find(line_[at_ + 1]) != std::string_view::npos;
+                          escaped.find(line_[at_ + 1]) != std::string_view::npos;
       if (escape) ++at_;
       buffer_.push_back(line_[at_++]);
     }
@@ -106,8 +111,8 @@ class LineScanner {
     return *value_;
   }
   // Parses "name=", and adds a value of this name.
-  Result<void> key(const char* what) {
-    const std::string_view text = name(",= ");
+  Result<void> key(const char* what, std::string_view escaped) {
+    const std::string_view text = name(",= ", escaped);
     if (text.empty()) return bad_name(what);
     if (!take('=')) return fail("an equals sign should follow the name " + excerpt(text));
     if (is_point_ && text == kNanosField) return fail("the name _ns is reserved");
@@ -122,8 +127,8 @@ class LineScanner {
   }
 
   Result<void> tag() {
-    DUNLIN_TRY(key("the name of a tag"));
-    const std::string_view text = name(",= ");
+    DUNLIN_TRY(key("the name of a tag", kEscapedInTags));
+    const std::string_view text = name(",= ", kEscapedInTags);
     if (text.empty()) return bad_name("the value of the tag " + quoted_key());
     if (!database_.empty() && value_->field.name == kDatabaseTag && text != database_)
       return fail("the tag _db names another database than the request");
@@ -137,7 +142,7 @@ class LineScanner {
   }
 
   Result<void> field() {
-    DUNLIN_TRY(key("the name of a field"));
+    DUNLIN_TRY(key("the name of a field", kEscapedWithQuote));
     ++fields_;
     if (take('"')) return text();
     std::size_t end = at_;

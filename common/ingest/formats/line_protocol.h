@@ -17,7 +17,8 @@ namespace dunlin {
 // The measurement names the stream; bytes that a stream name cannot have become '_'. The tags come
 // before the fields. Field values are 1.5 (double), 1i and 1u (int64; above 2^63-1
 // refused), t/true/f/false (bool) and "text". `\` escapes comma, equals sign and blank outside
-// quotes, quote and backslash inside; any other `\` is a normal character.
+// quotes, quote and backslash inside; it also escapes a quote in the name of a measurement or
+// field. Any other `\` is a normal character.
 //
 // Fills `out` and returns true; returns false for an empty line or a comment. For a malformed line
 // returns `malformed` with "column N: what" (N counts bytes from 1). Both leave `out` unspecified.

@@ -57,6 +57,9 @@ class Intake {
   using IsNew = std::function<Result<bool>(const Reading&)>;
   void drop_unless(IsNew is_new) { is_new_ = std::move(is_new); }
 
+  // Returns the last error of the parser, which the sink has got already.
+  const Result<void>& parsed() const { return parsed_; }
+
   // Skips the first line, which may be incomplete.
   void begin_in_the_middle() { skip_ = true; }
 
@@ -87,6 +90,7 @@ class Intake {
   Tags tags_;
   IsNew is_new_;
   std::optional<bool> new_;  // the answer of `is_new_`
+  Result<void> parsed_;
   bool skip_ = false;
   LineSplitter lines_{kLineBytesMax, std::bind_front(&Parser::csv_delimiter, parser_.get())};
 };

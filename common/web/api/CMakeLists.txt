@@ -4,7 +4,7 @@ dunlin_library(api COLD
     auth/access_endpoints.cc auth/accounts.cc auth/guard.cc auth/password_queue.cc
     auth/recent_writers.cc auth/tokens.cc
     fleet/device_list.cc fleet/link_endpoints.cc fleet/plan_endpoints.cc
-    read/influx_query.cc read/queries.cc
+    read/influx_buckets.cc read/influx_query.cc read/queries.cc
     read/query_pool.cc read/reading_endpoints.cc read/result_stream.cc read/series_endpoint.cc
     status/event_stream.cc status/fleet_status.cc status/metrics.cc status/node_state.cc
     status/problems.cc status/quota_watch.cc status/readings.cc status/replaced_nodes.cc

@@ -83,6 +83,7 @@ void Exchange::enter(Phase phase, milliseconds timeout) {
 
 void Exchange::await_request() {
   reader_ = {};
+  if (options_.lenient) reader_.be_lenient();
   begun_ = admitted_ = whole_ = head_sent_ = probed_ = false;
   enter(Phase::request, options_.idle_timeout);
 }
@@ -104,6 +105,11 @@ std::size_t Exchange::held() const {
 void Exchange::refuse(const std::string& thing) {
   more_ = {};
   answer(problem(request().budget->over_share(thing)), true);
+}
+
+void Exchange::refuse_unreadable(const Response& response) {
+  if (options_.on_unreadable) options_.on_unreadable(response);
+  answer(response, true);
 }
 
 Exchange::Next Exchange::end_revoked() {
@@ -155,7 +161,7 @@ Exchange::Next Exchange::on_timeout() {
     options_.on_no_handshake({Errc::timeout, "the TLS handshake takes too long"});
   if (phase_ == Phase::stream) return Next::handler;
   if (phase_ != Phase::request || !begun_) return Next::over;
-  answer(plain_problem(408, "the request takes too long"), true);
+  refuse_unreadable(plain_problem(408, "the request takes too long"));
   return write_answer().value_or(Next::client);
 }
 
@@ -179,7 +185,7 @@ std::optional<Exchange::Next> Exchange::read_request() {
     }
     const auto state = reader_.read(input_, body_bytes_max());
     if (state == RequestReader::State::refused) {
-      answer(reader_.refusal(), true);
+      refuse_unreadable(reader_.refusal());
       return std::nullopt;
     }
     whole_ = state == RequestReader::State::complete;
@@ -245,10 +251,10 @@ void Exchange::admit(const Router& router) {
     if (!response.upload) return answer(std::move(response), last);
     upload_ = std::move(response.upload);
   } else if (request.headers.contains("content-encoding")) {
-    return answer(plain_problem(415, "send the body uncompressed"), true);
+    return refuse_unreadable(plain_problem(415, "send the body uncompressed"));
   }
   const RequestReader::State state = reader_.read(input_, body_bytes_max());
-  if (state == RequestReader::State::refused) return answer(reader_.refusal(), true);
+  if (state == RequestReader::State::refused) return refuse_unreadable(reader_.refusal());
   // One write is enough, because the socket's buffer is empty and the line is short.
   if (reader_.awaits_continue()) (void)connection_.write("HTTP/1.1 100 Continue\r\n\r\n");
   whole_ = state == RequestReader::State::complete;

@@ -67,6 +67,7 @@ class Exchange {
 
   void enter(Phase phase, std::chrono::milliseconds timeout);
   void await_request();
+  void refuse_unreadable(const Response& response);
   void identify();
   Next end_revoked();
   void admit(const Router& router);

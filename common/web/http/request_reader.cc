@@ -75,12 +75,14 @@ RequestReader::State RequestReader::refuse_size(std::size_t body_bytes_max) {
 RequestReader::State RequestReader::read(std::string& input, std::size_t body_bytes_max) {
   if (refusal_) return State::refused;
   if (part_ == Part::head) {
-    const std::size_t end = input.find("\r\n\r\n");
+    const std::size_t end =
+        lenient_ ? std::min(input.find("\n\r\n"), input.find("\n\n")) : input.find("\r\n\r\n");
     if (std::min(end, input.size()) > kHeadBytesMax)
       return refuse(431, "the request line and headers are too long");
     if (end == std::string::npos) return State::head;
-    const State state = read_head(std::string_view(input).substr(0, end + kLineEnd.size()));
-    input.erase(0, end + 2 * kLineEnd.size());
+    const std::size_t empty_line = input.find('\n', end) + 1;
+    const State state = read_head(std::string_view(input).substr(0, empty_line));
+    input.erase(0, input.find('\n', empty_line) + 1);
     return state;
   }
   std::string& body = request_.body;
@@ -128,12 +130,14 @@ bool RequestReader::read_chunk_line(std::string_view line) {
 }
 
 RequestReader::State RequestReader::read_head(std::string_view head) {
+  const std::string_view line_end = lenient_ ? "\n" : kLineEnd;
   for (bool first = true; !head.empty(); first = false) {
-    const std::string_view line = head.substr(0, head.find(kLineEnd));
-    head.remove_prefix(line.size() + kLineEnd.size());
+    std::string_view line = head.substr(0, head.find(line_end));
+    head.remove_prefix(line.size() + line_end.size());
+    if (lenient_) line = line.substr(0, line.find_last_not_of(" \r") + 1);
     if (std::ranges::any_of(line, is_control))
       return refuse(400, "the request has a control character");
-    if (first ? !read_request_line(line) : !read_header(line))
+    if (first ? !read_request_line(line) : !read_header(line) && !lenient_)
       return refuse(400, first ? "the request line is invalid" : "a header line is invalid");
   }
   if (unclear_) return refuse(400, "Host, or the length of the body, is given twice");
@@ -146,6 +150,12 @@ bool RequestReader::read_request_line(std::string_view line) {
   const std::string_view method = line.substr(0, first), version = line.substr(last + 1);
   const std::string_view target = line.substr(first + 1, last - first - 1);
   if (!is_token(method) || (version != "HTTP/1.1" && version != "HTTP/1.0")) return false;
+  if (lenient_) {
+    request_.method = method;
+    keeps_alive_ = takes_chunks_ = false;
+    read_lenient_target(target);
+    return true;
+  }
   if (!target.starts_with('/') || target.find(' ') != std::string_view::npos) return false;
   const std::size_t question = std::min(target.find('?'), target.size());
   auto path = decode(target.substr(0, question), false);
@@ -157,6 +167,16 @@ bool RequestReader::read_request_line(std::string_view line) {
   takes_chunks_ = version == "HTTP/1.1";
   keeps_alive_ = takes_chunks_;
   return true;
+}
+
+void RequestReader::read_lenient_target(std::string_view target) {
+  if (constexpr std::string_view kScheme = "http://"; target.starts_with(kScheme))
+    target.remove_prefix(std::min(target.find_first_of("/?", kScheme.size()), target.size()));
+  std::size_t end = std::min(target.find_first_of("?&="), target.size());
+  if (target.substr(end).starts_with('=')) end = target.rfind('/', end) + 1;
+  request_.path = (target.starts_with('/') ? "" : "/") + std::string(target.substr(0, end));
+  request_.query.emplace(
+      "", target.substr(std::min(target.find_first_not_of("?&", end), target.size())));
 }
 
 bool RequestReader::read_header(std::string_view line) {

@@ -26,6 +26,12 @@ class RequestReader {
     refused,   // send refusal() and close the connection
   };
 
+  // Accepts what careless firmware sends: lines without CR, invalid headers, and a target with
+  // blanks or without its first "/" or its "?". The path and the query then stay encoded, and the
+  // whole query is the parameter with the empty name. The connection ends after the request, so
+  // that it cannot smuggle another one.
+  void be_lenient() { lenient_ = true; }
+
   // Removes parsed bytes from the front of `input`. Stops after the head; call it again to read the
   // body, of at most `body_bytes_max` bytes. The caller may take bytes out of the request's body.
   State read(std::string& input, std::size_t body_bytes_max);
@@ -48,6 +54,7 @@ class RequestReader {
   State refuse_size(std::size_t body_bytes_max);
   State read_head(std::string_view head);
   bool read_request_line(std::string_view line);
+  void read_lenient_target(std::string_view target);
   bool read_header(std::string_view line);
   State read_framing();
   // Reads a line of the chunked format. Returns false if it is invalid.
@@ -57,6 +64,7 @@ class RequestReader {
   Request request_;
   std::optional<Response> refusal_;
   std::size_t left_ = 0;  // remaining bytes of the body or the current chunk
+  bool lenient_ = false;
   bool chunked_ = false;
   bool unclear_ = false;  // a header that must be unique appeared twice
   bool is_head_ = false;

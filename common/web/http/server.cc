@@ -25,6 +25,7 @@
 #include "common/base/telemetry/rate_limit.h"
 #include "common/base/wall_clock.h"
 #include "common/web/http/exchange.h"
+#include "common/web/http/sensor_port.h"
 #include "common/web/http/waiting.h"
 
 namespace dunlin::http {
@@ -76,7 +77,9 @@ Result<FileDescriptor> listen_on(const std::string& text) {
   for (const addrinfo* each = found; each != nullptr; each = each->ai_next) {
     if (FileDescriptor socket = bind_to(*each); socket.get() >= 0) return socket;
   }
-  return {Errc::io, "cannot listen on " + text + ": " + std::strerror(errno)};
+  const int why = errno;
+  return Error{Errc::io, "cannot listen on " + text + ": " + std::strerror(why),
+               why == EADDRINUSE ? kAddressInUse : ""};
 }
 
 int bound_port(int socket) {

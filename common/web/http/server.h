@@ -46,6 +46,9 @@ struct ServerOptions {
   // Says whether a request is a health check, which waits for no handler thread. Its guard and its
   // handler must not block.
   std::function<bool(const Request&)> is_health_check = {};
+  bool lenient = false;  // accepts the requests of careless firmware; see RequestReader
+  // Called with the answer to a request that is invalid, too large or too slow. Must not block.
+  std::function<void(const Response&)> on_unreadable = {};
 };
 
 // A small HTTP/1.1 server for metrics, status and JSON. One thread does all socket I/O; a request

@@ -36,7 +36,8 @@ std::string sign_in_source(const http::Request& request) {
   for (const int family : {AF_INET, AF_INET6}) {
     char bytes[sizeof(in6_addr)] = {};
     if (::inet_pton(family, last.c_str(), bytes) == 1)
-      return address_text({.client_address = std::string(bytes, family == AF_INET ? 4U : 8U)});
+      return http::address_text(
+          {.client_address = std::string(bytes, family == AF_INET ? 4U : 8U)});
   }
   return "this machine, or a client of its proxy";
 }
@@ -164,13 +165,8 @@ class AccessEndpoints {
 
   Answer set_user(const http::Request& request, const Rights& rights) {
     Body body(request);
-    const auto given = [&](const std::string& key) -> std::optional<std::string> {
-      const nlohmann::json value = body.take(key);
-      if (value.is_string()) return value.get<std::string>();
-      body.require(value.is_null(), "\"" + key + "\" has the wrong type");
-      return std::nullopt;
-    };
-    const std::optional<std::string> role = given("role"), password = given("password");
+    const std::optional<std::string> role = optional_text(body, "role"),
+                                     password = optional_text(body, "password");
     const std::string name = lower(name_in(request));
     body.require(role || password, "give a new role, a new password, or both");
     body.require(!role || *role == rights.role || !is_own(rights, name),
@@ -198,27 +194,35 @@ class AccessEndpoints {
     DUNLIN_ASSIGN(const std::vector<AccessToken> all, guard_.tokens().list());
     nlohmann::json rows = nlohmann::json::array();
     for (const AccessToken& token : all) {
-      rows.push_back(nlohmann::json::array(
-          {token.name, rights_text(token), utc_second_text(token.created), token.by}));
+      rows.push_back(
+          nlohmann::json::array({token.name, rights_text(token), utc_second_text(token.created),
+                                 token.by, proof_text(token)}));
     }
-    return reply(
-        {{"columns", {"name", "rights", "created", "by"}}, {"rows", rows}, {"truncated", false}});
+    return reply({{"columns", {"name", "rights", "created", "by", "needs"}},
+                  {"rows", rows},
+                  {"truncated", false}});
   }
 
   Answer add_token(const http::Request& request, const Rights& rights) {
     Body body(request);
+    using Texts = std::vector<std::string>;
+    DUNLIN_ASSIGN(const Networks from, Networks::parse(body.get<Texts>("from", Texts())));
+    const std::optional<std::string> password = optional_text(body, "password");
     const AccessToken token{body.get<std::string>("name"),
                             body.get<bool>("read", false),
                             body.get<bool>("write", false),
                             utc_now(),
                             rights.certificate,
                             rights.user,
-                            rights.account ? rights.account->generation : ""};
+                            rights.account ? rights.account->generation : "",
+                            from};
     const bool sure = body.get<bool>("confirm", false), closes = guard_.would_close_loopback();
     DUNLIN_TRY(body.check());
     if (const auto warning = lock_out_warning(sure)) return *warning;
-    DUNLIN_ASSIGN(const std::string secret, guard_.tokens().add(token));
-    record("token", "added", token.name, rights_text(token), rights.user);
+    DUNLIN_ASSIGN(const std::string secret, guard_.tokens().add(token, password));
+    const AccessToken stored = guard_.tokens().named(token.name).value_or(token);
+    record("token", "added", token.name,
+           rights_text(token) + (secret.empty() ? " with " + proof_text(stored) : ""), rights.user);
     return reply({{"token", secret}, {"closed_loopback", closes}});
   }
 
@@ -242,6 +246,20 @@ class AccessEndpoints {
   }
   static bool is_own(const Rights& rights, const std::string& name) {
     return rights.account && rights.account->name == name;
+  }
+  static std::optional<std::string> optional_text(Body& body, const std::string& key) {
+    const nlohmann::json value = body.take(key);
+    if (value.is_string()) return value.get<std::string>();
+    body.require(value.is_null(), "\"" + key + "\" has the wrong type");
+    return std::nullopt;
+  }
+  // Says what a client needs in order to use a token.
+  static std::string proof_text(const AccessToken& token) {
+    std::string text = token.from.empty()   ? "secret"
+                       : token.salt.empty() ? "address"
+                                            : "password and address";
+    for (const std::string& network : token.from.texts()) text += " " + network;
+    return text;
   }
   std::string rights_text(const AccessToken& token) const {
     if ((!token.read && !token.append) || !guard_.has_valid_maker(token)) return "revoked";

@@ -1,7 +1,6 @@
 #include "common/web/api/auth/guard.h"
 
 #include <algorithm>
-#include <array>
 #include <condition_variable>
 #include <nlohmann/json.hpp>
 #include <set>
@@ -41,9 +40,7 @@ bool is_from_foreign_page(const http::Request& request) {
 
 // A reverse proxy on this machine makes all its clients look local. Only some proxies show.
 bool is_proxied(const http::Request& request) {
-  return has_other_origin(request) ||
-         std::ranges::any_of(std::array{"forwarded", "x-forwarded-for", "x-real-ip"},
-                             [&](const char* name) { return request.headers.contains(name); });
+  return has_other_origin(request) || http::is_forwarded(request);
 }
 
 // A session never counts in a URL, which proxies log.
@@ -67,6 +64,7 @@ void grant_role(const std::string& role, const std::string& kind, const std::str
 // Writers of InfluxDB create or list databases when they start, with their own credentials. Returns
 // whether a request does only that, so that a token for writing may send it.
 bool only_prepares_writing(const http::Request& request) {
+  if (request.path == "/api/v2/orgs" || request.path.starts_with("/api/v2/buckets")) return true;
   if (request.path != "/query") return false;
   const std::vector<std::string> statements = parameter_values(request, "q");
   // A body of another form could hold a statement that we have not seen.
@@ -164,14 +162,11 @@ Rights Guard::rights_of(const http::Request& request, bool ask_node) const {
     if (!request.client_certificate.empty()) add_certificate(request, ask_node, rights);
     if (local && !request.tls && admits_loopback()) add_loopback(request, rights);
   }
-  for (const std::string& secret : secrets_of(request)) {
-    rights.token = valid_token(secret, ask_node);
-    if (!rights.token) continue;
-    rights.token_secret = secret;
+  rights.token = token_of(request, rights, ask_node);
+  if (rights.token) {
     rights.client = "the token " + rights.token->name;
     rights.read = rights.read || rights.token->read;
     rights.append = rights.append || rights.token->append;
-    break;
   }
   return rights;
 }
@@ -219,8 +214,18 @@ bool Guard::has_valid_maker(const AccessToken& token, bool ask_node) const {
   return maker && maker->generation == token.generation;
 }
 
-std::optional<AccessToken> Guard::valid_token(const std::string& secret, bool ask_node) const {
-  const std::optional<AccessToken> token = tokens_.find(secret);
+std::optional<AccessToken> Guard::token_of(const http::Request& request, const Rights& others,
+                                           bool ask_node) const {
+  for (const std::string& secret : secrets_of(request)) {
+    if (auto token = tokens_.find(secret); token && has_valid_maker(*token, ask_node)) return token;
+  }
+  // A request that has begun without the token would write outside of the token's shares.
+  const bool too_late = request.budget != nullptr && !request.authenticated &&
+                        !http::may_have_credentials_in_body(request);
+  if (too_late || others.append || !others.role.empty() ||
+      (permission_of(request) != feature::Permission::append && !only_prepares_writing(request)))
+    return std::nullopt;
+  const std::optional<AccessToken> token = tokens_.of_sensor(request, steady_now());
   return token && has_valid_maker(*token, ask_node) ? token : std::nullopt;
 }
 
@@ -238,7 +243,7 @@ void Guard::identify(http::Request& request) {
   // A reader's certificate may be revoked, so it does not help a token here.
   request.may_read =
       rights.token && rights.certificate && !trusted ? rights.token->read : rights.read;
-  Running running{{}, rights.session, rights.token_secret};
+  Running running{{}, rights.session, rights.token ? rights.token->name : ""};
   if (rights.certificate) running.certificates.push_back(*rights.certificate);
   if (rights.token && rights.token->maker) running.certificates.push_back(*rights.token->maker);
   const auto report = [&problems = node_.problems()](const std::string& client,
@@ -292,8 +297,9 @@ void Guard::watch_certificates(const std::stop_token& stop) {
 
 void Guard::end_revoked_requests() {
   end_requests([this, now = utc_now()](const Running& each) {
+    const std::optional<AccessToken> token = tokens_.named(each.token);
     return (!each.session.empty() && !accounts_.holder_of(each.session, now)) ||
-           (!each.token.empty() && !valid_token(each.token, false));
+           (!each.token.empty() && !(token && has_valid_maker(*token, false)));
   });
 }
 

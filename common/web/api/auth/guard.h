@@ -33,7 +33,6 @@ struct Rights {
   std::optional<Account> account = {};
   std::string session = {};  // the secret of the account's session
   std::optional<AccessToken> token = {};
-  std::string token_secret = {};
   std::optional<NodeId> certificate = {};
   std::optional<Denial> flaw = {};  // why a certificate or a local address gives no rights
 };
@@ -91,7 +90,7 @@ class Guard {
   std::vector<Problem> problems();
 
  private:
-  // A request that depends on credentials. `session` and `token` are secrets, or "".
+  // A request that depends on credentials. `session` is a secret and `token` a name, or "".
   struct Running {
     std::weak_ptr<RequestBudget> budget;
     std::string session, token;
@@ -101,7 +100,8 @@ class Guard {
   bool has_credentials() const { return tokens_.were_used() || accounts_.were_used(); }
   void add_certificate(const http::Request& request, bool ask_node, Rights& rights) const;
   void add_loopback(const http::Request& request, Rights& rights) const;
-  std::optional<AccessToken> valid_token(const std::string& secret, bool ask_node) const;
+  std::optional<AccessToken> token_of(const http::Request& request, const Rights& others,
+                                      bool ask_node) const;
   void end_requests(const std::function<bool(const Running&)>& is_revoked);
   void watch_certificates(const std::stop_token& stop);
   feature::Permission permission_of(const http::Request& request) const;

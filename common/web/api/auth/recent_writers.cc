@@ -1,7 +1,5 @@
 #include "common/web/api/auth/recent_writers.h"
 
-#include <arpa/inet.h>
-
 #include <algorithm>
 
 #include "common/base/text.h"
@@ -19,16 +17,6 @@ std::string writer_text(const http::Request& request) {
 }
 
 }  // namespace
-
-std::string address_text(const http::Request& request) {
-  if (http::is_loopback(request.client_address)) return "this machine";
-  const bool ipv4 = request.client_address.size() == 4;
-  std::string bytes = request.client_address.substr(0, 8);
-  bytes.resize(sizeof(in6_addr));
-  char address[INET6_ADDRSTRLEN] = "";
-  ::inet_ntop(ipv4 ? AF_INET : AF_INET6, bytes.data(), address, sizeof address);
-  return std::string(address) + (ipv4 ? "" : "/64");
-}
 
 void RecentWriters::add(const http::Request& request, const std::string& why, UtcMicros now) {
   const std::string name = writer_text(request);
@@ -68,7 +56,8 @@ std::vector<Problem> RecentWriters::problems(UtcMicros now) const {
                             ", the last at " + utc_second_text(client.last) + ": " + client.why +
                             ".",
                         "If the client is yours, give it a token from `dunlin token add NAME "
-                        "--write` as its password.",
+                        "--write` as its password. If you cannot change the client, add "
+                        "--ask-password or --from ADDRESS.",
                         client.first});
   }
   return problems;

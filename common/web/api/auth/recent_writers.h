@@ -6,12 +6,9 @@
 #include <vector>
 
 #include "common/base/problem.h"
-#include "common/web/http/message.h"
+#include "common/web/http/host.h"
 
 namespace dunlin::api {
-
-// Returns the address of a client, or "this machine".
-std::string address_text(const http::Request& request);
 
 // Remembers a few clients that write readings, so that the guard can name those that it refuses or
 // is about to refuse. A client is an address with a User-Agent. Thread-safe.

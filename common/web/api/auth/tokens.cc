@@ -10,8 +10,10 @@
 #include "common/base/files.h"
 #include "common/base/sha256.h"
 #include "common/base/text.h"
+#include "common/base/wall_clock.h"
 #include "common/security/keys.h"
 #include "common/security/private_file.h"
+#include "common/web/http/host.h"
 #include "common/web/http/request_reader.h"
 
 namespace dunlin::api {
@@ -20,6 +22,28 @@ namespace {
 
 // Lets people and scanners for leaked secrets recognise a token.
 constexpr std::string_view kTokenPrefix = "dunlin_";
+
+constexpr std::chrono::minutes kGuessPeriod{10};
+
+// Returns whether a sensor's token has this password. "" stands for none.
+bool has_password(const std::string& hash, const AccessToken& token, const std::string& password) {
+  return token.salt.empty() ? password.empty() : secret_hash(token.salt + password) == hash;
+}
+
+Result<void> check_sensor_token(const AccessToken& token,
+                                const std::optional<std::string>& password) {
+  if (token.read)
+    return {Errc::invalid_argument, "a token with an address or a chosen password can only write"};
+  if (password &&
+      (password->empty() || password->size() > 256 || password->starts_with(kTokenPrefix)))
+    return {Errc::invalid_argument,
+            "the password has 1 to 256 bytes, and is not a token of Dunlin"};
+  if (!password && token.from.overlaps(*Networks::parse({"127.0.0.1", "::1"})))
+    return {Errc::invalid_argument,
+            "these addresses include this machine, and so all clients of a proxy on it; name the "
+            "sensor's address, or set allow_loopback = true in [http]"};
+  return {};
+}
 
 // Returns "" for invalid Base64.
 std::string decoded_base64(std::string_view text) {
@@ -64,13 +88,17 @@ Result<AccessTokens::ByHash> AccessTokens::load(const std::string& file) try {
     if (each.contains("maker")) {
       DUNLIN_ASSIGN(maker, NodeId::from_string(each.at("maker").get<std::string>()));
     }
+    DUNLIN_ASSIGN(const Networks from,
+                  Networks::parse(each.value("from", std::vector<std::string>())));
     tokens[each.at("sha256").get<std::string>()] = {each.at("name").get<std::string>(),
                                                     each.at("read").get<bool>(),
                                                     each.at("write").get<bool>(),
                                                     each.at("created_us").get<UtcMicros>(),
                                                     maker,
                                                     each.value("by", ""),
-                                                    each.value("generation", "")};
+                                                    each.value("generation", ""),
+                                                    from,
+                                                    each.value("salt", "")};
   }
   return tokens;
 } catch (const nlohmann::json::exception&) {
@@ -87,16 +115,24 @@ Result<void> AccessTokens::replace_all(ByHash tokens) {
                                 {"by", token.by},
                                 {"generation", token.generation},
                                 {"sha256", hash}});
+    if (!token.from.empty()) stored["tokens"].back()["from"] = token.from.texts();
+    if (!token.salt.empty()) stored["tokens"].back()["salt"] = token.salt;
     if (token.maker) stored["tokens"].back()["maker"] = token.maker->to_string();
   }
-  DUNLIN_TRY(security::write_private_file(file_, stored.dump(2) + "\n"));
+  const std::string text = stored.dump(1) + "\n";
+  // load() reads only 1 MiB.
+  if (text.size() >= 1 << 20) return {Errc::too_large, "the node has too many tokens; revoke some"};
+  DUNLIN_TRY(security::write_private_file(file_, text));
   const std::lock_guard lock(mutex_);
   tokens_ = std::move(tokens);
   used_ = true;
   return {};
 }
 
-Result<std::string> AccessTokens::add(const AccessToken& token) {
+Result<std::string> AccessTokens::add(AccessToken token,
+                                      const std::optional<std::string>& password) {
+  if (password && token.from.empty()) token.from = *Networks::parse({"private"});
+  if (!token.from.empty()) DUNLIN_TRY(check_sensor_token(token, password));
   if (!is_credential_name(token.name))
     return {Errc::invalid_argument,
             "name the token with up to 64 letters, digits, dots, hyphens and underscores"};
@@ -108,10 +144,16 @@ Result<std::string> AccessTokens::add(const AccessToken& token) {
     return {Errc::exists, "the token " + token.name + " exists; revoke it, or choose another name"};
   if (tokens.size() >= kTokensMax)
     return {Errc::too_large, "the node has " + count_of(kTokensMax, "token") + "; revoke some"};
-  std::string secret = std::string(kTokenPrefix) + random_secret();
-  tokens[secret_hash(secret)] = token;
+  for (const auto& [hash, other] : tokens) {
+    if (other.from.overlaps(token.from) && has_password(hash, other, password.value_or("")))
+      return {Errc::exists,
+              "the token " + other.name + " admits the same clients; revoke it first"};
+  }
+  const std::string secret = std::string(kTokenPrefix) + random_secret();
+  token.salt = password ? random_secret() : "";
+  tokens[secret_hash(password ? token.salt + *password : secret)] = token;
   DUNLIN_TRY(replace_all(std::move(tokens)));
-  return secret;
+  return token.from.empty() ? secret : std::string();
 }
 
 Result<void> AccessTokens::revoke(const std::string& name) {
@@ -143,6 +185,63 @@ std::optional<AccessToken> AccessTokens::find(std::string_view secret) const {
   return found->second;
 }
 
+std::optional<AccessToken> AccessTokens::named(const std::string& name) const {
+  const std::lock_guard lock(mutex_);
+  if (!tokens_.ok()) return std::nullopt;
+  for (const auto& [hash, token] : *tokens_) {
+    if (token.name == name && (token.read || token.append)) return token;
+  }
+  return std::nullopt;
+}
+
+// A guesser may have many addresses, so all unproven ones also share a limit. Needs mutex_.
+std::optional<AccessToken> AccessTokens::try_password(const http::Request& request,
+                                                      const std::string& password) const {
+  constexpr std::size_t kOfAllMax = 250, kProvenMax = 1000;
+  constexpr int kOfOneMax = 5;
+  const std::string& address = request.client_address;
+  const std::string guess = secret_hash(password);
+  auto& senders = guesses_.senders;
+  const auto own =
+      std::ranges::count_if(senders, [&](const auto& each) { return each.second == address; });
+  const bool blocked =
+      own >= kOfOneMax || (senders.size() >= kOfAllMax && !proven_.contains(address));
+  bool tried = false;
+  for (const auto& [hash, token] : *tokens_) {
+    if (!token.append || token.salt.empty() || !token.from.contains(address)) continue;
+    if (blocked) {
+      guesses_.blocked = http::address_text(request);
+      return std::nullopt;
+    }
+    tried = true;
+    if (!has_password(hash, token, password)) continue;
+    if (proven_.size() < kProvenMax) proven_.insert(address);
+    return token;
+  }
+  if (tried) senders.emplace(guess, address);
+  return std::nullopt;
+}
+
+std::optional<AccessToken> AccessTokens::of_sensor(const http::Request& request,
+                                                   Instant now) const {
+  // A proxy or a browser would lend its address to strangers.
+  if (http::is_forwarded(request) || http::is_from_browser(request)) return std::nullopt;
+  const std::vector<std::string> passwords = secrets_of(request);
+  const std::lock_guard lock(mutex_);
+  if (!tokens_.ok()) return std::nullopt;
+  if (guesses_.senders.empty() || now - guesses_.since >= kGuessPeriod) guesses_ = {now};
+  for (const std::string& password : passwords) {
+    if (password.starts_with(kTokenPrefix)) return std::nullopt;  // it was revoked
+    if (password.empty() || password.size() > 256) continue;
+    if (auto token = try_password(request, password)) return token;
+  }
+  for (const auto& [hash, token] : *tokens_) {
+    if (token.append && token.salt.empty() && token.from.contains(request.client_address))
+      return token;
+  }
+  return std::nullopt;
+}
+
 Result<std::vector<AccessToken>> AccessTokens::list() const {
   const std::lock_guard lock(mutex_);
   if (!tokens_.ok()) return tokens_.error();
@@ -155,7 +254,13 @@ Result<std::vector<AccessToken>> AccessTokens::list() const {
 std::vector<Problem> AccessTokens::problems() const {
   const std::lock_guard lock(mutex_);
   if (tokens_.ok()) {
-    if (unsaved_.empty()) return {};
+    if (unsaved_.empty()) {
+      if (guesses_.blocked.empty() || steady_now() - guesses_.since > 2 * kGuessPeriod) return {};
+      return {{Problem::Severity::warning, "password_guessing",
+               "After many wrong passwords of sensors, the node has ignored those from " +
+                   guesses_.blocked + " for up to ten minutes.",
+               "Find that client, or limit the token to the sensor's address with --from."}};
+    }
     return {{Problem::Severity::warning, "tokens_damaged",
              "The node could not save that the token " + unsaved_ + " is revoked.",
              "Make room on the disk, and revoke the token again before the node restarts."}};
@@ -187,11 +292,12 @@ std::vector<std::string> secrets_of(const http::Request& request) {
   const std::size_t blank = header.find(' ');
   if (blank == std::string::npos) return secrets;
   const std::string scheme = lower(header.substr(0, blank));
-  std::string value = header.substr(header.rfind(' ') + 1);
+  std::string value = header.substr(std::min(header.find_first_not_of(' ', blank), header.size()));
   if (scheme == "basic") value = decoded_base64(value);
-  // A secret has no colon, so the user's name ends at the last one.
+  // A sensor's password may have a colon. A random secret has none, so there the user's name may.
+  const std::string tail = value.substr(value.find_last_of(": ") + 1);
   if (scheme == "basic" || scheme == "token" || scheme == "bearer")
-    secrets.push_back(value.substr(value.rfind(':') + 1));
+    secrets.push_back(tail.starts_with(kTokenPrefix) ? tail : value.substr(value.find(':') + 1));
   return secrets;
 }
 

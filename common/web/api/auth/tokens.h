@@ -4,11 +4,13 @@
 #include <map>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "common/base/ids.h"
+#include "common/base/networks.h"
 #include "common/base/problem.h"
 #include "common/base/time.h"
 #include "common/web/http/message.h"
@@ -25,6 +27,10 @@ struct AccessToken {
   std::optional<NodeId> maker = {};
   std::string by = {};          // the maker's name
   std::string generation = {};  // of the account that made the token, which ends with it; or ""
+  // If not empty, this is a sensor's token. It has no random secret, only writes, and counts only
+  // for clients at these addresses.
+  Networks from = {};
+  std::string salt = {};  // of the password that such a client must send; "" if it needs none
 };
 
 // The access tokens of one node (docs/reference/http.md, "Tokens"). A token's secret is random, so
@@ -40,11 +46,17 @@ class AccessTokens {
 
   // Stores a token durably, and returns its secret. Errors: `invalid_argument` for a bad name or no
   // rights, `exists`, `too_large` at kTokensMax, `corrupt` and `io`.
-  Result<std::string> add(const AccessToken& token);
+  // A sensor's token may have a `password`, and its secret is "". Two of them must differ in their
+  // password or addresses, so that a revocation always locks the sensor out.
+  Result<std::string> add(AccessToken token, const std::optional<std::string>& password = {});
   // Deletes a token durably. Errors: `not_found`, `corrupt` and `io`. If the disk fails, the token
   // loses its rights until the next start, and problems() says so.
   Result<void> revoke(const std::string& name);
   std::optional<AccessToken> find(std::string_view secret) const;
+  std::optional<AccessToken> named(const std::string& name) const;
+  // Returns the sensor's token for a request: that of its password, or else that of its address.
+  // Ignores passwords for some minutes if the client has tried too many; problems() then says so.
+  std::optional<AccessToken> of_sensor(const http::Request& request, Instant now) const;
   // Returns whether the file exists. That stays so after the last token is revoked.
   bool were_used() const { return used_; }
   // Returns all tokens, sorted by name.
@@ -55,6 +67,8 @@ class AccessTokens {
   using ByHash = std::map<std::string, AccessToken>;  // the keys are hex texts
   static Result<ByHash> load(const std::string& file);
   Result<void> replace_all(ByHash tokens);
+  std::optional<AccessToken> try_password(const http::Request& request,
+                                          const std::string& password) const;
 
   const std::string file_;
   std::atomic<bool> used_;
@@ -62,6 +76,14 @@ class AccessTokens {
   mutable std::mutex mutex_;
   Result<ByHash> tokens_;
   std::string unsaved_;  // a revoked token that the file still has
+  // The wrong passwords of the present period. One that a sensor repeats counts only once.
+  struct Guesses {
+    Instant since = {};
+    std::map<std::string, std::string> senders = {};  // addresses, by the hash of the password
+    std::string blocked = {};                         // names the last client that had too many
+  };
+  mutable Guesses guesses_;
+  mutable std::set<std::string> proven_;  // addresses that have sent a right password
 };
 
 // Returns 192 random bits as hex text.

@@ -5,6 +5,7 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/query/influxql/deletion.h"
+#include "common/web/api/read/influx_buckets.h"
 #include "common/web/api/read/result_stream.h"
 #include "common/web/api/write/correction_endpoints.h"
 #include "common/web/http/request_reader.h"
@@ -343,9 +344,18 @@ std::vector<feature::Route> influx_query_routes(const feature::Context& context,
     return response;
   };
   using feature::Permission;
-  return {{"GET", "/query", Permission::read, answer},
-          {"POST", "/query", Permission::read, answer},
-          {"POST", "/api/v2/query", Permission::read, refuse_flux}};
+  std::vector<feature::Route> routes =
+      influx_bucket_routes(queries, [shared]() -> Result<influxql::Request> {
+        influxql::Request request{.created = &shared->databases};
+        if (shared->retention) {
+          DUNLIN_ASSIGN(request.policies, shared->retention->get());
+        }
+        return request;
+      });
+  routes.push_back({"GET", "/query", Permission::read, answer});
+  routes.push_back({"POST", "/query", Permission::read, answer});
+  routes.push_back({"POST", "/api/v2/query", Permission::read, refuse_flux});
+  return routes;
 }
 
 }  // namespace dunlin::api

@@ -6,7 +6,8 @@
 namespace dunlin::api {
 
 // Returns the routes of /query, which answers InfluxQL (docs/reference/influxql.md), and of
-// /api/v2/query, which refuses Flux. `context` and `guard` must outlive them.
+// /api/v2/query, which refuses Flux, and those of influx_buckets.h. `context` and `guard` must
+// outlive them.
 std::vector<feature::Route> influx_query_routes(const feature::Context& context, Guard& guard,
                                                 const std::shared_ptr<Queries>& queries);
 

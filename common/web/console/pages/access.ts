@@ -60,6 +60,21 @@ export function addToken(made: (secret: string) => unknown, suggestedName = "") 
   });
 }
 
+// Asks for the token of a sensor whose firmware cannot get a new secret.
+function admitSensor(done: () => unknown) {
+  const name = h("input", { required: true, autocapitalize: "none" });
+  const from = h("input", { required: true, autocapitalize: "none", placeholder: "192.168.1.40" });
+  const password = h("input", { type: "password", autocomplete: "new-password" });
+  ask({
+    title: "Admit a sensor as it is", action: "Admit",
+    body: [field("Name", name, "The sensor gets a token of this name, which only writes."),
+      field("Addresses", from, "Or a network, such as 192.168.1.0/24. Never name a proxy or a router."),
+      field("Password", password, "The one in its firmware. Leave it empty to trust the address alone.")],
+    submit: () => send("POST", "v1/tokens", { name: name.value.trim(), write: true,
+      from: from.value.trim().split(/[\s,]+/), password: password.value || undefined }).then(done),
+  });
+}
+
 // Returns a section with a table that loads itself, so that one failure leaves the others working.
 function listing(page: Page, title: string, about: string, columns: string[],
   add: (reload: () => void) => Child, rowsOf: (reload: () => void) => Promise<Child[][]>) {
@@ -86,12 +101,15 @@ const people = (page: Page) => listing(page, "People", "People sign in with a na
 
 const accessTokens = (page: Page) => listing(page, "Access tokens",
   "Programs such as Telegraf and Grafana send a token as their password.",
-  ["Name", "Rights", "Added", "Made by"], reload => button("Add a token", () => addToken(secret => {
-    reload();
-    inform("Copy the token", h("p", {}, "You cannot see it again later."), copyable(secret));
-  })),
+  ["Name", "Rights", "Added", "Made by", "Needs"], reload => h("div", { class: "row" },
+    button("Admit a sensor", () => admitSensor(reload)),
+    button("Add a token", () => addToken(secret => {
+      reload();
+      inform("Copy the token", h("p", {}, "You cannot see it again later."), copyable(secret));
+    }))),
   async reload => (await request<Rows<string[]>>("GET", "v1/tokens")).rows.map(
-    ([name, rights, created, by]) => [name, rights.replace(",", " and "), withLocalTimes(created), by,
+    ([name, rights, created, by, needs]) => [name, rights.replace(",", " and "),
+      withLocalTimes(created), by, needs,
       removal("Revoke", name, "Programs with this token lose their access at once.",
         pathOf("tokens", name), reload)]));
 

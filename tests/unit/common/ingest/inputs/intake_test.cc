@@ -25,6 +25,7 @@ struct Sample {
 };
 const std::map<std::string, Sample> kSamples = {
     {"csv", {"stream = 'air'\nheader = false\ncolumns = {column_2 = 't'}\n", "x;7\n"}},
+    {"form", {"stream = 'air'\nignore = ['x']\n", "x=1&t=7\n"}},
     {"json", {"stream = 'air'\nignore = ['x']\n", "{\"x\": 1,\n\"t\": 7}\n"}},
     {"line_protocol", {"precision = 's'\n", "air t=7i 1700000000\n"}},
     {"number", {"stream = 'air'\nfield = 't:int64'\n", "7\n"}},

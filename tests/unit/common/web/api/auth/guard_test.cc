@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "common/base/wall_clock.h"
 #include "common/security/certificate.h"
 #include "common/web/api/auth/access_endpoints.h"
 #include "tests/support/eventually.h"
@@ -317,6 +318,77 @@ TEST_F(TokenAccess, ARefusedWriterLearnsWhyAndAppearsInTheStatusUntilItMayWrite)
   asked.query.emplace("p", writer_);
   EXPECT_EQ(status(asked), 200);
   EXPECT_TRUE(guard_->problems().empty());
+}
+
+AccessToken sensor_at(const std::string& name, const std::vector<std::string>& from) {
+  return {.name = name, .append = true, .from = Networks::parse(from).value()};
+}
+
+TEST_F(TokenAccess, ASensorWritesByItsAddressUntilItIsRevoked) {
+  EXPECT_EQ(guard_->tokens().add(sensor_at("cellar", {"192.168.1.4/30"})).value(), "");
+  configure({});
+  EXPECT_EQ(rights(kThere), "401 200");
+  EXPECT_EQ(rights(kThere, "sensor:old"), "401 200");
+  EXPECT_EQ(rights(kThere, "dunlin_revoked"), "401 401");
+  EXPECT_EQ(rights(std::string("\xc0\xa8\1\x08", 4)), "401 401");
+  for (const char* header : {"x-forwarded-for", "x-real-ip", "forwarded", "origin"}) {
+    for (const std::string& from : {kHere, kThere}) {
+      http::Request asked = request("/write", from);
+      asked.headers = {{header, header[0] == 'o' ? "http://rebound" : "192.168.1.7"},
+                       {"host", "rebound"}};
+      EXPECT_EQ(status(asked), 401) << header;
+    }
+  }
+  http::Request running = request("/write", kThere);
+  guard_->identify(running);
+  EXPECT_EQ(running.client, "the token cellar");
+  guard_->end_revoked_requests();
+  EXPECT_TRUE(running.budget->state().ok());
+  ASSERT_TRUE(guard_->tokens().revoke("cellar").ok());
+  guard_->end_revoked_requests();
+  EXPECT_FALSE(running.budget->state().ok());
+  EXPECT_EQ(rights(kThere), "401 401");
+}
+
+TEST_F(TokenAccess, ASensorKeepsItsPasswordInPrivateNetworks) {
+  ASSERT_TRUE(guard_->tokens().add(sensor_at("cellar", {}), "o:l d").ok());
+  configure({});
+  EXPECT_EQ(rights(kThere, "sensor:o:l d"), "401 200");
+  EXPECT_EQ(rights(kThere, "sensor:other"), "401 401");
+  EXPECT_EQ(rights(kThere), "401 401");
+  EXPECT_EQ(rights(kHere, "sensor:o:l d"), "401 401");
+  EXPECT_EQ(rights("\x08\x08\x08\x08", "sensor:o:l d"), "401 401");
+}
+
+TEST_F(TokenAccess, RefusesTokensOfSensorsThatWouldAdmitTooMany) {
+  EXPECT_FALSE(tokens_.add({"reads", true, true}, "old").ok());
+  EXPECT_FALSE(tokens_.add(sensor_at("empty", {}), "").ok());
+  for (const char* from : {"0.0.0.0/0", "127.0.0.1", "::1", "::/0"})
+    EXPECT_FALSE(tokens_.add(sensor_at("proxy", {from})).ok()) << from;
+  for (const char* from : {"", "cellar", "10.0.0.1/", "10.0.0.1/33", "10.1", "fd00::7"})
+    EXPECT_FALSE(Networks::parse({from}).ok()) << from;
+  ASSERT_TRUE(tokens_.add(sensor_at("all", {"private"})).ok());
+  EXPECT_EQ(tokens_.add(sensor_at("one", {"10.0.0.1"})).error().code, Errc::exists);
+}
+
+TEST_F(TokenAccess, GuessersOfASensorsPasswordGetFewAttempts) {
+  ASSERT_TRUE(tokens_.add(sensor_at("cellar", {}), "old").ok());
+  Instant now = steady_now();
+  const auto admits = [&](int host, const std::string& password) {
+    const std::string from{10, 0, 0, static_cast<char>(host)};
+    return tokens_.of_sensor(request("/write", from, password), now).has_value();
+  };
+  for (int i = 0; i < 20; ++i) EXPECT_FALSE(admits(1, "the same mistake"));
+  EXPECT_TRUE(admits(1, "old"));
+  EXPECT_TRUE(tokens_.problems().empty());
+  for (int i = 0; i < 5; ++i) EXPECT_FALSE(admits(2, std::to_string(-1 - i)));
+  EXPECT_FALSE(admits(2, "old"));
+  EXPECT_EQ(tokens_.problems().at(0).code, "password_guessing");
+  for (int i = 0; i < 250; ++i) EXPECT_FALSE(admits(10 + i % 100, std::to_string(i)));
+  EXPECT_FALSE(admits(3, "old"));
+  EXPECT_TRUE(admits(1, "old")) << "guessers do not lock out a sensor that has written";
+  now += std::chrono::minutes(10);
+  EXPECT_TRUE(admits(2, "old"));
 }
 
 }  // namespace

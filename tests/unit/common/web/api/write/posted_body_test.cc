@@ -71,7 +71,7 @@ TEST(PostedBody, NobodyCanWriteTheReportsOfADevice) {
 
 TEST(PostedBody, TheNameOfAFieldDoesNotDependOnTheOtherLines) {
   EXPECT_EQ(outcome("k,x=a v=1 1000\nk x=2 2000\nk,x=a x=3 3000"),
-            "k@1 _db=d v=1 x=a\nk@2 _db=d x=2\nk@3 _db=d x=a x_1=3\n");
+            "k@1 _db=d v=1 x=a\nk@2 _db=d x=2\nk@3 _db=d x=a x::field=3\n");
 }
 
 TEST(PostedBody, TheNewFieldsOfOneBodyShareADefinition) {
@@ -137,6 +137,21 @@ TEST(PostedBody, TakesPlainJsonWithTheKeysOfAnInput) {
   EXPECT_THAT(post(R"([{"t": 1}, {"time": "noon", "t": 1}])", {{"stream", "air"}}),
               StartsWith("invalid_argument"));
   EXPECT_THAT(post("{}", {{"stream", "air"}, {"timezone", "Mars"}}), HasSubstr("timezone"));
+}
+
+TEST(PostedBody, NeitherStoresNorQuotesAForm) {
+  const PostedBody::Options json{.lines = false, .json = true, .json_settings = {{"stream", "s"}}};
+  const std::string form = "PASSKEY=hunter2&dateutc=2026-03-02 08:00:00&tempf=41";
+  EXPECT_EQ(outcome(form), "!1");
+  EXPECT_THAT(outcome(form, json), StartsWith("malformed: this is a form"));
+  EXPECT_THAT(outcome("tempf=41", json), StartsWith("invalid_argument"));
+  EXPECT_THAT(outcome("\"a=1&b=2\"", json), StartsWith("s@"));
+  EXPECT_EQ(outcome("a=b u=\"x&y=1\" 1000"), "a=b@1 _db=d u=x&y=1\n");
+}
+
+TEST(PostedBody, OnlyTagsKeepABackslashBeforeAQuote) {
+  EXPECT_EQ(outcome(R"(p\"m,t\"=v\" f\"=5,g\\"=6 1000)"), R"(p"m@1 _db=d t\"=v\" f"=5 g\"=6)"
+                                                          "\n");
 }
 
 }  // namespace

@@ -1,0 +1,159 @@
+#include "common/web/api/read/influx_buckets.h"
+
+#include <nlohmann/json.hpp>
+
+#include "common/base/sha256.h"
+#include "common/base/text.h"
+#include "common/web/http/json_text.h"
+
+namespace dunlin::api {
+
+namespace {
+
+constexpr const char* kOrganisationId = "0000000000000001";
+
+http::Response version2_reply(const nlohmann::json& body, int status = 200) {
+  return {.status = status,
+          .body = body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
+}
+
+// Shows the databases of InfluxQL as buckets.
+struct InfluxBuckets {
+  const influxql::Request& influx;
+  query::Reader& reader;
+
+  static std::string id_for(const std::string& name) {
+    return to_hex(sha256(as_bytes(name))).substr(0, 16);
+  }
+
+  std::int64_t seconds_kept(const std::string& name) const {
+    const query::RetentionRules& rules = *influx.policies;
+    return rules.keep("*", rules.tag_of(name), kSamplesTrack).raw / std::chrono::seconds(1);
+  }
+
+  nlohmann::json bucket(const std::string& name) const {
+    const nlohmann::json rule{{"type", "expire"}, {"everySeconds", seconds_kept(name)}};
+    return {{"id", id_for(name)},
+            {"orgID", kOrganisationId},
+            {"type", "user"},
+            {"name", name},
+            {"retentionRules", nlohmann::json::array({rule})}};
+  }
+
+  Result<std::vector<std::string>> names() const {
+    DUNLIN_ASSIGN(const auto statements, influxql::parse("SHOW DATABASES"));
+    influxql::Writer writer(influxql::Format{});
+    DUNLIN_TRY(
+        reader.scan(std::chrono::seconds(30), [&](query::Snapshot& snapshot) -> Result<void> {
+          influxql::run(statements, influx, snapshot, writer);
+          return {};
+        }));
+    const nlohmann::json result = nlohmann::json::parse(writer.finish()).at("results").at(0);
+    if (result.contains("error")) return {Errc::backpressure, text_of(result, "error")};
+    std::vector<std::string> all;
+    for (const nlohmann::json& row : result.at("series").at(0).at("values"))
+      all.push_back(row.at(0).get<std::string>());
+    return all;
+  }
+
+  Result<http::Response> list(const http::Request& request) const {
+    const auto number = [&request](const char* key, std::size_t fallback) {
+      return number_from<std::size_t>(request.parameter(key).value_or("")).value_or(fallback);
+    };
+    // Every name works as a bucket.
+    std::vector<std::string> all{request.parameter("name").value_or("")};
+    if (all[0].empty()) {
+      DUNLIN_ASSIGN(all, names());
+    } else {
+      DUNLIN_TRY(influx.created->add(all[0]));
+    }
+    if (const auto id = request.parameter("id"))
+      std::erase_if(all, [&id](const std::string& name) { return id_for(name) != *id; });
+    nlohmann::json buckets = nlohmann::json::array();
+    const std::size_t limit = number("limit", all.size());
+    for (std::size_t i = number("offset", 0); i < all.size() && buckets.size() < limit; ++i)
+      buckets.push_back(bucket(all[i]));
+    return version2_reply({{"links", {{"self", request.path}}}, {"buckets", buckets}});
+  }
+
+  // A token must not delete readings, so a client may only ask for the retention that holds
+  // already.
+  Result<void> check_unchanged(const std::string& name, const nlohmann::json& body) const {
+    if (body.value("name", name) != name)
+      return {Errc::invalid_argument, "a bucket keeps its name"};
+    if (!body.contains("retentionRules")) return {};
+    const nlohmann::json& rules = body.at("retentionRules");
+    const double wanted = rules.empty() ? 0.0 : rules.at(0).value("everySeconds", 0.0);
+    if (wanted == static_cast<double>(seconds_kept(name))) return {};
+    return {Errc::invalid_argument,
+            "a client cannot change the retention of a bucket; set the same duration with `dunlin "
+            "retention set '*' --database " +
+                name + "`"};
+  }
+
+  Result<http::Response> answer(const http::Request& request) const try {
+    if (request.method == "POST") {
+      const nlohmann::json body = nlohmann::json::parse(request.body);
+      const std::string name = body.at("name").get<std::string>();
+      DUNLIN_TRY(check_unchanged(name, body));
+      DUNLIN_TRY(influx.created->add(name));
+      return version2_reply(bucket(name), 201);
+    }
+    if (request.path == "/api/v2/buckets") return list(request);
+    DUNLIN_ASSIGN(const std::vector<std::string> all, names());
+    for (const std::string& name : all) {
+      if (!request.path.ends_with("buckets/" + id_for(name))) continue;
+      if (request.method == "PATCH")
+        DUNLIN_TRY(check_unchanged(name, nlohmann::json::parse(request.body)));
+      return version2_reply(bucket(name));
+    }
+    return {Errc::not_found, "bucket not found"};
+  } catch (const nlohmann::json::exception&) {
+    return {Errc::invalid_argument, R"(write the body like {"name": "home"})"};
+  }
+};
+
+void end_version2(http::Deferred& out, const Result<http::Response>& answer) {
+  if (answer.ok()) {
+    out.begin({.status = answer->status});
+    return out.end(answer->body);
+  }
+  const int status = http::problem(answer.error()).status;
+  const char* const code = status == 404 ? "not found" : status < 500 ? "invalid" : "unavailable";
+  out.fail(version2_reply({{"code", code}, {"message", answer.error().context}}, status));
+}
+
+}  // namespace
+
+std::vector<feature::Route> influx_bucket_routes(
+    const std::shared_ptr<Queries>& queries,
+    const std::function<Result<influxql::Request>()>& prepare) {
+  const auto ready = [](const http::Request&) { return version2_reply({{"status", "ready"}}); };
+  // There is one organisation, and it has the name that the client expects.
+  const auto organisations = [](const http::Request& request) {
+    const nlohmann::json only{{"id", kOrganisationId},
+                              {"name", request.parameter("org").value_or("dunlin")}};
+    return version2_reply(
+        {{"links", {{"self", request.path}}}, {"orgs", nlohmann::json::array({only})}});
+  };
+  const auto buckets = [queries, prepare](const http::Request& request) {
+    if (request.body.size() > 4096)
+      return http::problem({Errc::too_large, "the body may have at most 4096 bytes"});
+    return queries->submit(
+        QueryPool::Kind::other,
+        [prepare, request](query::Reader& reader, http::Deferred& out, const std::stop_token&) {
+          const Result<influxql::Request> influx = prepare();
+          if (!influx.ok()) return end_version2(out, influx.error());
+          end_version2(out, InfluxBuckets{*influx, reader}.answer(request));
+        });
+  };
+  using feature::Permission;
+  return {{"GET", "/ready", Permission::anybody, ready},
+          {"GET", "/api/v2/orgs", Permission::read, organisations},
+          {"GET", "/api/v2/buckets", Permission::read, buckets},
+          {"POST", "/api/v2/buckets", Permission::read, buckets},
+          {"GET", "/api/v2/buckets/*", Permission::read, buckets},
+          {"PATCH", "/api/v2/buckets/*", Permission::read, buckets}};
+}
+
+}  // namespace dunlin::api
