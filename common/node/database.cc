@@ -468,6 +468,9 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   replication::OriginOptions& origin = node.replica.origin;
   origin.boot_id = boot_id();
   DUNLIN_ASSIGN(origin.boot, store.note_boot(origin.boot_id));
+  // After an error, the status errs on the safe side: it may call an imported stream silent.
+  if (auto imported = node::imported_streams(impl->path, self); imported.ok())
+    origin.imported_streams = *std::move(imported);
   if (board.waits) {
     options.broker_url.clear();
     // The request for approval needs the modem, and reports if there is no connection.

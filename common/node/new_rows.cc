@@ -9,6 +9,7 @@
 
 #include "common/base/text.h"
 #include "common/core/codec/entry_codec.h"
+#include "common/core/log/import_marks.h"
 #include "common/core/log/points.h"
 #include "common/core/log/tags.h"
 #include "common/query/query.h"
@@ -216,6 +217,34 @@ std::size_t hash_of_values(const StreamSchema& schema, const Rows& rows, std::si
   for (const auto& [field, value] : values_of_row(schema, rows, row))
     text += field + '\0' + value + '\0';
   return std::hash<std::string>()(text);
+}
+
+Result<std::set<std::string>> imported_streams(const std::string& path, const NodeId& node) {
+  std::set<std::string> streams;
+  {
+    const std::string marks = kImportMarks;
+    DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(path));
+    DUNLIN_ASSIGN(
+        storage::Statement select,
+        db.prepare("SELECT 1 FROM streams WHERE node = ?1 AND name = ?2", node.bytes, marks));
+    DUNLIN_ASSIGN(const bool has_imports, select.step());
+    if (!has_imports) return streams;
+  }
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(path));
+  reader.show_originals(true);
+  const query::Value id[] = {node.to_string()};
+  const std::string sql =
+      "SELECT stream FROM (SELECT stream, last, 0 AS time FROM \"stream_@imports\" WHERE node = ?1"
+      " UNION ALL SELECT stream, NULL, time FROM latest('*', '*', 'stored') WHERE node = ?1)"
+      " GROUP BY stream HAVING max(last) >= max(time)";
+  const auto take = [&](const query::Table& part) -> Result<void> {
+    for (const std::vector<query::Value>& row : part.rows) {
+      if (const auto* const name = std::get_if<std::string>(&row[0])) streams.insert(*name);
+    }
+    return {};
+  };
+  DUNLIN_TRY(reader.export_rows(sql, std::chrono::seconds(3), take, id));
+  return streams;
 }
 
 Result<void> check_tags(const std::string& path, const NodeId& node, const StreamSchema& schema,

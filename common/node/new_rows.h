@@ -1,5 +1,6 @@
 #pragma once
 
+#include <set>
 #include <stop_token>
 #include <string>
 
@@ -16,6 +17,9 @@ namespace dunlin::node {
 Result<Rows> new_rows(const std::string& path, const NodeId& node, const StreamSchema& schema,
                       const Rows& rows, const std::vector<std::uint32_t>& copies,
                       const std::stop_token& stop, std::uint64_t* uncertain = nullptr);
+
+// Returns the streams of `node` whose newest reading is an imported one. Errors: those of SQL.
+Result<std::set<std::string>> imported_streams(const std::string& path, const NodeId& node);
 
 // Returns a hash of a row's values. Rows that new_rows() takes for equal have the same hash.
 std::size_t hash_of_values(const StreamSchema& schema, const Rows& rows, std::size_t row);

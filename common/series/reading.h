@@ -20,6 +20,7 @@ struct Reading {
   Tags tags = {};         // `fields` has no tags
   bool withheld = false;  // the device had withheld the reading, so it has arrived late on purpose
   std::vector<std::string> words = {};  // the fields of numbers that have a word in `fields`
+  bool imported = false;                // its entry has the mark of an import
 };
 
 // Returns whether a reading meets all conditions.

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/wall_clock.h"
+#include "common/core/log/import_marks.h"
 #include "common/core/log/internal_stream.h"
 #include "common/series/corrector.h"
 #include "common/storage/history.h"
@@ -145,6 +146,10 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Cat
   Corrector corrector(follower_.db(), catalog);
   DUNLIN_ASSIGN(const bool corrected, corrector.touches(log, segment.interval));
   if (corrected) DUNLIN_TRY(corrector.apply(log, rows));
+  std::set<Seq> imported;
+  for (const SegmentRows::Part& part : rows.parts()) {
+    if (part.columns->shape->stream->name == kImportMarks) imported.insert(part.seq);
+  }
   std::vector<Reading> readings;
   for (const SegmentRows::Part& part : rows.parts()) {
     const SegmentRows::Columns& columns = *part.columns;
@@ -161,6 +166,7 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Cat
                           entry->hlc.value,
                           columns.tags(row),
                           log.log.track == kWithheldTrack});
+      readings.back().imported = imported.contains(part.seq);
       for (std::size_t i = 0; i < std::min(fields.size(), columns.fields.size()); ++i) {
         if (fields[i].type == FieldType::tag) continue;
         const Datum value = meaning_of(columns.fields[i], row, fields[i], false);

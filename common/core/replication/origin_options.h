@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -39,6 +40,8 @@ struct OriginOptions {
   // Appends must wait while more than this many uncompressed bytes are not yet on disk.
   std::size_t unwritten_bytes_max = 64 * 1024;
   bool has_broker = true;  // without one, a node that knows no other node is alone with its logs
+  // The streams that end with imported readings. They cannot be silent before a live reading.
+  std::set<std::string> imported_streams = {};
 };
 
 }  // namespace dunlin::replication

@@ -76,7 +76,7 @@ std::string settings_of(const ConfiguredInput& input, const std::string& data_di
 struct Sampler::Books {
   std::mutex mutex;
   InputCounts counts;
-  OnReadings on_readings;  // used only while the gate is open, and without the mutex
+  OnPosted on_readings;  // used only while the gate is open, and without the mutex
   SilentSeries series;
   MixedFields mixed;
   Backlogs backlogs;
@@ -213,7 +213,7 @@ Result<void> Sampler::Runner::note_backlog(Database& database, node::Node& node,
 
 Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool since_boot) {
   return store(schema, rows.size(), [&](Database& database, node::Node& node) -> Result<void> {
-    books_->on_readings(schema, rows, since_boot);
+    books_->on_readings(schema, rows, since_boot, false);
     DUNLIN_TRY(note_backlog(database, node, schema, rows, since_boot));
     return since_boot ? database.append_since_boot(schema, std::move(rows), stop_.get_token())
                       : database.append(schema, std::move(rows), stop_.get_token());
@@ -223,7 +223,7 @@ Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool
 Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) {
   std::optional<Error> left_out;
   const auto write = [&](Database& database, node::Node& node) -> Result<void> {
-    books_->on_readings(schema, rows, false);
+    books_->on_readings(schema, rows, false, false);
     DUNLIN_TRY(note_backlog(database, node, schema, rows, false));
     const auto stored = database.append_new(schema, std::move(rows), stop_.get_token());
     if (stored.ok()) return {};
@@ -538,21 +538,21 @@ Sampler::Sampler(DatabaseGate& gate) : gate_(gate), books_(std::make_shared<Book
 void Sampler::on_readings(OnReadings callback) {
   books_->on_readings = [&series = books_->series, &mixed = books_->mixed,
                          next = std::move(callback)](const StreamSchema& schema, const Rows& rows,
-                                                     bool since_boot) {
+                                                     bool since_boot, bool imported) {
     const Moment now = node::Node::now();
     // The sensors of imported history may be long gone, and would soon count as silent.
     const auto is_old = [&](UtcMicros time) {
       return time < now.utc - SilentSeries::kSilentAfter.count();
     };
-    if (since_boot || std::ranges::count(schema.fields, kDatabaseTag, &Field::name) == 0 ||
-        !std::ranges::all_of(rows.times(), is_old))
+    const bool are_points = std::ranges::count(schema.fields, kDatabaseTag, &Field::name) > 0;
+    if (!imported && (since_boot || !are_points || !std::ranges::all_of(rows.times(), is_old)))
       series.take(schema, rows, now.mono);
     mixed.take(schema, rows);
     if (next) next(schema, rows, since_boot);
   };
 }
 
-const Sampler::OnReadings& Sampler::on_readings() const {
+const Sampler::OnPosted& Sampler::on_readings() const {
   return books_->on_readings;
 }
 

@@ -51,7 +51,10 @@ class Sampler {
   // before you start an input.
   using OnReadings = std::function<void(const StreamSchema&, const Rows&, bool since_boot)>;
   void on_readings(OnReadings callback);
-  const OnReadings& on_readings() const;
+  // Returns the function that must see the readings of other writers than inputs.
+  using OnPosted =
+      std::function<void(const StreamSchema&, const Rows&, bool since_boot, bool imported)>;
+  const OnPosted& on_readings() const;
 
   // Logs inputs that hang, and reports failing inputs and silent series to the node. Call it every
   // few seconds.

@@ -49,7 +49,8 @@ class Appender {
 
 // `on_readings` may be empty. It sees the readings before they are stored. All references
 // must outlive the result.
-using OnPosted = std::function<void(const StreamSchema&, const Rows&, bool since_boot)>;
+using OnPosted =
+    std::function<void(const StreamSchema&, const Rows&, bool since_boot, bool imported)>;
 std::unique_ptr<Appender> make_appender(Database& database, node::Node& node,
                                         const DatabaseOptions& options, OnPosted on_readings,
                                         std::stop_token stop);

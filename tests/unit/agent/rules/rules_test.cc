@@ -19,7 +19,7 @@ class DeviceRules : public ManagedDevice {
     Rows rows(1);
     rows.begin_row(utc_now());
     rows.add_real(temperature);
-    device_->sampler().on_readings()({"freezer", {{"t", FieldType::float64}}}, rows, false);
+    device_->sampler().on_readings()({"freezer", {{"t", FieldType::float64}}}, rows, false, false);
   }
   void measure(const std::string& unit, double temperature) {
     Rows rows(2);
@@ -27,7 +27,7 @@ class DeviceRules : public ManagedDevice {
     rows.add_text(unit);
     rows.add_real(temperature);
     device_->sampler().on_readings()(
-        {"freezer", {{"unit", FieldType::tag}, {"t", FieldType::float64}}}, rows, false);
+        {"freezer", {{"unit", FieldType::tag}, {"t", FieldType::float64}}}, rows, false, false);
   }
   // Writes one batch of points, each with its time and temperature.
   void write(const std::vector<std::pair<UtcMicros, double>>& points) {
@@ -38,7 +38,7 @@ class DeviceRules : public ManagedDevice {
       rows.add_real(temperature);
     }
     device_->sampler().on_readings()(
-        {"freezer", {{"_db", FieldType::tag}, {"t", FieldType::float64}}}, rows, false);
+        {"freezer", {{"_db", FieldType::tag}, {"t", FieldType::float64}}}, rows, false, false);
   }
   bool reports(const std::string& states, const std::string& kind = "rule") {
     return test::eventually([&] {

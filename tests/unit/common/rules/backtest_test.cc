@@ -96,7 +96,7 @@ class RandomRules : public agent::ManagedDevice, public testing::WithParamInterf
     rows.begin_row(at(dated));
     rows.add_text(std::to_string(room));
     rows.add_integer(*value);
-    device_->sampler().on_readings()(schema, rows, false);
+    device_->sampler().on_readings()(schema, rows, false, false);
     ASSERT_TRUE(device_->database().append(schema, std::move(rows)).ok());
     backlog_.push_back({at(dated),
                         stream,
