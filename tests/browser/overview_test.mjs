@@ -1,8 +1,10 @@
 // Tests Overview: the cards of sensors, the list of problems, and renaming.
 import assert from 'node:assert/strict';
+import fs from 'node:fs';
 import { click, isAccessible, scenario, shows } from './browser.mjs';
 import { crowd, introduce, sendBadSegment } from './crowd.mjs';
 import { eventually } from './fleet.mjs';
+import { post } from './network.mjs';
 import { house, sensors } from './scenes.mjs';
 
 const HOUR = 3_600_000;
@@ -10,6 +12,11 @@ const card = (name) => `.sensor:has(h3 a[title="${name}"])`;
 const group = (title) => `.sensor-group:has(h2 > :text-is("${title}"))`;
 const addressOf = async (link) =>
   [...new URLSearchParams((await link.getAttribute('href')).split('?')[1])];
+
+async function rename(page, name) {
+  await page.getByRole('button', { name, exact: true }).click();
+  await click(page, 'Rename in the data');
+}
 
 scenario('a home has a live card for each sensor, and can rename one', async (fleet, browser) => {
   const gateway = await house(fleet);
@@ -45,7 +52,7 @@ scenario('a home has a live card for each sensor, and can rename one', async (fl
   await isAccessible(page);
 
   const rooms = async () => (await gateway.sql('SELECT DISTINCT room FROM stream_climate')).flat();
-  await click(page, 'Rename Office, climate');
+  await rename(page, 'Edit Office, climate');
   await page.getByLabel('New name').fill('Garden');
   await shows(page, '.correction p', ['This renames 433 readings.',
     '“Garden” exists already. Both histories become one.']);
@@ -53,11 +60,11 @@ scenario('a home has a live card for each sensor, and can rename one', async (fl
   await page.getByLabel('Applies to').selectOption('all');
   await shows(page, '.correction p', ['This renames 866 readings.']);
   await click(page, 'Rename');
-  await shows(page, `${group("Ada's <b>")} h3`, ['air', 'climate']);
+  await shows(page, `${group("Ada's <b>")} header p`, ['air', 'climate']);
   assert(!(await rooms()).includes('Office'));
   await click(page, 'Undo');
-  await shows(page, `${group('Office')} h3`, ['air', 'climate']);
-  await click(page, 'Rename water');
+  await shows(page, `${group('Office')} header p`, ['air', 'climate']);
+  await rename(page, 'Edit water');
   await page.getByLabel('New name').fill('mains');
   await click(page, 'Rename');
   await shows(page, `${group('Others')} h3`, ['mains', 'meter']);
@@ -97,6 +104,48 @@ scenario('sensors get names, and are silent by their own rhythm', async (fleet, 
   await shows(page, '.sensor.warning h3', ['quick']);
   await gateway.write(['quick level=6'], 'home');
   await shows(page, 'h1', ['10 sensors; all is well']);
+}, { alone: true });
+
+scenario('people describe the fields of one sensor or of its stream', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  await gateway.write(['a', 'b'].map((name) => `pump,name=${name} value=350,mode=2`));
+  const page = await browser.open(gateway.url);
+  const control = (name) => page.locator(`dialog label:has(> :text-is("${name}")) > :last-child`);
+  async function edit(field, texts, choices, wanted, first = false) {
+    await click(page, 'Edit a, pump');
+    await control('Field').selectOption(field);
+    for (const name in choices) await control(name).selectOption(choices[name]);
+    for (const name in texts) await control(name).fill(texts[name]);
+    await page.getByLabel('Show first').setChecked(first);
+    await click(page, 'Save');
+    await shows(page, '.sensor-main', wanted);
+  }
+  await edit('value', { Label: 'Flow', Unit: 'L' }, {}, ['350 L Flow', '350 value']);
+  await edit('value', {}, { 'Applies to': 'stream' }, ['350 L Flow', '350 L Flow']);
+  await edit('value', { Label: '', Unit: '' }, {}, ['350 value', '350 value']);
+  assert.deepEqual((await gateway.get('v1/metadata')).rows, []);
+  await edit('mode', { 'Names of the states': '2 = <Heating>' }, { Kind: 'state' },
+    ['<Heating> mode', '350 value'], true);
+  await edit('value', {}, { Kind: 'direction' }, ['N 350° value', '350 value'], true);
+
+  // In this zone it is between 12:00 and 13:00, so only the last 7 belong to today.
+  const west = new Date().getUTCHours() - 12;
+  await gateway.write([[30, 100], [15, 300], [11, 300], [0, 307]].map(([age, total]) =>
+    `gas total=${total} ${Date.now() - age * HOUR}`));
+  await post(gateway.port, '/v1/metadata', { stream: 'gas', field: 'total', kind: 'counter' });
+  await shows(await browser.open(gateway.url, { timezoneId: `Etc/GMT${west < 0 ? '' : '+'}${west}` }),
+    `${card('gas')} .sensor-main`, ['7 total today']);
+}, { alone: true });
+
+scenario('imported history is not silent, but a sensor that died is', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const ago = (hours) => Date.now() - hours * HOUR;
+  await gateway.write([`air,room=died t=1 ${ago(50)}`]);
+  fs.writeFileSync(`${fleet.folder}/old.csv`, `time,room,t\n${ago(60)},died,2\n${ago(40)},old,3\n`);
+  gateway.dunlin('import', 'old.csv', '--stream', 'air', '--tag', 'room', '--yes');
+  const page = await browser.open(gateway.url);
+  await shows(page, '.sensor-group :is(h2, h3)', ['Needs attention ', 'died', 'Imported history ', 'old']);
+  await shows(page, 'h1', ['2 sensors; 1 silent']);
 }, { alone: true });
 
 scenario('search, filter and pages reach any of a thousand sensors', async (fleet, browser) => {
@@ -150,14 +199,14 @@ scenario('a correction or a draft never reaches a namesake', async (fleet, brows
   await gateway.write(['air,room=hall t=1,T=2', 'soil,room=hall t=3', 'well,r=a,R=b t=4']
     .map((line) => `${line} ${Date.now() - 1000}`));
   const page = await browser.open(gateway.url);
-  await click(page, 'Rename hall, air');
+  await rename(page, 'Edit hall, air');
   await page.getByLabel('New name').fill('lobby');
   await page.reload();
-  await click(page, 'Rename hall, soil');
+  await rename(page, 'Edit hall, soil');
   assert.equal(await page.getByLabel('New name').inputValue(), 'hall');
   await click(page, 'Cancel');
 
-  await page.getByRole('button', { name: /^Rename .*well/ }).click();
+  await rename(page, /^Edit .*well/);
   await page.getByLabel('New name').fill('c');
   await shows(page, 'dialog .error', /also names another column/);
   await page.goto(`${gateway.url}#/explore?stream=air&field=T`);

@@ -3,28 +3,33 @@ import { session } from "./api";
 import { h, icon, svg, update } from "./dom";
 import { ago, isGateway, members, now } from "./fleet";
 import { DAY, HOUR, MINUTE, bytes, moment, number, symbol } from "./format";
-import { renameSensor } from "./pages/corrections";
-import { Trend } from "./sensor_history";
-import { Latest, Sensor, isState } from "./sensor_list";
+import { compass, stateName } from "./metadata";
+import { editSensor } from "./sensor_editor";
+import { Trend, VALUES_SHOWN, subjectOf } from "./sensor_history";
+import { Latest, Sensor, isDiagnostic, isState } from "./sensor_list";
 
-const VALUES_SHOWN = 4;
 const WIDTH = 200, HEIGHT = 40;
-// Sparklines of one kind of quantity share a colour. The patterns match "FIELD UNIT".
-const HUES = Object.entries({
-  water: /humid|moist|rain| (m3|m³|[lL])$/i, power: /power|energy|current| k?(Wh?|V|A)$/,
-  air: /co2|voc|pressure| (ppm|ppb|hPa)$/i,
-});
 
 // Returns a value and its unit.
 function textOf({ field, value }: Latest): [string, string] {
-  if (field.type === "bool" && (value === 0 || value === 1)) return [value ? "on" : "off", ""];
-  if (typeof value !== "number") return [String(value), ""];
-  if (symbol(field.unit) === "B") return bytes(value).split(" ") as [string, string];
-  if (symbol(field.unit) === "°C") return [value.toFixed(1), "°C"];
-  return [number(Math.abs(value) < 1000 ? +value.toPrecision(4) : value), symbol(field.unit)];
+  const name = stateName(value, field), unit = symbol(field.unit);
+  if (name !== undefined || typeof value !== "number") return [name ?? String(value), ""];
+  if (field.kind === "direction") return [compass(value), `${Math.round(value) % 360}°`];
+  if (unit === "B") return bytes(value).split(" ") as [string, string];
+  if (/^°[CF]$/.test(unit)) return [(+value.toFixed(1)).toFixed(1), unit];
+  const digits = /^(%|k?Wh?|lx|ppm|.*\/[hs])$/.test(unit) ? 3 : 4;
+  return [number(Math.abs(value) < 1000 ? +value.toPrecision(digits)
+    : digits === 3 ? Math.round(value) : value), unit];
 }
 
-// Draws a number as a line, a counter as bars of its increase, and a state as ticks at changes.
+// Draws a compass, if the value is a direction.
+const needle = ({ field, value }: Latest) => field.kind === "direction" &&
+  typeof value === "number" &&
+  svg("svg", { class: "compass", viewBox: "-12 -12 24 24", "aria-hidden": "true" },
+    svg("circle", { r: 11 }), svg("path", { d: "M0-8l5 14-5-3-5 3z", transform: `rotate(${value})` }));
+
+// Draws a number as a line, a counter as bars of its increase, a direction as dots, and a state as
+// ticks at its changes.
 function sparkline(latest: Latest, { buckets, bucket, to, increases }: Trend) {
   const from = buckets[0].time, end = Math.max(to, latest.time, from + 1);
   const x = (time: number) => (WIDTH * (time - from) / (end - from)).toFixed(1);
@@ -43,6 +48,10 @@ function sparkline(latest: Latest, { buckets, bucket, to, increases }: Trend) {
   const points = buckets.filter(each => each.values[0] !== null)
     .map(each => [each.time, Number(each.values[0])]);
   points.push([latest.time, Number(latest.value)]);
+  if (latest.field.kind === "direction") {
+    return [path("dots", points.map(([time, degrees]) =>
+      `M${x(time)} ${(HEIGHT * (1 - (degrees % 360 + 360) % 360 / 360)).toFixed(1)}h0`).join(""))];
+  }
   const values = points.map(([, value]) => value);
   const low = Math.min(...values), high = Math.max(...values);
   const y = (value: number) =>
@@ -79,10 +88,10 @@ function addressOf({ stream, node, tags, values, time }: Sensor, trend?: Trend) 
 export class SensorCard {
   private readonly link = h("a");
   private readonly about = h("p");
-  private readonly rename =
-    h("button", { type: "button", title: "Rename" }, icon("M4 20h4L19 9l-4-4L4 16zM13 7l4 4"));
+  private readonly edit =
+    h("button", { type: "button", title: "Edit" }, icon("M4 20h4L19 9l-4-4L4 16zM13 7l4 4"));
   private readonly head = h("header", {}, h("h3", {}, this.link), this.about,
-    session.may_manage && isGateway() && this.rename);
+    session.may_manage && isGateway() && this.edit);
   private readonly values = h("div", { class: "sensor-values" });
   private readonly trend = h("div", { class: "sensor-trend" });
   private readonly state = h("div", { class: "sensor-state" });
@@ -93,45 +102,53 @@ export class SensorCard {
   // Calls `renamed` after a rename, and after its undo.
   constructor(private readonly renamed: () => unknown) {}
 
-  // The name leaves out what the heading of the card's `grouping` says.
+  // The words after the name leave out what the heading of the card's `grouping` says.
   show(sensor: Sensor, grouping: string, trend?: Trend) {
-    const { alerts, silent, time, values: [main, ...others] } = sensor;
-    const words = sensor.words.filter(word => word.from !== grouping);
-    const [title, ...rest] = words.length ? words : sensor.words;
+    const { alerts, silent, time, named, words: [title, ...words] } = sensor;
+    const rest = words.filter(({ from }) => from !== grouping &&
+      !(named && (title.from === "label" || from === "stream")));
+    // A counter shows its increase of today. A rule tests its total, so an alert shows that.
+    const today = trend?.today && now() < trend.today.ends && !alerts.length ? trend.today : null;
+    const [main, ...others] = sensor.values.map(each => {
+      const value = each.field.kind === "counter" ? today?.increases.get(each.field.name) : undefined;
+      return value === undefined ? each : { ...each, value, label: `${each.label} today`.trim() };
+    });
     const fullName = sensor.words.map(word => word.text).join(", ");
-    const key = sensor.words.find(word => word.from.startsWith("tag."))?.from.slice("tag.".length);
     this.element.className = `card sensor ${alerts.length ? "critical" : silent ? "warning" : ""}`;
-    this.element.dataset.hue =
-      HUES.find(([, pattern]) => pattern.test(`${main.label} ${main.field.unit}`))?.[0] ?? "";
+    this.element.dataset.type = sensor.type;
     Object.assign(this.link, { href: addressOf(sensor, trend), title: fullName });
     update(this.link, title.text);
     update(this.about, rest.map(word => word.text).join(" · "));
-    this.rename.setAttribute("aria-label", `Rename ${fullName}`);
-    this.rename.onclick = () => renameSensor({ ...sensor, key }, this.renamed);
+    this.edit.setAttribute("aria-label", `Edit ${fullName}`);
+    this.edit.onclick = () => editSensor(sensor, this.renamed);
 
     // A field may be much older than the others, and must not pass for a present value.
     const label = (each: Latest) =>
       each.label + (each.time < time - DAY ? ` (${ago(each.time)})` : "");
-    const [amount, unit] = textOf(main), more = others.length - (VALUES_SHOWN - 1);
+    const [amount, unit] = textOf(main);
+    const shown = others.slice(0, VALUES_SHOWN - 1).filter((each, index) => !index || !isDiagnostic(each));
+    const isEvident = label(main) === title.text || /^(temperature °[CF]|power k?W)$/i
+      .test(`${label(main)} ${unit}`) || (main.field.states && /^(contact|state)$/i.test(label(main)));
     update(this.values,
-      h("p", { class: "sensor-main" }, h("b", {}, amount, unit && h("small", {}, ` ${unit}`)), " ",
-        ![title.text, unit === "°C" && "temperature"].includes(label(main)) &&
-          h("span", {}, label(main))),
-      others.length > 0 && h("ul", {}, others.slice(0, VALUES_SHOWN - 1).map(each =>
-        h("li", {}, h("span", {}, label(each)), " ", h("b", {}, textOf(each).join(" ").trim()))),
-      more > 0 && h("li", {}, h("span", {}, `${number(more)} more`))));
+      h("p", { class: "sensor-main" },
+        h("b", {}, needle(main), amount, unit && h("small", {}, ` ${unit}`)), " ",
+        !isEvident && h("span", {}, label(main))),
+      shown.length > 0 && h("ul", {}, shown.map(each => h("li", {}, h("span", {}, label(each)), " ",
+        h("b", {}, needle(each), textOf(each).join(" ").trim())))));
 
-    const drawn = trend?.field === main.field.name && trend.buckets.length > 1;
+    const drawn = trend?.subject === subjectOf(sensor) && trend.buckets.length > 1;
+    const more = others.length - shown.length;
     update(this.trend, drawn && svg("svg",
       { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", "aria-hidden": "true" },
-      ...sparkline(main, trend)));
+      ...sparkline(sensor.values[0], trend)));
 
     const offline = members.get(sensor.node)?.condition === "offline";
     update(this.state,
       [...new Set(alerts.map(alert => alert.rule))].map(rule => h("a",
         { class: "badge", href: `#/alerts?${new URLSearchParams({ rule })}` }, `${rule} fires`)),
       silent && h("span", { class: "badge warning" }, offline ? "Device offline" : "Silent"),
-      drawn && !silent && !alerts.length && spanText(trend.to - trend.buckets[0].time));
+      !silent && !alerts.length && [drawn && spanText(trend.to - trend.buckets[0].time),
+        more > 0 && `${number(more)} more`].filter(Boolean).join(" · "));
     this.age.dateTime = moment(time);
     update(this.age, ago(time));
   }

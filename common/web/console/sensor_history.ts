@@ -1,6 +1,6 @@
 // Reads the past of sensors: their sparklines, and the rhythm that tells when one is silent.
-import { Rows, Value, request } from "./api";
-import { mayCount, onlyRises } from "./counter";
+import { Rows, Value, request, sql } from "./api";
+import { mayCount, onlyRises, periodAround } from "./counter";
 import { members, now } from "./fleet";
 import { DAY, HOUR, MINUTE, SECOND } from "./format";
 import { Sensor, isState, sensorId } from "./sensor_list";
@@ -9,9 +9,14 @@ import { parseTags } from "./tags";
 // `values` follow the aggregates of the request.
 export interface Bucket { time: number; count: number; values: Value[] }
 export interface Trend {
-  field: string; buckets: Bucket[]; bucket: number; to: number; loaded: number;
+  subject: string; buckets: Bucket[]; bucket: number; to: number; loaded: number;
   increases?: Bucket[];  // only of a counter
+  today?: { ends: number; increases: Map<string, number> };  // of the card's counters, by field
 }
+
+export const VALUES_SHOWN = 4;
+// Returns what a trend must be about to fit the card of a sensor.
+export const subjectOf = ({ values: [{ field }] }: Sensor) => `${field.kind} ${field.name}`;
 
 // Splits sensors into batches with the same key, which one request can cover.
 function batchesOf(sensors: Sensor[], keyOf: (sensor: Sensor) => unknown) {
@@ -30,7 +35,8 @@ function batchesOf(sensors: Sensor[], keyOf: (sensor: Sensor) => unknown) {
 }
 
 interface Question {
-  fieldOf: (sensor: Sensor) => string; from: number; to: number; bucket: number; values: string[];
+  fieldOf: (sensor: Sensor) => string; from: number; to: number; values: string[];
+  bucket: number | "1d";  // milliseconds, or local days
 }
 
 // Returns the buckets of one field for each sensor of a batch, by the sensor's id.
@@ -41,7 +47,9 @@ async function bucketsOf(batch: Sensor[], question: Question, signal: AbortSigna
   const wanted = new Map(batch.map(sensor => [sensor.id, fieldOf(sensor)]));
   const fields = distinct(fieldOf);
   const query = new URLSearchParams([
-    ["stream", stream], ["values", ["count", ...values].join()], ["bucket", `${bucket}ms`],
+    ["stream", stream], ["values", ["count", ...values].join()],
+    ...bucket !== "1d" ? [["bucket", `${bucket}ms`]]
+      : [["bucket", bucket], ["timezone", Intl.DateTimeFormat().resolvedOptions().timeZone]],
     // The list of fields cannot hold names with commas or surrounding blanks.
     ["fields", fields.some(name => /,|^\s|\s$/.test(name)) ? "*" : fields.join()],
     ["from", String(Math.max(0, Math.floor(from)) * 1000)], ["to", `${Math.ceil(to) + 1}000`],
@@ -66,14 +74,32 @@ async function bucketsOf(batch: Sensor[], question: Question, signal: AbortSigna
 const POINTS = 72;
 const READINGS_MAX = 300_000;  // for more readings, a sparkline stays with the hourly summaries
 
+// Returns the increase since local midnight of the counters on each card, by the sensor's id.
+async function loadToday(batch: Sensor[], signal: AbortSignal) {
+  const to = now(), [from, ends] = periodAround(to, "1d");
+  const found = new Map(batch.map(({ id }) => [id, { ends, increases: new Map<string, number>() }]));
+  const counters = new Map(batch.map(sensor => [sensor, sensor.values.slice(0, VALUES_SHOWN)
+    .filter(each => each.field.kind === "counter" && !isState(each)).map(each => each.field.name)]));
+  for (const name of new Set([...counters.values()].flat())) {
+    const days = await bucketsOf(batch.filter(sensor => counters.get(sensor)!.includes(name)),
+      { fieldOf: () => name, from, to, bucket: "1d", values: ["increase"] }, signal);
+    for (const [id, [day]] of days) {
+      if (typeof day?.values[0] === "number") found.get(id)!.increases.set(name, day.values[0]);
+    }
+  }
+  return found;
+}
+
 // Loads the last day of a batch. Zooms in while the readings fill only a part of that time.
 async function loadTrend(batch: Sensor[], trends: Map<string, Trend>, signal: AbortSignal) {
   const leading = new Map(batch.map(sensor => [sensor, sensor.values[0].field.name]));
   const fieldOf = (sensor: Sensor) => leading.get(sensor)!;
   const ofStates = isState(batch[0].values[0]);
-  const candidates = ofStates ? [] : batch.filter(sensor => mayCount(sensor.values[0].field));
-  const values =
-    ofStates ? ["first", "last"] : candidates.length ? ["mean", "min", "max"] : ["mean"];
+  const subjects = batch.map(subjectOf), { kind } = batch[0].values[0].field;
+  const candidates = ofStates || kind ? [] : batch.filter(each => mayCount(each.values[0].field));
+  const values = ofStates ? ["first", "last"] : kind === "direction" ? ["circular_mean"]
+    : kind === "counter" ? ["last"] : candidates.length ? ["mean", "min", "max"] : ["mean"];
+  const today = await loadToday(batch, signal);
   const newest = Math.max(...batch.map(sensor => sensor.time));
   const to = newest < now() - DAY / 2 ? newest : Math.max(newest, now());
   for (let from = to - DAY, bucket = HOUR; ;) {
@@ -86,15 +112,14 @@ async function loadTrend(batch: Sensor[], trends: Map<string, Trend>, signal: Ab
       bucket = finer;
       continue;
     }
-    const counters = candidates.filter(({ id }) => found.get(id)!.length > 12 && onlyRises([
+    const guessed = candidates.filter(({ id }) => found.get(id)!.length > 12 && onlyRises([
       found.get(id)!.map(({ values: [, min, max] }) => ({ min: Number(min), max: Number(max) }))]));
+    const counters = kind === "counter" && !ofStates ? batch : guessed;
     const increases = counters.length
       ? await bucketsOf(counters, { fieldOf, from, to, bucket, values: ["increase"] }, signal)
       : undefined;
-    for (const sensor of batch) {
-      trends.set(sensor.id, { field: fieldOf(sensor), buckets: found.get(sensor.id)!, bucket, to,
-        loaded: now(), increases: increases?.get(sensor.id) });
-    }
+    batch.forEach(({ id }, index) => trends.set(id, { subject: subjects[index], bucket, to,
+      buckets: found.get(id)!, loaded: now(), increases: increases?.get(id), today: today.get(id) }));
     return;
   }
 }
@@ -103,15 +128,15 @@ async function loadTrend(batch: Sensor[], trends: Map<string, Trend>, signal: Ab
 export async function loadTrends(
   sensors: Sensor[], trends: Map<string, Trend>, signal: AbortSignal, show: () => void,
 ) {
-  const due = sensors.filter(({ id, values, time }) => {
-    const trend = trends.get(id);
-    if (trend?.field !== values[0].field.name) return true;
+  const due = sensors.filter(sensor => {
+    const { id, time } = sensor, trend = trends.get(id);
+    if (trend?.subject !== subjectOf(sensor)) return true;
     const rest =
       time > trend.to ? Math.min(Math.max(trend.bucket, 3 * SECOND), MINUTE) : 5 * MINUTE;
     return now() - trend.loaded > rest;
   });
   // A batch shares its range of time, which a wrong clock must not move for the other sensors.
-  const batches = batchesOf(due, ({ values, time }) => [isState(values[0]),
+  const batches = batchesOf(due, ({ values, time }) => [isState(values[0]), values[0].field.kind,
     (time < now() - DAY / 2 || time > now() + MINUTE) && Math.floor(time / HOUR)]);
   const work = async () => {
     for (let batch; (batch = batches.shift());) {
@@ -126,6 +151,41 @@ const SILENCE_MIN = 10 * MINUTE;
 // The longest usual pause of each sensor, and when we have learned it. Visits of pages share it.
 const rhythms = new Map<string, { pause: number | undefined; learned: number }>();
 
+// Whether the reading of each sensor at `time` came from an import.
+const origins = new Map<string, { time: number; imported: boolean }>();
+const hasOrigin = ({ id, time }: Sensor) => origins.get(id)?.time === time;
+
+// Returns whether a sensor ends with imported history. Nobody waits for its next reading.
+export const isImported = (sensor: Sensor) => hasOrigin(sensor) && origins.get(sensor.id)!.imported;
+
+// An imported reading shares its log entry with a mark. If the reading has expired, the times and
+// the stream of the marks decide.
+const IMPORTED = `
+  WITH marks AS MATERIALIZED (SELECT node, epoch, seq, stream, time, last FROM "stream_@imports"),
+    asked AS MATERIALIZED (SELECT key, value ->> 0 AS stream, value ->> 1 AS node,
+      value ->> 2 AS tags, value ->> 3 AS time FROM json_each(?))
+  SELECT key FROM asked a WHERE coalesce(
+    (SELECT min(EXISTS (SELECT 1 FROM marks m WHERE m.seq = s.seq AND m.epoch = s.epoch
+        AND s.time BETWEEN m.time AND m.last))
+      FROM samples('stored') s
+      WHERE s.stream = a.stream AND s.node = a.node AND s.time = a.time AND s.tags = a.tags),
+    EXISTS (SELECT 1 FROM marks m WHERE m.stream = a.stream AND m.node = a.node
+      AND a.time BETWEEN m.time AND m.last))`;
+
+async function learnOrigins(sensors: Sensor[]) {
+  const { rows } = await sql("SELECT 1 FROM streams WHERE name = '@imports' LIMIT 1");
+  const ends = new Map(rows.length ? (await sql<[string, number]>(
+    'SELECT node, max(last) / 1000 + 1 FROM "stream_@imports" GROUP BY node')).rows : []);
+  const mayBe = ({ node, time }: Sensor) => time <= (ends.get(node) ?? -Infinity);
+  const note = ({ id, time }: Sensor, imported: boolean) => origins.set(id, { time, imported });
+  for (const sensor of sensors) if (!mayBe(sensor)) note(sensor, false);
+  const asked = sensors.filter(mayBe).slice(0, 100);
+  if (!asked.length) return;
+  const found = (await sql(IMPORTED, JSON.stringify(asked.map(({ stream, node, json, time }) =>
+    [stream, node, json, Math.round(time * 1000)])))).rows.flat();
+  asked.forEach((sensor, index) => note(sensor, found.includes(index)));
+}
+
 // Returns the longest usual pause between readings, or nothing if there are too few of them.
 function usualPause(buckets: Bucket[], length: number) {
   if (buckets.reduce((sum, each) => sum + each.count, 0) < 3) return undefined;
@@ -139,6 +199,7 @@ function usualPause(buckets: Bucket[], length: number) {
 // A sensor is silent after three of its usual pauses, or after a day if it has no known rhythm. A
 // state, such as that of a door, may rest for a day in any case.
 export function isSilent(sensor: Sensor) {
+  if (!hasOrigin(sensor)) return false;
   const pause = rhythms.get(sensor.id)?.pause;
   const least = isState(sensor.values[0]) ? DAY : SILENCE_MIN;
   // The newest summary of a device with a schedule may begin a whole period before its last send.
@@ -146,19 +207,22 @@ export function isSilent(sensor: Sensor) {
   return now() - late - sensor.time > (pause === undefined ? DAY : Math.max(3 * pause, least));
 }
 
-// Returns the sensors that may be silent, and whose rhythm we have yet to learn.
-export const unjudged = (sensors: Sensor[]) => sensors.filter(({ id, time }) =>
-  now() - time > SILENCE_MIN && !rhythms.has(id));
+// Returns the sensors that may be silent, and whose origin or rhythm we have yet to learn.
+export const unjudged = (sensors: Sensor[]) => sensors.filter(sensor =>
+  now() - sensor.time > SILENCE_MIN && !isImported(sensor) &&
+    !(hasOrigin(sensor) && rhythms.has(sensor.id)));
 
 // Learns some of the rhythms that isSilent() needs. Returns whether it has learned any.
 export async function learnRhythms(sensors: Sensor[], signal: AbortSignal) {
+  const unknown = unjudged(sensors).filter(sensor => !hasOrigin(sensor));
+  if (unknown.length) await learnOrigins(unknown);
   const outdated = sensors.filter(({ id, time }) => {
     const learned = rhythms.get(id)?.learned ?? Infinity;
     return now() - time > SILENCE_MIN && time > learned && now() - learned > HOUR;
   });
   const lengthOf = ({ time }: Sensor) =>
     (now() - time < DAY ? HOUR : Math.ceil((now() - time) / (30 * DAY)) * DAY);
-  const due = [...unjudged(sensors).sort((a, b) => a.time - b.time), ...outdated];
+  const due = [...unjudged(sensors).filter(hasOrigin).sort((a, b) => a.time - b.time), ...outdated];
   const batches = batchesOf(due, lengthOf).slice(0, 20);
   for (const batch of batches) {
     const oldest = Math.min(...batch.map(sensor => sensor.time)), bucket = lengthOf(batch[0]);
@@ -170,5 +234,5 @@ export async function learnRhythms(sensors: Sensor[], signal: AbortSignal) {
       rhythms.set(id, { pause: usualPause(buckets, bucket), learned: now() });
     }
   }
-  return batches.length > 0;
+  return batches.length + unknown.length > 0;
 }

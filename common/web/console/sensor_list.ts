@@ -4,6 +4,7 @@ import { Catalog, catalog } from "./chart_query";
 import { Alert } from "./firing";
 import { nameOf, status } from "./fleet";
 import { DAY, SECOND } from "./format";
+import { describe, fieldLabel, loadMetadata, sensorLabel } from "./metadata";
 import { Tags, parseTags, tagsId } from "./tags";
 
 // The newest value of a field. `label` is empty if the sensor's name says it all.
@@ -13,32 +14,55 @@ export interface Word { from: string; text: string }
 export interface Sensor {
   id: string; stream: string; node: string;
   tags: Tags;  // has every tag of the stream; "" where this series lacks it
+  json: string;  // the tags as SQL gives them
   kind: string;  // mostly the stream
+  type: string;  // what it measures, such as "Energy"; may be empty
+  named: boolean;  // its first word is a name that no other sensor has
   words: Word[];  // the most telling one first
   values: Latest[];  // the most telling one first
+  attributes: Latest[];  // further values, which its card leaves out
   time: number;  // of the newest reading, in milliseconds
   alerts: Alert[];
   silent: boolean;
 }
 
 export const sensorId = (stream: string, node: string, tags: Tags) => node + tagsId(tags) + stream;
-export const isState = ({ field, value }: Latest) =>
-  field.type === "bool" || typeof value === "string";
+export const isState = ({ field, value }: Pick<Latest, "field" | "value">) =>
+  typeof value === "string" || (field.kind ? field.kind === "state" : field.type === "bool");
 
 const VALUES_MAX = 150_000;
 const NAME_KEYS = ["friendly_name", "name", "sensor", "label", "entity_id"];
 const PLACE_KEYS = ["room", "area", "location", "place", "zone", "site", "building", "floor"];
-const MAIN_FIELDS = [/^(contact|occupancy|water_leak|smoke)$/, /^(co2|power)$/, /^temp/i,
-  /^(value|state)$/, /^(usage_user|used_percent|load_?1)$/, /^humid/i];
-const MINOR_FIELDS =
-  [/^batt/i, /^(linkquality|rssi|snr|voltage|device_temp|last_seen|update|uptime)/i];
+// These patterns match the name or the label of a field.
+const MAIN_FIELDS = [/^(contact|occupancy|presence|motion|water.leak|smoke)$/i,
+  /^(co[2₂]|(active.)?power|soil.moisture)$/i, /^(local.)?temperature$/i, /^temp/i,
+  /^(value|state|switch)$/i, /^(usage_user|used_percent|load_?1)$/, /^humid/i,
+  /^wind.?(speed|dir)/i];
+const MINOR_FIELDS = [/^batt(ery)?(_level|_low)?$/i,
+  new RegExp("^(link.?quality|rssi|snr|signal|wi-?fi|(battery.)?voltage|" +
+    "device.temp|last.seen|update|uptime|tamper|child.lock|power.o)", "i")];
+// These patterns match "FIELD UNIT".
+const TYPES = Object.entries({
+  Climate: /temp|humid| (Cel|°[CF])$/i, Water: /moist|rain| (m3|m³|[lL])$/i,
+  Energy: /power|energy|current| k?(Wh?|V|A)$/, Air: /co2|voc|pm[12]|wind| (ppm|ppb|hPa)$/i,
+});
 
 function rankOf({ field, value, time }: Latest, newest: number) {
+  if (field.position !== undefined) return field.position - 1e9;
   if (time < newest - DAY) return 300;
-  const main = MAIN_FIELDS.findIndex(pattern => pattern.test(field.name));
-  const minor = MINOR_FIELDS.findIndex(pattern => pattern.test(field.name));
-  return main >= 0 ? main : minor >= 0 ? 200 + minor : typeof value === "string" ? 101 : 100;
+  const fits = (pattern: RegExp) => pattern.test(field.name) || pattern.test(field.label ?? "");
+  const main = MAIN_FIELDS.findIndex(fits), minor = MINOR_FIELDS.findIndex(fits);
+  if (minor >= 0) return 200 + minor;
+  // A plug may report both its watts and its switch as "power".
+  if (main >= 0) return main + (isState({ field, value }) && main > 0 ? 60 : 0);
+  return field.kind === "counter" ? 50 : field.unit ? 99 : typeof value === "string" ? 101 : 100;
 }
+
+// Returns whether a value tells about the device itself, as the strength of its signal does.
+export const isDiagnostic = (latest: Latest) => rankOf(latest, 0) > 200;
+
+const typeOf = (main: Latest) => (isState(main) ? "States" : TYPES.find(([, pattern]) =>
+  pattern.test(`${main.label} ${main.field.unit}`))?.[0] ?? "");
 
 // Home Assistant writes an entity's state as `value` or `state`, and its attributes as further
 // fields. It names the stream after the unit, or after the entity if that has no unit.
@@ -49,13 +73,16 @@ function describeEntity(sensor: Sensor) {
   const main = state && (!value || state.time >= value.time) ? state : value;
   if (!main) return;
   const ownStream = stream === `${tags.domain}.${tags.entity_id}`;
-  const unit = ownStream || stream === "state" || main === state ? "" : stream;
+  const unit = main === state ? "" : String(find("unit_of_measurement_str")?.value ??
+    (ownStream || stream === "state" ? "" : stream));
   const name = find("friendly_name_str")?.value;
   if (name && !tags.friendly_name) sensor.words.unshift({ from: "name", text: String(name) });
   if (ownStream) sensor.kind = tags.domain;
   sensor.words = sensor.words.filter(word => word.from !== "stream" && word.from !== "tag.domain");
-  sensor.values = [{ ...main, field: { ...main.field, unit: main.field.unit || unit },
-    label: String(find("device_class_str")?.value ?? "") }];
+  main.field = { ...main.field, unit: main.field.unit || unit };
+  main.label = main.field.label || String(find("device_class_str")?.value ?? "");
+  sensor.values = values.filter(each => each === main || each.field.position !== undefined);
+  sensor.attributes = values.filter(each => !sensor.values.includes(each));
 }
 
 // A short number says nothing without its key, as in "floor 2".
@@ -86,38 +113,67 @@ function nameAll(sensors: Sensor[], keys: string[], manyNodes: boolean) {
     const first = words(before), byDevice = spread && !first.length;
     sensor.words = [...byDevice ? device : first, { from: "stream", text: sensor.stream },
       ...words(after), ...byDevice ? [] : device];
-    sensor.values.sort((a, b) => rankOf(a, sensor.time) - rankOf(b, sensor.time));
+    const ranks = new Map(sensor.values.map(each => [each, rankOf(each, sensor.time)]));
+    sensor.values.sort((a, b) => ranks.get(a)! - ranks.get(b)!);
     if (sensor.tags.entity_id) describeEntity(sensor);
+    sensor.type = typeOf(sensor.values[0]);
+    const label = sensorLabel(sensor.stream, sensor.node, sensor.tags);
+    if (label) sensor.words.unshift({ from: "label", text: label });
   }
 }
 
 type Row = [stream: string, node: string, tags: string, field: string, value: Value, time: number];
 
-function sensorsOf(rows: Row[], known: Catalog) {
+// Indexes the fields by name, because a stream may have a thousand.
+const indexOf = (known: Catalog) => new Map([...known].map(([stream, all]) => [stream, {
+  keys: all.filter(isTag).map(each => each.name),
+  fields: new Map(all.filter(each => !isTag(each)).map(each => [each.name, each])),
+}]));
+
+type Index = ReturnType<typeof indexOf>;
+
+// Returns the own fields of the nodes that disagree about a field, unless there are too many.
+async function ownFields(rows: Row[], known: Index) {
+  const nodes = [...new Set(rows.filter(([stream, , , name]) =>
+    known.get(stream)?.fields.get(name)?.disputed).map(([, node]) => node))];
+  return new Map(await Promise.all((nodes.length > 32 ? [] : nodes).map(async node =>
+    [node, indexOf(await catalog(undefined, node))] as const)));
+}
+
+function sensorsOf(rows: Row[], known: Index, own: Map<string, Index>) {
   const byStream = new Map<string, Sensor[]>();
   let sensor: Sensor | undefined, json = "";
   for (const [stream, node, tags, name, value, micros] of rows) {
-    const fields = known.get(stream) ?? [], time = Number(micros) / 1000;
+    const schema = known.get(stream), time = Number(micros) / 1000;
     // The rows of a series follow each other.
     if (!sensor || sensor.stream !== stream || sensor.node !== node || json !== tags) {
       json = tags;
       const all = parseTags(tags), id = sensorId(stream, node, all);
-      for (const field of fields) if (isTag(field)) all[field.name] ??= "";
-      sensor = { id, stream, node, tags: all, kind: stream, words: [], values: [], time,
-        alerts: [], silent: false };
+      for (const key of schema?.keys ?? []) all[key] ??= "";
+      sensor = { id, stream, node, tags: all, json, kind: stream, words: [], values: [], time,
+        type: "", named: false, attributes: [], alerts: [], silent: false };
       if (!byStream.has(stream)) byStream.set(stream, []);
       byStream.get(stream)!.push(sensor);
     }
-    const field = fields.find(each => each.name === name && !isTag(each)) ??
-      { stream, name, type: "", unit: "" };
-    sensor.values.push({ field, label: name, value, time });
+    const shared = schema?.fields.get(name) ?? { stream, name, type: "", unit: "" };
+    // One device must not choose the kind or the names of states for the others.
+    const field = describe(stream, node, sensor.tags, !shared.disputed ? shared
+      : own.get(node)?.get(stream)?.fields.get(name) ??
+        { stream, name, type: shared.type, unit: shared.unit });
+    sensor.values.push({ field, label: fieldLabel(field), value, time });
     sensor.time = Math.max(sensor.time, time);
   }
   const manyNodes = rows.some(row => row[1] !== rows[0][1]);
   for (const sensors of byStream.values()) {
     nameAll(sensors, [...new Set(sensors.flatMap(each => Object.keys(each.tags)))], manyNodes);
   }
-  return [...byStream.values()].flat();
+  const sensors = [...byStream.values()].flat(), uses = new Map<string, number>();
+  for (const { words: [{ text }] } of sensors) uses.set(text, (uses.get(text) ?? 0) + 1);
+  for (const each of sensors) {
+    const [{ from, text }] = each.words;
+    each.named = uses.get(text) === 1 && NAME_KEYS.includes(from.replace("tag.", ""));
+  }
+  return sensors;
 }
 
 // Returns the sensors of all devices, or of one. The caller must tell the user if the list is
@@ -128,15 +184,19 @@ export async function loadSensors(node: string | undefined, signal: AbortSignal)
       iif(typeof(value) = 'text', substr(value, 1, 200), value), time
     FROM latest('*', '*', 'stored') ${node ? "WHERE node = ?" : ""} LIMIT ${VALUES_MAX}`;
   const body = JSON.stringify({ sql, params: node ? [node] : [] });
-  const [{ rows }, known] =
-    await Promise.all([request<Rows<Row>>("POST", "v1/sql", body, signal), catalog()]);
-  const isNew = ([stream, , , name]: Row) => !known.get(stream)?.some(each => each.name === name);
-  const fields = rows.some(isNew) ? await catalog(known.truncated ? 60 * SECOND : 0) : known;
-  return Object.assign(sensorsOf(rows, fields), { truncated: rows.length === VALUES_MAX });
+  const [{ rows }, known] = await Promise.all(
+    [request<Rows<Row>>("POST", "v1/sql", body, signal), catalog(), loadMetadata()]);
+  let fields = indexOf(known);
+  if (rows.some(([stream, , , name]) => !fields.get(stream)?.fields.has(name))) {
+    fields = indexOf(await catalog(known.truncated ? 60 * SECOND : 0));
+  }
+  return Object.assign(sensorsOf(rows, fields, await ownFields(rows, fields)),
+    { truncated: rows.length === VALUES_MAX });
 }
 
-// A grouping is "none", "stream", "device" or "tag.KEY". Returns "" for a sensor without that tag.
+// A grouping is "none", "type", "stream", "device" or "tag.KEY". Returns "" for no group.
 export function groupOf(sensor: Sensor, grouping: string) {
+  if (grouping === "type") return sensor.type;
   if (grouping === "stream") return sensor.kind;
   if (grouping === "device") return nameOf(sensor.node);
   return grouping.startsWith("tag.") ? tagText(sensor, grouping.slice("tag.".length)) : "";
@@ -150,14 +210,12 @@ export function tagKeys(sensors: Sensor[]) {
   return [...keys].sort();
 }
 
-// Chooses a place if many sensors name one. Else chooses what forms groups of several sensors.
+// Chooses what forms groups of several sensors, and prefers a place.
 export function defaultGrouping(sensors: Sensor[]) {
-  const place = PLACE_KEYS.find(key =>
-    3 * sensors.filter(each => each.tags[key]).length > sensors.length);
-  if (place) return `tag.${place}`;
-  return ["tag.host", "device", "stream"].find(grouping => {
+  const places = [...PLACE_KEYS, "host"].map(key => `tag.${key}`);
+  return [...places, "device", "type", "stream"].find(grouping => {
     const titles = sensors.map(each => groupOf(each, grouping)).filter(Boolean);
     const { size } = new Set(titles);
-    return size > 1 && 2 * size <= titles.length && 2 * titles.length > sensors.length;
+    return size > 1 && 1.5 * size <= titles.length && 2 * titles.length > sensors.length;
   }) ?? "none";
 }

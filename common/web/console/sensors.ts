@@ -3,10 +3,12 @@ import { mayBeCorrected } from "./chart_query";
 import { Child, button, fill, h, muted, placeholder, toggle, update } from "./dom";
 import { Alert, firingSeries } from "./firing";
 import { members, status } from "./fleet";
-import { SECOND, count, number } from "./format";
+import { HOUR, SECOND, count, number } from "./format";
 import { Page } from "./page";
 import { SensorCard } from "./sensor_card";
-import { Trend, isSilent, learnRhythms, loadTrends, unjudged } from "./sensor_history";
+import {
+  Trend, isImported, isSilent, learnRhythms, loadTrends, unjudged,
+} from "./sensor_history";
 import { Sensor, defaultGrouping, groupOf, loadSensors, sensorId, tagKeys } from "./sensor_list";
 import "./sensors.css";
 import { inOrder } from "./tags";
@@ -20,9 +22,10 @@ interface Options {
   empty?: () => Child;  // stands in for the cards while there is no sensor
   counted?: (tally: Tally) => unknown;  // is called whenever the numbers may have changed
 }
-interface Group { title: string; urgent: boolean; total: number; sensors: Sensor[] }
+interface Group { title: string; rank: number; total: number; sensors: Sensor[] }
 
-const urgency = (sensor: Sensor) => (sensor.alerts.length ? 2 : sensor.silent ? 1 : 0);
+const urgency = (sensor: Sensor) =>
+  (sensor.alerts.length ? 2 : sensor.silent ? 1 : isImported(sensor) ? -1 : 0);
 const FILTERS = new Map<string, [label: string, test: (sensor: Sensor) => boolean]>([
   ["", ["All", () => true]],
   ["firing", ["Alarming", sensor => sensor.alerts.length > 0]],
@@ -86,7 +89,14 @@ class Board {
       this.show();
     }, SECOND);
 
-    page.on("readings", nodes => (!node || node in nodes || "*" in nodes) && this.latest.soon());
+    page.on("readings", nodes => {
+      // A backlog or an import changes the past of a sensor, but not its latest value.
+      for (const sensor of this.shown) {
+        const trend = this.trends.get(sensor.id);
+        if (trend && nodes[sensor.node] / 1000 < trend.to - HOUR) trend.loaded = 0;
+      }
+      if (!node || node in nodes || "*" in nodes) this.latest.soon();
+    });
     page.on("tables", tables => {
       if (mayBeCorrected(tables)) this.reload();
       firing.soon();
@@ -129,7 +139,8 @@ class Board {
     const byId = new Map(sensors.map(sensor => [sensor.id, sensor]));
     for (const sensor of sensors) {
       sensor.alerts = [];
-      sensor.silent = isSilent(sensor) || members.get(sensor.node)?.condition === "offline";
+      sensor.silent = !isImported(sensor) &&
+        (isSilent(sensor) || members.get(sensor.node)?.condition === "offline");
     }
     for (const alert of this.alerts) {
       const sensor = byId.get(sensorId(alert.stream, alert.node, alert.tags));
@@ -155,7 +166,7 @@ class Board {
       this.filters.querySelector<HTMLElement>("[aria-pressed=true]")?.focus();
     }
     const several = sensors.some(each => each.node !== sensors[0].node);
-    const choices = new Map([["none", "No groups"], ["stream", "By stream"],
+    const choices = new Map([["none", "No groups"], ["type", "By type"], ["stream", "By stream"],
       ...several ? [["device", "By device"]] : [],
       ...tagKeys(sensors).map(key => [`tag.${key}`, `By ${key}`])] as [string, string][]);
     update(this.groupings, [...choices].map(([value, label]) => h("option", { value }, label)));
@@ -169,11 +180,13 @@ class Board {
   }
 
   // Returns the groups of the present page, and the number of matches on all pages. Silent and
-  // alarming sensors form the first group, unless the user has filtered for them.
+  // alarming sensors form the first group, unless the user has filtered for them. Imported history
+  // forms the last one.
   private arrange(sensors: Sensor[]): [Group[], number] {
     const terms = this.search.value.toLowerCase().split(/\s+/).filter(Boolean);
     const matches = ({ words, values, tags }: Sensor) => {
-      const text = [...words.map(word => word.text), ...values.map(each => each.label),
+      const text = [...words.map(word => word.text),
+        ...values.map(each => `${each.label} ${each.field.name}`),
         ...Object.entries(tags).map(pair => (pair[1] ? pair.join("=") : ""))].join(" ");
       return terms.every(term => text.toLowerCase().includes(term));
     };
@@ -189,8 +202,8 @@ class Board {
     const groups: Group[] = [];
     found.forEach(({ sensor, rank, title }, index) => {
       let group = groups[groups.length - 1];
-      if (group?.title !== title || group.urgent !== rank > 0) {
-        group = { title, urgent: rank > 0, total: 0, sensors: [] };
+      if (group?.title !== title || group.rank !== Math.sign(rank)) {
+        group = { title, rank: Math.sign(rank), total: 0, sensors: [] };
         groups.push(group);
       }
       group.total++;
@@ -215,13 +228,15 @@ class Board {
     if (this.shown.some(sensor => !this.trends.has(sensor.id))) this.history.now();
     this.grid.style.setProperty("--columns", String(this.columns));
     const focused = document.activeElement as HTMLElement;
-    fill(this.grid, groups.map(({ title, urgent, total, sensors }) => {
-      const text = urgent ? "Needs attention" : title || (grouped ? "Others" : "Sensors");
+    fill(this.grid, groups.map(({ title, rank, total, sensors }) => {
+      const text = rank > 0 ? "Needs attention" : rank < 0 ? "Imported history"
+        : title || (grouped ? "Others" : "Sensors");
       const group = h("div", { class: "sensor-group" },
         h("h2", {}, h("span", {}, text), " ", total > this.columns && muted(number(total))),
         sensors.map(sensor => this.cards.get(sensor.id)!.element));
       group.style.setProperty("--columns", String(Math.min(sensors.length, this.columns)));
-      if (urgent && this.columns === 2) group.style.gridColumn = "1 / -1";
+      group.classList.toggle("tall", sensors.length > this.columns);
+      if (rank > 0 && this.columns === 2) group.style.gridColumn = "1 / -1";
       return group;
     }));
     if (this.grid.contains(focused)) focused.focus({ preventScroll: true });
