@@ -17,11 +17,11 @@ async function store(gateway, stream, tags, units, rows) {
 }
 
 // These curves depend on the age of a reading in hours, so the time of day does not change them.
-const daily = (age, peak = 2) => Math.cos((age - peak) * Math.PI / 12);
-const wander = (age, seed) => Math.sin(age * 0.9 + seed * 2) * 0.5 +
+export const daily = (age, peak = 2) => Math.cos((age - peak) * Math.PI / 12);
+export const wander = (age, seed) => Math.sin(age * 0.9 + seed * 2) * 0.5 +
   Math.sin(age * 2.3 + seed * 5) * 0.3 + Math.sin(age * 5.1 + seed) * 0.15;
-const bump = (age, at, width) => Math.exp(-(((age % 24 - at) / width) ** 2));
-const round = (value, digits = 1) => +value.toFixed(digits);
+export const bump = (age, at, width) => Math.exp(-(((age % 24 - at) / width) ** 2));
+export const round = (value, digits = 1) => +value.toFixed(digits);
 
 // A home with three days of readings, one every ten minutes:
 //
@@ -32,10 +32,8 @@ const round = (value, digits = 1) => +value.toFixed(digits);
 //   plug      room, name; power
 //   meter     no tags; power, and the counter energy
 //   water     no tags; the counter volume
-export const house = async (fleet) => furnish(await fleet.gateway({ name: 'home' }));
-
-// Stores the readings of house() in a gateway, and returns it.
-export async function furnish(gateway) {
+export async function house(fleet) {
+  const gateway = await fleet.gateway({ name: 'home' });
   const end = Date.now(), ages = Array.from({ length: 433 }, (_, n) => (432 - n) / 6);
   const time = (age) => Math.round(end - age * HOUR);
   const rows = (values, until = 0) =>

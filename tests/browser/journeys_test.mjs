@@ -2,12 +2,13 @@
 // and reach every page by its links. The desktop's user activates them with the keyboard.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
+import http from 'node:http';
 import { isAccessible, scenario, shows, signIn } from './browser.mjs';
 import { eventually } from './fleet.mjs';
-import { furnish } from './house.mjs';
-import { HOST, freePort } from './network.mjs';
+import { startHome } from './home.mjs';
+import { HOST, freePort, readBody } from './network.mjs';
 
-const card = (name) => `.sensor:has(h3 a[title="${name}"])`;
+const card = (name) => `.sensor:has(h3 a:text-is("${name}"))`;
 
 function userOf(page, phone) {
   const use = (control) => (phone ? control.first().click() : control.first().press('Enter'));
@@ -30,60 +31,95 @@ function userOf(page, phone) {
 for (const phone of [false, true]) {
   const screen = phone ? 'a phone' : 'a desktop';
 
-  scenario(`a home user cleans, watches and pins a freezer on ${screen}`, async (fleet, browser) => {
-    const home = await fleet.gateway({ name: 'home', anonymous: false });
-    const page = await browser.open(fleet.dunlin('console', '--data-dir', 'home'),
-      { phone, dark: phone });
+  scenario(`a new user follows docs/guides/home.md on ${screen}`, async (fleet, browser) => {
+    const home = await startHome(fleet), messages = [], ntfy = await freePort();
+    http.createServer(async (request, response) => {
+      messages.push(`${JSON.stringify(request.headers)} ${await readBody(request)}`);
+      response.end('{}');
+    }).listen(ntfy, HOST).unref();
+    // In this zone it is evening, so the counters have a day to show.
+    const west = (new Date().getUTCHours() + 17) % 24 - 12;
+    const page = await browser.open(home.link,
+      { phone, dark: phone, timezoneId: `Etc/GMT${west < 0 ? '' : '+'}${west}` });
     const { use, press, confirm, visit } = userOf(page, phone);
-    async function isFine() {
-      assert.doesNotMatch(await page.locator('body').innerText(), /\b(cell|gateway|broker)/i);
+    async function isFine(step) {
+      assert.doesNotMatch(await page.locator('body').innerText(),
+        /\b(cells?\b|gateway|broker)|(?<!{)sensor=/i);
       await shows(page, '.error', []);
       await isAccessible(page);
+      await page.screenshot({ path: `shots/guide-${step}-${phone ? 'phone' : 'desktop'}.png` });
     }
     await signIn(page, 'eve');
     await shows(page, 'h1', ['No readings yet']);
-    await furnish(home);
-    await shows(page, 'h1', /^\d+ sensors; 1 silent$/);
-    await isFine();
+    await home.hearSensors();
+    await shows(page, 'h1', ['25 sensors; all is well']);
+    for (const [name, value] of [['Kitchen', '21.9 °C'], ['Front door', 'Closed'], ['Sink', 'Dry'],
+      ['Office', '742 ppm'], ['Washer', '3 W'], ['House', '2,874 W'], ['Garage', '11.2 °C']]) {
+      await shows(page, `${card(name)} .sensor-main b`, [value]);
+    }
+    await shows(page, card('Outdoor'), /9\.2 °C.*SW 228°/);
+    home.importPast();
+    await press('Edit 0x00158d0004a1b2c3, zigbee2mqtt');
+    await page.getByLabel('Name of the sensor').fill('Freezer');
+    await isFine('edit');
+    await confirm('Save');
+    await shows(page, card('House'), /Energy today \d\d(\.\d)? kWh/);
 
-    await use(page.locator(`${card('Kitchen, freezer')} h3 a`));
-    await page.getByRole('img', { name: /to 85 °C/ }).waitFor();
-    const plot = await page.locator('.plot').boundingBox();
-    assert(plot.y + plot.height < page.viewportSize().height);
-    await press('Delete values');
-    await page.locator('.selection').waitFor();
-    await press('Preview the deletion');
-    await confirm('Delete 1 value');
-    await page.getByRole('img', { name: /to -1\d[.\d]* °C/ }).waitFor();
-    assert.deepEqual(await home.sql('SELECT count(temperature) FROM freezer'), [[432]]);
-    await press('Close the notice');
-
-    await press('Make a rule');
-    await page.getByLabel('Limit', { exact: true }).fill('-10');
-    await page.getByLabel('Name', { exact: true }).fill('thaw');
-    await shows(page, '.rule-preview', /not have fired|never/);
-    await isFine();
-    await confirm('Save rule');
-    await press('Pin');
+    await use(page.locator(`${card('House')} h3 a`));
+    await press('Week');
+    const energy = page.locator('figure', { hasText: 'Energy' });
+    await energy.getByRole('img', { name: /bars: 8/ }).waitFor();
+    await use(energy.getByRole('button', { name: 'Pin' }));
     await confirm('Pin');
     await visit('Dashboards');
-    await shows(page, '.dashboard h2 a', ['temperature, Kitchen']);
-    await home.write(['freezer,room=Kitchen temperature=-4.5']);
-    await shows(page, '.legend b', /°C/);
-    await isFine();
+    await page.locator('.dashboard').getByRole('img', { name: /kWh, bars: 8/ }).waitFor();
+    await isFine('dashboard');
 
     await visit('Overview');
+    await use(page.locator(`${card('Freezer')} h3 a`));
+    await page.getByRole('img', { name: /°C/ }).waitFor();
+    await press('Make a rule');
+    await page.getByLabel('Limit', { exact: true }).fill('-12');
+    await page.getByLabel('Name', { exact: true }).fill('thaw');
+    await press('Add channel');
+    const channel = page.getByRole('dialog', { name: 'Add a channel' });
+    await channel.getByLabel('Name', { exact: true }).fill('phone');
+    await channel.getByLabel('Address', { exact: true }).fill(`http://${HOST}:${ntfy}/topic`);
+    await press('Send a test');
+    await eventually(() => messages.length === 1);
+    await press('Save channel');
+    await channel.waitFor({ state: 'detached' });
+    await shows(page, '.rule-preview', /not have fired|never/);
+    await isAccessible(page);
+    await confirm('Save rule');
+
+    await visit('Storage');
+    await press('Add a rule');
+    await press('Show the effect');
+    await confirm('Set the rule');
+    await shows(page, 'tr:has-text("shelly") [data-label=Retention]', ['raw 90d, hourly forever']);
+    await shows(page, 'main p', /The last backup was saved/);
+    assert(fs.readdirSync(`${fleet.folder}/backups`).length > 0);
+    await press('Close the notice');
+    await isFine('storage');
+
+    await visit('Overview');
+    await eventually(async () => await page.locator('.sensor-trend svg').count() === 25);
+    if (!phone) {
+      await page.setViewportSize({ width: 1440, height: 1304 });
+      await page.locator('.sensor-grid[style="--columns: 5;"]').waitFor();
+      await page.screenshot({ path: 'shots/console.png' });  // the README's picture
+    }
+    home.publish('zigbee2mqtt/0x00158d0004a1b2c3', { temperature: -4.5 });
+    await eventually(() => assert.match(messages.join(), /Freezer.*-4\.5 °C/s));
+    await shows(page, '.sensor.critical :is(h3, .sensor-main b)', ['Freezer', '-4.5 °C']);
+    await isFine('alarm');
     await use(page.getByRole('link', { name: 'thaw fires' }));
-    await shows(page, '.alert-group li strong', ['-4.5 °C']);
     await press('Acknowledge');
     await confirm('Acknowledge 1 alert');
     await shows(page, '.alert-group li', /Acknowledged by eve/);
-    await isFine();
     await visit('Events');
-    for (const story of [/eve corrected readings/, /eve .*rule thaw/, /thaw fired/]) {
-      await shows(page, '.timeline-text', story);
-    }
-    await isFine();
+    for (const story of [/eve .*rule thaw/, /thaw fired/]) await shows(page, '.timeline-text', story);
   }, { alone: true });
 
   scenario(`an operator finds and removes three faults on ${screen}`, async (fleet, browser) => {

@@ -91,16 +91,20 @@ function replaceDevice(page: Page, node: string) {
     () => send("POST", "v1/members/replace", { node }));
 }
 
+const PRESETS = new Map(["Zigbee2MQTT", "Tasmota", "Shelly", "ESPHome", "Ecowitt"]
+  .map(label => [label.toLowerCase(), label]));
 const SOURCES = [["curl", "A script"], ["telegraf", "Telegraf"],
-  ["home-assistant", "Home Assistant"], ["zigbee", "Zigbee2MQTT"]];
+  ["home-assistant", "Home Assistant"], ...PRESETS];
 
-function zigbeeSteps() {
+function presetSteps(preset: string) {
+  const [address, advice] = preset === "ecowitt"
+    ? ['listen = "0.0.0.0:8088"', "Then let the station's customized upload go to this port."]
+    : ['url = "mqtt://127.0.0.1:1883"', `Change \`url\` if ${PRESETS.get(preset)} publishes elsewhere.`];
   return [
-    say("Run this on this machine. Change `url` if Zigbee2MQTT publishes somewhere else."),
-    copyable(saveFile("gateway.d/zigbee.toml", ["[[input]]", 'type = "mqtt"',
-      'url = "mqtt://127.0.0.1:1883"', 'topics = ["zigbee2mqtt/{room}"]', 'stream = "climate"']) +
+    say(`Run this on this machine. ${advice}`),
+    copyable(saveFile(`gateway.d/${preset}.toml`, ["[[input]]", `preset = "${preset}"`, address]) +
       `\n${restart("dunlin-gateway")}`),
-    muted("A sensor appears with its next message. Press its button to send one now."),
+    muted("A sensor appears with its next message."),
   ];
 }
 
@@ -156,10 +160,10 @@ function addToMachine(page: Page, joining: Joining) {
     fill(choices,
       group("Source", SOURCES.map(([name, label]) =>
         toggle(label, name === source, () => choose(name, remote)))),
-      source !== "zigbee" && group("Place", [muted("It runs"),
+      !PRESETS.has(source) && group("Place", [muted("It runs"),
         toggle("on this machine", !remote, () => choose(source, false)),
         toggle("on another machine, or in a container", remote, () => choose(source, true))]));
-    update(body, source === "zigbee" ? zigbeeSteps()
+    update(body, PRESETS.has(source) ? presetSteps(source)
       : writerSteps(joining, source, remote, makeToken, secrets.get(source)));
   }
   draw();

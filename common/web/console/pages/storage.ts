@@ -1,10 +1,11 @@
 // Shows the size of each stream, and changes the rules of retention.
-import { Rows, records, request, send, session } from "../api";
-import { ask, field, notify } from "../dialog";
+import { Rows, records, request, requestHeaders, send, session } from "../api";
+import { ask, copyable, field, notify } from "../dialog";
 import { Child, button, fill, h, heading, muted, placeholder, table, update } from "../dom";
-import { isGateway, status } from "../fleet";
+import { ago, isAlone, isGateway, status } from "../fleet";
 import { bytes, count, number } from "../format";
 import { Page } from "../page";
+import { restart, saveFile } from "./joining";
 import { shortLists } from "./short_list";
 
 interface Rule {
@@ -46,7 +47,7 @@ async function confirmChange(path: string, body: object, action: string, changed
 }
 
 function editRule(changed: () => unknown, rule?: Rule) {
-  const streams = h("input", { value: rule?.streams ?? "", required: true, readonly: !!rule });
+  const streams = h("input", { value: rule?.streams ?? "*", required: true, readonly: !!rule });
   const database = h("input", { value: rule?.database ?? "", readonly: !!rule });
   const raw = h("input", { value: rule?.raw ?? "90d", required: true });
   const hourly = h("input", { value: rule?.hourly ?? "forever", required: true });
@@ -54,7 +55,7 @@ function editRule(changed: () => unknown, rule?: Rule) {
   ask({
     title: rule ? "Change a rule" : "Add a rule", action: "Show the effect",
     body: [
-      field("Streams", streams, "A name, or a pattern such as volt*"),
+      field("Streams", streams, "A name, or a pattern such as volt*; * means all"),
       field("Database", database, "Optional: only the points of this InfluxDB database"),
       field("Keep raw readings", raw, "Such as 90d, or forever"),
       field("Keep hourly rollups", hourly),
@@ -72,19 +73,34 @@ function forecast() {
     `${room.limit === "disk" ? "the disk" : "max_bytes"} has room for ${count(room.days_left, "more day")}.`);
 }
 
+// Tells when the nightly backup last ran, or how to turn it on.
+async function backupState(): Promise<Child> {
+  const response = await fetch("metrics", { headers: requestHeaders() });
+  if (!response.ok) throw new Error(`The state of the backup is unknown: HTTP ${response.status}.`);
+  const saved = /^dunlin_backup_timestamp_seconds\S* (.+)/m.exec(await response.text())?.[1];
+  return [h("h2", {}, "Nightly backup"), saved
+    ? h("p", {}, +saved ? `The last backup was saved ${ago(+saved * 1000)}.` : "None is saved yet.")
+    : [h("p", {}, "It is off. To turn it on, run this on this machine:"),
+      copyable(saveFile("gateway.d/backup.toml",
+        ["[backup]", 'folder = "/var/lib/dunlin-gateway/backups"']) + `\n${restart("dunlin-gateway")}`)]];
+}
+
 export function storage(page: Page) {
   if (!isGateway()) {
     return fill(page.root, heading("Storage"),
       placeholder("An agent has no rules of retention", "Open the console of a gateway."));
   }
   const content = h("div", { class: "page" }), short = shortLists(show);
-  let rules: Rule[] = [], streams: Stream[] = [], partial = false;
+  let rules: Rule[] = [], streams: Stream[] = [], partial = false, backup: Child;
   const load = page.task(async () => {
     rules = records(await request<Rows>("GET", "v1/retention"));
     const sizes = await request<Rows>("GET", "v1/streams");
     partial = sizes.truncated;
     streams = records<Stream>(sizes)
       .sort((a, b) => b.raw_bytes + b.rollup_bytes - a.raw_bytes - a.rollup_bytes);
+    show();
+    if (!isAlone()) return;  // a fleet needs `dunlin server backup`, and has far more metrics
+    backup = await backupState();
     show();
   });
 
@@ -103,7 +119,7 @@ export function storage(page: Page) {
         rules.map(rule => [rule.streams, rule.database || "all",
           rule.raw + (rule.strict ? " (strict)" : ""), rule.hourly, controls(rule)]))
         : placeholder("There are no rules", "No reading expires by age."),
-      h("h2", {}, "Streams"),
+      backup, h("h2", {}, "Streams"),
       partial && muted("The sizes leave out some readings that arrived in the last day."),
       short("streams", streams, 50, shown => table("Sizes of streams",
         ["Stream", "Raw readings", "Raw size", "Rollups", "Retention"],
