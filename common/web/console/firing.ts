@@ -1,5 +1,6 @@
 // The series for which rules fire or have fired, from GET /v1/alerts.
 import { Field, Refusal, Rows, isTag, records, request, streams } from "./api";
+import { fieldByNode } from "./chart_sources";
 import { isAlone, isGateway, listen, nameOf, now } from "./fleet";
 import { MINUTE, measuredAll } from "./format";
 import {
@@ -47,6 +48,11 @@ async function learnSubjects() {
   learnedAt = Date.now();
 }
 
+const ownFields = new Map<string, Field>();  // by node and subject, where writers disagree
+
+// The names that another writer gives to states may mean the opposite.
+export const undisputed = (field: Field) => (field.disputed ? { ...field, states: undefined } : field);
+
 type SeriesRow = Pick<Row, "node" | "subjects" | "tags">;
 
 // Loads what seriesOf() needs to know about these rows.
@@ -54,6 +60,13 @@ export async function loadWords(rows: SeriesRow[]) {
   const named = [...new Set(rows.map(row => row.subjects))].flatMap(json => JSON.parse(json));
   if (named.some(each => !subjects.has(each) || Date.now() > learnedAt + MINUTE)) await learnSubjects();
   await loadMetadata();
+  for (const subject of new Set(named)) {
+    const field = subjects.get(subject)?.field;
+    if (!field?.disputed) continue;
+    const nodes = rows.filter(row => JSON.parse(row.subjects).includes(subject)).map(row => row.node);
+    const own = await fieldByNode(field, nodes);
+    for (const node of nodes) ownFields.set(node + subject, own(node));
+  }
 }
 
 export function seriesOf({ node, ...row }: SeriesRow) {
@@ -61,8 +74,11 @@ export function seriesOf({ node, ...row }: SeriesRow) {
     .map(subject => subjects.get(subject) ?? { stream: subject });
   const { stream } = named[0], tags = parseTags(row.tags);
   delete tags._stream;
-  const fields = named.flatMap(({ field }) =>
-    (field?.stream === stream ? [describe(stream, node, tags, field)] : []));
+  const fields = named.flatMap(({ field }) => {
+    if (field?.stream !== stream) return [];
+    const own = field.disputed && ownFields.get(`${node}${stream}.${field.name}`);
+    return [describe(stream, node, tags, undisputed(own || field))];
+  });
   return { node, stream, tags, fields };
 }
 

@@ -2,6 +2,7 @@
 import { Field, anySql, isNumeric, isTag } from "../api";
 import { field, select } from "../dialog";
 import { button, fill, h, muted } from "../dom";
+import { undisputed } from "../firing";
 import { isAlone, members } from "../fleet";
 import { symbol } from "../format";
 import { describe, fieldLabel, sensorLabel, stateName } from "../metadata";
@@ -124,7 +125,8 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
   // Shows the labels, the unit and the states that the fields have for the chosen sensors.
   function showLimit() {
     const chosen = Object.fromEntries(read().tags), node = isAlone() ? [...members.keys()][0] : "";
-    const all = fieldsOf(catalog, stream.value).map(each => describe(each.stream, node, chosen, each));
+    const all = fieldsOf(catalog, stream.value)
+      .map(each => describe(each.stream, node, chosen, undisputed(each)));
     const labels = new Map(all.map(each => [each.name, fieldLabel(each)]));
     if (stream.value !== ANY) {
       for (const option of name.options) option.text = labels.get(option.value) ?? option.text;
