@@ -150,7 +150,7 @@ TEST(PostedBody, NeitherStoresNorQuotesAForm) {
 }
 
 TEST(PostedBody, OnlyTagsKeepABackslashBeforeAQuote) {
-  EXPECT_EQ(outcome(R"(p\"m,t\"=v\" f\"=5,g\\"=6 1000)"), R"(p"m@1 _db=d t\"=v\" f"=5 g\"=6)"
+  EXPECT_EQ(outcome(R"(p\"m,t\"=v\" f\"=5,g\\"=6 1000)"), R"(p"m@1 _db=d f"=5 g\"=6 t\"=v\")"
                                                           "\n");
 }
 
