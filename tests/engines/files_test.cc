@@ -139,22 +139,22 @@ TEST_F(FilesSink, WritesTagsAsExportDoes) {
 
 TEST_F(FilesSink, WritesFieldsBeyondTheColumnsOfTheStream) {
   start_fleet(folder_.sink_keys());
-  for (int i = 0; i < 4; ++i) fleet_->add_agent("device-" + std::to_string(i));
+  for (int i = 0; i < 7; ++i) fleet_->add_agent("device-" + std::to_string(i));
   DUNLIN_ASSERT_OK(fleet_->start());
-  // Five devices have 250 fields each. In the second round the gateway knows all of them.
-  for (std::size_t turn = 0; turn < 10; ++turn) {
+  // Eight devices have 250 fields each. In the second round the gateway knows all of them.
+  for (std::size_t turn = 0; turn < 16; ++turn) {
     nlohmann::json columns = {"time"}, row = {1780272000000000 + turn};
     for (std::size_t i = 0; i < 250; ++i) {
-      columns.push_back("f" + std::to_string(turn % 5 * 250 + i));
+      columns.push_back("f" + std::to_string(turn % 8 * 250 + i));
       row.push_back(777);
     }
-    agent_ = fleet_->agents()[turn % 5].get();
+    agent_ = fleet_->agents()[turn % 8].get();
     post({{"stream", "air"}, {"columns", columns}, {"rows", {row}}});
-    if (turn == 4) {
-      ASSERT_TRUE(await_metric("readings_total", 5));
+    if (turn == 7) {
+      ASSERT_TRUE(await_metric("readings_total", 8));
     }
   }
-  EXPECT_SOON(folder_.sh("zcat stream_air/* | grep -v ^time | grep -o ,777 | wc -l"), "2500\n");
+  EXPECT_SOON(folder_.sh("zcat stream_air/* | grep -v ^time | grep -o ,777 | wc -l"), "4000\n");
 }
 
 TEST_F(FilesSink, UndoesAWriteThatAKillInterrupted) {

@@ -215,10 +215,14 @@ TEST(Write, APurgeGivesTheQuotaOfAStreamBack) {
   std::string wide = field(0);
   for (int i = 1; i < 150; ++i) wide += "," + field(i);
   ASSERT_TRUE(takes("air t=1 1\njunk0 " + wide + "\njunk1 " + wide));
-  std::string junk;
-  for (int i = 150; i < 470; ++i)
-    junk += "junk0,n=" + std::to_string(i) + " " + wide + "," + field(i) + "\n";
-  ASSERT_FALSE(takes(junk));
+  int next = 150;
+  const auto junk = [&] {
+    std::string lines;
+    for (const int end = next + 10; next < end; ++next)
+      lines += "junk0,n=" + std::to_string(next) + " " + wide + "," + field(next) + "\n";
+    return lines;
+  };
+  while (takes(junk())) ASSERT_LT(next, 1000);
   const std::string more = "air t=1," + wide + " 2\nsoil " + wide;
   ASSERT_FALSE(takes(more));
 

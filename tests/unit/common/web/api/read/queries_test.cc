@@ -220,7 +220,7 @@ TEST_F(SeriesEndpoint, OneRowCannotOutlastTheTimeLimitOrAStop) {
 }
 
 TEST_F(SeriesEndpoint, ANodeWithTooManyFieldsIsAProblem) {
-  for (std::uint64_t id = 2; id < 7; ++id) {
+  for (std::uint64_t id = 2; id < 10; ++id) {
     StreamSchema wide{"air", {}};
     for (std::uint64_t i = 0; i < 250; ++i)
       wide.fields.push_back({std::to_string(id * 250 + i), FieldType::int64, "", 0});
