@@ -71,17 +71,20 @@ TEST(ImportCommand, HistoryCannotFallSilent) {
   const test::TempDir folder;
   test::Member gateway(folder, {.name = "gateway", .gateway = true});
   DUNLIN_ASSERT_OK(gateway.start());
-  const std::string curl = "curl -s http://127.0.0.1:" + std::to_string(gateway.http_port());
+  const auto curl = [&](const std::string& rest) {
+    return run_shell(folder,
+                     "curl -s http://127.0.0.1:" + std::to_string(gateway.http_port()) + rest);
+  };
   folder.write("old.lp", "ended t=1 1700000000000000000\ngoes_on t=1 1700000000000000000\n");
-  run_shell(folder, curl + "/write?db=home -d 'goes_on t=2'");
+  curl("/write?db=home -d 'goes_on t=2'");
   ASSERT_THAT(run_shell(folder, "dunlin import old.lp --database home --config gateway.toml"),
               HasSubstr("2 readings were stored"));
   const auto watches_live_stream =
       testing::AllOf(HasSubstr(R"("goes_on","silent_seconds")"), Not(HasSubstr(R"("ended")")));
-  EXPECT_THAT(run_shell(folder, curl + "/v1/nodes"), watches_live_stream);
+  EXPECT_THAT(curl("/v1/nodes"), watches_live_stream);
   gateway.stop();
   DUNLIN_ASSERT_OK(gateway.start());
-  EXPECT_THAT(run_shell(folder, curl + "/v1/nodes"), watches_live_stream);
+  EXPECT_THAT(curl("/v1/nodes"), watches_live_stream);
 }
 
 TEST(ImportCommand, ShowsProgressAndNamesBadLines) {
