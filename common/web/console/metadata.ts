@@ -21,9 +21,9 @@ export const changesMetadata = (tables: string[]) =>
   !tables.length || tables.includes("fleet_metadata") || tables.includes("fleet_corrections");
 listen("tables", tables => changesMetadata(tables) && (loading = undefined));
 
-// Brings the functions below up to date. It asks the node only after a change.
-export function loadMetadata() {
-  if (loading) return loading;
+// Brings the functions below up to date. It asks the node only after a change, or with `anew`.
+export function loadMetadata(anew = false) {
+  if (loading && !anew) return loading;
   const mine: Promise<void> = request<Rows>("GET", "v1/metadata").then(answer => {
     if (loading !== mine) return loadMetadata();
     entries = new Map();

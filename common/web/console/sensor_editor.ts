@@ -4,7 +4,7 @@ import { ask, field as labelled, notify, select } from "./dialog";
 import { button, fill, h } from "./dom";
 import { nameOf } from "./fleet";
 import { symbol } from "./format";
-import { Entry, entriesOfStream, fieldLabel, sensorLabel } from "./metadata";
+import { Entry, entriesOfStream, fieldLabel, loadMetadata, sensorLabel } from "./metadata";
 import { renameSensor } from "./pages/corrections";
 import { Sensor } from "./sensor_list";
 import { tagsId } from "./tags";
@@ -20,6 +20,8 @@ const rowsOf = ({ stream, device, tags }: Scope) => entriesOfStream(stream)
   .filter(entry => entry.device === device && tagsId(entry.tags) === tagsId(tags));
 const save = (scope: Scope, field: string, members: Partial<Entry>) =>
   send("POST", "v1/metadata", { ...scope, field, ...members });
+// The next dialog must see the change, even if its event has not arrived yet.
+const finish = () => loadMetadata(true).then(() => notify("Saved."));
 
 const statesText = (states?: States | null) =>
   Object.entries(states ?? {}).map(pair => pair.join(" = ")).join("\n");
@@ -91,7 +93,7 @@ function fieldForm(field: Field, sensor?: Scope, latest?: Value) {
 export function editField(field: Field, sensor?: Scope) {
   const { element, submit } = fieldForm(field, sensor);
   ask({ title: `Edit ${fieldLabel(field)}`, action: "Save", subject: [field, sensor],
-    body: element, submit: () => submit().then(() => notify("Saved.")) });
+    body: element, submit: () => submit().then(finish) });
 }
 
 // Calls `renamed` if the user goes on to rename the sensor in its readings.
@@ -124,7 +126,7 @@ export function editSensor(sensor: Sensor, renamed: () => unknown) {
     async submit() {
       for (const form of forms.values()) await form.submit();
       if (name.value.trim() !== label) await save(scope, "", { label: name.value.trim() || null });
-      notify("Saved.");
+      await finish();
     },
   });
 }
