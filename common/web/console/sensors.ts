@@ -16,7 +16,7 @@ import { inOrder } from "./tags";
 const PAGE_CARDS = 48;
 const CARD_WIDTH_MIN = 228;  // in pixels, with the gap; phones get two narrower columns
 
-export interface Tally { all: number; firing: number; silent: number }
+export interface Tally { all: number; firing: number; silent: number; checking: boolean }
 interface Options {
   node?: string;  // shows only this device, and leaves the page's address alone
   empty?: () => Child;  // stands in for the cards while there is no sensor
@@ -175,8 +175,8 @@ class Board {
     this.tools.hidden = sensors.length < 2 && !this.search.value && !this.filter;
     // The first count waits for the rhythms, or it would call silent sensors well for a moment.
     if (!this.hasRhythms && unjudged(sensors).length) return;
-    this.options.counted?.(
-      { all: sensors.length, firing: amounts.get("firing")!, silent: amounts.get("silent")! });
+    this.options.counted?.({ all: sensors.length, firing: amounts.get("firing")!,
+      silent: amounts.get("silent")!, checking: unjudged(sensors).length > PAGE_CARDS });
   }
 
   // Returns the groups of the present page, and the number of matches on all pages. Silent and

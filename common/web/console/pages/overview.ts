@@ -30,7 +30,7 @@ function headline(tally?: Tally) {
     const troubles = [firing && count(firing, "alarm"), silent && `${number(silent)} silent`,
       others && count(others, "problem")].filter(Boolean).join(", ");
     if (!all) return troubles ? `No readings yet; ${troubles}` : "No readings yet";
-    return `${count(all, "sensor")}; ${troubles || "all is well"}`;
+    return `${count(all, "sensor")}; ${troubles || (tally.checking ? "checking…" : "all is well")}`;
   }
   const reports = !devices ? "No devices yet" : reporting < devices
     ? `${number(reporting)} of ${count(devices, "device reports", "devices report")}`
@@ -38,7 +38,7 @@ function headline(tally?: Tally) {
   if (attention) return `${reports}; ${count(attention, "needs", "need")} attention`;
   if (silent) return `${reports}; ${count(silent, "sensor is", "sensors are")} silent`;
   if (problems_total) return `${reports}; ${count(problems_total, "note")}`;
-  return devices && tally ? `${reports}; all is well` : reports;
+  return devices && tally && !tally.checking ? `${reports}; all is well` : reports;
 }
 
 function fleetLine(): Child {
