@@ -32,6 +32,8 @@ constexpr std::chrono::seconds kFarewellTimeout{2};
 constexpr std::chrono::milliseconds kTurnPoll{50};
 constexpr std::chrono::milliseconds kHandshakePoll{1};
 constexpr int kHandshakePolls = 100;
+constexpr std::chrono::milliseconds kFirstWakeAfter{5};  // doubles each time
+constexpr int kWakesMax = 6;
 // Buffer space for pings, acks and kernel overhead.
 constexpr std::size_t kSocketReserve = 32 << 10;
 constexpr std::size_t kFiltersMax = 64;  // maximum number of topic filters in one SUBSCRIBE
@@ -93,6 +95,44 @@ std::optional<std::string> refused_filter(const mqtt::token& token) {
   return (*token.get_topics())[static_cast<std::size_t>(refused - codes.begin())];
 }
 
+// Paho polls all sockets on one thread, and notices a new one only after up to two seconds, unless
+// another one receives something. So a client that connects has the same broker answer a connected
+// one. Clients with a Last Will take no part, because they are nodes, whose links may be metered.
+class PollWakers {
+ public:
+  // The object is never destroyed, because an abandoned input may outlive main().
+  static PollWakers& all() {
+    static PollWakers* const wakers = new PollWakers;
+    return *wakers;
+  }
+  void add(mqtt::async_client* client) {
+    const std::lock_guard lock(mutex_);
+    clients_.push_back(client);
+  }
+  void remove(mqtt::async_client* client) {
+    const std::lock_guard lock(mutex_);
+    std::erase(clients_, client);
+  }
+  // Returns false if no client is connected to this broker.
+  bool wake(const std::string& uri) {
+    const std::lock_guard lock(mutex_);
+    for (mqtt::async_client* const client : clients_) {
+      if (client->get_server_uri() != uri) continue;
+      try {
+        client->unsubscribe(std::string("dunlin-wake"));  // Paho has no call that sends a ping
+        return true;
+      } catch (const std::exception&) {
+        // Its connection is gone, which its own session reports.
+      }
+    }
+    return false;
+  }
+
+ private:
+  std::mutex mutex_;
+  std::vector<mqtt::async_client*> clients_;
+};
+
 }  // namespace
 
 MqttSession::MqttSession(const TransportOptions& options, const BrokerUrl& url,
@@ -105,6 +145,7 @@ std::mutex& MqttSession::connecting() {
 }
 
 MqttSession::~MqttSession() {
+  PollWakers::all().remove(client_.get());
   meter_.total();  // reads the counters before Paho can clear them
   try {
     if (connected_)
@@ -188,6 +229,11 @@ Result<void> MqttSession::open(const Will& will, std::chrono::seconds& keep_aliv
     if (state.ended) break;
     if (state.packets_received > 0) events_.on_handshake();
   }
+  for (int n = 0; will.topic.empty() && n < kWakesMax; ++n) {
+    const bool settled = settles_within(kFirstWakeAfter * (1 << n));
+    find_socket(others);
+    if (settled || !PollWakers::all().wake(client_->get_server_uri())) break;
+  }
   const bool in_time = wait_with_patience([&] {
     const bool settled = settles_within(socket_.get() < 0 ? kProgressPoll : kSilencePoll);
     find_socket(others);
@@ -224,6 +270,7 @@ Result<void> MqttSession::open(const Will& will, std::chrono::seconds& keep_aliv
                                        std::to_string(demanded.count()) + " s"};
     }
   }
+  if (will.topic.empty()) PollWakers::all().add(client_.get());
   return {};
 }
 
