@@ -1,7 +1,6 @@
 #include "common/ingest/formats/parser.h"
 
 #include <algorithm>
-#include <atomic>
 #include <map>
 
 #include "common/ingest/formats/csv_reader.h"
@@ -204,40 +203,24 @@ DataFormat senml_format(config::Table&, Source source) {
 
 class FormParser final : public Parser {
  public:
-  // Holds the hash of the last PASSKEY, or 0. Is null if the input tells stations apart.
-  using LastStation = std::shared_ptr<std::atomic<std::size_t>>;
-  FormParser(std::shared_ptr<const JsonReader> reader, std::string time_key, LastStation station)
-      : documents_(std::move(reader), Source::messages),
-        time_key_(std::move(time_key)),
-        station_(std::move(station)) {}
+  FormParser(std::shared_ptr<const JsonReader> reader, std::string time_key)
+      : documents_(std::move(reader), Source::messages), time_key_(std::move(time_key)) {}
 
   Result<Readings> parse(std::string_view line, const Context& context) override {
     if (without_blanks(line).empty()) return Readings();
     DUNLIN_ASSIGN(const std::string json, json_of_form(without_blanks(line), time_key_));
-    DUNLIN_ASSIGN(const Readings readings, documents_.parse(json, context));
-    if (!station_ || readings.empty() || !line.starts_with("PASSKEY=")) return readings;
-    const std::size_t hash = std::hash<std::string_view>()(line.substr(0, line.find('&')));
-    if (const std::size_t last = station_->exchange(hash); last != 0 && last != hash)
-      readings.back().complain(
-          {Errc::exists,
-           "the readings of two stations are mixed; give each its own input and `fixed_tags`"});
-    return readings;
+    return documents_.parse(json, context);
   }
 
  private:
   DocumentParser documents_;
   const std::string time_key_;
-  const LastStation station_;
 };
 
 DataFormat form_format(config::Table& table, Source) {
   const std::string time = table.text("time", "dateutc");
   const auto reader = std::make_shared<const JsonReader>(JsonReader::from(table, time));
-  auto station = std::make_shared<std::atomic<std::size_t>>();
-  for (const std::string& key : table.keys()) {
-    if (key == "tags" || key == "name" || key == "topics") station.reset();
-  }
-  return {.make_parser = parsers_of<FormParser>(reader, time, station),
+  return {.make_parser = parsers_of<FormParser>(reader, time),
           .time_settings = {time, table.text("time_format"), table.text("timezone")}};
 }
 

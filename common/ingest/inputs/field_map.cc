@@ -25,6 +25,21 @@ const NamedValue* value_called(const Reading& reading, std::string_view name) {
   return nullptr;
 }
 
+// Returns the first present member among "A|B". A name such as ".Id" is in the object of `own`.
+const NamedValue* member_for(const Reading& reading, const NamedValue& own,
+                             std::string_view names) {
+  while (!names.empty()) {
+    std::string name(names.substr(0, names.find('|')));
+    names.remove_prefix(std::min(names.size(), name.size() + 1));
+    if (name == "value") return &own;
+    if (name.starts_with('.'))
+      name = own.field.name.substr(0, own.field.name.rfind('.') + 1) + name.substr(1);
+    const NamedValue* const value = value_called(reading, name);
+    if (value != nullptr && value->cell.kind != Cell::Kind::missing) return value;
+  }
+  return nullptr;
+}
+
 }  // namespace
 
 class FieldMap::Mapper final : public Parser {
@@ -103,7 +118,7 @@ class FieldMap::Mapper final : public Parser {
   Reading variables_for(const Reading& source, const NamedValue& own) const {
     Reading variables;
     for (const std::string& name : map_->members_) {
-      const NamedValue* const value = name == "value" ? &own : value_called(source, name);
+      const NamedValue* const value = member_for(source, own, name);
       if (value == nullptr || value->text.size() > kNameBytesMax) continue;
       variables.values.emplace_back(*value).field.name = name;
     }

@@ -41,6 +41,8 @@ constexpr std::size_t kStreamsGranted = 16;
 // Sensors that share an input may have different fields. So a cleaning step counts as unmatched
 // only after this many readings.
 constexpr std::uint64_t kReadingsBeforeUnmatched = 100;
+// An input that only listens gets no error from a wrong topic or port. Tasmota sends every 5 min.
+constexpr auto kFirstReadingWithin = std::chrono::minutes(10);
 
 // Rounds a count down, because each change of a problem costs a message to the gateways.
 std::string rough_count(std::uint64_t count) {
@@ -160,6 +162,7 @@ class Sampler::Runner final : public InputSink {
   DatabaseGate& gate_;
   const std::shared_ptr<Books> books_;
   RateLimit warnings_{std::chrono::minutes(1), kPlacesMax};
+  const Clock::time_point started_at_ = Clock::now();
   std::stop_source stop_;
   std::thread thread_;
   std::atomic<bool> caught_up_ = false;
@@ -431,6 +434,12 @@ std::optional<Problem> Sampler::Runner::problem() {
                    input + " fails: " +
                        (present_error_.empty() ? "its sensor does not answer" : present_error_),
                    advice};
+  }
+  if ((type_ == "mqtt" || type_ == "http") && !stored_at_ && present_error_.empty() &&
+      Clock::now() > started_at_ + kFirstReadingWithin) {
+    return Problem{Problem::Severity::notice, "input_silent",
+                   input + " has had no reading since it started.",
+                   "Compare the address and the topics in the devices with its [[input]]."};
   }
   if (first_error_.empty()) return std::nullopt;
   return Problem{

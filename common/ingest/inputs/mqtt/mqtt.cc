@@ -36,6 +36,7 @@ constexpr std::size_t kQueueBytesMax = 4 << 20;
 constexpr std::chrono::days kSessionExpiry{7};
 // After a start, the broker first repeats its unacknowledged messages; mosquitto has at most 20.
 constexpr int kInFlightMax = 100;
+constexpr int kInnerTagLevelsMax = 3;  // MQTT allows "#" only at the end of a filter
 constexpr int kRecentFileVersion = 1;
 // A broker may deliver a reading before the retained announcement that gives its unit.
 constexpr std::chrono::seconds kAnnouncementWait{3};
@@ -163,6 +164,7 @@ class MqttInput final : public Input {
     std::vector<std::string> ignored_topics = {};
     std::shared_ptr<const FieldMap> map = {};
     Announcements announcements = {};
+    bool topics_of_preset = false;
   };
   explicit MqttInput(Options options) : options_(std::move(options)) {}
 
@@ -188,15 +190,15 @@ class MqttInput final : public Input {
     if (remembers) last_payloads_.take_from(file);
     std::vector<Transport::Subscription> subscriptions;
     for (const std::string& filter : options_.announcements.filters()) {
-      // A broker may send a message once for each subscription that matches it.
-      const auto covers = [&](const TopicPattern& each) {
-        return !filter.ends_with('#') && !each.filter().starts_with('$') &&
-               daemon::subscription_matches(each.filter(), filter);
-      };
-      if (std::ranges::none_of(options_.topics, covers)) subscriptions.push_back({filter, 0});
+      const auto has_it = [&](const TopicPattern& each) { return covers(each, filter); };
+      if (std::ranges::none_of(options_.topics, has_it)) subscriptions.push_back({filter, 0});
     }
     for (const TopicPattern& topic : options_.topics) {
       std::string filter = topic.filter();
+      const auto is_wider = [&](const TopicPattern& each) {
+        return each.filter() != filter && covers(each, filter);
+      };
+      if (std::ranges::any_of(options_.topics, is_wider)) continue;
       // A member of a shared subscription would take messages away from the agent.
       if (home.trial && filter.starts_with("$share/")) filter.erase(0, filter.find('/', 7) + 1);
       subscriptions.push_back({std::move(filter), 1});
@@ -248,6 +250,12 @@ class MqttInput final : public Input {
   }
 
  private:
+  // Returns whether `filter` is needless. A broker may send a message once for each subscription.
+  static bool covers(const TopicPattern& pattern, const std::string& filter) {
+    return !filter.ends_with('#') && !pattern.filter().starts_with('$') &&
+           daemon::subscription_matches(pattern.filter(), filter);
+  }
+
   // Returns whether the file has all messages up to the end of the last run.
   bool restore_recent() {
     std::ifstream file(recent_file_);
@@ -277,9 +285,18 @@ class MqttInput final : public Input {
   }
 
   void learn(const Message& message, InputSink& sink) {
-    const Result<void> learnt = options_.announcements.learn(
-        levels_of(message.topic), message.payload,
-        [&](const std::string& topic) { return pattern_of(topic) != nullptr; });
+    const auto wanted = [&](const std::string& topic) {
+      if (pattern_of(topic) != nullptr) return true;
+      if (options_.topics_of_preset && !is_ignored(topic) && !std::exchange(told_unheard_, true)) {
+        sink.report("topic " + excerpt(topic),
+                    {Errc::config,
+                     "a device announces it, but the preset does not read it; "
+                     "set `topics` or `ignore_topics`"});
+      }
+      return false;
+    };
+    const Result<void> learnt =
+        options_.announcements.learn(levels_of(message.topic), message.payload, wanted);
     if (!learnt.ok()) sink.report("topic " + excerpt(message.topic), learnt.error());
   }
 
@@ -429,6 +446,7 @@ class MqttInput final : public Input {
   Stamp started_;
   int in_flight_ = 0;  // so many further messages may have reached an earlier run
   bool repeated_ = false, flushed_ = false;
+  bool told_unheard_ = false;  // an announced topic outside of `topics` was reported
 };
 
 std::vector<TopicPattern> topics_key(config::Table& table) {
@@ -436,19 +454,26 @@ std::vector<TopicPattern> topics_key(config::Table& table) {
   const std::vector<std::string> texts = table.texts("topics");
   if (texts.empty()) table.add_error("topics", "name at least one topic filter");
   for (const std::string& text : texts) {
-    Result<TopicPattern> pattern = TopicPattern::from(text);
-    if (pattern.ok()) patterns.push_back(*std::move(pattern));
-    if (!pattern.ok()) table.add_error("topics", pattern.error().context);
+    const int depth_max = text.find("#}/") == text.npos ? 1 : kInnerTagLevelsMax;
+    for (int depth = 1; depth <= depth_max; ++depth) {
+      Result<TopicPattern> pattern = TopicPattern::from(text, depth);
+      if (!pattern.ok()) {
+        table.add_error("topics", pattern.error().context);
+        break;
+      }
+      patterns.push_back(*std::move(pattern));
+    }
   }
   return patterns;
 }
 
 }  // namespace
 
-Result<TopicPattern> TopicPattern::from(std::string_view text) {
+Result<TopicPattern> TopicPattern::from(std::string_view text, int depth) {
   const auto invalid = [&](const std::string& why) {
     return Error{Errc::invalid_argument, '"' + std::string(text) + "\" " + why};
   };
+  if (text.find("#}/") != text.rfind("#}/")) return invalid("has two inner tags with a #");
   TopicPattern out;
   for (const std::string_view level : levels_of(text)) {
     const bool named = level.starts_with('{') && level.ends_with('}');
@@ -458,10 +483,12 @@ Result<TopicPattern> TopicPattern::from(std::string_view text) {
       return invalid("needs a different name in each pair of braces");
     if (tag.find_first_of("{}") != tag.npos || (!named && level.find_first_of("{}") != level.npos))
       return invalid("has braces within a level; a tag takes a whole level, as in home/{room}");
-    out.filter_ += (out.tags_.empty() ? "" : "/") + std::string(takes_rest ? "#"
-                                                                : named    ? "+"
-                                                                           : level);
-    out.tags_.push_back(tag);
+    const bool last = level.data() + level.size() == text.data() + text.size();
+    const std::string_view wildcard = takes_rest && last ? "#" : "+";
+    for (int n = takes_rest && !last ? depth : 1; n > 0; --n) {
+      out.filter_ += (out.tags_.empty() ? "" : "/") + std::string(named ? wildcard : level);
+      out.tags_.push_back(tag);
+    }
   }
   if (!daemon::is_subscription(out.filter_)) return invalid("is not a topic filter");
   // The levels "$share" and the group are no part of the topics that arrive.
@@ -480,6 +507,8 @@ TopicPattern::Parts TopicPattern::split(std::string_view topic) const {
       const auto rest = topic.substr(static_cast<std::size_t>(level.data() - topic.data()));
       if (!rest.empty()) parts.tags.emplace_back(tags_[at], rest);
       break;
+    } else if (!parts.tags.empty() && parts.tags.back().first == tags_[at]) {
+      parts.tags.back().second += "/" + std::string(level);
     } else if (!level.empty()) {
       parts.tags.emplace_back(tags_[at], level);
     }
@@ -548,6 +577,7 @@ Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
       .stream = {},
       .format = DataFormat::from(table, format_key(table), DataFormat::Source::messages),
       .retained = table.boolean("retained", false)};
+  options.topics_of_preset = table.is_default("topics");
   options.ignored_topics = table.texts("ignore_topics");
   options.map = std::make_shared<const FieldMap>(FieldMap::from(table));
   options.announcements = Announcements::from(table, options.map->announced_members());

@@ -20,8 +20,9 @@ Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table);
 // "+". A last level such as "{room#}" matches like "#", and its tag has all remaining levels.
 class TopicPattern {
  public:
-  // Returns `invalid_argument` for an invalid filter or name of a tag.
-  static Result<TopicPattern> from(std::string_view text);
+  // Returns `invalid_argument` for an invalid filter or name of a tag. Before the last level,
+  // "{room#}" stands for `depth` levels.
+  static Result<TopicPattern> from(std::string_view text, int depth = 1);
 
   const std::string& filter() const { return filter_; }
 

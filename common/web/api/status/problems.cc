@@ -122,8 +122,8 @@ void check_running(const NodeStatus& node, const node::NodeReport& report, Probl
 void add_reported(const NodeStatus& node, const node::NodeReport& report, Problems& out) {
   for (const replication::Vector::Problem& said : node.inputs.problems) {
     constexpr std::string_view kOfInputs[] = {
-        "input_failing",    "readings_refused",    "series_silent",      "step_unmatched",
-        "too_many_streams", "values_out_of_range", "texts_among_numbers"};
+        "input_failing",    "readings_refused",    "series_silent",       "step_unmatched",
+        "too_many_streams", "values_out_of_range", "texts_among_numbers", "input_silent"};
     const std::string cause =
         "The node reports: " + foreign_text(said.cause, replication::kProblemCauseBytesMax);
     if (const std::string advice = node::link_advice(said.code); !advice.empty()) {

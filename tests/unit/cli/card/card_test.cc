@@ -171,6 +171,12 @@ TEST_F(CardAtBoot, LeavesOutOnlyTheTablesWithMistakes) {
   EXPECT_THAT(result("conf.d/card.toml"), AllOf(HasSubstr("model"), Not(HasSubstr("host"))));
 }
 
+TEST_F(CardAtBoot, TakesPresets) {
+  start_with("[[input]]\npreset = 'tasmota'\nurl = 'mqtt://a'\n[[input]]\npreset = 'shely'\n");
+  EXPECT_THAT(split_lines(result("mistakes")), ElementsAre(HasSubstr("line 5:")));
+  EXPECT_THAT(result("conf.d/card.toml"), AllOf(HasSubstr("tasmota"), Not(HasSubstr("shely"))));
+}
+
 TEST_F(CardAtBoot, ExplainsTheUsualMistakes) {
   start_with("[input]\ntype = 'model'\n# [[input]]\ntype = 'sht3x'\n[[input]]\ntype = bh1750\n");
   EXPECT_THAT(split_lines(result("mistakes")),

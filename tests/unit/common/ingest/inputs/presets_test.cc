@@ -116,14 +116,20 @@ TEST_F(Presets, NeverMixUnitsInAField) {
   EXPECT_EQ(send({"70", topic}), Lines{"a: temperature=21.11 Cel"});
 }
 
-TEST_F(Presets, ReportASecondStation) {
+TEST_F(Presets, KeepStationsApart) {
   add("ecowitt");
-  const std::string form = "&dateutc=2023-03-02+08:00:00&tempf=41";
-  for (int i = 0; i < 2; ++i)
-    EXPECT_EQ(send({"PASSKEY=hunter1" + form, ""}), Lines{"Outdoor: temperature=5 Cel"});
-  EXPECT_THAT(send({"PASSKEY=hunter2" + form, ""}).at(1),
-              testing::AllOf(testing::HasSubstr("two stations"),
-                             testing::Not(testing::HasSubstr("hunter"))));
+  for (int i = 0; i < 2; ++i) {
+    EXPECT_EQ(send({"PASSKEY=hunter1&tempf=41", ""}), Lines{"Outdoor: temperature=5 Cel"});
+    EXPECT_THAT(send({"PASSKEY=hunter2&tempf=41", ""}),
+                testing::ElementsAre(testing::HasSubstr("2:")));
+  }
+  EXPECT_EQ(fields_["ecowitt.station"].type, FieldType::tag);
+}
+
+TEST_F(Presets, ReportAnAnnouncedTopicThatTheyDoNotRead) {
+  add("esphome");
+  EXPECT_THAT(send({R"({"stat_t":"my/own"})", "homeassistant/sensor/a/t/config"}),
+              testing::ElementsAre(testing::HasSubstr("does not read it")));
 }
 
 TEST_F(Presets, TheirKeysAreChecked) {
