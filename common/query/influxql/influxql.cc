@@ -11,7 +11,7 @@ Result<void> run_statement(const Statement& statement, Session& session) {
   if (statement.changes()) return invalid("this caller cannot change retention policies");
   if (statement.kind == Statement::Kind::create_database) {
     if (session.request.created == nullptr) return {};
-    return session.request.created->add(statement.database);
+    return session.request.created->add(session.request.client, statement.database);
   }
   DUNLIN_TRY(statement.kind == Statement::Kind::select ? run_select(statement, session)
                                                        : run_show(statement, session));
@@ -21,25 +21,31 @@ Result<void> run_statement(const Statement& statement, Session& session) {
 
 }  // namespace
 
-Result<void> CreatedDatabases::add(const std::string& name) {
+Result<void> CreatedDatabases::add(const std::string& client, const std::string& name) {
   constexpr std::size_t kNamesMax = 100, kBytesMax = 255;
   if (name.empty() || name.size() > kBytesMax)
     return invalid("the name of a database has 1 to 255 bytes");
   const std::lock_guard lock(mutex_);
-  std::erase(names_, name);
-  if (names_.size() == kNamesMax) names_.erase(names_.begin());
-  names_.push_back(name);
+  std::vector<std::string>& own = names_[client];
+  std::erase(own, name);
+  if (own.size() == kNamesMax) own.erase(own.begin());
+  own.push_back(name);
   return {};
 }
 
 void CreatedDatabases::remove(const std::string& name) {
   const std::lock_guard lock(mutex_);
-  std::erase(names_, name);
+  for (auto& each : names_) std::erase(each.second, name);
 }
 
-std::vector<std::string> CreatedDatabases::names() const {
+std::vector<std::string> CreatedDatabases::names(const std::string& client) const {
   const std::lock_guard lock(mutex_);
-  return names_;
+  std::vector<std::string> all;
+  for (const std::string& owner : std::set<std::string>{std::string(), client}) {
+    if (const auto found = names_.find(owner); found != names_.end())
+      all.insert(all.end(), found->second.begin(), found->second.end());
+  }
+  return all;
 }
 
 bool run(std::span<const Statement> statements, const Request& request, query::Snapshot& context,

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <mutex>
 #include <set>
 
@@ -11,17 +12,19 @@
 namespace dunlin::influxql {
 
 // The names that CREATE DATABASE has got since the program started. Every name works without that
-// statement, but clients look for their name in SHOW DATABASES. Thread-safe.
+// statement, but clients look for their name in SHOW DATABASES. A client sees only its own names
+// and those of the operators, whose `client` is "". Thread-safe.
 class CreatedDatabases {
  public:
-  // Keeps the latest 100 names. Returns `invalid_argument` for an empty or very long name.
-  Result<void> add(const std::string& name);
+  // Keeps the latest 100 names of each client. Returns `invalid_argument` for an empty or very long
+  // name.
+  Result<void> add(const std::string& client, const std::string& name);
   void remove(const std::string& name);
-  std::vector<std::string> names() const;
+  std::vector<std::string> names(const std::string& client) const;
 
  private:
   mutable std::mutex mutex_;
-  std::vector<std::string> names_;
+  std::map<std::string, std::vector<std::string>> names_;  // by client
 };
 
 // What the statements of one request have in common.
@@ -30,6 +33,7 @@ struct Request {
   std::int64_t now = 0;                    // in nanoseconds
   std::string self = {};                   // the id of the answering node, in hex
   CreatedDatabases* created = nullptr;     // may be null
+  std::string client = {};                 // for `created`
   // If set, it returns the warning for a SELECT, whose scans are in Snapshot::read_set.
   std::function<std::string()> warning = {};
   query::RetentionWatch::Rules policies = std::make_shared<const query::RetentionRules>();

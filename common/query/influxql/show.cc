@@ -80,7 +80,8 @@ Result<void> show_databases(const Statement& statement, Session& session) {
   for (const std::string& name : stored)
     names.insert(name.empty() ? "dunlin" : name.substr(0, name.find('/')));
   if (session.request.created != nullptr) {
-    for (std::string& name : session.request.created->names()) names.insert(std::move(name));
+    for (std::string& name : session.request.created->names(session.request.client))
+      names.insert(std::move(name));
   }
   for (const query::RetentionRule& rule : session.request.policies->rules) {
     if (!rule.policy.empty()) names.insert(rule.database.substr(0, rule.database.find('/')));

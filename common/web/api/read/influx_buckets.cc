@@ -65,7 +65,7 @@ struct InfluxBuckets {
     if (all[0].empty()) {
       DUNLIN_ASSIGN(all, names());
     } else {
-      DUNLIN_TRY(influx.created->add(all[0]));
+      DUNLIN_TRY(influx.created->add(influx.client, all[0]));
     }
     if (const auto id = request.parameter("id"))
       std::erase_if(all, [&id](const std::string& name) { return id_for(name) != *id; });
@@ -96,7 +96,7 @@ struct InfluxBuckets {
       const nlohmann::json body = nlohmann::json::parse(request.body);
       const std::string name = body.at("name").get<std::string>();
       DUNLIN_TRY(check_unchanged(name, body));
-      DUNLIN_TRY(influx.created->add(name));
+      DUNLIN_TRY(influx.created->add(influx.client, name));
       return version2_reply(bucket(name), 201);
     }
     if (request.path == "/api/v2/buckets") return list(request);
@@ -127,7 +127,7 @@ void end_version2(http::Deferred& out, const Result<http::Response>& answer) {
 
 std::vector<feature::Route> influx_bucket_routes(
     const std::shared_ptr<Queries>& queries,
-    const std::function<Result<influxql::Request>()>& prepare) {
+    const std::function<Result<influxql::Request>(const http::Request&)>& prepare) {
   const auto ready = [](const http::Request&) { return version2_reply({{"status", "ready"}}); };
   // There is one organisation, and it has the name that the client expects.
   const auto organisations = [](const http::Request& request) {
@@ -142,7 +142,7 @@ std::vector<feature::Route> influx_bucket_routes(
     return queries->submit(
         QueryPool::Kind::other,
         [prepare, request](query::Reader& reader, http::Deferred& out, const std::stop_token&) {
-          const Result<influxql::Request> influx = prepare();
+          const Result<influxql::Request> influx = prepare(request);
           if (!influx.ok()) return end_version2(out, influx.error());
           end_version2(out, InfluxBuckets{*influx, reader}.answer(request));
         });

@@ -10,6 +10,6 @@ namespace dunlin::api {
 // present policies and the created databases, and runs on the threads of queries.
 std::vector<feature::Route> influx_bucket_routes(
     const std::shared_ptr<Queries>& queries,
-    const std::function<Result<influxql::Request>()>& prepare);
+    const std::function<Result<influxql::Request>(const http::Request&)>& prepare);
 
 }  // namespace dunlin::api

@@ -34,6 +34,15 @@ struct InfluxState {
   std::string self;  // the node's id
 };
 
+// Returns the client for CreatedDatabases. Anonymous ones count as one, which bounds their number.
+std::string database_creator(const Guard& guard, const http::Request& request) {
+  if (request.client.starts_with("the token ")) return request.client;  // spares a password check
+  const Rights rights = guard.rights_of(request, false);
+  if (rights.token) return rights.client;
+  if (rights.write) return "";
+  return rights.role.empty() ? "anonymous" : rights.client;
+}
+
 http::Response influx_head(int status, bool csv = false) {
   return {.status = status,
           .content_type = csv ? "text/csv" : "application/json",
@@ -327,6 +336,7 @@ std::vector<feature::Route> influx_query_routes(const feature::Context& context,
                    [&] { shared->self = context.node().brief_report().self.to_string(); });
     read->request.self = shared->self;
     read->request.created = &shared->databases;
+    read->request.client = database_creator(guard, request);
     return queries->submit(
         QueryPool::Kind::chart,
         [shared, &answering = *queries,
@@ -344,9 +354,10 @@ std::vector<feature::Route> influx_query_routes(const feature::Context& context,
     return response;
   };
   using feature::Permission;
-  std::vector<feature::Route> routes =
-      influx_bucket_routes(queries, [shared]() -> Result<influxql::Request> {
-        influxql::Request request{.created = &shared->databases};
+  std::vector<feature::Route> routes = influx_bucket_routes(
+      queries, [shared, &guard](const http::Request& asked) -> Result<influxql::Request> {
+        influxql::Request request{.created = &shared->databases,
+                                  .client = database_creator(guard, asked)};
         if (shared->retention) {
           DUNLIN_ASSIGN(request.policies, shared->retention->get());
         }
