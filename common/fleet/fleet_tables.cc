@@ -286,6 +286,19 @@ Result<void> PlanWriter::put_metadata(const query::Metadata& present,
     if (deletes) values.resize(4);
     DUNLIN_TRY(tables.write_as(user, deletes ? kDeleteRow : kReplaceRow, values));
   }
+  // Delete the row under its former name, or it would beat this edit once the rename is undone.
+  // A row with other tags stays, because not every rename of tags tells the former values.
+  const auto edited = present.rows().find(key);
+  if (edited == present.rows().end()) return {};
+  const query::Metadata::Key& former = edited->second.stored;
+  const auto is_rewritten = [&](const auto& each) { return each.first == former; };
+  const auto stems_from_it = [&](const auto& each) { return each.second.stored == former; };
+  if (former.tags != key.tags || std::ranges::any_of(writes, is_rewritten) ||
+      std::ranges::count_if(present.rows(), stems_from_it) > 1)
+    return {};
+  SqlValues values = query::Metadata::cells_of(former, {});
+  values.resize(4);
+  DUNLIN_TRY(tables.write_as(user, kDeleteRow, values));
   return {};
 }
 

@@ -2,7 +2,9 @@
 
 #include <filesystem>
 #include <nlohmann/json.hpp>
+#include <span>
 #include <tuple>
+#include <utility>
 
 #include "common/base/data_files.h"
 #include "common/base/text.h"
@@ -71,6 +73,65 @@ bool rename_metadata_key(const Correction& rename, Metadata::Key& key) {
   return whole;
 }
 
+// Returns the keys that a rename turns into `key`. `streams` are the rename's, by their later
+// names.
+std::vector<Metadata::Key> keys_before(const Correction& rename,
+                                       const std::set<std::string>& streams,
+                                       const Metadata::Key& key) {
+  std::vector<Metadata::Key> keys;
+  if (rename.action == Correction::Action::rename_stream) {
+    if (key.stream != rename.new_name) return keys;
+    for (const std::string& stream : rename.streams) keys.emplace_back(key).stream = stream;
+  } else if (!streams.contains(key.stream)) {
+    return keys;
+  } else if (rename.action == Correction::Action::rename_field) {
+    Correction back = rename;
+    std::swap(back.old_name, back.new_name);
+    rename_metadata_key(back, keys.emplace_back(key));
+  } else if (rename.action == Correction::Action::rename_tag) {
+    for (const auto& [name, values] : rename.tags) {
+      for (const std::string& value : values) {
+        Metadata::Key former = key;
+        for (auto& tag : former.tags) {
+          if (tag.first == name && !value.empty()) tag.second = value;
+        }
+        Metadata::Key renamed = former;
+        rename_metadata_key(rename, renamed);
+        if (std::ranges::includes(renamed.tags, key.tags)) keys.push_back(std::move(former));
+      }
+    }
+  }
+  std::erase(keys, key);
+  return keys;
+}
+
+// Takes a key that was written at `time` back through the `earlier` renames that were undone later.
+std::set<Metadata::Key> keys_after_undoing(std::span<const Correction> earlier,
+                                           const std::map<std::string, UtcMicros>& undone_at,
+                                           const Metadata::Key& key, UtcMicros time) {
+  constexpr std::size_t kFormerKeysMax = 100;
+  std::set<Metadata::Key> keys{key};
+  for (std::size_t i = undone_at.empty() ? 0 : earlier.size(); i-- > 0;) {
+    const Correction& rename = earlier[i];
+    if (!rename.undone || !rename.is_standing()) continue;
+    const auto undone = undone_at.find(rename.id);
+    if (undone == undone_at.end() || undone->second < time) continue;
+    std::set<std::string> streams(rename.streams.begin(), rename.streams.end());
+    for (const Correction& later : earlier.subspan(i + 1)) {
+      if (later.undone || later.action != Correction::Action::rename_stream) continue;
+      for (const std::string& stream : later.streams) {
+        if (streams.erase(stream) > 0) streams.insert(later.new_name);
+      }
+    }
+    for (const Metadata::Key& each : std::exchange(keys, {})) {
+      const std::vector<Metadata::Key> former = keys_before(rename, streams, each);
+      if (former.empty()) keys.insert(each);
+      if (keys.size() < kFormerKeysMax) keys.insert(former.begin(), former.end());
+    }
+  }
+  return keys;
+}
+
 }  // namespace
 
 bool Metadata::Key::operator<(const Key& other) const {
@@ -92,12 +153,29 @@ Result<Metadata> Metadata::read(storage::Connection& db, const std::string& sche
                  schema + ".fleet_metadata ORDER BY 10, 1, 2, 3, 4"));
   Corrections corrections;
   std::size_t followed = 0, count = 0;
+  std::map<std::string, UtcMicros> undone_at;
+  // An edit returns to the former name when a rename is undone. It also stays behind, because the
+  // rename may have been a join. There it yields to any other row.
+  Metadata behind;
+  std::set<Key> returned;
+  const auto follow_next = [&] {
+    behind.follow(corrections[followed]);
+    out.follow(corrections[followed++]);
+  };
   DUNLIN_FOR_EACH_ROW(select) {
     if (++count == 1) {
       DUNLIN_ASSIGN(corrections, read_corrections(db, schema));
+      if (!corrections.empty()) {
+        DUNLIN_ASSIGN(storage::Statement undo,
+                      db.prepare("SELECT details, time FROM " + schema +
+                                 ".fleet_corrections WHERE action = 'undo' ORDER BY time"));
+        DUNLIN_FOR_EACH_ROW(undo) {
+          undone_at[std::string(undo.text(0))] = undo.integer(1);
+        }
+      }
     }
     while (followed < corrections.size() && corrections[followed].time < select.integer(9))
-      out.follow(corrections[followed++]);
+      follow_next();
     const std::optional<Tags> tags =
         select.text(3).empty() ? Tags() : text_members_of(select.text(3));
     if (!tags || select.text(3) != (tags->empty() ? "" : tags_json(*tags)) || count > kRowsMax) {
@@ -108,9 +186,26 @@ Result<Metadata> Metadata::read(storage::Connection& db, const std::string& sche
                   std::string(select.text(2)), *tags};
     Row row{.stored = key, .hides = out.rows_.contains(key)};
     if (!read_metadata_cells(select, row)) out.invalid_ += 1;
-    out.rows_[key] = std::move(row);
+    const std::set<Key> keys =
+        keys_after_undoing({corrections.data(), followed}, undone_at, key, select.integer(9));
+    if (keys.contains(key) || out.rows_.size() >= 2 * kRowsMax) {
+      out.rows_[key] = std::move(row);
+      continue;
+    }
+    row.hides = true;
+    for (const Key& former : keys) {
+      // put_metadata() deletes the edited row's predecessor if the tags are equal. So such a row
+      // that still exists had lost in a join, and now counts again.
+      Row& present = out.rows_[former];
+      if (present.empty() || present.stored.tags != key.tags || returned.contains(present.stored))
+        present = row;
+      present.hides = true;
+    }
+    returned.insert(key);
+    behind.rows_[key] = std::move(row);
   }
-  while (followed < corrections.size()) out.follow(corrections[followed++]);
+  while (followed < corrections.size()) follow_next();
+  for (const auto& each : behind.rows_) out.rows_.insert(each).first->second.hides = true;
   for (const auto& [key, row] : out.rows_) {
     std::vector<std::string> names;
     for (const auto& tag : key.tags) names.push_back(tag.first);
