@@ -37,6 +37,37 @@ std::optional<SeriesCursor::Hints::Buckets> archive_buckets(BucketLayout& layout
   return {{step, std::bind_front(&BucketLayout::bucket_at, &layout)}};
 }
 
+// Warns if a field gets the plain mean although one of a node's writers sends it as a direction.
+void warn_of_overruled_direction(Snapshot& context, const Selector& selector,
+                                 const std::string& stream, const std::string& name) {
+  const auto found = context.catalog->streams().find(stream);
+  if (context.metadata == nullptr || found == context.catalog->streams().end()) return;
+  const auto allows = [](const std::vector<std::string>& listed, const std::string& one) {
+    return listed.empty() || std::ranges::count(listed, one) > 0;
+  };
+  for (const auto& [begin, end] : found->second.logs) {
+    for (const Catalog::Log& log : std::span(context.catalog->logs()).subspan(begin, end - begin)) {
+      const auto sources = found->second.kind_sources.find(log.node);
+      if (sources == found->second.kind_sources.end() || sources->second.size() < 2 ||
+          !allows(selector.nodes, log.node) || !allows(selector.names, log.name))
+        continue;
+      bool overruled = false;
+      for (const Catalog::Shape* const shape : sources->second) {
+        const auto field = std::ranges::find(shape->fields, name, &Field::name);
+        if (field == shape->fields.end()) continue;
+        if (context.metadata->describe(stream, log.name, {}, *field).kind == FieldKind::unknown) {
+          overruled = true;
+          continue;
+        }
+        if (overruled && field->kind == FieldKind::unknown)
+          context.read_set.warn(
+              "Writers disagree on whether a field is a direction. Set the kind of", name);
+        break;
+      }
+    }
+  }
+}
+
 }  // namespace
 
 AggregateScan::AggregateScan(Snapshot& context, SeriesRequest request, ChosenFields fields)
@@ -58,6 +89,10 @@ SeriesRequest AggregateScan::with_choices(SeriesRequest request) {
         has_plain_mean_ || each.type->name == "mean" || each.type->name == "time_mean";
   }
   if (!has_plain_mean_ && !request.has_auto()) return request;
+  for (std::size_t i = 0; i < fields_.columns.size(); ++i) {
+    if (const std::string& name = fields_.column(i).declared; names_a_direction(name))
+      warn_of_overruled_direction(context_, request, fields_.stream->declared, name);
+  }
   std::set<FieldKind> possible = kinds_.emplace(context_, fields_).possible(request);
   if (request.has_auto() ? *possible.rbegin() == FieldKind::measurement
                          : !possible.contains(FieldKind::direction))

@@ -142,12 +142,23 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
   Table out{{"stream", "field", "type", "unit", "kind", "label", "states"}, {}, latest.truncated};
   std::map<const Catalog::Stream*, std::set<std::string>> of_wide;  // the listed names
   const auto add_fields = [&](const Catalog::Shape& shape, const Metadata& metadata,
-                              bool only_new) {
+                              const std::string& author, bool only_new) {
     for (std::size_t i = 0; i < shape.fields.size(); ++i) {
       if (shape.stream->columns.size() > kNarrowFieldsMax &&
           !of_wide[shape.stream].insert(shape.fields[i].name).second && only_new)
         continue;
-      const Field field = metadata.describe(shape.stream->name, "", {}, shape.fields[i]);
+      Field field = metadata.describe(shape.stream->name, "", {}, shape.fields[i]);
+      // As in queries, one writer of a node decides whether a field is a direction.
+      if (const auto sources = shape.stream->kind_sources.find(author);
+          sources != shape.stream->kind_sources.end() &&
+          shape.fields[i].kind == FieldKind::unknown && names_a_direction(field.name)) {
+        for (const Catalog::Shape* const source : sources->second) {
+          const auto same = std::ranges::find(source->fields, field.name, &Field::name);
+          if (same == source->fields.end()) continue;
+          field.kind = metadata.describe(shape.stream->name, "", {}, *same).kind;
+          break;
+        }
+      }
       if (field.name == kNanosField || !shape.shows(i)) continue;
       std::string type(to_string(field.type));
       if (field.type == FieldType::decimal) type += "(" + std::to_string(field.decimals) + ")";
@@ -180,7 +191,7 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
           context.catalog->definition(author, Epoch{number(1)}, number(2));
       if (shape == nullptr || is_internal_stream(shape->stream->name)) continue;
       DUNLIN_ASSIGN(const bool is_left, has_deletions(*shape) ? left.has(*shape->stream) : true);
-      if (is_left) add_fields(*shape, *context.metadata, false);
+      if (is_left) add_fields(*shape, *context.metadata, author.to_string(), false);
     }
     // The latest version of a sparse stream has only some of its fields.
     for (const auto& each : of_wide) {
@@ -189,7 +200,7 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
         const Catalog::Log& log = context.catalog->logs()[at->first];
         const Catalog::Shape& shape = *log.definitions->at(at->second);
         if (shape.has_points() && (node.empty() || node == log.node))
-          add_fields(shape, *context.metadata, true);
+          add_fields(shape, *context.metadata, log.node, true);
       }
     }
     return {};

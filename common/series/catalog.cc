@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <mutex>
 #include <numeric>
 #include <set>
 #include <tuple>
@@ -127,6 +128,8 @@ Result<void> read_by_node(
 // The schemas that a purge has left without readings. They stay in the catalog, for outputs and
 // gaps, but do not affect the names and types of the others.
 using PurgedShapes = std::unordered_set<const Catalog::Shape*>;
+// The schemas without readings, for whatever reason. They get only the columns that are left.
+using UnusedShapes = std::unordered_set<const Catalog::Shape*>;
 
 // Makes the columns of one stream or table from the schemas that nodes have declared for it.
 class ColumnLayout {
@@ -139,8 +142,8 @@ class ColumnLayout {
   }
 
   // Fills `out` and the placements of the schemas. Adds the nodes that lose columns to `crowded`.
-  void build(bool table, const PurgedShapes& purged, Catalog::Stream& out,
-             std::set<NodeId>& crowded) const {
+  void build(bool table, const PurgedShapes& purged, const UnusedShapes& unused,
+             Catalog::Stream& out, std::set<NodeId>& crowded) const {
     std::map<const Catalog::Shape*, Names> names;
     std::set<std::string> keys;
     NameSpellings spellings;
@@ -154,7 +157,8 @@ class ColumnLayout {
         if (shape->shows(i)) keys.insert(own[i].key);
       }
     }
-    if (keys.size() > Catalog::kColumnsMax) keys = fair_share(names, crowded);
+    if (keys.size() > Catalog::kColumnsMax) keys = fair_share(names, unused, crowded);
+    out.columns.reserve(keys.size());
     std::map<std::string, std::size_t> column_of_key;
     std::set<std::size_t> only_purged;  // columns
     for (const auto& [node, shape] : declared_) {
@@ -263,21 +267,25 @@ class ColumnLayout {
 
   // Takes the first column of every node, then the second of every node, and so on.
   std::set<std::string> fair_share(const std::map<const Catalog::Shape*, Names>& names,
-                                   std::set<NodeId>& crowded) const {
+                                   const UnusedShapes& unused, std::set<NodeId>& crowded) const {
     std::vector<std::tuple<std::size_t, std::string_view, NodeId>> by_rank;
     std::set<std::string_view> of_node;
     for (std::size_t i = 0; i < declared_.size(); ++i) {
       const auto& [node, shape] = declared_[i];
       if (i > 0 && declared_[i - 1].first != node) of_node.clear();
       for (const Name& name : names.at(shape)) {
-        if (of_node.insert(name.key).second) by_rank.emplace_back(of_node.size(), name.key, node);
+        if (unused.contains(shape)) {
+          by_rank.emplace_back(SIZE_MAX, name.key, node);
+        } else if (of_node.insert(name.key).second) {
+          by_rank.emplace_back(of_node.size(), name.key, node);
+        }
       }
     }
     std::ranges::sort(by_rank);
     std::set<std::string> keys;
     for (const auto& [rank, key, node] : by_rank) {
       if (keys.size() < Catalog::kColumnsMax) keys.emplace(key);
-      if (!keys.contains(std::string(key))) crowded.insert(node);
+      if (rank != SIZE_MAX && !keys.contains(std::string(key))) crowded.insert(node);
     }
     return keys;
   }
@@ -364,6 +372,63 @@ void add_step(const Correction& correction, Catalog::Shape& shape) {
   }
   if (shape.summary) place_totals(shape);
 }
+
+// Returns the counts and hashes of all rows that a catalog is made from.
+Result<std::vector<std::uint64_t>> catalog_fingerprint(storage::Connection& db) {
+  std::vector<std::uint64_t> out;
+  for (const char* const sql :
+       {"SELECT node, epoch, id, definition FROM streams",
+        "SELECT node, epoch, boot, seq, utc - monotonic FROM anchors",
+        "SELECT node, name FROM nodes", "SELECT operation FROM revocations",
+        "SELECT key, value FROM meta WHERE key GLOB 'unused *' OR key GLOB 'purged *'",
+        ("SELECT id, node, epoch, track,"
+         " iif(track = 0, (SELECT min(first) FROM segments WHERE log = l.id), 0) FROM logs l")}) {
+    DUNLIN_ASSIGN(storage::Statement select, db.prepare(sql));
+    std::uint64_t count = 0, hash = 0;
+    DUNLIN_FOR_EACH_ROW(select) {
+      count += 1;
+      for (int i = 0; i < sqlite3_column_count(select.raw()); ++i)
+        hash = xxh64(select.blob(i), hash);
+    }
+    out.insert(out.end(), {count, hash});
+  }
+  return out;
+}
+
+// The large catalogs in use. Queries, compaction, the status and each sink would otherwise have a
+// copy each. Nobody waits for the load of another, whose thread may have idle priority.
+// Thread-safe.
+template <typename Data>
+class LiveCatalogs {
+ public:
+  // Returns a catalog with the same sources as `wanted`. If there is none, it returns null, or adds
+  // and returns `wanted` if that is `loaded`.
+  std::shared_ptr<const Data> find(const std::vector<std::uint64_t>& fingerprint,
+                                   const Replacements& replaced,
+                                   const std::shared_ptr<const Data>& wanted, bool loaded) {
+    const std::lock_guard lock(mutex_);
+    std::erase_if(all_, [](const Live& each) { return each.data.expired(); });
+    for (const Live& each : all_) {
+      if (each.fingerprint != fingerprint || each.replaced != replaced) continue;
+      auto data = each.data.lock();
+      if (data != nullptr && data->has_history == wanted->has_history &&
+          *data->corrections == *wanted->corrections)
+        return data;
+    }
+    if (!loaded) return nullptr;
+    all_.push_back({fingerprint, replaced, wanted});
+    return wanted;
+  }
+
+ private:
+  struct Live {
+    std::vector<std::uint64_t> fingerprint;
+    Replacements replaced;
+    std::weak_ptr<const Data> data;
+  };
+  std::mutex mutex_;
+  std::vector<Live> all_;
+};
 
 }  // namespace
 
@@ -520,6 +585,9 @@ class Catalog::Builder {
                             " WHERE node > ?1 ORDER BY node, epoch, id",
                             std::bind_front(&Builder::read_definition, this, std::ref(db))));
     finish_epoch();
+    shapes_.clear();
+    account_ = {};
+    build_columns(false, stream_layouts_, catalog_.streams);
     name_tables();
     for (auto& each : catalog_.definitions) {
       Definitions& all = each.second;
@@ -528,10 +596,7 @@ class Catalog::Builder {
       std::ranges::stable_sort(all.by_table_, {},
                                [&all](std::uint32_t place) { return all.shape_at(place)->table; });
     }
-    for (const auto& [name, layout] : stream_layouts_)
-      layout.build(false, purged_, catalog_.streams.at(name), catalog_.over_quota);
-    for (const auto& [name, layout] : table_layouts_)
-      layout.build(true, purged_, catalog_.tables.at(name), catalog_.over_quota);
+    build_columns(true, table_layouts_, catalog_.tables);
     return {};
   }
 
@@ -623,13 +688,13 @@ class Catalog::Builder {
 
   // Fills Stream::kind_sources. A board inherits the kinds of the boards that it has replaced.
   void rank_kind_sources(const Replacements& replaced) {
-    std::vector<std::tuple<bool, bool, std::int64_t, std::uint32_t, std::string>> ranked;
+    std::vector<std::tuple<int, bool, std::int64_t, std::uint32_t, std::string>> ranked;
     for (const auto& [source, rank] : kind_ranks_) {
       const std::string node = source.first.to_string(), present = replaced.present(node);
       ranked.emplace_back(rank.first, node == present, rank.second, source.second, present);
     }
     std::sort(ranked.rbegin(), ranked.rend());
-    for (const auto& [own, in_service, version, place, node] : ranked) {
+    for (const auto& [standing, in_service, version, place, node] : ranked) {
       const Shape& shape = catalog_.shapes[place];
       if (!purged_.contains(&shape))
         catalog_.streams.at(shape.stream->name).kind_sources[node].push_back(&shape);
@@ -758,8 +823,12 @@ class Catalog::Builder {
       known =
           shapes_.emplace(std::move(key), static_cast<std::uint32_t>(catalog_.shapes.size())).first;
       shape = add_shape(schema);
+      if (unused) unused_.insert(shape);
     }
-    if (!unused) purged_.erase(shape);
+    if (!unused) {
+      purged_.erase(shape);
+      unused_.erase(shape);
+    }
     WriterShapes& writer = account_.writers[std::string(split_define(select.blob(3)).token)];
     if (writer.all.empty()) writer.number = ++writer_count_;
     if (writer.all.insert(shape).second)
@@ -769,14 +838,31 @@ class Catalog::Builder {
       declarations_.emplace_back(node, shape);
     }
     if (shape->suggests_kinds) {
+      // Among tokens, the first one that has a field decides whether it is a direction.
       const bool own = split_define(select.blob(3)).token.empty();
-      auto& rank = kind_ranks_[{node, known->second}];
-      rank = std::max(rank, std::pair(own, select.integer(5)));
+      bool first = true;
+      for (const Field& field : shape->fields) {
+        if (own || unused || !names_a_direction(field.name)) continue;
+        const auto owner =
+            first_writers_.try_emplace({node, shape->stream->name, field.name}, writer.number);
+        first = first && owner.first->second == writer.number;
+      }
+      std::pair<int, std::int64_t> rank(own ? 3 : unused ? 0 : 2, select.integer(5));
+      if (!first) rank = {1, -std::ssize(kind_ranks_)};
+      auto& best = kind_ranks_[{node, known->second}];
+      best = std::max(best, rank);
     }
     if (origin != epoch_) finish_epoch();
     epoch_ = origin;
     of_epoch_.emplace_back(id, known->second);
     return true;
+  }
+
+  // Empties `layouts` on the way, so that the columns can use their memory.
+  void build_columns(bool table, std::map<std::string, ColumnLayout>& layouts,
+                     std::map<std::string, Stream>& out) {
+    for (auto at = layouts.begin(); at != layouts.end(); at = layouts.erase(at))
+      at->second.build(table, purged_, unused_, out.at(at->first), catalog_.over_quota);
   }
 
   void finish_epoch() {
@@ -890,13 +976,16 @@ class Catalog::Builder {
   Origin epoch_{};                                                 // the one that is being read
   std::vector<std::pair<std::uint64_t, std::uint32_t>> of_epoch_;  // its ids and schemas
   std::set<Origin> with_purged_;
-  // For a node and a schema: whether the node itself has declared it, and its highest version.
-  std::map<std::pair<NodeId, std::uint32_t>, std::pair<bool, std::int64_t>> kind_ranks_;
+  // For a node and a schema: the standing of its writer, and its rank among those of that standing.
+  std::map<std::pair<NodeId, std::uint32_t>, std::pair<int, std::int64_t>> kind_ranks_;
+  // The number of the first token that has declared a field, by node, stream and field.
+  std::map<std::tuple<NodeId, std::string, std::string>, std::size_t> first_writers_;
   std::map<std::string, ColumnLayout> stream_layouts_, table_layouts_;
   std::vector<std::pair<NodeId, Shape*>> declarations_;
   std::string mentions_;  // the SQL of a partial catalog, in lower case
   Account account_;
   PurgedShapes purged_;
+  UnusedShapes unused_;
   std::size_t writer_count_ = 0;
   std::set<NodeId> cut_off_;   // the nodes of which some definitions were left out
   std::set<Origin> counting_;  // the epochs in which readings count
@@ -910,18 +999,30 @@ Result<std::unique_ptr<const Catalog>> Catalog::load(storage::Connection& db,
                                                      const std::string* only_for) {
   const auto catalog = std::make_shared<Data>();
   catalog->corrections = corrections ? std::move(corrections) : std::make_shared<Corrections>();
+  // While this statement runs, all reads see one state of the database.
+  DUNLIN_ASSIGN(storage::Statement is_large, db.prepare("SELECT count(*) > 500 FROM streams"));
+  DUNLIN_TRY(is_large.step());
+  DUNLIN_ASSIGN(catalog->has_history, storage::has_history(db));
   Builder builder(*catalog);
+  if (only_for != nullptr) DUNLIN_TRY(builder.narrow(db, *only_for));
+  static LiveCatalogs<Data> live;
+  const bool shares = is_large.integer(0) != 0 && !catalog->partial;
+  std::vector<std::uint64_t> fingerprint;
+  if (shares) {
+    DUNLIN_ASSIGN(fingerprint, catalog_fingerprint(db));
+    if (auto known = live.find(fingerprint, replaced, catalog, false))
+      return std::unique_ptr<const Catalog>(new Catalog(std::move(known)));
+  }
   DUNLIN_TRY(builder.read_revocations(db));
   DUNLIN_TRY(builder.read_names(db));
   DUNLIN_TRY(builder.read_logs(db, replaced));
-  if (only_for != nullptr) DUNLIN_TRY(builder.narrow(db, *only_for));
   DUNLIN_TRY(builder.read_streams(db));
   DUNLIN_TRY(builder.read_anchors(db));
   builder.link_logs();
   builder.rank_kind_sources(replaced);
   DUNLIN_TRY(builder.order_logs(db));
-  DUNLIN_ASSIGN(catalog->has_history, storage::has_history(db));
-  return std::unique_ptr<const Catalog>(new Catalog(catalog));
+  return std::unique_ptr<const Catalog>(
+      new Catalog(shares ? live.find(fingerprint, replaced, catalog, true) : catalog));
 }
 
 const Catalog::Shape* Catalog::definition(const NodeId& node, Epoch epoch, std::uint64_t id) const {

@@ -60,5 +60,40 @@ TEST(FieldMetadata, FollowsRenamesAndSurvivesJunk) {
   EXPECT_TRUE(comes("/v1/status", "invalid cells in 2 rows"));
 }
 
+TEST(FieldMetadata, OneTokenChangesNothingForAnother) {
+  using testing::HasSubstr;
+  const test::TempDir folder;
+  test::Member gateway(folder, test::lone_gateway(folder));
+  DUNLIN_ASSERT_OK(gateway.start());
+  const auto add_token = [&](const std::string& name) {
+    const std::string printed = gateway.dunlin({"token", "add", name, "--write", "--read"}).text;
+    const std::size_t at = printed.find("dunlin_");
+    return "?p=" + printed.substr(at, printed.find('\n', at) - at);
+  };
+  const std::string first = add_token("first"), second = add_token("second");
+  const auto post = [&](const std::string& path, const std::string& body) {
+    const auto reply = test::http_post(gateway.http_port(), path, body).value();
+    EXPECT_LT(reply.status, 300) << reply.body;
+  };
+  post("/api/v2/buckets" + first, R"({"name":"mine"})");
+  post("/api/v2/buckets" + second, R"({"name":"junk"})");
+  for (int i = 0; i < 100; ++i)
+    post("/query" + second + "&q=CREATE+DATABASE+junk" + std::to_string(i), "");
+  EXPECT_THAT(gateway.get("/query" + first + "&q=SHOW+DATABASES").body, HasSubstr(R"([["mine"]])"));
+
+  const auto write = [&](const std::string& token, const std::string& in_degrees) {
+    post(
+        "/v1/readings" + token,
+        R"({"stream":"mast","columns":["bearing","heading"],"rows":[[350,350],[30,30]],"units":{")" +
+            in_degrees + R"(":"deg"}})");
+  };
+  write(first, "heading");
+  write(second, "bearing");
+  const std::string answer = gateway.get("/v1/series" + first + "&stream=mast&values=auto").body;
+  EXPECT_THAT(answer, testing::ContainsRegex(R"("bearing",190.*"heading".*"circular_mean")"));
+  EXPECT_THAT(answer, HasSubstr("Set the kind of bearing"));
+  EXPECT_THAT(gateway.get("/v1/fields" + first).body, HasSubstr(R"("deg","",)"));
+}
+
 }  // namespace
 }  // namespace dunlin
