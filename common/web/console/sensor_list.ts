@@ -1,5 +1,5 @@
 // Loads the latest values of all sensors, and names and groups them. A sensor is one series.
-import { Field, Rows, Value, isTag, request } from "./api";
+import { Field, Rows, Value, anySql, isTag, request } from "./api";
 import { Catalog, catalog } from "./chart_query";
 import { Alert } from "./firing";
 import { nameOf, status } from "./fleet";
@@ -132,12 +132,37 @@ const indexOf = (known: Catalog) => new Map([...known].map(([stream, all]) => [s
 
 type Index = ReturnType<typeof indexOf>;
 
-// Returns the own fields of the nodes that disagree about a field, unless there are too many.
+const CATALOGS_MAX = 32;
+let alike: { known: Catalog; groups: string[][] } | undefined;
+
+// Groups the nodes that have equal definitions of streams. The largest group comes first.
+async function nodesAlike() {
+  const known = await catalog();
+  if (alike?.known !== known) {
+    const { rows } = await anySql<[string]>(`
+      SELECT group_concat(id) FROM (
+        SELECT present_node(lower(hex(node))) AS id, group_concat(hex(definition)) AS defined
+        FROM (SELECT node, definition, max(version) FROM streams WHERE name NOT GLOB '@*'
+          GROUP BY node, name) GROUP BY 1)
+      GROUP BY defined ORDER BY count(*) DESC LIMIT 1000`);
+    alike = { known, groups: rows.map(([ids]) => ids.split(",")) };
+  }
+  return alike.groups;
+}
+
+// Returns the own fields of the nodes that disagree about a field. In a large fleet, one node
+// stands for all that are like it, and the smallest groups are left out.
 async function ownFields(rows: Row[], known: Index) {
-  const nodes = [...new Set(rows.filter(([stream, , , name]) =>
-    known.get(stream)?.fields.get(name)?.disputed).map(([, node]) => node))];
-  return new Map(await Promise.all((nodes.length > 32 ? [] : nodes).map(async node =>
-    [node, indexOf(await catalog(undefined, node))] as const)));
+  const nodes = new Set(rows.filter(([stream, , , name]) =>
+    known.get(stream)?.fields.get(name)?.disputed).map(([, node]) => node));
+  const groups = nodes.size <= CATALOGS_MAX ? [...nodes].map(node => [node])
+    : (await nodesAlike()).filter(group => group.some(node => nodes.has(node)));
+  const own = new Map<string, Index>();
+  await Promise.all(groups.slice(0, CATALOGS_MAX).map(async group => {
+    const index = indexOf(await catalog(undefined, group[0]));
+    for (const node of group) own.set(node, index);
+  }));
+  return own;
 }
 
 function sensorsOf(rows: Row[], known: Index, own: Map<string, Index>) {
@@ -159,7 +184,7 @@ function sensorsOf(rows: Row[], known: Index, own: Map<string, Index>) {
     // One device must not choose the kind or the names of states for the others.
     const field = describe(stream, node, sensor.tags, !shared.disputed ? shared
       : own.get(node)?.get(stream)?.fields.get(name) ??
-        { stream, name, type: shared.type, unit: shared.unit });
+        { stream, name, type: shared.type, unit: "" });
     sensor.values.push({ field, label: fieldLabel(field), value, time });
     sensor.time = Math.max(sensor.time, time);
   }
