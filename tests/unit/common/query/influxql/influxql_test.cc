@@ -105,8 +105,8 @@ TEST_F(InfluxQl, ListsTheDatabasesThatClientsLookFor) {
             "databases,,asked\ndatabases,,fresh\ndatabases,,home\n");
   write(*own_, "host", {}, "load", {1});
   EXPECT_THAT(rows("SHOW DATABASES"), HasSubstr("dunlin"));
-  for (int i = 0; i < 200; ++i) EXPECT_TRUE(created_.add(std::to_string(i)).ok());
-  EXPECT_EQ(created_.names().size(), 100U);
+  for (int i = 0; i < 200; ++i) EXPECT_TRUE(created_.add("a", std::to_string(i)).ok());
+  EXPECT_EQ(created_.names("a").size(), 100U);
 }
 
 TEST_F(InfluxQl, HidesTheOwnDeviceUnlessTheQueryNamesIt) {
