@@ -106,7 +106,7 @@ TEST_F(InfluxQl, ListsTheDatabasesThatClientsLookFor) {
   write(*own_, "host", {}, "load", {1});
   EXPECT_THAT(rows("SHOW DATABASES"), HasSubstr("dunlin"));
   for (int i = 0; i < 200; ++i) EXPECT_TRUE(created_.add("a", std::to_string(i)).ok());
-  EXPECT_EQ(created_.names("a").size(), 100U);
+  EXPECT_EQ(created_.names("a").size(), 101U);  // the operator's "fresh" stays
 }
 
 TEST_F(InfluxQl, HidesTheOwnDeviceUnlessTheQueryNamesIt) {
