@@ -568,6 +568,7 @@ Result<std::unique_ptr<const Catalog>> Reader::Impl::load_catalog(const Counts& 
   if (newest->catalog != nullptr && newest->counts == now && newest->replacements == replacements &&
       newest->catalog->corrections() == *corrections)
     return newest->catalog->share();
+  newest->catalog.reset();
   DUNLIN_ASSIGN(std::unique_ptr<const Catalog> fresh,
                 Catalog::load(db, replacements, corrections, only_for));
   if (!fresh->is_partial()) {

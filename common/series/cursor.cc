@@ -2,6 +2,7 @@
 
 #include "common/core/log/summary_stream.h"
 #include "common/series/archive_scan.h"
+#include "common/series/hidden_columns.h"
 #include "common/series/repeats.h"
 #include "common/series/withheld.h"
 
@@ -56,6 +57,7 @@ Result<void> SeriesCursor::start() {
   read_set.add({std::span(&set_.fields().stream->name, 1),
                 selector.nodes.empty() ? selector.names : selector.nodes,
                 latest_ ? selector.time_max : selector.time_min, selector.time_max});
+  warn_of_hidden_columns(set_.context(), *set_.fields().stream);
   if (latest_) return latest_->start(!hints_.raw_only);
 
   const ScanFilter raw = set_.filter(selector.range());

@@ -110,6 +110,7 @@ Result<void> Compactor::refresh() {
   if (newest > (newest_.empty() ? counted_ : newest_.back().second))
     newest_.emplace_back(now_, newest);
   DUNLIN_TRY(follower_.poll());
+  catalog_.reset();  // frees an outdated one before the next takes its memory
   DUNLIN_ASSIGN(catalog_, follower_.catalog(replaced_, corrections_));
   return options_.use_store([this](LogStore& store) {
     arrivals_ = store.arrivals();

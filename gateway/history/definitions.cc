@@ -46,7 +46,9 @@ Result<void> mark_purged_definitions(Job& job, const NodeId& node) {
   std::uint64_t cost = 0;
   for (const Catalog::Shape* const shape : purged)
     cost += definition_cost(StreamSchema{shape->written, shape->as_written()});
-  if (cost <= kFewDefinitionBytes) return {};
+  // Even small definitions may take many of a stream's columns.
+  const auto is_wide = [](const auto* shape) { return shape->stream->columns.size() > kFieldsMax; };
+  if (cost <= kFewDefinitionBytes && std::ranges::none_of(purged, is_wide)) return {};
   storage::DefinitionIds ids;
   for (const Catalog::Log& log : job.catalog.logs_of(node)) {
     for (const auto& [id, shape] : *log.definitions) {

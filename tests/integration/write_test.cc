@@ -203,6 +203,54 @@ TEST(Write, AThousandSparseFieldsAndManyMeasurementsReachAGateway) {
               testing::AllOf(HasSubstr("detail500"), HasSubstr("detail1099")));
 }
 
+TEST(Write, ALaterFieldJoinsItsPointInAStreamOfManyVersions) {
+  const test::TempDir folder;
+  Member gateway(folder, {.name = "home", .gateway = true});
+  DUNLIN_ASSERT_OK(gateway.start());
+  std::string wide = "w,s=wide v=1";
+  for (int i = 0; i < 200; ++i) wide += ",g" + std::to_string(i) + "=1";
+  ASSERT_EQ(post(gateway, kSeconds, wide + " 1").status, 204);
+  for (int i = 0; i < 45; ++i) {
+    const std::string n = std::to_string(i);
+    ASSERT_EQ(post(gateway, kSeconds, "w,s=" + n + " f" + n + "=1 1").status, 204);
+  }
+  ASSERT_EQ(post(gateway, kSeconds, "w,s=3 late=1 1").status, 204);
+  EXPECT_EQ(gateway.sql_integer("SELECT count(f3 + late) FROM w"), 1);
+}
+
+TEST(Write, ATokenLeavesColumnsToTheOtherWritersOfAStream) {
+  const test::TempDir folder;
+  Member gateway(folder, {.name = "home", .gateway = true, .storage_keys = "max_bytes = '1GiB'\n"});
+  DUNLIN_ASSERT_OK(gateway.start());
+  const std::string printed = gateway.dunlin({"token", "add", "garden", "--write"}).text;
+  const std::size_t at = printed.find("dunlin_");
+  const std::string thief = kSeconds + "&p=" + printed.substr(at, printed.find('\n', at) - at);
+  const auto lines = [](int first, int end) {
+    std::string text;
+    for (int i = first; i < end; ++i) {
+      text += (i % 100 == 0 ? "w f" : ",f") + std::to_string(i) + "=1";
+      if (i % 100 == 99) text += " " + std::to_string(i) + "\n";
+    }
+    return text;
+  };
+  ASSERT_EQ(post(gateway, kSeconds, lines(0, 1000)).status, 204);
+  ASSERT_EQ(gateway.stop(), 0);
+  DUNLIN_ASSERT_OK(gateway.start());
+  EXPECT_THAT(post(gateway, thief, lines(2000, 3400)).body, HasSubstr("garden has used up"));
+  ASSERT_EQ(post(gateway, kSeconds, "w hum=3i 1000").status, 204);
+  EXPECT_EQ(gateway.sql_integer("SELECT sum(hum) FROM w"), 3);
+
+  test::purge(gateway,
+              test::correct(gateway, R"({"action":"delete","streams":["w"],"from":2000000000})"));
+  ASSERT_TRUE(eventually([&] {
+    return gateway.sql_integer("SELECT count(*) FROM meta WHERE key GLOB 'purged *'") > 0;
+  }));
+  ASSERT_EQ(gateway.stop(), 0);
+  DUNLIN_ASSERT_OK(gateway.start());
+  EXPECT_EQ(post(gateway, kSeconds, lines(1000, 1400)).status, 204);
+  EXPECT_EQ(gateway.sql_integer("SELECT count(f1399) FROM w"), 1);
+}
+
 TEST(Write, APurgeGivesTheQuotaOfAStreamBack) {
   const test::TempDir folder;
   // With a bound, compaction does not wait for an idle processor.
@@ -215,14 +263,8 @@ TEST(Write, APurgeGivesTheQuotaOfAStreamBack) {
   std::string wide = field(0);
   for (int i = 1; i < 150; ++i) wide += "," + field(i);
   ASSERT_TRUE(takes("air t=1 1\njunk0 " + wide + "\njunk1 " + wide));
-  int next = 150;
-  const auto junk = [&] {
-    std::string lines;
-    for (const int end = next + 10; next < end; ++next)
-      lines += "junk0,n=" + std::to_string(next) + " " + wide + "," + field(next) + "\n";
-    return lines;
-  };
-  while (takes(junk())) ASSERT_LT(next, 1000);
+  for (int i = 300; takes("junk" + std::to_string(i % 2) + " " + field(i / 2));)
+    ASSERT_LT(++i, 500);
   const std::string more = "air t=1," + wide + " 2\nsoil " + wide;
   ASSERT_FALSE(takes(more));
 

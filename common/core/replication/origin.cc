@@ -50,6 +50,43 @@ bool pays_for_former_epochs(const Define& define) {
   return !define.token.empty() || defines_points(define.schema);
 }
 
+// A stream takes kilobytes of memory however few fields it has, so its first version has a minimum.
+std::size_t quota_taken_by(const Define& define) {
+  constexpr std::size_t kStreamCostMin = 300;
+  return std::max(definition_cost(define.schema), define.version == 1 ? kStreamCostMin : 0);
+}
+
+// The mapping of a sparse stream only lists its tags and fields, for the other writers to see.
+void list_sparse_fields(const Define& define, StreamMapping& mapping) {
+  std::vector<Field>& all = mapping.latest.schema.fields;
+  for (const Field& field : define.schema.fields) {
+    if (std::ranges::find(all, field.name, &Field::name) == all.end()) all.push_back(field);
+  }
+}
+
+// Returns how many tags and fields all writers have given a stream, before and after an append.
+// Returns zeros if the writers are too few or too small to crowd each other out.
+std::pair<std::size_t, std::size_t> count_shared_columns(
+    const std::map<std::pair<std::string, std::string>, StreamMapping>& streams,
+    const Append& append) {
+  const auto first = streams.lower_bound({append.schema.name, ""});
+  auto end = first;
+  std::size_t sum = append.schema.fields.size();
+  bool shared = false;
+  for (; end != streams.end() && end->first.first == append.schema.name; ++end) {
+    sum += end->second.latest.schema.fields.size();
+    shared = shared || end->first.second != append.token;
+  }
+  if (!shared || sum <= SparseStream::kNamesMax) return {};
+  std::set<std::string_view> names;
+  for (auto at = first; at != end; ++at) {
+    for (const Field& field : at->second.latest.schema.fields) names.insert(field.name);
+  }
+  const std::size_t before = names.size();
+  for (const Field& field : append.schema.fields) names.insert(field.name);
+  return {before, names.size()};
+}
+
 bool has_tags(const StreamSchema& schema) {
   return std::ranges::count(schema.fields, FieldType::tag, &Field::type) > 0;
 }
@@ -168,6 +205,7 @@ void Origin::resume_sparse(const std::vector<Define>& streams) {
       Define define = *stored;
       if (epoch_wanted_) define.id = 0;
       sparse_[key].add(define);
+      list_sparse_fields(define, streams_[key]);
     }
   }
 }
@@ -229,18 +267,31 @@ Result<void> Origin::check_quota(const Append& append, std::size_t cost) {
                      append.schema.name,
                  kDefinitionsShare};
   // Points without a token leave room for the streams that the configuration names.
-  if (defines_points(append.schema) ? in_share : defines_cost_ + cost <= kOwnDefinitionsMax)
-    return {};
-  return {Errc::too_large,
-          "this node has used up its quota of streams and fields, so it cannot add to " +
-              append.schema.name +
-              (c_.role == Role::gateway
-                   ? "; delete and purge unwanted streams, then restart the gateway"
-                   : "")};
+  if (defines_points(append.schema) ? !in_share : defines_cost_ + cost > kOwnDefinitionsMax)
+    return {Errc::too_large,
+            "this node has used up its quota of streams and fields, so it cannot add to " +
+                append.schema.name +
+                (c_.role == Role::gateway
+                     ? "; delete and purge unwanted streams, then restart the gateway"
+                     : "")};
+  // Queries show 1,900 columns. Those beyond kNamesMax are a reserve, of which a writer gets a
+  // quarter of what the others have left. Its account for that has the key "token\nstream".
+  constexpr std::size_t kShownMax = 1900;
+  const auto [before, after] = count_shared_columns(streams_, append);
+  const std::size_t settled = std::max(before, SparseStream::kNamesMax);
+  if (after <= settled) return {};
+  std::size_t& taken = token_costs_[append.token + '\n' + append.schema.name];
+  if (after + 3 * (taken + after - settled) > kShownMax)
+    return Error{Errc::too_large,
+                 (append.token.empty() ? "this node" : "the token " + append.token) +
+                     " has used up its share of the tags and fields of " + append.schema.name,
+                 kDefinitionsShare};
+  taken += after - settled;
+  return {};
 }
 
 void Origin::charge(const Define& define) {
-  const std::size_t cost = definition_cost(define.schema);
+  const std::size_t cost = quota_taken_by(define);
   token_costs_[define.token] += cost;
   if (define.token.empty() || token_schemas_.insert(hash_of_schema(define.schema)).second)
     defines_cost_ += cost;
@@ -350,8 +401,7 @@ Result<void> Origin::buffer(const Moment& now, const Append& append, OwnTrack& h
   }
   DUNLIN_ASSIGN(const std::vector<std::size_t> sizes,
                 row_sizes(fresh ? *fresh : known->second, rows));
-  if (fresh && fresh->defines)
-    DUNLIN_TRY(check_quota(append, definition_cost(fresh->latest.schema)));
+  if (fresh && fresh->defines) DUNLIN_TRY(check_quota(append, quota_taken_by(fresh->latest)));
   // All checks are done. From here on nothing fails.
   if (c_.role == Role::gateway && std::exchange(perhaps_copied_, false)) epoch_wanted_ = true;
   if (fresh) {
@@ -375,7 +425,9 @@ Result<void> Origin::buffer_sparse(const Moment& now, const Append& append, Spar
                 stream.map(append.schema, append.rows, last_stream_id_, afford));
   if (c_.role == Role::gateway && std::exchange(perhaps_copied_, false)) epoch_wanted_ = true;
   for (const SparseStream::Batch& batch : mapped.batches) {
-    if (batch.mapping.latest.id > last_stream_id_) add_definition(now, batch.mapping);
+    if (batch.mapping.latest.id <= last_stream_id_) continue;
+    add_definition(now, batch.mapping);
+    list_sparse_fields(batch.mapping.latest, streams_[{append.schema.name, append.token}]);
   }
   last_ticket_ = std::max(last_ticket_, append.ticket);
   for (std::size_t i = 0; i < mapped.places.size(); ++i) {

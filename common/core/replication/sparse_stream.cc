@@ -28,15 +28,11 @@ std::pair<std::string, bool> name_and_role(const Field& field) {
 }  // namespace
 
 bool SparseStream::outgrows(const Define& latest, const StreamSchema& incoming) {
-  // Each version repeats all fields, so fields that come one by one have a quadratic cost.
-  constexpr std::size_t kRepeatedMax = 8192;
   if (!defines_points(incoming) || incoming.fields.size() > kFieldsMax) return false;
   std::set<std::string_view> names;
   add_own_names(latest, names);
-  const std::size_t before = names.size();
   for (const Field& field : incoming.fields) names.insert(field.name);
-  return names.size() > kFieldsMax || (names.size() > before && before > kNarrowFieldsMax &&
-                                       before * latest.version > kRepeatedMax);
+  return names.size() > kFieldsMax;
 }
 
 bool SparseStream::is_sparse(std::span<const Define* const> versions) {
@@ -107,7 +103,8 @@ std::optional<std::size_t> SparseStream::covering(const FieldSet& fields) const 
 // earlier point also gets the former fields of its series, so that both merge into one row.
 std::size_t SparseStream::choose(const FieldSet& fields, std::int64_t time,
                                  const std::optional<Series>& series) {
-  constexpr std::size_t kWidthMax = 32 * 1024, kCheapMax = 24;
+  // The versions from before the stream became sparse may take two thirds of this width.
+  constexpr std::size_t kWidthMax = 48 * 1024, kCheapMax = 24;
   FieldSet both;
   if (series) {
     const FieldSet& former = layouts_[series->layout].fields;

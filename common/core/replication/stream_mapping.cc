@@ -226,6 +226,7 @@ Result<StreamMapping> map_stream(const StreamSchema& incoming, const Rows& rows,
   }
   DUNLIN_TRY(check_limits(next));
   shed_labels(next);
+  next.fields.shrink_to_fit();
   mapping.defines = !known || next != latest.schema;
   if (mapping.defines) {
     mapping.latest.id = next_id;

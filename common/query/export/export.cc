@@ -187,6 +187,7 @@ Result<void> ExportPage::select_devices(Snapshot& snapshot) {
     }
     devices.emplace(log.name, log.node);
     const Catalog::Shape& shape = *log.definitions->at(id);
+    if (!snapshot.catalog->over_quota().contains(log.log.node)) continue;
     if (!shapes.insert(&shape).second || fields.stream->columns.size() < Catalog::kColumnsMax)
       continue;
     for (std::size_t i = 0; const Field& field : shape.fields) {

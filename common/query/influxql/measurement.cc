@@ -7,6 +7,7 @@
 #include "common/core/log/points.h"
 #include "common/core/log/summary_stream.h"
 #include "common/ingest/formats/text.h"
+#include "common/series/hidden_columns.h"
 
 namespace dunlin::influxql {
 
@@ -163,6 +164,7 @@ Measurement::Measurement(Session& session, const Catalog::Stream& stream, std::s
       name_(std::move(name)),
       database_(std::move(database)),
       all_policies_(all_policies) {
+  query::warn_of_hidden_columns(session.context, stream);
   for (const Catalog::Column& column : stream.columns) {
     if (column.is_tag && column.name == "device") device_key_ = "device_name";
   }

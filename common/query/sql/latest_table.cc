@@ -7,6 +7,7 @@
 #include "common/query/sql/constraints.h"
 #include "common/query/sql/table_function.h"
 #include "common/series/cursor.h"
+#include "common/series/hidden_columns.h"
 
 namespace dunlin::query {
 
@@ -60,8 +61,9 @@ Result<void> add_latest(SeriesCursor& cursor, const ChosenFields& fields,
 }
 
 // Returns the requested fields of each stream. '*' skips the streams that have none of the fields.
-Result<std::vector<ChosenFields>> requested_streams(const Catalog& catalog,
+Result<std::vector<ChosenFields>> requested_streams(Snapshot& context,
                                                     const SeriesRequest& request) {
+  const Catalog& catalog = *context.catalog;
   std::vector<ChosenFields> chosen;
   if (request.stream != "*") {
     DUNLIN_ASSIGN(chosen.emplace_back(), choose_fields(catalog, request.stream, request.fields));
@@ -69,6 +71,7 @@ Result<std::vector<ChosenFields>> requested_streams(const Catalog& catalog,
   }
   for (const auto& [name, stream] : catalog.streams()) {
     std::vector<std::string> fields = request.fields;
+    warn_of_hidden_columns(context, stream);
     std::erase_if(fields, [&columns = stream.columns](const std::string& field) {
       const auto column = std::ranges::find(columns, field, &Catalog::Column::name);
       return column == columns.end() || !column->is_field;
@@ -80,8 +83,7 @@ Result<std::vector<ChosenFields>> requested_streams(const Catalog& catalog,
 }
 
 Result<std::vector<LatestLine>> latest_lines(Snapshot& context, const SeriesRequest& request) {
-  DUNLIN_ASSIGN(const std::vector<ChosenFields> streams,
-                requested_streams(*context.catalog, request));
+  DUNLIN_ASSIGN(const std::vector<ChosenFields> streams, requested_streams(context, request));
   constexpr std::size_t kCursorsMax = 1000;  // each takes several kilobytes
   std::vector<LatestLine> lines;
   for (std::size_t done = 0; done < streams.size(); done += kCursorsMax) {

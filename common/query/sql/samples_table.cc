@@ -12,6 +12,7 @@
 #include "common/query/sql/table_function.h"
 #include "common/query/sql/time_check.h"
 #include "common/series/datum.h"
+#include "common/series/hidden_columns.h"
 #include "common/series/repeats.h"
 #include "common/series/time_scan.h"
 #include "common/series/withheld.h"
@@ -669,6 +670,11 @@ Result<void> start(ReadingsCursor& cursor, int order, Question question) {
   cursor.table().context->read_set.add({listed(filter.wanted.stream),
                                         listed(question.node ? question.node : question.name),
                                         filter.time_min, filter.time_max});
+  if (filter.wanted.table && filter.wanted.stream) {
+    Snapshot& context = *cursor.table().context;
+    const auto table = context.catalog->tables().find(*filter.wanted.stream);
+    if (table != context.catalog->tables().end()) warn_of_hidden_columns(context, table->second);
+  }
   const std::tuple asked(filter.wanted.stream, question.node ? question.node : question.name,
                          filter.time_min, filter.time_max);
   if (!filter.tags.empty() || std::exchange(cursor.noted, asked) != asked) {

@@ -1,5 +1,7 @@
 #include "common/query/sql/samples_table.h"
 
+#include <gmock/gmock.h>
+
 #include <limits>
 
 #include "common/core/log/stream_quota.h"
@@ -123,6 +125,8 @@ TEST_F(SamplesTableTest, AQueryOfOneStreamLoadsOnlyThatOfVeryMany) {
   storage::Connection db = storage::open_log_file(path_).value();
   const std::string one = "SELECT t FROM garden";
   EXPECT_EQ(Catalog::load(db, {}, {}, &one).value()->streams().size(), 1U);
+  const auto whole = Catalog::load(db).value();
+  EXPECT_EQ(&Catalog::load(db).value()->streams(), &whole->streams()) << "they share memory";
 
   const std::pair<std::string, std::string> kAnswers[] = {
       {one, "1"},
@@ -199,6 +203,10 @@ TEST_F(SamplesTableTest, NoNodeChangesWhatTheNamesOfAnotherMean) {
   EXPECT_EQ(lines("SELECT x, t, name_2, row_2 FROM stream_air" + own), Lines{"1,2,3,4"});
   EXPECT_EQ(lines("SELECT t FROM stream_air_2"), Lines{"1"});
   EXPECT_EQ(lines("SELECT field, value FROM latest('air', 't,name')"), (Lines{"t,2", "name,3"}));
+  for (const std::string from : {"stream_air", "latest('air')", "series('air', 't', '1h')"}) {
+    const Table answer = Reader::open(path_).value().query("SELECT 1 FROM " + from).value();
+    EXPECT_THAT(answer.warnings, testing::Contains(testing::HasSubstr("only 1,900"))) << from;
+  }
   EXPECT_EQ(lines("SELECT field, sum FROM series('air', 't', '1h')"), Lines{"t,2.0"});
   storage::Connection db = storage::open_log_file(path_).value();
   EXPECT_EQ(Catalog::load(db).value()->over_quota(), std::set{evil.log().node});
